@@ -53,6 +53,9 @@ func Info(ctx context.Context) TaskInfo {
 	}
 }
 
+// ClientOf is the client of the worker that runs the task. Outside a task it panics.
+func ClientOf(ctx context.Context) *Client { return attemptOf(ctx, "ClientOf").session.worker.client }
+
 // Headers are those of the job, by sdk.Header or an interceptor of its submitter. Read only. Outside a task
 // it panics.
 func Headers(ctx context.Context) map[string]string { return attemptOf(ctx, "Headers").msg.Headers }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"reflect"
 	"runtime"
 	"time"
 	"unicode/utf8"
@@ -115,6 +116,9 @@ func submit[In, Out any](ctx context.Context, c *Client, graph []byte, in In, op
 	if err != nil {
 		return nil, err
 	}
+	if hasExternal(reflect.TypeFor[In]()) {
+		keepExternals(ctx, c, c.log, id, in)
+	}
 	return &Job[Out]{id: id, client: c, existing: existing}, nil
 }
 
@@ -216,9 +220,14 @@ func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, 
 		return RawJob{Graph: graph, Input: input}, nil
 	})
 	jobs := make([]*Job[Out], len(ids))
+	external := hasExternal(reflect.TypeFor[In]())
 	for i, id := range ids {
-		if id != "" {
-			jobs[i] = &Job[Out]{id: id, client: c}
+		if id == "" {
+			continue
+		}
+		jobs[i] = &Job[Out]{id: id, client: c}
+		if external {
+			keepExternals(ctx, c, c.log, id, inputs[i])
 		}
 	}
 	return jobs, err

@@ -40,6 +40,7 @@ type taskCore struct {
 	run func(ctx context.Context, input []byte) ([]byte, error)
 	// bound: made by Bind, it takes the place of the task's own function in a worker.
 	bound bool
+	chore *Chore // of its workers; nil: none
 }
 
 // NewTask declares a task and its function. The name is the contract between programs, stored with
@@ -174,10 +175,14 @@ func (b bound) cores() []*taskCore { return []*taskCore{b.core} }
 // runner is the function behind its encoding. A value that does not decode is no reason to try again.
 func runner[In, Out any](fn Func[In, Out]) func(context.Context, []byte) ([]byte, error) {
 	encode := encoder[Out]()
+	gets, returns := hasExternal(reflect.TypeFor[In]()), hasExternal(reflect.TypeFor[Out]())
 	return func(ctx context.Context, input []byte) (result []byte, err error) {
 		var in In
 		if err := decode(input, &in); err != nil {
 			return nil, Permanent(misfitOf(ctx, "input", input, reflect.TypeFor[In](), err))
+		}
+		if gets {
+			keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, in)
 		}
 		out, err := fn(ctx, in)
 		if err != nil {
@@ -186,6 +191,9 @@ func runner[In, Out any](fn Func[In, Out]) func(context.Context, []byte) ([]byte
 		result, err = encode(out)
 		if err != nil {
 			return nil, Permanent(&CodecError{What: "result", Type: reflect.TypeFor[Out]().String(), Err: err})
+		}
+		if returns {
+			keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, out)
 		}
 		return result, nil
 	}

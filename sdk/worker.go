@@ -185,6 +185,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 	s := newSession(ctx, w)
 	w.session.Store(s)
+	defer w.startChores(ctx)()
 	if err := s.run(ctx); err != nil {
 		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, err)
 	}

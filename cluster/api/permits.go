@@ -135,6 +135,7 @@ var permits = map[string]permit{
 	apiv1connect.FanfoldSaveTaskProcedure:           {work, ofNamespace, quiet},
 	apiv1connect.FanfoldTellJobProcedure:            {work, ofNamespace, quiet},
 	apiv1connect.FanfoldListSavedProcedure:          {see | work, ofNamespace, quiet},
+	apiv1connect.FanfoldKnownJobsProcedure:          {see | work, ofNamespace, quiet},
 	apiv1connect.FanfoldListLogsProcedure:           {see, ofNamespace, quiet},
 	apiv1connect.FanfoldExplainTaskProcedure:        {see, ofNamespace, quiet},
 	apiv1connect.FanfoldCreateTokenProcedure:        {admin, ofCluster, noted},

@@ -109,6 +109,7 @@ var calls = map[string]struct{ roles, elsewhere string }{
 	"SaveTask":           {"work backup", codeNotFound},
 	"TellJob":            {"work backup", codeNotFound},
 	"ListSaved":          {"read submit work operate backup", codeNotFound},
+	"KnownJobs":          {"read submit work operate backup", codeForbidden},
 	"ListLogs":           {"read submit operate", codeNotFound},
 	"ExplainTask":        {"read submit operate", codeNotFound},
 	"CreateToken":        {"", codeForbidden},

@@ -5,6 +5,8 @@ import (
 	"context"
 	"iter"
 	"sync"
+
+	"github.com/fanfold/fanfold/sdk"
 )
 
 // program is what a user has written, with the forms of its types.
@@ -18,6 +20,9 @@ type program[In any, K cmp.Ordered, V, Out any] struct {
 	values  codec[V]
 	results codec[Out]
 	tables  *sync.Pool // of *combined[K, V]: one that has grown serves the next split
+
+	partitions int // 0: by the size of what is mapped
+	mapping    []sdk.EachOption
 }
 
 // collector takes what a mapper emits, and writes it sorted.

@@ -9,10 +9,8 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -129,7 +127,7 @@ func TestTable_WithABrokenFileIsAnErrorAndNotShorter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range filesBelow(t, dir) {
+	for _, path := range filesBelow(t, filepath.Join(dir, table.Dir)) {
 		whole, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -166,40 +164,5 @@ func TestMapReduce_OnAWorkerThatDoesNotReachTheStoreSaysWhatToDo(t *testing.T) {
 	}), nil)
 	if !errors.Is(err, sdk.ErrJobFailed) || !strings.Contains(err.Error(), "set FANFOLD_DATA, for all workers, to a folder or bucket") {
 		t.Errorf("the job ended with %v", err)
-	}
-}
-
-func TestMapReduce_RemovesTheFilesOfOldJobs(t *testing.T) {
-	dir := store(t)
-	old, young := sdk.NewJobID(), sdk.NewJobID()
-	long := time.Now().Add(-8 * 24 * time.Hour)
-	id := ulid.MustParse(old)
-	if err := id.SetTime(ulid.Timestamp(long)); err != nil {
-		t.Fatal(err)
-	}
-	old = id.String()
-	for _, job := range []string{old, young} {
-		path := filepath.Join(dir, "jobs", job, "only", "part-000-1")
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644), os.Chtimes(path, long, long)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	// The bubble's clock stands at the year 2000: real time is what files have.
-	c, err := sdktest.Start()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
-	c.StartWorker(sdk.WorkerConfig{}, words)
-	job, err := words.Submit(t.Context(), c.Client(), data.List("a"))
-	if err == nil {
-		_, err = job.Await(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	names := strings.Join(filesBelow(t, dir), " ")
-	if strings.Contains(names, old) || !strings.Contains(names, young) || !strings.Contains(names, job.ID()) {
-		t.Errorf("of the jobs %s (old), %s and %s there is %s", old, young, job.ID(), names)
 	}
 }

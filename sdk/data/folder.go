@@ -17,6 +17,9 @@ import (
 // with a dot, and is renamed.
 type folder string
 
+// unfinished is what the name of a file begins with until it is whole. The beginning of its later name follows.
+const unfinished = ".new-"
+
 func (f folder) path(name string) string { return filepath.Join(string(f), filepath.FromSlash(name)) }
 
 func (f folder) Create(_ context.Context, name string) (Writer, error) {
@@ -25,7 +28,7 @@ func (f folder) Create(_ context.Context, name string) (Writer, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	file, err := os.CreateTemp(dir, ".new-*")
+	file, err := os.CreateTemp(dir, fmt.Sprintf("%s%.40s-*", unfinished, filepath.Base(path)))
 	if err != nil {
 		return nil, err
 	}
@@ -100,20 +103,24 @@ type section struct {
 
 func (f folder) List(_ context.Context, prefix string) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		top := f.path(prefix)
-		if !strings.HasSuffix(prefix, "/") {
+		top := filepath.Clean(f.path(prefix))
+		if prefix != "" && !strings.HasSuffix(prefix, "/") {
 			top = filepath.Dir(top)
 		}
+		top += string(filepath.Separator) // it may be a link to a folder
 		err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
 			if errors.Is(err, fs.ErrNotExist) {
 				return nil
 			}
-			if err != nil || d.IsDir() {
+			if err != nil {
 				return err
 			}
 			rel, err := filepath.Rel(string(f), path)
 			name := filepath.ToSlash(rel)
-			if err != nil || !strings.HasPrefix(name, prefix) {
+			if err == nil && d.IsDir() && path != top && !strings.HasPrefix(name, prefix) {
+				return fs.SkipDir
+			}
+			if err != nil || d.IsDir() || !strings.HasPrefix(name, prefix) {
 				return err
 			}
 			info, err := d.Info()

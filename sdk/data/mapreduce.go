@@ -3,7 +3,9 @@ package data
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -72,19 +74,43 @@ func (r *Reduction[In, K, V, Out]) Reuse(reuse Reuse) *Reduction[In, K, V, Out] 
 	return p.declare(r.options)
 }
 
+// Partitions is the MapReduce with n reduce tasks, from 1 to 256, each of which makes one part of the table, and so one file of Write; a part without
+// rows is left out. By default there is one for small data, up to 8 from 2 MiB of mapped data on, and one for each 32 MiB, up to 64. The number of the
+// workers' declaration counts.
+func (r *Reduction[In, K, V, Out]) Partitions(n int) *Reduction[In, K, V, Out] {
+	if n < 1 || n > partitionsMax {
+		panic(fmt.Sprintf("data: %s: Partitions(%d) is not between 1 and %d", r.program.name, n, partitionsMax))
+	}
+	p := *r.program
+	p.partitions = n
+	return p.declare(r.options)
+}
+
+// MapWith is the MapReduce whose step "map" has the options of an sdk.Each, such as RunAll and MaxParallel. Its items are the splits of the input:
+// with Tolerate or Need, the table is made of those that have succeeded.
+func (r *Reduction[In, K, V, Out]) MapWith(opts ...sdk.EachOption) *Reduction[In, K, V, Out] {
+	p := *r.program
+	p.mapping = slices.Concat(p.mapping, opts)
+	return p.declare(r.options)
+}
+
+// withRetry puts the default before a user's options.
+func withRetry(opts []sdk.WorkflowOption) []sdk.WorkflowOption {
+	return append([]sdk.WorkflowOption{sdk.Retry(sdk.RetryPolicy{MaxAttempts: 10, First: time.Second, CrashLimit: 10})}, opts...)
+}
+
 func (p *program[In, K, V, Out]) declare(opts []sdk.WorkflowOption) *Reduction[In, K, V, Out] {
-	plan := sdk.NewTask(p.name+".plan", p.plan)
+	plan := sdk.NewTask(p.name+".plan", p.plan).WithChore(Sweeping)
 	each := sdk.NewTask(p.name+".map", p.mapSplit)
 	shuffle := sdk.NewTask(p.name+".shuffle", p.share)
 	reduce := sdk.NewTask(p.name+".reduce", p.reduceShare)
 	finish := sdk.NewTask(p.name+".finish", p.finish)
-	all := append([]sdk.WorkflowOption{sdk.Retry(sdk.RetryPolicy{MaxAttempts: 10, First: time.Second, CrashLimit: 10})}, opts...)
 	return &Reduction[In, K, V, Out]{program: p, options: opts, Workflow: sdk.NewWorkflow(p.name,
 		func(in sdk.Ref[Source[In]]) sdk.Ref[Table[K, Out]] {
 			splits := sdk.Then(in, plan, sdk.StepName("plan"))
-			runs := sdk.Each(splits, each, sdk.StepName("map"))
+			runs := sdk.Each(splits, each, append([]sdk.EachOption{sdk.StepName("map")}, p.mapping...)...)
 			shares := sdk.Then(runs, shuffle, sdk.StepName("shuffle"))
 			parts := sdk.Each(shares, reduce, sdk.StepName("reduce"))
 			return sdk.Then(parts, finish, sdk.StepName("finish"))
-		}, all...)}
+		}, withRetry(opts)...)}
 }

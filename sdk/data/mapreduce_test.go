@@ -110,7 +110,7 @@ func TestMapReduce_CountsWords(t *testing.T) {
 			if diff := cmp.Diff(twice, got); diff != "" {
 				t.Errorf("%.2000s", diff)
 			}
-			if left := filesBelow(t, dir); slices.ContainsFunc(left, func(name string) bool { return !strings.Contains(name, "/part-") }) {
+			if left := filesBelow(t, dir); slices.ContainsFunc(left, func(name string) bool { return !strings.Contains(name, "/part-") && !strings.Contains(name, "/held/") }) {
 				t.Errorf("the store has %q left", left)
 			}
 		})

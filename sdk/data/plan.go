@@ -7,7 +7,6 @@ import (
 	"hash/crc32"
 	"math/bits"
 	"strings"
-	"time"
 
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -32,6 +31,8 @@ const (
 	splitMax   = 32 << 20
 	bucketsMin = 64
 	splitsMax  = 256 // as long as the user has not chosen their size: so many files are merged at once
+	// partitionsMax is as many buckets as the first byte of a place can tell apart.
+	partitionsMax = 256
 	// pieceWeight is what one more file costs, in bytes, so that a million small files are not one split.
 	pieceWeight = 4 << 10
 )
@@ -195,6 +196,9 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 		return nil, err
 	}
 	w := work{Store: address, Dir: dirOf(ctx), Buckets: bucketsMin}
+	if n := p.partitions; n > 0 { // as many in each
+		w.Buckets = (bucketsMin + n - 1) / n * n
+	}
 	plan := keeper{name: w.temporary("plan-%x", sdk.Fence(ctx))}
 	if p.reuse != nil {
 		if _, err := OpenShelf(ctx, store, p.name, *p.reuse); err != nil {
@@ -219,13 +223,15 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 		}
 		splits[n] = split{Work: w, N: n, Pieces: doc}
 	}
+	if err := w.hold(ctx, store); err != nil {
+		return nil, fmt.Errorf("write to the store %s: %w", address, err)
+	}
 	if err := plan.write(ctx, store); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", address, err)
 	}
 	if err := write(ctx, store, w.temporary(marker), []byte(sdk.Info(ctx).Workflow+"\n"), true); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", address, err)
 	}
-	sweep(ctx, store, time.Now())
 	sdk.Log(ctx).Info("planned", "splits", len(splits), "store", address)
 	return splits, nil
 }
@@ -240,7 +246,7 @@ func dirOf(ctx context.Context) string {
 	if i := strings.LastIndexByte(info.Step, '/'); i >= 0 {
 		name = fmt.Sprintf("%08x", crc32.Checksum([]byte(info.Step[:i]), castagnoli))
 	}
-	return "jobs/" + info.Job + "/" + name + "/"
+	return jobsFolder + info.Job + "/" + name + "/"
 }
 
 // open opens the store, and finds out whether it is the right one.
@@ -249,12 +255,14 @@ func (w work) open(ctx context.Context) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	file, err := store.Read(ctx, w.temporary(marker), 0, -1)
-	if err != nil {
+	if err := exists(ctx, store, w.temporary(marker)); err != nil {
 		return nil, fmt.Errorf("worker %s does not find this job's data in the store %s: set %s, for all workers, to a folder or bucket that all of them reach: %w",
 			sdk.Info(ctx).Worker, cmp.Or(w.Store, "?"), AddressVariable, err)
 	}
-	return store, file.Close()
+	if owner, _ := ownerOf(w.Dir); owner != sdk.Info(ctx).Job { // this is a fork, which goes on with the files of another job
+		err = w.hold(ctx, store)
+	}
+	return store, err
 }
 
 // temporary names a file that goes with the end of the MapReduce.

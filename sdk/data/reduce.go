@@ -63,7 +63,12 @@ func (p *program[In, K, V, Out]) share(ctx context.Context, runs []run) ([]share
 	var shares []share
 	from, size := 0, int64(0)
 	for bucket := range sizes {
-		if size += sizes[bucket]; size >= enough || bucket == len(sizes)-1 {
+		size += sizes[bucket]
+		full := size >= enough
+		if p.partitions > 0 {
+			full = (bucket+1)*p.partitions >= (len(shares)+1)*len(sizes)
+		}
+		if full || bucket == len(sizes)-1 {
 			shares = append(shares, share{Work: w, From: from, To: bucket + 1, Runs: doc})
 			from, size = bucket+1, 0
 		}

@@ -57,12 +57,17 @@ func List[T any](items ...T) Source[T] {
 }
 
 func source[In any](format, pattern string) Source[In] {
-	if !strings.Contains(pattern, "://") {
-		if path, err := filepath.Abs(pattern); err == nil { // else the folder we are in is gone: the plan says what it does not find
-			pattern = path
+	return Source[In]{Inputs: []Input{{Format: format, Pattern: absolute(cmp.Or(pattern, "."))}}}
+}
+
+// absolute is a path as workers need it.
+func absolute(path string) string {
+	if path != "" && !strings.Contains(path, "://") {
+		if whole, err := filepath.Abs(path); err == nil { // else the folder we are in is gone: a task says what it does not find
+			return whole
 		}
 	}
-	return Source[In]{Inputs: []Input{{Format: format, Pattern: pattern}}}
+	return path
 }
 
 // And yields the records of both.

@@ -14,7 +14,7 @@ import (
 )
 
 // Table is the result of a MapReduce: rows of keys and values in files of the store. The value itself is small, and can be
-// passed on, stored and read again by any program that reaches the store.
+// passed on, stored and read again by any program that reaches the store, for as long as the cluster has its job.
 type Table[K cmp.Ordered, V any] struct{ Stored }
 
 // Stored says where the rows of a table are.
@@ -46,7 +46,7 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 				err = errors.Join(keys.read(c.key, &row.Key), values.read(c.value, &row.Value))
 			}
 			if errors.Is(err, fs.ErrNotExist) {
-				err = fmt.Errorf("the store %s of this table is not reached from here, or its files are gone: they are kept for a week: %w", t.Store, err)
+				err = fmt.Errorf("the store %s of this table is not reached from here, or its files are gone: they go with their job, which sdk.Retain keeps longer: %w", t.Store, err)
 			}
 			if err != nil {
 				yield(Row[K, V]{}, fmt.Errorf("read table: %w", err))
@@ -64,12 +64,12 @@ func (t Table[K, V]) Source() Source[Row[K, V]] {
 	return Source[Row[K, V]]{Inputs: []Input{{Format: "table", Table: &t.Stored}}}
 }
 
-// Remove removes the table's files. Without it they go a week after they were written.
+// Remove removes the table's files, whoever needs them. Without it they go with the last job that has the table.
 func (t Table[K, V]) Remove(ctx context.Context) error {
 	if t.Dir == "" {
 		return nil
 	}
-	if !strings.HasPrefix(t.Dir, "jobs/") {
+	if !strings.HasPrefix(t.Dir, jobsFolder) {
 		return fmt.Errorf("%q is no folder of a job: this is no table that a MapReduce has made", t.Dir)
 	}
 	store, err := openStore(t.Store)

@@ -4,7 +4,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -32,12 +31,13 @@ func in(t *testing.T, files map[string]string) string {
 
 func TestWords(t *testing.T) {
 	dir := in(t, map[string]string{"a.txt": "to be or not\nto be that is to be\n"})
-	var out strings.Builder
-	if err := printMost(t.Context(), &out, sdktest.Run(t, Words, data.Lines(dir)), 2); err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff("       3 be\n       3 to\n", out.String()); diff != "" {
+	top := sdktest.Run(t, TopWords, data.Lines(dir))
+	if diff := cmp.Diff([]data.Row[string, int]{{Key: "be", Value: 3}, {Key: "to", Value: 3}, {Key: "is", Value: 1}}, top[:3]); diff != "" {
 		t.Error(diff)
+	}
+	files := sdktest.Run(t, WordFiles, data.Lines(dir).To(t.TempDir()))
+	if text, err := files[0].Bytes(t.Context()); string(text) != "key,value\nbe,3\nis,1\nnot,1\nor,1\nthat,1\nto,3\n" {
+		t.Errorf("the file has %q, %v", text, err)
 	}
 }
 

@@ -1,7 +1,8 @@
-// Command data has map-reduce programs over files: a word count, a sort, a join of two CSV files, and PageRank over the imports of
+// Command data has map-reduce programs over files: a word count (its top ten, or CSV files), a sort, a join of two CSV files, and PageRank over the imports of
 // a Go source tree. It is worker and submitter in one process: start `fanfold dev`, then
 //
 //	go run ./docs/examples/data words 'books/**/*.txt'
+//	go run ./docs/examples/data words 'books/**/*.txt' counts/
 //	go run ./docs/examples/data sort access.log
 //	go run ./docs/examples/data join customers.csv orders.csv
 //	go run ./docs/examples/data pagerank "$(go env GOROOT)/src"
@@ -9,13 +10,11 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"log"
 	"os"
-	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -41,7 +40,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	working, stop := context.WithCancel(ctx)
 	defer stop()
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{})
-	worker.Register(Words, Lines, Revenue, PageRank)
+	worker.Register(TopWords, WordFiles, Lines, Revenue, PageRank)
 	go func() {
 		if err := worker.Run(working); err != nil {
 			log.Fatal(err)
@@ -49,11 +48,17 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	}()
 	switch {
 	case len(args) == 2 && args[0] == "words":
-		counts, err := await(ctx, client, Words, data.Lines(args[1]))
-		if err != nil {
-			return err
+		top, err := await(ctx, client, TopWords, data.Lines(args[1]))
+		for _, row := range top {
+			fmt.Fprintf(out, "%8d %s\n", row.Value, row.Key)
 		}
-		return printMost(ctx, out, counts, 10)
+		return err
+	case len(args) == 3 && args[0] == "words":
+		files, err := await(ctx, client, WordFiles, data.Lines(args[1]).To(args[2]))
+		for _, file := range files {
+			fmt.Fprintln(out, file.Path)
+		}
+		return err
 	case len(args) == 2 && args[0] == "sort":
 		lines, err := await(ctx, client, Lines, data.Lines(args[1]))
 		if err != nil {
@@ -94,19 +99,4 @@ func await[In, Out any](ctx context.Context, client *sdk.Client, w sdk.Submittab
 		return out, err
 	}
 	return job.Await(ctx)
-}
-
-// most is the n rows with the highest values.
-func most[V any, N cmp.Ordered](ctx context.Context, table data.Table[string, V], n int, value func(V) N) (top []data.Row[string, V], _ error) {
-	for row, err := range table.All(ctx) {
-		if err != nil {
-			return nil, err
-		}
-		if len(top) == n && value(top[n-1].Value) >= value(row.Value) {
-			continue
-		}
-		top = append(top[:min(len(top), n-1)], row)
-		slices.SortStableFunc(top, func(a, b data.Row[string, V]) int { return cmp.Compare(value(b.Value), value(a.Value)) })
-	}
-	return top, nil
 }

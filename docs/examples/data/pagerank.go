@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"go/parser"
@@ -83,7 +84,7 @@ var PageRank = sdk.NewWorkflow("pagerank", func(files sdk.Ref[data.Source[data.F
 })
 
 func printRanks(ctx context.Context, out io.Writer, pages data.Table[string, Page], n int) error {
-	top, err := most(ctx, pages, n, func(p Page) float64 { return p.Rank })
+	top, err := pages.Top(ctx, n, func(a, b Page) int { return cmp.Compare(a.Rank, b.Rank) })
 	for _, row := range top {
 		fmt.Fprintf(out, "%8.2f %s\n", row.Value.Rank, row.Key)
 	}

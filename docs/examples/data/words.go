@@ -1,12 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"fmt"
-	"io"
 	"iter"
 	"strings"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -25,10 +25,14 @@ var Words = data.MapReduce("words",
 		return n, nil
 	}).Combine(func(a, b int) int { return a + b })
 
-func printMost(ctx context.Context, out io.Writer, counts data.Table[string, int], n int) error {
-	top, err := most(ctx, counts, n, func(count int) int { return count })
-	for _, row := range top {
-		fmt.Fprintf(out, "%8d %s\n", row.Value, row.Key)
-	}
-	return err
-}
+// WordFiles leaves the counts in a folder or bucket.
+var WordFiles = Words.Written(data.AsCSV)
+
+var topTen = sdk.NewTask("top-ten", func(ctx context.Context, counts data.Table[string, int]) ([]data.Row[string, int], error) {
+	return counts.Top(ctx, 10, cmp.Compare)
+})
+
+// TopWords has the ten most frequent words as its result.
+var TopWords = sdk.NewWorkflow("top-words", func(text sdk.Ref[data.Source[string]]) sdk.Ref[[]data.Row[string, int]] {
+	return sdk.Then(sdk.Then(text, Words), topTen)
+})

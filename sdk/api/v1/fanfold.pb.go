@@ -5726,7 +5726,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xf35\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xbd6\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -5817,6 +5817,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eReplayDelivery\x12!.fanfold.v1.ReplayDeliveryRequest\x1a\".fanfold.v1.ReplayDeliveryResponse\x12E\n" +
 	"\bSaveTask\x12\x1b.fanfold.v1.SaveTaskRequest\x1a\x1c.fanfold.v1.SaveTaskResponse\x12B\n" +
 	"\aTellJob\x12\x1a.fanfold.v1.TellJobRequest\x1a\x1b.fanfold.v1.TellJobResponse\x12H\n" +
+	"\tKnownJobs\x12\x1c.fanfold.v1.KnownJobsRequest\x1a\x1d.fanfold.v1.KnownJobsResponse\x12H\n" +
 	"\tListShown\x12\x1c.fanfold.v1.ListShownRequest\x1a\x1d.fanfold.v1.ListShownResponse\x12H\n" +
 	"\tListSaved\x12\x1c.fanfold.v1.ListSavedRequest\x1a\x1d.fanfold.v1.ListSavedResponse\x12E\n" +
 	"\bListLogs\x12\x1b.fanfold.v1.ListLogsRequest\x1a\x1c.fanfold.v1.ListLogsResponse\x12N\n" +
@@ -5979,83 +5980,85 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*ReplayDeliveryRequest)(nil),      // 131: fanfold.v1.ReplayDeliveryRequest
 	(*SaveTaskRequest)(nil),            // 132: fanfold.v1.SaveTaskRequest
 	(*TellJobRequest)(nil),             // 133: fanfold.v1.TellJobRequest
-	(*ListShownRequest)(nil),           // 134: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 135: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 136: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 137: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 138: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 139: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 140: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 141: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 142: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 143: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 144: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 145: fanfold.v1.DeleteNamespaceRequest
-	(*PauseJobResponse)(nil),           // 146: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 147: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 148: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 149: fanfold.v1.ForkJobResponse
-	(*BindJobResponse)(nil),            // 150: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 151: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 152: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 153: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 154: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 155: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 156: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 157: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 158: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 159: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 160: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 161: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 162: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 163: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 164: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 165: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 166: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 167: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 168: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 169: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 170: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 171: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 172: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 173: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 174: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 175: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 176: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 177: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 178: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 179: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 180: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 181: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 182: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 183: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 184: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 185: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 186: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 187: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 188: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 189: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 190: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 191: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 192: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 193: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 194: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 195: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 196: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 197: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 198: fanfold.v1.TellJobResponse
-	(*ListShownResponse)(nil),          // 199: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 200: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 201: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 202: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 203: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 204: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 205: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 206: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 207: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 208: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 209: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 210: fanfold.v1.DeleteNamespaceResponse
+	(*KnownJobsRequest)(nil),           // 134: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 135: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 136: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 137: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 138: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 139: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 140: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 141: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 142: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 143: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 144: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 145: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 146: fanfold.v1.DeleteNamespaceRequest
+	(*PauseJobResponse)(nil),           // 147: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 148: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 149: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 150: fanfold.v1.ForkJobResponse
+	(*BindJobResponse)(nil),            // 151: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 152: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 153: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 154: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 155: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 156: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 157: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 158: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 159: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 160: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 161: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 162: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 163: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 164: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 165: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 166: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 167: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 168: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 169: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 170: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 171: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 172: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 173: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 174: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 175: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 176: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 177: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 178: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 179: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 180: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 181: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 182: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 183: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 184: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 185: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 186: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 187: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 188: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 189: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 190: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 191: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 192: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 193: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 194: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 195: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 196: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 197: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 198: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 199: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 200: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 201: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 202: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 203: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 204: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 205: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 206: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 207: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 208: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 209: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 210: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 211: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 212: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	71,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -6203,108 +6206,110 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	131, // 142: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
 	132, // 143: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
 	133, // 144: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	134, // 145: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	135, // 146: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	136, // 147: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	137, // 148: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	138, // 149: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	139, // 150: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	140, // 151: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	141, // 152: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	142, // 153: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	143, // 154: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	144, // 155: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	145, // 156: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 157: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 158: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	4,   // 159: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	8,   // 160: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	13,  // 161: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	15,  // 162: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	18,  // 163: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	20,  // 164: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	22,  // 165: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	24,  // 166: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	146, // 167: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	147, // 168: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	148, // 169: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	149, // 170: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	150, // 171: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	151, // 172: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	152, // 173: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	153, // 174: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	154, // 175: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	155, // 176: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	26,  // 177: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	28,  // 178: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	30,  // 179: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	39,  // 180: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 181: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	48,  // 182: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	50,  // 183: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	54,  // 184: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	56,  // 185: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	58,  // 186: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	60,  // 187: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	62,  // 188: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	64,  // 189: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	156, // 190: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	157, // 191: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	158, // 192: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	159, // 193: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	160, // 194: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	161, // 195: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	162, // 196: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	163, // 197: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	164, // 198: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	165, // 199: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	166, // 200: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	167, // 201: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	168, // 202: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	169, // 203: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	170, // 204: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	171, // 205: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	172, // 206: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	173, // 207: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	174, // 208: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	175, // 209: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	176, // 210: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	177, // 211: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	178, // 212: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	179, // 213: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	180, // 214: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	181, // 215: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	182, // 216: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	183, // 217: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	184, // 218: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	185, // 219: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	186, // 220: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	187, // 221: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	188, // 222: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	189, // 223: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	190, // 224: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	191, // 225: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	192, // 226: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	193, // 227: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	194, // 228: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	195, // 229: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	196, // 230: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	197, // 231: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	198, // 232: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	199, // 233: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	200, // 234: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	201, // 235: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	202, // 236: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	203, // 237: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	204, // 238: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	205, // 239: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	206, // 240: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	207, // 241: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	208, // 242: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	209, // 243: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	210, // 244: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	157, // [157:245] is the sub-list for method output_type
-	69,  // [69:157] is the sub-list for method input_type
+	134, // 145: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	135, // 146: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	136, // 147: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	137, // 148: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	138, // 149: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	139, // 150: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	140, // 151: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	141, // 152: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	142, // 153: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	143, // 154: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	144, // 155: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	145, // 156: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	146, // 157: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 158: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 159: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	4,   // 160: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	8,   // 161: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	13,  // 162: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	15,  // 163: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	18,  // 164: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	20,  // 165: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	22,  // 166: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	24,  // 167: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	147, // 168: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	148, // 169: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	149, // 170: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	150, // 171: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	151, // 172: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	152, // 173: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	153, // 174: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	154, // 175: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	155, // 176: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	156, // 177: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	26,  // 178: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	28,  // 179: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	30,  // 180: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	39,  // 181: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 182: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	48,  // 183: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	50,  // 184: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	54,  // 185: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	56,  // 186: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	58,  // 187: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	60,  // 188: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	62,  // 189: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	64,  // 190: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	157, // 191: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	158, // 192: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	159, // 193: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	160, // 194: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	161, // 195: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	162, // 196: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	163, // 197: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	164, // 198: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	165, // 199: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	166, // 200: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	167, // 201: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	168, // 202: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	169, // 203: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	170, // 204: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	171, // 205: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	172, // 206: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	173, // 207: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	174, // 208: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	175, // 209: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	176, // 210: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	177, // 211: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	178, // 212: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	179, // 213: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	180, // 214: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	181, // 215: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	182, // 216: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	183, // 217: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	184, // 218: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	185, // 219: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	186, // 220: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	187, // 221: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	188, // 222: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	189, // 223: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	190, // 224: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	191, // 225: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	192, // 226: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	193, // 227: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	194, // 228: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	195, // 229: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	196, // 230: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	197, // 231: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	198, // 232: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	199, // 233: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	200, // 234: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	201, // 235: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	202, // 236: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	203, // 237: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	204, // 238: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	205, // 239: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	206, // 240: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	207, // 241: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	208, // 242: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	209, // 243: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	210, // 244: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	211, // 245: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	212, // 246: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	158, // [158:247] is the sub-list for method output_type
+	69,  // [69:158] is the sub-list for method input_type
 	69,  // [69:69] is the sub-list for extension type_name
 	69,  // [69:69] is the sub-list for extension extendee
 	0,   // [0:69] is the sub-list for field type_name

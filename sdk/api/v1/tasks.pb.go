@@ -1449,6 +1449,170 @@ func (x *Shown) GetValue() []byte {
 	return nil
 }
 
+type KnownJobsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Ids           []string               `protobuf:"bytes,2,rep,name=ids,proto3" json:"ids,omitempty"` // at most 1,000
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KnownJobsRequest) Reset() {
+	*x = KnownJobsRequest{}
+	mi := &file_v1_tasks_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KnownJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KnownJobsRequest) ProtoMessage() {}
+
+func (x *KnownJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_tasks_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KnownJobsRequest.ProtoReflect.Descriptor instead.
+func (*KnownJobsRequest) Descriptor() ([]byte, []int) {
+	return file_v1_tasks_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *KnownJobsRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *KnownJobsRequest) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+type KnownJobsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // who says so
+	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Jobs          []*KnownJob            `protobuf:"bytes,3,rep,name=jobs,proto3" json:"jobs,omitempty"` // those that it has, ended or not
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KnownJobsResponse) Reset() {
+	*x = KnownJobsResponse{}
+	mi := &file_v1_tasks_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KnownJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KnownJobsResponse) ProtoMessage() {}
+
+func (x *KnownJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_tasks_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KnownJobsResponse.ProtoReflect.Descriptor instead.
+func (*KnownJobsResponse) Descriptor() ([]byte, []int) {
+	return file_v1_tasks_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *KnownJobsResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *KnownJobsResponse) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *KnownJobsResponse) GetJobs() []*KnownJob {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+type KnownJob struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	PartOf        string                 `protobuf:"bytes,2,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"` // the job of which it is a step
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KnownJob) Reset() {
+	*x = KnownJob{}
+	mi := &file_v1_tasks_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KnownJob) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KnownJob) ProtoMessage() {}
+
+func (x *KnownJob) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_tasks_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KnownJob.ProtoReflect.Descriptor instead.
+func (*KnownJob) Descriptor() ([]byte, []int) {
+	return file_v1_tasks_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *KnownJob) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *KnownJob) GetPartOf() string {
+	if x != nil {
+		return x.PartOf
+	}
+	return ""
+}
+
 var File_v1_tasks_proto protoreflect.FileDescriptor
 
 const file_v1_tasks_proto_rawDesc = "" +
@@ -1578,7 +1742,18 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"\x05Shown\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\fR\x05valueB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
+	"\x05value\x18\x03 \x01(\fR\x05value\"B\n" +
+	"\x10KnownJobsRequest\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x10\n" +
+	"\x03ids\x18\x02 \x03(\tR\x03ids\"z\n" +
+	"\x11KnownJobsResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12(\n" +
+	"\x04jobs\x18\x03 \x03(\v2\x14.fanfold.v1.KnownJobR\x04jobs\"3\n" +
+	"\bKnownJob\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x17\n" +
+	"\apart_of\x18\x02 \x01(\tR\x06partOfB-Z+github.com/fanfold/fanfold/sdk/api/v1;apiv1b\x06proto3"
 
 var (
 	file_v1_tasks_proto_rawDescOnce sync.Once
@@ -1592,7 +1767,7 @@ func file_v1_tasks_proto_rawDescGZIP() []byte {
 	return file_v1_tasks_proto_rawDescData
 }
 
-var file_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_v1_tasks_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_v1_tasks_proto_goTypes = []any{
 	(*Fence)(nil),               // 0: fanfold.v1.Fence
 	(*Progress)(nil),            // 1: fanfold.v1.Progress
@@ -1613,8 +1788,11 @@ var file_v1_tasks_proto_goTypes = []any{
 	(*ListShownRequest)(nil),    // 16: fanfold.v1.ListShownRequest
 	(*ListShownResponse)(nil),   // 17: fanfold.v1.ListShownResponse
 	(*Shown)(nil),               // 18: fanfold.v1.Shown
-	nil,                         // 19: fanfold.v1.TellJobRequest.AttributesEntry
-	(Consistency)(0),            // 20: fanfold.v1.Consistency
+	(*KnownJobsRequest)(nil),    // 19: fanfold.v1.KnownJobsRequest
+	(*KnownJobsResponse)(nil),   // 20: fanfold.v1.KnownJobsResponse
+	(*KnownJob)(nil),            // 21: fanfold.v1.KnownJob
+	nil,                         // 22: fanfold.v1.TellJobRequest.AttributesEntry
+	(Consistency)(0),            // 23: fanfold.v1.Consistency
 }
 var file_v1_tasks_proto_depIdxs = []int32{
 	0,  // 0: fanfold.v1.Progress.fence:type_name -> fanfold.v1.Fence
@@ -1625,14 +1803,15 @@ var file_v1_tasks_proto_depIdxs = []int32{
 	0,  // 5: fanfold.v1.Reason.fence:type_name -> fanfold.v1.Fence
 	1,  // 6: fanfold.v1.Reason.progress:type_name -> fanfold.v1.Progress
 	0,  // 7: fanfold.v1.TellJobRequest.fence:type_name -> fanfold.v1.Fence
-	19, // 8: fanfold.v1.TellJobRequest.attributes:type_name -> fanfold.v1.TellJobRequest.AttributesEntry
-	20, // 9: fanfold.v1.ListShownRequest.consistency:type_name -> fanfold.v1.Consistency
+	22, // 8: fanfold.v1.TellJobRequest.attributes:type_name -> fanfold.v1.TellJobRequest.AttributesEntry
+	23, // 9: fanfold.v1.ListShownRequest.consistency:type_name -> fanfold.v1.Consistency
 	18, // 10: fanfold.v1.ListShownResponse.shown:type_name -> fanfold.v1.Shown
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	21, // 11: fanfold.v1.KnownJobsResponse.jobs:type_name -> fanfold.v1.KnownJob
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_v1_tasks_proto_init() }
@@ -1649,7 +1828,7 @@ func file_v1_tasks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_tasks_proto_rawDesc), len(file_v1_tasks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

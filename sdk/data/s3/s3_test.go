@@ -183,6 +183,9 @@ func TestMapReduce_FromABucketIntoABucket(t *testing.T) {
 	if err := table.Remove(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	if err := errors.Join(job.Purge(t.Context()), data.Sweep(t.Context(), cluster.Client())); err != nil {
+		t.Fatal(err)
+	}
 	if len(f.objects) != 3 {
 		t.Errorf("%d objects are left", len(f.objects))
 	}

@@ -194,6 +194,8 @@ const (
 	FanfoldSaveTaskProcedure = "/fanfold.v1.Fanfold/SaveTask"
 	// FanfoldTellJobProcedure is the fully-qualified name of the Fanfold's TellJob RPC.
 	FanfoldTellJobProcedure = "/fanfold.v1.Fanfold/TellJob"
+	// FanfoldKnownJobsProcedure is the fully-qualified name of the Fanfold's KnownJobs RPC.
+	FanfoldKnownJobsProcedure = "/fanfold.v1.Fanfold/KnownJobs"
 	// FanfoldListShownProcedure is the fully-qualified name of the Fanfold's ListShown RPC.
 	FanfoldListShownProcedure = "/fanfold.v1.Fanfold/ListShown"
 	// FanfoldListSavedProcedure is the fully-qualified name of the Fanfold's ListSaved RPC.
@@ -355,6 +357,8 @@ type FanfoldClient interface {
 	SaveTask(context.Context, *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error)
 	// TellJob keeps what a running task says of its job: attributes that it is found by, and what it shows to those who follow it.
 	TellJob(context.Context, *connect.Request[v1.TellJobRequest]) (*connect.Response[v1.TellJobResponse], error)
+	// KnownJobs says which of some jobs a namespace has, for who keeps files for as long as their job is there.
+	KnownJobs(context.Context, *connect.Request[v1.KnownJobsRequest]) (*connect.Response[v1.KnownJobsResponse], error)
 	// ListShown reads what a job shows.
 	ListShown(context.Context, *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error)
 	// ListSaved reads the checkpoints of a task that is not done.
@@ -848,6 +852,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(fanfoldMethods.ByName("TellJob")),
 			connect.WithClientOptions(opts...),
 		),
+		knownJobs: connect.NewClient[v1.KnownJobsRequest, v1.KnownJobsResponse](
+			httpClient,
+			baseURL+FanfoldKnownJobsProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("KnownJobs")),
+			connect.WithClientOptions(opts...),
+		),
 		listShown: connect.NewClient[v1.ListShownRequest, v1.ListShownResponse](
 			httpClient,
 			baseURL+FanfoldListShownProcedure,
@@ -1001,6 +1011,7 @@ type fanfoldClient struct {
 	replayDelivery     *connect.Client[v1.ReplayDeliveryRequest, v1.ReplayDeliveryResponse]
 	saveTask           *connect.Client[v1.SaveTaskRequest, v1.SaveTaskResponse]
 	tellJob            *connect.Client[v1.TellJobRequest, v1.TellJobResponse]
+	knownJobs          *connect.Client[v1.KnownJobsRequest, v1.KnownJobsResponse]
 	listShown          *connect.Client[v1.ListShownRequest, v1.ListShownResponse]
 	listSaved          *connect.Client[v1.ListSavedRequest, v1.ListSavedResponse]
 	listLogs           *connect.Client[v1.ListLogsRequest, v1.ListLogsResponse]
@@ -1395,6 +1406,11 @@ func (c *fanfoldClient) TellJob(ctx context.Context, req *connect.Request[v1.Tel
 	return c.tellJob.CallUnary(ctx, req)
 }
 
+// KnownJobs calls fanfold.v1.Fanfold.KnownJobs.
+func (c *fanfoldClient) KnownJobs(ctx context.Context, req *connect.Request[v1.KnownJobsRequest]) (*connect.Response[v1.KnownJobsResponse], error) {
+	return c.knownJobs.CallUnary(ctx, req)
+}
+
 // ListShown calls fanfold.v1.Fanfold.ListShown.
 func (c *fanfoldClient) ListShown(ctx context.Context, req *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error) {
 	return c.listShown.CallUnary(ctx, req)
@@ -1590,6 +1606,8 @@ type FanfoldHandler interface {
 	SaveTask(context.Context, *connect.Request[v1.SaveTaskRequest]) (*connect.Response[v1.SaveTaskResponse], error)
 	// TellJob keeps what a running task says of its job: attributes that it is found by, and what it shows to those who follow it.
 	TellJob(context.Context, *connect.Request[v1.TellJobRequest]) (*connect.Response[v1.TellJobResponse], error)
+	// KnownJobs says which of some jobs a namespace has, for who keeps files for as long as their job is there.
+	KnownJobs(context.Context, *connect.Request[v1.KnownJobsRequest]) (*connect.Response[v1.KnownJobsResponse], error)
 	// ListShown reads what a job shows.
 	ListShown(context.Context, *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error)
 	// ListSaved reads the checkpoints of a task that is not done.
@@ -2079,6 +2097,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("TellJob")),
 		connect.WithHandlerOptions(opts...),
 	)
+	fanfoldKnownJobsHandler := connect.NewUnaryHandler(
+		FanfoldKnownJobsProcedure,
+		svc.KnownJobs,
+		connect.WithSchema(fanfoldMethods.ByName("KnownJobs")),
+		connect.WithHandlerOptions(opts...),
+	)
 	fanfoldListShownHandler := connect.NewUnaryHandler(
 		FanfoldListShownProcedure,
 		svc.ListShown,
@@ -2305,6 +2329,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldSaveTaskHandler.ServeHTTP(w, r)
 		case FanfoldTellJobProcedure:
 			fanfoldTellJobHandler.ServeHTTP(w, r)
+		case FanfoldKnownJobsProcedure:
+			fanfoldKnownJobsHandler.ServeHTTP(w, r)
 		case FanfoldListShownProcedure:
 			fanfoldListShownHandler.ServeHTTP(w, r)
 		case FanfoldListSavedProcedure:
@@ -2640,6 +2666,10 @@ func (UnimplementedFanfoldHandler) SaveTask(context.Context, *connect.Request[v1
 
 func (UnimplementedFanfoldHandler) TellJob(context.Context, *connect.Request[v1.TellJobRequest]) (*connect.Response[v1.TellJobResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.TellJob is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) KnownJobs(context.Context, *connect.Request[v1.KnownJobsRequest]) (*connect.Response[v1.KnownJobsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.KnownJobs is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) ListShown(context.Context, *connect.Request[v1.ListShownRequest]) (*connect.Response[v1.ListShownResponse], error) {

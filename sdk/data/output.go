@@ -1,0 +1,174 @@
+package data
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// complete is the empty file that says that all others are there. It has the name that Hadoop and Spark give it.
+const complete = "_SUCCESS"
+
+// Write writes a file for each partition of the table into a folder, or below s3://bucket/folder: part-00000.csv and so on, each in key order, and
+// those of a Sort following each other. A table without rows is one file without rows. Each file appears whole, and _SUCCESS when all are there.
+// They replace the partition files of this layout that the folder had, so a second attempt leaves what one would; two tables at the same time need
+// two folders. The files are the caller's, and stay when the job goes. Reduction.Written has the workers do this, side by side.
+func (t Table[K, V]) Write(ctx context.Context, folder string, layout Layout) ([]File, error) {
+	o := output[K, V]{layout}
+	parts, err := o.begin(ctx, sdk.Pair[Table[K, V], string]{First: t, Second: absolute(folder)})
+	if err != nil {
+		return nil, err
+	}
+	files := make([]File, len(parts))
+	for i := range parts {
+		if files[i], err = o.write(ctx, parts[i]); err != nil {
+			return nil, err
+		}
+	}
+	return o.end(ctx, sdk.Pair[[]File, string]{First: files, Second: parts[0].Folder})
+}
+
+// Route is a Source, and where the files go that are made of it.
+type Route[In any] struct {
+	From Source[In] `json:"from"`
+	To   string     `json:"to"`
+}
+
+// To is the input of what Reduction.Written makes. The folder is relative to where the program runs that submits, and all workers must reach it
+// under the same path; or it is s3://bucket/folder.
+func (s Source[In]) To(folder string) Route[In] { return Route[In]{s, absolute(folder)} }
+
+// Written declares a workflow that runs the MapReduce and then does what Table.Write does, with a task for each partition. Its name is that of the
+// MapReduce with the layout, as words.csv. Mistakes panic as in sdk.NewWorkflow.
+func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In], []File] {
+	if err := layout.check(); err != nil {
+		panic("data: " + r.Name() + ": " + err.Error())
+	}
+	name, o := r.Name()+"."+string(layout), output[K, Out]{layout}
+	return sdk.NewWorkflow(name, func(in sdk.Ref[Route[In]]) sdk.Ref[[]File] {
+		folder := sdk.Pick(in, func(r *Route[In]) *string { return &r.To })
+		table := sdk.Then(sdk.Pick(in, func(r *Route[In]) *Source[In] { return &r.From }), r.Workflow)
+		parts := sdk.Then(sdk.Zip(table, folder), sdk.NewTask(name+".begin", o.begin), sdk.StepName("begin"))
+		files := sdk.Each(parts, sdk.NewTask(name+".write", o.write), sdk.StepName("write"))
+		return sdk.Then(sdk.Zip(files, folder), sdk.NewTask(name+".end", o.end), sdk.StepName("end"))
+	}, withRetry(r.options)...)
+}
+
+// output has the three steps from a table to files.
+type output[K cmp.Ordered, V any] struct{ layout Layout }
+
+// partition is the input of a task that writes a file.
+type partition struct {
+	Store   string `json:"store"`
+	Parts   []Part `json:"parts"` // one; none of a table without rows
+	Ordered bool   `json:"ordered,omitempty"`
+	Folder  string `json:"folder"`
+	Name    string `json:"name"`
+}
+
+func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
+
+func (o output[K, V]) begin(ctx context.Context, in sdk.Pair[Table[K, V], string]) ([]partition, error) {
+	t, folder := in.First, in.Second
+	if folder == "" {
+		return nil, sdk.Permanent(errors.New("no folder is named for the files"))
+	}
+	store, err := openStore(folder)
+	if err = cmp.Or(o.layout.check(), err); err != nil {
+		return nil, sdk.Permanent(err)
+	}
+	parts := make([]partition, max(1, len(t.Parts)))
+	for i := range parts {
+		parts[i] = partition{t.Store, t.Parts[i:min(i+1, len(t.Parts))], t.Ordered, folder, fmt.Sprintf("part-%05d.%s", i, o.layout)}
+	}
+	return parts, store.Remove(ctx, complete)
+}
+
+func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
+	store, err := openStore(p.Folder)
+	if err != nil {
+		return File{}, err
+	}
+	path := pathIn(p.Folder, p.Name)
+	file, err := store.Create(ctx, p.Name)
+	if err != nil {
+		return File{}, fmt.Errorf("write %s: %w", path, err)
+	}
+	defer file.Abort()
+	counted := &countedWriter{ctx: ctx, to: file}
+	to := bufio.NewWriterSize(counted, readSize)
+	write, at := rowWriter[K, V](to, o.layout), new(Row[K, V])
+	for row, err := range (Table[K, V]{Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered}}).All(ctx) {
+		if err != nil {
+			return File{}, err
+		}
+		*at = row
+		if err := write(at); counted.err != nil {
+			break
+		} else if err != nil {
+			return File{}, sdk.Permanent(fmt.Errorf("write %s: the row of key %.100q: %w", path, fmt.Sprint(row.Key), err))
+		}
+	}
+	if err = to.Flush(); err == nil {
+		err = file.Commit(true)
+	}
+	if err != nil {
+		return File{}, fmt.Errorf("write %s: %w", path, err)
+	}
+	return newFile(path, counted.size), nil
+}
+
+// countedWriter ends with a context, and tells a store that fails from a row that cannot be written.
+type countedWriter struct {
+	ctx  context.Context
+	to   Writer
+	size int64
+	err  error
+}
+
+func (w *countedWriter) Write(b []byte) (n int, _ error) {
+	if w.err = context.Cause(w.ctx); w.err == nil {
+		n, w.err = w.to.Write(b)
+	}
+	w.size += int64(n)
+	return n, w.err
+}
+
+// end sees that all files are there, and removes what an earlier table or a killed attempt has left.
+func (o output[K, V]) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]File, error) {
+	files, folder := in.First, in.Second
+	store, err := openStore(folder)
+	if err != nil {
+		return nil, err
+	}
+	missing := map[string]int64{}
+	for _, f := range files {
+		missing[f.Path] = f.Size
+	}
+	part := `part-\d{5}\.` + string(o.layout)
+	ours := regexp.MustCompile(`^(` + part + `|` + regexp.QuoteMeta(unfinished) + part + `-\d+)$`)
+	for _, prefix := range []string{"part-", unfinished} {
+		for e, err := range store.List(ctx, prefix) {
+			switch size, wanted := missing[pathIn(folder, e.Name)]; {
+			case err != nil:
+			case wanted && size == e.Size:
+				delete(missing, pathIn(folder, e.Name))
+			case !wanted && ours.MatchString(e.Name):
+				err = store.Remove(ctx, e.Name)
+			}
+			if err != nil {
+				return nil, err
+			}
+		}
+	}
+	if len(missing) > 0 {
+		return nil, fmt.Errorf("%d of %d files are not in %s as they were written: all workers have to share this folder, and no other job may write there", len(missing), len(files), folder)
+	}
+	return files, write(ctx, store, complete, nil, true)
+}

@@ -1,0 +1,100 @@
+package sdk
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"log/slog"
+	"reflect"
+	"sync"
+)
+
+// External is a value that stands for something outside the cluster, which has to stay for as long as a job has the value: a table of sdk/data is
+// one. It is looked for in what Submit and SubmitBatch are given, and in what tasks get and return, also within structs, lists, maps and pointers;
+// not within an interface, or a type that writes its own JSON.
+type External interface {
+	// KeepFor is told of a job of the client's namespace that has the value, maybe more than once. Its error is a warning in the log: a program
+	// may pass on what it cannot reach.
+	KeepFor(ctx context.Context, c *Client, job string) error
+}
+
+// keepExternals tells all that are in v of a job. v has been written as JSON or read from it, so it has no cycle.
+func keepExternals(ctx context.Context, c *Client, log *slog.Logger, job string, v any) {
+	eachExternal(reflect.ValueOf(v), func(e External) {
+		if err := e.KeepFor(ctx, c, job); err != nil {
+			log.Warn("what a value of this job stands for may be removed before the job is", "job", job, "error", err.Error())
+		}
+	})
+}
+
+// eachExternal finds the innermost ones: what is around them may have their method by embedding, and be nil.
+func eachExternal(v reflect.Value, found func(External)) {
+	if !hasExternal(v.Type()) {
+		return
+	}
+	innermost := true
+	for _, t := range innerTypes(v.Type()) {
+		innermost = innermost && !hasExternal(t)
+	}
+	switch kind := v.Kind(); {
+	case kind == reflect.Pointer && v.IsNil():
+	case innermost:
+		if v.CanInterface() {
+			found(v.Interface().(External))
+		}
+	case kind == reflect.Pointer:
+		eachExternal(v.Elem(), found)
+	case kind == reflect.Struct:
+		for i := range innerTypes(v.Type()) {
+			eachExternal(v.Field(i), found)
+		}
+	default:
+		for _, item := range v.Seq2() {
+			eachExternal(item, found)
+		}
+	}
+}
+
+// innerTypes yields the types that JSON finds within one; those of a struct with the numbers of their fields.
+func innerTypes(t reflect.Type) iter.Seq2[int, reflect.Type] {
+	return func(yield func(int, reflect.Type) bool) {
+		if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) {
+			return
+		}
+		switch t.Kind() {
+		case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+			yield(0, t.Elem())
+		case reflect.Struct:
+			for i := range t.NumField() {
+				if f := t.Field(i); (f.IsExported() || f.Anonymous) && f.Tag.Get("json") != "-" && !yield(i, f.Type) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// externalTypes remembers the answers of hasExternal, so that other values cost a look-up at most.
+var externalTypes sync.Map
+
+func hasExternal(t reflect.Type) bool {
+	has, ok := externalTypes.Load(t)
+	if !ok {
+		has = reachesExternal(t, map[reflect.Type]bool{})
+		externalTypes.Store(t, has)
+	}
+	return has.(bool)
+}
+
+func reachesExternal(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] || t.Kind() == reflect.Interface {
+		return false
+	}
+	seen[t] = true
+	for _, inner := range innerTypes(t) {
+		if reachesExternal(inner, seen) {
+			return true
+		}
+	}
+	return t.Implements(reflect.TypeFor[External]())
+}
