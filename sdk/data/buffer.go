@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/bits"
 	"os"
-	"slices"
 	"sync"
 
 	"github.com/cespare/xxhash/v2"
@@ -18,6 +17,9 @@ type division struct {
 	buckets int
 	bounds  [][]byte // ascending, one less than the buckets; nil: by hash
 }
+
+// hashed reports whether the prefix of a place begins with its bucket.
+func (d *division) hashed() bool { return d.bounds == nil && d.buckets > 1 }
 
 // place is where a record is in the buffer, and what sorting looks at first: the bucket, if it is by hash, and the
 // beginning of the key.
@@ -38,11 +40,12 @@ const (
 // nothing is copied.
 type buffer struct {
 	division
-	chunks [][]byte
-	held   int64 // bytes of the chunks
-	places []place
-	other  []place // for sorting
-	spills []*spill
+	chunks  [][]byte
+	held    int64 // bytes of the chunks
+	places  []place
+	other   []place // for sorting
+	spills  []*spill
+	fetched byte // so that the compiler keeps what fetch reads
 }
 
 var (
@@ -158,55 +161,21 @@ func sized(to []byte, start, size int) []byte {
 func (b *buffer) note(at uint32, size int) {
 	key := b.at(at, uint32(size))
 	p := place{prefix: prefixOf(key), key: at, keySize: uint32(size)}
-	if b.bounds == nil && b.buckets > 1 {
+	if b.hashed() {
 		bucket, _ := bits.Mul64(xxhash.Sum64(key), uint64(b.buckets))
 		p.prefix = bucket<<56 | p.prefix>>8
 	}
 	b.places = append(b.places, p)
 }
 
-// sort deals the places out by the first byte, which is often the bucket, and sorts each of these parts.
-func (b *buffer) sort() {
-	var ends [256]int
-	for _, p := range b.places {
-		ends[p.prefix>>56]++
-	}
-	sum := 0
-	for i, n := range ends {
-		ends[i] = sum
-		sum += n
-	}
-	b.other = slices.Grow(b.other[:0], sum)[:sum]
-	for _, p := range b.places {
-		first := p.prefix >> 56
-		b.other[ends[first]] = p
-		ends[first]++
-	}
-	b.places, b.other = b.other, b.places
-	compare := func(x, y place) int {
-		switch {
-		case x.prefix < y.prefix:
-			return -1
-		case x.prefix > y.prefix:
-			return 1
-		}
-		if order := bytes.Compare(b.at(x.key, x.keySize), b.at(y.key, y.keySize)); order != 0 {
-			return order
-		}
-		return int(x.key) - int(y.key) // as they came
-	}
-	start := 0
-	for _, end := range ends {
-		slices.SortFunc(b.places[start:end], compare)
-		start = end
-	}
-}
-
 // writeTo writes all records, sorted, in their buckets, and empties the buffer.
 func (b *buffer) writeTo(w *fileWriter) error {
 	b.sort()
 	bucket := 0
-	for _, p := range b.places {
+	for i, p := range b.places {
+		if i%fetchedAhead == 0 {
+			b.fetch(b.places[i:min(i+fetchedAhead, len(b.places))])
+		}
 		key := b.at(p.key, p.keySize)
 		for bucket < b.buckets-1 && b.after(bucket, p.prefix, key) {
 			bucket++
@@ -229,6 +198,21 @@ func (b *buffer) writeTo(w *fileWriter) error {
 	}
 	b.empty()
 	return nil
+}
+
+// fetchedAhead is how many records are fetched together.
+const fetchedAhead = 64
+
+// fetch brings the beginnings of records into the processor's cache. They lie all over the buffer: who copies one after the other waits for the
+// memory each time, and this loop waits for many at once.
+func (b *buffer) fetch(places []place) {
+	const cacheLine = 64
+	var sum byte
+	for _, p := range places {
+		chunk, at := b.chunks[p.key>>chunkBits], int(p.key&(chunkSize-1))
+		sum += chunk[at] + chunk[min(at+cacheLine, len(chunk)-1)]
+	}
+	b.fetched = sum
 }
 
 // after reports whether a key belongs behind the bucket.

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"io"
+	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -110,4 +112,49 @@ func TestMerger_OfAnyNumberOfFiles(t *testing.T) {
 			r.Fatalf("merged %q, want %q", got, want)
 		}
 	})
+}
+
+// TestBuffer_SortsKeysThatBeginAlike has enough of them to be dealt out, and zeros, which a prefix does not tell from the end of a key.
+func TestBuffer_SortsKeysThatBeginAlike(t *testing.T) {
+	keys, values := keyCodec[string](), valueCodec[int]()
+	random := rand.New(rand.NewPCG(1, 2))
+	for _, buckets := range []int{1, 3} {
+		b := newBuffer(division{buckets: buckets})
+		for i := range 20_000 {
+			key := strings.Repeat("k", []int{0, 5, 13, depthMax - 2, 2 * depthMax}[random.IntN(5)])
+			for range random.IntN(6) {
+				key += []string{"\x00", "\x01", "k", "\xff"}[random.IntN(4)]
+			}
+			if err := add(b, keys, values, &key, &i); err != nil {
+				t.Fatal(err)
+			}
+		}
+		want := slices.Clone(b.places)
+		slices.SortStableFunc(want, func(x, y place) int {
+			return cmp.Or(cmp.Compare(x.prefix>>56, y.prefix>>56), bytes.Compare(b.at(x.key, x.keySize), b.at(y.key, y.keySize)))
+		})
+		if b.sort(); !slices.Equal(b.places, want) {
+			t.Errorf("in %d buckets the order is not that of a stable sort", buckets)
+		}
+		b.free()
+	}
+}
+
+// TestSharing_ReadsWhatWasWritten, and leaves it alone when the next is read.
+func TestSharing_ReadsWhatWasWritten(t *testing.T) {
+	c := sharing(valueCodec[string]())
+	got := make([]string, 500)
+	want := func(i int) string { return strings.Repeat(strconv.Itoa(i), i%60) }
+	var block []byte
+	for i := range got {
+		block = append(block[:0], want(i)...)
+		if err := c.read(block, &got[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range got {
+		if got[i] != want(i) {
+			t.Fatalf("value %d is %q, want %q", i, got[i], want(i))
+		}
+	}
 }

@@ -112,6 +112,32 @@ func textCodec[T any]() codec[T] {
 	}
 }
 
+// sharedBytes is how much memory short strings share. One that a reducer keeps holds all of it.
+const sharedBytes = 1 << 10
+
+// sharing is a codec of values for one goroutine, which makes one allocation for many strings. To look up those that come again costs more than
+// to copy them.
+func sharing[V any](c codec[V]) codec[V] {
+	if t := reflect.TypeFor[V](); t.Kind() != reflect.String || speaks(t) {
+		return c
+	}
+	var room []byte
+	c.read = func(from []byte, v *V) error {
+		text := (*string)(unsafe.Pointer(v))
+		if len(from) == 0 || len(from) > sharedBytes/8 {
+			*text = string(from)
+			return nil
+		}
+		if len(from) > len(room) {
+			room = make([]byte, sharedBytes)
+		}
+		n := copy(room, from)
+		*text, room = unsafe.String(&room[0], n), room[n:]
+		return nil
+	}
+	return c
+}
+
 // textsCodec is for lists of strings: how many, then each with its size. No bytes at all are no list.
 func textsCodec[T any]() codec[T] {
 	return codec[T]{

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 
 	"github.com/klauspost/compress/s2"
 )
@@ -198,6 +199,9 @@ func prefixOf(key []byte) uint64 {
 	if len(key) >= 8 {
 		return binary.BigEndian.Uint64(key)
 	}
+	if cap(key) >= 8 { // what follows in its buffer is read, and dropped
+		return binary.BigEndian.Uint64(key[:8]) &^ (math.MaxUint64 >> (8 * len(key)))
+	}
 	var p uint64
 	for i, b := range key {
 		p |= uint64(b) << (56 - 8*i)
@@ -218,7 +222,7 @@ func (c *cursor) load() error {
 		return c.damaged("has a broken block at byte %d", c.at)
 	}
 	if cap(c.stored) < int(stored) {
-		c.stored = make([]byte, max(int(stored), blockSize))
+		c.stored = make([]byte, max(stored, min(2*stored, blockSize+blockSize/4)))
 	}
 	c.stored = c.stored[:stored]
 	if _, err := io.ReadFull(c.in, c.stored); err != nil {

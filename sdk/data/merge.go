@@ -59,17 +59,43 @@ func (m *merger) first() *cursor {
 
 // next drops the first record.
 func (m *merger) next() error {
-	winner := m.losers[0]
-	if err := m.cursors[winner].next(); err != nil {
-		return err
+	err := m.cursors[m.losers[0]].next()
+	if err == nil {
+		m.replay()
 	}
+	return err
+}
+
+// nextOf drops the first record, which has this key, and gives the one that follows if that has it too. As long as it is in the same file, it
+// would win all matches again.
+func (m *merger) nextOf(prefix uint64, key []byte) (*cursor, error) {
+	c := m.cursors[m.losers[0]]
+	if err := c.next(); err != nil {
+		return nil, err
+	}
+	if c.has(prefix, key) {
+		return c, nil
+	}
+	m.replay()
+	if c = m.cursors[m.losers[0]]; c.has(prefix, key) {
+		return c, nil
+	}
+	return nil, nil
+}
+
+func (c *cursor) has(prefix uint64, key []byte) bool {
+	return c.prefix == prefix && !c.done && len(c.key) == len(key) && (len(key) <= 8 || bytes.Equal(c.key, key))
+}
+
+// replay plays the matches of the file that has won last.
+func (m *merger) replay() {
+	winner := m.losers[0]
 	for node := (len(m.cursors) + winner) / 2; node > 0; node /= 2 {
 		if other := m.losers[node]; m.cursors[other].before(m.cursors[winner]) {
 			m.losers[node], winner = winner, other
 		}
 	}
 	m.losers[0] = winner
-	return nil
 }
 
 func (m *merger) close() (err error) {

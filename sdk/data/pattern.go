@@ -8,7 +8,10 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -44,8 +47,35 @@ func findAny(ctx context.Context, pattern string) ([]Entry, error) {
 		root = strings.Join(w.want[:fixed], "/") + "/" // the root itself is nothing and a slash
 	}
 	w.want = w.want[fixed:]
-	err = w.folder(filepath.FromSlash(root), nil)
-	return w.found, err
+	if err = w.folder(filepath.FromSlash(root), nil); err != nil {
+		return nil, err
+	}
+	return measure(ctx, w.found)
+}
+
+// measure finds the sizes and times of files, and drops what is none. It takes several at once, for all workers wait for the plan.
+func measure(ctx context.Context, found []Entry) ([]Entry, error) {
+	const hands, handful = 8, 256
+	var all errgroup.Group
+	for some := range slices.Chunk(found, max(handful, len(found)/hands+1)) {
+		all.Go(func() error {
+			for i := 0; i < len(some) && ctx.Err() == nil; i++ {
+				switch info, err := os.Stat(some[i].Name); { // of what a link points to
+				case err == nil && info.Mode().IsRegular():
+					some[i].Size, some[i].Changed = info.Size(), info.ModTime()
+				case err == nil, errors.Is(err, fs.ErrNotExist): // a dangling link, or it has just gone
+					some[i].Name = ""
+				default:
+					return err
+				}
+			}
+			return context.Cause(ctx)
+		})
+	}
+	if err := all.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(found, func(e Entry) bool { return e.Name == "" }), nil
 }
 
 // fixedPart is how many elements a pattern begins with that are names of folders.
@@ -75,27 +105,16 @@ func (w *walk) folder(dir string, below []string) error {
 	}
 	for _, e := range entries {
 		name := append(below[:len(below):len(below)], e.Name())
-		full := filepath.Join(dir, e.Name())
 		if e.IsDir() {
 			if matches(w.want, name, true) {
-				if err := w.folder(full, name); err != nil && !errors.Is(err, fs.ErrNotExist) { // else it has just gone
+				if err := w.folder(filepath.Join(dir, e.Name()), name); err != nil && !errors.Is(err, fs.ErrNotExist) { // else it has just gone
 					return err
 				}
 			}
 			continue
 		}
-		if !matches(w.want, name, false) {
-			continue
-		}
-		info, err := os.Stat(full) // of what a link points to
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // a dangling link, or it has just gone
-		}
-		if err != nil {
-			return err
-		}
-		if info.Mode().IsRegular() {
-			w.found = append(w.found, Entry{Name: full, Size: info.Size(), Changed: info.ModTime()})
+		if matches(w.want, name, false) {
+			w.found = append(w.found, Entry{Name: filepath.Join(dir, e.Name())})
 		}
 	}
 	return nil

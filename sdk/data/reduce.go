@@ -155,9 +155,10 @@ func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s 
 	}
 	defer to.Abort()
 	w := newFileWriter(to, name)
-	g := group[K, V]{ctx: ctx, from: m, keys: p.keys, values: p.values}
+	g := group[K, V]{ctx: ctx, from: m, keys: p.keys, values: sharing(p.values)}
 	values := g.all
 	var encoded []byte
+	var out Out
 	for bucket := s.From; bucket < s.To; bucket++ {
 		if err := m.nextBucket(); err != nil {
 			return Part{}, err
@@ -170,7 +171,7 @@ func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s 
 			if err != nil {
 				return Part{}, err
 			}
-			out, err := p.reduce(ctx, key, values)
+			out, err = p.reduce(ctx, key, values)
 			if g.end(); g.err != nil { // what was made of a part of the values is worth nothing
 				return Part{}, g.err
 			}
@@ -203,37 +204,37 @@ type group[K, V any] struct {
 	values codec[V]
 	key    []byte
 	prefix uint64
+	at     *cursor // the next record; nil at the group's end
 	n      int
 	err    error
-}
-
-func (g *group[K, V]) begin() (key K, err error) {
-	first := g.from.first()
-	g.key, g.prefix = append(g.key[:0], first.key...), first.prefix
-	return key, g.keys.read(g.key, &key)
-}
-
-// next is the group's next record; nil is its end.
-func (g *group[K, V]) next() *cursor {
-	c := g.from.first()
-	if g.err != nil || c == nil || c.prefix != g.prefix || !bytes.Equal(c.key, g.key) {
-		return nil
+	read   struct { // here, for a pointer to a variable would cost an allocation
+		key   K
+		value V
 	}
-	if g.n++; g.n%recordsPerLook == 0 && g.ctx.Err() != nil {
+}
+
+func (g *group[K, V]) begin() (K, error) {
+	g.at = g.from.first()
+	g.key, g.prefix = append(g.key[:0], g.at.key...), g.at.prefix
+	err := g.keys.read(g.key, &g.read.key)
+	return g.read.key, err
+}
+
+// next drops a record.
+func (g *group[K, V]) next() {
+	g.at, g.err = g.from.nextOf(g.prefix, g.key)
+	if g.n++; g.n%recordsPerLook == 0 && g.err == nil {
 		g.err = context.Cause(g.ctx)
-		return nil
 	}
-	return c
 }
 
 // all yields the values, once. It breaks off at an error.
 func (g *group[K, V]) all(yield func(V) bool) {
-	var v V
-	for c := g.next(); c != nil; c = g.next() {
-		if g.err = g.values.read(c.value, &v); g.err == nil {
-			g.err = g.from.next()
+	for g.at != nil && g.err == nil {
+		if g.err = g.values.read(g.at.value, &g.read.value); g.err == nil {
+			g.next()
 		}
-		if g.err != nil || !yield(v) {
+		if g.err != nil || !yield(g.read.value) {
 			return
 		}
 	}
@@ -241,8 +242,8 @@ func (g *group[K, V]) all(yield func(V) bool) {
 
 // end passes over what the reducer has not asked for.
 func (g *group[K, V]) end() {
-	for c := g.next(); c != nil; c = g.next() {
-		g.err = g.from.next()
+	for g.at != nil && g.err == nil {
+		g.next()
 	}
 }
 

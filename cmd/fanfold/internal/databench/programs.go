@@ -45,7 +45,7 @@ var (
 		if err != nil {
 			return err
 		}
-		seen := map[string]struct{}{}
+		seen := make(map[string]struct{}, min(len(text)/32, 4096))
 		for w := range names(text) {
 			if _, ok := seen[string(w)]; !ok {
 				name := string(w)
