@@ -151,7 +151,10 @@ func (a *app) devEmbedded(ctx context.Context, f devFlags, dir string) error {
 		return err
 	}
 	config := cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger, Version: buildVersion(), WebhookAllow: loopback}
+	forget := func() {}
+	defer func() { forget() }()
 	return runNode(ctx, config, func() {
+		forget = a.forgetter(ctx, f, []string{api})
 		fmt.Fprintf(a.out, "One node runs in this process.\n  API   %s\n  data  %s\n", api, dir)
 		a.firstCommand([]string{api}, f.open)
 	})
@@ -176,6 +179,7 @@ func (a *app) devCluster(ctx context.Context, f devFlags, dir string) error {
 	if err := c.StartAll(ready); err != nil {
 		return errors.Join(err, stop())
 	}
+	defer a.forgetter(ctx, f, c.Addresses())()
 	fmt.Fprintf(a.out, "%d nodes run, each a process of its own; their data and logs are in %s\n", f.nodes, dir)
 	for _, node := range c.Nodes {
 		fmt.Fprintf(a.out, "  %s  pid %-7d API %s  Raft %s\n", node.ID, node.Process.PID(), node.API, node.Raft)

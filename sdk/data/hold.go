@@ -21,7 +21,7 @@ import (
 //	jobs/JOB/held/CLUSTER.NAMESPACE.HOLDER  empty: the job HOLDER needs all of that
 //
 // To remove the files of each job that the cluster does not know would be simpler, and would take those of all others who share the store. So a
-// hold says who can tell that its job is gone. The price: the holds of a cluster that is no more stay until somebody removes them.
+// hold says who can tell that its job is gone. The price: the holds of a cluster that is no more stay until somebody calls Forget.
 
 const (
 	jobsFolder = "jobs/"

@@ -46,6 +46,30 @@ func sweep(ctx context.Context, c *sdk.Client, fresh time.Duration) error {
 	return nil
 }
 
+// Forget says that a cluster, named by its id, is gone for good: its jobs hold no files in the store at Address any more. What no other job holds
+// is swept a week after it was written. After a restore, call it when the workers of all namespaces have started.
+func Forget(ctx context.Context, cluster string) error {
+	address, err := Address()
+	if err != nil {
+		return err
+	}
+	store, err := openStore(address)
+	if err != nil {
+		return err
+	}
+	for f, err := range listJobs(ctx, store, jobsFolder) {
+		for _, h := range f.holds {
+			if h.cluster == cluster && err == nil {
+				err = store.Remove(ctx, h.on(f.owner))
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("forget cluster %s in %s: %w", cluster, address, err)
+		}
+	}
+	return nil
+}
+
 // jobFiles is what a listing says of the folder of a job.
 type jobFiles struct {
 	owner   string

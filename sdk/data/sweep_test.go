@@ -107,13 +107,18 @@ func TestSweep_WorkersDoItWhenTheTableHadTimeToBeRead(t *testing.T) {
 	})
 }
 
-func TestSweep_LeavesTheFilesOfOtherClustersAndNamespaces(t *testing.T) {
+func TestSweep_LeavesTheFilesOfOtherClustersAndNamespacesUntilTheyAreForgotten(t *testing.T) {
 	onSite(t, func(s site) {
 		_, table := finished(s, words, data.List("a"))
 		s.age(month)
 		s.in("other").sweepKeeps(table)
+		first, err := s.client.KnownJobs(s.Context())
+		s.must(err)
 		s.client = sdktest.NewCluster(s.T, 1).Client()
+		s.must(data.Forget(s.Context(), "another"))
 		s.sweepKeeps(table)
+		s.must(data.Forget(s.Context(), first.ClusterId))
+		s.sweepTakesAll()
 	})
 }
 
