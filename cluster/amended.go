@@ -48,7 +48,9 @@ func readAmendments(fs vfs.FS, dir string) (*amendments, error) {
 		return a, nil
 	}
 	if err == nil {
-		err = json.Unmarshal(content, a)
+		if err = json.Unmarshal(content, a); err != nil {
+			err = wrong("%v", err)
+		}
 	}
 	switch {
 	case err != nil:

@@ -132,6 +132,9 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 	}
 	keys, at := make([][]byte, count), func(i int) []byte { return page[boltHeader+i*boltElement:] }
 	values := make([][]byte, count)
+	// Bolt leaves no gap between the elements, their keys and their values. A count or a size that has become less shows by one, and by nothing
+	// else: it would look like a vote that was not given.
+	used := boltHeader + count*boltElement
 	for i := range keys {
 		e := at(i)
 		pos, ksize, vsize := binary.NativeEndian.Uint32(e), binary.NativeEndian.Uint32(e[4:]), uint32(0)
@@ -141,6 +144,10 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 		if uint64(pos)+uint64(ksize)+uint64(vsize) > uint64(len(e)) {
 			return wrong("an element of bucket %q lies outside of its page", bucket)
 		}
+		if boltHeader+i*boltElement+int(pos) != used {
+			return wrong("an element of bucket %q is not where the one before it ends", bucket)
+		}
+		used += int(ksize) + int(vsize)
 		keys[i], values[i] = e[pos:pos+ksize], e[pos+ksize:pos+ksize+vsize]
 		low := least
 		if i > 0 {
@@ -149,6 +156,10 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 		if order := bytes.Compare(keys[i], low); low != nil && (order < 0 || order == 0 && i > 0) || end != nil && bytes.Compare(keys[i], end) >= 0 {
 			return wrong("the order of the keys of bucket %q", bucket)
 		}
+	}
+	small := binary.NativeEndian.Uint64(page) == 0 // a bucket within a page has no number
+	if (small || count == 0) && len(bytes.TrimRight(page, "\x00")) > used {
+		return wrong("a page of bucket %q has more than it says", bucket)
 	}
 	for i := range keys {
 		var err error

@@ -88,7 +88,7 @@ func (d *stateDir) current() (c current, err error) {
 		_, err = fmt.Sscanf(string(content), "%d %d\n", &c.number, &c.installed)
 		sum = c.sum()
 	}
-	if err != nil || c.number == 0 || sum != c.sum() || !strings.HasSuffix(string(content), "\n") {
+	if err != nil || c.number == 0 || sum != c.sum() || strings.IndexByte(string(content), '\n') != len(content)-1 {
 		return current{}, fmt.Errorf("cluster: %s: %w", d.join(currentFile), wrong("it says %q", content))
 	}
 	return c, nil

@@ -72,7 +72,11 @@ func parseMark(b []byte) (spot, error) {
 	if v := le.Uint32(b[4:]); v != markVersion {
 		return spot{}, fmt.Errorf("wal: %s has format %d, and this program knows %d", markName, v, markVersion)
 	}
-	return spot{le.Uint64(b[8:]), int64(le.Uint64(b[16:]))}, nil
+	p := spot{le.Uint64(b[8:]), int64(le.Uint64(b[16:]))}
+	if p.at < 0 {
+		return spot{}, fmt.Errorf("%w: %s names byte %d", ErrCorrupt, markName, p.at)
+	}
+	return p, nil
 }
 
 // set says that the log is on the disk until a place.

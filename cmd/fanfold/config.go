@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -137,7 +138,7 @@ func readSettings(path string) (all []setting, err error) {
 	seen := map[string]bool{}
 	pairs := doc.Content[0].Content
 	for i := 0; i+1 < len(pairs); i += 2 {
-		key, value := pairs[i], pairs[i+1]
+		key, value := pairs[i], cmp.Or(pairs[i+1].Alias, pairs[i+1])
 		at := fmt.Sprintf("%s:%d", path, key.Line)
 		if seen[key.Value] {
 			return nil, fmt.Errorf("%s: %s is there twice", at, key.Value)
@@ -149,7 +150,7 @@ func readSettings(path string) (all []setting, err error) {
 			items = []string{value.Value}
 		case yaml.SequenceNode:
 			for _, item := range value.Content {
-				items = append(items, item.Value)
+				items = append(items, cmp.Or(item.Alias, item).Value)
 			}
 		}
 		if len(items) == 0 || slices.Contains(items, "") {

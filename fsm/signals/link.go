@@ -64,7 +64,7 @@ func (l *Link) encode() []byte {
 func decodeLink(b []byte) *Link {
 	d := record.NewDecoder("link", b)
 	l := &Link{Signal: d.Str(), Person: d.Str(), Workflow: d.Str(), By: d.Str(), Asks: d.Str(), UntilMS: d.Int(), Chosen: int(d.Uint()), ChosenMS: d.Int()}
-	for range d.Uint() {
+	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		l.Answers = append(l.Answers, Offer{d.Str(), d.Bytes()})
 	}
 	d.End()
