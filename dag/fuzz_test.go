@@ -6,11 +6,14 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
 // FuzzDecode: what is accepted encodes to bytes that decode to the same graph, its order respects
 // every edge, and its text form reads back.
 func FuzzDecode(f *testing.F) {
+	var seeds [][]byte
 	for _, text := range []string{
 		"wc: plan:task:wc.plan count:map merge:fold:leaf:merge\nplan < count < merge, plan << merge",
 		"d: a:task b:map c:task d:task\na < b < d, a < c < d",
@@ -19,10 +22,10 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(Encode(g))
+		seeds = append(seeds, Encode(g))
 	}
-	f.Add([]byte(`{"v":1,"name":"w","steps":[{"name":"a","kind":"map","task":"t","input":{"op":"chunk","n":2,"of":{"op":"const","value":[ "<" ]}},"options":{"priority":3,"retry":{"jitter_percent":-1}}}],"output":{"op":"object","fields":[{"name":"&","of":{"op":"input"}}]}}`))
-	f.Fuzz(func(t *testing.T, data []byte) {
+	seeds = append(seeds, []byte(`{"v":1,"name":"w","steps":[{"name":"a","kind":"map","task":"t","input":{"op":"chunk","n":2,"of":{"op":"const","value":[ "<" ]}},"options":{"priority":3,"retry":{"jitter_percent":-1}}}],"output":{"op":"object","fields":[{"name":"&","of":{"op":"input"}}]}}`))
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, data []byte) {
 		g, err := Decode(data)
 		if err != nil {
 			return
@@ -67,10 +70,8 @@ func readBack(t *testing.T, g *Graph) {
 // FuzzScan: Check accepts what encoding/json accepts, whatever the windows; and what it refuses is
 // refused at the byte from which no continuation could be JSON.
 func FuzzScan(f *testing.F) {
-	for _, doc := range []string{`{"a":[1,-2.5e+3,true,null],"\u00e9":"\n"}`, `[[],{},"",0]`, `[1,22,"a","b\\n",0,3.5,"c",4 ,5]`, `[1,2x,3]`, `[1,"a\x01",3]`, `[7,8`, ` 1 `, `[1,]`, `01`, `"\x"`, "\"\x01\"", "[1\x00]", ``, `-`} {
-		f.Add([]byte(doc))
-	}
-	f.Fuzz(func(t *testing.T, doc []byte) {
+	seeds := fuzz.Texts(`{"a":[1,-2.5e+3,true,null],"\u00e9":"\n"}`, `[[],{},"",0]`, `[1,22,"a","b\\n",0,3.5,"c",4 ,5]`, `[1,2x,3]`, `[1,"a\x01",3]`, `[7,8`, ` 1 `, `[1,]`, `01`, `"\x"`, "\"\x01\"", "[1\x00]", ``, `-`)
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		err := Check(Bytes(doc))
 		if want := json.Valid(doc); (err == nil) != want {
 			t.Fatalf("%q: %v, encoding/json says %v", doc, err, want)

@@ -31,6 +31,7 @@ const staircase = `
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster                        <  sdk/sdktest
+	fsm, dag/fuzz                       <  fsm/golden
 	fsm, cluster                        <  fsm/fsmtest
 	sdk                                 <  docs/examples
 	sdk                                 <  cmd/fanfold-peer

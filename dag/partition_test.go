@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
 func TestPartitionOf(t *testing.T) {
@@ -29,14 +31,17 @@ func TestPartitionOf(t *testing.T) {
 
 // FuzzPartitionOf: one pass finds what reading the document level by level with encoding/json finds.
 func FuzzPartitionOf(f *testing.F) {
+	var seeds [][]byte
 	for _, doc := range []string{
 		`{"a":{"b":"x"},"a":{"c":1}}`, `[1,{"a":[true,null]}]`, ` {"a" : "\u00e9" , "\u0061":2}`, `{"a":1}x`, `{"a":{"a":{"a":[[7]]}}}`, "{\"\xff\":1}", `{"a":tru}`, `[`,
 	} {
 		for _, pointer := range []string{"", "/a", "/a/b", "/1/a/0", "/a/a/a/0/0", "/0", "/00", "/\ufffd"} {
-			f.Add([]byte(doc), pointer)
+			seeds = append(seeds, []byte(pointer+"\n"+doc))
 		}
 	}
-	f.Fuzz(func(t *testing.T, doc []byte, pointer string) {
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+		pointer, text, _ := strings.Cut(string(b), "\n")
+		doc := []byte(text)
 		if !ValidPointer(pointer) {
 			return
 		}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
 func TestUnmarshal_ANumberKeepsItsDigits(t *testing.T) {
@@ -74,8 +76,8 @@ func TestUnmarshal_ErrorsAreThoseOfEncodingJSON(t *testing.T) {
 }
 
 func FuzzUnmarshal_IsEncodingJSON(f *testing.F) {
-	f.Add([]byte(`{"a":[9007199254740993,1e400,"\\",0.10]}`))
-	f.Fuzz(func(t *testing.T, doc []byte) {
+	seeds := fuzz.Texts(`{"a":[9007199254740993,1e400,"\\",0.10]}`, `{"a":[9007199254740993,-1.5e3,{"b":"1"}]}`)
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
 		var got, want any
 		if err := json.Unmarshal(doc, &want); err != nil {
 			return

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/dag/fuzz"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -14,12 +15,13 @@ import (
 // FuzzEdge feeds the translators with messages of any content: they answer or refuse, with a reason,
 // and what they let through can be marshalled for the log.
 func FuzzEdge(f *testing.F) {
+	var seeds [][]byte
 	seed := func(m proto.Message) {
 		b, err := proto.Marshal(m)
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(b)
+		seeds = append(seeds, b)
 	}
 	seed(&apiv1.WorkRequest{Hello: testHello(3)})
 	seed(&apiv1.WorkRequest{Reports: []*apiv1.Report{{}, {Fence: &apiv1.Fence{Index: 1}, Outcome: &apiv1.Report_Release{Release: true}},
@@ -32,7 +34,7 @@ func FuzzEdge(f *testing.F) {
 	}
 	f.Cleanup(func() { _ = machine.Close() })
 	s := &server{graphs: newGraphCache(), h: &testHost{m: machine}}
-	f.Fuzz(func(t *testing.T, b []byte) {
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
 		var work apiv1.WorkRequest
 		if proto.Unmarshal(b, &work) == nil {
 			if work.GetHello() != nil {

@@ -1,11 +1,14 @@
 package cron
 
 import (
+	"encoding/binary"
 	"math/rand/v2"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
 // accepted holds an expression to what is promised for all that are taken: there is a next tick, Next and Prev find
@@ -83,10 +86,15 @@ func randomField(r *rand.Rand, f field) string {
 
 // FuzzParse takes any text.
 func FuzzParse(f *testing.F) {
+	var seeds [][]byte // five bytes for the time and for what ~ is drawn by, and the text
 	for _, text := range []string{"0 9 * * 7/2", "0 0 31 4,6 7/1", "0 9 * * 5~7/2", "*/20 59 * * jan-mar sun", "@weekly", "0 0 29 2 */7", "0 0 */31 2 *"} {
-		f.Add(text, "default/a", int64(1_800_000_000))
+		seeds = append(seeds, []byte("\x00\x6b\x49\xd2\x00"+text))
 	}
-	f.Fuzz(func(t *testing.T, text, seed string, at int64) {
-		accepted(t, text, seed, time.Unix(max(at, -at, 0)%200_000_000_000, 0).UTC())
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, b []byte) {
+		if len(b) < 5 {
+			return
+		}
+		at := int64(b[0])<<32 | int64(binary.BigEndian.Uint32(b[1:]))
+		accepted(t, string(b[5:]), string(b[:5]), time.Unix(at%200_000_000_000, 0).UTC())
 	})
 }

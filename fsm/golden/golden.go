@@ -12,6 +12,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // ID stands for any id.
@@ -29,6 +32,7 @@ type Record struct {
 }
 
 // Test compares records with their pinned bytes, checks that each comes back whole, and that one of an unknown version is not read.
+// A damaged one is read, or is a record.Fault: no other panic, and no memory for a size that it only claims.
 func Test(t *testing.T, records []Record) {
 	datadriven.RunTest(t, "testdata/records.golden", func(t *testing.T, d *datadriven.TestData) string {
 		var b strings.Builder
@@ -54,5 +58,11 @@ func Test(t *testing.T, records []Record) {
 			}()
 			r.Decode(b)
 		}()
+		t.Run(r.Name, func(t *testing.T) {
+			fuzz.Batch{Seeds: [][]byte{r.Encode()}, Mutations: 500}.Test(t, func(_ *testing.T, b []byte) {
+				defer record.Catch(new(error))
+				r.Decode(b)
+			})
+		})
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
 func utf16Of(order binary.AppendByteOrder, text string) string {
@@ -75,9 +77,8 @@ func TestJSON_MistakesHavePlaceAndCause(t *testing.T) {
 }
 
 func FuzzJSON(f *testing.F) {
-	f.Add([]byte(`{"a":1,}`))
-	f.Add([]byte("\xff\xfe1\x00"))
-	f.Fuzz(func(t *testing.T, raw []byte) {
+	seeds := fuzz.Texts(`{"a":1,}`, "\xff\xfe1\x00", "\ufeff[1, {\"a\": null}]\r\n")
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, raw []byte) {
 		doc, err := JSON(raw)
 		if err == nil {
 			if again, err := JSON(doc); err != nil || string(again) != string(doc) {

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
+)
+
+// FuzzReadSettings: a file of settings is refused by its name, or gives each key once, with a value and its line.
+func FuzzReadSettings(f *testing.F) {
+	path := filepath.Join(f.TempDir(), "fanfold.yaml")
+	fuzz.Batch{Mutations: 1000, Seeds: fuzz.Texts(
+		"# a node\nid: n1\ndata: \"/var/lib/fanfold\"\npeers:\n  - n1=a:7401/a:7400\n  - n2=b:7401/b:7400\n",
+		`{"id": "n1", "peers": ["a", "b"], "ie": true}`,
+		"---\napi: &here a:7400\njoin: [*here, b]\ndata: |\n  text\n",
+	)}.Fuzz(f, func(t *testing.T, content []byte) {
+		fuzz.WriteFile(t, path, content)
+		all, err := readSettings(path)
+		if err != nil && !strings.Contains(err.Error(), path) {
+			t.Fatal(err)
+		}
+		var lists map[string][]string // as the library reads them; what is no list is left out
+		_ = yaml.Unmarshal(content, &lists)
+		seen := map[string]bool{}
+		for _, s := range all {
+			missing := slices.ContainsFunc(lists[s.Name], func(item string) bool { return !strings.Contains(s.Value, item) })
+			if seen[s.Name] || s.Value == "" || missing || !strings.HasPrefix(s.From, path+":") {
+				t.Fatalf("%+v; the library reads %q", all, lists)
+			}
+			seen[s.Name] = true
+		}
+	})
+}

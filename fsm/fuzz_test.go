@@ -1,0 +1,66 @@
+package fsm_test
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"hash/crc32"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+// FuzzRestore gives every block of a snapshot the checksum that fits, so that what is behind it is reached. The snapshot is refused and
+// leaves nothing, or leads to the state that was written.
+func FuzzRestore(f *testing.F) {
+	pinned, err := os.ReadFile("testdata/snapshot.golden")
+	if err != nil {
+		f.Fatal(err)
+	}
+	_, text, _ := strings.Cut(string(pinned), "----")
+	seed, err := hex.DecodeString(strings.ReplaceAll(text, "\n", ""))
+	if err != nil {
+		f.Fatal(err)
+	}
+	restore := func(fs vfs.FS, snapshot []byte) (string, error) {
+		m, _, err := fsm.Restore(fs, "state", bytes.NewReader(withSums(snapshot)), fsm.Options{})
+		if err != nil {
+			return "", err
+		}
+		return m.Dump(), m.Close()
+	}
+	want, err := restore(vfs.NewMem(), seed)
+	if err != nil {
+		f.Fatal(err)
+	}
+	fuzz.Batch{Seeds: [][]byte{seed}, Mutations: 150, Memory: 32 << 20}.Fuzz(f, func(t *testing.T, snapshot []byte) {
+		fs := vfs.NewMem()
+		got, err := restore(fs, snapshot)
+		if _, gone := fs.Stat("state"); err != nil && gone == nil {
+			t.Fatalf("a directory is left after %v", err)
+		}
+		if err == nil && got != want {
+			t.Fatalf("the state is\n%swant\n%s", got, want)
+		}
+	})
+}
+
+func withSums(snapshot []byte) []byte {
+	for rest := snapshot[min(8, len(snapshot)):]; len(rest) >= 8; {
+		switch size := int(binary.BigEndian.Uint32(rest)); {
+		case size == 0:
+			rest = rest[4:]
+		case size > len(rest)-8:
+			return snapshot
+		default:
+			binary.BigEndian.PutUint32(rest[4:], crc32.Checksum(rest[8:8+size], crc32.MakeTable(crc32.Castagnoli)))
+			rest = rest[8+size:]
+		}
+	}
+	return snapshot
+}

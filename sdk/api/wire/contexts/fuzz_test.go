@@ -1,0 +1,38 @@
+package contexts
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
+)
+
+// FuzzRead: a file is refused by its name, or can be added to and comes back.
+func FuzzRead(f *testing.F) {
+	path := filepath.Join(f.TempDir(), "contexts.json")
+	f.Setenv(Variable, path)
+	fuzz.Batch{Mutations: 500, Seeds: fuzz.Texts(
+		`{"format":1,"current":"prod","contexts":{"prod":{"address":"a:7400,b:7400","tls":"/certs","token":"secret"},"dev":{"address":"c:1"}}}`,
+		`{"format":1,"contexts":null}`,
+	)}.Fuzz(f, func(t *testing.T, content []byte) {
+		fuzz.WriteFile(t, path, content)
+		got, err := Read()
+		if err != nil {
+			if !strings.Contains(err.Error(), path) {
+				t.Fatal(err)
+			}
+			return
+		}
+		got.Contexts["new"] = Context{Address: "d:2"}
+		if err := errors.Join(os.Remove(path), got.Write()); err != nil {
+			t.Fatal(err)
+		}
+		if again, err := Read(); err != nil || !reflect.DeepEqual(got, again) {
+			t.Fatalf("%+v came back as %+v, %v", got, again, err)
+		}
+	})
+}

@@ -1,0 +1,52 @@
+package s3
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"testing"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
+)
+
+// FuzzList: whatever a server answers, a listing invents no file and says nothing after an error, and a refusal stays one.
+func FuzzList(f *testing.F) {
+	fuzz.Batch{Mutations: 1000, Seeds: fuzz.Texts(
+		`<?xml version="1.0" encoding="UTF-8"?><ListBucketResult><Contents><Key>p/a&amp;b</Key><Size>12</Size><LastModified>2026-01-02T03:04:05.000Z</LastModified></Contents>`+
+			`<Contents><Key>p/c</Key></Contents><IsTruncated>true</IsTruncated><NextContinuationToken>a/b=</NextContinuationToken></ListBucketResult>`,
+		`<Error><Code>NoSuchBucket</Code><Message>it is not there</Message></Error>`,
+	)}.Fuzz(f, func(t *testing.T, body []byte) {
+		for _, status := range []int{http.StatusOK, http.StatusNotFound} {
+			s := &store{endpoint: &url.URL{Scheme: "http", Host: "s3.invalid"}, bucket: "b", prefix: "p/", client: &http.Client{Transport: firstPage{status, body}}}
+			var last error
+			files := 0
+			for _, err := range s.List(t.Context(), "") {
+				if last != nil {
+					t.Fatalf("the listing goes on after %v", last)
+				}
+				if last = err; err == nil {
+					files++
+				}
+			}
+			if files > bytes.Count(body, []byte("Contents")) || errors.Is(last, os.ErrNotExist) != (status == http.StatusNotFound) {
+				t.Fatalf("status %d: %d files, %v", status, files, last)
+			}
+		}
+	})
+}
+
+// firstPage answers with a page, behind which there is an empty one.
+type firstPage struct {
+	status int
+	body   []byte
+}
+
+func (p firstPage) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Query().Has("continuation-token") {
+		p.body = []byte("<ListBucketResult/>")
+	}
+	return &http.Response{StatusCode: p.status, Body: io.NopCloser(bytes.NewReader(p.body))}, nil
+}
