@@ -70,6 +70,8 @@ type Config struct {
 	NoAudit bool
 	// IgnoreTokens lets everybody in who reaches the API, for a cluster whose admins have lost their tokens.
 	IgnoreTokens bool
+	// OpenFiles is how many files the process may have open; 0: plenty. Connections without a call get half of them, and 16,384 at most.
+	OpenFiles uint64
 
 	// HeartbeatTimeout is how long a follower waits for the leader before it stands for election.
 	// Default 500 ms: the next leader is there after one to two seconds.

@@ -101,13 +101,14 @@ func (n *Node) openTransport() (raft.Transport, error) {
 
 // newServer serves the API; by TLS it knows who calls.
 func (n *Node) newServer(handler http.Handler) *http.Server {
-	if n.secure == nil {
-		return newHTTPServer(handler)
-	}
-	if !n.cfg.AnyClient {
+	if n.secure != nil && !n.cfg.AnyClient {
 		handler = api.Guard(handler)
 	}
 	server := newHTTPServer(handler)
+	server.ConnState = newIdlers(idlersOf(n.cfg.OpenFiles)).changed
+	if n.secure == nil {
+		return server
+	}
 	server.Protocols.SetHTTP2(true)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		secured, ok := conn.(*tls.Conn)
@@ -184,6 +185,7 @@ func (n *Node) serveAPI(ctx context.Context) error {
 func (n *Node) serveSecure() error {
 	door := newDoor(n.api, n.secure)
 	plain := newPlainServer()
+	plain.ConnState = n.server.ConnState
 	var served errgroup.Group
 	served.Go(door.run)
 	served.Go(func() error { return plain.Serve(door.plain) })

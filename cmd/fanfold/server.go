@@ -113,6 +113,7 @@ What flags say can be in a file, too (--config), and in variables; fanfold confi
 // runNode runs a node in this process until ctx ends. opened, if not nil, is called when the
 // addresses and the data directory are the node's.
 func runNode(ctx context.Context, config cluster.Config, opened func()) error {
+	config.OpenFiles, _ = openFilesLimit()
 	node, err := cluster.Open(config)
 	if err != nil {
 		return nodeError(err)
