@@ -160,7 +160,11 @@ func (p *Provider) done(w http.ResponseWriter, r *http.Request, rules []Rule) er
 	if token.Nonce != s.Nonce {
 		return errors.New("what the provider of identities says was meant for somebody else: sign in once more")
 	}
-	who, err := p.person(token, rules)
+	claims, err := p.claims(ctx, provider, token, answer)
+	if err != nil {
+		return err
+	}
+	who, err := p.person(claims, rules)
 	if err != nil {
 		return err
 	}
@@ -170,12 +174,38 @@ func (p *Provider) done(w http.ResponseWriter, r *http.Request, rules []Rule) er
 	return nil
 }
 
-// person reads the claims. An address that the provider has not verified may be anybody's.
-func (p *Provider) person(token *oidc.IDToken, rules []Rule) (who Person, err error) {
-	claims := map[string]any{}
+// claims are those of the token, and what it lacks from the provider's UserInfo: one that goes by the letter of OpenID Connect has names and
+// groups only there. A token that says who somebody is will do when UserInfo fails.
+func (p *Provider) claims(ctx context.Context, provider *oidc.Provider, token *oidc.IDToken, access *oauth2.Token) (map[string]any, error) {
+	var claims, more map[string]any
 	if err := token.Claims(&claims); err != nil {
-		return who, fmt.Errorf("what the provider of identities says cannot be read: %w", err)
+		return nil, fmt.Errorf("what the provider of identities says cannot be read: %w", err)
 	}
+	named := claims[p.UserClaim] != nil && (p.UserClaim != "email" || claims["email_verified"] != nil)
+	grouped := p.GroupsClaim == "" || claims[p.GroupsClaim] != nil
+	if named && grouped || provider.UserInfoEndpoint() == "" {
+		return claims, nil
+	}
+	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(access))
+	switch {
+	case err != nil && named:
+		return claims, nil
+	case err != nil:
+		return nil, fmt.Errorf("the provider of identities does not say who you are: %w", err)
+	case info.Subject != token.Subject || info.Claims(&more) != nil:
+		return nil, errors.New("what the provider of identities says is about somebody else: sign in once more")
+	}
+	if !named { // both or neither: it is this address that was verified
+		claims[p.UserClaim], claims["email_verified"] = more[p.UserClaim], more["email_verified"]
+	}
+	if !grouped {
+		claims[p.GroupsClaim] = more[p.GroupsClaim]
+	}
+	return claims, nil
+}
+
+// person reads the claims. An address that the provider has not verified may be anybody's.
+func (p *Provider) person(claims map[string]any, rules []Rule) (who Person, err error) {
 	who.Name, _ = claims[p.UserClaim].(string)
 	verified := claims["email_verified"]
 	switch {

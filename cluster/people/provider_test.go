@@ -27,6 +27,7 @@ type provider struct {
 	keys      oidctest.Server
 	key       *rsa.PrivateKey
 	claims    map[string]any
+	info      string // what its UserInfo says; "": that fails
 	challenge string
 	nonce     string
 }
@@ -41,6 +42,14 @@ func newProvider(t *testing.T) *provider {
 	p := &provider{key: key, keys: oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: oidc.RS256}}}}
 	mux := http.NewServeMux()
 	mux.Handle("/", &p.keys)
+	mux.HandleFunc("GET /.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"issuer":"%[1]s","authorization_endpoint":"%[1]s/auth","token_endpoint":"%[1]s/token","jwks_uri":"%[1]s/keys","userinfo_endpoint":"%[1]s/me"}`, p.URL)
+	})
+	mux.HandleFunc("GET /me", func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") == "Bearer x" {
+			fmt.Fprint(w, p.info)
+		}
+	})
 	mux.HandleFunc("GET /auth", func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		p.challenge, p.nonce = q.Get("code_challenge"), q.Get("nonce")
@@ -139,6 +148,30 @@ func TestProvider_SignsPeopleIn(t *testing.T) {
 	for _, back := range []string{"https://elsewhere.example/", "//elsewhere.example", "../x", "oidc", ""} {
 		if got := get(t, browser, address+"oidc?back="+url.QueryEscape(back)); !strings.HasSuffix(got, "at /ui/overview") {
 			t.Errorf("back to %q: %s", back, got)
+		}
+	}
+}
+
+func TestProvider_AsksUserInfoForWhatTheTokenLacks(t *testing.T) {
+	at := newProvider(t)
+	address, browser := pages(t, &People{Rules: rules(t, "ops=operate"), Provider: &Provider{Issuer: at.URL, ClientID: "fanfold", ClientSecret: secret, UserClaim: "email", GroupsClaim: "groups"}})
+	const ann = `{"sub":"1","email":"ann@example.com","email_verified":true,"groups":["ops"]}`
+	for _, test := range []struct {
+		claims     map[string]any
+		info, want string
+	}{
+		{nil, ann, "200 ann@example.com [ops]"},
+		{map[string]any{"email": "bob@example.com"}, ann, "200 ann@example.com [ops]"},
+		{map[string]any{"email": "bob@example.com", "email_verified": true}, ann, "200 bob@example.com [ops]"},
+		{map[string]any{"email": "bob@example.com", "email_verified": true}, "", "200 bob@example.com []"},
+		{map[string]any{"email": "bob@example.com", "email_verified": false}, ann, "has not verified"},
+		{nil, `{"sub":"1","email":"ann@example.com"}`, "has not verified"},
+		{map[string]any{"sub": "2"}, ann, "about somebody else"},
+		{nil, "", "does not say who you are"},
+	} {
+		at.claims, at.info = test.claims, test.info
+		if got := get(t, browser, address+"oidc"); !strings.Contains(got, test.want) {
+			t.Errorf("%v and %s: %s, want %s", test.claims, test.info, got, test.want)
 		}
 	}
 }
