@@ -49,6 +49,26 @@ func TestPython_ThePageRuns(t *testing.T) {
 	}
 }
 
+// TestPython_AWorkerAndAClientShowTheirToken, which has the end of a line, as in a file.
+func TestPython_AWorkerAndAClientShowTheirToken(t *testing.T) {
+	const program = `
+import base64, hashlib, threading
+from fanfold import Client, Error, Worker, task
+double = task("double")(lambda n: 2 * n)
+Client().nodes.call("CreateToken", {"name": "root", "role": "admin", "sha256": base64.b64encode(hashlib.sha256(b"ff_root").digest()).decode()}, 60)
+try:
+    Client().submit(double, 1)
+except Error as e:
+    print(e.code)
+client = Client(token="ff_root\n")
+threading.Thread(target=Worker(client, [double]).run, daemon=True).start()
+print(client.submit(double, 21).result(timeout=60))
+`
+	if out, err := python(t, node(t), "-c", program).CombinedOutput(); err != nil || !bytes.Contains(out, []byte("UNAUTHENTICATED\n42\n")) {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 var pythonBlock = regexp.MustCompile("(?s)```python\n(.*?)```")
 
 // TestPython_PipInstallsTheFolder needs no network.

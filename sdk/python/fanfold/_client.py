@@ -107,6 +107,7 @@ class Client:
         self.namespace = name(namespace, "namespace") if namespace else ""
         self.timeout = millis(timeout, "timeout") / 1000
         self.nodes = Nodes(addresses, tls, certificates, token)
+        self._recent = False
 
     def __enter__(self) -> Client:
         return self
@@ -306,6 +307,8 @@ class Client:
             options["priority"] = count(given["priority"], 0, 9, "priority") + 1
         if given.get("at") is not None:
             job["not_before_ms"] = str(instant(given["at"], "at"))
+        elif "start_in_ms" in options:  # for clusters that do not know that yet
+            job["not_before_ms"] = str(int(time.time() * 1000) + int(options["start_in_ms"]))
         if given.get("retain") is not None:
             job["retain_ms"] = str(millis(given["retain"], "retain"))
         for option in ("priority", "at", "retain"):
@@ -323,9 +326,25 @@ class Client:
             raise Invalid(f"submit has no option {', '.join(sorted(given))}; those of a task are given to Task or @task")
         if options:
             job["options"] = options
+        for option in ("signal", "attributes", "version"):
+            if option in job or option in options:
+                self._need(option)
         size = len(document(job, "an option"))  # says now what cannot be sent
         job["input"] = self.upload(document(value, "the input"))
         return job, size + len(job["input"].get("inline", ""))
+
+    def _need(self, option: str) -> None:
+        """Refuses an option that a node of before version 3 would pass over in silence."""
+        if self._recent:
+            return
+        try:
+            self._recent = self.nodes.call("ClusterStatus", {"brief": True}, self.timeout, changes=False).get("newestVersion", 0) >= 3
+        except Error as e:
+            if e.code != "FORBIDDEN":
+                raise
+            self._recent = True  # not for this token: the job may be
+        if not self._recent:
+            raise refusal("CONFLICT", f"the node runs an older program, which does not know {option}=: upgrade the nodes first")
 
     def _send(self, jobs: list[dict[str, Any]]) -> list[Job[Any]]:
         results = self.call("SubmitJobs", {"jobs": jobs})["results"]

@@ -87,9 +87,10 @@ class Stream:
 
     def __init__(self, nodes: Nodes, node: str, method: str) -> None:
         self._io = _Both(nodes.connection(node, TRY_TIMEOUT).sock)
+        shown = "".join(f"{name}: {value}\r\n" for name, value in nodes.shown.items())
         self._head = (
             f"POST {SERVICE}{method} HTTP/1.1\r\nHost: {urlsplit(node).netloc}\r\nContent-Type: application/connect+json\r\n"
-            "Connect-Protocol-Version: 1\r\nTransfer-Encoding: chunked\r\n\r\n"
+            f"{shown}Connect-Protocol-Version: 1\r\nTransfer-Encoding: chunked\r\n\r\n"
         ).encode()
         self._answer: Any = None
 

@@ -71,6 +71,9 @@ class Nodes:
         token: Optional[str] = None,
     ) -> None:
         addresses, folder, token = target(addresses, certificates, token)
+        token = token.strip()  # as it is read from a file
+        if not (token.isascii() and token.isprintable()):  # http.client would refuse it, and print it
+            raise Invalid("the token has characters that none has: give it as `fanfold token create` has printed it")
         self.shown = {"Authorization": f"Bearer {token}"} if token else {}
         self._folder = Folder(folder) if folder and tls is None else None
         scheme = "https" if self._folder else "http"
@@ -248,6 +251,8 @@ def refused(status: int, after: str, body: bytes) -> Refused:
         error = None
     if isinstance(error, dict) and "code" in error:
         return refused_by(error)
+    if status == 404:
+        return Refused(refusal("HTTP", "HTTP 404: the node runs an older program, which does not know this call, or this is no node: upgrade the nodes first"))
     pause = float(after) if after.isdecimal() else 0.0
     code = "OVERLOADED" if status in (429, 502, 503, 504) else "HTTP"
     return Refused(refusal(code, f"HTTP {status}, which is no answer of a node: {body[:200]!r}", min(pause, 60.0)))
