@@ -207,7 +207,9 @@ func (c *Client) judge(base string, err error) verdict {
 		return verdict{err: err, final: true}
 	}
 	switch connect.CodeOf(err) {
-	case connect.CodeUnimplemented, connect.CodePermissionDenied, connect.CodeUnauthenticated:
+	case connect.CodeUnimplemented:
+		return verdict{err: fmt.Errorf("%s runs an older program, which does not know this call, or is no node: upgrade the nodes first (%w)", base, err), final: true}
+	case connect.CodePermissionDenied, connect.CodeUnauthenticated:
 		return verdict{err: err, final: true}
 	}
 	if strings.Contains(err.Error(), "invalid UTF-8") { // of our own message: it cannot be written

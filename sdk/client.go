@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/sdk/api/newer"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -149,11 +150,11 @@ const maxMessage = 32 << 20
 
 // api is a stub for one node.
 func (c *Client) api(base string) apiv1connect.FanfoldClient {
-	return apiv1connect.NewFanfoldClient(c.calls, base,
+	return newer.Than(apiv1connect.NewFanfoldClient(c.calls, base,
 		connect.WithCodec(wire.Codec{}),
 		connect.WithReadMaxBytes(maxMessage),
 		// Without this, Connect asks for gzip, and the leader spends its time on it.
 		connect.WithAcceptCompression("gzip", nil, nil),
 		connect.WithInterceptors(c.cfg.Interceptors...),
-	)
+	))
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -302,8 +303,12 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 // send makes one message of jobs and delivers the answers, trying again within ctx what can be.
 func (s *submitter) send(ctx context.Context, batch []*submission, o *outlook, putOff func()) {
 	left := batch
-	err := s.client.retry(ctx, plan{bound: tryTimeout, changes: true, watch: o}, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		if left = o.staying(left); len(left) == 0 {
+	err := s.client.retry(ctx, plan{bound: tryTimeout, changes: true, watch: o}, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
+		if left, err = understood(ctx, api, o.staying(left)); err != nil {
+			putOff()
+			return err
+		}
+		if len(left) == 0 {
 			return nil
 		}
 		req := &apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, len(left))}
@@ -326,6 +331,22 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *outlook, p
 	for _, p := range left {
 		p.finish(nil, err)
 	}
+}
+
+// understood refuses the jobs that an older node would misunderstand, and leaves the others, which may be those of other callers.
+func understood(ctx context.Context, api apiv1connect.FanfoldClient, all []*submission) (left []*submission, err error) {
+	left = all[:0]
+	for i, p := range all {
+		switch err := newer.CheckJob(ctx, api, p.job); {
+		case err == nil:
+			left = append(left, p)
+		case connect.CodeOf(err) == connect.CodeFailedPrecondition:
+			p.finish(nil, wireError(err))
+		default:
+			return append(left, all[i:]...), err
+		}
+	}
+	return left, nil
 }
 
 // call sends a message on a stream. It makes a call of its own of one that the node may refuse for its size, before it has read it; and where

@@ -17,6 +17,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/api/newer"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -101,9 +102,9 @@ func (c *Client) At(address string) apiv1connect.FanfoldClient {
 	}
 	node, ok := c.nodes.Load(base)
 	if !ok {
-		node, _ = c.nodes.LoadOrStore(base, apiv1connect.NewFanfoldClient(c.http, base,
+		node, _ = c.nodes.LoadOrStore(base, newer.Than(apiv1connect.NewFanfoldClient(c.http, base,
 			connect.WithReadMaxBytes(maxMessage),
-			connect.WithAcceptCompression("gzip", nil, nil))) // asked for gzip, the leader would spend its time on it
+			connect.WithAcceptCompression("gzip", nil, nil)))) // asked for gzip, the leader would spend its time on it
 	}
 	return node.(apiv1connect.FanfoldClient)
 }

@@ -1,0 +1,106 @@
+// Package newer is for a client that may be newer than its node. A call that a node does not know fails by itself. A field that it does not know
+// is passed over: the job would run without its signal, the list be one of all jobs. So before the first request with such a field, the node is
+// asked what it knows. Other requests cost nothing more.
+package newer
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// since is the version of the programs that know all fields below (docs/formats.md).
+const since = 3
+
+type node struct {
+	apiv1connect.FanfoldClient
+	knows atomic.Bool // it has said so; one that did not is asked again, for it may have been upgraded
+}
+
+// Than is the API of one node, which refuses with CONFLICT what the node would misunderstand. Who submits by a stream calls CheckJob.
+func Than(api apiv1connect.FanfoldClient) apiv1connect.FanfoldClient {
+	return &node{FanfoldClient: api}
+}
+
+// CheckJob returns the refusal of a job, with connect.CodeFailedPrecondition, or why the node cannot be asked. api is one that Than has made.
+func CheckJob(ctx context.Context, api apiv1connect.FanfoldClient, job *apiv1.Job) error {
+	n, ok := api.(*node)
+	switch {
+	case !ok:
+		return nil
+	case job.GetSignal() != nil:
+		return n.need(ctx, true, "signals")
+	case job.GetOptions().GetVersion() != "":
+		return n.need(ctx, true, "jobs that are bound to a version")
+	}
+	return n.need(ctx, len(job.GetOptions().GetAttributes()) > 0, "attributes of jobs")
+}
+
+func (n *node) need(ctx context.Context, used bool, what string) error {
+	if !used || n.knows.Load() {
+		return nil
+	}
+	status, err := n.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	switch {
+	case connect.CodeOf(err) == connect.CodePermissionDenied: // not for this token: the call itself may be
+	case err != nil:
+		return err
+	case status.Msg.GetNewestVersion() < since:
+		text := "node " + status.Msg.GetNodeId() + " runs an older program, which does not know " + what + ": upgrade the nodes first"
+		refusal := connect.NewError(connect.CodeFailedPrecondition, errors.New(text))
+		if detail, err := connect.NewErrorDetail(&apiv1.ErrorInfo{Code: "CONFLICT", Message: text}); err == nil {
+			refusal.AddDetail(detail)
+		}
+		return refusal
+	}
+	n.knows.Store(true)
+	return nil
+}
+
+func (n *node) SubmitJobs(ctx context.Context, r *connect.Request[apiv1.SubmitJobsRequest]) (*connect.Response[apiv1.SubmitJobsResponse], error) {
+	for _, job := range r.Msg.GetJobs() {
+		if err := CheckJob(ctx, n, job); err != nil {
+			return nil, err
+		}
+	}
+	return n.FanfoldClient.SubmitJobs(ctx, r)
+}
+
+func (n *node) SetSchedule(ctx context.Context, r *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {
+	if err := CheckJob(ctx, n, &apiv1.Job{Options: r.Msg.GetSchedule().GetOptions()}); err != nil {
+		return nil, err
+	}
+	return n.FanfoldClient.SetSchedule(ctx, r)
+}
+
+func (n *node) SetWebhook(ctx context.Context, r *connect.Request[apiv1.SetWebhookRequest]) (*connect.Response[apiv1.SetWebhookResponse], error) {
+	source := r.Msg.GetSource()
+	if err := n.need(ctx, source.GetSignal() != "", "signals"); err != nil {
+		return nil, err
+	}
+	if err := CheckJob(ctx, n, &apiv1.Job{Options: source.GetOptions()}); err != nil {
+		return nil, err
+	}
+	return n.FanfoldClient.SetWebhook(ctx, r)
+}
+
+func (n *node) ListJobs(ctx context.Context, r *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
+	q := r.Msg
+	filtered := q.GetScheduled() || len(q.GetWhere()) > 0 || q.GetText() != "" || q.GetPartOf() != ""
+	if err := n.need(ctx, filtered, "lists of jobs by attribute, text, parent or start time"); err != nil {
+		return nil, err
+	}
+	return n.FanfoldClient.ListJobs(ctx, r)
+}
+
+func (n *node) ReadValue(ctx context.Context, r *connect.Request[apiv1.ReadValueRequest]) (*connect.ServerStreamForClient[apiv1.ReadValueResponse], error) {
+	if err := n.need(ctx, r.Msg.GetPartial() || r.Msg.GetGraph(), "how to give partial results, or the graph of a job"); err != nil {
+		return nil, err
+	}
+	return n.FanfoldClient.ReadValue(ctx, r)
+}

@@ -1,0 +1,84 @@
+package sdk
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+// olderNode takes any job, and knows no other call.
+type olderNode struct {
+	apiv1connect.UnimplementedFanfoldHandler
+	version atomic.Uint32
+}
+
+func (n *olderNode) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	return connect.NewResponse(&apiv1.ClusterStatusResponse{NodeId: "n1", NewestVersion: n.version.Load()}), nil
+}
+
+func (n *olderNode) SubmitStream(_ context.Context, s *connect.BidiStream[apiv1.SubmitJobsRequest, apiv1.SubmitJobsResponse]) error {
+	for {
+		q, err := s.Receive()
+		if err != nil {
+			return nil
+		}
+		if err := s.Send(&apiv1.SubmitJobsResponse{Results: []*apiv1.SubmitResult{{Id: q.Jobs[0].Id}}}); err != nil {
+			return err
+		}
+	}
+}
+
+var olderTask = NewTask("older.task", func(_ context.Context, n int) (int, error) { return n, nil })
+
+func TestClient_SaysWhatAnOlderNodeLacks(t *testing.T) {
+	node := new(olderNode)
+	_, handler := apiv1connect.NewFanfoldHandler(node)
+	server := httptest.NewUnstartedServer(wire.Duplex(handler))
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	defer server.Close()
+	c, err := NewClient(ClientConfig{Addresses: []string{server.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	submit := func(o SubmitOption) error {
+		_, err := olderTask.Submit(t.Context(), c, 1, o)
+		return err
+	}
+	list := func(text string) error {
+		return c.Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			_, err := api.ListJobs(ctx, connect.NewRequest(&apiv1.ListJobsRequest{Text: text}))
+			return err
+		})
+	}
+	for what, err := range map[string]error{
+		"attributes":          submit(Attributes(map[string]string{"a": "b"})),
+		"jobs that are bound": submit(OnVersion("v2")),
+		"lists of jobs":       list("a text"),
+		"this call":           list(""),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "older program, which does not know "+what) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	if err := submit(RunIn(time.Hour)); err != nil {
+		t.Errorf("what it knows: %v", err)
+	}
+	node.version.Store(3)
+	if err := submit(OnVersion("v2")); err != nil {
+		t.Errorf("after its upgrade: %v", err)
+	}
+}
