@@ -45,6 +45,7 @@ func (n *Node) askToJoin(ctx context.Context, address string) (joined bool, err 
 	if err := n.announce(ctx, i, address); err != nil {
 		return false, err
 	}
+	n.logger.Info("this node has joined the cluster", "through", address)
 	return true, n.changeIdentity(func(id *identity) { id.Joining = false })
 }
 

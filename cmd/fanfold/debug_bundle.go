@@ -50,7 +50,7 @@ finds. Inputs, results, headers, logs of tasks, keys and certificates are not in
 				return err
 			}
 			b := newBundle(f)
-			b.cluster(cmd.Context(), client, remote.Addresses(a.address))
+			b.cluster(cmd.Context(), client, a.withMembers(cmd.Context(), client, remote.Addresses(a.address)))
 			b.value("doctor.json", append(a.examineCluster(cmd.Context()), examineMachine(data)...))
 			for i, path := range logs {
 				b.log(fmt.Sprintf("logs/%d-%s", i+1, filepath.Base(path)), path)
@@ -142,8 +142,9 @@ func fetch(ctx context.Context, client *remote.Client, address, path string) ([]
 	return content, errors.Join(err, answer.Body.Close())
 }
 
-// secret finds what a log may hold that opens doors: passwords in addresses, and values of what is called a key, a token or a password.
-var secret = regexp.MustCompile(`(?i)(://[^/\s:@]*:)[^/\s@]+(@)|((?:password|passwd|secret|token|authorization|api[_-]?key)["']?\s*[=:]\s*)(?:bearer\s+)?(?:"[^"]*"|[^\s,;]+)`)
+// secret finds what a log may hold that opens doors: passwords in addresses, values of what is called a key, a token or a password, and
+// tokens and secrets of webhooks wherever they stand.
+var secret = regexp.MustCompile(`(?i)(://[^/\s:@]*:)[^/\s@]+(@)|((?:password|passwd|secret|token|authorization|api[_-]?key)["']?\s*[=:]\s*)(?:bearer\s+)?(?:"[^"]*"|[^\s,;]+)|\b(?:ff|whsec)_[\w+/=]{20,}`)
 
 // log adds the end of a file, without secrets.
 func (b *bundle) log(name, path string) {

@@ -78,8 +78,12 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 		all = append(all, examineFolder(a.target.tls))
 	}
 	var newest *apiv1.ClusterStatusResponse
-	for _, address := range remote.Addresses(a.address) {
+	given := remote.Addresses(a.address)
+	for i, address := range a.withMembers(ctx, client, given) {
 		status, found := examineNode(ctx, client, address)
+		if i >= len(given) && found.Result == bad { // behind a proxy that is as it should be
+			found.Result, found.Next = doubtful, "callers are sent to this address when its node leads: see its --api-advertise, and the way from here to there"
+		}
 		all = append(all, found)
 		if a.target.tls != "" && status != nil {
 			all = append(all, examineCertificateOf(ctx, a.target.tls, address))
@@ -92,6 +96,25 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 		return all
 	}
 	return append(all, examineStatus(newest)...)
+}
+
+// withMembers adds to the addresses that were given those of the other members that run.
+func (a *app) withMembers(ctx context.Context, client *remote.Client, given []string) []string {
+	all, known := slices.Clone(given), map[string]bool{}
+	var members []*apiv1.Node
+	for _, address := range given {
+		status, _ := examineNode(ctx, client, address)
+		known[status.GetNodeId()], members = true, append(members, status.GetNodes()...)
+		if strings.HasPrefix(address, "https://") && a.target.tls == "" { // a proxy's TLS: past it the token would go in the clear
+			return all
+		}
+	}
+	for _, n := range members {
+		if n.GetReachable() && !known[n.GetId()] && !slices.Contains(all, n.GetApiAddress()) {
+			all = append(all, n.GetApiAddress())
+		}
+	}
+	return all
 }
 
 func examineFolder(dir string) finding {
