@@ -2,38 +2,201 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
-// TestDeploy_ComposeHasSettingsThatNodesKnow: docker-compose itself looks at the rest of the file.
-func TestDeploy_ComposeHasSettingsThatNodesKnow(t *testing.T) {
-	text, err := os.ReadFile("../../docs/deploy/compose.yaml")
+// The tests here start nodes with the arguments and variables of the files in docs/deploy. Only addresses and the data directory are others.
+
+func TestDeploy_ComposeMakesACluster(t *testing.T) {
+	var file struct {
+		Services map[string]struct {
+			Command, Volumes []string
+			Environment      map[string]string
+		}
+	}
+	if err := yaml.Unmarshal([]byte(deployFile(t, "compose.yaml")), &file); err != nil {
+		t.Fatal(err)
+	}
+	d := newDeployment(t)
+	for _, s := range file.Services {
+		_, volume, _ := strings.Cut(s.Volumes[0], ":")
+		d.start("127.0.0.1", volume, s.Command, s.Environment)
+	}
+	d.serves(3, deployValue(t, "compose.yaml", `get the addresses (\S+)\.`), "/readyz")
+}
+
+func TestDeploy_TheStatefulSetMakesACluster(t *testing.T) {
+	var set struct {
+		Kind     string
+		Metadata struct{ Name string }
+		Spec     struct {
+			Service  string `yaml:"serviceName"`
+			Replicas int
+			Template struct {
+				Spec struct {
+					Containers []struct{ Command, Args []string }
+				}
+			}
+		}
+	}
+	text := deployFile(t, "kubernetes.yaml")
+	for documents := yaml.NewDecoder(strings.NewReader(text)); set.Kind != "StatefulSet"; {
+		if err := documents.Decode(&set); err != nil {
+			t.Fatal(err)
+		}
+	}
+	d, c := newDeployment(t), set.Spec.Template.Spec.Containers[0]
+	for i := range set.Spec.Replicas {
+		pod := fmt.Sprint(set.Metadata.Name, "-", i)
+		args := slices.Concat(c.Command[1:], c.Args)
+		for i := range args {
+			args[i] = strings.ReplaceAll(args[i], "$(POD)", pod)
+		}
+		d.start(pod+"."+set.Spec.Service, deployValue(t, "kubernetes.yaml", `mountPath: ([\w/]+)`), args, nil)
+	}
+	var probes []string
+	for _, kind := range []string{"startup", "liveness", "readiness"} {
+		probes = append(probes, deployValue(t, "kubernetes.yaml", kind+`Probe:.*\n +httpGet: \{path: (\S+), port: api\}`))
+	}
+	d.serves(3, deployValue(t, "kubernetes.yaml", `get the addresses (\S+)\.`), probes...)
+}
+
+func TestDeploy_TheImageRunsANode(t *testing.T) {
+	var args []string
+	if err := json.Unmarshal([]byte(deployValue(t, "Containerfile", `\nCMD (.*)`)), &args); err != nil {
+		t.Fatal(err)
+	}
+	d := newDeployment(t)
+	d.start("127.0.0.1", deployValue(t, "Containerfile", `\nVOLUME (.*)`), args, nil)
+	d.serves(1, "127.0.0.1:7400", "/readyz")
+}
+
+// TestDeploy_TheUnitRunsANode with the variables that the Debian package brings.
+func TestDeploy_TheUnitRunsANode(t *testing.T) {
+	args := strings.Fields(deployValue(t, "fanfold.service", `\nExecStart=\S+ (.*)`))
+	for i := range args {
+		args[i] = os.Expand(args[i], func(name string) string { return deployValue(t, "release.sh", `\n\t+`+name+`=(.*)`) })
+	}
+	d := newDeployment(t)
+	d.start("127.0.0.1", "/var/lib/"+deployValue(t, "fanfold.service", `\nStateDirectory=(.*)`), args, nil)
+	d.serves(1, "127.0.0.1:7400", "/readyz")
+}
+
+func deployFile(t *testing.T, name string) string {
+	text, err := os.ReadFile("../../docs/deploy/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var file struct {
-		Services map[string]struct {
-			Command     []string
-			Environment map[string]string
-		}
+	return string(text)
+}
+
+// deployValue is what the group of a pattern finds in a file.
+func deployValue(t *testing.T, name, pattern string) string {
+	found := regexp.MustCompile(pattern).FindStringSubmatch(deployFile(t, name))
+	if found == nil {
+		t.Fatalf("%s has no %s", name, pattern)
 	}
-	if err := yaml.Unmarshal(text, &file); err != nil {
+	return found[1]
+}
+
+// deployment is nodes that were meant for other machines.
+type deployment struct {
+	t     *testing.T
+	free  []string
+	here  map[string]string // by the address in the file
+	ended chan error
+}
+
+func newDeployment(t *testing.T) *deployment {
+	if testing.Short() {
+		t.Skip("starts processes")
+	}
+	t.Parallel()
+	free, err := child.Ports(6)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if len(file.Services) != 3 {
-		t.Errorf("%d nodes", len(file.Services))
-	}
-	for name, s := range file.Services {
-		for variable, value := range s.Environment {
-			t.Setenv(variable, value)
+	return &deployment{t: t, free: free, here: map[string]string{}, ended: make(chan error, len(free))}
+}
+
+// local gives each address in a text a port of its own on loopback.
+func (d *deployment) local(text string) string {
+	return regexp.MustCompile(`[\w.-]+:\d+`).ReplaceAllStringFunc(text, func(address string) string {
+		if d.here[address] == "" {
+			if len(d.free) == 0 {
+				d.t.Fatalf("%s is none of the addresses of three nodes: %v", address, d.here)
+			}
+			d.here[address], d.free = d.free[0], d.free[1:]
 		}
-		var out, errOut bytes.Buffer
-		code := run(t.Context(), append([]string{"config", "print"}, s.Command[1:]...), nil, &out, &errOut)
-		if code != 0 || s.Command[0] != "server" || !bytes.Contains(out.Bytes(), []byte("FANFOLD_CONFIG_PEERS")) {
-			t.Errorf("%s: %d, %s\n%s", name, code, &errOut, &out)
+		return d.here[address]
+	})
+}
+
+// start runs the node of a host, which keeps nothing but what is below volume.
+func (d *deployment) start(host, volume string, args []string, env map[string]string) {
+	line := strings.Join(args, "=")
+	if !strings.Contains(line, "--data="+volume) {
+		d.t.Fatalf("%q: the data is not in %s", args, volume)
+	}
+	for _, flag := range []string{"--api", "--raft"} { // on loopback the node would not mind
+		if strings.Contains(line, flag+"=0.0.0.0:") && !strings.Contains(line, flag+"-advertise=") {
+			d.t.Fatalf("%q: on all interfaces a node needs %s-advertise", args, flag)
+		}
+	}
+	cmd, own := exec.CommandContext(d.t.Context(), "fanfold"), strings.NewReplacer("0.0.0.0", host, volume, d.t.TempDir())
+	for _, arg := range args {
+		cmd.Args = append(cmd.Args, d.local(own.Replace(arg)))
+	}
+	for name, value := range env {
+		cmd.Env = append(cmd.Environ(), name+"="+d.local(value))
+	}
+	var running sync.WaitGroup
+	running.Go(func() {
+		out, err := cmd.CombinedOutput()
+		d.t.Logf("%q:\n%s", cmd.Args, out)
+		d.ended <- err
+	})
+	d.t.Cleanup(running.Wait)
+}
+
+// serves waits until each address passes the probes, and is of a cluster with so many voters.
+func (d *deployment) serves(voters int, addresses string, probes ...string) {
+	for address := range strings.SplitSeq(d.local(addresses), ",") {
+		for _, path := range probes {
+			d.await(address+path, func() bool {
+				res, err := http.Get("http://" + address + path)
+				return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
+			})
+		}
+		d.await("the voters of "+address, func() bool {
+			out, err := exec.Command("fanfold", "cluster", "status", "--address", address).Output()
+			return err == nil && bytes.Count(out, []byte(" true ")) == voters
+		})
+	}
+}
+
+func (d *deployment) await(what string, done func() bool) {
+	for givenUp := time.After(time.Minute); !done(); {
+		select {
+		case err := <-d.ended:
+			d.t.Fatalf("a node has ended: %v", err)
+		case <-givenUp:
+			d.t.Fatalf("waited in vain for %s", what)
+		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -4,7 +4,6 @@
 name: fanfold
 x-node: &node
   build: {context: ../.., dockerfile: docs/deploy/Containerfile}
-  image: fanfold
   network_mode: host
   restart: on-failure
   stop_grace_period: 30s

@@ -1,5 +1,6 @@
 # Three nodes on Kubernetes. Workers and programs get the addresses fanfold-0.fanfold:7400,fanfold-1.fanfold:7400,fanfold-2.fanfold:7400.
-# Put the binary into an image of your own, as /fanfold; built with CGO_ENABLED=0 it needs nothing beside it.
+# These names hold within the namespace. For callers in others, write .fanfold.NAMESPACE.svc for .fanfold in the arguments, too: they are sent to the leader by its name.
+# Build the image of the Containerfile, push it to your registry, and name it below.
 # Whoever reaches its ports owns the cluster: give the nodes certificates (docs/security.md), or let a NetworkPolicy say who does.
 apiVersion: v1
 kind: Service
@@ -37,7 +38,8 @@ spec:
     metadata:
       labels: {app: fanfold}
     spec:
-      securityContext: {runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001}
+      securityContext: {runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
+      automountServiceAccountToken: false
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -62,6 +64,12 @@ spec:
           ports:
             - {name: api, containerPort: 7400}
             - {name: raft, containerPort: 7401}
+          securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+          startupProbe: # a node that has much to read again answers when it is done: it gets an hour
+            httpGet: {path: /livez, port: api}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800
           livenessProbe: # stays green without a leader: a restart would make that longer
             httpGet: {path: /livez, port: api}
             periodSeconds: 10

@@ -1,0 +1,110 @@
+#!/usr/bin/env bash
+# Has the files beside it checked by the programs that read them. It needs no container engine, no cluster and no registry.
+#
+#   docs/deploy/check.sh [unit] [compose] [kubernetes] [image]        all of them by default
+#
+# README.md says which programs each needs. PORT is the first of three on 127.0.0.1 that are free.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+
+work="$(mktemp -d)"
+port="${PORT:-22379}"
+started=()
+stop() {
+	for pid in "${started[@]}"; do kill -KILL "$pid" && wait "$pid" || true; done 2>/dev/null
+	started=()
+}
+trap 'stop; rm -rf "$work"' EXIT
+
+# silent COMMAND...: what it says is a complaint, though it may end well.
+silent() {
+	local said
+	said="$("$@" 2>&1)" && [ -z "$said" ] || { echo "$1: $said" >&2 && return 1; }
+}
+
+# await COMMAND...: repeats it until it ends well.
+await() {
+	for _ in $(seq 180); do
+		"$@" >"$work/await.log" 2>&1 && return
+		sleep 1
+	done
+	tail -n 10 "$work"/*.log >&2
+	return 1
+}
+
+# In a root of its own, so that the units of this machine have no say.
+check_unit() {
+	install -D -m 644 docs/deploy/fanfold.service "$work/root/etc/systemd/system/fanfold.service"
+	install -D -m 755 /bin/true "$work/root/usr/local/bin/fanfold"
+	printf '[Unit]\n' >"$work/root/etc/systemd/system/sysinit.target"
+	silent systemd-analyze verify --root="$work/root" fanfold.service
+}
+
+check_compose() {
+	local compose=(docker compose)
+	! command -v docker-compose >/dev/null || compose=(docker-compose)
+	silent "${compose[@]}" -f docs/deploy/compose.yaml config --quiet
+}
+
+# An API server takes the manifests, and its controllers make pods of them, in a namespace of the strictest kind. No pod runs.
+check_kubernetes() {
+	local token
+	token="$(openssl rand -hex 16)"
+	echo "$token,check,check,system:masters" >"$work/tokens"
+	openssl genrsa -out "$work/key" 2048 2>/dev/null
+	etcd --data-dir "$work/etcd" --listen-client-urls "http://127.0.0.1:$port" --advertise-client-urls "http://127.0.0.1:$port" \
+		--listen-peer-urls "http://127.0.0.1:$((port + 1))" >"$work/etcd.log" 2>&1 &
+	started+=($!)
+	kube-apiserver --etcd-servers "http://127.0.0.1:$port" --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --secure-port $((port + 2)) \
+		--endpoint-reconciler-type none --cert-dir "$work" --token-auth-file "$work/tokens" --service-cluster-ip-range 10.0.0.0/24 \
+		--service-account-issuer check --service-account-key-file "$work/key" --service-account-signing-key-file "$work/key" >"$work/api.log" 2>&1 &
+	started+=($!)
+	cat >"$work/kubeconfig" <<-END
+		clusters: [{name: check, cluster: {server: "https://127.0.0.1:$((port + 2))", certificate-authority: "$work/apiserver.crt"}}]
+		users: [{name: check, user: {token: "$token"}}]
+		contexts: [{name: check, context: {cluster: check, user: check, namespace: check}}]
+		current-context: check
+	END
+	local kubectl=(kubectl --kubeconfig "$work/kubeconfig" --cache-dir "$work/cache")
+	await "${kubectl[@]}" create namespace check
+	kube-controller-manager --kubeconfig "$work/kubeconfig" --secure-port 0 --leader-elect=false \
+		--controllers statefulset,disruption,serviceaccount >"$work/controllers.log" 2>&1 &
+	started+=($!)
+	"${kubectl[@]}" label namespace check pod-security.kubernetes.io/{enforce,warn}=restricted
+	"${kubectl[@]}" apply --validate=strict --warnings-as-errors -f docs/deploy/kubernetes.yaml
+	"${kubectl[@]}" wait --timeout 3m --for 'jsonpath={.status.expectedPods}=3' poddisruptionbudget/fanfold
+	await "${kubectl[@]}" get pod/fanfold-{0,1,2} persistentvolumeclaim/data-fanfold-{0,1,2}
+	stop
+}
+
+# The image is built with this machine's /usr and Go in place of the image golang. Its own command runs as its own user, in a network of its own.
+check_image() {
+	local buildah=(buildah --root "$work/images" --runroot "$work/run" --storage-driver vfs) root user command
+	root="$("${buildah[@]}" mount "$("${buildah[@]}" from scratch)")"
+	for dir in bin lib lib64; do ln -s "usr/$dir" "$root/$dir"; done
+	mkdir "$root/tmp"
+	install -D -m 644 {,"$root"}/etc/ssl/certs/ca-certificates.crt
+	"${buildah[@]}" config --env PATH=/go/bin:/usr/bin --env GOCACHE=/cache --env GOMODCACHE=/modules --env GOPROXY=off working-container
+	"${buildah[@]}" commit --quiet working-container localhost/go
+	go mod download
+	"${buildah[@]}" build --isolation chroot --pull-never --from localhost/go -v /usr:/usr:ro -v "$(go env GOROOT):/go:ro" \
+		-v "$(go env GOCACHE):/cache" -v "$(go env GOMODCACHE):/modules" -f docs/deploy/Containerfile -t localhost/fanfold .
+	root="$("${buildah[@]}" mount "$("${buildah[@]}" from --pull-never localhost/fanfold)")"
+	read -r user command <<<"$("${buildah[@]}" inspect --type image --format \
+		'{{with .OCIv1.Config}}{{.User}}{{range .Entrypoint}} {{.}}{{end}}{{range .Cmd}} {{.}}{{end}}{{end}}' localhost/fanfold)"
+	unshare --net sh -c "ip link set lo up && touch '$work/apart' && exec chroot --userspec '$user' '$root' $command" >"$work/node.log" 2>&1 &
+	started+=($!)
+	await test -e "$work/apart"
+	local inside=(nsenter --net --target "$!" chroot --userspec "$user" "$root" /fanfold)
+	await "${inside[@]}" cluster status --address 127.0.0.1:7400
+	"${inside[@]}" backup /data/backup --address 127.0.0.1:7400
+	"${inside[@]}" backup verify /data/backup
+	stop
+}
+
+[ $# -gt 0 ] || set -- unit compose kubernetes image
+for what; do
+	declare -F "check_$what" >/dev/null || { echo "$what: say unit, compose, kubernetes or image" >&2 && exit 2; }
+	"check_$what"
+	echo "$what: good"
+done
