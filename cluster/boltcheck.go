@@ -172,6 +172,8 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 			err = b.walk(bucket, binary.NativeEndian.Uint64(at(i)[8:]), keys[i], below, depth+1)
 		case binary.NativeEndian.Uint32(at(i)) == 0:
 			err = b.key(bucket, keys[i])
+		case binary.NativeEndian.Uint32(at(i)) != 1:
+			err = wrong("%q is neither a value nor a bucket", keys[i])
 		case bucket != "" || len(values[i]) < boltHeader:
 			err = wrong("a bucket within bucket %q", bucket)
 		case binary.NativeEndian.Uint64(values[i]) != 0:

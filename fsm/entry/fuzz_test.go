@@ -36,6 +36,9 @@ func FuzzDecodeEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
+		for _, c := range e.Commands {
+			c.ProtoReflect().SetUnknown(nil) // no program writes what it does not know
+		}
 		written, err := entry.EncodeEntry(e.NowMs, e.Commands)
 		if err != nil {
 			t.Fatal(err)

@@ -59,7 +59,11 @@ func Test(t *testing.T, records []Record) {
 			r.Decode(b)
 		}()
 		t.Run(r.Name, func(t *testing.T) {
-			fuzz.Batch{Seeds: [][]byte{r.Encode()}, Mutations: 500}.Test(t, func(_ *testing.T, b []byte) {
+			batch := fuzz.Batch{Seeds: [][]byte{r.Encode()}, Mutations: 500}
+			if strings.HasPrefix(r.Name, "job") {
+				batch.Memory = 512 << 20 // it may say that other records have a million steps of it
+			}
+			batch.Test(t, func(_ *testing.T, b []byte) {
 				defer record.Catch(new(error))
 				r.Decode(b)
 			})
