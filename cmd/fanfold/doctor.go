@@ -206,7 +206,7 @@ func examineStatus(s *apiv1.ClusterStatusResponse) (all []finding) {
 	if line := upgradeLine(s); line != "" {
 		all = append(all, finding{"versions", doubtful, line, "see docs/upgrade.md"})
 	} else {
-		all = append(all, finding{"versions", fine, fmt.Sprintf("the cluster is at version %d, as are its programs", s.GetClusterVersion()), ""})
+		all = append(all, finding{"versions", fine, fmt.Sprintf("the cluster is at version %d, as are its programs", max(1, s.GetClusterVersion())), ""})
 	}
 	return all
 }
