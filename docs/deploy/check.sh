@@ -84,10 +84,10 @@ check_image() {
 	for dir in bin lib lib64; do ln -s "usr/$dir" "$root/$dir"; done
 	mkdir "$root/tmp"
 	install -D -m 644 {,"$root"}/etc/ssl/certs/ca-certificates.crt
-	"${buildah[@]}" config --env PATH=/go/bin:/usr/bin --env GOCACHE=/cache --env GOMODCACHE=/modules --env GOPROXY=off working-container
+	"${buildah[@]}" config --env PATH=/goroot/bin:/usr/bin --env GOCACHE=/cache --env GOMODCACHE=/modules --env GOPROXY=off working-container
 	"${buildah[@]}" commit --quiet working-container localhost/go
 	go mod download
-	"${buildah[@]}" build --isolation chroot --pull-never --from localhost/go -v /usr:/usr:ro -v "$(go env GOROOT):/go:ro" \
+	"${buildah[@]}" build --isolation chroot --pull-never --from localhost/go -v /usr:/usr:ro -v "$(go env GOROOT):/goroot:ro" \
 		-v "$(go env GOCACHE):/cache" -v "$(go env GOMODCACHE):/modules" -f docs/deploy/Containerfile -t localhost/fanfold .
 	root="$("${buildah[@]}" mount "$("${buildah[@]}" from --pull-never localhost/fanfold)")"
 	read -r user command <<<"$("${buildah[@]}" inspect --type image --format \
