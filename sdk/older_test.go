@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// olderNode takes any job, and knows no other call.
+// olderNode takes any job but one with a key, whose graph it refuses, and knows no other call.
 type olderNode struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	version atomic.Uint32
@@ -32,7 +32,11 @@ func (n *olderNode) SubmitStream(_ context.Context, s *connect.BidiStream[apiv1.
 		if err != nil {
 			return nil
 		}
-		if err := s.Send(&apiv1.SubmitJobsResponse{Results: []*apiv1.SubmitResult{{Id: q.Jobs[0].Id}}}); err != nil {
+		result := &apiv1.SubmitResult{Id: q.Jobs[0].Id}
+		if q.Jobs[0].Key != "" {
+			result.Error = &apiv1.ErrorInfo{Code: "INVALID", Message: `the graph is not right: dag: step "a": the kind is "signal": use task, map or fold`}
+		}
+		if err := s.Send(&apiv1.SubmitJobsResponse{Results: []*apiv1.SubmitResult{result}}); err != nil {
 			return err
 		}
 	}
@@ -67,6 +71,7 @@ func TestClient_SaysWhatAnOlderNodeLacks(t *testing.T) {
 	for what, err := range map[string]error{
 		"attributes":          submit(Attributes(map[string]string{"a": "b"})),
 		"jobs that are bound": submit(OnVersion("v2")),
+		"all of this graph":   submit(JobKey("k")),
 		"lists of jobs":       list("a text"),
 		"this call":           list(""),
 	} {

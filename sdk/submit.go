@@ -323,6 +323,7 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *outlook, p
 		if len(res.Results) != len(left) {
 			return &APIError{Code: "INTERNAL", Message: fmt.Sprintf("%d jobs were answered with %d results", len(left), len(res.Results))}
 		}
+		newer.Explain(ctx, api, res.Results)
 		if left, err = deliver(left, res.Results); err != nil {
 			putOff()
 		}

@@ -6,6 +6,7 @@ package newer
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 
 	"connectrpc.com/connect"
@@ -22,7 +23,7 @@ type node struct {
 	knows atomic.Bool // it has said so; one that did not is asked again, for it may have been upgraded
 }
 
-// Than is the API of one node, which refuses with CONFLICT what the node would misunderstand. Who submits by a stream calls CheckJob.
+// Than is the API of one node, which refuses with CONFLICT what the node would misunderstand. Who submits by a stream calls CheckJob and Explain.
 func Than(api apiv1connect.FanfoldClient) apiv1connect.FanfoldClient {
 	return &node{FanfoldClient: api}
 }
@@ -39,6 +40,22 @@ func CheckJob(ctx context.Context, api apiv1connect.FanfoldClient, job *apiv1.Jo
 		return n.need(ctx, true, "jobs that are bound to a version")
 	}
 	return n.need(ctx, len(job.GetOptions().GetAttributes()) > 0, "attributes of jobs")
+}
+
+// Explain rewords the refusals of graphs by an older node, which calls wrong what it does not know.
+func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*apiv1.SubmitResult) {
+	n, ok := api.(*node)
+	older := false
+	for _, r := range results {
+		why, ofGraph := strings.CutPrefix(r.GetError().GetMessage(), "the graph is not right: ")
+		if !ok || !ofGraph {
+			continue
+		}
+		if older = older || connect.CodeOf(n.need(ctx, true, "")) == connect.CodeFailedPrecondition; !older {
+			return
+		}
+		r.Error.Message = "the node runs an older program, which does not know all of this graph (" + why + "): upgrade the nodes first"
+	}
 }
 
 func (n *node) need(ctx context.Context, used bool, what string) error {
@@ -68,7 +85,11 @@ func (n *node) SubmitJobs(ctx context.Context, r *connect.Request[apiv1.SubmitJo
 			return nil, err
 		}
 	}
-	return n.FanfoldClient.SubmitJobs(ctx, r)
+	res, err := n.FanfoldClient.SubmitJobs(ctx, r)
+	if err == nil {
+		Explain(ctx, n, res.Msg.GetResults())
+	}
+	return res, err
 }
 
 func (n *node) SetSchedule(ctx context.Context, r *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {
