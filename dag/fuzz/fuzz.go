@@ -83,8 +83,8 @@ func (b Batch) try(t *testing.T, input []byte, check func(*testing.T, []byte)) {
 		return allocated() - before
 	}
 	// The count is that of the process, with what is done once and what other goroutines do. What the input costs, it costs each time.
-	if most := uint64(cmp.Or(b.Memory, 4<<20) + 1000*len(input)); cost() > most && cost() > most {
-		if n := cost(); n > most {
+	if most := uint64(cmp.Or(b.Memory, 4<<20) + 1000*len(input)); cost() > most {
+		if n := min(cost(), cost()); n > most {
 			t.Errorf("%d bytes were allocated, and %d may be", n, most)
 		}
 	}
