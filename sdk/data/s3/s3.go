@@ -313,7 +313,8 @@ func (r *reader) open() error {
 		cancel()
 		return err
 	}
-	if len(header) > 0 && r.at > 0 && answer.StatusCode != http.StatusPartialContent {
+	// Some servers, as that of rclone, give a range with the status 200.
+	if r.at > 0 && answer.StatusCode != http.StatusPartialContent && !strings.HasPrefix(answer.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", r.at)) {
 		cancel()
 		return errors.Join(fmt.Errorf("read %s: the server does not know ranges", r.key), answer.Body.Close())
 	}

@@ -224,3 +224,25 @@ func TestWatch_ABucketOfManyPages(t *testing.T) {
 		}
 	}
 }
+
+func TestRead_TakesARangeWithTheStatus200IfItSaysThatItIsOne(t *testing.T) {
+	for said, taken := range map[string]bool{"bytes 2-3/9": true, "bytes 0-8/9": false, "": false} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Range", said)
+		}))
+		t.Cleanup(server.Close)
+		s, err := open("s3://bucket", func(name string) string {
+			return map[string]string{"AWS_ENDPOINT_URL": server.URL, "AWS_ACCESS_KEY_ID": "me", "AWS_SECRET_ACCESS_KEY": "secret"}[name]
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		file, err := s.Read(t.Context(), "a", 2, 2)
+		if err == nil {
+			err = file.Close()
+		}
+		if (err == nil) != taken {
+			t.Errorf("Content-Range %q: %v", said, err)
+		}
+	}
+}
