@@ -238,7 +238,7 @@ func (c *cursor) load() error {
 		return nil
 	}
 	if cap(c.raw) < int(raw) {
-		c.raw = make([]byte, max(int(raw), blockSize+blockSize/4))
+		c.raw = make([]byte, max(raw, min(2*raw, blockSize+blockSize/4)))
 	}
 	plain, err := s2.Decode(c.raw[:cap(c.raw)], c.stored)
 	if err != nil || len(plain) != int(raw) {

@@ -47,7 +47,7 @@ func NewPrograms(pause time.Duration) Programs {
 				if err != nil {
 					return err
 				}
-				seen := map[string]bool{}
+				seen := make(map[string]bool, min(len(text)/32, 4096))
 				for word := range textfiles.Words(text) {
 					if !seen[string(word)] {
 						name := string(word)
