@@ -59,7 +59,7 @@ kills a process on the way, compares the answer with other programs', and exits 
 			if f.seed == 0 {
 				f.seed = rand.Uint64()
 			}
-			dir, cleanUp, err := f.directory()
+			dir, cleanUp, err := f.directory(a.forgetCluster)
 			if err != nil {
 				return err
 			}
@@ -94,7 +94,7 @@ kills a process on the way, compares the answer with other programs', and exits 
 
 // directory returns where the data goes, and what to do about it at the end: a temporary folder is
 // removed unless something failed.
-func (f devFlags) directory() (dir string, cleanUp func(error) error, err error) {
+func (f devFlags) directory(beforeRemoval func(dir string)) (dir string, cleanUp func(error) error, err error) {
 	keep := func(error) error { return nil }
 	if f.data != "" {
 		if dir, err = filepath.Abs(f.data); err != nil {
@@ -109,6 +109,7 @@ func (f devFlags) directory() (dir string, cleanUp func(error) error, err error)
 		if f.keep || failed != nil && !errors.Is(failed, context.Canceled) {
 			return nil
 		}
+		beforeRemoval(dir)
 		return os.RemoveAll(dir)
 	}, nil
 }
@@ -151,10 +152,7 @@ func (a *app) devEmbedded(ctx context.Context, f devFlags, dir string) error {
 		return err
 	}
 	config := cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger, Version: buildVersion(), WebhookAllow: loopback}
-	forget := func() {}
-	defer func() { forget() }()
 	return runNode(ctx, config, func() {
-		forget = a.forgetter(ctx, f, []string{api})
 		fmt.Fprintf(a.out, "One node runs in this process.\n  API   %s\n  data  %s\n", api, dir)
 		a.firstCommand([]string{api}, f.open)
 	})
@@ -179,7 +177,6 @@ func (a *app) devCluster(ctx context.Context, f devFlags, dir string) error {
 	if err := c.StartAll(ready); err != nil {
 		return errors.Join(err, stop())
 	}
-	defer a.forgetter(ctx, f, c.Addresses())()
 	fmt.Fprintf(a.out, "%d nodes run, each a process of its own; their data and logs are in %s\n", f.nodes, dir)
 	for _, node := range c.Nodes {
 		fmt.Fprintf(a.out, "  %s  pid %-7d API %s  Raft %s\n", node.ID, node.Process.PID(), node.API, node.Raft)

@@ -2,46 +2,31 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
-	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
 // forgetWithin is how long the end of a temporary cluster waits for the store.
 const forgetWithin = 10 * time.Second
 
-// forgetter asks a temporary cluster for its id, and returns what to call at its end: without it, the files of its jobs would stay in the store
-// for ever, since no other cluster may say that they are gone.
-func (a *app) forgetter(ctx context.Context, f devFlags, addresses []string) (forget func()) {
-	if f.data != "" || f.keep {
-		return func() {}
-	}
-	ctx, stop := context.WithCancel(ctx)
-	named := make(chan string, 1)
-	go func() { named <- clusterAt(ctx, addresses) }() // it may not answer yet
-	return func() {
-		stop()
-		id := <-named
-		if id == "" {
-			return
+// forgetCluster tells the store that the cluster in a folder is about to be removed. The files of its jobs would stay for ever, since no other
+// cluster may say that these are gone.
+func (a *app) forgetCluster(dir string) {
+	ctx, cancel := context.WithTimeout(context.Background(), forgetWithin)
+	defer cancel()
+	for _, node := range []string{".", "n1"} { // the only one, or the first of several
+		var identity struct{ Cluster string }
+		doc, err := os.ReadFile(filepath.Join(dir, node, "node.json"))
+		if err != nil || json.Unmarshal(doc, &identity) != nil {
+			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), forgetWithin)
-		defer cancel()
-		if err := data.Forget(ctx, id); err != nil {
+		if err := data.Forget(ctx, identity.Cluster); err != nil {
 			fmt.Fprintf(a.err, "files of this cluster's jobs may stay in the store: %v\n", err)
 		}
 	}
-}
-
-// clusterAt is the id of a cluster; "": it has not answered.
-func clusterAt(ctx context.Context, addresses []string) string {
-	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: addresses})
-	if err != nil {
-		return ""
-	}
-	defer client.Close()
-	known, _ := client.KnownJobs(ctx)
-	return known.GetClusterId()
 }

@@ -319,7 +319,7 @@ func (e *elsewhere) finish(ctx context.Context, id string, names []string, items
 	if len(lost) > 0 {
 		e.runner.display.Note(fmt.Sprintf("the store has lost %d results: they are made again", len(lost)))
 	}
-	return lost, e.store.Remove(ctx, folderOf(id))
+	return lost, e.store.Remove(ctx, "jobs/"+id+"/")
 }
 
 // collect receives what has been made since.
