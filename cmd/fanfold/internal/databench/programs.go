@@ -46,10 +46,9 @@ var (
 			return err
 		}
 		seen := make(map[string]struct{}, min(len(text)/32, 4096))
-		for w := range names(text) {
-			if _, ok := seen[string(w)]; !ok {
-				name := string(w)
-				seen[name] = struct{}{}
+		for name := range names(string(text)) {
+			before := len(seen)
+			if seen[name] = struct{}{}; len(seen) > before {
 				emit(name, file.Path)
 			}
 		}
@@ -66,10 +65,11 @@ const groupKey = 3
 func Tasks() []sdk.Registrable { return []sdk.Registrable{words, sorted, groups, index} }
 
 // names yields the words of a source text: letters, digits and underscores, as identifiers have them.
-func names(text []byte) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
+func names[T string | []byte](text T) iter.Seq[T] {
+	return func(yield func(T) bool) {
 		start := -1
-		for i, b := range text {
+		for i := range len(text) {
+			b := text[i]
 			if part := 'a' <= b|0x20 && b|0x20 <= 'z' || '0' <= b && b <= '9' || b == '_'; part == (start >= 0) {
 				continue
 			}
