@@ -95,7 +95,7 @@ func randomStretches(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		defer func() { s.H.M.Close() }()
-		s.ShortItems()
+		s.ShortItems(rt)
 		rt.Repeat(map[string]func(*rapid.T){
 			"":          s.Check,
 			"submit":    s.Submit,
@@ -116,6 +116,12 @@ func randomStretches(t *testing.T) {
 			"pause":     s.Pause,
 			"set map":   s.SetMap,
 			"retry":     s.Retry,
+			"purge":     s.Purge,
+			"redrive":   s.Redrive,
+			"discard":   s.Discard,
+			"change":    s.Change,
+			"bind":      s.Bind,
+			"space":     s.Space,
 			"reopen":    func(*rapid.T) { s.H.Reopen() },
 			"snapshot":  s.Snapshot,
 			"queues":    s.Queues,

@@ -106,15 +106,27 @@ func (s *Script) slowToo(shapes []*dag.Graph) []*dag.Graph {
 }
 
 // ShortItems begins with a long map of which much waits in a worker.
-func (s *Script) ShortItems() {
+func (s *Script) ShortItems(rt *rapid.T) {
 	s.Apply(kernel.FinishUpgrade(kernel.Version))
 	worker := s.Apply(OpenWorker("short", 2, "t", "u", "sum")).Answers[0].Session
 	s.live = append(s.live, worker)
 	s.Apply(Prefetch(worker, "default", 9))
 	s.Shapes = []*dag.Graph{MapFold(s.H.T, 3, dag.Options{Retry: dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}})}
+	s.Shapes = append(s.Shapes, Build(s.H.T, "two-folds", func(b *dag.Builder) {
+		m := b.Map("m", dag.Step{Task: "u", Input: dag.Input()})
+		f := b.Fold("f", dag.Step{Task: "sum", Input: m, Options: dag.Options{FanIn: 3}})
+		g := b.Fold("g", dag.Step{Task: "sum", Input: m, Options: dag.Options{FanIn: 2}})
+		b.Output(dag.Object(dag.Field{Name: "f", Of: f}, dag.Field{Name: "g", Of: g}))
+	}), Build(s.H.T, "undone", func(b *dag.Builder) {
+		b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input(), Undo: &dag.Undo{Task: "u"}}))
+	}))
+	for _, o := range []dag.Options{{RunAll: true}, {Tolerate: 3, MaxParallel: 7}, {Settled: true}} {
+		o.Retry = dag.Retry{MaxAttempts: 1}
+		s.Shapes = append(s.Shapes, MapFold(s.H.T, 3, o))
+	}
 	s.jobs = append(s.jobs, JobID("short"))
 	s.names[JobID("short")] = "short"
-	s.Apply(Submit("short", s.Shapes[0], `[1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23,24]`))
+	s.Apply(Submit("short", s.Shapes[rapid.IntRange(0, len(s.Shapes)-1).Draw(rt, "shape")], `[1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23,24]`))
 }
 
 // SlowItems begins with a map of which half is done, and the other half runs twice.

@@ -210,7 +210,7 @@ func (t *Tx) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
 	}
 }
 
-// scanDisk calls f for the keys in [low, high) that Pebble has, but for those that a range removes. Data of jobs is
+// scanDisk calls f for the keys in [low, high) that Pebble has, but for those that this call removes. Data of jobs is
 // scanned job by job.
 func (t *Tx) scanDisk(low, high []byte, f func(key, val []byte) bool) {
 	if t.isDropped(low) {
@@ -219,6 +219,9 @@ func (t *Tx) scanDisk(low, high []byte, f func(key, val []byte) bool) {
 	t.M.Disk.Scan(low, high, func(k, v []byte) bool {
 		t.M.Did.KeysRead++
 		t.M.Did.BytesRead += len(v)
+		if c := t.changes[string(k)]; c != nil && c.del {
+			return true
+		}
 		return f(k, v)
 	})
 }
@@ -397,12 +400,11 @@ func (t *Tx) Task(j *Job, ref record.TaskRef) *Task {
 }
 
 func (t *Tx) taskRecord(ref record.TaskRef) *heldTask {
+	if x := t.M.stretchOf(ref); x != nil {
+		t.loosen(x)
+	}
 	h, ok := t.tasks[ref]
 	if !ok {
-		if x := t.M.stretchOf(ref); x != nil {
-			t.loosen(x)
-			return t.taskRecord(ref)
-		}
 		b := t.Get(record.KeyTask(ref))
 		if b == nil {
 			return nil

@@ -153,6 +153,7 @@ func (j *Job) begunAnew(i uint32, anew map[uint32]bool) bool {
 
 // Loose reports whether a worker still runs a part of a job that has ended.
 func (t *Tx) Loose(id record.JobID) bool {
+	t.loosenAll(func(x *stretch) bool { return x.ref.Job == id })
 	t.M.Did.Visits += len(t.M.sessions)
 	for _, s := range t.M.sessions { // the order does not matter
 		for _, l := range s.leases {
