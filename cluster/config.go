@@ -74,11 +74,11 @@ type Config struct {
 	OpenFiles uint64
 
 	// HeartbeatTimeout is how long a follower waits for the leader before it stands for election.
-	// Default 500 ms: the next leader is there after one to two seconds.
+	// Default 500 ms: the next leader is there within a second.
 	HeartbeatTimeout time.Duration
 	ElectionTimeout  time.Duration // how long a candidate waits for votes; HeartbeatTimeout
-	// LeaseTimeout is how long a leader goes on without hearing from a majority; half of
-	// HeartbeatTimeout, and not more.
+	// LeaseTimeout is how long a leader goes on without hearing from a majority; HeartbeatTimeout,
+	// and not more. No read relies on it (rounds.go).
 	LeaseTimeout time.Duration
 	// TimeoutMultiplier scales the three timeouts for slow networks or starved machines; 1.
 	TimeoutMultiplier int
@@ -149,7 +149,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.TimeoutMultiplier = cmp.Or(c.TimeoutMultiplier, 1)
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, 500*time.Millisecond)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, c.HeartbeatTimeout)
-	c.LeaseTimeout = cmp.Or(c.LeaseTimeout, c.HeartbeatTimeout/2)
+	c.LeaseTimeout = cmp.Or(c.LeaseTimeout, c.HeartbeatTimeout)
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 8192)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, time.Minute)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, 20480)
@@ -215,8 +215,8 @@ func (c *Config) problems() (all []error) {
 	if c.TimeoutMultiplier < 1 || c.TimeoutMultiplier > 20 {
 		problem("timeout multiplier %d: it lies between 1 and 20", c.TimeoutMultiplier)
 	}
-	if c.HeartbeatTimeout < 10*time.Millisecond || c.ElectionTimeout < c.HeartbeatTimeout || c.LeaseTimeout > c.HeartbeatTimeout/2 || c.LeaseTimeout < 5*time.Millisecond {
-		problem("timeouts: heartbeat %v (at least 10ms), election %v (at least the heartbeat's), lease %v (5ms to half of the heartbeat's)",
+	if c.HeartbeatTimeout < 10*time.Millisecond || c.ElectionTimeout < c.HeartbeatTimeout || c.LeaseTimeout > c.HeartbeatTimeout || c.LeaseTimeout < 5*time.Millisecond {
+		problem("timeouts: heartbeat %v (at least 10ms), election %v (at least the heartbeat's), lease %v (5ms to the heartbeat's)",
 			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaseTimeout)
 	}
 	if c.StallTimeout < 100*time.Millisecond {

@@ -29,6 +29,7 @@ type world struct {
 	ctx   context.Context
 	peers []Peer
 	nodes map[string]*testNode
+	calls time.Duration // how long one of Raft may take
 
 	mu         sync.Mutex
 	transports map[raft.ServerAddress]*raft.InmemTransport
@@ -50,7 +51,7 @@ type testNode struct {
 
 func newWorld(t *testing.T, founders ...string) *world {
 	w := &world{
-		t: t, ctx: t.Context(), nodes: map[string]*testNode{},
+		t: t, ctx: t.Context(), nodes: map[string]*testNode{}, calls: 200 * time.Millisecond,
 		transports: map[raft.ServerAddress]*raft.InmemTransport{}, cut: map[raft.ServerAddress]bool{}, listeners: map[string]*pipeListener{},
 	}
 	for _, id := range founders {
@@ -147,7 +148,7 @@ func (w *world) exits(id string) []int {
 
 // transport makes a transport and connects it with all others that are not cut off.
 func (w *world) transport(id string) raft.Transport {
-	address, made := raft.NewInmemTransportWithTimeout(w.address(id), 200*time.Millisecond)
+	address, made := raft.NewInmemTransportWithTimeout(w.address(id), w.calls)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.transports[address] = made

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,8 @@ import (
 type instance struct {
 	node      *Node
 	raft      *raft.Raft
+	conf      *raft.Config // that it began with
+	tuning    sync.Mutex   // held while its configuration is changed
 	log       *raftLog
 	store     *leaderLog
 	started   atomic.Bool // raft is set: Raft calls store, the FSM and transport before
@@ -40,7 +43,7 @@ const shutdownTimeout = 15 * time.Second
 func (n *Node) startInstance() (*instance, error) {
 	lagging := newCatchUps(func() uint64 { return n.logs.bytes.sum() }, n.heldLog)
 	down := make(chan struct{})
-	i := &instance{node: n, snapshots: newSnapshotStore(n.replica, lagging, down), lagging: lagging, rounds: newRounds(), conflict: make(chan struct{}, 1), down: down}
+	i := &instance{node: n, conf: n.raftConfig(), snapshots: newSnapshotStore(n.replica, lagging, down), lagging: lagging, rounds: newRounds(), conflict: make(chan struct{}, 1), down: down}
 	n.logs.floor = i.floor
 	i.store = newLeaderLog(n.logs, i.leadsOthers, i.down)
 	if err := n.reconcile(); err != nil {
@@ -50,7 +53,7 @@ func (n *Node) startInstance() (*instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	if i.transport, err = oneCallPerPeer(transport, i.store.written, i.lagging, i.rounds, &i.met); err == nil {
+	if i.transport, err = oneCallPerPeer(transport, i.store.written, i.lagging, i.rounds, &i.met, i.standsOn); err == nil {
 		err = i.start()
 	}
 	if err != nil {
@@ -60,8 +63,7 @@ func (n *Node) startInstance() (*instance, error) {
 }
 
 func (i *instance) start() error {
-	n := i.node
-	conf := n.raftConfig()
+	n, conf := i.node, i.conf
 	exists, err := n.begun(i.snapshots)
 	if err != nil {
 		return err
@@ -79,7 +81,7 @@ func (i *instance) start() error {
 	if n.logs.bytes == nil && n.cfg.TrailingLogs < keepAll {
 		n.logs.bytes = newLogBytes(n.cfg.LogBytes)
 	}
-	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, &termStore{n.stable, i.store}, i.snapshots, i.transport); err != nil {
+	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, &termStore{timedTerms{n.stable, i.votedIn}, i.store}, i.snapshots, i.transport); err != nil {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
 	i.started.Store(true)
@@ -107,6 +109,17 @@ func (n *Node) raftConfig() *raft.Config {
 	return conf
 }
 
+// tune changes what can be changed of Raft's configuration while it runs.
+func (i *instance) tune(change func(*raft.ReloadableConfig)) {
+	i.tuning.Lock()
+	defer i.tuning.Unlock()
+	c := i.raft.ReloadableConfig()
+	change(&c)
+	if err := i.raft.ReloadConfig(c); err != nil {
+		i.node.logger.Warn("Raft's configuration could not be changed", "error", err)
+	}
+}
+
 // run serves until ctx is done or the instance must start over, and shuts Raft down.
 func (i *instance) run(ctx context.Context) error {
 	terms, stop := context.WithCancel(ctx)
@@ -114,6 +127,7 @@ func (i *instance) run(ctx context.Context) error {
 	led := make(chan struct{})
 	go func() { i.lead(terms); close(led) }()
 	go i.succeed(terms)
+	go i.missLeader(terms)
 	if i.node.logs.bytes != nil {
 		go i.cutLog(terms)
 	}

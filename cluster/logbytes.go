@@ -87,18 +87,10 @@ func (i *instance) cutLog(ctx context.Context) {
 			return
 		case <-bytes.fullC:
 		}
-		normal := i.raft.ReloadableConfig()
-		short := normal
-		short.TrailingLogs = min(normal.TrailingLogs, bytes.trailing())
-		if err := i.raft.ReloadConfig(short); err != nil {
-			i.node.logger.Warn("the log could not be cut by bytes", "error", err)
-			continue
-		}
+		i.tune(func(c *raft.ReloadableConfig) { c.TrailingLogs = min(c.TrailingLogs, bytes.trailing()) })
 		if err := i.log.wait(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
 			i.node.logger.Warn("the log could not be cut by bytes; it is tried again when it has grown as much", "error", err)
 		}
-		if err := i.raft.ReloadConfig(normal); err != nil {
-			i.node.logger.Warn("Raft's configuration could not be restored", "error", err)
-		}
+		i.tune(func(c *raft.ReloadableConfig) { c.TrailingLogs = i.conf.TrailingLogs })
 	}
 }

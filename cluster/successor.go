@@ -48,10 +48,8 @@ func (i *instance) succeed(ctx context.Context) {
 		if turn < 0 {
 			continue
 		}
-		select {
-		case <-ctx.Done():
+		if !rest(ctx.Done(), time.Duration(turn)*successorPause) {
 			return
-		case <-time.After(time.Duration(turn) * successorPause):
 		}
 		if _, now := i.raft.LeaderWithID(); now != "" && now != id || i.raft.State() != raft.Follower || turn > 0 && !i.gone(ctx, leader) {
 			continue // somebody leads, or this node stands already
@@ -73,10 +71,8 @@ func (i *instance) gone(ctx context.Context, address raft.ServerAddress) bool {
 			return errors.Is(err, syscall.ECONNREFUSED)
 		}
 		_ = conn.Close()
-		select {
-		case <-ctx.Done():
+		if !rest(ctx.Done(), lookPause) {
 			return false
-		case <-time.After(lookPause):
 		}
 	}
 	return false

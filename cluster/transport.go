@@ -248,30 +248,38 @@ func (c *greetedConn) identify() error {
 }
 
 // oneCallPerPeer makes any transport what tcpTransport is: no pipelining. written is leaderLog's; lagging hears what followers have, and
-// answers that they have answered; met says where they are.
-func oneCallPerPeer(t raft.Transport, written func(committed uint64) uint64, lagging *catchUps, answers *rounds, met *whereabouts) (raft.Transport, error) {
+// answers that they have answered; met says where they are; standsOn is instance's.
+func oneCallPerPeer(t raft.Transport, written func(committed uint64) uint64, lagging *catchUps, answers *rounds, met *whereabouts, standsOn func(term uint64) bool) (raft.Transport, error) {
 	preVote, ok := t.(raft.WithPreVote)
 	if !ok {
 		return nil, fmt.Errorf("cluster: the Raft transport %T does not support pre-votes", t)
 	}
-	return &serialTransport{Transport: t, preVote: preVote, written: written, lagging: lagging, answers: answers, met: met}, nil
+	return &serialTransport{Transport: t, preVote: preVote, written: written, lagging: lagging, answers: answers, met: met, standsOn: standsOn}, nil
 }
 
 type serialTransport struct {
 	raft.Transport
-	preVote raft.WithPreVote
-	written func(committed uint64) uint64
-	lagging *catchUps
-	answers *rounds
-	met     *whereabouts
+	preVote  raft.WithPreVote
+	written  func(committed uint64) uint64
+	lagging  *catchUps
+	answers  *rounds
+	met      *whereabouts
+	standsOn func(term uint64) bool
 }
 
 func (t *serialTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	return t.met.ask(id, target, &resp.RPCHeader, func(at raft.ServerAddress) error { return t.Transport.RequestVote(id, at, args, resp) })
 }
 
+// RequestPreVote asks again who refuses: it may miss the leader a moment later (silence.go). A pre-vote changes nothing.
 func (t *serialTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.met.ask(id, target, &resp.RPCHeader, func(at raft.ServerAddress) error { return t.preVote.RequestPreVote(id, at, args, resp) })
+	for asked := 1; ; asked++ {
+		err := t.met.ask(id, target, &resp.RPCHeader, func(at raft.ServerAddress) error { return t.preVote.RequestPreVote(id, at, args, resp) })
+		// Who has no leader any more answers with the term that was asked for, or a later one: that refusal stands.
+		if err != nil || resp.Granted || resp.Term >= args.Term || asked == canvasses || !t.standsOn(args.Term) {
+			return err
+		}
+	}
 }
 
 func (t *serialTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {

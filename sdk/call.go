@@ -97,7 +97,7 @@ func (c *Client) retry(ctx context.Context, p plan, f func(context.Context, apiv
 	for ctx.Err() == nil {
 		base, api := c.route.pick(ctx)
 		p.watch.set(last, unknown, true)
-		err := try(ctx, p.bound, api, f)
+		err := c.try(ctx, p.bound, base, api, f)
 		if err == nil {
 			return nil
 		}
@@ -136,13 +136,18 @@ func ownEffect(err error, mayHaveHappened bool) error {
 }
 
 // try runs f once.
-func try(ctx context.Context, bound time.Duration, api apiv1connect.FanfoldClient, f func(context.Context, apiv1connect.FanfoldClient) error) error {
-	if bound > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, bound)
-		defer cancel()
+func (c *Client) try(ctx context.Context, bound time.Duration, base string, api apiv1connect.FanfoldClient, f func(context.Context, apiv1connect.FanfoldClient) error) error {
+	if bound == 0 {
+		return f(ctx, api)
 	}
-	return f(ctx, api)
+	own, cancel := context.WithTimeout(ctx, bound)
+	defer cancel()
+	defer c.route.doubt(own, base, doubtAfter, cancel)()
+	err := f(own, api)
+	if errors.Is(err, context.Canceled) && own.Err() != nil && ctx.Err() == nil {
+		return errReplaced
+	}
+	return err
 }
 
 // bounded gives ctx a deadline if it has none, and ends it with the client. Those whom a message of several callers
@@ -222,13 +227,13 @@ func (c *Client) judge(base string, err error) verdict {
 	return verdict{err: err, unknown: !unreachable}
 }
 
-// backoff spreads retries: after the n-th failure it waits a random part of 25 ms * 2^n, at most 400 ms,
+// backoff spreads retries: after the n-th failure it waits a random part of 5 ms * 2^n, at most 400 ms,
 // so that the clients of a leader that died do not all come back at the same moment, and soon enough
 // to find the next one.
 type backoff struct{ n int }
 
 const (
-	backoffFirst = 25 * time.Millisecond
+	backoffFirst = 5 * time.Millisecond
 	backoffMax   = 400 * time.Millisecond
 )
 

@@ -116,8 +116,9 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c := &Client{cfg: cfg, http: cfg.HTTPClient, log: cfg.Logger}
 	c.life, c.end = context.WithCancelCause(context.Background())
 	c.reach = &reach{nodes: cfg.Addresses}
+	c.route = newRoute(urls, c.api, c.reach.asked)
 	if c.http == nil {
-		c.http, c.own = newHTTPClient(c.life, cfg.Dialer, folder, &c.reach.dials, &c.line), true
+		c.http, c.own = newHTTPClient(c.life, cfg.Dialer, folder, &c.reach.dials, &c.line, c.route), true
 		if cfg.Token != "" {
 			c.http.Transport = &wire.Bearer{Token: func() string { return cfg.Token }, By: c.http.Transport}
 		}
@@ -125,7 +126,6 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 		c.reach.dials.Store(true) // not ours to see
 	}
 	c.calls = &wire.Heeding{By: c.http}
-	c.route = newRoute(urls, c.api, c.reach.asked)
 	c.route.secure = folder != nil
 	c.route.barred = func(leader string) {
 		c.log.Warn("the leader is not behind the https:// addresses of this client: waiting for jobs and workers need it; have the proxy pass calls to all nodes, or give an address of each",

@@ -9,8 +9,11 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 // A stream that goes both ways has a connection to its node for itself, by HTTP/1.1: its two directions need not wait for each other there,
@@ -18,8 +21,10 @@ import (
 // that a node is silent, is done here.
 
 const (
-	silentAfter = 2 * time.Second // without a byte from the node: it is asked whether it lives
-	silentFor   = 3 * time.Second // it did not answer that
+	busyLook    = 200 * time.Millisecond // between looks at a stream that was in use a moment ago
+	pingLate    = 100 * time.Millisecond // the other nodes are asked who leads
+	silentAfter = 2 * time.Second        // without a byte from the node: it is asked whether it lives
+	silentFor   = 3 * time.Second        // it did not answer that
 )
 
 var errSilent = errors.New("sdk: the node is silent")
@@ -57,6 +62,8 @@ func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*
 func (t *transport) ping(ctx context.Context, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(ctx, silentFor)
 	defer cancel()
+	base, _, _ := strings.Cut(r.URL.String(), "/"+apiv1connect.FanfoldName+"/")
+	defer t.route.doubt(ctx, base, pingLate, cancel)()
 	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, r.URL.Scheme+"://"+r.URL.Host+"/livez", nil)
 	if err != nil {
 		return err
@@ -101,11 +108,12 @@ func (s *duplexBody) reason(err error) error {
 	return err
 }
 
-// watch ends a stream whose node is silent: a partition must not hold it until TCP gives up, which takes minutes.
+// watch ends a stream whose node is silent: a partition must not hold it until TCP gives up, which takes minutes. One that was in use and
+// falls silent is asked after at once; an idle one, of which there may be thousands, now and then.
 func (s *duplexBody) watch(line *line, ping func(context.Context) error) {
-	ticker := time.NewTicker(silentAfter)
+	ticker := time.NewTicker(busyLook)
 	defer ticker.Stop()
-	for {
+	for silences := 0; ; {
 		select {
 		case <-s.ctx.Done():
 			return
@@ -118,10 +126,19 @@ func (s *duplexBody) watch(line *line, ping func(context.Context) error) {
 			case <-calm:
 			}
 		}
-		if !s.heard.Swap(false) && ping(s.ctx) != nil {
+		if s.heard.Swap(false) {
+			silences = 0
+			ticker.Reset(busyLook)
+			continue
+		}
+		if silences++; silences < int(doubtAfter/busyLook) {
+			continue
+		}
+		if ping(s.ctx) != nil {
 			s.hangUp(errSilent)
 			return
 		}
+		ticker.Reset(silentAfter)
 	}
 }
 

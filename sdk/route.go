@@ -36,6 +36,9 @@ type route struct {
 	banned map[string]time.Time
 	// asking is closed when the search for the leader that is on its way is over.
 	asking chan struct{}
+	term   uint64        // of the last node that said of itself that it leads
+	moved  chan struct{} // closed when another leader is learned
+	looks  []time.Time   // by position in urls: when doubt may ask there again
 }
 
 const (
@@ -50,6 +53,7 @@ func newRoute(urls []string, stub func(string) apiv1connect.FanfoldClient, asked
 	return &route{
 		urls: urls, stub: stub, asked: asked, barred: func(string) {}, next: rand.IntN(len(urls)),
 		stubs: map[string]apiv1connect.FanfoldClient{}, banned: map[string]time.Time{},
+		moved: make(chan struct{}), looks: make([]time.Time, len(urls)),
 	}
 }
 
@@ -104,7 +108,7 @@ func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClie
 	}
 	hearsay := ""
 	var silence error
-	alive := false
+	alive, answered := false, 0
 	for range r.urls {
 		o := <-answers
 		switch {
@@ -120,13 +124,13 @@ func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClie
 			r.mu.Lock()
 			r.next = o.url
 			r.mu.Unlock()
+			if answered++; answered == len(r.urls)/2+1 { // who leads is known to one of these
+				time.AfterFunc(hearsayTime, cancel)
+			}
 		}
 		if o.leads {
-			if _, may := r.follow(o.leader); !may { // it is reached as it was asked
-				o.leader = r.urls[o.url]
-			}
 			r.misses = 0
-			if r.learn(o.leader) {
+			if r.believe(o) {
 				return r.current()
 			}
 		}
@@ -149,6 +153,17 @@ func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClie
 	return r.current()
 }
 
+// believe is learn for a node that says of itself that it leads.
+func (r *route) believe(o opinion) bool {
+	if _, may := r.follow(o.leader); !may { // it is reached as it was asked
+		o.leader = r.urls[o.url]
+	}
+	r.mu.Lock()
+	r.term = o.term
+	r.mu.Unlock()
+	return r.learn(o.leader)
+}
+
 func (r *route) searched() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -169,6 +184,7 @@ func (r *route) follow(named string) (string, bool) {
 type opinion struct {
 	url    int // position in urls
 	err    error
+	term   uint64
 	leads  bool   // itself
 	leader string // address, "" where it knows none
 }
@@ -179,7 +195,7 @@ func ask(ctx context.Context, api apiv1connect.FanfoldClient, url int) opinion {
 		return opinion{url: url, err: err}
 	}
 	m := res.Msg
-	return opinion{url: url, leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId}
+	return opinion{url: url, term: m.Term, leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId}
 }
 
 // of returns the stub of a node. Precondition: mu is held.
@@ -208,7 +224,10 @@ func (r *route) learn(address string) bool {
 		delete(r.banned, base)
 	}
 	news := r.leader != base
-	r.leader = base
+	if r.leader = base; news {
+		close(r.moved)
+		r.moved = make(chan struct{})
+	}
 	return news
 }
 

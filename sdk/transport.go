@@ -24,6 +24,7 @@ import (
 type transport struct {
 	shared, submits, streams *http.Transport
 	line                     *line
+	route                    *route
 	bodies                   sync.Pool // *[]byte, of submissions that were answered
 }
 
@@ -35,7 +36,7 @@ const (
 
 // newHTTPClient speaks HTTP without encryption to http:// addresses, until life ends. dials is set once a connection was made. folder, if not
 // nil, has the certificates for https:// ones.
-func newHTTPClient(life context.Context, open func(context.Context, string, string) (net.Conn, error), folder *certs.Folder, dials *atomic.Bool, line *line) *http.Client {
+func newHTTPClient(life context.Context, open func(context.Context, string, string) (net.Conn, error), folder *certs.Folder, dials *atomic.Bool, line *line, route *route) *http.Client {
 	if open == nil {
 		open = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
 	}
@@ -54,7 +55,7 @@ func newHTTPClient(life context.Context, open func(context.Context, string, stri
 	}
 	// A node never sends a caller elsewhere: only what stands before it could, and to plain HTTP.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	t := &transport{shared: newShared(dial), submits: newOwn(dial, sendBuffer), streams: newOwn(dial, 16<<10), line: line}
+	t := &transport{shared: newShared(dial), submits: newOwn(dial, sendBuffer), streams: newOwn(dial, 16<<10), line: line, route: route}
 	if folder != nil {
 		t.shared.DialTLSContext = secured(dial, folder, certs.HTTP2)
 		t.submits.DialTLSContext = secured(dial, folder, certs.HTTP1)

@@ -51,6 +51,9 @@ var wireCodes = map[string]connect.Code{
 // noLeaderRetryMS is about an election.
 const noLeaderRetryMS = 100
 
+// handOverRetryMS is for a cluster that has a majority, and so a leader in a moment. Clients wait longer with each try.
+const handOverRetryMS = 5
+
 // info says what an error is in the API's words. What it does not know is INTERNAL: the detail is for
 // the operator's log only.
 func (s *server) info(err error) *apiv1.ErrorInfo {
@@ -86,8 +89,9 @@ func (s *server) notLeader() *apiv1.ErrorInfo {
 	if leader, known := s.h.LeaderAPI(); known && st.LeaderID != st.NodeID {
 		return &apiv1.ErrorInfo{Code: codeNotLeader, Leader: leader, Message: "not the leader; ask " + leader}
 	}
-	none := &apiv1.ErrorInfo{Code: codeNoLeader, RetryAfterMs: noLeaderRetryMS, Message: "no leader is ready at the moment; try again"}
+	none := &apiv1.ErrorInfo{Code: codeNoLeader, RetryAfterMs: handOverRetryMS, Message: "no leader is ready at the moment; try again"}
 	if reached, voters := st.Quorum(); reached <= voters/2 && voters > 0 {
+		none.RetryAfterMs = noLeaderRetryMS
 		answer := "answer"
 		if reached == 1 {
 			answer = "answers"

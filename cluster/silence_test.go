@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+func allBut(id string, ids []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
+}
+
+// TestMissLeader_ASilentOneIsReplacedWithinASecond, of virtual time, whichever follower has its last entry.
+func TestMissLeader_ASilentOneIsReplacedWithinASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		for _, id := range ids {
+			w.start(id)
+		}
+		for round := range 10 {
+			old := w.leader(ids...)
+			_, index := w.submit(old)
+			w.caughtUp(index, ids...)
+			others := allBut(old.id, ids)
+			w.isolate(others[round%2])
+			w.submit(old)
+			w.isolate(old.id)
+			w.heal(others[round%2])
+			began := time.Now()
+			w.leader(others...)
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("round %d: the next leader came after %v", round, took)
+			}
+			w.heal(old.id)
+			time.Sleep(2 * time.Second)
+		}
+	})
+}
+
+func TestMissLeader_AFollowerThatIsCutOffDisturbsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		for _, id := range ids {
+			w.start(id)
+		}
+		leader := w.leader(ids...)
+		term := leader.instance.Load().raft.CurrentTerm()
+		for _, id := range allBut(leader.id, ids) {
+			time.Sleep(2 * time.Second)
+			w.isolate(id)
+			time.Sleep(3 * time.Second)
+			w.heal(id)
+		}
+		_, index := w.submit(leader)
+		w.caughtUp(index, ids...)
+		if now := leader.instance.Load().raft.CurrentTerm(); now != term {
+			t.Errorf("term %d, and %d before", now, term)
+		}
+	})
+}
+
+// slowVotes take their time for each write.
+type slowVotes struct {
+	raft.StableStore
+	takes *atomic.Int64
+}
+
+func (s slowVotes) Set(key, value []byte) error {
+	time.Sleep(time.Duration(s.takes.Load()))
+	return s.StableStore.Set(key, value)
+}
+
+func TestVotedIn_SlowDisksElectALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		w.calls = raftDialTimeout
+		var takes atomic.Int64
+		for _, id := range ids {
+			w.start(id, func(c *Config) {
+				open := c.OpenLogs
+				c.OpenLogs = func(dir string) (LogStores, error) {
+					stores, err := open(dir)
+					stores.Stable = slowVotes{stores.Stable, &takes}
+					return stores, err
+				}
+			})
+		}
+		old := w.leader(ids...)
+		_, index := w.submit(old)
+		w.caughtUp(index, ids...)
+		takes.Store(int64(700 * time.Millisecond))
+		w.isolate(old.id)
+		w.submit(w.leader(allBut(old.id, ids)...))
+	})
+}
