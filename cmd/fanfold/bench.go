@@ -22,7 +22,7 @@ func (a *app) bench() *cobra.Command {
 		Use:   "bench [" + strings.Join(bench.Workloads(), "|") + "|all]...",
 		Short: "Measure a cluster on this machine",
 		Long: `Starts nodes as processes of their own with fresh data, measures, and removes them. The client and the worker are in
-this process, so the processor time of the nodes is theirs alone. "all" is everything but backlog.`,
+this process, so the processor time of the nodes is theirs alone. "all" is everything but failover and backlog.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
@@ -62,6 +62,7 @@ this process, so the processor time of the nodes is theirs alone. "all" is every
 	flags.IntVar(&config.Clients, "clients", 64, "submitters, and tasks that the worker runs at once")
 	typed.LastingVar(flags, &config.Span, "span", 10*time.Second, "nothing is measured in no time", "how long single submits are measured")
 	flags.StringVar(&config.Dir, "data", "", "where the nodes keep their data (default: the folder for temporary files)")
+	flags.BoolVar(&config.TLS, "secure", false, "nodes and clients speak TLS, by certificates that are made for the run")
 	flags.BoolVar(&asJSON, "json", false, "the same as -o json")
 	return cmd
 }

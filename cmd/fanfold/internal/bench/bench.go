@@ -11,6 +11,7 @@
 //	map      a map of 1,000 and its fold, 5 times (the median); then one of 10,000
 //	features drains with limits, priorities and partitions on, each compared with a plain one of the same run
 //	neighbours one namespace alone, and beside another that submits large tasks as fast as it can
+//	failover 500 tasks a second while the leader is stopped, killed and frozen, five times each
 //	backlog  drain with 10,000 and with 1,000,000 waiting: rate and memory compared
 //
 // Curves (RunCurves) measure the same machine at many sizes of one thing: see curves.go.
@@ -44,6 +45,8 @@ type Config struct {
 	Span time.Duration
 	// Dir is where the data goes; every workload gets a folder of its own below it, removed at the end.
 	Dir string
+	// TLS has nodes and clients show each other certificates.
+	TLS bool
 	// NodeArgs are added to the command line of every node.
 	NodeArgs []string
 	// Note is told what goes on.
@@ -56,6 +59,7 @@ type Report struct {
 	System  string   `json:"system"`
 	CPUs    int      `json:"cpus"`
 	Nodes   int      `json:"nodes"`
+	TLS     bool     `json:"tls,omitempty"`
 	Payload int      `json:"payload_bytes"`
 	Clients int      `json:"clients"`
 	Started string   `json:"started"`
@@ -88,11 +92,11 @@ type workload struct {
 }
 
 var workloads = []workload{
-	{"submit", submit}, {"drain", drain}, {"latency", latency}, {"chain", chain}, {"map", mapReduce}, {"features", features}, {"neighbours", neighbours}, {"backlog", backlog},
+	{"submit", submit}, {"drain", drain}, {"latency", latency}, {"chain", chain}, {"map", mapReduce}, {"features", features}, {"neighbours", neighbours}, {"failover", leaderLost}, {"backlog", backlog},
 }
 
-// Workloads are the names, in the order in which "all" runs them. backlog is not among "all": it
-// takes minutes.
+// Workloads are the names, in the order in which "all" runs them. backlog and failover are not among "all": they
+// take minutes.
 func Workloads() []string {
 	var names []string
 	for _, w := range workloads {
@@ -103,14 +107,14 @@ func Workloads() []string {
 
 // All are the workloads of "all".
 func All() []string {
-	return slices.DeleteFunc(Workloads(), func(name string) bool { return name == "backlog" })
+	return slices.DeleteFunc(Workloads(), func(name string) bool { return name == "backlog" || name == "failover" })
 }
 
 // Run measures. What was measured before an error is in the report.
 func Run(ctx context.Context, config Config, version string) (*Report, error) {
 	report := &Report{
 		Version: version, System: runtime.GOOS + "/" + runtime.GOARCH + " " + runtime.Version(), CPUs: runtime.NumCPU(),
-		Nodes: config.Nodes, Payload: config.Payload, Clients: config.Clients,
+		Nodes: config.Nodes, TLS: config.TLS, Payload: config.Payload, Clients: config.Clients,
 		Started: time.Now().UTC().Format(time.RFC3339),
 	}
 	if !readable() {

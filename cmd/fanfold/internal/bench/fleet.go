@@ -40,7 +40,7 @@ func (m *machine) fleet(ctx context.Context, config fleetConfig) (*fleet, error)
 	for i := range config.workers {
 		client := m.client
 		if config.own {
-			if client, err = sdk.NewClient(sdk.ClientConfig{Addresses: m.cluster.Addresses()}); err != nil {
+			if client, err = m.newClient(""); err != nil {
 				return nil, errors.Join(err, f.end())
 			}
 			f.clients = append(f.clients, client)

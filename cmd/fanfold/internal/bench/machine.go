@@ -26,6 +26,7 @@ type machine struct {
 	cluster *procs.Cluster
 	leader  *procs.Node
 	client  *sdk.Client
+	certs   string // of its clients; "": none
 	pace    *pace
 
 	cpuBefore float64
@@ -40,6 +41,11 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 	}
 	cluster.Args = append([]string{"--log", "warn"}, config.NodeArgs...)
 	m := &machine{Config: config, cluster: cluster, pace: newPace()}
+	if config.TLS {
+		if m.certs, err = cluster.Secure(); err != nil {
+			return nil, err
+		}
+	}
 	ready, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
 	if err := cluster.StartAll(ready); err != nil {
@@ -48,11 +54,15 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 	if m.leader, err = cluster.AwaitLeader(ready); err != nil {
 		return nil, errors.Join(err, m.stop())
 	}
-	if m.client, err = sdk.NewClient(sdk.ClientConfig{Addresses: cluster.Addresses()}); err != nil {
+	if m.client, err = m.newClient(""); err != nil {
 		return nil, errors.Join(err, m.stop())
 	}
 	m.cpuBefore = m.cpu()
 	return m, nil
+}
+
+func (m *machine) newClient(namespace string) (*sdk.Client, error) {
+	return sdk.NewClient(sdk.ClientConfig{Addresses: m.cluster.Addresses(), Namespace: namespace, Certificates: m.certs})
 }
 
 // work starts the worker.

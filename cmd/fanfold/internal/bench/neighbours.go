@@ -34,7 +34,7 @@ type tenant struct {
 }
 
 func (m *machine) tenant(ctx context.Context, namespace string) (*tenant, error) {
-	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: m.cluster.Addresses(), Namespace: namespace})
+	client, err := m.newClient(namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func neighbours(ctx context.Context, m *machine) (_ []Value, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, calm.end()) }()
-	alone, err := calm.paced(ctx, m)
+	alone, err := calm.paced(ctx, m, calmRate, m.Span)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,7 @@ func (t *tenant) beside(ctx context.Context, m *machine, loud *tenant) (values V
 		group.Go(func() error { return loud.flood(inner, &taken) })
 	}
 	began := time.Now()
-	values, err = t.paced(ctx, m)
+	values, err = t.paced(ctx, m, calmRate, m.Span)
 	perSecond = rate(int(taken.Load()), time.Since(began))
 	cancel()
 	if err := errors.Join(err, group.Wait()); err != nil {
@@ -135,10 +135,10 @@ func (t *tenant) flood(ctx context.Context, taken *atomic.Int64) error {
 	return nil
 }
 
-// paced has small tasks come at a steady rate for the time of a workload.
-func (t *tenant) paced(ctx context.Context, m *machine) (Values, error) {
-	warm := int(warmUp(m.Span).Seconds() * calmRate)
-	s := newSchedule(calmRate, warm+int(m.Span.Seconds()*calmRate))
+// paced has small tasks come at a steady rate.
+func (t *tenant) paced(ctx context.Context, m *machine, perSecond float64, span time.Duration) (Values, error) {
+	warm := int(warmUp(span).Seconds() * perSecond)
+	s := newSchedule(perSecond, warm+int(span.Seconds()*perSecond))
 	takes := make([]time.Duration, len(s.ended))
 	group, inner := errgroup.WithContext(ctx)
 	s.begin = time.Now()

@@ -24,6 +24,8 @@ type Node struct {
 	API     string         `json:"api"`
 	Raft    string         `json:"raft"`
 	Process *child.Process `json:"-"` // nil before the first start
+
+	certificates string // its folder; "": it speaks no TLS
 }
 
 // Cluster is a set of nodes on this machine. It is used by one goroutine at a time.
@@ -81,10 +83,14 @@ func (c *Cluster) args(node *Node) []string {
 	for _, peer := range c.Nodes {
 		peers = append(peers, peer.ID+"="+peer.Raft+"/"+peer.API)
 	}
-	return append([]string{
+	args := []string{
 		"server", "--id", node.ID, "--data", node.Data, "--api", node.API, "--raft", node.Raft,
 		"--peers", strings.Join(peers, ","),
-	}, c.Args...)
+	}
+	if node.certificates != "" {
+		args = append(args, "--tls", node.certificates)
+	}
+	return append(args, c.Args...)
 }
 
 // Start starts the process of a node, on the same directory and ports as before.

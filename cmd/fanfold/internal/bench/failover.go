@@ -1,0 +1,92 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/fanfold/fanfold/jepsen-lite/child"
+)
+
+const (
+	lossRounds = 5
+	lossSpan   = 3 * time.Second // of the load around one loss
+	lossRate   = 500             // tasks per second
+)
+
+// losses are the ways in which a leader goes.
+var losses = []struct {
+	name string
+	lose func(*child.Process, context.Context) error
+}{
+	{"stopped", (*child.Process).Stop},
+	{"killed", func(p *child.Process, _ context.Context) error { p.Kill(); return nil }},
+	{"silent", func(p *child.Process, _ context.Context) error { return p.Freeze() }},
+}
+
+// leaderLost measures what the loss of the leader costs tasks that come at a steady rate, from when one is due to its result. A call that fails is an error.
+func leaderLost(ctx context.Context, m *machine) (values []Value, err error) {
+	if m.Nodes < 3 {
+		return nil, errors.New("another node has to take over: give --nodes 3")
+	}
+	t, err := m.tenant(ctx, "default")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, t.end()) }()
+	for _, loss := range losses {
+		var elected, p99, slowest []float64
+		for range lossRounds {
+			v, err := t.across(ctx, m, loss.lose)
+			if err != nil {
+				return nil, fmt.Errorf("the leader is %s: %w", loss.name, err)
+			}
+			elected, p99, slowest = append(elected, 1000*v[keyElected]), append(p99, v[keyP99]), append(slowest, v[keyMax])
+		}
+		middle := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+		values = append(values,
+			Value{loss.name + ": next leader, median", middle(elected), "ms"}, Value{loss.name + ": next leader, worst", slices.Max(elected), "ms"},
+			Value{loss.name + ": p99 of tasks, median", middle(p99), "ms"}, Value{loss.name + ": slowest task of all", slices.Max(slowest), "ms"})
+	}
+	return values, nil
+}
+
+// across measures one loss, and brings the node back.
+func (t *tenant) across(ctx context.Context, m *machine, lose func(*child.Process, context.Context) error) (values Values, err error) {
+	before, err := m.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	old := m.leader
+	var took time.Duration
+	group, inner := errgroup.WithContext(ctx)
+	group.Go(func() (err error) {
+		values, err = t.paced(inner, m, lossRate, lossSpan)
+		return err
+	})
+	group.Go(func() (err error) {
+		if err := sleep(inner, warmUp(lossSpan)+lossSpan/4); err != nil {
+			return err
+		}
+		began := time.Now()
+		m.cpuBefore -= cpuOf(old.Process.PID()) // the next process begins to count anew
+		group.Go(func() error { return lose(old.Process, inner) })
+		m.leader, err = m.elected(inner, old, before.GetTerm())
+		took = time.Since(began)
+		return err
+	})
+	err = group.Wait()
+	old.Process.Kill()
+	if err != nil {
+		return nil, err
+	}
+	values[keyElected] = took.Seconds()
+	if err := m.cluster.Start(old); err != nil {
+		return nil, err
+	}
+	return values, m.caughtUp(ctx, old)
+}
