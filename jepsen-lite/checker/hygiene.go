@@ -55,7 +55,7 @@ func Starved(e *evidence.Evidence) string {
 // oneLeader judges a run in which nothing was broken. none: something was, or the machine was starved, so that
 // an election is no wonder.
 func oneLeader(e *evidence.Evidence) []evidence.Verdict {
-	if len(e.Faults) > 0 || e.Moves || Starved(e) != "" || e.Start.IsZero() {
+	if len(e.Faults) > 0 || e.Moves || Starved(e) != "" && !e.Strained || e.Start.IsZero() {
 		return nil
 	}
 	v := evidence.Verdict{ID: "L2", Rule: "without a fault the leader stays"}

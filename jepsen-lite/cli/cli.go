@@ -98,7 +98,7 @@ func runCommand(prefix []string) *cobra.Command {
 	f.DurationVar(&c.Time, "time", 30*time.Second, "how long the load lasts")
 	f.DurationVar(&c.Settle, "settle", 0, "how long jobs may take to end when everything is healed (default 5m)")
 	f.Uint64Var(&c.Seed, "seed", 0, "of all random choices of the run (0: drawn, and shown)")
-	f.StringVar(&c.Mode, "mode", trial.Safety, "safety: strike and heal, at random; liveness: strike once, do not heal, and demand progress; quiet: break nothing, and demand that the leader stays")
+	f.StringVar(&c.Mode, "mode", trial.Safety, "safety: strike and heal, at random; liveness: strike once, do not heal, and demand progress; quiet: break nothing, and demand that the leader stays; strained: demand that while each fsync takes 500 ms")
 	f.StringVar(&c.LogStore, "log-store", "wal", "where the nodes keep their logs: wal or bolt")
 	f.BoolVar(&c.Secure, "secure", false, "certificates for everybody, and a cluster that asks for tokens")
 	f.BoolVar(&c.Race, "race", false, "build the nodes with the race detector")

@@ -32,6 +32,8 @@ type Evidence struct {
 	Slow time.Duration
 	// Moves says that the workload itself moves the leader.
 	Moves bool
+	// Strained says that a busy machine is no excuse for an election.
+	Strained bool
 	// Output is what was found in the logs of the processes.
 	Output Output
 	// Vitals are what nodes held before the load and after the run.

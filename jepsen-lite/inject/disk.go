@@ -61,6 +61,9 @@ func (f *Faults) fs(under vfs.FS, concerns func(inside.Disk) bool) vfs.FS {
 		under = vfs.Default
 	}
 	return errorfs.Wrap(under, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if o, _, _ := f.current(); o.Disk.SyncsOnly && op.Kind != errorfs.OpFileSync && op.Kind != errorfs.OpFileSyncData {
+			return nil
+		}
 		switch op.Kind {
 		case errorfs.OpFileWriteAt:
 			if o, _, _ := f.current(); o.Disk.Does == inside.Error && concerns(o.Disk) && rand.IntN(2) == 0 {

@@ -47,6 +47,8 @@ type Disk struct {
 	Log   bool          `json:"log,omitempty"`   // the writes of the log and the votes
 	State bool          `json:"state,omitempty"` // the writes of the state
 	Delay time.Duration `json:"delay,omitempty"` // of Slow
+	// SyncsOnly: of files, only syncs are Slow.
+	SyncsOnly bool `json:"syncs_only,omitempty"`
 	// Forgotten is the file that says what the disk has in place of what was forgotten.
 	Forgotten string `json:"forgotten,omitempty"`
 }

@@ -48,6 +48,8 @@ var smoke = []Cell{
 	cell("submit", "partition-half", "one-way-in"),
 	cell("register", "pause-leader"),
 	cell("submit", "upgrade-9d9adf1"),
+	cell("lease", "upgrade-053bf33"),
+	cell("map-reduce", "upgrade-5f62c72"),
 	secure(cell("restore", "rolling-restart")),
 	cell("lease", "clock-offset"),
 	cell("timers", "clock-jump"),

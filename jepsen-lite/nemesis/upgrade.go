@@ -14,8 +14,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// older are the commits whose programs a cluster may be upgraded from: each was the last of a version (docs/formats.md).
-var older = []string{"9d9adf1", "053bf33", "ac7e7a4"}
+// older are the commits whose programs a cluster may be upgraded from: one of each earlier version (docs/formats.md).
+var older = []string{"9d9adf1", "053bf33", "5f62c72"}
 
 func init() {
 	for _, commit := range older {

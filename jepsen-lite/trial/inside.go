@@ -12,8 +12,7 @@ import (
 
 // chooseNodes finds the binary that the nodes run, and refuses nemeses that it cannot have.
 func (t *trial) chooseNodes(ctx context.Context) error {
-	at := slices.IndexFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.Inside })
-	t.breakable = at >= 0
+	t.breakable = t.Mode == Strained || slices.ContainsFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.Inside })
 	binary, kind := t.NodeBinary, inside.Kind{Faults: t.breakable, Race: t.Race}
 	if binary == "" && (t.breakable && !inside.Built || t.Race) {
 		t.Note("building nodes with %+v", kind)
@@ -30,7 +29,7 @@ func (t *trial) chooseNodes(ctx context.Context) error {
 		return nil
 	}
 	if err := inside.Probe(ctx, binary); err != nil {
-		return fmt.Errorf("the nemesis %s cannot happen: %w", t.nemeses[at].Name, err)
+		return fmt.Errorf("faults inside the nodes cannot happen: %w", err)
 	}
 	return nil
 }
@@ -38,7 +37,7 @@ func (t *trial) chooseNodes(ctx context.Context) error {
 // nodeArgs are the settings of the nodes. Nodes with faults inside flush their state often, so that its disk is
 // busy, and give a hanging disk up before the run ends. A workload's own settings go before.
 func (t *trial) nodeArgs() (args []string) {
-	if t.breakable {
+	if t.breakable && t.Mode != Strained {
 		args = []string{"--snapshot-threshold", "200", "--snapshot-interval", "500ms", "--stall-timeout", nemesis.StallTimeout.String()}
 	}
 	return append(append(args, "--log-store", t.LogStore), t.work.NodeArgs...)

@@ -40,7 +40,7 @@ type Config struct {
 	Time           time.Duration // of the load; 30 s
 	Settle         time.Duration // for all jobs to end when everything is healed; 5 min
 	Seed           uint64        // 0: drawn
-	Mode           string        // Safety, Liveness or Quiet; Safety
+	Mode           string        // Safety, Liveness, Quiet or Strained; Safety
 	Race           bool          // the nodes are built with the race detector
 	LogStore       string        // where the nodes keep their logs: "wal" or "bolt"; "wal"
 	Secure         bool          // the cluster asks for certificates and tokens
@@ -116,7 +116,7 @@ func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 	if t.nemeses, err = nemesis.Find(t.Nemeses); err != nil {
 		return nil, err
 	}
-	t.found.Moves = t.work.Moves
+	t.found.Moves, t.found.Strained = t.work.Moves, t.Mode == Strained
 	t.Secure = t.Secure || slices.ContainsFunc(t.nemeses, func(n nemesis.Nemesis) bool { return n.Secure })
 	if err := t.chooseMode(); err != nil {
 		return nil, err
@@ -196,6 +196,8 @@ func (t *trial) load(ctx context.Context) (err error) {
 // strike lets the nemeses act one after another, in random order and with random pauses, all from the seed.
 func (t *trial) strike(working, ctx context.Context) error {
 	switch {
+	case t.Mode == Strained:
+		return t.strain(working, ctx)
 	case len(t.nemeses) == 0:
 		return nil
 	case t.Mode == Liveness:
