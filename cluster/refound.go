@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"bytes"
-	"context"
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/hex"
@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -28,42 +29,61 @@ type Refound struct {
 	RaftAddress, APIAddress string
 	OpenLogs                func(dir string) (LogStores, error) // WALLogs
 	Logger                  *slog.Logger
+	// Peers, in place of NodeID and the addresses, are all members. Each gets a directory of its name below DataDir.
+	Peers []Peer
+	// Advance may apply entries that follow the snapshot, and says which moment the state is of then. Default: none, and not known.
+	Advance func(*fsm.Machine) (time.Time, error)
 }
 
 // Refounded is what has come of it.
 type Refounded struct {
-	Before  string `json:"before"`  // the cluster that the state was of
-	Cluster string `json:"cluster"` // the new one
-	Until   uint64 `json:"until"`   // the last entry of the old one's log that is in the state
+	Before  string    `json:"before"`      // the cluster that the state was of
+	Cluster string    `json:"cluster"`     // the new one
+	Until   uint64    `json:"until"`       // the last entry of the old one's log that is in the state
+	At      time.Time `json:"at,omitzero"` // as Advance says
 }
 
-// fenceGap is how far the log of a new cluster begins above the end of the state that it has, and the numbers of its workers' sessions. A fence is the place of a grant in the
-// log: so all that the new cluster gives are above all that the old one ever gave, also after the backup, in years at a million entries a second.
-const fenceGap = 1 << 32
+// A fence is the place of a grant in the log. So the log of a new cluster, and the numbers of its workers' sessions, begin far above the end of the state that it has: above
+// all that the old cluster has given since, and a cluster that was restored from the same backup before.
+const (
+	fenceGap = 1 << 32
+	// gapPerMS is more entries than a cluster writes: the gap grows by the age of the state.
+	gapPerMS = 10
+	// gapAgeMax keeps a wrong clock from using up the 44 bits that sdk.Fence has for an index.
+	gapAgeMax = 5 * 365 * 24 * time.Hour
+)
 
-// Run makes the data directory of a cluster's only member, from a snapshot. The cluster has an identity of its own: members of the old one
+func gapSince(at time.Time) uint64 {
+	if at.IsZero() {
+		return fenceGap
+	}
+	return fenceGap + gapPerMS*uint64(min(max(time.Since(at), 0), gapAgeMax).Milliseconds())
+}
+
+// Run makes the data directories of a cluster's members, from a snapshot. The cluster has an identity of its own: members of the old one
 // that still run do not mix with it. On an error nothing is left.
 func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 	if f.OpenLogs == nil {
 		f.OpenLogs = WALLogs
 	}
-	if f.Logger == nil {
-		f.Logger = slog.Default()
+	f.Logger = cmp.Or(f.Logger, slog.Default())
+	dirOf := func(p Peer) string { return filepath.Join(f.DataDir, p.ID) }
+	if len(f.Peers) == 0 {
+		f.Peers = []Peer{{f.NodeID, cmp.Or(f.RaftAddress, DefaultRaftAddress), cmp.Or(f.APIAddress, DefaultAPIAddress)}}
+		dirOf = func(Peer) string { return f.DataDir }
 	}
-	if f.RaftAddress == "" {
-		f.RaftAddress = DefaultRaftAddress
+	for _, p := range f.Peers {
+		if !nodeIDForm.MatchString(p.ID) || p.ID == "." || p.ID == ".." {
+			return done, fmt.Errorf("node id %q: it needs 1 to 64 letters, digits, dots, dashes or underscores", p.ID)
+		}
 	}
-	if f.APIAddress == "" {
-		f.APIAddress = DefaultAPIAddress
+	if err := errors.Join((&Config{NodeID: f.Peers[0].ID, Peers: f.Peers}).peerProblems()...); err != nil {
+		return done, err
 	}
-	if !nodeIDForm.MatchString(f.NodeID) {
-		return done, fmt.Errorf("node id %q: it needs 1 to 64 letters, digits, dots, dashes or underscores", f.NodeID)
-	}
-	disk := vfs.Default
 	if names, err := os.ReadDir(f.DataDir); err == nil && len(names) > 0 {
 		return done, fmt.Errorf("%s is not empty: a restored node begins in a directory of its own", f.DataDir)
 	}
-	lock, err := lockDataDir(disk, f.DataDir)
+	lock, err := lockDataDir(vfs.Default, dirOf(f.Peers[0]))
 	if err != nil {
 		return done, err
 	}
@@ -76,52 +96,100 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 			}
 		}
 	}()
-	dir, err := openStateDir(disk, disk.PathJoin(f.DataDir, "state"))
-	if err != nil {
-		return done, err
+	var first string // its state
+	var at fsm.Witness
+	for _, p := range f.Peers {
+		dir, err := openStateDir(vfs.Default, filepath.Join(dirOf(p), "state"))
+		if err != nil {
+			return done, err
+		}
+		now, err := dir.current()
+		if err != nil {
+			return done, err
+		}
+		if path := dir.join(now.name()); first == "" {
+			first = path
+			done, at, err = f.state(path, snapshot)
+		} else {
+			err = cloneState(first, path)
+		}
+		if err == nil {
+			err = dir.flip(current{number: now.number, installed: at.Index})
+		}
+		if err == nil {
+			err = f.member(dirOf(p), at.Term, identity{Node: p.ID, Cluster: done.Cluster})
+		}
+		if err != nil {
+			return done, err
+		}
 	}
-	now, err := dir.current()
-	if err != nil {
-		return done, err
-	}
-	path := dir.join(now.name())
+	return done, nil
+}
+
+// state makes what all members begin with, and says where their log begins.
+func (f Refound) state(path string, snapshot io.Reader) (done Refounded, w fsm.Witness, err error) {
 	options := fsm.Options{Logger: f.Logger}
-	machine, w, err := fsm.Restore(disk, path, snapshot, options)
+	machine, _, err := fsm.Restore(vfs.Default, path, snapshot, options)
 	if err != nil {
-		return done, err
+		return done, w, err
+	}
+	if f.Advance != nil {
+		done.At, err = f.Advance(machine)
+	}
+	if err == nil {
+		w, err = machine.Flush()
 	}
 	done.Until, done.Before = w.Index, machine.ClusterID()
 	guarded := machine.Tokens() != nil
-	if err := machine.Close(); err != nil {
-		return done, err
+	if err := errors.Join(err, machine.Close()); err != nil {
+		return done, w, err
 	}
-	if done.Cluster, err = rename(disk, path, done.Before, guarded); err != nil {
-		return done, err
+	gap := gapSince(done.At)
+	if done.Cluster, err = rename(vfs.Default, path, done.Before, guarded, gap); err != nil {
+		return done, w, err
 	}
-	if machine, err = fsm.Open(disk, path, options); err != nil {
-		return done, err
+	if machine, err = fsm.Open(vfs.Default, path, options); err != nil {
+		return done, w, err
 	}
-	begin, term := w.Index+fenceGap, w.Term+1
-	members := raft.Configuration{Servers: []raft.Server{{
-		Suffrage: raft.Voter, ID: raft.ServerID(f.NodeID), Address: ServerAddress(f.RaftAddress, f.APIAddress)}}}
-	err = machine.SetConfiguration(begin, term, raft.EncodeConfiguration(members))
-	if err == nil {
-		_, err = machine.Flush()
+	var members raft.Configuration
+	for _, p := range f.Peers {
+		members.Servers = append(members.Servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(p.ID), Address: ServerAddress(p.RaftAddress, p.APIAddress)})
 	}
-	if err = errors.Join(err, machine.Close()); err != nil {
-		return done, err
+	begin, term := w.Index+gap, w.Term+1
+	if err = machine.SetConfiguration(begin, term, raft.EncodeConfiguration(members)); err == nil {
+		w, err = machine.Flush()
 	}
-	if err := dir.flip(current{number: now.number, installed: begin}); err != nil {
-		return done, err
+	return done, w, errors.Join(err, machine.Close())
+}
+
+// cloneState copies a closed state. Its tables never change, so that links will do.
+func cloneState(from, to string) error {
+	names, err := vfs.Default.List(from)
+	if err = errors.Join(err, os.MkdirAll(to, 0o700)); err != nil {
+		return err
 	}
-	logs, err := f.OpenLogs(filepath.Join(f.DataDir, "raft"))
+	for _, name := range names {
+		clone := vfs.Copy
+		if filepath.Ext(name) == ".sst" {
+			clone = vfs.LinkOrCopy
+		}
+		if err := clone(vfs.Default, filepath.Join(from, name), filepath.Join(to, name)); err != nil {
+			return err
+		}
+	}
+	return syncDir(vfs.Default, to)
+}
+
+// member writes what a node has beside its state.
+func (f Refound) member(dir string, term uint64, who identity) error {
+	logs, err := f.OpenLogs(filepath.Join(dir, "raft"))
 	if err != nil {
-		return done, err
+		return err
 	}
 	if err := errors.Join((&checkedStable{logs.Stable}).SetUint64(termKey, term), logs.Close()); err != nil {
-		return done, err
+		return err
 	}
-	return done, writeIdentity(disk, f.DataDir, identity{Node: f.NodeID, Cluster: done.Cluster})
+	return writeIdentity(vfs.Default, dir, who)
 }
 
 // machineRecord is the key of the state machine's own record, which has the cluster's id (docs/records.md).
@@ -129,7 +197,7 @@ var machineRecord = []byte("\x01state")
 
 // rename gives a closed state the id of a new cluster. No entry of a log can: an id is for ever. The nodes of one that asks for tokens are given
 // something new to know each other by.
-func rename(fs vfs.FS, path, before string, guarded bool) (after string, err error) {
+func rename(fs vfs.FS, path, before string, guarded bool, gap uint64) (after string, err error) {
 	old, err := hex.DecodeString(before)
 	if err != nil || len(old) != clusterIDLen/2 {
 		return "", fmt.Errorf("the state is of a cluster %q, which has not begun", before)
@@ -149,7 +217,7 @@ func rename(fs vfs.FS, path, before string, guarded bool) (after string, err err
 	}
 	id := make([]byte, len(old))
 	rand.Read(id)
-	renamed, err := renameRecord(record, old, id)
+	renamed, err := renameRecord(record, old, id, gap)
 	if err != nil {
 		return "", err
 	}
@@ -169,7 +237,7 @@ func rename(fs vfs.FS, path, before string, guarded bool) (after string, err err
 
 // renameRecord changes the two things of the machine's record that another cluster must not share: its id, and before that the number of the last session
 // of a worker. A worker that has outlived the old cluster comes back with its number, which must not be another one's by then.
-func renameRecord(record, old, id []byte) ([]byte, error) {
+func renameRecord(record, old, id []byte, gap uint64) ([]byte, error) {
 	at := 1 // after the record's version: the index, the term, the time, the last place in a lane
 	for range 4 {
 		for at < len(record) && record[at] >= 0x80 {
@@ -184,7 +252,7 @@ func renameRecord(record, old, id []byte) ([]byte, error) {
 	if size <= 0 || !bytes.HasPrefix(record[at+size:], old) {
 		return nil, errRecord
 	}
-	renamed := binary.AppendUvarint(bytes.Clone(record[:at]), session+fenceGap)
+	renamed := binary.AppendUvarint(bytes.Clone(record[:at]), session+gap)
 	return append(append(renamed, id...), record[at+size+len(old):]...), nil
 }
 
@@ -197,60 +265,4 @@ func (quiet) Infof(string, ...any)  {}
 func (quiet) Errorf(string, ...any) {}
 func (quiet) Fatalf(format string, args ...any) {
 	panic(fmt.Sprintf("cluster: the state's store: "+format, args...))
-}
-
-// SnapshotOfDisk writes the state of a stopped node as a snapshot, with all that is in its log: also the last entries, of which nobody can say any
-// more whether they were committed. The node's own files stay as they are; a copy of the state is made in scratch, and removed.
-func SnapshotOfDisk(ctx context.Context, dataDir, scratch string, logger *slog.Logger, to io.Writer) (w fsm.Witness, err error) {
-	copied := filepath.Join(scratch, "state")
-	machine, err := copyState(dataDir, copied, logger)
-	if err != nil {
-		return w, err
-	}
-	defer func() { err = errors.Join(err, machine.Close(), os.RemoveAll(copied)) }()
-	err = WalkLog(ctx, dataDir, func(e LogRecord) error {
-		if applied, term := machine.Applied(); e.Index <= applied || e.Term < term {
-			return nil // it is in the state, or was left over when that was received from a leader
-		}
-		_, err := e.Apply(machine)
-		return err
-	})
-	if err != nil {
-		return w, err
-	}
-	return machine.WriteSnapshot(to)
-}
-
-func copyState(dataDir, copied string, logger *slog.Logger) (m *fsm.Machine, err error) {
-	lock, err := lockDataDir(vfs.Default, dataDir)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
-	if _, known, err := readIdentity(vfs.Default, dataDir); err != nil {
-		return nil, err
-	} else if !known {
-		return nil, fmt.Errorf("%s is no data directory of a node: it has no %s", dataDir, identityFile)
-	}
-	dir, err := openStateDir(vfs.Default, filepath.Join(dataDir, "state"))
-	if err != nil {
-		return nil, err
-	}
-	now, err := dir.current()
-	if err != nil {
-		return nil, err
-	}
-	options := fsm.Options{Logger: logger}
-	of, err := fsm.Open(vfs.Default, dir.join(now.name()), options)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, of.Close()) }()
-	read, write := io.Pipe()
-	go func() {
-		_, err := of.WriteSnapshot(write)
-		_ = write.CloseWithError(err)
-	}()
-	m, _, err = fsm.Restore(vfs.Default, copied, read, options)
-	return m, errors.Join(err, read.Close())
 }

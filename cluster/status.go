@@ -23,7 +23,7 @@ func (n *Node) Status() Status {
 		ClusterID: n.ClusterID(), NodeID: n.cfg.NodeID, Version: n.cfg.Version,
 		AppliedIndex: applied, FlushedIndex: n.replica.machine().Flushed().Index,
 		ClusterVersion: n.replica.machine().Version(), NewestVersion: n.cfg.knows,
-		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(),
+		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(), BackedUpIndex: n.backedUp.Load(),
 	}
 	s.ClockMS = n.cfg.Now().UnixMilli()
 	if nowMS, wallMS, known := n.clock.Times(); known {

@@ -353,6 +353,9 @@ func WithoutCommands(data []byte) ([]byte, error) {
 	return entry.WithoutCommands(data)
 }
 
+// ForBackup is an entry of the log with zeros for what nodes know each other by.
+func ForBackup(data []byte) ([]byte, error) { return entry.ForBackup(data) }
+
 // WithoutTimer is an entry of the log that removes a timer, as Doing names it, before it does anything else.
 func WithoutTimer(data []byte, timer string) ([]byte, error) {
 	return entry.WithoutTimer(data, timer)

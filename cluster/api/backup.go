@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"strconv"
 	"time"
 
 	"connectrpc.com/connect"
@@ -16,22 +17,34 @@ import (
 const (
 	BackupCluster = "Fanfold-Cluster"
 	BackupNode    = "Fanfold-Node"
+	BackupIndex   = "Fanfold-Index" // that the node had applied when it began to answer
 )
 
 // backups answers GET /backup with the state of this node as it is at that moment, in the form of a snapshot. The work goes on beside it. One
 // at a time: it reads the whole disk.
 type backups struct {
-	s    *server
-	free chan struct{}
+	s                 *server
+	taking, following chan struct{} // a value for each answer under way
 }
 
 func newBackups(s *server) *backups {
-	b := &backups{s: s, free: make(chan struct{}, 1)}
-	b.free <- struct{}{}
-	return b
+	return &backups{s: s, taking: make(chan struct{}, 1), following: make(chan struct{}, changesAtOnce)}
 }
 
 func (b *backups) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	done, ok := b.begin(w, r, b.taking)
+	if !ok {
+		return
+	}
+	defer done()
+	if _, err := b.s.h.Machine().WriteBackup(&patient{w, http.NewResponseController(w)}); err != nil {
+		b.s.logger.Warn("a backup was not taken to its end", "to", r.RemoteAddr, "error", err)
+		panic(http.ErrAbortHandler) // who reads must not take it for whole
+	}
+}
+
+// begin takes one of the places and sets the headers, when this node is up to date; else it has answered.
+func (b *backups) begin(w http.ResponseWriter, r *http.Request, places chan struct{}) (done func(), ok bool) {
 	h := b.s.h
 	_, leading := h.Leading()
 	_, known := h.LeaderAPI()
@@ -39,30 +52,27 @@ func (b *backups) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !leading && !known {
 		why = "no leader is known here, so that this state may be old"
 	}
-	if why != "" {
-		http.Error(w, "no backup of this node now: "+why, http.StatusServiceUnavailable)
-		return
-	}
-	select {
-	case <-b.free:
-		defer func() { b.free <- struct{}{} }()
-	default:
-		http.Error(w, "another backup of this node is being taken: ask another node, or again when that is done", http.StatusTooManyRequests)
-		return
-	}
-	if !leading {
+	if why == "" && !leading {
 		if err := b.catchUp(r.Context()); err != nil {
-			http.Error(w, "no backup of this node now: it does not hear what the leader has: "+err.Error(), http.StatusServiceUnavailable)
-			return
+			why = "it does not hear what the leader has: " + err.Error()
 		}
 	}
+	if why != "" {
+		http.Error(w, "no backup of this node now: "+why, http.StatusServiceUnavailable)
+		return nil, false
+	}
+	select {
+	case places <- struct{}{}:
+	default:
+		http.Error(w, "another backup of this node is being taken: ask another node, or again when that is done", http.StatusTooManyRequests)
+		return nil, false
+	}
+	status := h.Status()
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set(BackupCluster, h.ClusterID())
-	w.Header().Set(BackupNode, h.Status().NodeID)
-	if _, err := h.Machine().WriteBackup(&patient{w, http.NewResponseController(w)}); err != nil {
-		b.s.logger.Warn("a backup was not taken to its end", "to", r.RemoteAddr, "error", err)
-		panic(http.ErrAbortHandler) // who reads must not take it for whole
-	}
+	w.Header().Set(BackupNode, status.NodeID)
+	w.Header().Set(BackupIndex, strconv.FormatUint(status.AppliedIndex, 10))
+	return func() { <-places }, true
 }
 
 // catchUpWithin is how long a node that follows may take to have what the leader had.

@@ -169,7 +169,7 @@ func permitted(r *http.Request, pages string) permit {
 		if p, ok := permits[path]; ok {
 			return p
 		}
-	case path == "/backup":
+	case path == "/backup", path == "/backup/changes":
 		return permit{backup, ofCluster, quiet}
 	case path == "/metrics":
 		return permit{see, ofCluster, quiet}

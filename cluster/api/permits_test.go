@@ -360,7 +360,7 @@ func TestPermits_WhatElseANodeAnswers(t *testing.T) {
 		method, path string
 		want         permit
 	}{
-		{"GET", "/metrics", permit{see, ofCluster, quiet}}, {"GET", "/backup", permit{backup, ofCluster, quiet}}, {"GET", "/ui/jobs", permit{see, ofNothing, quiet}}, {"POST", "/ui/do", permit{see, ofNothing, quiet}}, {"GET", "/new", permit{admin, ofCluster, quiet}},
+		{"GET", "/metrics", permit{see, ofCluster, quiet}}, {"GET", "/backup", permit{backup, ofCluster, quiet}}, {"GET", "/backup/changes", permit{backup, ofCluster, quiet}}, {"GET", "/ui/jobs", permit{see, ofNothing, quiet}}, {"POST", "/ui/do", permit{see, ofNothing, quiet}}, {"GET", "/new", permit{admin, ofCluster, quiet}},
 		{"POST", "/fanfold.v1.Fanfold/GetJob", permit{see, ofNamespace, quiet}}, {"POST", "/fanfold.v1.Fanfold/NoCall", permit{admin, ofCluster, quiet}},
 	} {
 		if got := permitted(httptest.NewRequest(c.method, c.path, nil), "/ui/"); got != c.want {

@@ -44,6 +44,10 @@ type Config struct {
 	Zones func() zones.Database
 	// Metrics answers GET /metrics; nil: nothing does.
 	Metrics http.Handler
+	// Changes returns applied entries of the log that follow an index, as backup.Change has them, or ErrLogCut. BackedUp is told until where a backup has
+	// them. Without both nobody can follow the log.
+	Changes  func(after uint64) ([]byte, error)
+	BackedUp func(index uint64)
 	// Pages makes what answers below PagesPath from the API itself; nil: nothing does.
 	Pages     func(apiv1connect.FanfoldHandler) http.Handler
 	PagesPath string
@@ -98,7 +102,11 @@ func New(h Host, cfg Config) http.Handler {
 	mux.Handle("POST /hooks/{namespace}/{source...}", hooks)
 	mux.Handle("POST /hooks/{$}", hooks)
 	mux.Handle(wire.AnswerPath+"{link}", newAnswers(s))
-	mux.Handle("GET /backup", newBackups(s))
+	backups := newBackups(s)
+	mux.Handle("GET /backup", backups)
+	if cfg.Changes != nil && cfg.BackedUp != nil {
+		mux.HandleFunc("GET /backup/changes", backups.changes)
+	}
 	mux.HandleFunc("GET /livez", s.livez)
 	mux.HandleFunc("GET /readyz", s.readyz)
 	document := sync.OnceValue(func() []byte { return openapi.Document(cfg.Version) })

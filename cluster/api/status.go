@@ -28,6 +28,7 @@ type Status struct {
 	Advertised     string // ServerAddress of this node
 	Founders       string // the peers that a node without data waits for
 	DiskFull       bool   // this node has no room for new jobs
+	BackedUpIndex  uint64 // that a backup which follows the log has told this node it has; 0: none has
 }
 
 // NodeStatus is a member, as the answering node sees it.

@@ -1,15 +1,11 @@
 // Package backup is the form of a backup's file: a line that says what it is, and the state as a snapshot has it, compressed, and encrypted
-// if asked. The snapshot has checksums of its blocks and a hash of all (docs/formats.md), so that a file is whole or of no use.
+// if asked. The snapshot has checksums of its blocks and a hash of all (docs/formats.md), so that a file is whole or of no use. The changes
+// after a backup, and the files of jobs, are kept in the same form.
 package backup
 
 import (
 	"bufio"
-	"bytes"
-	"crypto/aes"
 	"crypto/cipher"
-	"crypto/pbkdf2"
-	"crypto/rand"
-	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -27,7 +23,22 @@ type Header struct {
 	Taken   time.Time `json:"taken"`
 	Salt    []byte    `json:"salt,omitempty"` // of the key; nil: not encrypted
 	Rounds  int       `json:"rounds,omitempty"`
+	Own     []byte    `json:"own,omitempty"` // makes the key this file's own, where files share a Salt
+
+	Index uint64 `json:"index,omitempty"` // a State has the log at least until here
+	Name  string `json:"name,omitempty"`  // of a File, in its store
+	Size  int64  `json:"size,omitempty"`  // of a File
 }
+
+// Kind is what a file holds, and how it begins.
+type Kind string
+
+// The kinds.
+const (
+	State   Kind = magic                // a snapshot
+	Changes Kind = "FANFOLD-CHANGES 1 " // entries of the log
+	File    Kind = "FANFOLD-FILE 1 "    // a file that jobs refer to
+)
 
 const (
 	magic     = "FANFOLD-BACKUP 1 "
@@ -51,21 +62,30 @@ type Writer struct {
 
 // NewWriter begins a backup. A secret, if it has one, is needed to read it.
 func NewWriter(w io.Writer, h Header, secret []byte) (*Writer, error) {
-	if h.Salt, h.Rounds = nil, 0; len(secret) > 0 {
-		h.Salt, h.Rounds = make([]byte, 16), rounds
-		rand.Read(h.Salt)
+	return State.NewWriter(w, h, NewKey(secret))
+}
+
+// NewWriter begins a file of this kind.
+func (kind Kind) NewWriter(w io.Writer, h Header, secret *Key) (*Writer, error) {
+	switch {
+	case secret == nil:
+		h.Salt, h.Rounds, h.Own = nil, 0, nil
+	case kind == State: // as every version reads it
+		h.Salt, h.Rounds, h.Own = newSalt(), rounds, nil
+	default:
+		h.Salt, h.Rounds, h.Own = secret.salt, rounds, newSalt()
 	}
 	line, err := json.Marshal(h)
 	if err != nil {
 		return nil, err
 	}
-	line = append([]byte(magic), append(line, '\n')...)
+	line = append([]byte(kind), append(line, '\n')...)
 	if _, err := w.Write(line); err != nil {
 		return nil, err
 	}
 	b := &Writer{}
-	if len(secret) > 0 {
-		key, err := cipherOf(h, secret)
+	if secret != nil {
+		key, err := secret.cipher(h)
 		if err != nil {
 			return nil, err
 		}
@@ -88,10 +108,15 @@ func (b *Writer) Close() error {
 
 // NewReader reads the header of a backup, and returns the snapshot that it holds.
 func NewReader(r io.Reader, secret []byte) (Header, io.Reader, error) {
+	return State.NewReader(r, NewKey(secret))
+}
+
+// NewReader reads the header of a file of this kind, and returns what it holds. The header is there with ErrKey, too.
+func (kind Kind) NewReader(r io.Reader, secret *Key) (Header, io.Reader, error) {
 	var h Header
 	in := bufio.NewReaderSize(r, 64<<10)
-	line, err := in.Peek(len(magic))
-	if err != nil || string(line) != magic {
+	line, err := in.Peek(len(kind))
+	if err != nil || Kind(line) != kind {
 		return h, nil, fmt.Errorf("%w (it does not begin as a backup of version 1 does)", ErrDamaged)
 	}
 	line = nil
@@ -102,15 +127,15 @@ func NewReader(r io.Reader, secret []byte) (Header, io.Reader, error) {
 		}
 		line = append(line, b)
 	}
-	if err := json.Unmarshal(line[len(magic):], &h); err != nil || h.Rounds < 0 || h.Rounds > roundsMax {
+	if err := json.Unmarshal(line[len(kind):], &h); err != nil || h.Rounds < 0 || h.Rounds > roundsMax {
 		return h, nil, fmt.Errorf("%w (its first line does not parse: %v)", ErrDamaged, err)
 	}
 	var from io.Reader = in
 	switch {
-	case h.Salt != nil && len(secret) == 0:
+	case h.Salt != nil && secret == nil:
 		return h, nil, fmt.Errorf("%w: it is encrypted, and needs the key file that it was made with", ErrKey)
 	case h.Salt != nil:
-		key, err := cipherOf(h, secret)
+		key, err := secret.cipher(h)
 		if err != nil {
 			return h, nil, err
 		}
@@ -132,19 +157,6 @@ func (w whole) Read(p []byte) (int, error) {
 		err = fmt.Errorf("%w (%w)", ErrDamaged, err)
 	}
 	return n, err
-}
-
-// cipherOf makes the key: of a passphrase, or of what a machine has drawn. The rounds make guessing a passphrase slow.
-func cipherOf(h Header, secret []byte) (cipher.AEAD, error) {
-	key, err := pbkdf2.Key(sha256.New, string(bytes.TrimSpace(secret)), h.Salt, max(h.Rounds, 1), 32)
-	if err != nil {
-		return nil, err
-	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return nil, err
-	}
-	return cipher.NewGCM(block)
 }
 
 // nonce numbers the chunks, and marks the last one: none can be left out, moved or cut off without being noticed.

@@ -6,6 +6,8 @@ import (
 	"io"
 	"testing"
 	"time"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
 func write(t testing.TB, content, secret []byte) []byte {
@@ -38,8 +40,14 @@ func chunks(all []byte, size int) func(func([]byte) bool) {
 	}
 }
 
+// keys are stretched once for each file, however often it is read.
+var keys = map[string]*Key{}
+
 func read(file, secret []byte) ([]byte, error) {
-	_, r, err := NewReader(bytes.NewReader(file), secret)
+	if keys[string(secret)] == nil {
+		keys[string(secret)] = NewKey(secret)
+	}
+	_, r, err := State.NewReader(bytes.NewReader(file), keys[string(secret)])
 	if err != nil {
 		return nil, err
 	}
@@ -96,11 +104,13 @@ func TestBackup_WhatWasChangedIsRefused(t *testing.T) {
 }
 
 func FuzzNewReader(f *testing.F) {
-	f.Add(write(f, []byte("content"), nil))
-	f.Add([]byte(magic + `{"salt":"AAAA","rounds":1}` + "\n\x00\x00\x00\x01x"))
-	f.Fuzz(func(t *testing.T, file []byte) {
+	seeds := [][]byte{write(f, []byte("content"), nil), []byte(magic + `{"salt":"AAAA","rounds":1}` + "\n\x00\x00\x00\x01x")}
+	fuzz.Batch{Seeds: seeds, Mutations: 300, Memory: 32 << 20}.Fuzz(f, func(t *testing.T, file []byte) {
 		h, r, err := NewReader(bytes.NewReader(file), nil)
-		if err == nil && h.Salt == nil {
+		if errors.Is(err, ErrKey) && h.Rounds < 100 {
+			_, r, err = NewReader(bytes.NewReader(file), []byte("key"))
+		}
+		if err == nil {
 			_, _ = io.Copy(io.Discard, io.LimitReader(r, 16<<20))
 		}
 	})

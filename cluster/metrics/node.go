@@ -10,6 +10,7 @@ var (
 	nodeDiskFree   = describe("node_disk_free_bytes", "Bytes that are left on the disk of the node's data.")
 	nodeApplied    = describe("node_applied_index", "Last entry of the log that this node's state has.")
 	nodeCommitted  = describe("node_committed_index", "Last entry that this node knows to be committed.")
+	nodeBackedUp   = describe("node_backed_up_index", "Last entry that a backup which follows the log has told this node it has; 0 when none has.")
 	nodeBehind     = describe("node_behind_entries", "Entries that another node's state has and this one's has not.")
 	nodeLogBytes   = describe("node_log_bytes_total", "Bytes of the entries that this node has stored since it began.")
 	nodeClockAhead = describe("node_clock_ahead_seconds", "By how much this node's wall clock is ahead of the cluster's time.")
@@ -20,7 +21,7 @@ var (
 type node struct{ Node }
 
 func (node) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBehind, nodeLogBytes, nodeClockAhead, members} {
+	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBackedUp, nodeBehind, nodeLogBytes, nodeClockAhead, members} {
 		to <- d
 	}
 }
@@ -36,6 +37,7 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	}
 	gauge(to, nodeApplied, float64(s.AppliedIndex))
 	gauge(to, nodeCommitted, float64(s.CommitIndex))
+	gauge(to, nodeBackedUp, float64(s.BackedUpIndex))
 	counter(to, nodeLogBytes, s.LogBytes)
 	reached := 0
 	for _, m := range s.Nodes {

@@ -5,171 +5,133 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
-	"path"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/vault"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/data"
 )
 
-const backupSuffix = ".backup"
+// backupFlags are those of `fanfold backup`.
+type backupFlags struct {
+	keyFile, files, disk string
+	keep                 int
+	follow               bool
+	every                time.Duration
+}
 
 func (a *app) backup() *cobra.Command {
-	var keyFile, data string
-	var keep int
+	var f backupFlags
 	cmd := &cobra.Command{
 		Use:   "backup FILE|DIR",
 		Short: "Write a copy of the cluster's state to a file, while it works",
 		Long: `Writes the state as it is at one moment. The file is there whole, or not at all. In a directory it is named by the time; --keep removes the oldest
 ones there. With --key-file it is encrypted by what that file holds: a passphrase, or random bytes.
 
+With --follow the command goes on, and adds what has changed every two seconds: all disks of the cluster can be lost, and only these seconds with them.
+
 s3://BUCKET/FOLDER/ is a directory too; the variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL say who asks, and where.
 
 With --data it is the state of a stopped node, with all of its log: the way back when most nodes have lost their disks.`,
-		Example: "  fanfold backup /backups/ --keep 14 --key-file /etc/fanfold/backup.key",
+		Example: "  fanfold backup /backups/ --follow --keep 48 --key-file /etc/fanfold/backup.key",
 		Args:    arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			secret, err := readSecret(keyFile)
+			to, name, err := a.openVault(args[0], f.keyFile, f.files)
 			if err != nil {
 				return err
 			}
-			to, err := openShelf(args[0])
-			if err != nil {
-				return err
-			}
-			dated := to.name == ""
-			if dated {
-				to.name = "fanfold-" + time.Now().UTC().Format("20060102T150405.000Z") + backupSuffix
-			} else if cmd.Flags().Changed("keep") {
-				return exit.Usagef("--keep is for a directory, and %s is none", args[0])
-			}
-			take := a.backupOfNode
-			if data != "" {
-				take = func(ctx context.Context, to shelf, secret []byte) (string, int64, error) {
-					return a.backupOfDisk(ctx, data, to, secret)
+			for _, flag := range []string{"keep", "follow", "files"} {
+				if name != "" && cmd.Flags().Changed(flag) {
+					return exit.Usagef("--%s is for a directory, and %s is none: end it with a slash", flag, args[0])
 				}
 			}
-			from, size, err := take(cmd.Context(), to, secret)
-			if err != nil {
-				return err
+			switch {
+			case f.follow && f.disk != "":
+				return exit.Usagef("--follow needs a cluster that answers: leave out --data")
+			case f.follow && f.keep == 0:
+				return exit.Usagef("--follow takes a new backup every %v: say by --keep how many stay", f.every)
+			case !f.follow && cmd.Flags().Changed("every"):
+				return exit.Usagef("--every is for --follow")
 			}
-			fmt.Fprintf(a.err, "%s: %s, %s; `fanfold backup verify` reads it whole\n", to.path(to.name), output.Bytes(size), from)
-			if dated && keep > 0 {
-				return a.removeOld(cmd.Context(), to, keep)
+			if _, err := os.Stat(f.files); err != nil && f.files != "" && !strings.Contains(f.files, "://") {
+				return exit.Usagef("--files is the folder that workers have in %s: %v", data.AddressVariable, err)
 			}
-			return nil
+			return a.takeBackup(cmd.Context(), to, name, f)
 		},
 	}
 	cmd.AddCommand(a.backupVerify())
-	cmd.Flags().StringVar(&keyFile, "key-file", "", "encrypt by the content of this file")
-	cmd.Flags().StringVar(&data, "data", "", "data directory of a stopped node, in place of a cluster that answers")
-	typed.CountVar(cmd.Flags(), &keep, "keep", 0, "leave it out to keep all", "how many backups stay in the directory")
+	flags := cmd.Flags()
+	flags.StringVar(&f.keyFile, "key-file", "", "encrypt by the content of this file")
+	flags.StringVar(&f.disk, "data", "", "data directory of a stopped node, in place of a cluster that answers")
+	flags.StringVar(&f.files, "files", "", "the store of the workers (FANFOLD_DATA): copy the files of jobs in it, too")
+	flags.BoolVar(&f.follow, "follow", false, "go on until interrupted, and add what changes")
+	typed.LastingVar(flags, &f.every, "every", time.Hour, "a backup takes its time", "with --follow: how often the whole state is written anew")
+	typed.CountVar(flags, &f.keep, "keep", 0, "leave it out to keep all", "how many backups stay in the directory")
 	return cmd
 }
 
-// backupOfNode has a follower that is up to date write, so that the leader has its hands free; the leader, where there is none.
-func (a *app) backupOfNode(ctx context.Context, to shelf, secret []byte) (from string, size int64, err error) {
-	client, err := a.client()
-	if err != nil {
-		return "", 0, err
+func (a *app) takeBackup(ctx context.Context, to *vault.Vault, name string, f backupFlags) (err error) {
+	if name == "" {
+		name = vault.Dated()
 	}
-	status, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
-	if err != nil {
-		return "", 0, err
-	}
-	nodes := slices.DeleteFunc(slices.Clone(status.GetNodes()), func(n *apiv1.Node) bool { return !n.GetReachable() })
-	slices.SortStableFunc(nodes, func(x, y *apiv1.Node) int {
-		if x.GetLeader() != y.GetLeader() {
-			return map[bool]int{true: 1, false: -1}[x.GetLeader()]
+	var from string
+	var size int64
+	if f.disk != "" {
+		if from, size, err = a.backupOfDisk(ctx, f.disk, to, name); err == nil {
+			err = to.CopyFiles(ctx)
 		}
-		return int(min(x.GetBehind(), 1<<30)) - int(min(y.GetBehind(), 1<<30))
-	})
-	addresses := []string{}
-	for _, n := range nodes {
-		addresses = append(addresses, n.GetApiAddress())
-	}
-	addresses = append(addresses, remote.Addresses(a.address)...) // those by which this machine reaches them, if it is another network
-	var errs []error
-	for _, address := range addresses {
-		if from, size, err = takeBackup(ctx, client, address, to, secret); err == nil || ctx.Err() != nil || errors.Is(err, errShelf) {
-			return from, size, err
+	} else {
+		nodes := &vault.Nodes{}
+		if nodes.Client, err = a.client(); err != nil {
+			return err
 		}
-		if code, _ := exit.Of(err); code == exit.Denied {
-			return "", 0, err // as by any other node
+		nodes.Given = remote.Addresses(a.address)
+		if f.follow {
+			return (&vault.Follower{Vault: to, From: nodes, Every: f.every, Keep: f.keep}).Run(ctx)
 		}
-		errs = append(errs, err)
+		var h backup.Header
+		h, size, err = to.Take(ctx, nodes, name)
+		from = "by node " + h.Node
 	}
-	return "", 0, exit.With(exit.Unavailable, "`fanfold cluster status` says which nodes answer", errors.Join(errs...))
-}
-
-func takeBackup(ctx context.Context, client *remote.Client, address string, to shelf, secret []byte) (from string, size int64, err error) {
-	answer, err := client.Get(ctx, address, "/backup")
 	if err != nil {
-		return "", 0, err
-	}
-	defer answer.Body.Close()
-	h := backup.Header{Cluster: answer.Header.Get(api.BackupCluster), Node: answer.Header.Get(api.BackupNode), Taken: time.Now().UTC()}
-	size, err = writeBackup(ctx, to, h, secret, func(w io.Writer) error {
-		_, err := io.Copy(w, answer.Body)
 		return err
-	})
-	return "by node " + h.Node, size, err
+	}
+	to.Note("%s: %s, %s; `fanfold backup verify` reads it whole", to.Path(name), output.Bytes(size), from)
+	if f.keep > 0 {
+		return to.RemoveOld(ctx, f.keep)
+	}
+	return nil
 }
 
-// errShelf marks an error of the place that a backup goes to: no other node can do better.
-var errShelf = errors.New("the backup cannot be kept there")
-
-// writeBackup puts the file in place when all of it is there.
-func writeBackup(ctx context.Context, to shelf, h backup.Header, secret []byte, fill func(io.Writer) error) (size int64, err error) {
-	f, err := to.Create(ctx, to.name)
+// openVault opens where backups are, with their key and the store of jobs' files, if these are named.
+func (a *app) openVault(address, keyFile, files string) (v *vault.Vault, name string, err error) {
+	secret, err := readSecret(keyFile)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errShelf, err)
+		return nil, "", err
 	}
-	defer f.Abort()
-	sum := &counted{Writer: f}
-	w, err := backup.NewWriter(sum, h, secret)
-	if err == nil {
-		err = fill(w)
+	if v, name, err = vault.Open(address); err != nil {
+		return nil, "", err
 	}
-	if err == nil {
-		err = w.Close()
+	v.Key, v.Note = backup.NewKey(secret), log.New(a.err, "", 0).Printf
+	if files != "" {
+		v.Files, err = data.Open(files)
 	}
-	if err == nil {
-		sum.err = f.Commit(true)
-	}
-	if sum.err != nil {
-		err = fmt.Errorf("%w: %w", errShelf, sum.err)
-	}
-	return sum.bytes, err
+	return v, name, exit.With(exit.Usage, "", err)
 }
 
-type counted struct {
-	io.Writer
-	bytes int64
-	err   error
-}
-
-func (w *counted) Write(b []byte) (int, error) {
-	n, err := w.Writer.Write(b)
-	w.bytes, w.err = w.bytes+int64(n), errors.Join(w.err, err)
-	return n, err
-}
-
-func (a *app) backupOfDisk(ctx context.Context, data string, to shelf, secret []byte) (from string, size int64, err error) {
-	scratch, err := os.MkdirTemp(to.dir, ".backup-*") // where there is room, unless it is a bucket
+func (a *app) backupOfDisk(ctx context.Context, data string, to *vault.Vault, name string) (from string, size int64, err error) {
+	scratch, err := os.MkdirTemp(to.Dir, ".backup-*") // where there is room, unless it is a bucket
 	if err != nil {
 		return "", 0, err
 	}
@@ -179,7 +141,7 @@ func (a *app) backupOfDisk(ctx context.Context, data string, to shelf, secret []
 		return "", 0, err
 	}
 	var w fsm.Witness
-	size, err = writeBackup(ctx, to, backup.Header{Node: data, Taken: time.Now().UTC()}, secret, func(to io.Writer) (err error) {
+	size, err = to.Write(ctx, name, backup.State, backup.Header{Node: data, Taken: time.Now().UTC()}, func(to io.Writer) (err error) {
 		w, err = cluster.SnapshotOfDisk(ctx, data, scratch, logger, to)
 		return err
 	})
@@ -187,34 +149,6 @@ func (a *app) backupOfDisk(ctx context.Context, data string, to shelf, secret []
 		return "", 0, exit.With(exit.Conflict, "stop that node for good, or leave out --data: a cluster that answers is copied while it works", err)
 	}
 	return fmt.Sprintf("of the disk %s, up to entry %d of term %d: take the disk where these are highest; what only lost disks had is not in it", data, w.Index, w.Term), size, nodeError(err)
-}
-
-// backupsOn returns the names of the backups there, the oldest first.
-func backupsOn(ctx context.Context, from shelf) (all []string, err error) {
-	for f, err := range from.List(ctx, "fanfold-") {
-		if err != nil {
-			return nil, err
-		}
-		if ours, err := path.Match("fanfold-*Z"+backupSuffix, f.Name); err == nil && ours {
-			all = append(all, f.Name)
-		}
-	}
-	slices.Sort(all) // by time
-	return all, nil
-}
-
-func (a *app) removeOld(ctx context.Context, from shelf, keep int) error {
-	all, err := backupsOn(ctx, from)
-	if err != nil {
-		return err
-	}
-	for _, old := range all[:max(0, len(all)-keep)] {
-		if err := from.Remove(ctx, old); err != nil {
-			return err
-		}
-		fmt.Fprintln(a.err, "removed", from.path(old))
-	}
-	return nil
 }
 
 const secretMin, secretMax = 8, 64 << 10

@@ -74,6 +74,7 @@ func scriptParams(dir string) testscript.Params {
 			"curl":    scriptCurl,
 			"page":    scriptPage,
 			"servers": scriptServers,
+			"peers":   scriptPeers,
 			"crash":   scriptCrash,
 			"shows":   scriptShows,
 		},

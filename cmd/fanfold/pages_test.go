@@ -191,6 +191,21 @@ func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
+// peers N: finds free ports for the nodes n1 to nN, as $RAFT1, $API1 and so on, $PEERS and $FANFOLD_ADDR.
+func scriptPeers(ts *testscript.TestScript, _ bool, args []string) {
+	n := mustInt(ts, args[0])
+	ports, err := child.Ports(2 * n)
+	ts.Check(err)
+	var peers []string
+	for i := range n {
+		ts.Setenv(fmt.Sprint("API", i+1), ports[i])
+		ts.Setenv(fmt.Sprint("RAFT", i+1), ports[n+i])
+		peers = append(peers, fmt.Sprintf("n%d=%s/%s", i+1, ports[n+i], ports[i]))
+	}
+	ts.Setenv("PEERS", strings.Join(peers, ","))
+	ts.Setenv("FANFOLD_ADDR", strings.Join(ports[:n], ","))
+}
+
 // servers PEERS COMMAND...: starts each of the peers as the command starts the first one, on free ports of this machine, with data
 // in $WORK, and waits until the first one reaches all. $FANFOLD_ALL has their addresses.
 func scriptServers(ts *testscript.TestScript, neg bool, args []string) {

@@ -43,17 +43,14 @@ What flags say can be in a file, too (--config), and in variables; fanfold confi
 			if err := required(cmd, "id", "data"); err != nil {
 				return err
 			}
-			for _, text := range peers {
-				p, err := parsePeer(text)
-				if err != nil {
-					return exit.With(exit.Usage, "", err)
-				}
-				config.Peers = append(config.Peers, cluster.Peer{ID: p.id, RaftAddress: p.raft, APIAddress: p.api})
+			founders, err := parsePeers(peers)
+			if err != nil {
+				return err
 			}
+			config.Peers = founders
 			for _, address := range remote.Addresses(join) {
 				config.Join = append(config.Join, strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://"), "/"))
 			}
-			var err error
 			if config.OpenLogs, err = cluster.LogsIn(logStore); err != nil {
 				return exit.Usagef("--log-store %q: wal or bolt", logStore)
 			}

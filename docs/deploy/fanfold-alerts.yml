@@ -110,3 +110,10 @@ groups:
         annotations:
           summary: 'No webhook of {{ $labels.job }} is delivered.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldwebhooksfail
+      - alert: FanfoldBackupBehind
+        expr: max by (job) (fanfold_node_applied_index offset 1m) > (max by (job) (max_over_time(fanfold_node_backed_up_index[1d])) > 0)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backup of {{ $labels.job }} does not follow its log any more.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldbackupbehind

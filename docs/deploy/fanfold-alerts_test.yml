@@ -175,3 +175,19 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldWebhooksFail"}', value: 1}
+  - name: a backup follows for half an hour, and another cluster has none
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_node_applied_index{job="f", instance="n1"}', values: 10+100x60}
+      - {series: 'fanfold_node_backed_up_index{job="f", instance="n1"}', values: 5+100x30 0x29}
+      - {series: 'fanfold_node_applied_index{job="g", instance="n1"}', values: 10+100x60}
+      - {series: 'fanfold_node_backed_up_index{job="g", instance="n1"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="FanfoldBackupBehind"}', value: 1}

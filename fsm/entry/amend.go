@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -48,6 +49,26 @@ func amend(timers [][]byte, entry []byte) []byte {
 
 // WithoutCommands is an entry of the log without its commands: what is due by its time stays.
 func WithoutCommands(data []byte) ([]byte, error) {
+	return rewrite(data, func(e *fsmpb.Entry) bool {
+		e.Commands = nil
+		return true
+	})
+}
+
+// ForBackup is an entry of the log with zeros for what nodes know each other by: a backup is read by people who are no node.
+func ForBackup(data []byte) ([]byte, error) {
+	return rewrite(data, func(e *fsmpb.Entry) (changed bool) {
+		for _, c := range e.Commands {
+			if token := c.GetSetToken(); len(token.GetNodes()) > 0 {
+				token.Nodes, changed = make([]byte, len(token.Nodes)), true
+			}
+		}
+		return changed
+	})
+}
+
+// rewrite is an entry as change leaves it, which reports whether it has done anything.
+func rewrite(data []byte, change func(*fsmpb.Entry) bool) ([]byte, error) {
 	timers, entry, err := Amended(data)
 	if err != nil {
 		return nil, err
@@ -56,9 +77,11 @@ func WithoutCommands(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.Commands = nil
-	tick, err := proto.MarshalOptions{Deterministic: true}.Marshal(e)
-	return amend(timers, append([]byte{FormatEntry}, tick...)), err
+	if !change(e) {
+		return data, nil
+	}
+	changed, err := proto.MarshalOptions{Deterministic: true}.Marshal(e)
+	return amend(timers, append([]byte{FormatEntry}, changed...)), err
 }
 
 // WithoutTimer is an entry of the log that removes a timer, as Doing names it, before it does anything else.

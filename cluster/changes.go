@@ -1,0 +1,40 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+// changesAfter is api.Config.Changes. The log is not kept for who follows it: a backup that stands still must not fill the disks.
+func (n *Node) changesAfter(after uint64) (changes []byte, err error) {
+	applied, term := n.Machine().Applied()
+	if after >= applied {
+		return nil, nil
+	}
+	// Just after a snapshot the log may have entries that were never committed. One that has the state's last entry has all before it right.
+	if holds, err := n.logs.holds(applied, term); !holds {
+		return nil, cmp.Or(err, api.ErrLogCut)
+	}
+	for index := after + 1; index <= applied && len(changes) < backup.ChangesEnough; index++ {
+		var entry raft.Log
+		if err := n.logs.GetLog(index, &entry); errors.Is(err, raft.ErrLogNotFound) {
+			return nil, api.ErrLogCut
+		} else if err != nil {
+			return nil, err
+		}
+		c := backup.Change{Index: index, Term: entry.Term, At: entry.AppendedAt}
+		if entry.Type == raft.LogCommand {
+			if c.Data, err = fsm.ForBackup(entry.Data); err != nil {
+				return nil, err
+			}
+		}
+		changes = c.Append(changes)
+	}
+	return changes, nil
+}

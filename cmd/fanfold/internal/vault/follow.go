@@ -1,0 +1,198 @@
+package vault
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+)
+
+const (
+	// FollowEvery is how often changes are fetched.
+	FollowEvery = 2 * time.Second
+	// retakeAfter is the pause after a backup that has failed: each try reads a node's whole disk.
+	retakeAfter = 30 * time.Second
+	// replayLeast is how many bytes of changes never call for a new backup. Above, they do when they are half as large as it: to apply them takes
+	// much longer than to read a state.
+	replayLeast = 64 << 20
+	// writeWithin bounds the writing of one file of changes.
+	writeWithin = time.Minute
+)
+
+// Follower keeps a vault within seconds of its cluster: by the entries of the log, and a whole backup now and then. That is taken beside the changes, for
+// the log does not wait for it.
+type Follower struct {
+	Vault *Vault
+	From  Source
+	Every time.Duration // between backups, at most, while anything changes
+	Keep  int           // backups, at least 1
+
+	cluster  string
+	from, at uint64 // the changes after from are there, until at
+	bytes    int64  // of those since the last backup began
+	base     taken  // the last backup
+	retake   time.Time
+}
+
+type taken struct {
+	backup.Header
+	size int64
+	err  error
+}
+
+// Run follows until ctx is done, and returns nil then. What fails before there is anything to restore ends it, and so does a cluster that does not let it
+// in; all else is said, and tried again.
+func (f *Follower) Run(ctx context.Context) error {
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if err := errors.Join(f.resume(ctx), f.Vault.CopyFiles(ctx)); err != nil {
+		return err
+	}
+	beside.Go(func() { f.copyFiles(ctx) })
+	var taking chan taken
+	trouble := trouble{what: "changes", note: f.Vault.Note}
+	for {
+		more, err := f.fetch(ctx)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if code, _ := exit.Of(err); code == exit.Denied || err != nil && f.cluster == "" {
+			return err
+		}
+		trouble.say(err)
+		if err == nil && taking == nil && f.due() {
+			done := make(chan taken, 1)
+			taking, f.bytes = done, 0
+			beside.Go(func() { done <- f.take(ctx) })
+		}
+		pause := FollowEvery
+		if more {
+			pause = 0
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(pause):
+		case t := <-taking:
+			switch taking = nil; {
+			case t.err == nil:
+				f.base = t
+			case ctx.Err() != nil:
+			case f.base.Cluster == "":
+				return t.err
+			default:
+				f.Vault.Note("a backup has failed, and is tried again in %v: %v", retakeAfter, t.err)
+				f.retake = time.Now().Add(retakeAfter)
+			}
+		}
+	}
+}
+
+// resume goes on after the newest backup and its changes, if they have this key.
+func (f *Follower) resume(ctx context.Context) error {
+	all, err := f.Vault.Backups(ctx)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	name := all[len(all)-1]
+	h, err := f.Vault.ours(ctx, name, backup.State)
+	if err != nil || h.Index == 0 {
+		return nil // a new one is taken
+	}
+	f.base, f.cluster, f.from, f.at = taken{Header: h}, h.Cluster, h.Index, h.Index
+	pieces, err := f.Vault.pieces(ctx, h.Cluster)
+	for _, p := range pieces {
+		if p.first <= f.at+1 {
+			f.at = max(f.at, p.last)
+		}
+	}
+	f.Vault.Note("going on after %s and its changes until entry %d", f.Vault.Path(name), f.at)
+	return err
+}
+
+// whole reports whether all until at can be restored.
+func (f *Follower) whole() bool { return f.base.Cluster == f.cluster && f.base.Index >= f.from }
+
+func (f *Follower) due() bool {
+	old := f.at > f.base.Index && time.Since(f.base.Taken) >= f.Every
+	return !time.Now().Before(f.retake) && (!f.whole() || old || f.bytes > max(replayLeast, f.base.size/2))
+}
+
+// fetch keeps the next changes, and reports whether more are waiting.
+func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
+	now, all, err := f.From.Changes(ctx, f.cluster, f.at, f.whole())
+	cut := errors.Is(err, api.ErrLogCut)
+	if cut {
+		f.Vault.Note("the nodes have no entry %d any more: what follows it is safe when the next backup is whole", f.at+1)
+		now, _, err = f.From.Changes(ctx, "", 0, false)
+	}
+	if err != nil {
+		return false, err
+	}
+	if cut || now.Cluster != f.cluster {
+		f.cluster, f.from, f.at = now.Cluster, now.Index, now.Index
+		return false, nil
+	}
+	if len(all) == 0 {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, writeWithin)
+	defer cancel()
+	size, err := f.Vault.writeChanges(ctx, f.cluster, all)
+	if err != nil {
+		return false, err
+	}
+	f.at, f.bytes = all[len(all)-1].Index, f.bytes+size
+	return f.at < now.Index, nil
+}
+
+func (f *Follower) take(ctx context.Context) (t taken) {
+	name := Dated()
+	if t.Header, t.size, t.err = f.Vault.Take(ctx, f.From, name); t.err != nil {
+		return t
+	}
+	f.Vault.Note("%s: %s, by node %s; what changes follows every %v", f.Vault.Path(name), output.Bytes(t.size), t.Node, FollowEvery)
+	if err := f.Vault.RemoveOld(ctx, f.Keep); err != nil && ctx.Err() == nil {
+		f.Vault.Note("old backups were not removed: %v", err)
+	}
+	return t
+}
+
+// copyFiles has a goroutine of its own: a large file must not hold up the changes.
+func (f *Follower) copyFiles(ctx context.Context) {
+	trouble := trouble{what: "files", note: f.Vault.Note}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(FollowEvery):
+		}
+		if err := f.Vault.CopyFiles(ctx); ctx.Err() == nil {
+			trouble.say(err)
+		}
+	}
+}
+
+// trouble tells of what keeps failing once a minute, and when it is over.
+type trouble struct {
+	what string
+	note func(format string, args ...any)
+	said time.Time
+}
+
+func (t *trouble) say(err error) {
+	switch {
+	case err == nil && !t.said.IsZero():
+		t.note("%s are kept again", t.what)
+		t.said = time.Time{}
+	case err != nil && time.Since(t.said) >= time.Minute:
+		t.note("%s are not kept at present, and tried again: %v", t.what, err)
+		t.said = time.Now()
+	}
+}
