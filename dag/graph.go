@@ -134,6 +134,8 @@ type Options struct {
 	MaxParallel uint32 `json:"max_parallel,omitempty"`
 	// Tolerate is how many items of a map may die without failing the job. Default 0.
 	Tolerate uint64 `json:"tolerate,omitempty"`
+	// TolerateMilli is that as a share of the items, in thousandths; the greater of the two counts. From version 4 of the cluster.
+	TolerateMilli uint32 `json:"tolerate_milli,omitempty"`
 	// Settled makes a map's dead items values: every element is {"value":v} or {"error":{...}}. From version 3 of the cluster on a plain
 	// task may be settled too: when it dies the job goes on.
 	Settled bool `json:"settled,omitempty"`

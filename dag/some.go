@@ -17,6 +17,14 @@ func (s *Step) Enough() int { return max(1, int(s.Options.Need)) }
 // Partial reports whether a map is done before all of its items are.
 func (o *Options) Partial() bool { return o.Need > 0 || o.NeedMilli > 0 }
 
+// Tolerant reports whether a map has a budget of items that may die.
+func (o *Options) Tolerant() bool { return o.Tolerate > 0 || o.TolerateMilli > 0 }
+
+// TolerateOf is that budget, for so many items.
+func (o *Options) TolerateOf(total uint64) uint64 {
+	return max(o.Tolerate, total*uint64(o.TolerateMilli)/1000)
+}
+
 // EnoughOf is how many results end a map that has so many items.
 func (o *Options) EnoughOf(total uint64) uint64 {
 	switch {
@@ -102,7 +110,7 @@ func (c *checker) some(s *Step) {
 		if o.LetRun || o.Partial() && s.Kind != StepMap {
 			c.addf("need is for a map and for a step of the kind %s, need_milli for a map, let_run for the other: leave them out", StepSome)
 		}
-		if o.Partial() && (o.Tolerate != 0 || o.Need != 0 && o.NeedMilli != 0) {
+		if o.Partial() && (o.Tolerant() || o.Need != 0 && o.NeedMilli != 0) {
 			c.addf("need, need_milli and tolerate each say how many items may be missing: give one of them")
 		}
 		return

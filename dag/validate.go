@@ -268,10 +268,11 @@ func (c *checker) options(s *Step) {
 	if o.MaxParallel != 0 && s.Kind == StepTask {
 		c.addf("max_parallel is for a map or fold: leave it out")
 	}
-	if o.Tolerate != 0 && s.Kind != StepMap || o.Settled && s.Kind != StepMap && s.Kind != StepTask {
+	c.within("tolerate_milli", int64(o.TolerateMilli), 0, 1000)
+	if o.Tolerant() && s.Kind != StepMap || o.Settled && s.Kind != StepMap && s.Kind != StepTask {
 		c.addf("tolerate is for a map, and settled for a map or a task: leave them out")
 	}
-	if o.RunAll && (s.Kind != StepMap || o.Tolerate != 0 || o.Settled) {
+	if o.RunAll && (s.Kind != StepMap || o.Tolerant() || o.Settled) {
 		c.addf("run_all is for a map without tolerate and settled, which have a dead item pass: leave one of them out")
 	}
 	if o.CopySlow && s.Kind != StepMap {

@@ -306,14 +306,22 @@ func Need(n int) EachOnly {
 
 // NeedShare is Need for a share of the items, such as 0.95, in steps of a thousandth.
 func NeedShare(share float64) EachOnly {
-	return func(s *settings) {
-		milli := math.Round(share * 1000)
-		if !(milli >= 1 && milli <= 1000) {
-			s.fail("NeedShare(%v) is not between 0.001 and 1", share)
-			return
-		}
-		s.options.NeedMilli = uint32(milli)
+	return func(s *settings) { s.options.NeedMilli = s.milli("NeedShare", share) }
+}
+
+// TolerateShare is Tolerate for a share of the items, such as 0.01, in steps of a thousandth; the number of items is rounded down. Beside Tolerate the greater
+// budget counts, so that short lists can have one too.
+func TolerateShare(share float64) EachOnly {
+	return func(s *settings) { s.options.TolerateMilli = s.milli("TolerateShare", share) }
+}
+
+func (s *settings) milli(option string, share float64) uint32 {
+	milli := math.Round(share * 1000)
+	if !(milli >= 1 && milli <= 1000) {
+		s.fail("%s(%v) is not between 0.001 and 1", option, share)
+		return 0
 	}
+	return uint32(milli)
 }
 
 // CopySlow has the last items of an Each that take more than twice as long as the others, and at least a second, run a second time, on

@@ -45,13 +45,13 @@ func addEach(in anchor, at string, core *taskCore, undo *undoing, task []TaskOpt
 				o.eachOption(s)
 			}
 			s.options.Settled = settled
-			if settled && s.options.Tolerate > 0 {
+			if settled && s.options.Tolerant() {
 				s.fail("EachSettled has no use for Tolerate: all dead items are values")
 			}
-			if partial := s.options.Partial(); partial && (s.options.Tolerate > 0 || s.options.Need > 0 && s.options.NeedMilli > 0) {
+			if partial := s.options.Partial(); partial && (s.options.Tolerant() || s.options.Need > 0 && s.options.NeedMilli > 0) {
 				s.fail("Need, NeedShare and Tolerate each say how many items may be missing: give one of them")
 			}
-			if s.options.RunAll && (settled || s.options.Tolerate > 0) {
+			if s.options.RunAll && (settled || s.options.Tolerant()) {
 				s.fail("RunAll is for an Each without Tolerate: where dead items may pass, all run anyway")
 			}
 		},

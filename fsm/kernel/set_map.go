@@ -23,7 +23,7 @@ func (g *Group) Tolerate(sp *StepPlan) uint64 {
 	if g.budget > 0 {
 		return g.budget - 1
 	}
-	return sp.Opts.Tolerate
+	return sp.Opts.TolerateOf(g.Total)
 }
 
 // SetMap changes how many items of a map may be live, and how many may die. What runs goes on, and who is dead already counts. A job that has

@@ -153,15 +153,11 @@ func yieldAll(m *merger, yield func(*cursor, error) bool) bool {
 	}
 }
 
-// finish makes the table, and removes what is not a part of it.
-func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduced) (Table[K, Out], error) {
+// table is what reducers have made.
+func (p *program[In, K, V, Out]) table(made []reduced) Table[K, Out] {
 	t := Table[K, Out]{Stored{Ordered: p.reduce == nil, Parts: []Part{}}}
-	if len(made) == 0 {
-		return t, nil
-	}
-	w := made[0].Work
-	t.Store, t.Dir = w.Store, w.Dir
 	for _, r := range made {
+		t.Store, t.Dir = r.Work.Store, r.Work.Dir
 		_, size := span(&r.Part, 0, len(r.Part.Sizes))
 		t.Bytes += size
 		for _, rows := range r.Part.Rows {
@@ -171,6 +167,16 @@ func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduced) (Ta
 			t.Parts = append(t.Parts, r.Part)
 		}
 	}
+	return t
+}
+
+// finish makes the table, and removes what is not a part of it.
+func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduced) (Table[K, Out], error) {
+	t := p.table(made)
+	if len(made) == 0 {
+		return t, nil
+	}
+	w := made[0].Work
 	store, err := openStore(w.Store)
 	if err != nil {
 		return t, err
