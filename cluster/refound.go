@@ -128,7 +128,7 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 
 // state makes what all members begin with, and says where their log begins.
 func (f Refound) state(path string, snapshot io.Reader) (done Refounded, w fsm.Witness, err error) {
-	options := fsm.Options{Logger: f.Logger}
+	options := fsm.Options{Logger: f.Logger, Background: func(hash func()) { go hash() }}
 	machine, _, err := fsm.Restore(vfs.Default, path, snapshot, options)
 	if err != nil {
 		return done, w, err

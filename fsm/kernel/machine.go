@@ -46,7 +46,7 @@ type Options struct {
 	// Uptime is a clock that does not go back. The pauses are as long as it says that work took; nothing else reads it.
 	// It must be there when Sleep is.
 	Uptime func() time.Duration
-	// Background runs the hashing of the state beside Apply, one call at a time. Default: at once, in Apply.
+	// Background runs the hashing of the state beside Apply and Restore, one call at a time. Default: at once, in them.
 	Background func(func())
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
@@ -34,7 +35,7 @@ func Restore(fs vfs.FS, dir string, r io.Reader, o Options, f features) (m *Mach
 			return err
 		}
 		var err error
-		w, err = restore(t, bufio.NewReaderSize(r, 64<<10))
+		w, err = restore(t, bufio.NewReaderSize(r, 64<<10), o.Background)
 		if err = errors.Join(err, t.end()); err != nil {
 			return err
 		}
@@ -47,7 +48,7 @@ func Restore(fs vfs.FS, dir string, r io.Reader, o Options, f features) (m *Mach
 	return m, w, nil
 }
 
-func restore(t *tables, r *bufio.Reader) (w Witness, err error) {
+func restore(t *tables, r *bufio.Reader, background func(func())) (w Witness, err error) {
 	magic := make([]byte, len(snapshotMagic))
 	if _, err := io.ReadFull(r, magic); err != nil || string(magic) != snapshotMagic {
 		return w, fmt.Errorf("%w (it does not begin as a snapshot of version 1 does)", ErrSnapshot)
@@ -64,7 +65,7 @@ func restore(t *tables, r *bufio.Reader) (w Witness, err error) {
 		t.own = encodeConf(w.ConfigurationIndex, w.Configuration)
 	}
 	var count uint64
-	hash := newStateHash()
+	hash := &blockHash{of: newStateHash(), background: background}
 	for {
 		block, err := readBlock(r)
 		if err != nil {
@@ -73,7 +74,8 @@ func restore(t *tables, r *bufio.Reader) (w Witness, err error) {
 		if block == nil {
 			break
 		}
-		n, err := restoreBlock(t, block, hash)
+		hash.add(block)
+		n, err := restoreBlock(t, block)
 		if err != nil {
 			return w, err
 		}
@@ -92,14 +94,13 @@ func restore(t *tables, r *bufio.Reader) (w Witness, err error) {
 	return w, t.putOwn()
 }
 
-func restoreBlock(t *tables, block []byte, hash stateHash) (n uint64, err error) {
+func restoreBlock(t *tables, block []byte) (n uint64, err error) {
 	d := &record.Decoder{B: block, What: "snapshot"}
 	for len(d.B) > 0 && !d.Bad {
 		k, v := d.Bytes(), d.Bytes()
 		if d.Bad || len(k) == 0 {
 			return 0, fmt.Errorf("%w (a block does not parse)", ErrSnapshot)
 		}
-		hash.add(k, v)
 		n++
 		if k[0] > record.TagConf {
 			if err := t.putOwn(); err != nil {
@@ -111,6 +112,34 @@ func restoreBlock(t *tables, block []byte, hash stateHash) (n uint64, err error)
 		}
 	}
 	return n, nil
+}
+
+// blockHash hashes one block while it is written and the next one read: on processors without instructions for it, that is a third of the work.
+type blockHash struct {
+	of         stateHash
+	background func(func()) // nil: in turn
+	busy       sync.WaitGroup
+}
+
+func (h *blockHash) add(block []byte) {
+	h.busy.Wait()
+	h.busy.Add(1)
+	work := func() {
+		defer h.busy.Done()
+		for d := (&record.Decoder{B: block}); len(d.B) > 0 && !d.Bad; { // restoreBlock says what is wrong with it
+			h.of.add(d.Bytes(), d.Bytes())
+		}
+	}
+	if h.background == nil {
+		work()
+	} else {
+		h.background(work)
+	}
+}
+
+func (h *blockHash) sum() string {
+	h.busy.Wait()
+	return h.of.sum()
 }
 
 // tables writes keys, which come in their order, into tables of Pebble's format.
