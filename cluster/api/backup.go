@@ -52,6 +52,9 @@ func (b *backups) begin(w http.ResponseWriter, r *http.Request, places chan stru
 	if !leading && !known {
 		why = "no leader is known here, so that this state may be old"
 	}
+	if why == "" && h.ClusterID() == "" {
+		why = "it knows no cluster yet"
+	}
 	if why == "" && !leading {
 		if err := b.catchUp(r.Context()); err != nil {
 			why = "it does not hear what the leader has: " + err.Error()

@@ -83,7 +83,7 @@ func (v *Vault) CopyFiles(ctx context.Context) error {
 // checkKey looks at one of the copies: backups share them, so that one with another key would lack them.
 func (v *Vault) checkKey(ctx context.Context, copies map[string]data.Entry) error {
 	for _, e := range copies {
-		if _, err := v.ours(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
+		if err := v.ours(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
 			return fmt.Errorf("the files that are there already have another key: take a new directory for a new key: %w", err)
 		}
 		break

@@ -3,6 +3,7 @@ package vault
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -32,7 +33,8 @@ type Follower struct {
 	Every time.Duration // between backups, at most, while anything changes
 	Keep  int           // backups, at least 1
 
-	cluster  string
+	owner    string // the cluster whose backups the vault has
+	cluster  string // the same, once it is followed
 	from, at uint64 // the changes after from are there, until at
 	bytes    int64  // of those since the last backup began
 	base     taken  // the last backup
@@ -46,7 +48,7 @@ type taken struct {
 }
 
 // Run follows until ctx is done, and returns nil then. What fails before there is anything to restore ends it, and so does a cluster that does not let it
-// in; all else is said, and tried again.
+// in, or is another one; all else is said, and tried again.
 func (f *Follower) Run(ctx context.Context) error {
 	var beside sync.WaitGroup
 	defer beside.Wait()
@@ -63,7 +65,7 @@ func (f *Follower) Run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		if code, _ := exit.Of(err); code == exit.Denied || err != nil && f.cluster == "" {
+		if code, _ := exit.Of(err); code == exit.Denied || code == exit.Conflict || err != nil && f.cluster == "" {
 			return err
 		}
 		trouble.say(err)
@@ -101,8 +103,12 @@ func (f *Follower) resume(ctx context.Context) error {
 		return err
 	}
 	name := all[len(all)-1]
-	h, err := f.Vault.ours(ctx, name, backup.State)
-	if err != nil || h.Index == 0 {
+	h, err := f.Vault.header(ctx, name, backup.State)
+	if err != nil {
+		return exit.With(exit.Failure, "where that file is damaged, remove it", err)
+	}
+	f.owner = h.Cluster
+	if f.Vault.ours(ctx, name, backup.State) != nil || h.Index == 0 {
 		return nil // a new one is taken
 	}
 	f.base, f.cluster, f.from, f.at = taken{Header: h}, h.Cluster, h.Index, h.Index
@@ -135,8 +141,13 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if cut || now.Cluster != f.cluster {
-		f.cluster, f.from, f.at = now.Cluster, now.Index, now.Index
+	// Nodes that have all lost their disks found an empty cluster. Its backups must not take the place of those that are needed now.
+	if f.owner != "" && now.Cluster != f.owner {
+		return false, exit.With(exit.Conflict, "if its nodes have lost their data, `fanfold restore` brings it back; a new or restored cluster needs a directory of its own",
+			fmt.Errorf("%s has the backups of cluster %s, and the nodes are of cluster %s", f.Vault.Path(""), f.owner, now.Cluster))
+	}
+	if cut || f.cluster == "" {
+		f.owner, f.cluster, f.from, f.at = now.Cluster, now.Cluster, now.Index, now.Index
 		return false, nil
 	}
 	if len(all) == 0 {

@@ -125,13 +125,12 @@ func (v *Vault) Read(ctx context.Context, name string, kind backup.Kind, take fu
 	return err
 }
 
-// ours returns the header of a file that was written with this key, or like this without one; else backup.ErrKey.
-func (v *Vault) ours(ctx context.Context, name string, kind backup.Kind) (h backup.Header, err error) {
-	err = v.Read(ctx, name, kind, func(its backup.Header, _ io.Reader) error {
-		if h = its; h.Salt == nil && v.Key != nil {
+// ours returns backup.ErrKey for a file that was not written with this key, or like this without one.
+func (v *Vault) ours(ctx context.Context, name string, kind backup.Kind) error {
+	return v.Read(ctx, name, kind, func(h backup.Header, _ io.Reader) error {
+		if h.Salt == nil && v.Key != nil {
 			return fmt.Errorf("%w: it is not encrypted", backup.ErrKey)
 		}
 		return nil
 	})
-	return h, err
 }

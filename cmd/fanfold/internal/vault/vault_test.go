@@ -217,6 +217,24 @@ func TestFollow_ALogThatWasCutCallsForANewBackup(t *testing.T) {
 	})
 }
 
+func TestFollow_AnEmptyClusterDoesNotTakeThePlaceOfALostOne(t *testing.T) {
+	inWorld(t, func(w *world) {
+		stop := w.follow(time.Hour, 1)
+		lost := w.work(3)
+		stop()
+		empty, err := fsm.Open(vfs.NewMem(), "state", quiet)
+		w.must(errors.Join(err, w.machine.Close()))
+		w.machine, w.log = empty, nil
+		w.apply(fsm.FoundCluster([16]byte{2}, fsm.Version))
+		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+		defer cancel()
+		if code, _ := exit.Of((&Follower{Vault: w.vault, From: w, Every: time.Hour, Keep: 1}).Run(ctx)); code != exit.Conflict {
+			w.t.Errorf("exit code %d", code)
+		}
+		w.restores(lost, time.Time{})
+	})
+}
+
 func TestFollow_TwoMayShareAVault(t *testing.T) {
 	inWorld(t, func(w *world) {
 		defer w.follow(time.Hour, 5)()
