@@ -127,7 +127,9 @@ func (h *blockHash) add(block []byte) {
 	work := func() {
 		defer h.busy.Done()
 		for d := (&record.Decoder{B: block}); len(d.B) > 0 && !d.Bad; { // restoreBlock says what is wrong with it
-			h.of.add(d.Bytes(), d.Bytes())
+			if k, v := d.Bytes(), d.Bytes(); len(k) > 0 {
+				h.of.add(k, v)
+			}
 		}
 	}
 	if h.background == nil {
