@@ -230,9 +230,11 @@ func TestCancel_ReachesTheWorkerOverAFailover(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
 		started := make(chan struct{})
 		causes := make(chan error, 1)
+		var heard time.Time // which may be before Kill has returned
 		task := sdk.NewTask("endless", func(ctx context.Context, n int) (int, error) {
 			close(started)
 			<-ctx.Done()
+			heard = time.Now()
 			causes <- context.Cause(ctx)
 			return 0, context.Cause(ctx)
 		})
@@ -258,8 +260,8 @@ func TestCancel_ReachesTheWorkerOverAFailover(t *testing.T) {
 		if !errors.Is(cause, sdk.ErrJobCanceled) || !strings.Contains(cause.Error(), "wrong input") {
 			t.Errorf("cause %v", cause)
 		}
-		if n, last := connected.last(); n != 2 || time.Since(last) > time.Second {
-			t.Errorf("the worker heard of it %v after its connection number %d", time.Since(last), n)
+		if n, last := connected.last(); n != 2 || heard.Sub(last) > time.Second {
+			t.Errorf("the worker heard of it %v after its connection number %d", heard.Sub(last), n)
 		}
 		_, err = job.Await(t.Context())
 		if !errors.Is(err, sdk.ErrJobCanceled) || !strings.Contains(err.Error(), "wrong input") {
