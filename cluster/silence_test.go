@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,23 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func allBut(id string, ids []string) []string {
-	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
-}
-
 // TestMissLeader_ASilentOneIsReplacedWithinASecond, of virtual time, whichever follower has its last entry.
 func TestMissLeader_ASilentOneIsReplacedWithinASecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
-		for _, id := range ids {
-			w.start(id)
-		}
+		w.three()
 		for round := range 10 {
 			old := w.leader(ids...)
 			_, index := w.submit(old)
 			w.caughtUp(index, ids...)
-			others := allBut(old.id, ids)
+			others := w.others(old, ids...)
 			w.isolate(others[round%2])
 			w.submit(old)
 			w.isolate(old.id)
@@ -46,12 +39,9 @@ func TestMissLeader_AFollowerThatIsCutOffDisturbsNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
-		for _, id := range ids {
-			w.start(id)
-		}
-		leader := w.leader(ids...)
+		leader, others := w.three()
 		term := leader.instance.Load().raft.CurrentTerm()
-		for _, id := range allBut(leader.id, ids) {
+		for _, id := range others {
 			time.Sleep(2 * time.Second)
 			w.isolate(id)
 			time.Sleep(3 * time.Second)
@@ -97,6 +87,6 @@ func TestVotedIn_SlowDisksElectALeader(t *testing.T) {
 		w.caughtUp(index, ids...)
 		takes.Store(int64(700 * time.Millisecond))
 		w.isolate(old.id)
-		w.submit(w.leader(allBut(old.id, ids)...))
+		w.submit(w.leader(w.others(old, ids...)...))
 	})
 }
