@@ -68,6 +68,8 @@ type Config struct {
 	People *people.People
 	// NoAudit keeps no list of what people change, while this node leads.
 	NoAudit bool
+	// NoGivingWay lets a loud namespace fill the log beside calm ones, while this node leads (docs/namespaces.md).
+	NoGivingWay bool
 	// IgnoreTokens lets everybody in who reaches the API, for a cluster whose admins have lost their tokens.
 	IgnoreTokens bool
 	// OpenFiles is how many files the process may have open; 0: plenty. Connections without a call get half of them, and 16,384 at most.

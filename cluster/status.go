@@ -23,7 +23,7 @@ func (n *Node) Status() Status {
 		ClusterID: n.ClusterID(), NodeID: n.cfg.NodeID, Version: n.cfg.Version,
 		AppliedIndex: applied, FlushedIndex: n.replica.machine().Flushed().Index,
 		ClusterVersion: n.replica.machine().Version(), NewestVersion: n.cfg.knows,
-		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(), BackedUpIndex: n.backedUp.Load(),
+		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(), BackedUpIndex: n.backedUp.Load(), GivingWay: n.givingWay(),
 	}
 	s.ClockMS = n.cfg.Now().UnixMilli()
 	if nowMS, wallMS, known := n.clock.Times(); known {
@@ -120,4 +120,11 @@ func (n *Node) NodeHash(ctx context.Context, index uint64) (hash string, known b
 			return "", false
 		}
 	}
+}
+
+func (n *Node) givingWay() []string {
+	if e := n.leading.Load(); e != nil {
+		return e.GivingWay()
+	}
+	return nil
 }

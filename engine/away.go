@@ -24,7 +24,7 @@ func (e *Engine) parted(one *session) {
 	one.backBy = e.mono() + reconnectGrace
 	if e.cfg.Machine.Version() >= fsm.VersionConnected {
 		one.away = true
-		e.enqueue(connectedCommand(one.id, false))
+		e.enqueue(one.namespace, connectedCommand(one.id, false))
 	}
 }
 
@@ -33,7 +33,7 @@ func (e *Engine) back(one *session) {
 	one.backBy = 0
 	if one.away {
 		one.away = false
-		e.enqueue(connectedCommand(one.id, true))
+		e.enqueue(one.namespace, connectedCommand(one.id, true))
 	}
 }
 

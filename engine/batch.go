@@ -44,7 +44,10 @@ type entry struct {
 	data     []byte
 	parts    []part
 	commands int
-	outcome  *outcome // what the log said, until the older ones are settled
+	piece    bool          // pieces.go
+	left     time.Duration // mono: when it was proposed
+	alone    bool          // no other was on its way then
+	outcome  *outcome      // what the log said, until the older ones are settled
 }
 
 type part struct {
@@ -61,45 +64,57 @@ type outcome struct {
 
 // proposeOpen proposes while there is something to propose and room in the pipeline.
 func (e *Engine) proposeOpen() {
-	for len(e.flight) < e.cfg.Depth {
-		now := e.stamp()
-		if len(e.lanes[urgent])+len(e.lanes[bulk]) == 0 && !e.due.wantsTick(now, len(e.flight)) {
+	for {
+		if calm := e.sortLanes(); e.calmFlying() < e.cfg.Depth {
+			if now := e.stamp(); (calm > 0 || e.due.wantsTick(now, len(e.flight))) && e.enoughWaits() {
+				e.propose(now, e.fullEntry(), false)
+				continue
+			}
+		}
+		if wait, ok := e.untilPiece(); !ok || wait > 0 {
 			return
 		}
-		if !e.enoughWaits() {
-			return
-		}
-		en := e.fill(now)
-		if en == nil {
-			continue
-		}
-		e.flight = append(e.flight, en)
-		e.proposed++
-		e.due.stamped(now)
-		e.stats.entries.Add(1)
-		e.stats.commands.Add(uint64(en.commands))
-		e.log.Propose(e.packer.Pack(en.data), func(res *fsm.Result, err error) { e.doneC <- outcome{en, res, err} })
+		e.propose(e.stamp(), e.fullPiece(), true)
 	}
+}
+
+// propose sends off an entry with what the loud lanes have (a piece), or with what the others have.
+func (e *Engine) propose(now stamp, full load, piece bool) {
+	en := e.fill(now, full, piece)
+	if en == nil {
+		return
+	}
+	en.left, en.alone = e.mono(), len(e.flight) == 0
+	if piece {
+		e.pieces.flying = en
+	}
+	e.flight = append(e.flight, en)
+	e.proposed++
+	e.due.stamped(now)
+	e.stats.entries.Add(1)
+	e.stats.commands.Add(uint64(en.commands))
+	e.log.Propose(e.packer.Pack(en.data), func(res *fsm.Result, err error) { e.doneC <- outcome{en, res, err} })
 }
 
 // enoughWaits reports whether what waits is worth an entry of its own beside those that are in flight.
 func (e *Engine) enoughWaits() bool {
-	if len(e.flight) == 0 {
+	if e.calmFlying() == 0 {
 		return true
 	}
 	for _, all := range e.lanes {
 		for _, l := range all {
-			if l.requests[l.head].next > 0 {
+			if !l.loud && l.requests[l.head].next > 0 {
 				return true // the rest of a request that is longer than an entry
 			}
 		}
 	}
 	flying := 0
 	for _, en := range e.flight {
-		flying += en.commands
+		if !en.piece {
+			flying += en.commands
+		}
 	}
-	waiting := e.inbox.waitingNow()
-	all := waiting[urgent].add(waiting[bulk].commands, waiting[bulk].bytes)
+	all := e.waiting(false)
 	full := e.fullEntry()
 	return all.commands >= min(flying, full.commands) || all.bytes >= full.bytes
 }
@@ -107,18 +122,18 @@ func (e *Engine) enoughWaits() bool {
 // fill makes the next entry; nil if all that waited was abandoned. Urgent commands go first.
 // Submissions always have an eighth of a full entry: with strict priority a cluster whose workers keep
 // every entry full would not take a submission, nor a retry of one, for as long as the backlog lasts.
-func (e *Engine) fill(now stamp) *entry {
-	waiting := e.inbox.waitingNow()
-	size := waiting[urgent].bytes + waiting[bulk].bytes
-	full := e.fullEntry()
-	en := &entry{data: make([]byte, 0, 16+min(size, full.bytes))}
+func (e *Engine) fill(now stamp, full load, piece bool) *entry {
+	en := &entry{data: make([]byte, 0, 16+min(e.waiting(piece).bytes, full.bytes)), piece: piece}
 	en.data = now.append(en.data)
 
 	first := full
-	if len(e.lanes[bulk]) > 0 {
+	reports, submissions := e.next(urgent, piece), e.next(bulk, piece)
+	if submissions != nil {
 		first = load{full.commands - full.commands/8, full.bytes - full.bytes/8}
 	}
-	reports, submissions := e.next(urgent), e.next(bulk)
+	if piece && submissions != nil && (reports == nil || submissions.older(reports)) { // an eighth of a piece may not hold one
+		e.drain(bulk, en, load{max(1, full.commands/8), full.bytes / 8})
+	}
 	e.drain(urgent, en, first)
 	e.drain(bulk, en, full)
 	e.drain(urgent, en, full)
@@ -171,6 +186,7 @@ func (e *Engine) settle(o outcome) error {
 		en := e.flight[0]
 		e.flight = slices.Delete(e.flight, 0, 1)
 		e.settled++
+		e.timed(en)
 		e.applied(en, en.outcome.res)
 	}
 	e.answerReads()

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/fanfold/fanfold/engine/fair"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	QueueCommands, QueueBytes int
 	// Watched bounds the job ids that all waiters together wait for. Default 1,000,000.
 	Watched int
+	// NoGivingWay lets a loud namespace fill the log beside calm ones: it gets more done, and they wait longer.
+	NoGivingWay bool
 	// Intake says why no new jobs are taken now; nil: they are. It is called for each submission. Default: they always are.
 	Intake func() *fsm.Refusal
 	// Calm returns a channel that is closed before a connection can fail, and nil when one may fail at any time. For tests under virtual time:
@@ -105,13 +108,14 @@ func (c Config) validate() error {
 // Engine is one term of leadership. Its methods are safe from any goroutine; they may be called
 // before Run, and return ErrNotLeader after it.
 type Engine struct {
-	cfg   Config
-	log   Log
-	inbox *inbox
-	gates *gates
-	stats stats
-	ran   atomic.Bool
-	born  time.Time // origin of mono
+	cfg    Config
+	log    Log
+	inbox  *inbox
+	gates  *gates
+	stats  stats
+	givers givers
+	ran    atomic.Bool
+	born   time.Time // origin of mono
 
 	webhooks chan struct{} // capacity 1: a delivery is due
 
@@ -120,10 +124,11 @@ type Engine struct {
 	lanes      [classes][]*lane // that have something, the next one first
 	left       []left           // fill's
 	neighbours neighbours       // lanes.go
-	flight     []*entry         // proposed, oldest first; at most Depth
+	pieces     pieces           // pieces.go
+	flight     []*entry         // proposed, oldest first; at most Depth, and a piece
 	proposed   uint64           // entries of this term ...
 	settled    uint64           // ... of these, applied
-	doneC      chan outcome     // one for each entry in flight: capacity Depth, so that a send never waits
+	doneC      chan outcome     // one for each entry in flight: room for all, so that a send never waits
 	verifiedC  chan error       // answers of VerifyLeader: capacity 1, one check runs at a time
 	timer      *time.Timer      // the next beat or deadline
 	calm       <-chan struct{}  // Config.Calm, when it was asked last
@@ -149,8 +154,10 @@ func New(cfg Config) (*Engine, error) {
 		log:       cfg.Log,
 		inbox:     newInbox([classes]load{urgent: limit, bulk: limit}),
 		gates:     newGates(),
+		givers:    givers{last: map[string]time.Duration{}},
+		pieces:    pieces{turns: fair.NewTurns()},
 		born:      time.Now(),
-		doneC:     make(chan outcome, cfg.Depth),
+		doneC:     make(chan outcome, cfg.Depth+1),
 		verifiedC: make(chan error, 1),
 		webhooks:  make(chan struct{}, 1),
 		watched:   newRegistry(cfg.Watched),
@@ -242,6 +249,9 @@ func (e *Engine) untilNext() time.Duration {
 	wait := e.due.wait(now, len(e.flight), e.calm != nil)
 	if len(e.sessions.byID) > 0 && (e.calm == nil || e.sessions.awaited()) {
 		wait = min(wait, e.sessions.untilBeat(e.mono()))
+	}
+	if next, ok := e.untilPiece(); ok {
+		wait = min(wait, next)
 	}
 	return wait
 }

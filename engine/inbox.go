@@ -63,8 +63,18 @@ func (b *inbox) push(c class, r *request) error {
 	if b.full(c, r) {
 		return &OverloadedError{What: c.String(), RetryAfter: b.retryAfter(b.waiting[c])}
 	}
+	if l := b.lanes[c][r.namespace]; l != nil && l.loud && r.submits() && l.waiting.exceeds(load{b.limits[c].commands / loudRoom, b.limits[c].bytes / loudRoom}) {
+		return &OverloadedError{What: "namespace " + r.namespace + " gives way to others: its " + c.String(), RetryAfter: b.retryAfter(l.waiting)}
+	}
 	b.admit(c, r)
 	return nil
+}
+
+// mark says whether a lane is served in pieces.
+func (b *inbox) mark(l *lane, loud bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	l.loud = loud
 }
 
 // pushWait is push for a worker's stream: at the limit it waits, so that the stream is read more
@@ -182,11 +192,19 @@ func (b *inbox) proposed(all []left, rate float64) {
 	}
 }
 
-// waitingNow is what is admitted and in no entry yet.
-func (b *inbox) waitingNow() (w [classes]load) {
+// waitingIn is what is admitted and in no entry yet: in all, and in those of these lanes that are loud.
+func (b *inbox) waitingIn(lanes [classes][]*lane) (all, loud load) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.waiting
+	for c, w := range b.waiting {
+		all = all.add(w.commands, w.bytes)
+		for _, l := range lanes[c] {
+			if l.loud {
+				loud = loud.add(l.waiting.commands, l.waiting.bytes)
+			}
+		}
+	}
+	return all, loud
 }
 
 // retryAfter is the time in which half of the queue is worked off at the present rate.

@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -12,12 +14,23 @@ type lane struct {
 	namespace string
 	class     class
 	waiting   load // the inbox's: admitted, and in no entry yet
+	loud      bool // it is served in pieces; the loop sets it, under the inbox's lock
 
 	queue // the loop's
 }
 
+// older reports whether what is next in l has waited longer than what is next in another.
+func (l *lane) older(than *lane) bool { return l.requests[l.head].came < than.requests[than.head].came }
+
+type laneKey struct{}
+
+// For says whose work the calls with this context are where their commands do not, as of an upload. It decides only in which order they are served.
+func For(ctx context.Context, namespace string) context.Context {
+	return context.WithValue(ctx, laneKey{}, namespace)
+}
+
 // laneOf says for which namespace a command brings work in; "": for none, or the cluster.
-func laneOf(c *fsmpb.Command) string {
+func laneOf(ctx context.Context, c *fsmpb.Command) string {
 	switch k := c.Kind.(type) {
 	case *fsmpb.Command_SubmitJob:
 		return k.SubmitJob.Namespace
@@ -26,7 +39,8 @@ func laneOf(c *fsmpb.Command) string {
 	case *fsmpb.Command_ReceiveWebhook:
 		return k.ReceiveWebhook.Namespace
 	}
-	return ""
+	namespace, _ := ctx.Value(laneKey{}).(string)
+	return namespace
 }
 
 // left is what has left a lane for an entry.
@@ -70,7 +84,9 @@ func (e *Engine) fullEntry() load {
 
 // arrived puts a request where its lane waits for its turn.
 func (e *Engine) arrived(r *request) {
-	e.neighbours.heard(r.namespace, e.mono())
+	r.came = e.mono()
+	e.neighbours.heard(r.namespace, r.came)
+	e.pieces.volumes.Heard(r.namespace, r.units, r.came)
 	if l := r.lane; l.empty() {
 		e.lanes[l.class] = append(e.lanes[l.class], l)
 	}
@@ -84,8 +100,17 @@ func (e *Engine) drain(c class, en *entry, max load) {
 		before = en.commands
 		all := e.lanes[c]
 		more := all[:0]
-		for i, l := range all {
-			e.serve(l, en, share(en, max, len(all)-i))
+		sharing := 0
+		for _, l := range all {
+			if l.loud == en.piece {
+				sharing++
+			}
+		}
+		for _, l := range all {
+			if l.loud == en.piece {
+				e.serve(l, en, share(en, max, sharing))
+				sharing--
+			}
 			if !l.empty() {
 				more = append(more, l)
 			}
@@ -101,11 +126,22 @@ func share(en *entry, max load, n int) load {
 }
 
 // next is the lane of a class that goes first; nil: there is none.
-func (e *Engine) next(c class) *lane {
-	if len(e.lanes[c]) == 0 {
-		return nil
+func (e *Engine) next(c class, loud bool) *lane {
+	for _, l := range e.lanes[c] {
+		if l.loud == loud {
+			return l
+		}
 	}
-	return e.lanes[c][0]
+	return nil
+}
+
+// waiting is what the loud lanes have, or the others.
+func (e *Engine) waiting(loud bool) load {
+	all, ofLoud := e.inbox.waitingIn(e.lanes)
+	if loud {
+		return ofLoud
+	}
+	return all.add(-ofLoud.commands, -ofLoud.bytes)
 }
 
 // turn has the lane that went first go last, if it has more.
@@ -113,8 +149,9 @@ func (e *Engine) turn(first *lane) {
 	if first == nil {
 		return
 	}
-	if all := e.lanes[first.class]; len(all) > 1 && all[0] == first {
-		copy(all, all[1:])
+	all := e.lanes[first.class]
+	if at := slices.Index(all, first); at >= 0 {
+		copy(all[at:], all[at+1:])
 		all[len(all)-1] = first
 	}
 }

@@ -55,3 +55,9 @@ func (f *flight) settle(r *request, err error) {
 	arrived(f)
 	f.callerReply.settle(r, err)
 }
+
+// submits reports whether a request is of jobs, whose senders come again when they are told to.
+func (r *request) submits() bool {
+	_, is := r.reply.(*flight)
+	return is
+}

@@ -17,7 +17,7 @@ func (s *Stream) Report(ctx context.Context, cmds []*fsmpb.Command, fences []fsm
 	if len(cmds) == 0 {
 		return nil
 	}
-	r, err := newRequest(cmds, &reportReply{s, fences})
+	r, err := newRequest(s.namespace(), cmds, &reportReply{s, fences})
 	if err != nil {
 		return err
 	}
@@ -91,17 +91,17 @@ func releaseCommand(session uint64, f fsm.Fence, t fsm.TaskRef) *fsmpb.Command {
 }
 
 // release hands attempts back on behalf of a worker that never got them.
-func (e *Engine) release(cmds []*fsmpb.Command) {
-	r, err := newRequest(cmds, noReply{})
+func (s *Stream) release(cmds []*fsmpb.Command) {
+	r, err := newRequest(s.namespace(), cmds, noReply{})
 	if err != nil {
-		e.cfg.Logger.Error("command not marshalled", "error", err)
+		s.e.cfg.Logger.Error("command not marshalled", "error", err)
 		return
 	}
-	e.inbox.pushAlways(urgent, r)
+	s.e.inbox.pushAlways(urgent, r)
 }
 
 // Release hands an attempt back that cannot be given to the worker, for instance because its input
 // cannot be read. Nobody waits for the answer.
 func (s *Stream) Release(g fsm.Grant) {
-	s.e.release([]*fsmpb.Command{releaseCommand(g.Session, g.Fence, g.Task)})
+	s.release([]*fsmpb.Command{releaseCommand(g.Session, g.Fence, g.Task)})
 }

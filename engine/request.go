@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -28,10 +29,12 @@ func (c class) String() string { return [...]string{"report queue", "submit queu
 //
 // Invariant: 0 <= next <= len(ends); left is the number of commands without an answer.
 type request struct {
-	namespace string // whose work it brings; "": nobody's
-	frames    []byte // the commands, framed, one after another
-	ends      []int  // where each ends in frames
-	next      int    // first command that is in no entry yet
+	namespace string        // whose work it brings; "": nobody's
+	units     int           // how much work that is
+	came      time.Duration // mono: to the loop
+	frames    []byte        // the commands, framed, one after another
+	ends      []int         // where each ends in frames
+	next      int           // first command that is in no entry yet
 	left      int
 	answers   []fsm.Answer
 	lane      *lane  // of namespace, from the inbox on
@@ -54,12 +57,12 @@ type noReply struct{}
 
 func (noReply) settle(*request, error) {}
 
-func newRequest(cmds []*fsmpb.Command, to reply) (*request, error) {
+func newRequest(namespace string, cmds []*fsmpb.Command, to reply) (*request, error) {
 	frames, ends, err := frame(cmds)
 	if err != nil {
 		return nil, err
 	}
-	return &request{frames: frames, ends: ends, left: len(ends), reply: to}, nil
+	return &request{namespace: namespace, units: unitsOf(cmds, len(frames)), frames: frames, ends: ends, left: len(ends), reply: to}, nil
 }
 
 // start is where the first command that is in no entry yet begins.
@@ -117,12 +120,11 @@ func (e *Engine) do(ctx context.Context, c class, cmds ...*fsmpb.Command) (*requ
 func (e *Engine) round(ctx context.Context, c class, cmds []*fsmpb.Command) (*request, error) {
 	reply := make(callerReply, 1)
 	to := e.gates.depart(cmds, reply)
-	r, err := newRequest(cmds, to)
+	r, err := newRequest(laneOf(ctx, cmds[0]), cmds, to)
 	if err != nil {
 		arrived(to)
 		return nil, err
 	}
-	r.namespace = laneOf(cmds[0])
 	return r, e.send(ctx, c, r, reply)
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,19 +18,21 @@ const beatEvery = 250 * time.Millisecond
 // thousand entries every few seconds to say that nothing has changed. The price is that a new leader
 // knows nothing, and gives every session a full fresh TTL: leases may end late, never early.
 type sessions struct {
-	byID     map[uint64]*session
-	lastBeat time.Duration
+	byID       map[uint64]*session
+	lastBeat   time.Duration
+	namespaces sync.Map // by id, for other goroutines than the loop
 }
 
 type session struct {
-	id      uint64
-	ttl     time.Duration
-	slots   int
-	heard   atomic.Int64  // mono of the last message: written by the stream's goroutine
-	stream  *Stream       // nil: not connected
-	closing bool          // CloseSession is on its way
-	away    bool          // the state has it without a connection, or will
-	backBy  time.Duration // mono: its stream has ended, and another has to come by then; 0 = its TTL alone counts
+	id        uint64
+	namespace string
+	ttl       time.Duration
+	slots     int
+	heard     atomic.Int64  // mono of the last message: written by the stream's goroutine
+	stream    *Stream       // nil: not connected
+	closing   bool          // CloseSession is on its way
+	away      bool          // the state has it without a connection, or will
+	backBy    time.Duration // mono: its stream has ended, and another has to come by then; 0 = its TTL alone counts
 
 	progress progressBoard
 }
@@ -42,19 +45,27 @@ func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 		for _, q := range v.Queues {
 			slots += int(q.Slots)
 		}
-		one := s.add(v.ID, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
+		one := s.add(v.ID, v.Namespace, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
 		one.away = v.Away
 	}
 }
 
-func (s *sessions) add(id uint64, ttl time.Duration, slots int, now time.Duration) *session {
-	one := &session{id: id, ttl: ttl, slots: slots}
+func (s *sessions) add(id uint64, namespace string, ttl time.Duration, slots int, now time.Duration) *session {
+	one := &session{id: id, namespace: namespace, ttl: ttl, slots: slots}
 	one.heard.Store(int64(now))
 	if len(s.byID) == 0 {
 		s.lastBeat = now
 	}
 	s.byID[id] = one
+	s.namespaces.Store(id, namespace)
 	return one
+}
+
+// namespaceOf is "" for a session that is not there. Safe from any goroutine.
+func (s *sessions) namespaceOf(id uint64) string {
+	found, _ := s.namespaces.Load(id)
+	namespace, _ := found.(string)
+	return namespace
 }
 
 func (s *sessions) untilBeat(now time.Duration) time.Duration {
@@ -115,7 +126,7 @@ func (e *Engine) closeSilent(now time.Duration) {
 
 func (e *Engine) closeSession(one *session, lost bool) {
 	one.closing = true
-	e.enqueue(closeCommand(one.id, lost))
+	e.enqueue(one.namespace, closeCommand(one.id, lost))
 }
 
 func closeCommand(id uint64, lost bool) *fsmpb.Command {
@@ -123,8 +134,8 @@ func closeCommand(id uint64, lost bool) *fsmpb.Command {
 }
 
 // enqueue adds a command of the engine itself, without an answer to anybody.
-func (e *Engine) enqueue(cmd *fsmpb.Command) {
-	r, err := newRequest([]*fsmpb.Command{cmd}, noReply{})
+func (e *Engine) enqueue(namespace string, cmd *fsmpb.Command) {
+	r, err := newRequest(namespace, []*fsmpb.Command{cmd}, noReply{})
 	if err != nil {
 		e.cfg.Logger.Error("command not marshalled", "error", err)
 		return
@@ -138,11 +149,11 @@ func (e *Engine) opened(r *request) {
 	switch {
 	case a.Refusal != nil:
 	case r.gone.Load(): // nobody would read its grants: hand them back
-		e.enqueue(closeCommand(a.Session, false))
+		e.enqueue(r.opens.opening, closeCommand(a.Session, false))
 	default:
 		one, ok := e.sessions.byID[a.Session]
 		if !ok {
-			one = e.sessions.add(a.Session, r.opens.ttl, r.opens.slots, e.mono())
+			one = e.sessions.add(a.Session, r.opens.opening, r.opens.ttl, r.opens.slots, e.mono())
 		}
 		e.connect(one, r.opens)
 	}
@@ -164,6 +175,7 @@ func (e *Engine) closed(ids []uint64) {
 	for _, id := range ids {
 		if one := e.sessions.byID[id]; one != nil {
 			delete(e.sessions.byID, id)
+			e.sessions.namespaces.Delete(id)
 			if one.stream != nil {
 				one.stream.end(ErrSessionClosed)
 			}

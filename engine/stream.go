@@ -20,6 +20,7 @@ type Stream struct {
 	e       *Engine
 	ready   chan struct{} // capacity 1
 	session atomic.Pointer[session]
+	opening string        // the namespace of the session to open
 	ttl     time.Duration // of the session to open
 	slots   int
 	dirty   bool // the loop's: something is new in this turn
@@ -87,6 +88,9 @@ const owedMin = 1024
 // Session is the id of the session.
 func (s *Stream) Session() uint64 { return s.session.Load().id }
 
+// namespace names the lane in which all commands of the session wait, and so keep their order.
+func (s *Stream) namespace() string { return s.session.Load().namespace }
+
 // Heard notes that the worker is alive. Any message of the worker counts.
 func (s *Stream) Heard() { s.session.Load().heard.Store(int64(s.e.mono())) }
 
@@ -119,7 +123,7 @@ func (s *Stream) Take(o *Outgoing) error {
 
 // Drain stops grants to the session; what it holds goes on.
 func (s *Stream) Drain(ctx context.Context) error {
-	_, _, err := s.e.one(ctx, urgent, &fsmpb.Command{Kind: &fsmpb.Command_DrainSession{
+	_, _, err := s.e.one(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_DrainSession{
 		DrainSession: &fsmpb.DrainSession{Session: s.Session()}}})
 	return err
 }
@@ -140,7 +144,7 @@ func (s *Stream) Prefetch(ctx context.Context, tasks []QueueTasks) error {
 		cmds[i] = &fsmpb.Command{Kind: &fsmpb.Command_SetPrefetch{
 			SetPrefetch: &fsmpb.SetPrefetch{Session: s.Session(), Queue: q.Queue, Tasks: q.Tasks}}}
 	}
-	r, err := newRequest(cmds, noReply{})
+	r, err := newRequest(s.namespace(), cmds, noReply{})
 	if err != nil {
 		return err
 	}
@@ -156,7 +160,7 @@ type QueueTasks struct {
 // Goodbye closes the session: what it still holds is handed back, without a charge. Reports made
 // before it come first. The stream then ends with ErrSessionClosed.
 func (s *Stream) Goodbye(ctx context.Context) error {
-	_, _, err := s.e.one(ctx, urgent, closeCommand(s.Session(), false))
+	_, _, err := s.e.one(For(ctx, s.namespace()), urgent, closeCommand(s.Session(), false))
 	return err
 }
 

@@ -9,13 +9,13 @@ import (
 // SaveTask keeps a checkpoint of a running task. When it has returned, every later attempt of the task
 // finds it. It goes with the reports, before submissions: a handler waits for it.
 func (e *Engine) SaveTask(ctx context.Context, c *fsmpb.SaveTask) (index uint64, err error) {
-	_, index, err = e.one(ctx, urgent, &fsmpb.Command{Kind: &fsmpb.Command_SaveTask{SaveTask: c}})
+	_, index, err = e.one(For(ctx, e.sessions.namespaceOf(c.GetSession())), urgent, &fsmpb.Command{Kind: &fsmpb.Command_SaveTask{SaveTask: c}})
 	return index, err
 }
 
 // TellJob keeps what a running task says of its job, as SaveTask does.
 func (e *Engine) TellJob(ctx context.Context, c *fsmpb.TellJob) (index uint64, err error) {
-	_, index, err = e.one(ctx, urgent, &fsmpb.Command{Kind: &fsmpb.Command_TellJob{TellJob: c}})
+	_, index, err = e.one(For(ctx, e.sessions.namespaceOf(c.GetSession())), urgent, &fsmpb.Command{Kind: &fsmpb.Command_TellJob{TellJob: c}})
 	return index, err
 }
 
@@ -26,7 +26,7 @@ func (s *Stream) LogTask(tasks []*fsmpb.TaskLines) {
 	if len(tasks) == 0 {
 		return
 	}
-	r, err := newRequest([]*fsmpb.Command{{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: s.Session(), Tasks: tasks}}}}, noReply{})
+	r, err := newRequest(s.namespace(), []*fsmpb.Command{{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: s.Session(), Tasks: tasks}}}}, noReply{})
 	if err != nil {
 		s.e.cfg.Logger.Error("command not marshalled", "error", err)
 		return

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/oklog/ulid/v2"
@@ -41,7 +42,9 @@ type gate struct {
 	refuse    bool     // answer ErrNotLeader
 	kept      [][]byte // of waiting
 	onPropose func(data []byte)
-	keeping   int // so many outcomes are still to be kept
+	cost      func(data []byte) time.Duration // of an entry, after those before it; nil: none
+	free      time.Time                       // from them
+	keeping   int                             // so many outcomes are still to be kept
 	outcomes  []func()
 	verifies  chan chan error // nil: at once
 }
@@ -68,6 +71,10 @@ func (g *gate) Propose(data []byte, done func(*fsm.Result, error)) {
 		return
 	case g.lose:
 		done = func(*fsm.Result, error) { then(nil, ErrOutcomeUnknown) }
+	case g.cost != nil:
+		wait := max(0, time.Until(g.free)) + g.cost(data)
+		g.free = time.Now().Add(wait)
+		done = func(res *fsm.Result, err error) { time.AfterFunc(wait, func() { then(res, err) }) }
 	case g.keeping > 0:
 		g.keeping--
 		done = func(res *fsm.Result, err error) {

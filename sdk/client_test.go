@@ -228,6 +228,25 @@ func TestSubmitBatch_HasTheDefaultTimeoutForItsMessages(t *testing.T) {
 	})
 }
 
+func TestSubmitBatch_LastsWhileItsJobsAreTaken(t *testing.T) {
+	for _, answering := range []time.Duration{time.Hour, 20 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			n, began := pipenet.New(), time.Now()
+			serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
+				if time.Since(began) >= answering {
+					return nil, refusal(connect.CodeUnavailable, &apiv1.ErrorInfo{Code: "OVERLOADED", RetryAfterMs: 2000})
+				}
+				time.Sleep(4 * time.Second)
+				return accept(jobs), nil
+			}})
+			_, err := sdk.SubmitBatch(t.Context(), dial(t, n, "a:1"), tInc, make([]int, 18_000))
+			if took := time.Since(began); (err == nil) != (answering == time.Hour) || took < 35*time.Second || took > time.Minute {
+				t.Errorf("answered for %v: after %v: %.200v", answering, took, err)
+			}
+		})
+	}
+}
+
 func TestSubmitBatch_AnswersEachJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()

@@ -48,6 +48,9 @@ type submission struct {
 
 func (p *submission) finish(result *apiv1.SubmitResult, err error) {
 	p.result, p.err = result, err
+	if p.call.renews && result != nil {
+		p.call.moved.Store(int64(time.Since(p.call.began)))
+	}
 	if p.call.left.Add(-1) == 0 {
 		p.call.done <- struct{}{} // after this, nobody but the caller has the call
 	}
@@ -63,6 +66,21 @@ type call struct {
 	left  atomic.Int64
 	done  chan struct{} // capacity 1: left is zero
 	taken bool          // done was received: the call can be used again
+
+	// A bulk without a deadline lasts as long as the cluster goes on taking its jobs: it may do so slowly, for the sake of other namespaces.
+	renews bool
+	began  time.Time
+	moved  atomic.Int64 // since began: when one was answered last
+}
+
+// renewed is a deadline of the call, or the later one that answers have earned it.
+func (c *call) renewed(until time.Time) time.Time {
+	if c.renews {
+		if later := c.began.Add(time.Duration(c.moved.Load()) + defaultTimeout); later.After(until) {
+			return later
+		}
+	}
+	return until
 }
 
 // begin prepares for n submissions, which send takes in one go or in several.
@@ -73,6 +91,11 @@ func (s *submitter) begin(ctx context.Context, n int) *call {
 	}
 	c.ctx = ctx
 	c.left.Store(int64(n))
+	if c.renews = false; n > 1 {
+		_, has := ctx.Deadline()
+		c.renews, c.began = !has, time.Now()
+		c.moved.Store(0)
+	}
 	return c
 }
 
@@ -147,7 +170,7 @@ func (c *call) wait(all []*submission) error {
 
 // overdue is called when the timer has fired. nil: that was the first timeout, and a node may answer yet.
 func (c *call) overdue() error {
-	left := time.Until(c.until)
+	left := time.Until(c.renewed(c.until))
 	if left <= 0 {
 		return context.DeadlineExceeded
 	}
@@ -215,8 +238,8 @@ func (s *submitter) fly() {
 		}
 		var until time.Time
 		for _, p := range batch {
-			if p.until.After(until) {
-				until = p.until
+			if own := p.call.renewed(p.until); own.After(until) {
+				until = own
 			}
 		}
 		// The message lives as long as its most patient caller: the others leave by themselves.

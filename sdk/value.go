@@ -12,6 +12,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 const (
@@ -46,7 +47,9 @@ func (c *Client) upload(ctx context.Context, doc []byte, result bool) (*apiv1.Bl
 		chunk := doc[:n]
 		doc = doc[n:]
 		err := c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-			_, err := api.PutChunk(ctx, connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(i), Data: chunk, Result: result}))
+			req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(i), Data: chunk, Result: result})
+			req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
+			_, err := api.PutChunk(ctx, req)
 			return err
 		})
 		if err != nil {

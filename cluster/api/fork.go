@@ -66,7 +66,7 @@ func (s *server) forkJob(ctx context.Context, eng *engine.Engine, q *apiv1.ForkJ
 	if err != nil {
 		return nil, err
 	}
-	value, err := uploaded(ctx, eng, f.Input)
+	value, err := uploaded(engine.For(ctx, namespace), eng, f.Input)
 	if err != nil {
 		return nil, err
 	}

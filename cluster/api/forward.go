@@ -98,6 +98,9 @@ func forward[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], 
 	}
 	out := connect.NewRequest(req.Msg)
 	out.Header().Set(forwardedHeader, "1")
+	if namespace := req.Header().Get(wire.NamespaceHeader); namespace != "" {
+		out.Header().Set(wire.NamespaceHeader, namespace)
+	}
 	if a := actorOf(ctx); a != nil {
 		out.Header().Set(onBehalfHeader, a.by.String())
 		if a.by.secret != "" {

@@ -11,7 +11,9 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 func TestForward_AFollowerAnswersUnaryCallsThroughTheLeader(t *testing.T) {
@@ -23,6 +25,30 @@ func TestForward_AFollowerAnswersUnaryCallsThroughTheLeader(t *testing.T) {
 	}
 	_, err = w.other.PurgeJob(t.Context(), connect.NewRequest(&apiv1.PurgeJobRequest{Id: id}))
 	wantCode(t, err, "NOT_ENDED") // the leader's error, with its detail
+}
+
+func TestForward_AnUploadIsChargedToItsNamespace(t *testing.T) {
+	w := newServerWorld(t)
+	w.submit(w.other, `1`)
+	req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: make([]byte, blobIDBytes), Data: make([]byte, inlineMax)})
+	req.Header().Set(wire.NamespaceHeader, "loud")
+	for ; req.Msg.Index < 4; req.Msg.Index++ {
+		if _, err := w.other.PutChunk(t.Context(), req); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := strings.Join(w.leader.eng.Load().GivingWay(), " "); got != "loud" {
+		t.Errorf("%q gives way", got)
+	}
+	bounded := &actor{bound: fsm.Bound{Namespaces: []string{"own", "second"}}}
+	for said, want := range map[string]string{"": "own", "second": "second", "another": "own"} {
+		if got := uploader(bounded, said); got != want {
+			t.Errorf("a bounded token that says %q is charged to %q", said, got)
+		}
+	}
+	if got := uploader(nil, "no name"); got != "" {
+		t.Errorf("%q is taken for a namespace", got)
+	}
 }
 
 func TestForward_ACallIsPassedOnOnce(t *testing.T) {

@@ -162,7 +162,7 @@ func (rc *receiver) receive(ctx context.Context, eng *engine.Engine, in *message
 		return nil, &http.MaxBytesError{Limit: inlineMax}
 	} else if c.Bare {
 		c.Input = &fsmpb.Value{Inline: payload}
-	} else if c.Input, err = uploaded(ctx, eng, envelope(in.source, m, in.came, payload)); err != nil {
+	} else if c.Input, err = uploaded(engine.For(ctx, in.namespace), eng, envelope(in.source, m, in.came, payload)); err != nil {
 		return nil, err
 	}
 	id, existing, err := eng.ReceiveWebhook(ctx, c)

@@ -21,14 +21,15 @@ type Status struct {
 	ClockMS           int64 // this node's wall clock, unix milliseconds
 	ElapsedMS, WallMS int64 // the cluster's times (engine.Clock); 0: not known here
 
-	ClusterVersion uint32 // of what entries of the log do
-	NewestVersion  uint32 // that this program knows
-	MembersIndex   uint64 // the log's entry that has the list Nodes; 0 = a change of it is not committed yet
-	Process        string // drawn anew at each start
-	Advertised     string // ServerAddress of this node
-	Founders       string // the peers that a node without data waits for
-	DiskFull       bool   // this node has no room for new jobs
-	BackedUpIndex  uint64 // that a backup which follows the log has told this node it has; 0: none has
+	ClusterVersion uint32   // of what entries of the log do
+	NewestVersion  uint32   // that this program knows
+	MembersIndex   uint64   // the log's entry that has the list Nodes; 0 = a change of it is not committed yet
+	Process        string   // drawn anew at each start
+	Advertised     string   // ServerAddress of this node
+	Founders       string   // the peers that a node without data waits for
+	DiskFull       bool     // this node has no room for new jobs
+	GivingWay      []string // namespaces that this node, as the leader, has slowed down lately
+	BackedUpIndex  uint64   // that a backup which follows the log has told this node it has; 0: none has
 }
 
 // NodeStatus is a member, as the answering node sees it.

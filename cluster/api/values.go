@@ -13,6 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // PutChunk uploads a part of a payload. The state machine refuses a value whose blob is not complete.
@@ -32,9 +33,20 @@ func (s *server) PutChunk(ctx context.Context, req *connect.Request[apiv1.PutChu
 			if r := eng.Refuses(); r != nil && !q.GetResult() {
 				return nil, r
 			}
-			index, err := eng.PutChunk(ctx, &fsmpb.PutChunk{Blob: q.GetBlob(), Index: q.GetIndex(), Data: q.GetData()})
+			index, err := eng.PutChunk(engine.For(ctx, uploader(actorOf(ctx), req.Header().Get(wire.NamespaceHeader))), &fsmpb.PutChunk{Blob: q.GetBlob(), Index: q.GetIndex(), Data: q.GetData()})
 			return &apiv1.PutChunkResponse{Index: index}, err
 		})
+}
+
+// uploader is the namespace to which an upload is charged: the one that its caller names, if that is one of his; "": none.
+func uploader(a *actor, said string) string {
+	if a != nil && len(a.bound.Namespaces) > 0 && !a.bound.HasNamespace(said) {
+		return a.bound.Namespaces[0]
+	}
+	if _, err := namespaceOf(said); err != nil {
+		return ""
+	}
+	return said
 }
 
 // ReadValue streams a value in frames of 256 KiB. All of it comes from one view, so it is whole

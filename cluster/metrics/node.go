@@ -14,6 +14,7 @@ var (
 	nodeBehind     = describe("node_behind_entries", "Entries that another node's state has and this one's has not.")
 	nodeLogBytes   = describe("node_log_bytes_total", "Bytes of the entries that this node has stored since it began.")
 	nodeClockAhead = describe("node_clock_ahead_seconds", "By how much this node's wall clock is ahead of the cluster's time.")
+	givesWay       = describe("namespace_gives_way", "1 for a namespace that the leader has slowed down for the sake of others within the last minute.", "namespace")
 	members        = describe("members", "Nodes of the cluster, by whether this node reaches them.", "reachable")
 )
 
@@ -21,7 +22,7 @@ var (
 type node struct{ Node }
 
 func (node) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBackedUp, nodeBehind, nodeLogBytes, nodeClockAhead, members} {
+	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBackedUp, nodeBehind, nodeLogBytes, nodeClockAhead, givesWay, members} {
 		to <- d
 	}
 }
@@ -39,6 +40,9 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	gauge(to, nodeCommitted, float64(s.CommitIndex))
 	gauge(to, nodeBackedUp, float64(s.BackedUpIndex))
 	counter(to, nodeLogBytes, s.LogBytes)
+	for _, namespace := range s.GivingWay {
+		gauge(to, givesWay, 1, namespace)
+	}
 	reached := 0
 	for _, m := range s.Nodes {
 		if m.Reachable {

@@ -27,13 +27,13 @@ func (a *app) bars() func(...progress.Bar) {
 }
 
 // upload sends a value, with a bar when it is large.
-func (a *app) upload(ctx context.Context, client *remote.Client, document []byte) (*apiv1.Value, error) {
+func (a *app) upload(ctx context.Context, client *remote.Client, namespace string, document []byte) (*apiv1.Value, error) {
 	show := a.bars()
 	if show == nil || len(document) < uploadMin {
-		return client.Upload(ctx, document)
+		return client.Upload(ctx, namespace, document, func(int) {})
 	}
 	defer show()
-	return client.UploadTold(ctx, document, func(sent int) {
+	return client.Upload(ctx, namespace, document, func(sent int) {
 		show(progress.Bar{Label: "upload", State: "MiB", Done: uint64(sent) >> 20, Total: uint64(len(document)) >> 20})
 	})
 }

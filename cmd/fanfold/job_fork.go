@@ -63,7 +63,7 @@ func (a *app) jobChange() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		value, err := a.upload(cmd.Context(), client, doc)
+		value, err := a.upload(cmd.Context(), client, f.namespace, doc)
 		if err != nil {
 			return err
 		}

@@ -99,6 +99,7 @@ What flags say can be in a file, too (--config), and in variables; fanfold confi
 	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false, "ask nobody for a token, to make a new one when all of admins are lost")
 	signIn.flags(flags)
 	flags.BoolVar(&config.NoAudit, "no-audit", false, "keep no list of what people change; give it to all nodes")
+	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "do not slow a namespace that floods the cluster down for the sake of others; give it to all nodes")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn, error")
 	flags.BoolVar(&withParent, child.ParentFlag, false, "stop when standard input ends")
 	_ = flags.MarkHidden(child.ParentFlag)

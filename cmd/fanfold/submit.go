@@ -110,7 +110,7 @@ func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error
 	if err != nil {
 		return err
 	}
-	if job.Input, err = a.upload(ctx, client, input); err != nil {
+	if job.Input, err = a.upload(ctx, client, job.Namespace, input); err != nil {
 		return err
 	}
 	answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.SubmitJobs, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})

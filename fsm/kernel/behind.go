@@ -25,6 +25,9 @@ const (
 	// is written with each batch, and removed with a later one: of a map in 2,000 slots that was four keys of five.
 	behindLeases = 500
 	behindTimes  = 4
+	// sharedPart is what part of the bounds is worth a batch while several namespaces work, once it has gathered over sharedEntries entries: each
+	// waits for a batch that another has filled. Full entries are written as ever. sharedBatches is for how many batches that is remembered.
+	sharedPart, sharedEntries, sharedBatches = 16, 4, 64
 	// heldMost bounds the records of running tasks that stay in memory: each batch looks at all of them.
 	heldMost = 1 << 12
 )
@@ -38,12 +41,14 @@ func (m *Machine) begin() {
 		m.changes, m.tasks = make(map[string]*change), make(map[record.TaskRef]*heldTask)
 	}
 	m.tx = &Tx{M: m, changes: m.changes, tasks: m.tasks, held: m.held, kept: len(m.held), worth: min(1+m.leases/behindLeases, behindTimes)}
+	m.tx.began = m.State.Index
 	m.behind.Store(true)
 }
 
 // done forgets what was written, but for the records of tasks that run. The maps are used again: to let them grow anew each time was a tenth of
 // a submission.
 func (t *Tx) done() {
+	t.M.tenants.saw(t.Jobs)
 	if len(t.changes) > 2*behindTimes*behindChanges { // one entry can change a great deal
 		t.M.changes = make(map[string]*change)
 	}
@@ -74,8 +79,27 @@ func (t *Tx) done() {
 
 // has reports whether the changes are n times what is worth a batch.
 func (t *Tx) has(n int) bool {
-	n *= t.worth
-	return len(t.order)+len(t.Jobs)+len(t.held)-t.kept+len(t.leases) >= n*behindChanges || t.bytes >= n*behindBytes
+	changes, bytes := t.worth*behindChanges, t.worth*behindBytes
+	if t.M.tenants.batches > 0 && t.M.State.Index-t.began >= sharedEntries {
+		changes, bytes = behindChanges/sharedPart, behindBytes/sharedPart
+	}
+	return len(t.order)+len(t.Jobs)+len(t.held)-t.kept+len(t.leases) >= n*changes || t.bytes >= n*bytes
+}
+
+// tenants knows whether jobs of several namespaces were written lately.
+type tenants struct {
+	last    string
+	batches int // for so many more
+}
+
+func (s *tenants) saw(jobs []*Job) {
+	s.batches = max(0, s.batches-1)
+	for _, j := range jobs {
+		if j.Namespace != s.last && s.last != "" {
+			s.batches = sharedBatches
+		}
+		s.last = j.Namespace
+	}
 }
 
 // endCall writes what a call of Apply has left, or has it written beside the answers that it gives now.

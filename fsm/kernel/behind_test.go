@@ -2,6 +2,7 @@ package kernel_test
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -170,5 +171,34 @@ func TestBehind_ManyLeasesWaitLonger(t *testing.T) {
 	}
 	if few, many := entries(10), entries(1500); many < 3*few {
 		t.Errorf("written after %d entries with 10 leases, after %d with 1,500", few, many)
+	}
+}
+
+func TestBehind_BatchesAreSmallWhileSeveralNamespacesWork(t *testing.T) {
+	h := lazy(t)
+	graph, jobs := fsmtest.Chain(t, 1), 0
+	submit := func(namespace string) {
+		jobs++
+		c := fsmtest.Submit(strconv.Itoa(jobs), graph, "1")
+		c.GetSubmitJob().Namespace = namespace
+		h.Apply(c)
+	}
+	batch := func() int {
+		before := jobs
+		for submit("loud"); h.M.Behind(); {
+			submit("loud")
+		}
+		return jobs - before
+	}
+	alone := batch()
+	submit("calm")
+	h.M.Settle()
+	beside := batch()
+	for range 100 {
+		submit("loud")
+		h.M.Settle()
+	}
+	if again := batch(); beside > alone/10 || again < alone*9/10 {
+		t.Errorf("a batch has %d jobs alone, %d beside another namespace, and %d alone again", alone, beside, again)
 	}
 }

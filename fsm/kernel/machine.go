@@ -63,6 +63,7 @@ type Machine struct {
 	doing   doing
 
 	version  atomic.Uint32 // that of state, for readers
+	tenants  tenants       // behind.go
 	behind   atomic.Bool   // tx may have something that Pebble lacks
 	applying sync.Mutex    // guards what follows: Apply holds it, and Settle
 	broken   error         // the first fault; the process has to stop

@@ -107,6 +107,7 @@ class Client:
         self.namespace = name(namespace, "namespace") if namespace else ""
         self.timeout = millis(timeout, "timeout") / 1000
         self.nodes = Nodes(addresses, tls, certificates, token)
+        self.nodes.shown["X-Fanfold-Namespace"] = self.namespace or "default"  # an upload has no field for it
         self._recent = False
 
     def __enter__(self) -> Client:

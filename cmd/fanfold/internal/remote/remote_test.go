@@ -192,7 +192,7 @@ func TestReadValue_GoesOnWhereAStreamBroke(t *testing.T) {
 func TestUpload_CutsAndSums(t *testing.T) {
 	one := serve(t, &node{})
 	document := bytes.Repeat([]byte("0123456789"), 60_000)
-	value, err := New([]string{one.address}).Upload(context.Background(), document)
+	value, err := New([]string{one.address}).Upload(context.Background(), "", document, func(int) {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,11 +205,11 @@ func TestUpload_CutsAndSums(t *testing.T) {
 	if !bytes.Equal(whole, document) || !bytes.Equal(value.GetBlob().GetSha256(), want[:]) || value.GetBlob().GetSize() != uint64(len(document)) {
 		t.Errorf("%d bytes were uploaded in %d chunks as %v", len(whole), len(one.upload), value)
 	}
-	small, err := New([]string{one.address}).Upload(context.Background(), []byte(`1`))
+	small, err := New([]string{one.address}).Upload(context.Background(), "", []byte(`1`), func(int) {})
 	if err != nil || string(small.GetInline()) != "1" {
 		t.Errorf("a small value became %v, %v", small, err)
 	}
-	_, err = New([]string{one.address}).Upload(context.Background(), make([]byte, valueLimit+1))
+	_, err = New([]string{one.address}).Upload(context.Background(), "", make([]byte, valueLimit+1), func(int) {})
 	if err == nil {
 		t.Error("a value over the limit was taken")
 	}

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -12,8 +13,10 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 const (
@@ -25,19 +28,17 @@ const (
 )
 
 // Upload makes a JSON document ready to be sent: small ones inline, larger ones as a blob that is
-// uploaded here. A blob that no job names is removed by the cluster after an hour.
-func (c *Client) Upload(ctx context.Context, document []byte) (*apiv1.Value, error) {
-	return c.UploadTold(ctx, document, func(int) {})
-}
-
-// UploadTold is Upload, and tells how many bytes have been sent.
-func (c *Client) UploadTold(ctx context.Context, document []byte, told func(sent int)) (*apiv1.Value, error) {
+// uploaded here. A blob that no job names is removed by the cluster after an hour. It tells how many bytes have been sent.
+func (c *Client) Upload(ctx context.Context, namespace string, document []byte, told func(sent int)) (*apiv1.Value, error) {
 	if len(document) > valueLimit {
 		return nil, exit.With(exit.Usage, "store it elsewhere and submit its address",
 			fmt.Errorf("the input has %d bytes and the limit is %d (64 MiB)", len(document), valueLimit))
 	}
 	if len(document) <= inlineLimit {
 		return &apiv1.Value{Inline: document}, nil
+	}
+	if namespace = cmp.Or(namespace, "default"); !dag.ValidName(namespace) {
+		namespace = "" // it may be unfit for a header; the job's refusal says what is wrong with it
 	}
 	id := make([]byte, 16)
 	_, _ = rand.Read(id) // never fails
@@ -46,8 +47,12 @@ func (c *Client) UploadTold(ctx context.Context, document []byte, told func(sent
 		chunk := document[index*chunkSize : min((index+1)*chunkSize, len(document))]
 		sum := sha256.Sum256(chunk)
 		sums.Write(sum[:])
-		_, err := Call(ctx, c, apiv1connect.FanfoldClient.PutChunk,
-			&apiv1.PutChunkRequest{Blob: id, Index: uint32(index), Data: chunk})
+		err := c.each(ctx, func(address string) error {
+			req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(index), Data: chunk})
+			req.Header().Set(wire.NamespaceHeader, namespace)
+			_, err := c.At(address).PutChunk(ctx, req)
+			return err
+		})
 		if err != nil {
 			return nil, err
 		}

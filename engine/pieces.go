@@ -1,0 +1,113 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/fanfold/fanfold/engine/fair"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+)
+
+// What loud namespaces send goes into the log in pieces: small entries of their own, one at a time, between those of the others
+// (docs/namespaces.md). A share of each entry is not enough: whoever is in a full entry waits for all of it, and for the one before.
+
+const (
+	// heldMost is after what wait loud work is hurried: a client gives up a try after 5 s, and a lease ends 20 s after its time limit.
+	heldMost = 2 * time.Second
+	// loudRoom is what part of the queue the jobs of a loud namespace may fill. With all of it they would always be overdue.
+	loudRoom = 16
+)
+
+// pieces is the loop's part of that; package fair has the rules.
+type pieces struct {
+	volumes fair.Volumes
+	turns   fair.Turns
+	loud    int    // of the lanes that have something
+	flying  *entry // nil: none
+}
+
+// unitsOf is how much work commands of so many bytes are.
+func unitsOf(cmds []*fsmpb.Command, bytes int) int {
+	units := len(cmds) + bytes/fair.UnitBytes
+	for _, c := range cmds {
+		units += len(c.GetCompleteItems().GetResults())
+	}
+	return units
+}
+
+// sortLanes marks the lanes of loud namespaces, and returns how many others have something.
+func (e *Engine) sortLanes() (calm int) {
+	e.pieces.loud = 0
+	now := e.mono()
+	for _, all := range e.lanes {
+		for _, l := range all {
+			if loud := !e.cfg.NoGivingWay && e.pieces.volumes.Loud(l.namespace, now); loud != l.loud {
+				e.inbox.mark(l, loud)
+			}
+			if l.loud {
+				e.pieces.loud++
+			} else {
+				calm++
+			}
+		}
+	}
+	return calm
+}
+
+// calmFlying is how many entries that are no piece are on their way.
+func (e *Engine) calmFlying() int {
+	if e.pieces.flying != nil {
+		return len(e.flight) - 1
+	}
+	return len(e.flight)
+}
+
+// untilPiece is how long the next piece has to wait; not ok: no time will bring one.
+func (e *Engine) untilPiece() (wait time.Duration, ok bool) {
+	if e.pieces.loud == 0 || e.pieces.flying != nil {
+		return 0, false
+	}
+	return max(0, e.pieces.turns.Next(len(e.flight) > 0)-e.mono()), true
+}
+
+// fullPiece is how much goes into a piece. Commands count as what those weigh that are next: one may hold a hundred items of a map.
+func (e *Engine) fullPiece() load {
+	units, heaviest := e.pieces.turns.Units(), 1
+	for _, l := range e.lanes[urgent] {
+		if r := l.requests[l.head]; l.loud {
+			heaviest = max(heaviest, r.units/len(r.ends))
+		}
+	}
+	return load{min(max(units/heaviest, 1), e.cfg.EntryCommands), min(units*fair.UnitBytes, e.cfg.EntryBytes)}
+}
+
+// timed learns from how long an entry was on its way.
+func (e *Engine) timed(en *entry) {
+	back := fair.Entry{Left: en.left, Back: e.mono(), Alone: en.alone, Work: time.Duration(en.outcome.res.Work.Micros()) * time.Microsecond}
+	for _, p := range en.parts {
+		if p.r.namespace != "" {
+			back.Units += p.r.units * p.n / len(p.r.ends)
+		}
+		if en.piece && e.givers.note(p.r.namespace, back.Back) {
+			e.cfg.Logger.Info("a namespace sends far more than another, and gives way to it", "namespace", p.r.namespace)
+		}
+	}
+	switch {
+	case en.piece:
+		e.pieces.flying = nil
+		e.pieces.turns.Piece(back, e.pieces.loud > 0, e.overdue(back.Back))
+	case back.Units > 0:
+		e.pieces.turns.Calm(back)
+	}
+}
+
+// overdue reports whether loud work has waited for heldMost.
+func (e *Engine) overdue(now time.Duration) bool {
+	for _, all := range e.lanes {
+		for _, l := range all {
+			if l.loud && now-l.requests[l.head].came > heldMost {
+				return true
+			}
+		}
+	}
+	return false
+}
