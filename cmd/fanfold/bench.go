@@ -22,7 +22,7 @@ func (a *app) bench() *cobra.Command {
 		Use:   "bench [" + strings.Join(bench.Workloads(), "|") + "|all]...",
 		Short: "Measure a cluster on this machine",
 		Long: `Starts nodes as processes of their own with fresh data, measures, and removes them. The client and the worker are in
-this process, so the processor time of the nodes is theirs alone. "all" is everything but failover and backlog.`,
+this process, so the processor time of the nodes is theirs alone. "all" is everything but neighbours, failover and backlog.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
@@ -54,7 +54,7 @@ this process, so the processor time of the nodes is theirs alone. "all" is every
 			return err
 		},
 	}
-	cmd.AddCommand(a.benchCurves(), a.benchData())
+	cmd.AddCommand(a.benchCurves(), a.benchData(), benchFlood())
 	flags := cmd.Flags()
 	flags.IntVar(&config.Nodes, "nodes", 1, "how many nodes")
 	flags.IntVar(&config.Tasks, "tasks", 0, "tasks of drain (default 20000) or backlog (default 1000000)")

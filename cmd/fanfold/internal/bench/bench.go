@@ -10,7 +10,7 @@
 //	chain    200 chains of 10 steps at once; then one chain alone, 20 times
 //	map      a map of 1,000 and its fold, 5 times (the median); then one of 10,000
 //	features drains with limits, priorities and partitions on, each compared with a plain one of the same run
-//	neighbours one namespace alone, and beside another that submits large tasks as fast as it can
+//	neighbours one namespace alone, and beside another that floods the cluster in four ways
 //	failover 500 tasks a second while the leader is stopped, killed and frozen, five times each
 //	backlog  drain with 10,000 and with 1,000,000 waiting: rate and memory compared
 //
@@ -95,7 +95,7 @@ var workloads = []workload{
 	{"submit", submit}, {"drain", drain}, {"latency", latency}, {"chain", chain}, {"map", mapReduce}, {"features", features}, {"neighbours", neighbours}, {"failover", leaderLost}, {"backlog", backlog},
 }
 
-// Workloads are the names, in the order in which "all" runs them. backlog and failover are not among "all": they
+// Workloads are the names, in the order in which "all" runs them. neighbours, failover and backlog are not among "all": they
 // take minutes.
 func Workloads() []string {
 	var names []string
@@ -107,7 +107,7 @@ func Workloads() []string {
 
 // All are the workloads of "all".
 func All() []string {
-	return slices.DeleteFunc(Workloads(), func(name string) bool { return name == "backlog" || name == "failover" })
+	return slices.DeleteFunc(Workloads(), func(name string) bool { return name == "backlog" || name == "failover" || name == "neighbours" })
 }
 
 // Run measures. What was measured before an error is in the report.

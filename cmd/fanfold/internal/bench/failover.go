@@ -33,10 +33,11 @@ func leaderLost(ctx context.Context, m *machine) (values []Value, err error) {
 	if m.Nodes < 3 {
 		return nil, errors.New("another node has to take over: give --nodes 3")
 	}
-	t, err := m.tenant(ctx, "default")
+	client, err := m.newClient("")
 	if err != nil {
 		return nil, err
 	}
+	t := newTenant(ctx, client, m.Clients)
 	defer func() { err = errors.Join(err, t.end()) }()
 	for _, loss := range losses {
 		var elected, p99, slowest []float64
@@ -47,7 +48,6 @@ func leaderLost(ctx context.Context, m *machine) (values []Value, err error) {
 			}
 			elected, p99, slowest = append(elected, 1000*v[keyElected]), append(p99, v[keyP99]), append(slowest, v[keyMax])
 		}
-		middle := func(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 		values = append(values,
 			Value{loss.name + ": next leader, median", middle(elected), "ms"}, Value{loss.name + ": next leader, worst", slices.Max(elected), "ms"},
 			Value{loss.name + ": p99 of tasks, median", middle(p99), "ms"}, Value{loss.name + ": slowest task of all", slices.Max(slowest), "ms"})
@@ -64,8 +64,10 @@ func (t *tenant) across(ctx context.Context, m *machine, lose func(*child.Proces
 	old := m.leader
 	var took time.Duration
 	group, inner := errgroup.WithContext(ctx)
-	group.Go(func() (err error) {
-		values, err = t.paced(inner, m, lossRate, lossSpan)
+	group.Go(func() error {
+		spans, err := t.paced(inner, m, lossRate, warmUp(lossSpan)+lossSpan)
+		spans = spans[int(warmUp(lossSpan).Seconds()*lossRate):]
+		values = Values{keyP99: quantile(spans, 0.99), keyMax: quantile(spans, 1)}
 		return err
 	})
 	group.Go(func() (err error) {

@@ -4,26 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
+	"slices"
 	"time"
 
-	"connectrpc.com/connect"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/sdk"
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 const (
-	calmRate     = 100 // tasks per second
-	noisyClients = 8
-	noisyBulk    = 64
-	noisyPayload = 16 << 10
-	// boundedPart is how much less than it could a bounded neighbour may submit.
-	boundedPart = 5
-	keyTaken    = "taken_p99_ms"
-	// digestTime is what the disks are given for what the flood has left: it belongs to the flood, not to the bounded one.
-	digestTime = 8 * time.Second
+	calmRate = 100 // tasks per second
+	// neighbourRounds is how often alone and beside take turns: a machine's own noise comes and goes, and has to meet both alike.
+	neighbourRounds = 5
 )
 
 // tenant is a namespace with a client and a worker of its own.
@@ -33,17 +25,13 @@ type tenant struct {
 	ended  chan error
 }
 
-func (m *machine) tenant(ctx context.Context, namespace string) (*tenant, error) {
-	client, err := m.newClient(namespace)
-	if err != nil {
-		return nil, err
-	}
+func newTenant(ctx context.Context, client *sdk.Client, slots int) *tenant {
 	t := &tenant{client: client, ended: make(chan error, 1)}
 	ctx, t.stop = context.WithCancel(ctx)
-	worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": m.Clients}, DrainTimeout: 5 * time.Second})
-	worker.Register(echo)
+	worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": slots}, DrainTimeout: 5 * time.Second})
+	worker.Register(echo, spec, each, sum)
 	go func() { t.ended <- worker.Run(ctx) }()
-	return t, nil
+	return t
 }
 
 func (t *tenant) end() error {
@@ -51,120 +39,94 @@ func (t *tenant) end() error {
 	return errors.Join(<-t.ended, t.client.Close())
 }
 
-// neighbours measures one namespace, from when a task is due to its result: alone, beside another one that submits large tasks as fast
-// as it can, and beside the same one when it has a bound.
-func neighbours(ctx context.Context, m *machine) (_ []Value, err error) {
-	calm, err := m.tenant(ctx, "calm")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, calm.end()) }()
-	alone, err := calm.paced(ctx, m, calmRate, m.Span)
-	if err != nil {
-		return nil, err
-	}
-	loud, err := m.tenant(ctx, "loud")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, loud.end()) }()
-	beside, flood, err := calm.beside(ctx, m, loud)
-	if err != nil {
-		return nil, err
-	}
-	bound := &apiv1.SubmitRate{N: max(1, uint64(flood/boundedPart/10)), PeriodMs: 100}
-	if _, err := m.cluster.Remote().At(m.leader.API).SetNamespace(ctx, connect.NewRequest(&apiv1.SetNamespaceRequest{Name: "loud", Quota: &apiv1.Quota{Rate: bound}})); err != nil {
-		return nil, err
-	}
-	if err := sleep(ctx, digestTime); err != nil {
-		return nil, err
-	}
-	bounded, rest, err := calm.beside(ctx, m, loud)
-	if err != nil {
-		return nil, err
-	}
-	return []Value{
-		{"alone p50", alone[keyP50], "ms"}, {"alone p99", alone[keyP99], "ms"},
-		{"beside a flood p50", beside[keyP50], "ms"}, {"beside a flood p99", beside[keyP99], "ms"},
-		{"of which until it is taken p99", beside[keyTaken], "ms"},
-		{"the flood", flood, "tasks/s"}, {"the flood's inputs", flood * noisyPayload / 1e6, "MB/s"},
-		{"beside a bounded one p50", bounded[keyP50], "ms"}, {"beside a bounded one p99", bounded[keyP99], "ms"},
-		{"the bounded one", rest, "tasks/s"},
-	}, nil
+// rounds are the quantiles of several rounds. Their median counts: one stall of a disk is all of a round's p99.
+type rounds struct{ p50, p99 []float64 }
+
+func (r *rounds) add(spans []time.Duration) {
+	r.p50, r.p99 = append(r.p50, quantile(spans, 0.5)), append(r.p99, quantile(spans, 0.99))
 }
 
-// beside measures t while another one floods the cluster, and returns when nothing of the flood is left.
-func (t *tenant) beside(ctx context.Context, m *machine, loud *tenant) (values Values, perSecond float64, err error) {
-	flooding, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var taken atomic.Int64
-	group, inner := errgroup.WithContext(flooding)
-	for range noisyClients {
-		group.Go(func() error { return loud.flood(inner, &taken) })
+func (r *rounds) values(name string) []Value {
+	return []Value{{name + " p50", middle(r.p50), "ms"}, {name + " p99", middle(r.p99), "ms"}, {name + " p99, worst round", slices.Max(r.p99), "ms"}}
+}
+
+// neighbours measures one namespace, from when a task is due to its result: alone, and beside each flood, from the flood's start on.
+func neighbours(ctx context.Context, m *machine) (_ []Value, err error) {
+	client, err := m.newClient("calm")
+	if err != nil {
+		return nil, err
 	}
-	began := time.Now()
-	values, err = t.paced(ctx, m, calmRate, m.Span)
-	perSecond = rate(int(taken.Load()), time.Since(began))
-	cancel()
-	if err := errors.Join(err, group.Wait()); err != nil {
+	calm := newTenant(ctx, client, m.Clients)
+	defer func() { err = errors.Join(err, calm.end()) }()
+	var alone rounds
+	beside, done := make([]rounds, len(floods)), make([]int, len(floods))
+	for round := range neighbourRounds {
+		m.Note("round %d of %d", round+1, neighbourRounds)
+		spans, err := calm.paced(ctx, m, calmRate, m.Span*3/2)
+		if err != nil {
+			return nil, err
+		}
+		alone.add(spans[len(spans)/3:]) // what the last flood has left to the disks is not of "alone"
+		for i, f := range floods {
+			spans, tasks, err := calm.beside(ctx, m, f)
+			if err != nil {
+				return nil, err
+			}
+			beside[i].add(spans)
+			done[i] += tasks
+		}
+	}
+	values := alone.values("alone")
+	for i, f := range floods {
+		values = append(values, beside[i].values("beside "+f.name)...)
+		values = append(values, Value{"the flood of " + f.name, rate(done[i], neighbourRounds*m.Span), "tasks/s"})
+	}
+	return values, nil
+}
+
+// beside measures t during a flood, counts the tasks that the flood got done meanwhile, and returns when nothing of it is left.
+func (t *tenant) beside(ctx context.Context, m *machine, f flood) (spans []time.Duration, tasks int, err error) {
+	before, err := m.counters(ctx)
+	if err != nil {
 		return nil, 0, err
 	}
-	for {
-		queue, err := loud.client.Queue(ctx, "default")
-		if err != nil || queue.GetPending()+queue.GetStarted() == 0 {
-			return values, perSecond, err
-		}
-		if err := sleep(ctx, lookEvery); err != nil {
-			return nil, 0, err
-		}
+	loud, err := f.start(m)
+	if err != nil {
+		return nil, 0, err
 	}
+	defer func() {
+		if err = errors.Join(err, loud.Crashed(), loud.Stop(ctx)); err == nil && loud.ExitCode() != 0 {
+			err = fmt.Errorf("the flood of %s could not finish what it had begun", f.name)
+		}
+	}()
+	if spans, err = t.paced(ctx, m, calmRate, m.Span); err != nil {
+		return nil, 0, err
+	}
+	after, err := m.counters(ctx)
+	return spans, int(after.GetCompletions()-before.GetCompletions()) - len(spans), err
 }
 
-// flood submits until ctx ends.
-func (t *tenant) flood(ctx context.Context, taken *atomic.Int64) error {
-	for ctx.Err() == nil {
-		items := make([]Item, noisyBulk)
-		for i := range items {
-			items[i] = noisy(noisyPayload)
-		}
-		if _, err := sdk.SubmitBatch(ctx, t.client, echo, items); err != nil && ctx.Err() == nil {
-			return err
-		}
-		taken.Add(noisyBulk)
-	}
-	return nil
-}
-
-// paced has small tasks come at a steady rate.
-func (t *tenant) paced(ctx context.Context, m *machine, perSecond float64, span time.Duration) (Values, error) {
-	warm := int(warmUp(span).Seconds() * perSecond)
-	s := newSchedule(perSecond, warm+int(span.Seconds()*perSecond))
-	takes := make([]time.Duration, len(s.ended))
+// paced has small tasks come at a steady rate, and returns how long each took from when it was due.
+func (t *tenant) paced(ctx context.Context, m *machine, perSecond int, span time.Duration) ([]time.Duration, error) {
+	spans := make([]time.Duration, int(span.Seconds()*float64(perSecond)))
 	group, inner := errgroup.WithContext(ctx)
-	s.begin = time.Now()
-	for i := range s.ended {
-		select {
-		case <-time.After(time.Until(s.due(i))):
-		case <-inner.Done():
-			return nil, group.Wait()
+	begin := time.Now()
+	for i := range spans {
+		due := begin.Add(time.Duration(i) * time.Second / time.Duration(perSecond))
+		if sleep(inner, time.Until(due)) != nil {
+			break
 		}
 		group.Go(func() error {
 			job, err := echo.Submit(inner, t.client, noisy(m.Payload))
-			takes[i] = time.Since(s.due(i))
 			if err == nil {
 				_, err = job.Await(inner)
 			}
 			if err != nil {
 				return fmt.Errorf("task %d: %w", i, err)
 			}
-			s.over(i, time.Since(s.begin))
+			spans[i] = time.Since(due)
 			return nil
 		})
 	}
-	if err := group.Wait(); err != nil {
-		return nil, err
-	}
-	values := s.values(warm)
-	values[keyTaken] = quantile(takes[warm:], 0.99)
-	return values, nil
+	return spans, errors.Join(group.Wait(), ctx.Err())
 }

@@ -17,6 +17,9 @@ func quantile(spans []time.Duration, q float64) float64 {
 	return milliseconds(spans[min(int(q*float64(len(spans))), len(spans)-1)])
 }
 
+// middle is the median.
+func middle(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
+
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // rate is how many per second.

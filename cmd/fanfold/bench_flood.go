@@ -1,0 +1,28 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/bench"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
+)
+
+// benchFlood is the process that `bench neighbours` starts.
+func benchFlood() *cobra.Command {
+	var withParent bool
+	cmd := &cobra.Command{
+		Use: "flood KIND ADDRESSES CERTIFICATES", Short: "Be the loud namespace of the benchmark", Hidden: true, Args: arguments(cobra.ExactArgs(3)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			if withParent {
+				var cancel func()
+				ctx, cancel = child.WithParent(ctx)
+				defer cancel()
+			}
+			return bench.Flood(ctx, args[0], remote.Addresses(args[1]), args[2])
+		},
+	}
+	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "stop when standard input ends")
+	return cmd
+}
