@@ -184,13 +184,20 @@ func (a *awaiting) notRunning(ids []fsm.JobID) (rest []fsm.JobID, err error) {
 	}
 	machine := a.s.h.Machine()
 	running := machine.Running(ids)
+	// One view for all. Each look at the store waits for the entry that is being applied: one for each id would hold up all results of the stream
+	// for as many entries, while more ids gather.
+	var v *fsm.View
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for i, id := range ids {
 		if running[i] != "" && running[i] == a.open[id] {
 			continue
 		}
-		ns, state, err := machine.JobHead(id)
+		if v == nil {
+			v = machine.View()
+			defer v.Close()
+		}
+		ns, state, err := v.JobHead(id)
 		if err != nil && !errors.Is(err, fsm.ErrNotFound) {
 			return nil, err
 		}
