@@ -140,7 +140,7 @@ func TestSnapshot_ALeaderStopsWhileItWritesTheState(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
 		began := make(chan struct{})
-		leader, _, _ := w.lag(func(c *Config) { shortLog(c); c.FS = slowSpool{c.FS, began} }, ids...)
+		leader, away, _ := w.lag(func(c *Config) { shortLog(c); c.FS = slowSpool{c.FS, began} }, ids...)
 		e, _ := leader.Leading()
 		for range 200 {
 			id := fsm.JobID(ulid.Make())
@@ -149,7 +149,12 @@ func TestSnapshot_ALeaderStopsWhileItWritesTheState(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		<-began // it does so again and again, as long as the follower is away
+		w.heal(away)
+		select {
+		case <-began:
+		case <-time.After(time.Minute):
+			t.Fatal("the state is not written for the follower that is back")
+		}
 		start := time.Now()
 		if err := w.stop(leader.id); err != nil {
 			t.Errorf("after %v: %v", time.Since(start), err)

@@ -53,7 +53,7 @@ func (n *Node) startInstance() (*instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	if i.transport, err = oneCallPerPeer(transport, i.store.written, i.lagging, i.rounds, &i.met, i.standsOn); err == nil {
+	if i.transport, err = i.oneCallPerPeer(transport); err == nil {
 		err = i.start()
 	}
 	if err != nil {
@@ -84,9 +84,9 @@ func (i *instance) start() error {
 	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, &termStore{timedTerms{n.stable, i.votedIn}, i.store}, i.snapshots, i.transport); err != nil {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
+	i.peers = observePeers(i.raft)
 	i.started.Store(true)
 	i.log = newRaftLog(i.raft, conf, i.rounds, n.fail)
-	i.peers = observePeers(i.raft)
 	return nil
 }
 

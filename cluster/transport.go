@@ -247,14 +247,13 @@ func (c *greetedConn) identify() error {
 	return nil
 }
 
-// oneCallPerPeer makes any transport what tcpTransport is: no pipelining. written is leaderLog's; lagging hears what followers have, and
-// answers that they have answered; met says where they are; standsOn is instance's.
-func oneCallPerPeer(t raft.Transport, written func(committed uint64) uint64, lagging *catchUps, answers *rounds, met *whereabouts, standsOn func(term uint64) bool) (raft.Transport, error) {
+// oneCallPerPeer makes any transport what tcpTransport is: no pipelining. It tells the instance what followers have, and that they have answered.
+func (i *instance) oneCallPerPeer(t raft.Transport) (raft.Transport, error) {
 	preVote, ok := t.(raft.WithPreVote)
 	if !ok {
 		return nil, fmt.Errorf("cluster: the Raft transport %T does not support pre-votes", t)
 	}
-	return &serialTransport{Transport: t, preVote: preVote, written: written, lagging: lagging, answers: answers, met: met, standsOn: standsOn}, nil
+	return &serialTransport{Transport: t, preVote: preVote, written: i.store.written, lagging: i.lagging, answers: i.rounds, met: &i.met, standsOn: i.standsOn, absent: i.awaitAbsent}, nil
 }
 
 type serialTransport struct {
@@ -265,6 +264,7 @@ type serialTransport struct {
 	answers  *rounds
 	met      *whereabouts
 	standsOn func(term uint64) bool
+	absent   func(id raft.ServerID, term uint64)
 }
 
 func (t *serialTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
@@ -293,6 +293,9 @@ func (t *serialTransport) AppendEntries(id raft.ServerID, target raft.ServerAddr
 	}
 	round := t.answers.current()
 	err := t.met.ask(id, target, &resp.RPCHeader, func(at raft.ServerAddress) error { return t.Transport.AppendEntries(id, at, args, resp) })
+	if err != nil && args.PrevLogEntry > 0 {
+		t.absent(id, args.Term)
+	}
 	if err == nil && resp.Term == args.Term {
 		t.answers.answered(id, answer{args.Term, round})
 	}
