@@ -54,8 +54,13 @@ func (f *Follower) Run(ctx context.Context) error {
 	defer beside.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := errors.Join(f.resume(ctx), f.Vault.CopyFiles(ctx)); err != nil {
+	if err := f.resume(ctx); err != nil {
 		return err
+	}
+	if f.cluster == "" { // else changes come first: the log may be cut while the files of a long pause are copied
+		if err := f.Vault.CopyFiles(ctx); err != nil {
+			return err
+		}
 	}
 	beside.Go(func() { f.copyFiles(ctx) })
 	var taking chan taken
@@ -112,6 +117,12 @@ func (f *Follower) resume(ctx context.Context) error {
 		return nil // a new one is taken
 	}
 	f.base, f.cluster, f.from, f.at = taken{Header: h}, h.Cluster, h.Index, h.Index
+	for file, err := range f.Vault.store.List(ctx, name) {
+		if err != nil {
+			return err
+		}
+		f.base.size = max(f.base.size, file.Size)
+	}
 	pieces, err := f.Vault.pieces(ctx, h.Cluster)
 	for _, p := range pieces {
 		if p.first <= f.at+1 {

@@ -74,17 +74,44 @@ func (v *Vault) Take(ctx context.Context, from Source, name string) (h backup.He
 	return h, size, v.CopyFiles(ctx)
 }
 
+// thin removes all but the newest backups of the cluster that the last one is of, and returns what stays. Those of other clusters do: nodes that have
+// all lost their disks found an empty one, whose backups must not take the place of those that are needed now.
+func (v *Vault) thin(ctx context.Context, all []string, keep int) (stay []string, err error) {
+	newest, err := v.header(ctx, all[len(all)-1], backup.State)
+	if err != nil {
+		return nil, err
+	}
+	foreign := 0
+	for _, name := range slices.Backward(all) {
+		switch h, err := v.header(ctx, name, backup.State); {
+		case err != nil && !errors.Is(err, backup.ErrDamaged):
+			return nil, err
+		case err == nil && h.Cluster != newest.Cluster:
+			foreign++
+		case len(stay)-foreign >= keep:
+			if err := v.store.Remove(ctx, name); err != nil {
+				return nil, err
+			}
+			v.Note("removed %s", v.Path(name))
+			continue
+		}
+		stay = append(stay, name)
+	}
+	if foreign > 0 {
+		v.Note("backups in %s that are of another cluster, or of a stopped node's disk, stay until you remove them: %d", v.Path(""), foreign)
+	}
+	slices.Reverse(stay)
+	return stay, nil
+}
+
 // RemoveOld leaves the newest backups, and the changes and files that these can need.
 func (v *Vault) RemoveOld(ctx context.Context, keep int) error {
 	all, err := v.Backups(ctx)
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	for ; len(all) > keep; all = all[1:] {
-		if err := v.store.Remove(ctx, all[0]); err != nil {
-			return err
-		}
-		v.Note("removed %s", v.Path(all[0]))
+	if all, err = v.thin(ctx, all, keep); err != nil {
+		return err
 	}
 	var oldest backup.Header
 	needed := map[string]uint64{} // by cluster: the changes after this index
