@@ -117,15 +117,18 @@ func checkSteady(e *evidence.Evidence) []evidence.Verdict {
 
 // backUp takes a backup now and then, from one node after another.
 func backUp(ctx context.Context, l *Load, every time.Duration) {
-	for n := 0; ; n++ {
-		if pause(ctx, every); ctx.Err() != nil {
+	for n, next := 0, every; ; n++ {
+		if pause(ctx, next); ctx.Err() != nil {
 			return // the cluster has to go on after the last: what it gives then is what a restored one must not
 		}
 		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
 		path := filepath.Join(l.Dir, "backup-"+strconv.Itoa(n))
-		_, _ = l.Do("operator", "backup", path, "", func() (string, error) {
+		_, err := l.Do("operator", "backup", path, "", func() (string, error) {
 			return "", l.Site.Backup(call, l.Site.Nodes[n%len(l.Site.Nodes)], path)
 		})
 		cancel()
+		if next = every; err != nil { // that node may be the one that is worked on
+			next /= 10
+		}
 	}
 }
