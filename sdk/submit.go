@@ -206,7 +206,7 @@ func (s *submitSettings) writable() error {
 
 // SubmitBatch submits one job for each input, in few messages; the first leaves while later inputs are still encoded. Each job is
 // stored whole or not at all; the batch is not one transaction. The jobs come in the order of the inputs; where a job was not
-// stored there is nil, and the error joins the reasons.
+// stored there is nil, and the error joins the reasons. Without a deadline it gives up when no job was answered for 30 s.
 func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, Out], inputs []In, opts ...SubmitOption) ([]*Job[Out], error) {
 	graph, err := u.encodedGraph()
 	if err != nil {
