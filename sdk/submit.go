@@ -365,9 +365,14 @@ func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, re
 
 // deliver hands out the answers that are final, and returns the others with the error to wait for.
 func deliver(batch []*submission, results []*apiv1.SubmitResult) (left []*submission, err error) {
+	var moved *call // the clock is read once for a bulk's jobs
 	for i, p := range batch {
 		info := results[i].Error
 		if info == nil {
+			if p.call.renews && p.call != moved {
+				moved = p.call
+				moved.moved.Store(int64(time.Since(moved.began)))
+			}
 			p.finish(results[i], nil)
 			continue
 		}

@@ -48,9 +48,6 @@ type submission struct {
 
 func (p *submission) finish(result *apiv1.SubmitResult, err error) {
 	p.result, p.err = result, err
-	if p.call.renews && result != nil {
-		p.call.moved.Store(int64(time.Since(p.call.began)))
-	}
 	if p.call.left.Add(-1) == 0 {
 		p.call.done <- struct{}{} // after this, nobody but the caller has the call
 	}
@@ -237,9 +234,12 @@ func (s *submitter) fly() {
 			return
 		}
 		var until time.Time
-		for _, p := range batch {
-			if own := p.call.renewed(p.until); own.After(until) {
-				until = own
+		for i, p := range batch {
+			if p.until.After(until) {
+				until = p.until
+			}
+			if i == 0 || p.call != batch[i-1].call {
+				until = p.call.renewed(until)
 			}
 		}
 		// The message lives as long as its most patient caller: the others leave by themselves.

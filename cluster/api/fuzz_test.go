@@ -52,7 +52,7 @@ func FuzzEdge(f *testing.F) {
 		var submit apiv1.SubmitJobsRequest
 		if proto.Unmarshal(b, &submit) == nil {
 			for _, j := range submit.GetJobs() {
-				_, cmd, err := s.submitOf(j)
+				_, cmd, err := s.submitOf(j, new(submitted))
 				checkTranslated(t, cmd, err)
 			}
 		}

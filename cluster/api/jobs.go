@@ -31,12 +31,13 @@ func (s *server) submitJobs(ctx context.Context, eng *engine.Engine, req *apiv1.
 	slab := make([]apiv1.SubmitResult, len(req.GetJobs()))
 	jobs := make([]*fsmpb.SubmitJob, 0, len(slab))
 	sent := make([]int, 0, len(slab)) // which result each submitted job has
+	messages := make([]submitted, len(slab))
 	caller := actorOf(ctx)
 	var signals sync.WaitGroup
 	defer signals.Wait()
 	for i, j := range req.GetJobs() {
 		res.Results[i] = &slab[i]
-		id, job, err := s.submitOf(j)
+		id, job, err := s.submitOf(j, &messages[i])
 		slab[i].Id = id.String()
 		if err == nil {
 			err = s.mayAdd(caller, j)

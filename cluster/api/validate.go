@@ -75,7 +75,7 @@ func jobIDOf(text string) (fsm.JobID, error) {
 }
 
 // submitOf translates one job, or says what is wrong with it.
-func (s *server) submitOf(j *apiv1.Job) (fsm.JobID, *fsmpb.SubmitJob, error) {
+func (s *server) submitOf(j *apiv1.Job, into *submitted) (fsm.JobID, *fsmpb.SubmitJob, error) {
 	var id fsm.JobID
 	var err error
 	if j.GetId() == "" {
@@ -90,8 +90,8 @@ func (s *server) submitOf(j *apiv1.Job) (fsm.JobID, *fsmpb.SubmitJob, error) {
 	if err := s.graphs.check(j.GetGraph()); err != nil {
 		return id, nil, err
 	}
-	input, err := valueOf("the input", j.GetInput())
-	if err != nil {
+	input := &into.input
+	if err := fillValue(input, "the input", j.GetInput()); err != nil {
 		return id, nil, err
 	}
 	if err := instant("not_before_ms", j.GetNotBeforeMs()); err != nil {
@@ -107,8 +107,17 @@ func (s *server) submitOf(j *apiv1.Job) (fsm.JobID, *fsmpb.SubmitJob, error) {
 	if err != nil {
 		return id, nil, err
 	}
-	return id, &fsmpb.SubmitJob{Job: id[:], Namespace: ns, Graph: j.GetGraph(), Input: input,
-		NotBeforeMs: j.GetNotBeforeMs(), RetainMs: j.GetRetainMs(), Key: j.GetKey(), Options: options}, nil
+	into.id = id
+	into.job = fsmpb.SubmitJob{Job: into.id[:], Namespace: ns, Graph: j.GetGraph(), Input: input,
+		NotBeforeMs: j.GetNotBeforeMs(), RetainMs: j.GetRetainMs(), Key: j.GetKey(), Options: options}
+	return id, &into.job, nil
+}
+
+// submitted is the messages that one job becomes, in one allocation for all jobs of a call.
+type submitted struct {
+	id    fsm.JobID
+	input fsmpb.Value
+	job   fsmpb.SubmitJob
 }
 
 var jsonNull = []byte("null")

@@ -5,12 +5,16 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"strings"
 )
 
 const (
 	heapRoom   = 128 << 20 // bytes that a node's heap may fill before a collection, however little of them lives
 	heapGrowth = 30        // percent of what lives that it may add at least
 	maxGrowth  = 400       // percent of what lives that it may add at most
+
+	// profileEvery is after how many bytes an allocation is noted for a profile of the heap. Go's own rate costs a hundredth of a node's time.
+	profileEvery = 8 << 20
 )
 
 // tuneGC sets the collector for a node, and again after each collection, unless GOGC says otherwise. GOMEMLIMIT holds beside it.
@@ -19,6 +23,9 @@ const (
 // touch costs more than a collection; where much lives, it takes much more, or comes to a limit and collects all the time
 // (docs/decisions/0040-the-process-of-a-node.md).
 func tuneGC() {
+	if !strings.Contains(os.Getenv("GODEBUG"), "memprofilerate") {
+		runtime.MemProfileRate = profileEvery
+	}
 	if os.Getenv("GOGC") == "" {
 		followLive(0)
 	}
