@@ -101,6 +101,9 @@ func (t *Turns) Piece(e Entry, more, overdue bool) {
 	}
 	took = max(took, min(t.usual+float64(e.Work), stallTime*t.usual))
 	t.piece, t.cost = e.Back, max(0, min(took, stallTime*t.usual)-t.usual)
+	if float64(e.Units) > 8*t.units { // one command that cannot be cut: whoever meets it is late, so it has to be rare
+		t.cost *= 2
+	}
 	switch t.overdue = overdue; {
 	case overdue && t.rest >= 1: // shorter rests hurt the calm less than larger pieces
 		t.rest *= 0.9

@@ -26,8 +26,10 @@ const (
 	behindLeases = 500
 	behindTimes  = 4
 	// sharedPart is what part of the bounds is worth a batch while several namespaces work, once it has gathered over sharedEntries entries: each
-	// waits for a batch that another has filled. Full entries are written as ever. sharedBatches is for how many batches that is remembered.
+	// waits for a batch that another has filled. sharedBatches is for how many batches that is remembered.
 	sharedPart, sharedEntries, sharedBatches = 16, 4, 64
+	// sharedSmall is how many changes those entries may have on average. With larger ones nobody gives way, and small batches only cost speed.
+	sharedSmall = 300
 	// heldMost bounds the records of running tasks that stay in memory: each batch looks at all of them.
 	heldMost = 1 << 12
 )
@@ -79,11 +81,19 @@ func (t *Tx) done() {
 
 // has reports whether the changes are n times what is worth a batch.
 func (t *Tx) has(n int) bool {
-	changes, bytes := t.worth*behindChanges, t.worth*behindBytes
-	if t.M.tenants.batches > 0 && t.M.State.Index-t.began >= sharedEntries {
-		changes, bytes = behindChanges/sharedPart, behindBytes/sharedPart
+	n *= t.worth
+	return t.gathered() >= n*behindChanges || t.bytes >= n*behindBytes
+}
+
+func (t *Tx) gathered() int { return len(t.order) + len(t.Jobs) + len(t.held) - t.kept + len(t.leases) }
+
+// hasShare reports whether the changes are worth a batch for the sake of other namespaces.
+func (t *Tx) hasShare() bool {
+	entries := int(t.M.State.Index - t.began)
+	if t.M.tenants.batches == 0 || entries < sharedEntries || t.gathered() > entries*sharedSmall {
+		return false
 	}
-	return len(t.order)+len(t.Jobs)+len(t.held)-t.kept+len(t.leases) >= n*changes || t.bytes >= n*bytes
+	return t.gathered() >= behindChanges/sharedPart || t.bytes >= behindBytes/sharedPart
 }
 
 // tenants knows whether jobs of several namespaces were written lately.
@@ -104,11 +114,11 @@ func (s *tenants) saw(jobs []*Job) {
 
 // endCall writes what a call of Apply has left, or has it written beside the answers that it gives now.
 func (m *Machine) endCall() {
-	switch {
-	case m.Opts.CheckInvariants || m.tx.has(behindMost) || m.Opts.OnFull == nil && m.tx.has(1):
+	switch full := m.tx.has(1) || m.tx.hasShare(); {
+	case m.Opts.CheckInvariants || m.tx.has(behindMost) || m.Opts.OnFull == nil && full:
 		m.commit()
 		return
-	case m.tx.has(1):
+	case full:
 		m.Opts.OnFull()
 	}
 	m.publish()
