@@ -27,7 +27,8 @@ func (n node) Machine() *fsm.Machine { return n.m }
 
 func (n node) Status() api.Status {
 	return api.Status{
-		NodeID: "n1", LeaderID: "n1", ClusterID: "c", Version: "v1", AppliedIndex: 2, CommitIndex: 2, LastLogIndex: 2, ElapsedMS: 13_000,
+		GivingWay: []string{"loud"},
+		NodeID:    "n1", LeaderID: "n1", ClusterID: "c", Version: "v1", AppliedIndex: 2, CommitIndex: 2, LastLogIndex: 2, ElapsedMS: 13_000,
 		Nodes: []api.NodeStatus{{ID: "n1", Reachable: true, Behind: 7}, {ID: "n2"}},
 	}
 }

@@ -81,7 +81,10 @@ func Flood(ctx context.Context, name string, addresses []string, certificates st
 			return err
 		})
 	}
-	return group.Wait()
+	if err = group.Wait(); life.Err() != nil {
+		return fmt.Errorf("its work was not done %v after its end: it gets the processors last, so measure on a quiet machine", stopPatience)
+	}
+	return err
 }
 
 // start runs Flood in a process of its own. That stands for the neighbour's machine, so it gets the processors last: no cluster can
