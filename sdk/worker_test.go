@@ -256,6 +256,7 @@ func TestWorker_ReportsEveryKindOfEnd(t *testing.T) {
 }
 
 func TestWorker_ResultsOfOneMessageShareOne(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // or the count depends on which thread a busy machine lets run
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan int)
 		wait := sdk.NewTask("wait", func(context.Context, int) (int, error) { return <-gate, nil })
