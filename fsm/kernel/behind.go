@@ -145,6 +145,7 @@ func (m *Machine) catchUp() (err error) {
 	defer func() { m.broken = err }()
 	defer record.Catch(&err)
 	if m.tx != nil {
+		m.tx.returned = true
 		m.commit()
 	}
 	return nil

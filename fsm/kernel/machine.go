@@ -179,7 +179,7 @@ func (m *Machine) commit() {
 	b := m.db.NewBatch()
 	m.Did = Work{}
 	t.flush(b)
-	if t.Result != nil { // Apply has not returned it yet
+	if t.Result != nil && !t.returned {
 		t.Result.Work.add(m.Did)
 	}
 	record.Must(b.Set(record.KeyState(), m.State.encode(), nil))

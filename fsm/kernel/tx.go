@@ -28,6 +28,7 @@ type Tx struct {
 	changes   map[string]*change
 	bytes     int       // of the values in changes, overwritten ones included
 	order     []*change // insertion order: the batch is the same on every replica that applies the same entries
+	returned  bool      // Apply has given Result away: others read it
 	began     uint64    // the index of the state before it
 	worth     int       // how many times behindChanges and behindBytes are worth a batch
 	room      []change  // for changes to come
