@@ -73,6 +73,7 @@ func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
 	m.setTimes(t, entry)
 	t.Index, t.pos, t.extra = e.Index, 0, 0
 	t.Retired, t.cost = 0, 0
+	t.returned = false
 	t.Result = &Result{Index: e.Index, Answers: make([]Answer, len(entry.Commands))}
 	m.Did = Work{}
 	t.expire()

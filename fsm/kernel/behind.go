@@ -121,6 +121,7 @@ func (m *Machine) endCall() {
 	case full:
 		m.Opts.OnFull()
 	}
+	m.tx.returned = true
 	m.publish()
 }
 
@@ -145,7 +146,6 @@ func (m *Machine) catchUp() (err error) {
 	defer func() { m.broken = err }()
 	defer record.Catch(&err)
 	if m.tx != nil {
-		m.tx.returned = true
 		m.commit()
 	}
 	return nil
