@@ -32,7 +32,7 @@ type Config struct {
 	Clock func() time.Time
 	// Time is the clock of a node that has others to ask. Default: one that knows Clock alone.
 	Time *Clock
-	// Depth is how many entries may be on their way at once. Default 2, limit 16. More gains at most
+	// Depth is how many entries may be on their way at once, beside one piece of loud work (pieces.go). Default 2, limit 16. More gains at most
 	// 6 % and multiplies the latency of a full pipeline (docs/decisions/0037-an-entry-on-its-way.md).
 	Depth int
 	// EntryCommands bounds the commands of an entry. Default 1,000, limit 10,000.

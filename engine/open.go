@@ -28,7 +28,7 @@ type Welcome struct {
 // same session ends with ErrStreamReplaced. The caller reads the stream by Ready and Take, and must
 // Detach it at the end.
 func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, error) {
-	s := &Stream{e: e, opening: h.Open.GetNamespace(), ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond}
+	s := &Stream{e: e, ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond}
 	for _, q := range h.Open.GetQueues() {
 		s.slots += int(q.GetSlots())
 	}
@@ -59,7 +59,7 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 
 func (e *Engine) open(ctx context.Context, cmd *fsmpb.OpenSession, s *Stream) error {
 	reply := make(callerReply, 1)
-	r, err := newRequest(s.opening, []*fsmpb.Command{{Kind: &fsmpb.Command_OpenSession{OpenSession: cmd}}}, reply)
+	r, err := newRequest(cmd.GetNamespace(), []*fsmpb.Command{{Kind: &fsmpb.Command_OpenSession{OpenSession: cmd}}}, reply)
 	if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, err error) {
 	}
 	s.prime(v.Index(), missing, tell)
 	if len(release) > 0 {
-		s.release(release)
+		s.e.enqueue(s.namespace(), release...)
 	}
 	return drop, nil
 }

@@ -90,18 +90,8 @@ func releaseCommand(session uint64, f fsm.Fence, t fsm.TaskRef) *fsmpb.Command {
 		ReleaseTask: &fsmpb.ReleaseTask{Session: session, Fence: f.Proto(), Task: t.Proto()}}}
 }
 
-// release hands attempts back on behalf of a worker that never got them.
-func (s *Stream) release(cmds []*fsmpb.Command) {
-	r, err := newRequest(s.namespace(), cmds, noReply{})
-	if err != nil {
-		s.e.cfg.Logger.Error("command not marshalled", "error", err)
-		return
-	}
-	s.e.inbox.pushAlways(urgent, r)
-}
-
 // Release hands an attempt back that cannot be given to the worker, for instance because its input
 // cannot be read. Nobody waits for the answer.
 func (s *Stream) Release(g fsm.Grant) {
-	s.release([]*fsmpb.Command{releaseCommand(g.Session, g.Fence, g.Task)})
+	s.e.enqueue(s.namespace(), releaseCommand(g.Session, g.Fence, g.Task))
 }

@@ -133,9 +133,9 @@ func closeCommand(id uint64, lost bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: id, Lost: lost}}}
 }
 
-// enqueue adds a command of the engine itself, without an answer to anybody.
-func (e *Engine) enqueue(namespace string, cmd *fsmpb.Command) {
-	r, err := newRequest(namespace, []*fsmpb.Command{cmd}, noReply{})
+// enqueue adds commands of the engine itself, without an answer to anybody.
+func (e *Engine) enqueue(namespace string, cmds ...*fsmpb.Command) {
+	r, err := newRequest(namespace, cmds, noReply{})
 	if err != nil {
 		e.cfg.Logger.Error("command not marshalled", "error", err)
 		return
@@ -149,11 +149,11 @@ func (e *Engine) opened(r *request) {
 	switch {
 	case a.Refusal != nil:
 	case r.gone.Load(): // nobody would read its grants: hand them back
-		e.enqueue(r.opens.opening, closeCommand(a.Session, false))
+		e.enqueue(r.namespace, closeCommand(a.Session, false))
 	default:
 		one, ok := e.sessions.byID[a.Session]
 		if !ok {
-			one = e.sessions.add(a.Session, r.opens.opening, r.opens.ttl, r.opens.slots, e.mono())
+			one = e.sessions.add(a.Session, r.namespace, r.opens.ttl, r.opens.slots, e.mono())
 		}
 		e.connect(one, r.opens)
 	}

@@ -20,7 +20,6 @@ type Stream struct {
 	e       *Engine
 	ready   chan struct{} // capacity 1
 	session atomic.Pointer[session]
-	opening string        // the namespace of the session to open
 	ttl     time.Duration // of the session to open
 	slots   int
 	dirty   bool // the loop's: something is new in this turn
