@@ -15,7 +15,8 @@ const (
 	Version1 = 1 // commit 9d9adf1; clusters of before have no version stored, and this one
 	Version2 = 2 // commit 053bf33
 	Version3 = 3
-	Version4 = 4
+	Version4 = 4 // commit 98b4efe
+	Version5 = 5
 )
 
 // VersionConnected is the version that SetConnected may be proposed from.
@@ -49,7 +50,7 @@ const VersionNamespaces = Version3
 const VersionByValue = Version2
 
 // Version is the newest that this program knows. A state or a log that is beyond it is refused with ErrFormat.
-const Version = Version4
+const Version = Version5
 
 // Since reports whether the cluster is at version v or later.
 func (t *Tx) Since(v uint32) bool { return t.M.State.version >= v }
