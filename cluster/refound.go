@@ -192,7 +192,7 @@ func (f Refound) member(dir string, term uint64, who identity) error {
 	return writeIdentity(vfs.Default, dir, who)
 }
 
-// machineRecord is the key of the state machine's own record, which has the cluster's id (docs/records.md).
+// machineRecord is the key of the state machine's own record, which has the cluster's id (docs/internals/records.md).
 var machineRecord = []byte("\x01state")
 
 // rename gives a closed state the id of a new cluster. No entry of a log can: an id is for ever. The nodes of one that asks for tokens are given

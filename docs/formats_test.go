@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-const recordsPage = "records.md"
+const recordsPage = "internals/records.md"
 
 func TestFormats_KeysAreThoseOfTheCode(t *testing.T) {
 	var want []string

@@ -14,7 +14,7 @@ var name = regexp.MustCompile("`([A-Za-z]+)`")
 // TestLifeOfAJob_FunctionsAreInTheFilesBesideThem reads each row of the page: a function that it names is in a
 // file that it links to. That the files exist is checked by TestLinks_TargetsExist.
 func TestLifeOfAJob_FunctionsAreInTheFilesBesideThem(t *testing.T) {
-	const page = "life-of-a-job.md"
+	const page = "internals/life-of-a-job.md"
 	all := slices.Concat(rows(t, page, "The life of a job"), rows(t, page, "Where it turns off"))
 	checked := 0
 	for _, row := range all {
@@ -23,7 +23,7 @@ func TestLifeOfAJob_FunctionsAreInTheFilesBesideThem(t *testing.T) {
 		for _, m := range link.FindAllStringSubmatch(strings.Join(row, " "), -1) {
 			linked = append(linked, m[1])
 			if path.Ext(m[1]) == ".go" {
-				code.WriteString(read(t, m[1]))
+				code.WriteString(read(t, path.Join(path.Dir(page), m[1])))
 			}
 		}
 		if len(linked) == 0 {

@@ -53,7 +53,7 @@ func TestLimits_ThePageHasThoseOfTheCode(t *testing.T) {
 		return numbers[dir]
 	}
 	named := map[string]bool{}
-	for _, line := range strings.Split(read(t, "limits.md"), "\n") {
+	for _, line := range strings.Split(read(t, "reference/limits.md"), "\n") {
 		cells := strings.Split(strings.Trim(line, "|"), "|")
 		if len(cells) != 4 || !strings.Contains(cells[3], "`") {
 			continue
@@ -70,7 +70,7 @@ func TestLimits_ThePageHasThoseOfTheCode(t *testing.T) {
 	for dir, list := range inner {
 		for name := range of(dir) {
 			if bound.MatchString(name) && !named[dir+"."+name] && !slices.Contains(strings.Fields(list), name) {
-				t.Errorf("%s.%s limits something: give it a row in docs/limits.md with its reason, or a place in inner", dir, name)
+				t.Errorf("%s.%s limits something: give it a row in docs/reference/limits.md with its reason, or a place in inner", dir, name)
 			}
 		}
 		for _, name := range strings.Fields(list) {

@@ -45,7 +45,7 @@ func TestMigrate_NamesExist(t *testing.T) {
 	has := func(pattern, name string) bool {
 		return regexp.MustCompile(`(?m)^` + pattern + name + `\b`).MatchString(surface)
 	}
-	for _, page := range append(migrations(t), "why.md") {
+	for _, page := range append(migrations(t), "internals/rationale.md") {
 		text := read(t, page)
 		for _, m := range inSDK.FindAllStringSubmatch(text, -1) {
 			if !has(`(func|type|const|var) `, m[1]) {

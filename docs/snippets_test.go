@@ -1,8 +1,9 @@
 package docs_test
 
 import (
-	"path/filepath"
+	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -22,13 +23,12 @@ func TestPages_CodeIsThatOfTheExamples(t *testing.T) {
 			code.WriteString(unindented(read(t, "../"+file)))
 		}
 	}
-	pages, err := filepath.Glob("*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	blocks := 0
-	for _, page := range pages {
-		text := read(t, page)
+	for _, page := range files(t, ".md") {
+		if !slices.Contains([]string{"docs", "docs/guides", "docs/reference", "docs/internals"}, path.Dir(page)) {
+			continue
+		}
+		text := read(t, "../"+page)
 		for _, m := range goBlock.FindAllStringSubmatch(text, -1) {
 			blocks++
 			if !strings.Contains(code.String(), unindented(m[1])) {

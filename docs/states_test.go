@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-const statePage = "state-machine.md"
+const statePage = "internals/state-machine.md"
 
 func stateName(s fsm.TaskState) string {
 	if s == 0 {

@@ -15,7 +15,7 @@ var pain = regexp.MustCompile(`(?m)^### (\d+)\. `)
 // TestWhy_EachPainHasItsScenario: what the page calls impossible is tried, and what is tried is on the page.
 func TestWhy_EachPainHasItsScenario(t *testing.T) {
 	tried := numbers(painRow, read(t, "../sdk/sdktest/pains_test.go"))
-	said := numbers(pain, read(t, "why.md"))
+	said := numbers(pain, read(t, "internals/rationale.md"))
 	if len(said) == 0 || !slices.Equal(said, tried) {
 		t.Errorf("the page has the pains %v, the scenarios are for %v", said, tried)
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	cliPage    = "../../docs/cli.md"
+	cliPage    = "../../docs/reference/cli.md"
 	errorsPage = "../../docs/errors.md"
 )
 

@@ -1,5 +1,5 @@
 // Command fanfold is a node of a Fanfold cluster, the tool that asks and steers one, and the
-// development cluster with its demo and benchmarks. One file per sub-command; docs/cli.md describes
+// development cluster with its demo and benchmarks. One file per sub-command; docs/reference/cli.md describes
 // them all, with the exit codes.
 package main
 

@@ -23,9 +23,13 @@ import (
 // A command is an indented line that begins with fanfold; behind two blanks, or a #, is what the page says of it. In a transcript it
 // begins with $, and what it prints follows. ID, BATCH, REDRIVE and DELIVERY stand for what was printed before.
 func TestPages(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
+	var pages []string
+	for _, section := range []string{".", "guides", "reference", "internals"} {
+		found, err := filepath.Glob(filepath.Join("../../docs", section, "*.md"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, found...)
 	}
 	dir, commands := t.TempDir(), 0
 	for _, page := range pages {

@@ -17,7 +17,7 @@ var callbackNames = [callbacks]string{"death", "complete", "success"}
 
 // batch is a group of jobs. Its members have a key each, with the state in which they ended; the counts
 // follow those keys, one step for a change of one key, so that no report that comes twice counts twice
-// (docs/why.md, 6).
+// (docs/internals/rationale.md, 6).
 //
 // Invariant: total, live and the counts are those of the member keys; due is not 0 exactly while the
 // batch has a timer.

@@ -1,6 +1,6 @@
 package kernel
 
-// The choice of the next task of a queue. docs/scheduling.md has the rule in words, and
+// The choice of the next task of a queue. docs/internals/scheduling.md has the rule in words, and
 // TestMatch_GrantsEqualTheNaiveModel has it as a program that is slow and obviously right.
 
 // pick is a task that can be granted.

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// naive is docs/scheduling.md as a program: it looks at every task for every grant, keeps the time of
+// naive is docs/internals/scheduling.md as a program: it looks at every task for every grant, keeps the time of
 // every attempt, and shares no code with the scheduler.
 type naive struct {
 	now      int64
@@ -444,7 +444,7 @@ func (d *duel) maybeFlush(t *rapid.T) {
 }
 
 // TestMatch_GrantsEqualTheNaiveModel is the proof that the trees, windows and parked lanes of the
-// scheduler decide what docs/scheduling.md says: every grant, in order, over random commands, jumps of time,
+// scheduler decide what docs/internals/scheduling.md says: every grant, in order, over random commands, jumps of time,
 // restarts and restores from snapshots.
 func TestMatch_GrantsEqualTheNaiveModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {

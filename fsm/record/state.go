@@ -68,7 +68,7 @@ type Move struct {
 }
 
 // Moves is the whole life of a task as data. setState refuses what is not here by a panic (a bug),
-// and docs/state-machine.md draws the same table; a test compares the two. From 0 means "made".
+// and docs/internals/state-machine.md draws the same table; a test compares the two. From 0 means "made".
 var Moves = []Move{
 	{0, "SubmitJob", TaskBlocked},
 	{0, "Expand", TaskPending},

@@ -16,7 +16,7 @@ import (
 //
 // The rivals' way, a lock in a store beside the queue with a time to live, fails both ways: a worker that
 // dies leaves the lock behind and new work is dropped silently, or the time is over before the work is
-// (docs/why.md, 12 and 23). The price of ours: one small key for a job that asks.
+// (docs/internals/rationale.md, 12 and 23). The price of ours: one small key for a job that asks.
 
 // mergedMax bounds the submissions that a debounced job remembers, to recognise their repetitions.
 const mergedMax = 32

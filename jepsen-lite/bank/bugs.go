@@ -15,7 +15,7 @@ import (
 // Bug is one planted bug and what has to catch it; bugs/<name>.txt is how it is planted.
 type Bug struct {
 	Name     string
-	Law      int    // of docs/laws.md, that it breaks
+	Law      int    // of docs/reference/guarantees.md, that it breaks
 	About    string // in one line
 	Workload string
 	Nemeses  []string

@@ -16,7 +16,7 @@ import (
 )
 
 // pains are what users of other task queues report again and again and what is impossible here: the
-// numbers, threads and laws are those of docs/why.md. Each row is a scenario through the SDK, on real
+// numbers, threads and laws are those of docs/internals/rationale.md. Each row is a scenario through the SDK, on real
 // nodes; a test of the pages demands a row for each number.
 var pains = []struct {
 	number int

@@ -27,7 +27,7 @@ func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 	proxy := t.TempDir()
 	serveModule(t, proxy)
 	run := reader(t, fileURL(proxy)+",", "GOMODCACHE="+t.TempDir(), "FANFOLD_ADDR="+node(t)) // the module stays in no cache
-	steps := block(t, "first-steps.md", "go mod init")
+	steps := block(t, "quickstart.md", "go mod init")
 	if len(steps) != 2 {
 		t.Fatalf("the page has the steps %q", steps)
 	}
@@ -38,7 +38,7 @@ func TestFirstSteps_AnEmptyFolderBecomesAProgram(t *testing.T) {
 		run(strings.Fields(step)...)
 	}
 	run("paste")
-	last := block(t, "first-steps.md", "$ go run")
+	last := block(t, "quickstart.md", "$ go run")
 	command, want := strings.TrimPrefix(last[0], "$ "), strings.Join(last[1:], "\n")+"\n"
 	if got := run(strings.Fields(command)...); got != want {
 		t.Errorf("%s printed %q, the page says %q", command, got, want)
@@ -55,9 +55,9 @@ func TestFirstSteps_AClone(t *testing.T) {
 		t.Fatal(err)
 	}
 	run := reader(t, "")
-	run(strings.Fields(block(t, "first-steps.md", "go mod init")[0])...)
+	run(strings.Fields(block(t, "quickstart.md", "go mod init")[0])...)
 	run("paste")
-	for _, step := range block(t, "first-steps.md", "go mod edit") {
+	for _, step := range block(t, "quickstart.md", "go mod edit") {
 		run(strings.Fields(strings.Replace(step, "/path/to/the/clone", clone, 1))...)
 	}
 	run("go", "list", "-deps", ".")
