@@ -50,6 +50,7 @@ var smoke = []Cell{
 	cell("submit", "upgrade-9d9adf1"),
 	cell("lease", "upgrade-053bf33"),
 	cell("map-reduce", "upgrade-5f62c72"),
+	cell("dag", "upgrade-98b4efe"),
 	secure(cell("restore", "rolling-restart")),
 	cell("lease", "clock-offset"),
 	cell("timers", "clock-jump"),

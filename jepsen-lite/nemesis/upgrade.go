@@ -15,7 +15,7 @@ import (
 )
 
 // older are the commits whose programs a cluster may be upgraded from: one of each earlier version (docs/formats.md).
-var older = []string{"9d9adf1", "053bf33", "5f62c72"}
+var older = []string{"9d9adf1", "053bf33", "5f62c72", "98b4efe"}
 
 func init() {
 	for _, commit := range older {
