@@ -22,6 +22,10 @@ import (
 // that they had. They are the logs of their own tests: every command, random histories among them. When this fails, the program does
 // something else with an old entry than the one before it, and replicas part during an upgrade: put the change behind Tx.Since.
 //
+// The archive of version 4 also has histories that end with a wrong result (a retry that keeps a
+// compensated item, for example): they must stay wrong at that version. A history is cut before the
+// first entry that its binary could not finish, or whose outcome depended on a cache.
+//
 // A file of the archive has entries one after another: index, term, length and data, then the length of the hash after it (0: none)
 // and the hash; numbers are varints.
 func TestVersion_OldLogsLeadToTheSameState(t *testing.T) {
