@@ -25,7 +25,7 @@ func TestStateMachine_TableIsFsmMoves(t *testing.T) {
 	for _, m := range fsm.Moves {
 		want = append(want, fmt.Sprintf("%s %s %s", stateName(m.From), m.On, m.To))
 	}
-	for _, row := range rows(t, statePage, "Moves of a task") {
+	for _, row := range rows(t, statePage, "Task transitions") {
 		got = append(got, strings.Join(row[:3], " "))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -68,7 +68,7 @@ func TestStateMachine_StatesAreThoseOfTheProgram(t *testing.T) {
 	for s := fsm.TaskBlocked; s.String() != ""; s++ {
 		want = append(want, fmt.Sprint(s, " ended: ", s.Ended()))
 	}
-	for _, row := range rows(t, statePage, "States of a task") {
+	for _, row := range rows(t, statePage, "Task states") {
 		got = append(got, fmt.Sprint(row[0], " ended: ", row[2] == "yes"))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -78,7 +78,7 @@ func TestStateMachine_StatesAreThoseOfTheProgram(t *testing.T) {
 
 func TestStateMachine_JobStatesExist(t *testing.T) {
 	named := map[string]bool{}
-	for _, row := range rows(t, statePage, "States of a job") {
+	for _, row := range rows(t, statePage, "Job states") {
 		for _, name := range []string{row[0], row[2]} {
 			if _, ok := fsm.ParseJobState(name); !ok && name != "(new)" {
 				t.Errorf("the page names job state %q, which does not exist", name)

@@ -111,21 +111,21 @@ func (w *Worker) tell(to io.Writer) {
 	family := func(name, kind, help string) {
 		_, _ = fmt.Fprintf(to, "# HELP fanfold_worker_%s %s\n# TYPE fanfold_worker_%[1]s %[3]s\n", name, help, kind)
 	}
-	family("connected", "gauge", "Whether the worker has a stream to the leader.")
+	family("connected", "gauge", "Whether the worker is connected to the leader.")
 	_, _ = fmt.Fprintf(to, "fanfold_worker_connected %d\n", connected)
-	family("slots", "gauge", "Tasks that the worker runs at once.")
+	family("slots", "gauge", "Maximum number of concurrent tasks.")
 	_, _ = fmt.Fprintf(to, "fanfold_worker_slots %d\n", slots)
-	family("running_attempts", "gauge", "Attempts that run now.")
+	family("running_attempts", "gauge", "Attempts in progress.")
 	for _, name := range names {
 		_, _ = fmt.Fprintf(to, "fanfold_worker_running_attempts{task=%q} %d\n", name, running[name])
 	}
-	family("attempts_total", "counter", "Attempts that have ended: succeeded, failed, discarded, snoozed, rate_limited, returned (handed back), lost (the cluster had given the task up).")
+	family("attempts_total", "counter", "Finished attempts by outcome: succeeded, failed, discarded, snoozed, rate_limited, returned (released) or lost (lease ended).")
 	for _, name := range names {
 		for o, n := range tasks[name].ended {
 			_, _ = fmt.Fprintf(to, "fanfold_worker_attempts_total{task=%q,outcome=%q} %d\n", name, outcomeNames[o], n)
 		}
 	}
-	family("attempt_seconds", "histogram", "How long functions took.")
+	family("attempt_seconds", "histogram", "Duration of attempts.")
 	for _, name := range names {
 		c, n := tasks[name], uint64(0)
 		for i, within := range c.within {

@@ -3,19 +3,19 @@ package metrics
 import "github.com/prometheus/client_golang/prometheus"
 
 var (
-	nodeInfo       = describe("node_info", "1, with what the node is.", "node", "cluster", "version")
-	nodeLeads      = describe("node_leads", "Whether this node leads.")
+	nodeInfo       = describe("node_info", "Always 1; the labels identify the node.", "node", "cluster", "version")
+	nodeLeads      = describe("node_leads", "Whether this node is the leader.")
 	nodeHasLeader  = describe("node_has_leader", "Whether this node knows a leader.")
-	nodeReady      = describe("node_ready", "Whether /readyz answers 200.")
-	nodeDiskFree   = describe("node_disk_free_bytes", "Bytes that are left on the disk of the node's data.")
-	nodeApplied    = describe("node_applied_index", "Last entry of the log that this node's state has.")
-	nodeCommitted  = describe("node_committed_index", "Last entry that this node knows to be committed.")
-	nodeBackedUp   = describe("node_backed_up_index", "Last entry that a backup which follows the log has told this node it has; 0 when none has.")
-	nodeBehind     = describe("node_behind_entries", "Entries that another node's state has and this one's has not.")
-	nodeLogBytes   = describe("node_log_bytes_total", "Bytes of the entries that this node has stored since it began.")
-	nodeClockAhead = describe("node_clock_ahead_seconds", "By how much this node's wall clock is ahead of the cluster's time.")
-	givesWay       = describe("namespace_gives_way", "1 for a namespace that the leader has slowed down for the sake of others within the last minute.", "namespace")
-	members        = describe("members", "Nodes of the cluster, by whether this node reaches them.", "reachable")
+	nodeReady      = describe("node_ready", "Whether /readyz returns 200.")
+	nodeDiskFree   = describe("node_disk_free_bytes", "Free space on the disk of the data directory.")
+	nodeApplied    = describe("node_applied_index", "Index of the last log entry that this node applied.")
+	nodeCommitted  = describe("node_committed_index", "Highest log index that this node knows is committed.")
+	nodeBackedUp   = describe("node_backed_up_index", "Last log index that a continuous backup confirmed to this node; 0 if none.")
+	nodeBehind     = describe("node_behind_entries", "Log entries by which this node lags the most advanced node.")
+	nodeLogBytes   = describe("node_log_bytes_total", "Bytes appended to the log since this node started.")
+	nodeClockAhead = describe("node_clock_ahead_seconds", "Offset of this node's wall clock from the cluster's time.")
+	givesWay       = describe("namespace_gives_way", "1 if the leader throttled the namespace as a noisy neighbor in the last minute.", "namespace")
+	members        = describe("members", "Cluster members, by whether this node can reach them.", "reachable")
 )
 
 // node tells what this node knows of itself and the others.

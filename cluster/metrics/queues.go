@@ -13,15 +13,15 @@ import (
 const queuesMax = 1000
 
 var (
-	queueCount   = describe("queues", "Queues of the cluster. Of more than 1,000 only the fullest have series of their own.")
-	queueWaiting = describe("queue_waiting_tasks", "Tasks that could run and wait for a slot.", "namespace", "queue")
-	queueRunning = describe("queue_running_tasks", "Tasks that workers have.", "namespace", "queue")
-	queueSlots   = describe("queue_slots", "Slots of the workers that serve the queue.", "namespace", "queue")
-	queueOldest  = describe("queue_oldest_wait_seconds", "For how long the first task in line has waited.", "namespace", "queue")
-	queueBegun   = describe("queue_begun_tasks_total", "Attempts that were given to workers since this node began.", "namespace", "queue")
-	queueFull    = describe("queue_budget_used_ratio", "Part of the queue's budget that is used: from 1 on it takes no jobs. 0 without a budget.", "namespace", "queue")
-	budgetFull   = describe("budget_used_ratio", "Part of the budget of the whole cluster that is used.")
-	queuePaused  = describe("queue_paused", "Whether the queue gives out no tasks.", "namespace", "queue")
+	queueCount   = describe("queues", "Number of queues. Only the 1,000 with the most tasks get their own series.")
+	queueWaiting = describe("queue_waiting_tasks", "Tasks that are ready to run and waiting for a slot (queue depth).", "namespace", "queue")
+	queueRunning = describe("queue_running_tasks", "Tasks leased to workers.", "namespace", "queue")
+	queueSlots   = describe("queue_slots", "Total slots of the workers that serve the queue.", "namespace", "queue")
+	queueOldest  = describe("queue_oldest_wait_seconds", "How long the task at the head of the queue has waited.", "namespace", "queue")
+	queueBegun   = describe("queue_begun_tasks_total", "Attempts dispatched to workers since this node started.", "namespace", "queue")
+	queueFull    = describe("queue_budget_used_ratio", "Fraction of the queue's quota in use; at 1, submissions are rejected. 0 without a quota.", "namespace", "queue")
+	budgetFull   = describe("budget_used_ratio", "Fraction of the cluster's quota in use.")
+	queuePaused  = describe("queue_paused", "Whether the queue is paused.", "namespace", "queue")
 )
 
 // queues tells what a script needs that starts and stops workers.

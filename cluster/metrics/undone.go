@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-var notUndone = describe("jobs_not_undone", "Failed jobs whose effects could not be undone: the jobs that were to do it are dead.")
+var notUndone = describe("jobs_not_undone", "Failed jobs whose compensation also failed.")
 
 // undoneEvery bounds what frequent scrapes cost: each count goes over the dead jobs.
 const undoneEvery = 15 * time.Second

@@ -1,5 +1,5 @@
-# Alert rules for Prometheus: rule_files: [fanfold-alerts.yml]. The page of each link says what to do.
-# A cluster is one job of the scrape configuration. Checked by: promtool test rules docs/deploy/fanfold-alerts_test.yml
+# Prometheus alert rules. Load them with rule_files: [fanfold-alerts.yml]. Each alert links to its runbook.
+# The rules treat each scrape job as one cluster. Test: promtool test rules docs/deploy/fanfold-alerts_test.yml
 groups:
   - name: fanfold
     rules:
@@ -8,42 +8,42 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: 'No node of {{ $labels.job }} knows a leader: nothing is accepted, and no task begins.'
+          summary: '{{ $labels.job }} has no leader: no jobs are accepted and no tasks start.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldnoleader
       - alert: FanfoldSilent
         expr: absent(fanfold_node_info)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'No node of Fanfold answers Prometheus.'
+          summary: 'Prometheus cannot scrape any Fanfold node.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldsilent
       - alert: FanfoldNodeMissing
         expr: max by (job) (fanfold_members{reachable="no"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} of the nodes of {{ $labels.job }} cannot be reached by another one.'
+          summary: '{{ $value }} node(s) of {{ $labels.job }} are unreachable from another node.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldnodemissing
       - alert: FanfoldNodeLags
         expr: min_over_time(fanfold_node_behind_entries[2m]) > 1000
         for: 3m
         labels: {severity: warning}
         annotations:
-          summary: 'The state of {{ $labels.instance }} is at least {{ $value }} entries behind.'
+          summary: '{{ $labels.instance }} lags at least {{ $value }} log entries behind.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldnodelags
       - alert: FanfoldNodeNotReady
         expr: fanfold_node_ready == 0 and fanfold_node_has_leader == 1
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $labels.instance }} knows a leader, and should not be asked all the same.'
+          summary: '{{ $labels.instance }} has a leader but is not ready to serve requests.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldnodenotready
       - alert: FanfoldDiskFills
         expr: fanfold_node_disk_free_bytes < 2 * 1024^3 or predict_linear(fanfold_node_disk_free_bytes[1h], 4 * 3600) < 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: 'The disk of {{ $labels.instance }} is nearly full, or will be within four hours.'
+          summary: 'The disk of {{ $labels.instance }} is nearly full, or will be full within four hours.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfolddiskfills
       - alert: FanfoldClockOff
         expr: abs(fanfold_node_clock_ahead_seconds) > 1
@@ -60,7 +60,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'Tasks wait in {{ $labels.queue }} for {{ $value | humanizeDuration }}, and no worker serves it.'
+          summary: 'Queue {{ $labels.queue }} has no workers, and tasks have waited for {{ $value | humanizeDuration }}.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldqueuewithoutworkers
       - alert: FanfoldBudgetUsed
         expr: |
@@ -69,37 +69,37 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: '{{ if $labels.queue }}Queue {{ $labels.queue }}{{ else }}The cluster{{ end }} has used {{ $value | humanizePercentage }} of its budget: at 100 % it takes no jobs.'
+          summary: '{{ if $labels.queue }}Queue {{ $labels.queue }}{{ else }}The cluster{{ end }} has used {{ $value | humanizePercentage }} of its quota. At 100%, submissions are rejected.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldbudgetused
       - alert: FanfoldTasksDie
         expr: max by (job) (increase(fanfold_tasks_dead_total[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: 'Tasks of {{ $labels.job }} have failed for good.'
+          summary: 'Tasks in {{ $labels.job }} failed permanently. Check the dead-letter queue.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldtasksdie
       - alert: FanfoldNotUndone
         expr: max by (job) (fanfold_jobs_not_undone) > 0
         labels: {severity: critical}
         annotations:
-          summary: 'What {{ $value }} failed jobs of {{ $labels.job }} had done, such as a charge, could not be undone.'
+          summary: 'Compensation failed for {{ $value }} job(s) in {{ $labels.job }}. Their side effects are still in place.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldnotundone
       - alert: FanfoldWorkersLost
         expr: max by (job) (increase(fanfold_workers_lost_total[10m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: 'Workers of {{ $labels.job }} vanish without a goodbye.'
+          summary: 'Workers of {{ $labels.job }} are crashing or losing their connection.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldworkerslost
       - alert: FanfoldTicksLost
         expr: max by (job) (increase(fanfold_schedule_ticks_missed_total[10m]) + increase(fanfold_schedule_ticks_refused_total[10m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: 'Schedules of {{ $labels.job }} had ticks that made no job.'
+          summary: 'Scheduled runs in {{ $labels.job }} were missed or rejected.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldtickslost
       - alert: FanfoldTicksSkipped
         expr: max by (job) (increase(fanfold_schedule_ticks_skipped_total[1h])) > 0
         labels: {severity: info}
         annotations:
-          summary: 'Schedules of {{ $labels.job }} are held back by jobs that have not ended.'
+          summary: 'Scheduled runs in {{ $labels.job }} were skipped because earlier runs had not finished.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldticksskipped
       - alert: FanfoldWebhooksFail
         expr: |
@@ -108,12 +108,12 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'No webhook of {{ $labels.job }} is delivered.'
+          summary: 'All webhook deliveries from {{ $labels.job }} are failing.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldwebhooksfail
       - alert: FanfoldBackupBehind
         expr: max by (job) (fanfold_node_applied_index offset 1m) > (max by (job) (max_over_time(fanfold_node_backed_up_index[1d])) > 0)
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: 'The backup of {{ $labels.job }} does not follow its log any more.'
+          summary: 'The continuous backup of {{ $labels.job }} has fallen behind.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldbackupbehind
