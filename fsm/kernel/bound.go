@@ -130,7 +130,7 @@ func (t *Tx) bind(j *Job) {
 		n.addBound(b)
 		j.bound = b.ID
 		t.M.Did.Visits += len(t.M.sessions)
-		for _, s := range t.M.sessions { // the order does not matter
+		for _, s := range t.M.sessions { // Order-independent: updates each session alone.
 			if s.Namespace == b.Namespace && s.Version == b.Name {
 				s.bound = b.ID
 			}
@@ -156,7 +156,7 @@ func (t *Tx) unbind(j *Job) {
 	n.bounds[b.ID] = nil
 	delete(n.boundIDs, [2]string{b.Namespace, b.Name})
 	t.M.Did.Visits += len(t.M.sessions)
-	for _, s := range t.M.sessions {
+	for _, s := range t.M.sessions { // Order-independent: updates each session alone.
 		if s.bound == b.ID {
 			s.bound = 0
 		}

@@ -155,7 +155,7 @@ func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
 
 func byTag(keys map[string]bool, tag byte) map[string]bool {
 	of := make(map[string]bool)
-	for k := range keys {
+	for k := range keys { // Order-independent: builds a set.
 		if k[0] == tag {
 			of[k] = true
 		}

@@ -83,8 +83,8 @@ func (t *Tx) CountHeld(l *Limit) {
 
 // CountHeld counts the leases that a new concurrency limit bounds.
 func (m *Machine) CountHeld(l *Limit) {
-	for _, s := range m.sessions {
-		for _, x := range s.leases {
+	for _, s := range m.sessions { // Order-independent: only counts.
+		for _, x := range s.leases { // Order-independent: only counts.
 			q, k := m.Names.Queues[x.Queue], m.Names.Kinds[x.Kind]
 			if slices.Contains(q.limits, l) || slices.Contains(k.limits, l) {
 				l.State(m.partName(x.Part)).Held++

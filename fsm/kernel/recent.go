@@ -31,7 +31,7 @@ func (r *recent) add(id record.JobID) {
 	}
 	r.ids[id] = struct{}{}
 	if len(r.ids) >= recentMax {
-		for known := range r.ids { // the greatest: no order is needed
+		for known := range r.ids { // Order-independent: finds the maximum.
 			if bytes.Compare(known[:], r.floor[:]) > 0 {
 				r.floor = known
 			}

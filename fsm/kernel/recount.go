@@ -28,7 +28,9 @@ func (t *Tx) recount() {
 			kinds(j.Plan.Graph, func(name, _ string) { names.kind(j.Namespace, name).live++ })
 		}
 	}
-	for _, j := range t.M.Jobs { // these may have changed since they were written
+	// Order-independent: only adds to counters. Cached jobs may have changed since they were
+	// written.
+	for _, j := range t.M.Jobs {
 		count(j)
 	}
 	t.Scan([]byte{record.TagJob}, func(k, b []byte) bool {

@@ -212,7 +212,9 @@ func (t *Tx) loosenStep(id record.JobID, step uint32) {
 // loosenAll does it for all that f chooses.
 func (t *Tx) loosenAll(f func(*stretch) bool) {
 	var all []*stretch
-	for _, of := range t.M.stretches { // in any order: each is by itself
+	// Order-independent: each range becomes its own leases and task records, at no cost to the
+	// budget.
+	for _, of := range t.M.stretches {
 		for _, x := range of {
 			if f(x) {
 				all = append(all, x)

@@ -44,7 +44,7 @@ func TellJob(t *Tx, c *fsmpb.TellJob) Answer {
 	if all == nil {
 		all = make(map[string]string)
 	}
-	for name, value := range c.Attributes {
+	for name, value := range c.Attributes { // Order-independent: merges one map into another.
 		if value == "" {
 			delete(all, name)
 		} else {

@@ -155,8 +155,8 @@ func (j *Job) begunAnew(i uint32, anew map[uint32]bool) bool {
 func (t *Tx) Loose(id record.JobID) bool {
 	t.loosenAll(func(x *stretch) bool { return x.ref.Job == id })
 	t.M.Did.Visits += len(t.M.sessions)
-	for _, s := range t.M.sessions { // the order does not matter
-		for _, l := range s.leases {
+	for _, s := range t.M.sessions { // Order-independent: tests whether any lease matches.
+		for _, l := range s.leases { // Order-independent: as above.
 			if l.Ref.Job == id {
 				return true
 			}

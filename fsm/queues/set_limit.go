@@ -102,7 +102,7 @@ func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) kernel.Answer {
 func (t Tx) dropLimit(l *kernel.Limit) {
 	t.M.RemoveLimit(l)
 	t.LimitChanged(l)
-	for _, s := range l.States {
+	for _, s := range l.States { // Order-independent: deletes from a sorted set.
 		t.M.Expiries.Delete(kernel.Expiry{At: s.Expires, Limit: l.ID, Name: s.Name})
 	}
 	t.Del(record.KeyLimit(l.ID))
@@ -114,7 +114,7 @@ func (t Tx) dropLimit(l *kernel.Limit) {
 func (t Tx) changeLimit(l *kernel.Limit, p *fsmpb.Limit) {
 	l.N, l.Burst, l.Period = p.N, p.Burst, p.PeriodMs
 	t.Set(record.KeyLimit(l.ID), l.Encode())
-	for _, s := range l.States {
+	for _, s := range l.States { // Order-independent: each limiter has its own key and expiry.
 		switch l.Kind {
 		case fsmpb.LimitKind_LIMIT_KIND_RATE:
 			t.BringForward(s)

@@ -28,7 +28,7 @@ func (f *JobFilter) Fits(attributes map[string]string) bool {
 	if f.Where == nil {
 		return true
 	}
-	for name, value := range *f.Where {
+	for name, value := range *f.Where { // Order-independent: all must match.
 		if attributes[name] != value {
 			return false
 		}

@@ -110,12 +110,12 @@ func (v View) waiting(j *kernel.Job, sp *kernel.StepPlan, ref record.TaskRef) *s
 }
 
 func (n limitNames) find(namespace, queueName, kindName string) (q *kernel.Queue, k *kernel.Kind) {
-	for _, x := range n.queues {
+	for _, x := range n.queues { // Order-independent: at most one matches.
 		if x.Namespace == namespace && x.Name == queueName {
 			q = x
 		}
 	}
-	for _, x := range n.kinds {
+	for _, x := range n.kinds { // Order-independent: at most one matches.
 		if x.Namespace == namespace && x.Name == kindName {
 			k = x
 		}
