@@ -4561,7 +4561,12 @@ func (x *PutChunk) GetData() []byte {
 
 // HashState makes every replica compute the hash of its state at this very index.
 type HashState struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// With max_bytes, only one key range is hashed, together with the machine's own record. The range
+	// starts at from and ends once max_bytes were read. From version 5 of the cluster: older binaries
+	// would hash the whole state.
+	From          []byte `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	MaxBytes      uint64 `protobuf:"varint,2,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4594,6 +4599,20 @@ func (x *HashState) ProtoReflect() protoreflect.Message {
 // Deprecated: Use HashState.ProtoReflect.Descriptor instead.
 func (*HashState) Descriptor() ([]byte, []int) {
 	return file_fsmpb_command_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *HashState) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *HashState) GetMaxBytes() uint64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
 }
 
 // InitCluster names the cluster, once: the first leader proposes it before anything else.
@@ -7213,8 +7232,10 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\bPutChunk\x12\x12\n" +
 	"\x04blob\x18\x01 \x01(\fR\x04blob\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\v\n" +
-	"\tHashState\"\x1d\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"<\n" +
+	"\tHashState\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\fR\x04from\x12\x1b\n" +
+	"\tmax_bytes\x18\x02 \x01(\x04R\bmaxBytes\"\x1d\n" +
 	"\vInitCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\")\n" +
 	"\rFinishUpgrade\x12\x18\n" +

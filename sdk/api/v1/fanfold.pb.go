@@ -4044,8 +4044,12 @@ type ClusterStatusResponse struct {
 	Advertised     string                 `protobuf:"bytes,27,opt,name=advertised,proto3" json:"advertised,omitempty"`                                // where others reach the answering node: its Raft address, a slash, its API address
 	Founders       string                 `protobuf:"bytes,28,opt,name=founders,proto3" json:"founders,omitempty"`                                    // of a node that has no data and waits for the others: the list of peers that it was started with
 	DiskFull       bool                   `protobuf:"varint,29,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`                   // the answering node has no room for new jobs; while most are so, the cluster takes none
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The answering node's comparisons of state hashes with the other voters, as log indexes; 0 = none.
+	VerifiedIndex uint64 `protobuf:"varint,40,opt,name=verified_index,json=verifiedIndex,proto3" json:"verified_index,omitempty"` // the latest at which it agreed with a majority
+	DivergedIndex uint64 `protobuf:"varint,41,opt,name=diverged_index,json=divergedIndex,proto3" json:"diverged_index,omitempty"` // where it differed from an agreeing majority: the node must be replaced
+	DisputedIndex uint64 `protobuf:"varint,42,opt,name=disputed_index,json=disputedIndex,proto3" json:"disputed_index,omitempty"` // where it differed from another voter, and no majority agreed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterStatusResponse) Reset() {
@@ -4244,6 +4248,27 @@ func (x *ClusterStatusResponse) GetDiskFull() bool {
 		return x.DiskFull
 	}
 	return false
+}
+
+func (x *ClusterStatusResponse) GetVerifiedIndex() uint64 {
+	if x != nil {
+		return x.VerifiedIndex
+	}
+	return 0
+}
+
+func (x *ClusterStatusResponse) GetDivergedIndex() uint64 {
+	if x != nil {
+		return x.DivergedIndex
+	}
+	return 0
+}
+
+func (x *ClusterStatusResponse) GetDisputedIndex() uint64 {
+	if x != nil {
+		return x.DisputedIndex
+	}
+	return 0
 }
 
 // Node is a member, as the answering node reaches it: applied_index is what it said a moment ago, 0 when it has not answered lately;
@@ -5607,7 +5632,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\",\n" +
 	"\x14ClusterStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xaa\x06\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x9f\a\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -5637,7 +5662,10 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"advertised\x18\x1b \x01(\tR\n" +
 	"advertised\x12\x1a\n" +
 	"\bfounders\x18\x1c \x01(\tR\bfounders\x12\x1b\n" +
-	"\tdisk_full\x18\x1d \x01(\bR\bdiskFull\"\xb0\x02\n" +
+	"\tdisk_full\x18\x1d \x01(\bR\bdiskFull\x12%\n" +
+	"\x0everified_index\x18( \x01(\x04R\rverifiedIndex\x12%\n" +
+	"\x0ediverged_index\x18) \x01(\x04R\rdivergedIndex\x12%\n" +
+	"\x0edisputed_index\x18* \x01(\x04R\rdisputedIndex\"\xb0\x02\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fraft_address\x18\x02 \x01(\tR\vraftAddress\x12\x1f\n" +
