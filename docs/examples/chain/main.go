@@ -31,7 +31,7 @@ var (
 	})
 )
 
-// LongestWord is the chain.
+// LongestWord runs three tasks in order, each on the result of the previous one.
 var LongestWord = sdk.NewWorkflow("longest-word", func(text sdk.Ref[string]) sdk.Ref[string] {
 	words := sdk.Then(text, Split)
 	word := sdk.Then(words, Longest)
@@ -53,7 +53,7 @@ func main() {
 	check(err)
 	fmt.Println(word)
 
-	stop() // the worker finishes what it has begun, and says goodbye
+	stop() // shut the worker down gracefully
 	working.Wait()
 }
 

@@ -25,14 +25,14 @@ var Words = data.MapReduce("words",
 		return n, nil
 	}).Combine(func(a, b int) int { return a + b })
 
-// WordFiles leaves the counts in a folder or bucket.
+// WordFiles writes the counts to a directory or bucket.
 var WordFiles = Words.Written(data.AsCSV)
 
 var topTen = sdk.NewTask("top-ten", func(ctx context.Context, counts data.Table[string, int]) ([]data.Row[string, int], error) {
 	return counts.Top(ctx, 10, cmp.Compare)
 })
 
-// TopWords has the ten most frequent words as its result.
+// TopWords returns the ten most frequent words.
 var TopWords = sdk.NewWorkflow("top-words", func(text sdk.Ref[data.Source[string]]) sdk.Ref[[]data.Row[string, int]] {
 	return sdk.Then(sdk.Then(text, Words), topTen)
 })

@@ -40,7 +40,7 @@ var (
 	})
 )
 
-// Describe is the diamond: Numbers, then Least beside Greatest, then Report.
+// Describe runs Numbers, then Least and Greatest in parallel, then Report.
 var Describe = sdk.NewWorkflow("describe", func(n sdk.Ref[int]) sdk.Ref[string] {
 	numbers := sdk.Then(n, Numbers)
 	least := sdk.Then(numbers, Least)
@@ -67,7 +67,7 @@ func main() {
 	check(err)
 	fmt.Println(text)
 
-	stop() // the worker finishes what it has begun, and says goodbye
+	stop() // shut the worker down gracefully
 	working.Wait()
 }
 

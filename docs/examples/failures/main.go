@@ -64,7 +64,7 @@ var Size = sdk.NewTask("failures.size", func(_ context.Context, path string) (in
 	return int(info.Size()), nil
 })
 
-// SizeOfAll looks at all files, and fails if one is missing. Retry then looks only for those again that were.
+// SizeOfAll checks every file and fails if any is missing. A retry checks only the missing ones.
 var SizeOfAll = sdk.NewWorkflow("size-of-all", func(paths sdk.Ref[[]string]) sdk.Ref[int] {
 	return sdk.Fold(sdk.Each(paths, Size, sdk.RunAll()), Sum)
 })

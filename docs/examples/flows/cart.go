@@ -38,7 +38,8 @@ var Put = sdk.NewTask("cart.put", func(_ context.Context, in sdk.Pair[Cart, sdk.
 	return Changing{Cart: cart, Open: true}, nil
 })
 
-// Shopping waits for the next change of a cart, and starts itself anew with each, until the cart is bought or nothing has come for a day.
+// Shopping applies one change per run and continues as new, until the customer checks out or the
+// cart has been idle for a day.
 var Shopping = sdk.NewWorkflow("shopping", func(cart sdk.Ref[Cart]) sdk.Ref[Cart] {
 	change := sdk.AwaitSignal(cart, Changed, sdk.Within(24*time.Hour))
 	put := sdk.Then(sdk.Zip(cart, change), Put)
@@ -47,7 +48,7 @@ var Shopping = sdk.NewWorkflow("shopping", func(cart sdk.Ref[Cart]) sdk.Ref[Cart
 	return next
 })
 
-// change changes the cart of a customer, and begins one if there is none.
+// change updates a customer's cart, starting its workflow if none is running.
 func change(ctx context.Context, client *sdk.Client, customer int, c Change) (*sdk.Job[Cart], error) {
 	return Shopping.Submit(ctx, client, Cart{Customer: customer},
 		sdk.Unique(sdk.UniqueConfig{Key: fmt.Sprint(customer)}), sdk.WithSignal(Changed, c))

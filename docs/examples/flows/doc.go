@@ -1,2 +1,3 @@
-// Package flows has workflows that wait, choose and undo.
+// Package flows holds the examples of the workflow guides: branching, races, sagas, child
+// workflows, signals and versioning.
 package flows

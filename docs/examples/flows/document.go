@@ -43,7 +43,7 @@ type Handled struct {
 	Greeting *string `json:"greeting"` // of senders that are known
 }
 
-// Document goes one of three ways by what the document is.
+// Document routes a document by its kind, and greets known senders.
 var Document = sdk.NewWorkflow("document", func(page sdk.Ref[Page]) sdk.Ref[Handled] {
 	class := sdk.Then(page, Classify)
 	kind := sdk.Pick(class, func(c *Class) *string { return &c.Kind })

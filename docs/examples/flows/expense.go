@@ -15,12 +15,12 @@ type Report struct {
 	Amount int    `json:"amount"`
 }
 
-// Decision is what the boss says.
+// Decision is the approver's answer.
 type Decision struct {
 	Yes bool `json:"yes"`
 }
 
-// Decided brings it.
+// Decided is the signal that carries the decision.
 var Decided = sdk.NewSignal[Decision]("expense.decided")
 
 // Ask, Remind, Pay and Decline write to people.
@@ -31,12 +31,12 @@ var (
 	Decline = sdk.NewTask("expense.decline", func(_ context.Context, r Report) (string, error) { return "declined", nil })
 )
 
-// AskAgain reminds the boss, and waits for two days more.
+// AskAgain sends a reminder and waits another two days.
 var AskAgain = sdk.NewWorkflow("expense.again", func(r sdk.Ref[Report]) sdk.Ref[sdk.Received[Decision]] {
 	return sdk.AwaitSignal(sdk.Then(r, Remind), Decided, sdk.Within(48*time.Hour))
 })
 
-// Expense waits for a decision, and reminds of it after a day. Silence is a no.
+// Expense waits for approval, with a reminder after a day. No answer declines the expense.
 var Expense = sdk.NewWorkflow("expense", func(r sdk.Ref[Report]) sdk.Ref[string] {
 	first := sdk.AwaitSignal(sdk.Then(r, Ask), Decided, sdk.Within(24*time.Hour))
 	late := sdk.Pick(first, func(a *sdk.Received[Decision]) *bool { return &a.TimedOut })
@@ -47,8 +47,13 @@ var Expense = sdk.NewWorkflow("expense", func(r sdk.Ref[Report]) sdk.Ref[string]
 
 func mail(ctx context.Context, client *sdk.Client, job string, r Report) (link string, err error) {
 	return Decided.Link(ctx, client, job, sdk.Link[Decision]{
-		For: "ann", Asks: fmt.Sprintf("%s has spent %d EUR. Do we pay that?", r.Who, r.Amount), Within: 72 * time.Hour,
-		Answers: []sdk.Answer[Decision]{{Label: "Approve", Value: Decision{Yes: true}}, {Label: "Reject", Value: Decision{}}},
+		For:    "ann",
+		Asks:   fmt.Sprintf("%s has spent %d EUR. Do we pay that?", r.Who, r.Amount),
+		Within: 72 * time.Hour,
+		Answers: []sdk.Answer[Decision]{
+			{Label: "Approve", Value: Decision{Yes: true}},
+			{Label: "Reject", Value: Decision{}},
+		},
 	})
 }
 

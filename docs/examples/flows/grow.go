@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Orders has each order done as a job of its own, five at a time.
+// Orders runs each order as a child job, five at a time.
 var Orders = sdk.NewWorkflow("orders", func(all sdk.Ref[[]Order]) sdk.Ref[[]string] {
 	return sdk.EachJob(all, Buy, sdk.MaxParallel(5))
 })
@@ -18,7 +18,7 @@ var (
 	Shout = sdk.NewTask("text.shout", func(_ context.Context, s string) (string, error) { return strings.ToUpper(s) + "!", nil })
 )
 
-// Edit reads a text, and says which steps it needs.
+// Edit inspects a text and returns the steps that it needs.
 var Edit = sdk.NewTask("text.edit", func(_ context.Context, text string) (sdk.Plan[string], error) {
 	return sdk.Build("edited", text, func(s sdk.Ref[string]) sdk.Ref[string] {
 		s = sdk.Then(s, Trim)
@@ -29,5 +29,5 @@ var Edit = sdk.NewTask("text.edit", func(_ context.Context, text string) (sdk.Pl
 	})
 })
 
-// Edited runs them.
+// Edited runs the steps that Edit planned.
 var Edited = sdk.NewWorkflow("text", func(text sdk.Ref[string]) sdk.Ref[string] { return sdk.Expand(text, Edit) })

@@ -24,7 +24,8 @@ var (
 	Carrier = func(_ context.Context, key string, o Order) (parcel string, err error) { return "parcel", nil }
 )
 
-// Charge takes the money, and GiveBack returns it. The bank knows the charge by its key, also when its answer was lost.
+// Charge takes the payment and GiveBack refunds it. The bank finds the charge by its idempotency
+// key, so the refund works even if the response to the charge was lost.
 var (
 	Charge = sdk.NewTask("order.charge", func(ctx context.Context, o Order) (string, error) {
 		return Bank(ctx, sdk.Key(ctx), o.Total)
@@ -53,7 +54,7 @@ var Ship = sdk.NewTask("order.ship", func(ctx context.Context, o Order) (string,
 	return parcel, nil
 })
 
-// Buy is all or nothing: if shipping fails, the items go back and then the money.
+// Buy is a saga: if shipping fails, it restocks the items and then refunds the payment.
 var Buy = sdk.NewWorkflow("order", func(o sdk.Ref[Order]) sdk.Ref[string] {
 	paid := sdk.Then(o, sdk.WithUndo(Charge, GiveBack))
 	items := sdk.Pick(o, func(o *Order) *[]string { return &o.Items })

@@ -19,10 +19,10 @@ type Place struct {
 	Left int    `json:"left"` // places to go
 }
 
-// Whereabouts is what a delivery shows to those who wait for it.
+// Whereabouts is a view of the parcel's current location.
 var Whereabouts = sdk.NewView[Place]("whereabouts")
 
-// Carry takes a parcel from place to place.
+// Carry delivers a parcel and publishes its location at each stop.
 var Carry = sdk.NewTask("parcel.carry", func(ctx context.Context, p Parcel) (string, error) {
 	if err := sdk.SetAttributes(ctx, map[string]string{"customer": p.Customer}); err != nil {
 		return "", err

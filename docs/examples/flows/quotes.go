@@ -44,12 +44,12 @@ var lowest = sdk.NewTask("quote.lowest", func(_ context.Context, all []Quote) (i
 // ask asks one of many suppliers.
 var ask = sdk.NewTask("quote.ask", func(ctx context.Context, name string) (Quote, error) { return Supplier(ctx, name, "M8") })
 
-// Survey asks all suppliers of a list, and goes on with the first three that answer.
+// Survey asks every supplier in a list and continues with the first three answers.
 var Survey = sdk.NewWorkflow("survey", func(names sdk.Ref[[]string]) sdk.Ref[int] {
 	return sdk.Then(sdk.Each(names, ask, sdk.Need(3)), lowest)
 })
 
-// Purchase asks three suppliers, and goes on with the first two that answer.
+// Purchase asks three suppliers and continues with the first two answers.
 var Purchase = sdk.NewWorkflow("purchase", func(part sdk.Ref[string]) sdk.Ref[string] {
 	quotes := sdk.SomeOf(2, []sdk.Ref[Quote]{
 		sdk.Then(part, inquire("bolt")), sdk.Then(part, inquire("nut")), sdk.Then(part, inquire("washer")),

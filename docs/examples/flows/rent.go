@@ -29,10 +29,11 @@ var Collect = sdk.NewTask("tenant.collect", func(ctx context.Context, t Tenant) 
 	return t, Debit(ctx, sdk.Key(ctx), t)
 })
 
-// Renting collects the rent each month, until the tenant leaves, and returns why he did.
+// Renting collects rent every month until the tenant moves out, and returns the reason.
 var Renting = sdk.NewWorkflow("renting", func(t sdk.Ref[Tenant]) sdk.Ref[string] {
 	paid := sdk.Then(t, Collect)
-	left := sdk.AwaitSignal(paid, MovedOut, sdk.Within(30*24*time.Hour), sdk.About(sdk.Pick(t, func(t *Tenant) *int { return &t.ID })))
+	id := sdk.Pick(t, func(t *Tenant) *int { return &t.ID })
+	left := sdk.AwaitSignal(paid, MovedOut, sdk.Within(30*24*time.Hour), sdk.About(id))
 	stays := sdk.Pick(left, func(r *sdk.Received[string]) *bool { return &r.TimedOut })
 	sdk.Again(t, stays, paid)
 	return sdk.Pick(left, func(r *sdk.Received[string]) *string { return &r.Value })

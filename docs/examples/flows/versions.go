@@ -29,7 +29,7 @@ func releases() (first, second release) {
 	return release{version: "v1", repair: repair(look("v1"), bill)}, release{version: "v2", repair: repair(look("v2"), debit), kept: []sdk.Registrable{bill}}
 }
 
-// serve runs the tasks of a release.
+// serve runs a worker that advertises the release's version.
 func (r release) serve(ctx context.Context, client *sdk.Client) error {
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{Version: r.version})
 	worker.Register(r.repair)
@@ -37,7 +37,7 @@ func (r release) serve(ctx context.Context, client *sdk.Client) error {
 	return worker.Run(ctx)
 }
 
-// submit begins a repair that only workers of the same release go on with.
+// submit starts a job that only workers of the same release may run.
 func (r release) submit(ctx context.Context, client *sdk.Client, thing string) (*sdk.Job[string], error) {
 	return r.repair.Submit(ctx, client, thing, sdk.OnVersion(r.version))
 }

@@ -23,7 +23,7 @@ func watchScans(ctx context.Context, client *sdk.Client, worker *sdk.Worker, pat
 	return inbox.Schedule(ctx, client, data.Files(pattern), sdk.Schedule{Name: "inbox", Every: 10 * time.Second})
 }
 
-// connect is for programs that hand on large values.
+// connect returns a client that offloads large values.
 func connect() (*sdk.Client, error) {
 	return sdk.NewClient(sdk.ClientConfig{Codec: &data.LargeValues{Keep: 90 * 24 * time.Hour}})
 }

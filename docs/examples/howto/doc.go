@@ -1,3 +1,3 @@
-// Package howto has the Go code that the pages of the manual show, a file for each page. A test of the pages compares them, and the
-// tests here run it.
+// Package howto holds the Go code that the guides show. A test in docs checks that the pages match
+// it, and the tests here run it.
 package howto

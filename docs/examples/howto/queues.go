@@ -13,7 +13,7 @@ type Mail struct {
 	To     string `json:"to"`
 }
 
-// Send's partition is the tenant of each input.
+// Send uses the tenant of each input as its fairness key.
 var Send = sdk.NewTask("mail.send", func(_ context.Context, m Mail) (string, error) { return m.To, nil },
 	sdk.Queue("mail"), sdk.PartitionBy("/tenant"))
 
@@ -22,11 +22,13 @@ func favour(ctx context.Context, client *sdk.Client, tenant string) error {
 }
 
 func tenAtOnceAMinute(ctx context.Context, client *sdk.Client) error {
-	return client.SetLimit(ctx, sdk.Limit{Scope: sdk.LimitTask, Name: "mail.send", Kind: sdk.LimitRate, N: 100, Period: time.Minute, Burst: 10})
+	return client.SetLimit(ctx, sdk.Limit{
+		Scope: sdk.LimitTask, Name: "mail.send", Kind: sdk.LimitRate, N: 100, Period: time.Minute, Burst: 10,
+	})
 }
 
 // Workers that share 16 slots between two queues.
 var (
-	shares = sdk.WorkerConfig{Queues: map[string]int{"urgent": 3, "bulk": 1}, Slots: 16}               // 3 : 1 while both have work
-	strict = sdk.WorkerConfig{Queues: map[string]int{"urgent": 2, "bulk": 1}, Slots: 16, Strict: true} // bulk only when urgent is empty
+	shares = sdk.WorkerConfig{Queues: map[string]int{"urgent": 3, "bulk": 1}, Slots: 16}
+	strict = sdk.WorkerConfig{Queues: map[string]int{"urgent": 2, "bulk": 1}, Slots: 16, Strict: true}
 )

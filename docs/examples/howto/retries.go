@@ -7,9 +7,21 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Charge is a task that may fail.
-var Charge = sdk.NewTask("charge", func(_ context.Context, order int) (string, error) { return "paid", nil })
+// Charge collects the payment for an order.
+var Charge = sdk.NewTask("charge", func(_ context.Context, order int) (string, error) {
+	return "paid", nil
+})
+
+func charge(ctx context.Context, client *sdk.Client, order int) (string, error) {
+	job, err := Charge.Submit(ctx, client, order)
+	if err != nil {
+		return "", err
+	}
+	return job.Await(ctx)
+}
 
 func chargeWithinAnHour(ctx context.Context, client *sdk.Client, order int) (*sdk.Job[string], error) {
-	return Charge.Submit(ctx, client, order, sdk.Retry(sdk.RetryPolicy{MaxAttempts: 3, Deadline: time.Hour}))
+	return Charge.Submit(ctx, client, order, sdk.Retry(sdk.RetryPolicy{
+		MaxAttempts: 3, First: time.Second, Factor: 2, Deadline: time.Hour,
+	}))
 }

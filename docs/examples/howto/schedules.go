@@ -10,7 +10,7 @@ import (
 // Request says who gets the daily report.
 type Request struct{ To string }
 
-// Daily reports for which tick it runs.
+// Daily reads the scheduled time of its run from the context.
 var Daily = sdk.NewTask("reports.daily", func(ctx context.Context, r Request) (string, error) {
 	return r.To + " " + sdk.Info(ctx).Tick.UTC().Format("2006-01-02 15:04"), nil
 })
@@ -21,19 +21,19 @@ func everyMorning(ctx context.Context, client *sdk.Client) error {
 	})
 }
 
-// Reminded sends a mail, and sends it again after three days.
+// Reminded sends a mail, and sends it again three days later.
 var Reminded = sdk.NewWorkflow("reminded", func(mail sdk.Ref[Mail]) sdk.Ref[string] {
 	sent := sdk.Then(mail, Send)
 	return sdk.Then(mail, Send, sdk.After(sent), sdk.Delay(72*time.Hour))
 })
 
-// Trip is booked. The traveler hears of it the day before.
+// Trip is a booking with the time at which to send a reminder.
 type Trip struct {
 	Mail   Mail      `json:"mail"`
 	Remind time.Time `json:"remind"`
 }
 
-// Booked reminds of a trip.
+// Booked sends the reminder at the time given in its input.
 var Booked = sdk.NewWorkflow("booked", func(trip sdk.Ref[Trip]) sdk.Ref[string] {
 	day := sdk.Pick(trip, func(t *Trip) *time.Time { return &t.Remind })
 	return sdk.Then(sdk.Pick(trip, func(t *Trip) *Mail { return &t.Mail }), Send, sdk.DelayUntil(day))

@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Backup copies files, and goes on where the last attempt was.
+// Backup copies files, resuming from its last checkpoint.
 var Backup = sdk.NewTask("backup", backup)
 
 func backup(ctx context.Context, files []string) (int, error) {

@@ -17,14 +17,12 @@ var (
 )
 
 func syncOnce(ctx context.Context, client *sdk.Client, customer int) (id string, err error) {
-	job, err := Sync.Submit(ctx, client, customer, sdk.Unique(sdk.UniqueConfig{Key: fmt.Sprintf("customer-%d", customer)}))
+	key := fmt.Sprintf("customer-%d", customer)
+	job, err := Sync.Submit(ctx, client, customer, sdk.Unique(sdk.UniqueConfig{Key: key}))
 	if err != nil {
 		return "", err
 	}
-	if job.Existing() {
-		return job.ID(), nil // another job has the key: this is its handle
-	}
-	return job.ID(), nil
+	return job.ID(), nil // the existing job's ID, if job.Existing()
 }
 
 func importRows(ctx context.Context, client *sdk.Client, rows []int) (*sdk.BatchStatus, error) {

@@ -12,7 +12,7 @@ type Payment struct {
 	Type string `json:"type"`
 }
 
-// Paid runs for each message.
+// Paid runs once for each webhook.
 var Paid = sdk.NewTask("orders.paid", func(ctx context.Context, e sdk.WebhookEvent[Payment]) (string, error) {
 	return e.Payload.Type, nil
 })
@@ -20,6 +20,6 @@ var Paid = sdk.NewTask("orders.paid", func(ctx context.Context, e sdk.WebhookEve
 func listen(ctx context.Context, client *sdk.Client, secret string) error {
 	return sdk.SetWebhookSource(ctx, client, sdk.WebhookSource{
 		Name: "payments", Scheme: sdk.WebhookStripe, Secrets: []string{secret}, Events: []string{"charge.succeeded"},
-		Options: []sdk.SubmitOption{sdk.Retain(72 * time.Hour)}, // of the jobs
+		Options: []sdk.SubmitOption{sdk.Retain(72 * time.Hour)}, // applied to each job
 	}, Paid)
 }

@@ -19,7 +19,7 @@ def slow(texts: list[str]) -> int:
     words = 0
     for i, text in enumerate(texts):
         current().progress(i, len(texts), text[:20])
-        current().sleep(0.01)  # ends with an exception when the job is canceled
+        current().sleep(0.01)  # raises Stopped if the job is canceled
         words += len(text.split())
     return words
 

@@ -23,7 +23,7 @@ var (
 		return total, nil
 	})
 	words = sdk.NewWorkflow("words", func(lines sdk.Ref[[]string]) sdk.Ref[int] {
-		return sdk.Fold(sdk.Each(lines, count), sum) // fan out; fold while the map still runs
+		return sdk.Fold(sdk.Each(lines, count), sum) // fan out, then fan in
 	})
 )
 
@@ -40,7 +40,7 @@ func main() {
 	total, err := job.Await(ctx)
 	check(err)
 	fmt.Println(total, "words") // 6 words
-	stop()                      // the worker finishes what it has begun, and says goodbye
+	stop()                      // shut the worker down gracefully
 	working.Wait()
 }
 
