@@ -43,3 +43,78 @@ func TestManual_PathsOfReleasesStillExist(t *testing.T) {
 		}
 	}
 }
+
+// maxGuideWords limits the pages that a user is expected to read, code included.
+const maxGuideWords = 35_000
+
+// guides returns the pages that the contents list under Getting started, Guides and Operations.
+func guides(t *testing.T) (pages []string) {
+	t.Helper()
+	contents := read(t, "README.md")
+	for _, heading := range []string{"Getting started", "Guides", "Operations"} {
+		_, text, ok := strings.Cut(contents, "\n## "+heading+"\n")
+		if !ok {
+			t.Fatalf("docs/README.md has no section %q", heading)
+		}
+		text, _, _ = strings.Cut(text, "\n## ")
+		for _, m := range link.FindAllStringSubmatch(text, -1) {
+			if !strings.HasPrefix(m[1], "reference/") {
+				pages = append(pages, m[1])
+			}
+		}
+	}
+	return pages
+}
+
+func TestManual_GuidesStayShort(t *testing.T) {
+	pages, words := guides(t), 0
+	for _, page := range pages {
+		words += len(strings.Fields(read(t, page)))
+	}
+	t.Logf("%d words in %d pages", words, len(pages))
+	if words >= maxGuideWords {
+		t.Errorf("the guides have %d words, the limit is %d: remove repetition, or move details "+
+			"to the reference or the internals", words, maxGuideWords)
+	}
+	for _, page := range files(t, ".md") {
+		page = strings.TrimPrefix(page, "docs/")
+		if strings.HasPrefix(page, "guides/") && !slices.Contains(pages, page) {
+			t.Errorf("docs/README.md does not list %s under Guides, so it is not counted", page)
+		}
+	}
+}
+
+// Readers search with the terms that they know from other systems. Each term must appear both in
+// the page that explains it and in that page's row of the contents.
+func TestManual_StandardTermsLeadToTheirPage(t *testing.T) {
+	contents := strings.Split(strings.ToLower(read(t, "README.md")), "\n")
+	for page, terms := range map[string][]string{
+		"guides/child-workflows.md": {"child workflow"},
+		"guides/queues.md":          {"backpressure", "retention"},
+		"guides/rate-limits.md":     {"rate limit", "tenant", "priorities"},
+		"guides/retries.md":         {"dead-letter", "backoff"},
+		"guides/sagas.md":           {"saga", "compensation"},
+		"guides/schedules.md":       {"cron"},
+		"guides/signals.md":         {"continue-as-new"},
+		"guides/tasks.md":           {"idempotency"},
+		"guides/workers.md":         {"graceful shutdown", "SIGTERM"},
+		"guides/workflows.md":       {"chain", "fan-out", "fan-in"},
+		"high-availability.md":      {"high availability", "failover"},
+		"namespaces.md":             {"quota"},
+		"security.md":               {"authentication", "mTLS", "RBAC", "SSO", "audit log"},
+		"upgrade.md":                {"rolling upgrade"},
+	} {
+		text := strings.ToLower(read(t, page))
+		for _, term := range terms {
+			lower := strings.ToLower(term)
+			if !strings.Contains(text, lower) {
+				t.Errorf("docs/%s does not mention %q", page, term)
+			}
+			if !slices.ContainsFunc(contents, func(row string) bool {
+				return strings.Contains(row, "]("+page+")") && strings.Contains(row, lower)
+			}) {
+				t.Errorf("the row of %s in docs/README.md does not mention %q", page, term)
+			}
+		}
+	}
+}

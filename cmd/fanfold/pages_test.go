@@ -54,6 +54,9 @@ func TestPages(t *testing.T) {
 		if archive != "" {
 			archive = "\n-- " + archive
 		}
+		for _, m := range savedJSON.FindAllStringSubmatch(string(text), -1) {
+			archive += "\n-- " + m[1] + " --\n" + m[2]
+		}
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(setup+"\n"+script+archive), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -69,6 +72,7 @@ var (
 	placeholder = regexp.MustCompile(`^(ID|BATCH|REDRIVE|DELIVERY)$`)
 	varies      = regexp.MustCompile(`leader\b|follower\b|whsec_\S+|\b[0-9A-HJKMNP-TV-Z]{26}\b|\d+(?:ms|s)?\b|\d+|\s{2,}`)
 	aside       = regexp.MustCompile(`\s{2,}.*$|\s#.*$`)
+	savedJSON   = regexp.MustCompile("(?s)`(\\w+\\.json)`:\n\n```json\n(.*?)```") // a file that the reader saves
 )
 
 // pageScript makes a script of the commands of a page, or of those in its transcripts alone.
