@@ -238,6 +238,7 @@ const (
 	VersionAudit      = kernel.VersionAudit
 	VersionNamespaces = kernel.VersionNamespaces
 	VersionByValue    = kernel.VersionByValue
+	VersionRangeHash  = kernel.VersionRangeHash
 	Version           = kernel.Version
 
 	RedriveRunning = dead.RedriveRunning

@@ -51,10 +51,10 @@ func (m *Machine) Apply(entries []LogEntry) (results []*Result, err error) {
 		}
 		results[i] = m.apply(e, entry)
 		m.doing.write()
-		if hash := asksHash(entry); hash || len(m.tx.ranges) > 0 {
+		if hash := hashRequest(entry); hash != nil || len(m.tx.ranges) > 0 {
 			m.commit()
-			if hash {
-				m.hash(e.Index)
+			if hash != nil {
+				m.hash(e.Index, hash)
 			}
 			m.begin()
 		}
@@ -104,15 +104,6 @@ func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
 	}
 	t.Result.Work = m.Did
 	return t.Result
-}
-
-func asksHash(e *fsmpb.Entry) bool {
-	for _, c := range e.Commands {
-		if _, ok := c.Kind.(*fsmpb.Command_HashState); ok {
-			return true
-		}
-	}
-	return false
 }
 
 func Refuse(code Code, format string, args ...any) *Refusal {

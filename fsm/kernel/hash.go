@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -29,6 +31,9 @@ type hashes struct {
 type hashed struct {
 	index uint64
 	snap  *pebble.Snapshot
+	// from and maxBytes select a key range; with maxBytes 0 the whole state is hashed.
+	from     []byte
+	maxBytes uint64
 }
 
 // add returns what is given up for the new one, and whether somebody has to begin.
@@ -54,12 +59,27 @@ func (q *hashes) next() (one hashed, more bool) {
 	return one, true
 }
 
+// hashRequest returns the entry's HashState command, or nil. An index has one hash, so a request for
+// the whole state takes precedence over one for a range.
+func hashRequest(e *fsmpb.Entry) (request *fsmpb.HashState) {
+	for _, c := range e.Commands {
+		if k, ok := c.Kind.(*fsmpb.Command_HashState); ok && (request == nil || k.HashState.GetMaxBytes() == 0) {
+			request = k.HashState
+		}
+	}
+	return request
+}
+
 // hash has the state hashed as it is at this very index. When the machine is closed before that is done, nobody is told a hash.
-func (m *Machine) hash(index uint64) {
-	if m.Opts.OnHash == nil || m.Readers.enter() != nil {
+func (m *Machine) hash(index uint64, c *fsmpb.HashState) {
+	wanted := m.Opts.OnHash != nil
+	if c.MaxBytes > 0 {
+		wanted = m.Opts.OnRangeHash != nil
+	}
+	if !wanted || m.Readers.enter() != nil {
 		return
 	}
-	over, begin := m.hashes.add(hashed{index, m.db.NewSnapshot()})
+	over, begin := m.hashes.add(hashed{index, m.db.NewSnapshot(), bytes.Clone(c.From), c.MaxBytes})
 	for _, one := range over {
 		m.hashOver(one, one.snap.Close())
 	}
@@ -70,12 +90,25 @@ func (m *Machine) hash(index uint64) {
 
 func (m *Machine) hashAll() {
 	for one, more := m.hashes.next(); more; one, more = m.hashes.next() {
-		h, err := hashOf(disk{one.snap, m.Readers})
-		if err = errors.Join(err, one.snap.Close()); err == nil {
-			m.Opts.OnHash(HashResult{Index: one.index, Hash: h})
-		}
-		m.hashOver(one, err)
+		err := m.hashAndReport(one)
+		m.hashOver(one, errors.Join(err, one.snap.Close()))
 	}
+}
+
+func (m *Machine) hashAndReport(one hashed) error {
+	d := disk{one.snap, m.Readers}
+	if one.maxBytes > 0 {
+		h, next, err := hashRange(d, one.from, one.maxBytes)
+		if err == nil {
+			m.Opts.OnRangeHash(HashResult{Index: one.index, Hash: h}, next)
+		}
+		return err
+	}
+	h, err := hashOf(d)
+	if err == nil {
+		m.Opts.OnHash(HashResult{Index: one.index, Hash: h})
+	}
+	return err
 }
 
 func (m *Machine) hashOver(one hashed, err error) {
@@ -106,6 +139,32 @@ func hashOf(d disk) (h string, err error) {
 		return true
 	})
 	return s.sum(), nil
+}
+
+// rangeKeyCost is added to the size of each key in a range, because small keys take more time to
+// read than their bytes suggest. Replicas must agree on it: a change needs a cluster version.
+const rangeKeyCost = 64
+
+// hashRange hashes the machine's record, and then the keys that start at from until maxBytes were
+// read. The record has the counters, which most divergences change, so every range includes it.
+// next is the first key after the range, or nil if there is none.
+func hashRange(d disk, from []byte, maxBytes uint64) (h string, next []byte, err error) {
+	defer record.Catch(&err)
+	s := newStateHash()
+	s.add(record.KeyState(), d.MustGet(record.KeyState()))
+	read := uint64(0)
+	d.Scan(from, nil, func(k, v []byte) bool {
+		switch {
+		case k[0] == record.TagConf: // not part of the state, so it must not move the range's end
+		case read >= maxBytes:
+			next = bytes.Clone(k)
+		default:
+			s.add(k, v)
+			read += uint64(len(k) + len(v) + rangeKeyCost)
+		}
+		return next == nil
+	})
+	return s.sum(), next, nil
 }
 
 type stateHash struct{ h hash.Hash }

@@ -38,6 +38,9 @@ type Options struct {
 	// OnHash is told the state hash that a HashState command asked for. It is called by Apply, from a
 	// goroutine of its own if Background runs it in one.
 	OnHash func(HashResult)
+	// OnRangeHash is OnHash for a command that asks for one key range. next is the key at which the
+	// following range starts, or nil after the last range.
+	OnRangeHash func(r HashResult, next []byte)
 	// OnFull is called by Apply when it has left enough in memory to be worth a call of Settle, by another goroutine. It must not wait.
 	// Default: Apply writes it before it returns.
 	OnFull func()

@@ -49,6 +49,9 @@ const VersionNamespaces = Version3
 // VersionByValue is the version that a submission may have Unique.by_value from.
 const VersionByValue = Version2
 
+// VersionRangeHash is the version from which HashState may ask for a key range.
+const VersionRangeHash = Version5
+
 // Version is the newest that this program knows. A state or a log that is beyond it is refused with ErrFormat.
 const Version = Version5
 
