@@ -15,7 +15,7 @@ var name = regexp.MustCompile("`([A-Za-z]+)`")
 // file that it links to. That the files exist is checked by TestLinks_TargetsExist.
 func TestLifeOfAJob_FunctionsAreInTheFilesBesideThem(t *testing.T) {
 	const page = "internals/life-of-a-job.md"
-	all := slices.Concat(rows(t, page, "The life of a job"), rows(t, page, "Where it turns off"))
+	all := slices.Concat(rows(t, page, "The life of a job"), rows(t, page, "Other paths"))
 	checked := 0
 	for _, row := range all {
 		var code strings.Builder

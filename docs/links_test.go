@@ -126,7 +126,7 @@ func TestReadme_IsShort(t *testing.T) {
 
 func TestContributing_NamesEveryFolder(t *testing.T) {
 	var named []string
-	for _, row := range rows(t, "CONTRIBUTING.md", "Folders") {
+	for _, row := range rows(t, "CONTRIBUTING.md", "Directories") {
 		named = append(named, path.Join("docs", link.FindStringSubmatch(row[0])[1]))
 	}
 	var there []string

@@ -3,7 +3,7 @@
 #
 #   docs/deploy/check.sh [unit] [compose] [kubernetes] [image]        all of them by default
 #
-# README.md says which programs each needs. PORT is the first of three on 127.0.0.1 that are free.
+# docs/internals/testing.md lists the programs that each needs. PORT is the first of three on 127.0.0.1 that are free.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

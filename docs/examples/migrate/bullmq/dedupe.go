@@ -9,7 +9,7 @@ import (
 
 // The modes of deduplication: { id: "walls", ... }.
 var (
-	simple     = sdk.Unique(sdk.UniqueConfig{Key: "walls"})      // no ttl: until the job has ended
+	simple     = sdk.Unique(sdk.UniqueConfig{Key: "walls"})      // no ttl: until the job finishes
 	throttle   = sdk.Throttle("walls", 5*time.Second)            // ttl: 5000
 	debounce   = sdk.Debounce("walls", 5*time.Second, time.Hour) // ttl: 5000, extend, replace, delay: 5000
 	keepLatest = sdk.KeepLatest("walls")                         // keepLastIfActive

@@ -36,5 +36,5 @@ func state(ctx context.Context, client *sdk.Client, id string) (string, error) {
 func work(ctx context.Context, client *sdk.Client) error {
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": 8, "mail": 2}})
 	worker.Register(ProcessOrder, Chain, Group, Chord, Chunks)
-	return worker.Run(ctx) // blocks; drains when ctx ends
+	return worker.Run(ctx) // blocks; shuts down gracefully when ctx is canceled
 }

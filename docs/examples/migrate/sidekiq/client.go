@@ -26,5 +26,5 @@ func performBulk(ctx context.Context, client *sdk.Client, all []Signup) ([]*sdk.
 func work(ctx context.Context, client *sdk.Client) error {
 	worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": 8, "low": 2}})
 	worker.Register(Welcome, Report)
-	return worker.Run(ctx) // blocks; drains for 25 s when ctx ends, then hands back what is left
+	return worker.Run(ctx) // blocks; shuts down gracefully when ctx is canceled
 }

@@ -21,9 +21,9 @@ var errBounced = errors.New("the address bounces")
 
 // Welcome sends a mail. Its retries go by the curve of Sidekiq, n^4 + 15 s, which is the default.
 var Welcome = sdk.NewTask("mail.welcome", func(ctx context.Context, s Signup) (string, error) {
-	id, err := send(s.Email, sdk.Key(ctx)) // the key: a second run does not mail twice
+	id, err := send(s.Email, sdk.Key(ctx)) // idempotency key: a retry sends no duplicate
 	if errors.Is(err, errBounced) {
-		return "", sdk.Permanent(err) // no other attempt would do better
+		return "", sdk.Permanent(err) // do not retry
 	}
 	return id, err
 })
