@@ -1,6 +1,7 @@
-# Three nodes on one machine, to try things out: docker compose -f docs/deploy/compose.yaml up
-# Programs get the addresses 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420. The nodes are on the machine's own network, as clients have to reach
-# whichever leads by the address that the others know; nobody else reaches them there.
+# A three-node cluster on one machine, for evaluation: docker compose -f docs/deploy/compose.yaml up
+#
+# Clients use 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420. The nodes use host networking because
+# clients must reach the leader at its advertised address. They listen only on loopback.
 name: fanfold
 x-node: &node
   build: {context: ../.., dockerfile: docs/deploy/Containerfile}

@@ -1,7 +1,10 @@
-# Three nodes on Kubernetes. Workers and programs get the addresses fanfold-0.fanfold:7400,fanfold-1.fanfold:7400,fanfold-2.fanfold:7400.
-# These names hold within the namespace. For callers in others, write .fanfold.NAMESPACE.svc for .fanfold in the arguments, too: they are sent to the leader by its name.
-# Build the image of the Containerfile, push it to your registry, and name it below.
-# Whoever reaches its ports owns the cluster: give the nodes certificates (docs/security.md), or let a NetworkPolicy say who does.
+# A three-node cluster on Kubernetes. Build the Containerfile, push the image, and set its name below.
+#
+# Clients and workers use fanfold-0.fanfold:7400,fanfold-1.fanfold:7400,fanfold-2.fanfold:7400.
+# For clients in other Kubernetes namespaces, also replace .fanfold with .fanfold.NAMESPACE.svc in
+# the arguments below, because nodes redirect clients to the leader by name.
+#
+# Anyone who can reach the ports has full access. Enable TLS (docs/security.md) or add a NetworkPolicy.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +12,7 @@ metadata:
   labels: {app: fanfold}
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # the nodes find each other before they are ready
+  publishNotReadyAddresses: true # nodes must resolve each other before they are ready
   selector: {app: fanfold}
   ports:
     - {name: api, port: 7400}
@@ -31,7 +34,7 @@ metadata:
 spec:
   serviceName: fanfold
   replicas: 3
-  podManagementPolicy: Parallel # one alone founds nothing
+  podManagementPolicy: Parallel # bootstrapping needs a majority of the pods
   selector:
     matchLabels: {app: fanfold}
   template:
@@ -65,12 +68,12 @@ spec:
             - {name: api, containerPort: 7400}
             - {name: raft, containerPort: 7401}
           securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-          startupProbe: # a node that has much to read again answers when it is done: it gets an hour
+          startupProbe: # allows an hour to replay a long log
             httpGet: {path: /livez, port: api}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 1800
-          livenessProbe: # stays green without a leader: a restart would make that longer
+          livenessProbe: # passes without a leader, because a restart would prolong the outage
             httpGet: {path: /livez, port: api}
             periodSeconds: 10
             timeoutSeconds: 5

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Makes what people install, of the commit that is checked out: an archive for each system, Debian packages, and their checksums.
+# Builds release archives, Debian packages and checksums from the current commit.
 #
-#   docs/deploy/release.sh [DIR]        DIR: where to, dist by default
+#   docs/deploy/release.sh [DIR]        DIR is the output directory (default: dist)
 #
 # The version is the commit's tag, as the binary itself says it. One commit gives the same bytes every time. PLATFORMS chooses systems.
 # Needs Go, tar, zip for Windows, and dpkg-deb for the packages.
@@ -30,10 +30,10 @@ package() { # ARCHITECTURE BINARY
 	install -D -m 644 /dev/stdin "$root/usr/lib/systemd/system/fanfold.service" < <(sed 's,/usr/local/bin/,/usr/bin/,' docs/deploy/fanfold.service)
 	install -D -m 644 /dev/stdin "$root/usr/share/bash-completion/completions/fanfold" < <("$work/fanfold" completion bash)
 	install -D -m 644 /dev/stdin "$root/etc/fanfold.env" <<-'END'
-		# What differs between the nodes of a cluster. Then: systemctl enable --now fanfold
+		# Settings for this node. After editing, run: systemctl enable --now fanfold
 		ID=n1
 		HOST=127.0.0.1
-		# The same on all nodes, as ID=RAFT/API,...: n1=10.0.0.1:7401/10.0.0.1:7400,n2=... Empty: a cluster of one.
+		# Identical on all nodes: n1=10.0.0.1:7401/10.0.0.1:7400,n2=... Leave empty for a single node.
 		PEERS=
 	END
 	install -D -m 644 /dev/stdin "$root/DEBIAN/conffiles" <<<"/etc/fanfold.env"
@@ -47,8 +47,8 @@ package() { # ARCHITECTURE BINARY
 		Priority: optional
 		Homepage: https://github.com/fanfold/fanfold
 		Description: durable workflow engine
-		 A node of a Fanfold cluster, and the command that asks and steers one. Jobs are
-		 functions and graphs of them; three nodes keep each on a majority of their disks.
+		 The Fanfold server and command-line client. Fanfold runs background tasks and
+		 workflows, and replicates them across a cluster with Raft.
 	END
 	find "$root" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +
 	dpkg-deb --root-owner-group -Z"${DEB_COMPRESSION:-xz}" --build "$root" "$out/fanfold_$(tr - '~' <<<"$version")_$1.deb" >&2
