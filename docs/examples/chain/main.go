@@ -1,5 +1,5 @@
-// Command chain runs three steps one after the other; the compiler checks that each takes what the one
-// before returns. Start `fanfold dev`, then `go run ./docs/examples/chain`.
+// Command chain runs three steps in order. The compiler checks that each accepts the result of the
+// previous one. Start `fanfold dev`, then `go run ./docs/examples/chain`.
 package main
 
 import (

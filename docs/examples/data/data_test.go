@@ -4,10 +4,13 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
@@ -39,6 +42,21 @@ func TestWords(t *testing.T) {
 	if text, err := files[0].Bytes(t.Context()); string(text) != "key,value\nbe,3\nis,1\nnot,1\nor,1\nthat,1\nto,3\n" {
 		t.Errorf("the file has %q, %v", text, err)
 	}
+}
+
+func TestPrintCounts(t *testing.T) {
+	dir := in(t, map[string]string{"a.txt": "to be or\nto be\n"})
+	synctest.Test(t, func(t *testing.T) {
+		cluster := sdktest.NewCluster(t, 1)
+		cluster.StartWorker(sdk.WorkerConfig{}, Words)
+		var out strings.Builder
+		if err := printCounts(t.Context(), cluster.Client(), dir, &out); err != nil {
+			t.Fatal(err)
+		}
+		if got := out.String(); got != "be 2\nor 1\nto 2\n" {
+			t.Errorf("printed %q", got)
+		}
+	})
 }
 
 func TestLines(t *testing.T) {

@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"iter"
 	"strings"
 
@@ -24,6 +26,25 @@ var Words = data.MapReduce("words",
 		}
 		return n, nil
 	}).Combine(func(a, b int) int { return a + b })
+
+// printCounts runs Words over a directory and prints the counts in key order.
+func printCounts(ctx context.Context, client *sdk.Client, dir string, out io.Writer) error {
+	job, err := Words.Submit(ctx, client, data.Lines(dir))
+	if err != nil {
+		return err
+	}
+	table, err := job.Await(ctx)
+	if err != nil {
+		return err
+	}
+	for row, err := range table.All(ctx) {
+		if err != nil {
+			return err
+		}
+		fmt.Fprintln(out, row.Key, row.Value)
+	}
+	return nil
+}
 
 // WordFiles writes the counts to a directory or bucket.
 var WordFiles = Words.Written(data.AsCSV)

@@ -8,30 +8,30 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Cart is what somebody wants to buy.
+// Cart is a customer's shopping cart.
 type Cart struct {
 	Customer int      `json:"customer"`
 	Items    []string `json:"items"`
 }
 
-// Change puts an item into a cart. Without one the customer buys what is there.
+// Change adds an item to a cart. An empty Item means checkout.
 type Change struct {
 	Item string `json:"item,omitempty"`
 }
 
-// Changed says that a cart has changed.
+// Changed is the signal that carries a Change.
 var Changed = sdk.NewSignal[Change]("cart.changed")
 
-// Changing is a cart after a change.
+// Changing is a cart after a change, and whether it is still open.
 type Changing struct {
 	Cart Cart `json:"cart"`
 	Open bool `json:"open"`
 }
 
-// Put makes a change.
+// Put applies a change to a cart.
 var Put = sdk.NewTask("cart.put", func(_ context.Context, in sdk.Pair[Cart, sdk.Received[Change]]) (Changing, error) {
 	cart, item := in.First, in.Second.Value.Item
-	if item == "" { // bought, or forgotten
+	if item == "" { // checkout, or the wait timed out
 		return Changing{Cart: cart}, nil
 	}
 	cart.Items = append(cart.Items, item)

@@ -7,19 +7,19 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Page is a document that has come in.
+// Page is an incoming document.
 type Page struct {
 	Name string `json:"name"`
 	Text string `json:"text"`
 }
 
-// Class is what a document is taken for.
+// Class is the result of classifying a document.
 type Class struct {
 	Kind  string `json:"kind"`
-	Known bool   `json:"known"` // its sender has written before
+	Known bool   `json:"known"` // the sender has written before
 }
 
-// Classify says what a document is.
+// Classify determines the kind of a document.
 var Classify = sdk.NewTask("document.classify", func(_ context.Context, p Page) (Class, error) {
 	for _, kind := range []string{"invoice", "contract"} {
 		if strings.Contains(strings.ToLower(p.Text), kind) {
@@ -29,7 +29,7 @@ var Classify = sdk.NewTask("document.classify", func(_ context.Context, p Page) 
 	return Class{Kind: "letter"}, nil
 })
 
-// Book, Sign, File and Greet are what becomes of it.
+// Book, Sign, File and Greet are the branches.
 var (
 	Book  = sdk.NewTask("document.book", func(_ context.Context, p Page) (string, error) { return "booked " + p.Name, nil })
 	Sign  = sdk.NewTask("document.sign", func(_ context.Context, p Page) (string, error) { return "signed " + p.Name, nil })
@@ -37,10 +37,10 @@ var (
 	Greet = sdk.NewTask("document.greet", func(_ context.Context, p Page) (string, error) { return "greeted the sender", nil })
 )
 
-// Handled is the end of a document.
+// Handled is the result of processing a document.
 type Handled struct {
 	Done     string  `json:"done"`
-	Greeting *string `json:"greeting"` // of senders that are known
+	Greeting *string `json:"greeting"` // nil for unknown senders
 }
 
 // Document routes a document by its kind, and greets known senders.

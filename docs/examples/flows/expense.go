@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Report is what somebody has spent.
+// Report is an expense report.
 type Report struct {
 	ID     int    `json:"id"`
 	Who    string `json:"who"`
@@ -23,7 +23,7 @@ type Decision struct {
 // Decided is the signal that carries the decision.
 var Decided = sdk.NewSignal[Decision]("expense.decided")
 
-// Ask, Remind, Pay and Decline write to people.
+// Ask, Remind, Pay and Decline stand in for the messages and the payment.
 var (
 	Ask     = sdk.NewTask("expense.ask", func(_ context.Context, r Report) (string, error) { return "asked about " + r.Who, nil })
 	Remind  = sdk.NewTask("expense.remind", func(_ context.Context, r Report) (string, error) { return "reminded of " + r.Who, nil })

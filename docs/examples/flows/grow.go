@@ -12,7 +12,7 @@ var Orders = sdk.NewWorkflow("orders", func(all sdk.Ref[[]Order]) sdk.Ref[[]stri
 	return sdk.EachJob(all, Buy, sdk.MaxParallel(5))
 })
 
-// Trim and Shout change a text.
+// Trim and Shout are the tasks that a plan may use.
 var (
 	Trim  = sdk.NewTask("text.trim", func(_ context.Context, s string) (string, error) { return strings.TrimSpace(s), nil })
 	Shout = sdk.NewTask("text.shout", func(_ context.Context, s string) (string, error) { return strings.ToUpper(s) + "!", nil })

@@ -7,14 +7,15 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Order is what somebody has bought.
+// Order is a customer's purchase.
 type Order struct {
 	ID    int      `json:"id"`
 	Total int      `json:"total"`
 	Items []string `json:"items"`
 }
 
-// Bank, Shelf and Carrier are systems outside. An effect has a key, so that one that is asked for twice is had once.
+// Bank, Refund, Shelf and Carrier stand in for external systems. Each takes an idempotency key, so
+// a repeated request has no further effect.
 var (
 	Bank = func(_ context.Context, key string, amount int) (charge string, err error) {
 		return "charge " + key, nil
@@ -35,7 +36,7 @@ var (
 	})
 )
 
-// Take takes an item from the shelf, and PutBack puts it there again.
+// Take reserves an item, and PutBack restocks it.
 var (
 	Take = sdk.NewTask("order.take", func(ctx context.Context, item string) (string, error) {
 		return item, Shelf(ctx, sdk.Key(ctx), item, true)
@@ -45,7 +46,7 @@ var (
 	})
 )
 
-// Ship hands the order to the carrier. An address that nobody knows is no reason to try again.
+// Ship hands the order to the carrier. A rejected shipment is not retried.
 var Ship = sdk.NewTask("order.ship", func(ctx context.Context, o Order) (string, error) {
 	parcel, err := Carrier(ctx, sdk.Key(ctx), o)
 	if err != nil {

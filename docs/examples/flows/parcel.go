@@ -7,13 +7,13 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Parcel is on its way to somebody.
+// Parcel is a shipment and its route.
 type Parcel struct {
 	Customer string   `json:"customer"`
 	Way      []string `json:"way"`
 }
 
-// Place is where a parcel is.
+// Place is a parcel's location.
 type Place struct {
 	City string `json:"city"`
 	Left int    `json:"left"` // places to go
@@ -36,7 +36,7 @@ var Carry = sdk.NewTask("parcel.carry", func(ctx context.Context, p Parcel) (str
 	return "delivered to " + p.Customer, nil
 })
 
-// parcelsOf says where the parcels of a customer are.
+// parcelsOf returns the locations of a customer's parcels.
 func parcelsOf(ctx context.Context, client *sdk.Client, customer string) (places []Place, err error) {
 	for job, err := range client.List(ctx, sdk.JobFilter{State: sdk.Running, Where: &sdk.Having{"customer": customer}}) {
 		if err != nil {

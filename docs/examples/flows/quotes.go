@@ -9,13 +9,13 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Quote is what a supplier wants for a part.
+// Quote is a supplier's price for a part.
 type Quote struct {
 	From  string `json:"from"`
 	Price int    `json:"price"`
 }
 
-// Supplier answers sooner or later, or never.
+// Supplier stands in for an external service, which may be slow or never answer.
 var Supplier = func(_ context.Context, name, part string) (Quote, error) {
 	return Quote{From: name, Price: len(name)}, nil
 }

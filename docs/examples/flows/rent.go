@@ -7,20 +7,20 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Tenant rents something.
+// Tenant is the state that each run passes to the next.
 type Tenant struct {
 	ID     int `json:"id"`
-	Price  int `json:"price"`  // a month
-	Months int `json:"months"` // that are over
+	Price  int `json:"price"`  // per month
+	Months int `json:"months"` // collected so far
 }
 
-// MovedOut says that a tenant has left, and why.
+// MovedOut is the signal that a tenant has left. Its value is the reason.
 var MovedOut = sdk.NewSignal[string]("tenant.left")
 
-// Debit takes money from a tenant.
+// Debit stands in for a payment provider.
 var Debit = func(_ context.Context, key string, t Tenant) error { return nil }
 
-// Collect begins a month. The first is free.
+// Collect charges one month's rent. The first month is free.
 var Collect = sdk.NewTask("tenant.collect", func(ctx context.Context, t Tenant) (Tenant, error) {
 	t.Months++
 	if t.Months == 1 {

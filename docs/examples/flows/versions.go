@@ -7,14 +7,14 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// release is a program of a repair shop as it was built one day: its tasks, and a workflow of them.
+// release is one build of a repair shop's application: its version, workflow and tasks.
 type release struct {
 	version string
 	repair  *sdk.Workflow[string, string]
-	kept    []sdk.Registrable // tasks of before that jobs may still need
+	kept    []sdk.Registrable // removed tasks that older jobs may still need
 }
 
-// The first release bills by hand, and the second has another step in its place. Both look at the thing first, each in its way.
+// The second release replaces the billing step with a debit, and changes how repair.look behaves.
 func releases() (first, second release) {
 	look := func(version string) *sdk.Task[string, string] {
 		return sdk.NewTask("repair.look", func(_ context.Context, thing string) (string, error) { return thing + ", seen by " + version, nil })

@@ -8,13 +8,13 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// Thumbnail reads a picture and says how large it is.
+// Thumbnail reads a picture and returns its size.
 var Thumbnail = sdk.NewTask("thumbnail", func(ctx context.Context, f data.File) (int, error) {
 	picture, err := f.Bytes(ctx)
 	return len(picture), err
 })
 
-// watchScans has a job of Thumbnail made for each new file.
+// watchScans submits a Thumbnail job for each new file.
 func watchScans(ctx context.Context, client *sdk.Client, worker *sdk.Worker, pattern string) error {
 	inbox := data.Watch("inbox", func(ctx context.Context, f data.File, once sdk.SubmitOption) (data.Started, error) {
 		return Thumbnail.Submit(ctx, client, f, once)

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Mail is for somebody, on behalf of a tenant.
+// Mail is a message sent on behalf of a tenant.
 type Mail struct {
 	Tenant string `json:"tenant"`
 	To     string `json:"to"`

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Sync, Row and Report are what the jobs do.
+// Sync, Row and Report are the tasks of the examples.
 var (
 	Sync   = sdk.NewTask("sync", func(_ context.Context, customer int) (string, error) { return "in sync", nil })
 	Row    = sdk.NewTask("row", func(_ context.Context, row int) (int, error) { return row, nil })
