@@ -98,6 +98,9 @@ type Config struct {
 	LogCacheEntries int
 	// StallTimeout ends the process when one write to the disk takes that long; 10 s.
 	StallTimeout time.Duration
+	// StateCheckInterval is the pause between two comparisons of the replicas' state hashes while
+	// this node leads; 1 minute, at least 1 second. Negative disables them, as does Calm by default.
+	StateCheckInterval time.Duration
 
 	// WebhookAllow are networks that webhooks may be delivered to although they are not public. Default none:
 	// this machine, private networks and the cloud's metadata service are out of reach.
@@ -140,6 +143,8 @@ type Config struct {
 
 	knows uint32                // the newest version of the cluster: fsm.Version, but in tests
 	zones func() zones.Database // zones.Newest, but in tests
+
+	stateCheckBytes uint64 // the constant of that name, except in tests
 }
 
 var nodeIDForm = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
@@ -158,6 +163,10 @@ func (c Config) withDefaults() (Config, error) {
 	c.LogCacheEntries = cmp.Or(c.LogCacheEntries, 64)
 	c.LogBytes = cmp.Or(c.LogBytes, 128<<20)
 	c.StallTimeout = cmp.Or(c.StallTimeout, 10*time.Second)
+	c.stateCheckBytes = cmp.Or(c.stateCheckBytes, stateCheckBytes)
+	if c.Calm == nil { // a test that sleeps for days of virtual time would run thousands of checks
+		c.StateCheckInterval = cmp.Or(c.StateCheckInterval, DefaultStateCheckInterval)
+	}
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	if c.FS == nil {
 		c.FS = vfs.Default
@@ -223,6 +232,9 @@ func (c *Config) problems() (all []error) {
 	}
 	if c.StallTimeout < 100*time.Millisecond {
 		problem("stall timeout %v: at least 100ms", c.StallTimeout)
+	}
+	if c.StateCheckInterval > 0 && c.StateCheckInterval < time.Second {
+		problem("state check interval %v: must be at least 1s", c.StateCheckInterval)
 	}
 	if c.LogBytes < 1<<20 {
 		problem("log of %d bytes: at least 1 MiB", c.LogBytes)

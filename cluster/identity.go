@@ -19,7 +19,10 @@ type identity struct {
 	Cluster string `json:"cluster,omitempty"` // hex, 128 bits; empty until the node has learnt it
 	Joining bool   `json:"joining,omitempty"` // it has asked to be taken in
 	Removed bool   `json:"removed,omitempty"` // it was removed from the cluster, for good
-	Sum     uint32 `json:"sum,omitempty"`     // a checksum of the others; 0 in files of before it was kept
+	// Diverged is the log index at which the state differed from the majority's (diverged.go). The
+	// checksum omits it, so that an older binary can still read the file.
+	Diverged uint64 `json:"diverged,omitempty"`
+	Sum      uint32 `json:"sum,omitempty"` // a checksum of the others; 0 in files of before it was kept
 }
 
 func (id identity) sum() uint32 {

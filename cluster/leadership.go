@@ -55,6 +55,7 @@ func (i *instance) beginTerm(ctx context.Context) (stop func()) {
 // engine; the next one begins after a barrier, and then the outcome is known.
 func (i *instance) runTerm(ctx context.Context) {
 	logger := i.node.logger
+	defer i.guardTerm(ctx)()
 	for ctx.Err() == nil && i.raft.State() == raft.Leader {
 		err := i.runEngine(ctx)
 		switch {

@@ -23,6 +23,8 @@ type neighbour struct {
 	before  int64  // how many entries more it had applied than this node
 	tight   bool   // its disk has no room for new jobs
 	newest  uint32 // the newest version of the cluster that its program knows; 1: it is older than versions
+	// diverged says that its state differs from the majority's.
+	diverged bool
 	// ahead is how far its wall clock is before this node's, up to half of the round trip wrong.
 	ahead, roundTrip time.Duration
 	at               time.Time // when it answered, with a monotonic reading
@@ -143,6 +145,7 @@ func (n *Node) ask(ctx context.Context, apiAddress string) (neighbour, error) {
 	one := neighbour{id: s.GetNodeId(), applied: s.GetAppliedIndex(), newest: max(1, s.GetNewestVersion()), tight: s.GetDiskFull(), at: time.Now()}
 	applied, _ := n.replica.machine().Applied()
 	one.before = int64(one.applied) - int64(applied)
+	one.diverged = s.GetDivergedIndex() != 0
 	one.roundTrip = one.at.Sub(asked)
 	one.time = toldBy(s, one.roundTrip)
 	if s.GetNowMs() != 0 {

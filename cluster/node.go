@@ -37,6 +37,7 @@ type Node struct {
 	http       *http.Client
 	secure     *secure // nil: without TLS
 	hashes     hashes
+	checks     *stateChecks
 	neighbours neighbours
 	progress   progress
 	tight      atomic.Bool                 // its disk has no room for new jobs
@@ -83,6 +84,7 @@ func Open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, logger: cfg.Logger.With("node", cfg.NodeID), membersChange: make(chan struct{}, 1), met: make(chan struct{}), full: make(chan struct{}, 1), partings: make(chan struct{}, 1), ended: make(chan struct{}), process: rand.Text()}
+	n.checks = newStateChecks()
 	n.stopped, n.stop = context.WithCancelCause(context.Background())
 	n.clock = engine.NewClock(engine.ClockConfig{Wall: cfg.Now, Others: n.otherClocks, Logger: n.logger})
 	n.watch = newWatchdog(cfg.StallTimeout, n.logger, n.fail)
@@ -172,7 +174,7 @@ func (n *Node) openState() error {
 	born := time.Now()
 	options := fsm.Options{
 		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
-		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.hashes.add, OnFull: n.unwritten,
+		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.unwritten,
 		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(born) }, Background: func(read func()) { go read() },
 	}
 	if n.replica, err = openReplica(dir, options, n.logger, n.watch, n.fail); err != nil {
@@ -208,6 +210,8 @@ func (n *Node) Run(ctx context.Context) error {
 	back.Go(func() error { return n.askNeighbours(background) })
 	back.Go(func() error { return n.becomeCurrent(background) })
 	back.Go(func() error { return n.warnOfSchedules(background) })
+	back.Go(func() error { return n.requestStateChecks(background) })
+	back.Go(func() error { return n.compareHashes(background) })
 	front, frontCtx := errgroup.WithContext(ctx)
 	front.Go(func() error { return n.replicate(frontCtx) }) // Raft, and with it the terms of leadership
 	front.Go(func() error { return n.join(frontCtx) })      // asks to be taken in, and looks after the node's place among the members

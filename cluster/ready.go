@@ -39,6 +39,9 @@ func (n *Node) lookAtProgress() {
 
 // Unready says why this node should not be asked, though it knows a leader; "": it may.
 func (n *Node) Unready() string {
+	if why := n.divergence(); why != "" {
+		return why
+	}
 	if n.progress.stands() {
 		return "the state does not follow the log any more"
 	}

@@ -25,6 +25,8 @@ func (n *Node) Status() Status {
 		ClusterVersion: n.replica.machine().Version(), NewestVersion: n.cfg.knows,
 		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(), BackedUpIndex: n.backedUp.Load(), GivingWay: n.givingWay(),
 	}
+	s.DivergedIndex = n.divergedAt()
+	s.VerifiedIndex, s.DisputedIndex = n.checks.results()
 	s.ClockMS = n.cfg.Now().UnixMilli()
 	if nowMS, wallMS, known := n.clock.Times(); known {
 		s.ElapsedMS, s.WallMS = nowMS, wallMS

@@ -30,6 +30,9 @@ func (n *Node) TransferLeadership(ctx context.Context, to string) error {
 	if len(heirs) == 0 {
 		return refusal(fsm.CodeConflict, "node %s is the only voter: there is nobody to hand leadership to", n.cfg.NodeID)
 	}
+	if heirs = slices.DeleteFunc(heirs, n.knownDiverged); len(heirs) == 0 {
+		return refusal(fsm.CodeConflict, "node %s remains the leader: a node whose state has diverged cannot lead, and `fanfold doctor` says how to replace it", n.cfg.NodeID)
+	}
 	able, ailments := n.examine(ctx, i, heirs)
 	if len(able) == 0 {
 		return refusal(fsm.CodeConflict, "node %s goes on leading: %s; mend that first, or name another node", n.cfg.NodeID, strings.Join(ailments, ", "))

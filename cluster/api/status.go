@@ -30,6 +30,11 @@ type Status struct {
 	DiskFull       bool     // this node has no room for new jobs
 	GivingWay      []string // namespaces that this node, as the leader, has slowed down lately
 	BackedUpIndex  uint64   // that a backup which follows the log has told this node it has; 0: none has
+
+	// Results of comparing state hashes with the voters, as log indexes; 0 = none.
+	VerifiedIndex uint64 // the latest at which this node agreed with a majority
+	DivergedIndex uint64 // where it differed from an agreeing majority
+	DisputedIndex uint64 // where it differed from another voter, and no majority agreed
 }
 
 // NodeStatus is a member, as the answering node sees it.

@@ -14,6 +14,9 @@ var (
 	nodeBehind     = describe("node_behind_entries", "Log entries by which this node lags the most advanced node.")
 	nodeLogBytes   = describe("node_log_bytes_total", "Bytes appended to the log since this node started.")
 	nodeClockAhead = describe("node_clock_ahead_seconds", "Offset of this node's wall clock from the cluster's time.")
+	nodeDiverged   = describe("node_state_diverged", "Whether this node's state differs from that of a majority of the voters.")
+	nodeDisputed   = describe("node_state_disputed", "Whether this node's state differs from another voter's while no majority agrees.")
+	nodeVerified   = describe("node_state_verified_index", "Last log index at which this node's state hash matched the majority's; 0 if none since it started.")
 	givesWay       = describe("namespace_gives_way", "1 if the leader throttled the namespace as a noisy neighbor in the last minute.", "namespace")
 	members        = describe("members", "Cluster members, by whether this node can reach them.", "reachable")
 )
@@ -22,7 +25,7 @@ var (
 type node struct{ Node }
 
 func (node) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBackedUp, nodeBehind, nodeLogBytes, nodeClockAhead, givesWay, members} {
+	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBackedUp, nodeBehind, nodeLogBytes, nodeClockAhead, nodeDiverged, nodeDisputed, nodeVerified, givesWay, members} {
 		to <- d
 	}
 }
@@ -39,6 +42,9 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	gauge(to, nodeApplied, float64(s.AppliedIndex))
 	gauge(to, nodeCommitted, float64(s.CommitIndex))
 	gauge(to, nodeBackedUp, float64(s.BackedUpIndex))
+	gauge(to, nodeDiverged, yes(s.DivergedIndex != 0))
+	gauge(to, nodeDisputed, yes(s.DisputedIndex != 0))
+	gauge(to, nodeVerified, float64(s.VerifiedIndex))
 	counter(to, nodeLogBytes, s.LogBytes)
 	for _, namespace := range s.GivingWay {
 		gauge(to, givesWay, 1, namespace)

@@ -85,6 +85,7 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 			found.Result, found.Next = doubtful, "callers are sent to this address when its node leads: see its --api-advertise, and the way from here to there"
 		}
 		all = append(all, found)
+		all = append(all, examineStateChecks(status)...)
 		if a.target.tls != "" && status != nil {
 			all = append(all, examineCertificateOf(ctx, a.target.tls, address))
 		}

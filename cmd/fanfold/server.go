@@ -48,6 +48,9 @@ What flags say can be in a file, too (--config), and in variables; fanfold confi
 				return err
 			}
 			config.Peers = founders
+			if config.StateCheckInterval == 0 {
+				config.StateCheckInterval = -1
+			}
 			for _, address := range remote.Addresses(join) {
 				config.Join = append(config.Join, strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://"), "/"))
 			}
@@ -91,6 +94,7 @@ What flags say can be in a file, too (--config), and in variables; fanfold confi
 	flags.StringVar(&join, "join", "", "API addresses of a cluster to join")
 	typed.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "leave it out for 20480", "log entries kept for followers that lag (default 20480)")
 	typed.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "leave it out for 8192", "log entries between two flushes of the state (default 8192)")
+	typed.SpanVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
 	flags.StringVar(&logStore, "log-store", "wal", "where a new node keeps its log: wal (files of its own), or bolt; one that has a log goes on with it")
 	typed.CountVar(flags, &config.CacheBytes, "cache", 0, "leave it out for the size that the store chooses", "bytes of block cache (default: chosen by the store)")
 	flags.StringSliceVar(&allow, "webhook-allow", nil, "networks that webhooks may be delivered to although they are not public")

@@ -38,6 +38,12 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has a leader but is not ready to serve requests.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldnodenotready
+      - alert: FanfoldStateMismatch
+        expr: fanfold_node_state_diverged == 1 or fanfold_node_state_disputed == 1
+        labels: {severity: critical}
+        annotations:
+          summary: 'The state of {{ $labels.instance }} differs from that of another node.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldstatemismatch
       - alert: FanfoldDiskFills
         expr: fanfold_node_disk_free_bytes < 2 * 1024^3 or predict_linear(fanfold_node_disk_free_bytes[1h], 4 * 3600) < 0
         for: 15m

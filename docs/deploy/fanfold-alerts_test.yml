@@ -191,3 +191,24 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldBackupBehind"}', value: 1}
+  - name: one node has diverged; in another cluster two nodes differ without a majority
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_node_state_diverged{job="f", instance="n1"}', values: 0x60}
+      - {series: 'fanfold_node_state_disputed{job="f", instance="n1"}', values: 0x60}
+      - {series: 'fanfold_node_state_diverged{job="f", instance="n2"}', values: 0x19 1x40}
+      - {series: 'fanfold_node_state_disputed{job="g", instance="n1"}', values: 0x39 1x20}
+      - {series: 'fanfold_node_state_disputed{job="g", instance="n2"}', values: 0x39 1x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="FanfoldStateMismatch"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="FanfoldStateMismatch"}', value: 3}
