@@ -43,3 +43,33 @@ func TestPages_CodeIsThatOfTheExamples(t *testing.T) {
 		t.Error("no page shows Go: the test has lost the pages")
 	}
 }
+
+// exportedName is a reference to the SDK in a page: a package or client, and a name in it.
+var exportedName = regexp.MustCompile(`\b(sdk|sdktest|data|[cC]lient)\.([A-Z]\w*)`)
+
+func TestGuides_NamesExistInTheSDK(t *testing.T) {
+	surface := map[string]string{}
+	for _, part := range strings.Split("\n"+read(t, "../sdk/testdata/surface.txt"), "\n# ")[1:] {
+		dir, declarations, _ := strings.Cut(part, "\n")
+		surface[dir] = declarations
+	}
+	checked := 0
+	for _, page := range guides(t) {
+		for _, m := range exportedName.FindAllStringSubmatch(fenced.ReplaceAllString(read(t, page), ""), -1) {
+			dir, kind := m[1], `(func|type|const|var) `
+			switch dir {
+			case "sdk":
+				dir = "."
+			case "client", "Client":
+				dir, kind = ".", `func \(c \*Client\) `
+			}
+			checked++
+			if !regexp.MustCompile(`(?m)^` + kind + m[2] + `\b`).MatchString(surface[dir]) {
+				t.Errorf("docs/%s names %s, which the SDK does not have", page, m[0])
+			}
+		}
+	}
+	if checked < 100 {
+		t.Errorf("only %d names were found: the test has lost the pages", checked)
+	}
+}
