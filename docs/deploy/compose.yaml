@@ -1,7 +1,8 @@
 # A three-node cluster on one machine, for evaluation: docker compose -f docs/deploy/compose.yaml up
 #
-# Clients use 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420. The nodes use host networking because
-# clients must reach the leader at its advertised address. They listen only on loopback.
+# Clients get the addresses 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420.
+# The nodes use host networking because clients must reach the leader at its advertised address.
+# They listen only on loopback.
 name: fanfold
 x-node: &node
   build: {context: ../.., dockerfile: docs/deploy/Containerfile}

@@ -1,6 +1,6 @@
 # A three-node cluster on Kubernetes. Build the Containerfile, push the image, and set its name below.
 #
-# Clients and workers use fanfold-0.fanfold:7400,fanfold-1.fanfold:7400,fanfold-2.fanfold:7400.
+# Clients get the addresses fanfold-0.fanfold:7400,fanfold-1.fanfold:7400,fanfold-2.fanfold:7400.
 # For clients in other Kubernetes namespaces, also replace .fanfold with .fanfold.NAMESPACE.svc in
 # the arguments below, because nodes redirect clients to the leader by name.
 #
