@@ -52,6 +52,9 @@ func (b *Builder) Jobs(name string, g *Graph, s Step) Expr {
 	return b.add(name, StepJobs, s)
 }
 
+// Compensate adds a step of the kind StepCompensate. Only the cluster can submit such a graph.
+func (b *Builder) Compensate(name string, s Step) Expr { return b.add(name, StepCompensate, s) }
+
 // Expand adds a step that runs the graph which is in its input.
 func (b *Builder) Expand(name string, s Step) Expr { return b.add(name, StepExpand, s) }
 

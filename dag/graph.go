@@ -24,6 +24,10 @@ type Graph struct {
 	dependents [][]StepID // per step, ascending, without repeats
 	races      []StepID   // per step, RaceOf; nil: there are none
 	index      map[string]StepID
+
+	compensable bool     // see Compensable
+	internal    bool     // see Internal
+	finally     []StepID // see FinallySteps
 }
 
 // StepID is a step's position in Graph.Steps.
@@ -50,6 +54,9 @@ const (
 	// StepSome goes on, without a worker, with the first of its values that are there, Need of them. Its result is {"values": [...], "of":
 	// [...]}: the values, in the order of Input.Any, and where they are there, from 0.
 	StepSome StepKind = "some"
+	// StepCompensate compensates the child jobs whose ids are its input, and waits for that. It
+	// appears only in the compensation jobs that the cluster creates.
+	StepCompensate StepKind = "compensate"
 )
 
 // Step is one vertex of the graph.
@@ -76,8 +83,13 @@ type Step struct {
 	// Graph is the workflow of a step that is a job, encoded.
 	Graph Raw `json:"graph,omitempty"`
 	// Undo is what undoes the step when its job has failed or was canceled.
-	Undo    *Undo   `json:"undo,omitempty"`
+	Undo *Undo `json:"undo,omitempty"`
+	// Finally makes a task run at the end of the job, whether the job succeeds, fails or is
+	// canceled. No step may depend on it. It needs cluster version 5.
+	Finally bool    `json:"finally,omitempty"`
 	Options Options `json:"options,omitzero"`
+
+	compensableChild bool // Graph is Compensable
 }
 
 // Waits reports whether the step waits for something other than a worker.

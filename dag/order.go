@@ -182,6 +182,7 @@ func (g *Graph) link() {
 		}
 	}
 	g.linkRaces()
+	g.linkCompensation()
 }
 
 // idHeap is a heap with the smallest id on top.

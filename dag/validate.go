@@ -26,6 +26,7 @@ func validate(g *Graph, p *problems, depth int) {
 		}
 		c.step(s)
 	}
+	validateFinally(g, index, p)
 	if g.Again != nil {
 		c := checker{problems: p, place: again, index: index}
 		c.again(g.Again)
@@ -67,6 +68,10 @@ func (c *checker) step(s *Step) {
 	}
 	switch s.Kind {
 	case StepTask, StepSignal, StepJob, StepExpand, StepSome:
+	case StepCompensate:
+		if c.depth > 0 {
+			c.addf("the kind %s is reserved for compensation jobs", s.Kind)
+		}
 	case StepMap, StepFold, StepJobs:
 		c.list(&s.Input, "a "+string(s.Kind))
 	default:
@@ -124,9 +129,12 @@ func (c *checker) job(s *Step) {
 		c.addf("is a job in a job, %d deep, and at most that is allowed: submit the inner ones from tasks", c.depth)
 		return
 	}
-	if _, err := decode(s.Graph, c.depth+1); err != nil {
+	child, err := decode(s.Graph, c.depth+1)
+	if err != nil {
 		c.addf("is a job whose graph is wrong: %v", err)
+		return
 	}
+	s.compensableChild = child.Compensable()
 }
 
 func (c *checker) conditions(s *Step) {

@@ -92,8 +92,26 @@ func (joined) JobEnded(t *kernel.Tx, j *kernel.Job) {
 	children.In(t).JobEnded(j) // the last: another job goes on by it
 }
 
+// JobSettled is called when a job has ended and its compensation has finished or is stuck.
+func (joined) JobSettled(t *kernel.Tx, j *kernel.Job) {
+}
+
+// RaceDecided is called when a race of a running job is over.
+func (joined) RaceDecided(t *kernel.Tx, j *kernel.Job) { undo.In(t).RaceDecided(j) }
+
+// LosersPending reports whether a job must wait for the losers of its races to be compensated.
+func (joined) LosersPending(t *kernel.Tx, j *kernel.Job) bool { return undo.In(t).LosersPending(j) }
+
+// StepCleared is called when a retry makes a step that waits start clean.
+func (joined) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
+}
+
 // StepWaits is called when a step begins to wait for something other than a worker.
 func (joined) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
+	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
+		undo.In(t).StepWaits(j, i)
+		return
+	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
 		children.In(t).StepWaits(j, i)
 		return
@@ -103,6 +121,9 @@ func (joined) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 
 // WaitOver is called when such a wait ends without it.
 func (joined) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
+	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
+		return // the compensation of the child jobs continues by itself
+	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
 		children.In(t).WaitOver(j, i)
 		return
@@ -159,6 +180,7 @@ func (joined) EndUndone(t *kernel.Tx, j *kernel.Job) {
 
 // JobPurged is called when an ended job is about to be removed, with all that it has.
 func (joined) JobPurged(t *kernel.Tx, j *kernel.Job) {
+	undo.In(t).JobPurged(j)
 	if j.Plan.Graph.Parental() {
 		children.In(t).JobPurged(j)
 	}

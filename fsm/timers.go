@@ -40,7 +40,7 @@ func (joined) Fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
 	case record.DutyMany:
 		children.In(t).FireMany(ref)
 	case record.DutyUndo:
-		undo.In(t).Fire(ref.Job)
+		undo.In(t).Fire(ref)
 	case record.DutyStart:
 		t.FireStart(ref.Job)
 	case record.DutyPurge:

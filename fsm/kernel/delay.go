@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -33,6 +34,14 @@ func (t *Tx) delay(j *Job, i uint32) bool {
 		return false
 	}
 	s, ref := &j.Steps[i], j.Ref(i)
+	if !byWall && t.Since(VersionRerun) {
+		// A delay starts once. After a retry the step waits for what is left of it.
+		due = cmp.Or(s.delayDue, due)
+		s.delayDue = due
+		if due <= t.Now {
+			return false
+		}
+	}
 	if s.State != record.TaskScheduled { // as all steps of a job are that had to wait for its start time
 		s.set(ref, record.TaskScheduled)
 	}
@@ -47,8 +56,13 @@ func (t *Tx) delay(j *Job, i uint32) bool {
 	return true
 }
 
-// delayAgain is delay for a step that begins with its job. A retry does not wait again for a time that was over, but for a date.
+// delayAgain is delay for a step that starts with its job. Below VersionRerun a retry waits only
+// for dates.
 func (t *Tx) delayAgain(j *Job, i uint32) bool {
+	if t.Since(VersionRerun) {
+		// A step that was skipped a moment ago may have started this one's delay already.
+		return j.delayed(i) && t.Get(j.delayKey(i)) != nil || t.delay(j, i)
+	}
 	return (t.anew(j) || j.Plan.Steps[i].Step.Until != nil) && t.delay(j, i)
 }
 
@@ -76,7 +90,22 @@ func (t *Tx) dropDelay(j *Job, i uint32) {
 	}
 }
 
-// FireStep begins a step whose time has come. Invariant: the timer exists only while the step waits.
+// FireStep starts a step whose delay is over.
+//
+// Below VersionRerun a retry could leave the timer of a step that had already started. Such a timer
+// does nothing. In an old log that holds only where the step could not be started again, which
+// stopped the node; the other cases have to keep their effect.
 func (t *Tx) FireStep(ref record.TaskRef) {
-	t.activate(t.Job(ref.Job), ref.Step)
+	j := t.Job(ref.Job)
+	if j == nil || int(ref.Step) >= len(j.Steps) {
+		return
+	}
+	state, waits := j.Steps[ref.Step].State, j.Plan.Steps[ref.Step].Step.Waits()
+	switch {
+	case t.Since(VersionRerun) && !j.delayed(ref.Step):
+	case !waits && !record.LegalMove(state, record.TaskPending):
+	case waits && j.State != record.JobPaused && state != record.TaskScheduled && state != record.TaskBlocked:
+	default:
+		t.activate(j, ref.Step)
+	}
 }

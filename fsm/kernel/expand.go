@@ -22,6 +22,7 @@ func (t *Tx) activateMap(j *Job, sp *StepPlan, ref record.TaskRef) {
 		return
 	}
 	g = t.newGroup(j, ref.Step, &Group{Total: total, Limit: total})
+	t.restoreTuning(j, ref.Step, g)
 	t.activateStreams(j, ref.Step)
 	if total == 0 {
 		t.stepDone(j, ref.Step)
@@ -46,7 +47,28 @@ func (t *Tx) activateStreams(j *Job, step uint32) {
 		if n++; n > streamsMax && t.Since(Version2) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
 			continue
 		}
+		if t.Since(VersionRerun) && !t.mayStream(j, step, uint32(d)) {
+			continue
+		}
 		t.activateFold(j, &j.Plan.Steps[d], j.Ref(uint32(d)))
+	}
+}
+
+// mayStream reports whether a fold can start together with its map. A fold without a group would
+// miss the items that a resumed map has already finished, so it waits for the whole map.
+func (t *Tx) mayStream(j *Job, mapStep, fold uint32) bool {
+	g := t.Group(j, mapStep)
+	return !j.needless(fold) && (t.Group(j, fold) != nil || g.Ok+g.Dead == 0)
+}
+
+// skipStreams skips the folds that were running over a map that was skipped: their remaining
+// inputs will never arrive.
+func (t *Tx) skipStreams(j *Job, step uint32) {
+	for _, d := range j.Plan.Graph.Dependents(dag.StepID(step)) {
+		s := j.Steps[d].State
+		if !j.State.Ended() && t.streams(j, uint32(d)) && (s == record.TaskPending || s == record.TaskStarted) {
+			t.callOffStep(j, uint32(d))
+		}
 	}
 }
 
@@ -110,8 +132,12 @@ func (t *Tx) resumeGroup(j *Job, sp *StepPlan, ref record.TaskRef, g *Group) {
 		t.pending(j, sp, int64(w))
 	}
 	if !sp.Opts.RunAll {
+		fatal := j.FailedAt
+		if t.Since(VersionRerun) {
+			fatal = t.fatalTask(j, ref.Step, g)
+		}
 		t.eachTask(j.ID, ref.Step, func(r record.TaskRef, tk *Task) {
-			if tk.State == record.TaskCanceled || tk.State == record.TaskExpired || r == j.FailedAt {
+			if tk.State == record.TaskCanceled || tk.State == record.TaskExpired || r == fatal {
 				tk.Attempts, tk.Crashes, tk.since = 0, 0, 0
 				g.Live++
 				t.runnable(j, r, tk)
@@ -245,7 +271,11 @@ func (t *Tx) childDone(j *Job, step uint32, child dag.Node) { t.childrenDone(j, 
 // childrenDone counts n children of one node of a fold, from the given one on; level 0 are the leaves.
 func (t *Tx) childrenDone(j *Job, step uint32, child dag.Node, n uint32) {
 	sp, g := &j.Plan.Steps[step], t.Group(j, step)
-	if g == nil || j.Steps[step].State.Ended() {
+	if g == nil {
+		return
+	}
+	if j.Steps[step].State.Ended() {
+		t.markStep(j, step, markMissedItems)
 		return
 	}
 	tree := g.Tree(&sp.Opts)

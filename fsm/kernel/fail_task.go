@@ -142,6 +142,9 @@ func (t *Tx) dead(j *Job, ref record.TaskRef, tk *Task, e *fsmpb.Error) {
 	if sp.Step.Kind == dag.StepFold || !sp.Opts.Settled && !sp.spares(g) {
 		g.Live--
 		g.dirty = true
+		if t.Since(VersionRerun) {
+			g.fatal = ref.Shard + 1
+		}
 		if !t.endLater(j, ref, record.TaskDead) {
 			t.fail(j, ref, nil)
 		}
@@ -193,6 +196,10 @@ func (t *Tx) discarded(j *Job, ref record.TaskRef, tk *Task, e *fsmpb.Error) {
 	j.Reason = Truncate("DISCARDED: "+e.Message, 1024)
 	if j.spares(ref.Step) {
 		j.Reason = ""
+		if !sp.Plain() {
+			t.callOffStep(j, ref.Step)
+			return
+		}
 		t.stepOver(j, ref.Step, record.TaskSkipped)
 		return
 	}

@@ -37,6 +37,17 @@ type features interface {
 	WaitOver(t *Tx, j *Job, i uint32)
 	// JobEnded is called when a job has reached a terminal state.
 	JobEnded(t *Tx, j *Job)
+	// JobSettled is called once for each end of a job: after JobEnded, or when the compensation
+	// that the end started has finished or is stuck.
+	JobSettled(t *Tx, j *Job)
+	// RaceDecided is called when a race of a running job that may need compensation is over.
+	RaceDecided(t *Tx, j *Job)
+	// LosersPending reports whether a job must wait for the losers of its races to be compensated.
+	// ResumeLater ends the wait.
+	LosersPending(t *Tx, j *Job) bool
+	// StepCleared is called when a retry makes a step that waits start clean, before its result is
+	// removed. The job is RUNNING, but is not yet in its queue's usage.
+	StepCleared(t *Tx, j *Job, i uint32)
 	// MayReopen decides whether RetryJob may make an ended job run again. It changes nothing.
 	MayReopen(t *Tx, j *Job) *Refusal
 	// EndUndone is called when an ended job is removed, or is about to run again; it still has the time of its end.

@@ -37,6 +37,13 @@ type Group struct {
 	again // of a map that runs all (run_all.go)
 	watch // of a map that has slow items copied
 	tuned // of a map that was changed since it began
+	stopped
+}
+
+// stopped says why a group ended early, from VersionRerun.
+type stopped struct {
+	fatal   uint64 // 1 + the shard whose death failed the step; 0: none did
+	skipped bool   // the job continued without the step
 }
 
 // watch is what is known of how long items take (copies.go).
@@ -61,7 +68,8 @@ func (g *Group) encode() []byte {
 	e.Uint(g.Seq)
 	e.Uint(g.Part)
 	e.Uint(g.Discarded)
-	changed := g.tuned != tuned{}
+	early := g.stopped != stopped{}
+	changed := early || g.tuned != tuned{}
 	later := changed || g.watch != watch{}
 	g.again.encode(&e, later)
 	if later {
@@ -71,6 +79,10 @@ func (g *Group) encode() []byte {
 	if changed {
 		e.Uint(uint64(g.parallel))
 		e.Uint(g.budget)
+	}
+	if early {
+		e.Uint(g.fatal)
+		e.Bool(g.skipped)
 	}
 	return e
 }
@@ -98,6 +110,9 @@ func DecodeGroup(b []byte) *Group {
 	}
 	if len(d.B) > 0 && !d.Bad {
 		g.parallel, g.budget = d.U32(), d.Uint()
+	}
+	if len(d.B) > 0 && !d.Bad {
+		g.fatal, g.skipped = d.Uint(), d.Bool()
 	}
 	d.End()
 	return g

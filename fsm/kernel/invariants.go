@@ -106,7 +106,8 @@ func (c *Checker) job(j *Job) {
 		}
 	}
 	left, moving := uint32(0), j.ByWall || j.NotBefore > m.State.NowMS
-	moving = m.features.CheckJob(c, j) || c.putOff[j.ID] || starts || moving || j.State == record.JobPaused
+	held := m.features.CheckJob(c, j)
+	moving = held || c.putOff[j.ID] || starts || moving || j.State == record.JobPaused
 	if has := m.Disk.Get(record.KeyData(j.ID, record.PartHalt)) != nil; has != j.halts || !has && j.State == record.JobPaused {
 		c.Bad("job %s is %s, has a halt: %v, and says %v", j.ID, j.State, has, j.halts)
 	}
@@ -140,7 +141,7 @@ func (c *Checker) job(j *Job) {
 	if left != j.Left && (!j.State.Ended() || j.State == record.JobSuccess) { // what has not run is SKIPPED when a job ends early
 		c.Bad("job %s has %d steps left and says %d", j.ID, left, j.Left)
 	}
-	if !j.State.Ended() && (!moving || left == 0 && !c.putOff[j.ID] && j.State != record.JobPaused) {
+	if !j.State.Ended() && (!moving || left == 0 && !held && !c.putOff[j.ID] && j.State != record.JobPaused) {
 		c.Bad("job %s is %s with nothing runnable, leased or due (law 7)", j.ID, j.State)
 	}
 }

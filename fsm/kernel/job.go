@@ -65,6 +65,7 @@ type Job struct {
 type Step struct {
 	Task
 	Waiting uint32 // dependencies that are not done
+	stepHistory
 }
 
 func (j *Job) Ref(step uint32) record.TaskRef { return record.TaskRef{Job: j.ID, Step: step} }
@@ -224,14 +225,14 @@ func decodeBlock(b []byte, steps []Step) {
 func encodeSteps(e *record.Encoder, steps []Step) {
 	for i := range steps {
 		steps[i].encode(e)
-		e.Uint(uint64(steps[i].Waiting))
+		steps[i].encodeWaiting(e)
 	}
 }
 
 func decodeSteps(d *record.Decoder, steps []Step) {
 	for i := range steps {
 		steps[i].decode(d)
-		steps[i].Waiting = d.U32()
+		steps[i].decodeWaiting(d)
 	}
 }
 

@@ -39,13 +39,17 @@ func (t *Tx) Start(j *Job) {
 			j.touch(uint32(i))
 		}
 	}
-	if j.Left == 0 && !(j.State.Ended() && t.Since(Version3)) { // its last step may have ended it; until version 3 such a job was counted twice
+	if due && t.windDown(j) && !(j.State.Ended() && t.Since(Version3)) { // its last step may have ended it; until version 3 such a job was counted twice
 		t.succeed(j)
 	}
 }
 
 // activate makes a step runnable: its dependencies are done, or it is a fold that streams.
 func (t *Tx) activate(j *Job, i uint32) {
+	if j.Plan.Graph.Races() && t.Since(VersionRerun) && j.needless(i) { // it lost while a pause held it back
+		t.stepOver(j, i, record.TaskSkipped)
+		return
+	}
 	t.stopBefore(j, i)
 	s, sp, ref := &j.Steps[i], &j.Plan.Steps[i], j.Ref(i)
 	s.Due = 0
@@ -55,8 +59,9 @@ func (t *Tx) activate(j *Job, i uint32) {
 		t.activateMap(j, sp, ref)
 	case dag.StepFold:
 		t.activateFold(j, sp, ref)
-	case dag.StepSignal, dag.StepJob, dag.StepJobs, dag.StepExpand:
+	case dag.StepSignal, dag.StepJob, dag.StepJobs, dag.StepExpand, dag.StepCompensate:
 		if !t.beginsLater(j, i) {
+			t.markStep(j, i, markBegan)
 			t.await(j, i)
 		}
 	case dag.StepSome:
@@ -153,6 +158,10 @@ func (t *Tx) stepOver(j *Job, i uint32, how record.TaskState) {
 		s.set(j.Ref(i), how)
 	}
 	j.touch(i)
+	skipped := how == record.TaskSkipped && t.Since(VersionRerun)
+	if skipped {
+		t.skipGroup(j, i, true)
+	}
 	t.Saw(j)
 	j.Left--
 	j.Dirty = true
@@ -167,6 +176,9 @@ func (t *Tx) stepOver(j *Job, i uint32, how record.TaskState) {
 	later := false
 	for _, d := range ready {
 		if s := &j.Steps[d]; j.State.Ended() || s.State != record.TaskBlocked { // a fold that streams runs already
+			continue
+		}
+		if j.Plan.Steps[d].Step.Finally { // windDown starts it
 			continue
 		}
 		if !j.decides(uint32(d)) || !later && !t.Spent() {
@@ -185,8 +197,11 @@ func (t *Tx) stepOver(j *Job, i uint32, how record.TaskState) {
 		t.Spend(stepCost)
 		t.activate(j, uint32(d))
 	}
+	if skipped {
+		t.skipStreams(j, i)
+	}
 	t.races(j, i)
-	if j.Left == 0 && !j.State.Ended() {
+	if t.windDown(j) && !j.State.Ended() {
 		t.succeed(j)
 	}
 }
@@ -194,6 +209,11 @@ func (t *Tx) stepOver(j *Job, i uint32, how record.TaskState) {
 // fail ends a job because one of its tasks is dead. e is an error that no attempt has, nil when the last
 // attempt says what was wrong.
 func (t *Tx) fail(j *Job, at record.TaskRef, e *fsmpb.Error) {
+	if j.Failed && j.FailedAt != at && t.Since(VersionRerun) {
+		// The job is about to end by an earlier failure (endLater), which a race must not forgive.
+		t.endAsFailed(j)
+		return
+	}
 	j.Failed, j.FailedAt = true, at
 	if e != nil {
 		t.stepError(at, e)
@@ -250,6 +270,9 @@ func (t *Tx) End(j *Job, s record.JobState) {
 	t.Saw(j)
 	t.Result.Finished = append(t.Result.Finished, j.finished())
 	t.M.features.JobEnded(t, j)
+	if !j.Plan.Graph.Compensable() || !Unsettled(t, j.ID) {
+		t.M.features.JobSettled(t, j)
+	}
 }
 
 // CancelLive takes every task of a job out of work: queued tasks leave their lanes, leases are

@@ -64,7 +64,7 @@ func (t *Tx) Purge(j *Job) {
 }
 
 func (t *Tx) small(j *Job) bool {
-	if len(j.Steps) > purgeSmall || j.Blobs > 0 || j.Logged || j.shows || j.alters || j.Plan.Graph.Undoable() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
+	if len(j.Steps) > purgeSmall || j.Blobs > 0 || j.Logged || j.shows || j.alters || j.Plan.Graph.Compensable() || j.Plan.Graph.Internal() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
 		return false
 	}
 	for i := range j.Plan.Steps {

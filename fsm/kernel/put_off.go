@@ -65,14 +65,19 @@ func (t *Tx) FireBegin(id record.JobID) {
 	case j == nil || j.State.Ended():
 		return
 	case j.Failed && j.Steps[j.FailedAt.Step].State == record.TaskCanceled: // discarded
-		t.CancelLive(j, causeFailed)
-		t.End(j, record.JobCanceled)
+		t.endAsFailed(j)
 		return
 	case j.Failed:
 		t.fail(j, j.FailedAt, nil)
 		return
+	case t.Since(VersionRerun) && j.Waits(&t.M.State): // the timer is from before a retry
+		return
 	case j.Left == 0:
-		if j.State != record.JobPaused {
+		switch {
+		case j.State == record.JobPaused || !t.windDown(j):
+		case j.Plan.Graph.Again == nil:
+			t.succeed(j)
+		default:
 			t.turn(j)
 		}
 		return
@@ -95,6 +100,19 @@ func (t *Tx) FireBegin(id record.JobID) {
 			t.activate(j, uint32(i))
 		}
 	}
+	if j.Left > 0 {
+		t.windDown(j) // for its finally steps
+	}
+}
+
+// endAsFailed ends a job whose end endLater has deferred.
+func (t *Tx) endAsFailed(j *Job) {
+	state := record.JobFailure
+	if j.Steps[j.FailedAt.Step].State == record.TaskCanceled { // discarded
+		state = record.JobCanceled
+	}
+	t.CancelLive(j, causeFailed)
+	t.End(j, state)
 }
 
 // putOffs notes the jobs of which something is left over.

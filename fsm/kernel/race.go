@@ -35,7 +35,7 @@ func (j *Job) some(i uint32) (there []int, open int) {
 func (t *Tx) ripe(j *Job, i uint32) bool {
 	s, step := &j.Steps[i], j.Plan.Steps[i].Step
 	if s.Waiting == 0 || step.Kind != dag.StepSome || s.State.Ended() {
-		return s.Waiting == 0
+		return s.Waiting == 0 && !step.Finally // windDown starts those
 	}
 	for c := range step.When {
 		if !step.When[c].Of.Ready(func(d dag.StepID) bool { return Done(j.Steps[d].State) }) {
@@ -113,26 +113,35 @@ func (t *Tx) races(j *Job, over uint32) {
 // callOff cancels what nobody needs now that a step of the kind some is over. What has not begun is skipped when its turn comes (needless).
 func (t *Tx) callOff(j *Job, race uint32) {
 	for i := range race {
-		s, ref := &j.Steps[i], j.Ref(i)
+		s := &j.Steps[i]
 		if j.State.Ended() {
 			return
 		}
 		if s.State.Ended() || s.State == record.TaskBlocked || !j.needless(i) {
 			continue
 		}
-		t.Spend(stepCost)
-		t.dropDelay(j, i)
-		if j.Plan.Steps[i].Plain() {
-			t.cancelTask(j, ref, &s.Task, causeNotNeeded)
-		} else {
-			if g := t.Group(j, i); g != nil {
-				t.cancelGroup(j, i, g, causeNotNeeded)
-			}
-			s.set(ref, record.TaskCanceled)
-			s.Due = 0
-		}
-		t.stepOver(j, i, record.TaskSkipped)
+		t.callOffStep(j, i)
 	}
+	if !j.State.Ended() && j.Plan.Graph.Compensable() {
+		t.M.features.RaceDecided(t, j)
+	}
+}
+
+// callOffStep cancels a step that has begun, or waits for its delay, and skips it.
+func (t *Tx) callOffStep(j *Job, i uint32) {
+	s, ref := &j.Steps[i], j.Ref(i)
+	t.Spend(stepCost)
+	t.dropDelay(j, i)
+	if j.Plan.Steps[i].Plain() {
+		t.cancelTask(j, ref, &s.Task, causeNotNeeded)
+	} else {
+		if g := t.Group(j, i); g != nil {
+			t.cancelGroup(j, i, g, causeNotNeeded)
+		}
+		s.set(ref, record.TaskCanceled)
+		s.Due = 0
+	}
+	t.stepOver(j, i, record.TaskSkipped)
 }
 
 // needless reports whether a step is for others alone that have had enough without it.

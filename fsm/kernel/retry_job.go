@@ -1,50 +1,70 @@
 package kernel
 
 import (
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RetryJob runs a failed or canceled job again from where it stopped: steps and shards that succeeded
-// are kept, the others start over with fresh attempts. Proposed for Client.Retry.
+// RetryJob runs a failed or canceled job again. dag.Graph.Rerun decides which steps are kept; the
+// others get fresh attempts. Proposed for Client.Retry.
 //
-// Items of a map that died within its tolerance stay dead: folds have counted them already.
-//
-// Refusals: NOT_FOUND, NOT_ENDED (it is running), CONFLICT (it has succeeded), TYPE_MISMATCH (its tasks
-// are in use with other types by now), EXISTS (another job has its unique key by now).
+// Refusals: NOT_FOUND, NOT_ENDED (it is running), CONFLICT (it has succeeded, is being compensated,
+// or is a child job that only its parent can retry), TYPE_MISMATCH (its tasks are now in use with
+// other types), EXISTS (another job now has its unique key).
 func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer {
 	j := t.Lookup(c.Job)
-	switch {
-	case j == nil:
+	if j == nil {
 		return UnknownJob(c.Job)
-	case !j.State.Ended():
-		return No(CodeNotEnded, "job %s is running: only a failed or canceled job can be retried; cancel it first", j.ID)
-	case j.State == record.JobSuccess:
-		return No(CodeConflict, "job %s has succeeded: submit a new job to run it again", j.ID)
 	}
-	if r := t.CheckKinds(j.Plan.Graph, j.Namespace); r != nil {
+	r := j.MayRetry()
+	if r == nil && t.Since(VersionRerun) {
+		r = t.mayRetryAlone(j)
+	}
+	if r == nil {
+		r = t.Reopen(j)
+	}
+	if r != nil {
 		return Answer{Refusal: r}
+	}
+	return Answer{Job: j.ID, State: j.State}
+}
+
+// MayRetry rejects the retry of a job that has not failed and was not canceled.
+func (j *Job) MayRetry() *Refusal {
+	switch {
+	case !j.State.Ended():
+		return Refuse(CodeNotEnded, "job %s is running: only a failed or canceled job can be retried; cancel it first", j.ID)
+	case j.State == record.JobSuccess:
+		return Refuse(CodeConflict, "job %s has succeeded: submit a new job to run it again", j.ID)
+	}
+	return nil
+}
+
+// Reopen runs an ended job again. A parent calls it for a child job, which may have succeeded if
+// the parent has compensated it since (Compensated).
+func (t *Tx) Reopen(j *Job) *Refusal {
+	if r := t.CheckKinds(j.Plan.Graph, j.Namespace); r != nil {
+		return r
 	}
 	if r := t.mayBind(j.Namespace, j.Opts.GetVersion()); r != nil {
-		return Answer{Refusal: r}
+		return r
 	}
 	if r := t.M.features.MayReopen(t, j); r != nil {
-		return Answer{Refusal: r}
+		return r
 	}
 	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
 	t.M.features.EndUndone(t, j)
 	j.State, j.FinishedMS, j.PurgeMS, j.Reason = record.JobRunning, 0, 0, ""
 	t.bind(j)
 	j.Round++
-	j.NotBefore, j.ByWall = 0, false
 	j.Dirty = true
-	j.Left = 0
-	t.M.Did.Steps += len(j.Steps)
-	t.SpendJob(j)
-	anew := make(map[uint32]bool)
-	for i := range j.Steps {
-		t.resetStep(j, uint32(i), anew)
+	if t.Since(VersionRerun) {
+		if t.MayStart(j) {
+			j.NotBefore = 0
+		}
+		t.rerun(j)
+	} else {
+		t.retryV4(j)
 	}
 	kinds(j.Plan.Graph, func(name, types string) {
 		k := t.M.Names.kind(j.Namespace, name)
@@ -52,37 +72,11 @@ func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer {
 		t.M.useTypes(k, types)
 		t.M.Names.touchKind(k)
 	})
-	if key := record.KeyAttempt(j.FailedAt, StepErrorNumber); j.Failed && t.Get(key) != nil {
-		t.Del(key)
-		j.FailedAt = record.TaskRef{} // the step has failed and no item of it: those that are dead stay so
-	}
 	t.Saw(j)
 	t.M.features.JobReopened(t, j)
 	t.Start(j)
-	if j.State != record.JobFailure { // else it has failed again at once: its input is no list
+	if !t.Since(VersionRerun) && j.State != record.JobFailure { // else it has failed again at once
 		j.Failed, j.FailedAt = false, record.TaskRef{}
 	}
-	return Answer{Job: j.ID, State: j.State}
-}
-
-// resetStep puts a step that did not succeed back to its beginning. anew has the steps before it of which nothing is kept.
-func (t *Tx) resetStep(j *Job, i uint32, anew map[uint32]bool) {
-	s := &j.Steps[i]
-	s.Waiting = 0
-	for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
-		if j.Steps[d].State != record.TaskSuccess {
-			s.Waiting++
-		}
-	}
-	j.touch(i)
-	if s.State == record.TaskSuccess {
-		return
-	}
-	j.Left++
-	if j.Plan.Graph.Undoable() && j.begunAnew(i, anew) {
-		anew[i] = true
-		t.clearStep(j, i)
-	}
-	s.set(j.Ref(i), record.TaskBlocked)
-	s.Attempts, s.Crashes, s.Seq, s.Due, s.since = 0, 0, 0, 0, 0
+	return nil
 }

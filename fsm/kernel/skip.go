@@ -21,24 +21,45 @@ func (t *Tx) skip(j *Job, i uint32) bool {
 		t.fail(j, j.Ref(i), tooFew(s, 0))
 		return true
 	}
-	for c := 0; c < len(s.When) && !over; c++ {
-		if s.When[c].Of.Lacks(skipped) {
-			over = true
-			break
-		}
-		t.flushGroups(j)
-		t.Spend(KeyCost)
-		holds, err := s.When[c].Holds(j.source(t.M, t))
+	if !over && len(s.When) > 0 {
+		taken, err := t.decide(j, i)
 		if err != nil {
 			t.fail(j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadCondition", Message: "step " + s.Name + " has a condition: " + err.Error()})
 			return true
 		}
-		over = !holds
+		over = !taken
 	}
 	if over {
 		t.stepOver(j, i, record.TaskSkipped)
 	}
 	return over
+}
+
+// decide evaluates the conditions of a step. The decision is remembered, so that a changed input
+// cannot make a retry take the other branch as well.
+func (t *Tx) decide(j *Job, i uint32) (taken bool, err error) {
+	when := j.Plan.Steps[i].Step.When
+	taken, decided := j.Steps[i].Decided()
+	for c := range when {
+		if when[c].Of.Lacks(func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }) {
+			return false, nil
+		}
+		if decided {
+			continue
+		}
+		t.flushGroups(j)
+		t.Spend(KeyCost)
+		if holds, err := when[c].Holds(j.source(t.M, t)); err != nil {
+			return false, err
+		} else if !holds {
+			t.markStep(j, i, markNotTaken)
+			return false, nil
+		}
+	}
+	if !decided && len(when) > 0 {
+		t.markStep(j, i, markTaken)
+	}
+	return taken || !decided, nil
 }
 
 // decides reports whether a step has a condition, or a date, to be read. That costs, so it may be left to the next entry (goOnLater).
@@ -47,8 +68,11 @@ func (j *Job) decides(i uint32) bool {
 	return len(s.When) > 0 || s.Until != nil
 }
 
-// Done reports whether a step of a job that runs holds nothing up any more.
-func Done(s record.TaskState) bool { return s == record.TaskSuccess || s == record.TaskSkipped }
+// Done reports whether a step of a job that runs holds nothing up any more. In such a job
+// only the loser of a race can be UNDONE.
+func Done(s record.TaskState) bool {
+	return s == record.TaskSuccess || s == record.TaskSkipped || s == record.TaskUndone
+}
 
 // WhySkipped says why a step was passed over; "" if its job ended before it could begin.
 func (v *View) WhySkipped(j *Job, i uint32) string {

@@ -54,7 +54,8 @@ func (s source) Skipped(d dag.StepID) bool {
 	if s.graph.Step(d).Single() {
 		return s.ResultOf(s.r, record.TaskRef{Job: s.id, Step: uint32(d)}) == nil
 	}
-	return s.r.Get(record.KeyGroup(s.id, uint32(d))) == nil
+	b := s.r.Get(record.KeyGroup(s.id, uint32(d)))
+	return b == nil || DecodeGroup(b).skipped
 }
 
 // Document opens the input, a constant, or the result of a task or fold step.

@@ -39,6 +39,9 @@ func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	if err != nil {
 		return No(CodeInvalid, "the options cannot be read: %v", err)
 	}
+	if graph.Internal() && len(opts.UndoOf) == 0 {
+		return No(CodeInvalid, "the graph cannot be used: the step kind %s is reserved for compensation jobs", dag.StepCompensate)
+	}
 	input, r := t.CheckValue(c.Input, id)
 	if r != nil {
 		return Answer{Refusal: r}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -29,19 +30,33 @@ var undoStateNames = [...]string{"", "UNDOING", "UNDONE", "STUCK"}
 // String is the name that users see; "" for a job that was not undone since it last ran.
 func (s UndoState) String() string { return undoStateNames[s] }
 
-// Undoing is the record of a job that was undone.
+// Undoing is the record of a job's compensation.
 type Undoing struct {
-	By    record.JobID // the job that does it, or did; zero: it could not be made
-	State UndoState    // 0: the job runs again
+	By    record.JobID // the compensation job; zero: it could not be created
+	State UndoState    // 0: nothing is compensated that the job would miss
 	Why   string       // STUCK
-	Times []Undone     // by step, ascending
+	Times []Undone     // by step, ascending; only counted below VersionRerun, see stepHistory.epoch
+
+	// The rest is stored from VersionNestedSagas, when Marked is set.
+
+	Marked    bool           // compensated steps are marked in their own records
+	Partial   bool           // By compensates the losers of races, not the whole job
+	Requested bool           // the job has succeeded, and its parent wants it compensated
+	Reverted  bool           // compensating the whole job has compensated at least one step
+	Unsettled bool           // the job has ended, and JobSettled is still to be called
+	Count     uint32         // compensation jobs created so far; it makes their ids differ
+	Waiter    record.TaskRef // the step of the parent's compensation job that waits for this one
 }
 
 // Undone is how often a step was undone.
 type Undone struct{ Step, Times uint32 }
 
+func (u *Undoing) flags() []*bool {
+	return []*bool{&u.Partial, &u.Requested, &u.Reverted, &u.Unsettled}
+}
+
 func (u *Undoing) Encode() []byte {
-	e := record.NewEncoder(32 + len(u.Why) + 4*len(u.Times))
+	e := record.NewEncoder(64 + len(u.Why) + 4*len(u.Times))
 	e.Raw(u.By[:])
 	e.Byte(byte(u.State))
 	e.Str(u.Why)
@@ -49,6 +64,14 @@ func (u *Undoing) Encode() []byte {
 	for _, n := range u.Times {
 		e.Uint(uint64(n.Step))
 		e.Uint(uint64(n.Times))
+	}
+	if u.Marked {
+		for _, flag := range u.flags() {
+			e.Bool(*flag)
+		}
+		e.Uint(uint64(u.Count))
+		e.Raw(u.Waiter.Job[:])
+		e.Uint(uint64(u.Waiter.Step))
 	}
 	return e
 }
@@ -61,6 +84,14 @@ func DecodeUndoing(b []byte) *Undoing {
 	u.Why = d.Str()
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		u.Times = append(u.Times, Undone{Step: d.U32(), Times: d.U32()})
+	}
+	if u.Marked = len(d.B) > 0 && !d.Bad; u.Marked {
+		for _, flag := range u.flags() {
+			*flag = d.Bool()
+		}
+		u.Count = d.U32()
+		copy(u.Waiter.Job[:], d.Raw(len(u.Waiter.Job)))
+		u.Waiter.Step = d.U32()
 	}
 	d.End()
 	return u
@@ -90,6 +121,7 @@ func (j *Job) TimesUndone(r reader, step uint32, s *dag.Step) uint32 {
 		return 0
 	}
 	before := TurnOf(r, j.ID).round // and the next run of a job has other effects than the last one
+	before += j.Steps[step].epoch
 	if s.Undo == nil {
 		return before
 	}
@@ -101,54 +133,128 @@ func (j *Job) TimesUndone(r reader, step uint32, s *dag.Step) uint32 {
 	return before
 }
 
-// Undid marks a step as undone.
+// Undid marks a step as compensated, or a finally step as run by the compensation job.
 func (t *Tx) Undid(j *Job, u *Undoing, step uint32) {
-	i, ok := u.find(step)
-	if !ok {
-		u.Times = slices.Insert(u.Times, i, Undone{Step: step})
+	if t.Since(VersionRerun) {
+		t.markStep(j, step, markCompensated)
+	} else {
+		i, ok := u.find(step)
+		if !ok {
+			u.Times = slices.Insert(u.Times, i, Undone{Step: step})
+		}
+		u.Times[i].Times++
 	}
-	u.Times[i].Times++
-	if s := &j.Steps[step]; s.State == record.TaskSuccess || s.State == record.TaskCanceled {
+	s := &j.Steps[step]
+	if (s.State == record.TaskSuccess || s.State == record.TaskCanceled) && !j.Plan.Steps[step].Step.Finally {
 		s.set(j.Ref(step), record.TaskUndone)
 		j.touch(step)
 		t.Saw(j)
 	}
 }
 
-// clearStep removes what a step has left, which runs anew: its results, and for a map or fold all that it counts.
-func (t *Tx) clearStep(j *Job, i uint32) {
-	drop := func(part byte) {
-		prefix := record.BigEndian.AppendUint32(record.KeyData(j.ID, part), i)
-		t.Scan(prefix, func(k, v []byte) bool {
-			if part == record.PartResult {
-				j.Bytes -= DecodeResult(v).Value.Size()
-				j.Dirty = true
-			}
-			t.Del(k)
-			t.Spend(KeyCost)
-			return true
-		})
+// compensatedUnmarked reports whether a compensation that finished below VersionRerun covered a
+// step. It errs towards true for a step that had no effect this time, which is harmless.
+func (u *Undoing) compensatedUnmarked(j *Job, step uint32) bool {
+	if u == nil || u.Marked || u.State != UndoDone || j.Steps[step].State == record.TaskSuccess {
+		return false
 	}
-	if j.result != nil {
-		j.Bytes -= DecodeResult(j.result).Value.Size()
-		j.result, j.Dirty = nil, true
-	}
-	drop(record.PartResult)
-	if j.Plan.Steps[i].Plain() {
-		return
-	}
-	t.eachTask(j.ID, i, func(ref record.TaskRef, _ *Task) { t.dropTask(ref) })
-	drop(record.PartNode)
-	t.Group(j, i) // makes room
-	j.groups[i] = nil
-	t.Del(record.KeyGroup(j.ID, i))
-	delete(t.M.lists, j.Ref(i))
+	_, ok := u.find(step)
+	return ok
 }
 
-// begunAnew reports whether a step that did not succeed has to begin anew with a retry: it was undone, or it folds what was.
-func (j *Job) begunAnew(i uint32, anew map[uint32]bool) bool {
-	s := j.Plan.Steps[i].Step
-	return j.Steps[i].State == record.TaskUndone || s.Kind == dag.StepFold && s.Input.Op == dag.OpStep && anew[uint32(s.Input.StepID())]
+// adoptCompensation moves such a compensation into the marks of its steps. It has already counted
+// their new idempotency keys, which starting clean is about to do again.
+func (t *Tx) adoptCompensation(j *Job, history []dag.StepHistory) {
+	u := UndoingOf(t, j.ID)
+	if u == nil || u.Marked || u.State != UndoDone {
+		return
+	}
+	for n := range u.Times {
+		if i := u.Times[n].Step; history[i].Compensated {
+			u.Times[n].Times--
+			t.markStep(j, i, markCompensated)
+		}
+	}
+	u.Marked = true
+	t.SetUndoing(j.ID, u)
+}
+
+// Compensating reports whether a compensation job of j is running.
+func (t *Tx) Compensating(j *Job) bool {
+	if !j.Plan.Graph.Compensable() {
+		return false
+	}
+	u := UndoingOf(t, j.ID)
+	return u != nil && u.State == UndoRuns
+}
+
+// Compensated reports whether an ended job's steps were compensated, so that its result, if it
+// has one, no longer stands.
+func (t *Tx) Compensated(j *Job) bool {
+	if !j.Plan.Graph.Compensable() {
+		return false
+	}
+	u := UndoingOf(t, j.ID)
+	return u != nil && u.State == UndoDone && (u.Reverted || !u.Marked)
+}
+
+// Unsettled reports whether a job has ended and JobSettled still waits for its compensation.
+func Unsettled(r reader, id record.JobID) bool {
+	u := UndoingOf(r, id)
+	return u != nil && u.Unsettled
+}
+
+// Settle tells the features that an ended job's compensation has finished or is stuck.
+func (t *Tx) Settle(j *Job) { t.M.features.JobSettled(t, j) }
+
+// TakeLosers returns the losing steps of the races that were decided since the last call, by step.
+// It returns nil if there are no such races.
+func (t *Tx) TakeLosers(j *Job) (lost []bool) {
+	var history []dag.StepHistory
+	t.M.Did.Steps += len(j.Steps)
+	for i := range j.Steps {
+		s, step := &j.Steps[i], j.Plan.Steps[i].Step
+		if step.Kind != dag.StepSome || s.State != record.TaskSuccess || step.Options.LetRun || s.marked(markLosersHandled) {
+			continue
+		}
+		if history == nil {
+			history, lost = t.history(j), make([]bool, len(j.Steps))
+		}
+		t.markStep(j, uint32(i), markLosersHandled)
+		for _, loser := range j.Plan.Graph.Losers(dag.StepID(i), history) {
+			lost[loser] = true
+		}
+	}
+	return lost
+}
+
+// FailJob fails a running job with an error of the job as a whole.
+func (t *Tx) FailJob(j *Job, e *fsmpb.Error) { t.fail(j, j.Ref(uint32(len(j.Steps)-1)), e) }
+
+// Draining reports whether a worker still runs a canceled or timed-out attempt of a job or of one
+// of its child jobs. What such an attempt does must not come after the job's compensation.
+func (t *Tx) Draining(id record.JobID) bool {
+	var jobs []record.JobID
+	t.M.Did.Visits += len(t.M.sessions)
+	for _, s := range t.M.sessions { // Order-independent: sorted below.
+		for _, l := range s.leases { // Order-independent: sorted below.
+			if l.Revoked {
+				jobs = append(jobs, l.Ref.Job)
+			}
+		}
+	}
+	slices.SortFunc(jobs, func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
+	for _, holder := range slices.Compact(jobs) {
+		if holder == id {
+			return true
+		}
+		for j := t.Job(holder); j != nil; j = t.attachedParent(j) {
+			if j.ID == id {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Loose reports whether a worker still runs a part of a job that has ended.
@@ -211,4 +317,24 @@ func (t *Tx) EachBegun(j *Job, step uint32, f func(ref record.TaskRef, item []by
 		}
 	}
 	return nil
+}
+
+// MayRetry rejects the retry of a job whose compensation has not finished. u may be nil. The texts
+// reach the state when a parent retries a child job, so they cannot change without a version.
+func (u *Undoing) MayRetry(id record.JobID) *Refusal {
+	switch {
+	case u == nil || u.State == 0 || u.State == UndoDone:
+		return nil
+	case u.Marked && u.State == UndoRuns:
+		return Refuse(CodeConflict, "job %s is being compensated by job %s: retry it when that has finished", id, u.By)
+	case u.Marked && u.By.IsZero():
+		return Refuse(CodeConflict, "job %s could not be compensated: %s. Submit a new job in its place", id, u.Why)
+	case u.Marked:
+		return Refuse(CodeConflict, "the compensation of job %s is stuck: retry its compensation job %s first. If that was deleted, `fanfold job fork %[1]s` starts a new job", id, u.By)
+	case u.State == UndoRuns:
+		return Refuse(CodeConflict, "job %s is being undone by job %s: retry it when that has ended", id, u.By)
+	case u.By.IsZero():
+		return Refuse(CodeConflict, "job %s could not be undone: %s. Submit a new job in its place", id, u.Why)
+	}
+	return Refuse(CodeConflict, "job %s was not undone: retry job %s first, which does it. If that was deleted, `fanfold job fork %[1]s` begins a new one", id, u.By)
 }

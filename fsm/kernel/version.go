@@ -52,6 +52,14 @@ const VersionByValue = Version2
 // VersionRangeHash is the version from which HashState may ask for a key range.
 const VersionRangeHash = Version5
 
+// VersionRerun is the version from which a retry follows dag.Graph.Rerun, and steps store the
+// history that it needs.
+const VersionRerun = Version5
+
+// VersionNestedSagas is the version from which compensation covers child jobs, the losers of races
+// and finally steps.
+const VersionNestedSagas = Version5
+
 // Version is the newest that this program knows. A state or a log that is beyond it is refused with ErrFormat.
 const Version = Version5
 

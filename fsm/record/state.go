@@ -105,6 +105,7 @@ var Moves = []Move{
 	{TaskSuccess, "Undo", TaskUndone},
 	{TaskCanceled, "Undo", TaskUndone},
 	{TaskUndone, "RetryJob", TaskBlocked},
+	{TaskSuccess, "RetryJob", TaskBlocked},
 	{TaskDead, "RetryJob", TaskBlocked},
 	{TaskCanceled, "RetryJob", TaskBlocked},
 	{TaskSkipped, "RetryJob", TaskBlocked},

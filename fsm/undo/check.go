@@ -8,10 +8,17 @@ import (
 // CheckJob compares a job that undoes with what the other says, and reports whether it waits for workers.
 func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	if len(j.Opts.UndoOf) == 0 {
-		if u := kernel.UndoingOf(c.M.Disk, j.ID); u != nil && u.State != 0 && !j.State.Ended() {
+		u := kernel.UndoingOf(c.M.Disk, j.ID)
+		if u == nil {
+			return false
+		}
+		if u.State != 0 && !u.Partial && !j.State.Ended() {
 			c.Bad("job %s runs, and its undoing is %s", j.ID, u.State)
 		}
-		return false
+		if u.Unsettled && (u.State != kernel.UndoRuns || !j.State.Ended()) {
+			c.Bad("job %s is %s and unsettled, and its undoing is %q", j.ID, j.State, u.State)
+		}
+		return u.State == kernel.UndoRuns
 	}
 	u := kernel.UndoingOf(c.M.Disk, record.JobID(j.Opts.UndoOf))
 	if u != nil && u.By == j.ID && u.State != 0 && !j.State.Ended() != (u.State == kernel.UndoRuns) {
@@ -19,7 +26,7 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	}
 	prefix := []byte{record.TagTimer}
 	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool {
-		if _, d, ref := record.ParseTimer(k); d == record.DutyUndo && ref.Job == j.ID {
+		if _, d, ref := record.ParseTimer(k); d == record.DutyUndo && ref.Job == j.ID && ref.Shard == timerStart {
 			held = true
 		}
 		return !held

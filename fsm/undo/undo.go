@@ -1,11 +1,6 @@
 package undo
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"io"
 	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
@@ -14,248 +9,266 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The naive way, a phase of undoing in the job itself, needs a second set of rules for retries, dead tasks, limits, logs and people who look.
-// A job of its own has all of it: it is retried by its own policy, lies among the dead when it fails, and `job retry` goes on with it. The
-// price is a copy of the inputs and results of what is undone.
+// Compensating inside the job itself would need a second set of rules for retries, dead tasks,
+// limits and logs. A separate job has all of that: it is retried by its own policy, goes to the
+// dead-letter queue when it fails, and `job retry` resumes it. The price is a copy of the inputs
+// and results of the compensated steps.
+//
+// A job has at most one compensation job at a time. advance looks at what should be compensated by
+// now and starts the next one; every event that can change the answer calls it.
 
-// lookEveryMS is how long the undoing waits before it looks again whether a worker still runs a part of the job.
-const lookEveryMS = 250
+// pollMS is how often a compensation job checks whether workers have let go of the job's tasks.
+const pollMS = 250
 
-// JobEnded begins to undo a job that has failed or was canceled, and notes how that has ended when it was the one that undoes.
-func (t Tx) JobEnded(j *kernel.Job) {
+// What a DutyUndo timer is for, in the shard of its reference. The numbers are stored.
+const (
+	timerStart    = 0 // a compensation job looks whether it can start
+	timerChildren = 1 // a step that compensates child jobs continues
+	timerLosers   = 2 // a running job compensates the losers of its races
+)
+
+// Fire handles a DutyUndo timer. The job may have ended, or its id may have been reused.
+func (t Tx) Fire(ref record.TaskRef) {
+	j := t.Job(ref.Job)
 	switch {
-	case len(j.Opts.UndoOf) > 0:
-		t.ended(j)
-	case j.State != record.JobSuccess && j.Plan.Graph.Undoable():
-		t.begin(j)
+	case j == nil || j.State.Ended():
+	case ref.Shard == timerStart:
+		if len(j.Opts.UndoOf) > 0 || !t.Since(kernel.VersionNestedSagas) {
+			t.Start(j)
+		}
+	case ref.Shard == timerChildren:
+		t.compensateChildren(j, ref.Step)
+	case j.Plan.Graph.Compensable():
+		t.advance(j, t.recordOf(j))
 	}
 }
 
-// begin makes the job that undoes another.
-func (t Tx) begin(j *kernel.Job) {
-	u := kernel.UndoingOf(t, j.ID)
-	if u == nil {
-		u = new(kernel.Undoing)
+// soon sets a timer for the next entry.
+func (t Tx) soon(ref record.TaskRef, timer uint64) {
+	ref.Shard = timer
+	if due := t.Now + 1; t.Get(record.KeyTimer(due, record.DutyUndo, ref)) == nil {
+		t.SetTimer(due, record.DutyUndo, ref)
 	}
-	graph, input, err := t.plan(j)
+}
+
+// recordOf returns the compensation record of a job, or an empty one.
+func (t Tx) recordOf(j *kernel.Job) *kernel.Undoing {
+	if u := kernel.UndoingOf(t, j.ID); u != nil {
+		return u
+	}
+	return new(kernel.Undoing)
+}
+
+// save stores the record. A compensation that finished below VersionNestedSagas stays unmarked
+// until the job is retried, which converts it.
+func (t Tx) save(j *kernel.Job, u *kernel.Undoing) {
+	u.Marked = u.Marked || t.Since(kernel.VersionNestedSagas) && u.State != kernel.UndoDone
+	t.SetUndoing(j.ID, u)
+	t.Saw(j)
+}
+
+// JobEnded starts the compensation of a job that has failed or was canceled, and records the
+// outcome of a compensation job.
+func (t Tx) JobEnded(j *kernel.Job) {
+	if len(j.Opts.UndoOf) > 0 {
+		t.compensationEnded(j)
+		return
+	}
+	if j.State == record.JobSuccess || !j.Plan.Graph.Compensable() {
+		return
+	}
+	u := t.recordOf(j)
+	if !t.Since(kernel.VersionNestedSagas) {
+		t.start(j, u, nil)
+		return
+	}
+	if t.advance(j, u); u.State == kernel.UndoRuns {
+		u.Unsettled = true
+		t.save(j, u)
+	}
+}
+
+// RaceDecided has the losers of a race compensated while the job continues.
+func (t Tx) RaceDecided(j *kernel.Job) {
+	if t.Since(kernel.VersionNestedSagas) {
+		t.soon(record.TaskRef{Job: j.ID}, timerLosers)
+	}
+}
+
+// LosersPending reports whether a job whose regular steps are done must wait for compensation. So
+// a job that has succeeded leaves no effect of a losing branch behind, unless it says STUCK.
+func (t Tx) LosersPending(j *kernel.Job) bool {
+	if !t.Since(kernel.VersionNestedSagas) {
+		return false
+	}
+	u := t.recordOf(j)
+	t.advance(j, u)
+	if u.State == kernel.UndoStuck && j.Plan.Graph.Again != nil {
+		// The next run would delete the record of what is still to be compensated.
+		t.FailJob(j, &fsmpb.Error{Type: "fanfold.CompensationStuck", Message: "the job cannot continue as new, because the compensation of a losing branch is stuck: " + u.Why})
+		return true
+	}
+	return u.State == kernel.UndoRuns
+}
+
+// advance starts the next compensation job of j, if one is needed and none is in the way.
+func (t Tx) advance(j *kernel.Job, u *kernel.Undoing) {
+	switch {
+	case u.State != 0:
+	case j.State.Ended() && (j.State != record.JobSuccess || u.Requested):
+		t.start(j, u, nil)
+	case j.Plan.Graph.Races():
+		if lost := t.TakeLosers(j); lost != nil {
+			t.start(j, u, lost)
+		}
+	}
+}
+
+// start creates the job that compensates the lost steps of j, or the whole job if lost is nil.
+func (t Tx) start(j *kernel.Job, u *kernel.Undoing, lost []bool) {
+	graph, input, err := t.plan(j, lost)
 	if err == nil && graph == nil {
 		return // nothing has had an effect
 	}
-	u.State, u.Why = kernel.UndoRuns, ""
-	u.By = kernel.DerivedID(t.Wall, "undo", string(j.ID[:]), strconv.Itoa(int(j.Round)))
+	cause := []string{"undo", string(j.ID[:]), strconv.Itoa(int(j.Round))}
+	if t.Since(kernel.VersionNestedSagas) {
+		u.Count++
+		cause = append(cause, strconv.Itoa(int(u.Count)))
+	}
+	u.State, u.Why, u.Partial = kernel.UndoRuns, "", lost != nil
+	u.By = kernel.DerivedID(t.Wall, cause...)
 	if err == nil {
 		err = t.Derive(j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:]})
 	}
 	if err != nil {
 		u.State, u.By, u.Why = kernel.UndoStuck, record.JobID{}, kernel.Truncate(err.Error(), 1024)
 	}
-	t.SetUndoing(j.ID, u)
+	t.save(j, u)
 }
 
-// plan is the workflow that undoes a job, and its input; nil if there is nothing to undo.
-func (t Tx) plan(j *kernel.Job) (graph *dag.Graph, input []byte, err error) {
-	b := dag.NewBuilder(kernel.Truncate(j.Plan.Graph.Name, dag.MaxName-len(kernel.UndoSuffix)) + kernel.UndoSuffix)
-	doc := &document{}
-	last := []string(nil)
-	for i := len(j.Steps) - 1; i >= 0 && err == nil; i-- {
-		s := j.Plan.Steps[i].Step
-		if s.Undo == nil {
-			continue
-		}
-		began := false
-		if s.Kind == dag.StepMap {
-			began, err = t.items(j, uint32(i), doc)
-		} else {
-			began, err = t.task(j, uint32(i), doc)
-		}
-		if !began {
-			continue
-		}
-		step := dag.Step{
-			Task: s.Undo.Task, Types: s.Undo.Types, Options: s.Undo.Options,
-			Input: dag.Pick(dag.Input(), "/"+strconv.Itoa(doc.n-1)), After: last,
-		}
-		if s.Kind == dag.StepMap {
-			step.Options.RunAll = true // one that cannot be undone is no reason to leave the others
-			b.Map(s.Name, step)
-		} else {
-			b.Task(s.Name, step)
-		}
-		last = []string{s.Name}
-	}
-	if err != nil || doc.n == 0 {
-		return nil, nil, err
-	}
-	b.Output(dag.Const([]byte("null")))
-	graph, err = b.Build()
-	return graph, append(doc.Bytes(), ']'), err
-}
-
-// document is a list of what is undone, in the order in which that happens.
-type document struct {
-	bytes.Buffer
-	n int // items
-}
-
-var errLarge = fmt.Errorf("what there is to undo has more than %d MiB: undo it by hand, and have tasks return references to what is large", kernel.BlobMax>>20)
-
-func (d *document) open() {
-	d.n++
-	d.WriteByte("[,"[min(d.n-1, 1)])
-}
-
-// one writes what the undo of a task is given. out is nil where nobody knows whether the task has had an effect.
-func (d *document) one(in, out []byte, key string) error {
-	if d.Len()+len(in)+len(out)+len(key)+64 > kernel.BlobMax {
-		return errLarge
-	}
-	d.WriteString(`{"in":`)
-	d.Write(in)
-	if out != nil {
-		d.WriteString(`,"out":`)
-		d.Write(out)
-	}
-	name, err := json.Marshal(key)
-	d.WriteString(`,"key":`)
-	d.Write(name)
-	d.WriteByte('}')
-	return err
-}
-
-// task adds a plain step, if it has had an effect.
-func (t Tx) task(j *kernel.Job, i uint32, doc *document) (began bool, err error) {
-	ref := j.Ref(i)
-	effect, known := t.Took(j, ref)
-	if !effect {
-		return false, nil
-	}
-	in, err := t.InputDoc(j, i, kernel.BlobMax)
-	if errors.Is(err, io.ErrShortBuffer) {
-		err = errLarge
-	}
-	if err != nil {
-		return true, err
-	}
-	doc.open()
-	return true, t.write(j, ref, j.TimesUndone(t, i, j.Plan.Steps[i].Step), in, known, doc)
-}
-
-func (t Tx) write(j *kernel.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *document) (err error) {
-	var out []byte
-	if known {
-		if out, err = t.ResultDoc(j, ref); err != nil {
-			return err
-		}
-	}
-	return doc.one(in, out, nameOf(j, ref, undone))
-}
-
-// nameOf is what sdk.Key has told the task that is undone.
-func nameOf(j *kernel.Job, ref record.TaskRef, undone uint32) string {
-	name := fmt.Sprintf("%s/%s/%d", j.ID, j.Plan.Steps[ref.Step].Step.Name, ref.Shard)
-	if undone > 0 {
-		name += "/" + strconv.Itoa(int(undone))
-	}
-	return name
-}
-
-// items adds those of a map that have had an effect.
-func (t Tx) items(j *kernel.Job, i uint32, doc *document) (began bool, err error) {
-	list, undone := &document{}, j.TimesUndone(t, i, j.Plan.Steps[i].Step)
-	broken := t.EachBegun(j, i, func(ref record.TaskRef, item []byte) bool {
-		effect, known := t.Took(j, ref)
-		if effect {
-			list.open()
-			err = t.write(j, ref, undone, item, known, list)
-		}
-		return err == nil
-	})
-	switch {
-	case broken != nil:
-		return true, broken
-	case err != nil || list.n == 0:
-		return list.n > 0, err
-	case doc.Len()+list.Len()+2 > kernel.BlobMax:
-		return true, errLarge
-	}
-	doc.open()
-	doc.Write(list.Bytes())
-	doc.WriteByte(']')
-	return true, nil
-}
-
-// JobDue has the undoing wait while a worker runs a part of the job: what that does must not come after its undo.
+// JobDue holds a compensation job back while a worker runs a part of the compensated job.
 func (t Tx) JobDue(j *kernel.Job) (held bool) {
 	if !t.JobHeld(j) {
 		return false
 	}
-	t.SetTimer(t.Now+lookEveryMS, record.DutyUndo, record.TaskRef{Job: j.ID})
+	t.SetTimer(t.Now+pollMS, record.DutyUndo, record.TaskRef{Job: j.ID, Shard: timerStart})
 	return true
 }
 
-// JobHeld reports whether it waits for that.
-func (t Tx) JobHeld(j *kernel.Job) bool { return t.Loose(record.JobID(j.Opts.UndoOf)) }
-
-// Fire looks again.
-func (t Tx) Fire(id record.JobID) {
-	if j := t.Job(id); j != nil && !j.State.Ended() {
-		t.Start(j)
+// JobHeld reports whether a compensation job has to wait for workers.
+func (t Tx) JobHeld(j *kernel.Job) bool {
+	of := record.JobID(j.Opts.UndoOf)
+	if !t.Since(kernel.VersionNestedSagas) {
+		return t.Loose(of)
 	}
+	return t.Draining(of) || t.cancelingChildren(of)
 }
 
-// ended notes how the undoing of a job has ended.
-func (t Tx) ended(by *kernel.Job) {
+// cancelingChildren reports whether the child jobs of a job's items are about to be canceled, which
+// happens in a later entry than the end of their step.
+func (t Tx) cancelingChildren(id record.JobID) bool {
+	j := t.Job(id)
+	for i := 0; j != nil && j.Plan.Graph.Parental() && i < len(j.Steps); i++ {
+		if j.Plan.Steps[i].Step.Kind == dag.StepJobs && j.Steps[i].State.Ended() && t.Get(record.KeyTimer(t.Now+1, record.DutyMany, j.Ref(uint32(i)))) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// compensationEnded records how a compensation job has ended.
+func (t Tx) compensationEnded(by *kernel.Job) {
 	j := t.Job(record.JobID(by.Opts.UndoOf))
 	if j == nil {
-		return // it was removed meanwhile
+		return // it was purged meanwhile
 	}
 	u := kernel.UndoingOf(t, j.ID)
 	if u == nil || u.By != by.ID || u.State == 0 {
 		return
 	}
-	if by.State != record.JobSuccess {
+	u.Marked = t.Since(kernel.VersionNestedSagas)
+	if by.State == record.JobSuccess {
+		t.markCompensated(j, u, by)
+	} else {
 		u.State, u.Why = kernel.UndoStuck, "job "+by.ID.String()+" ended as "+by.State.String()
-		t.SetUndoing(j.ID, u)
-		t.Saw(j)
+	}
+	t.save(j, u)
+	if !u.Marked {
 		return
 	}
-	u.State = kernel.UndoDone
+	if t.advance(j, u); u.State != kernel.UndoRuns {
+		t.release(j, u)
+	}
+}
+
+// markCompensated marks the steps of j that a successful compensation job has covered.
+func (t Tx) markCompensated(j *kernel.Job, u *kernel.Undoing, by *kernel.Job) {
 	for i := range by.Plan.Steps {
-		if n, ok := j.Plan.Graph.Lookup(by.Plan.Steps[i].Step.Name); ok {
-			t.Undid(j, u, uint32(n))
+		step := by.Plan.Steps[i].Step
+		n, ok := j.Plan.Graph.Lookup(step.Name)
+		if !ok || step.Kind == dag.StepCompensate && !t.revertedChildren(by, uint32(i)) {
+			continue
 		}
+		t.Undid(j, u, uint32(n))
+		u.Reverted = u.Reverted || u.Marked && !u.Partial && !j.Plan.Graph.Step(n).Finally
 	}
-	t.SetUndoing(j.ID, u)
-	t.Saw(j)
+	u.State = kernel.UndoDone
+	if u.Partial {
+		u.State, u.Partial = 0, false
+	}
 }
 
-// MayReopen refuses to run a job again before it is undone: what was undone runs anew, and nothing else does.
-func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal {
-	if !j.Plan.Graph.Undoable() {
-		return nil
+// release continues whatever waits for the compensation of a job.
+func (t Tx) release(j *kernel.Job, u *kernel.Undoing) {
+	if !u.Waiter.Job.IsZero() {
+		t.soon(u.Waiter, timerChildren)
 	}
-	u := kernel.UndoingOf(t, j.ID)
+	unsettled := u.Unsettled
+	u.Waiter, u.Unsettled = record.TaskRef{}, false
+	t.save(j, u)
 	switch {
-	case u == nil || u.State == 0 || u.State == kernel.UndoDone:
-		return nil
-	case u.State == kernel.UndoRuns:
-		return kernel.Refuse(kernel.CodeConflict, "job %s is being undone by job %s: retry it when that has ended", j.ID, u.By)
-	case u.By.IsZero():
-		return kernel.Refuse(kernel.CodeConflict, "job %s could not be undone: %s. Submit a new job in its place", j.ID, u.Why)
+	case unsettled:
+		t.Settle(j)
+	case !j.State.Ended():
+		t.ResumeLater(j)
 	}
-	return kernel.Refuse(kernel.CodeConflict, "job %s was not undone: retry job %s first, which does it. If that was deleted, `fanfold job fork %[1]s` begins a new one", j.ID, u.By)
 }
 
-// JobReopened notes that a job runs again, and one that undoes goes on.
+// JobPurged lets go of whatever waits for the compensation of a job that is about to be removed.
+func (t Tx) JobPurged(j *kernel.Job) {
+	if !j.Plan.Graph.Compensable() || !t.Since(kernel.VersionNestedSagas) {
+		return
+	}
+	u := t.recordOf(j)
+	if u.State == kernel.UndoRuns {
+		t.release(j, u)
+	}
+	t.rememberPurgedChild(j, u)
+}
+
+// MayReopen rejects the retry of a job whose compensation has not finished.
+func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal {
+	if !j.Plan.Graph.Compensable() {
+		return nil
+	}
+	return kernel.UndoingOf(t, j.ID).MayRetry(j.ID)
+}
+
+// JobReopened notes that a job runs again, or that its compensation job does.
 func (t Tx) JobReopened(j *kernel.Job) {
 	id, state := j.ID, kernel.UndoState(0)
 	if len(j.Opts.UndoOf) > 0 {
 		id, state = record.JobID(j.Opts.UndoOf), kernel.UndoRuns
-	} else if !j.Plan.Graph.Undoable() {
+	} else if !j.Plan.Graph.Compensable() {
 		return
 	}
-	if u := kernel.UndoingOf(t, id); u != nil {
-		u.State, u.Why = state, ""
-		t.SetUndoing(id, u)
+	u := kernel.UndoingOf(t, id)
+	if u == nil || state == kernel.UndoRuns && u.By != j.ID && t.Since(kernel.VersionNestedSagas) {
+		return
 	}
+	u.State, u.Why = state, ""
+	if state == 0 {
+		u.Requested, u.Reverted = false, false
+	}
+	t.SetUndoing(id, u)
 }

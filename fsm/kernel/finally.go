@@ -1,0 +1,66 @@
+package kernel
+
+import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// windDown ends a run whose regular steps are done, in this order: the losers of its races are
+// compensated, its finally steps run, and it succeeds. It reports whether only the last is left.
+// Whatever it waits for calls it again.
+func (t *Tx) windDown(j *Job) (done bool) {
+	g := j.Plan.Graph
+	if !g.Compensable() {
+		return j.Left == 0
+	}
+	finally := g.FinallySteps()
+	if int(j.Left) > len(finally) || j.State.Ended() || j.Failed && t.Since(VersionNestedSagas) {
+		return j.Left == 0
+	}
+	left := uint32(0)
+	for _, i := range finally {
+		if !Done(j.Steps[i].State) {
+			left++
+		}
+	}
+	if j.Left > left || g.Races() && t.M.features.LosersPending(t, j) {
+		return false
+	}
+	for _, i := range finally {
+		if !j.State.Ended() && j.Steps[i].State == record.TaskBlocked && !t.skip(j, uint32(i)) {
+			t.activate(j, uint32(i))
+		}
+	}
+	return left == 0 // else the last finally step to end comes here again
+}
+
+// ResumeLater has a running job continue in the next entry.
+func (t *Tx) ResumeLater(j *Job) { t.goOnLater(j) }
+
+// FinallyDue reports whether the compensation job of an ended job has to run one of its finally
+// steps. As with Go's defer, the job must have got as far as the step's inputs.
+func (t *Tx) FinallyDue(j *Job, i uint32) bool {
+	s, step := &j.Steps[i], j.Plan.Steps[i].Step
+	if s.Waiting > 0 || s.State == record.TaskSuccess || s.State == record.TaskDead || s.Compensated() {
+		return false
+	}
+	if j.Failed && j.Reason != "" && j.FailedAt.Step == i && j.State == record.JobCanceled { // it discarded the job
+		return false
+	}
+	if step.Lacks(func(d dag.StepID) bool { return j.Steps[d].State != record.TaskSuccess }) {
+		return false
+	}
+	holds, err := t.decide(j, i)
+	return holds && err == nil
+}
+
+// Reached reports whether any step of a job has begun. A job that is canceled before that has
+// nothing to clean up.
+func (t *Tx) Reached(j *Job) bool {
+	for _, h := range t.history(j) {
+		if h.Began {
+			return true
+		}
+	}
+	return false
+}

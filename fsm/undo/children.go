@@ -1,0 +1,273 @@
+package undo
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strconv"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Sagas nest: a step of the kind dag.StepCompensate has each child job of a parent's step start
+// its own compensation job, and waits for them. Copying the children's steps into the parent's
+// compensation job instead would not fit 100,000 children, nor wait for one that is already
+// compensating itself.
+
+// maxParallelChildren is how many child jobs of one step are compensated at a time.
+const maxParallelChildren = 1_000
+
+// children adds the ids of the child jobs of a step that may need compensation.
+func (t Tx) children(j *kernel.Job, i uint32, doc *document) (added bool, err error) {
+	if !t.Since(kernel.VersionNestedSagas) {
+		return false, nil
+	}
+	ids := &document{}
+	t.Scan(record.KeyChild(j.Ref(i)), func(_, value []byte) bool {
+		t.Spend(kernel.KeyCost)
+		if id := record.JobID(value); t.mayNeedCompensation(j, i, id) {
+			ids.open()
+			ids.WriteString(strconv.Quote(id.String()))
+		}
+		return true
+	})
+	switch {
+	case ids.n == 0:
+		return false, nil
+	case doc.Len()+ids.Len()+2 > kernel.BlobMax:
+		return true, errLarge
+	}
+	doc.open()
+	doc.Write(ids.Bytes())
+	doc.WriteByte(']')
+	return true, nil
+}
+
+// mayNeedCompensation rules out a child job where that is cheap. The jobs of a list's items are
+// too many to load in one entry.
+func (t Tx) mayNeedCompensation(j *kernel.Job, i uint32, id record.JobID) bool {
+	kind := j.Plan.Steps[i].Step.Kind
+	if kind == dag.StepJobs {
+		return true
+	}
+	child := t.child(j.ID, id)
+	switch {
+	case child == nil: // its graph is known only if it was not planned by a task
+		return kind == dag.StepJob && j.Steps[i].State == record.TaskSuccess && t.Get(keyPurgedChild(j.ID, id)) == nil
+	case !child.Plan.Graph.Compensable():
+		return false
+	case child.State == record.JobSuccess || !child.State.Ended():
+		return true
+	}
+	state := t.recordOf(child).State
+	return state == kernel.UndoRuns || state == kernel.UndoStuck
+}
+
+// child loads a child job, unless it was purged or its id now belongs to another job.
+func (t Tx) child(parent, id record.JobID) *kernel.Job {
+	if c := t.Job(id); c != nil && bytes.Equal(c.Opts.Parent, parent[:]) {
+		return c
+	}
+	return nil
+}
+
+func keyPurgedChild(parent, child record.JobID) []byte {
+	return append(append(record.KeyData(parent, record.PartUndo), 'c'), child[:]...)
+}
+
+// rememberPurgedChild notes in the parent that a purged child job left nothing to compensate.
+// Without the note, the parent's compensation reports the child as missing.
+func (t Tx) rememberPurgedChild(child *kernel.Job, u *kernel.Undoing) {
+	clean := u.State == 0 && child.State != record.JobSuccess || u.State == kernel.UndoDone
+	if p := t.ParentOf(child); clean && p != nil {
+		key := record.KeyChild(record.TaskRef{Job: p.ID, Step: child.Opts.ParentStep, Shard: child.Opts.ParentItem})
+		if bytes.Equal(t.Get(key), child.ID[:]) {
+			t.Set(keyPurgedChild(p.ID, child.ID), []byte{boolByte(child.State == record.JobSuccess && u.Reverted)})
+		}
+	}
+}
+
+func boolByte(b bool) byte {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// progress is how far a step that compensates child jobs is.
+type progress struct {
+	started, finished     uint64     // children whose compensation was requested, and is over
+	startedAt, finishedAt dag.Cursor // their positions in the step's input
+	reverted              bool       // the result of a child that had succeeded no longer stands
+	stuck, lost           uint64     // children whose compensation can be retried, and cannot
+	why                   string     // of the first of them
+	lostReported          bool       // an earlier run of the step has failed because of lost children
+}
+
+func keyProgress(step record.TaskRef) []byte {
+	return record.BigEndian.AppendUint32(append(record.KeyData(step.Job, record.PartUndo), 'p'), step.Step)
+}
+
+func (t Tx) progressOf(step record.TaskRef) (p progress) {
+	if b := t.Get(keyProgress(step)); b != nil {
+		d := record.NewDecoder("compensation of child jobs", bytes.Clone(b))
+		p = progress{
+			started: d.Uint(), finished: d.Uint(), startedAt: d.Uints(), finishedAt: d.Uints(),
+			reverted: d.Bool(), stuck: d.Uint(), lost: d.Uint(), why: d.Str(), lostReported: d.Bool(),
+		}
+		d.End()
+	}
+	return p
+}
+
+func (t Tx) setProgress(step record.TaskRef, p progress) {
+	e := record.NewEncoder(48 + len(p.why))
+	e.Uint(p.started)
+	e.Uint(p.finished)
+	e.Uints(p.startedAt)
+	e.Uints(p.finishedAt)
+	e.Bool(p.reverted)
+	e.Uint(p.stuck)
+	e.Uint(p.lost)
+	e.Str(p.why)
+	e.Bool(p.lostReported)
+	t.Set(keyProgress(step), e)
+}
+
+// revertedChildren reports whether a finished step has compensated a child job that had succeeded.
+func (t Tx) revertedChildren(by *kernel.Job, i uint32) bool { return t.progressOf(by.Ref(i)).reverted }
+
+// StepWaits starts a step that compensates child jobs, or restarts it after a retry.
+func (t Tx) StepWaits(by *kernel.Job, i uint32) {
+	t.setProgress(by.Ref(i), progress{lostReported: t.progressOf(by.Ref(i)).lostReported})
+	t.soon(by.Ref(i), timerChildren)
+}
+
+// compensateChildren continues such a step as far as it can. It waits for the first unfinished
+// child only, so that a step over many children is not woken by each of them.
+func (t Tx) compensateChildren(by *kernel.Job, i uint32) {
+	if int(i) >= len(by.Steps) || by.Plan.Steps[i].Step.Kind != dag.StepCompensate || by.Steps[i].State != record.TaskWaiting {
+		return
+	}
+	ref, p := by.Ref(i), t.progressOf(by.Ref(i))
+	for !t.Spent() {
+		if p.started-p.finished < maxParallelChildren {
+			if id, next, ok := t.childAt(by, i, p.startedAt); ok {
+				t.request(by, id)
+				p.started, p.startedAt = p.started+1, next
+				continue
+			}
+		}
+		id, next, ok := t.childAt(by, i, p.finishedAt)
+		if !ok {
+			t.finishChildren(by, i, p)
+			return
+		}
+		if !t.collect(by, i, id, &p) {
+			t.setProgress(ref, p)
+			return
+		}
+		p.finished, p.finishedAt = p.finished+1, next
+	}
+	t.setProgress(ref, p)
+	t.soon(ref, timerChildren)
+}
+
+// childAt reads a job id from the step's input, which plan has written.
+func (t Tx) childAt(by *kernel.Job, i uint32, at dag.Cursor) (id record.JobID, next dag.Cursor, ok bool) {
+	item, next, ok, err := t.ItemAt(by, i, at)
+	var text string
+	if err == nil && ok {
+		if err = json.Unmarshal(item, &text); err == nil {
+			id, err = record.ParseJobID(text)
+		}
+	}
+	if err != nil {
+		panic(fmt.Sprintf("fsm: step %s has a damaged list of child jobs: %v", by.Ref(i), err))
+	}
+	return id, next, ok
+}
+
+// request makes a child job compensate itself. A retry of the parent's compensation job also
+// retries the child's.
+func (t Tx) request(by *kernel.Job, id record.JobID) {
+	child := t.child(record.JobID(by.Opts.UndoOf), id)
+	if child == nil {
+		return
+	}
+	if !child.State.Ended() {
+		kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: "its parent job " + record.JobID(by.Opts.UndoOf).String() + " is being compensated"})
+	}
+	u := t.recordOf(child)
+	if child.State == record.JobSuccess && !u.Requested {
+		u.Requested = true
+		t.save(child, u)
+		t.advance(child, u)
+	}
+	if u.State == kernel.UndoStuck && by.Round > 0 && !u.By.IsZero() {
+		kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: u.By[:]}) // if that is rejected, collect finds it stuck
+	}
+}
+
+// collect counts the outcome of a child's compensation. If there is none yet, it reports false and
+// has the step woken when there is.
+func (t Tx) collect(by *kernel.Job, i uint32, id record.JobID, p *progress) (over bool) {
+	parent := record.JobID(by.Opts.UndoOf)
+	child := t.child(parent, id)
+	if child == nil {
+		if note := t.Get(keyPurgedChild(parent, id)); note != nil {
+			p.reverted = p.reverted || note[0] != 0
+		} else {
+			p.addLost("child job " + id.String() + " was purged before it was compensated")
+		}
+		return true
+	}
+	if !child.State.Ended() { // it was retried after its parent was purged
+		t.request(by, id)
+	}
+	switch u := t.recordOf(child); {
+	case u.State == kernel.UndoRuns:
+		u.Waiter = by.Ref(i)
+		t.save(child, u)
+		return false
+	case u.State != kernel.UndoStuck:
+		p.reverted = p.reverted || child.State == record.JobSuccess && u.Reverted
+	case u.By.IsZero() || t.Job(u.By) == nil:
+		p.addLost("child job " + id.String() + " cannot be compensated: " + u.Why)
+	default:
+		if p.stuck++; p.stuck == 1 {
+			p.why = "the compensation of child job " + id.String() + " is stuck: " + u.Why
+		}
+	}
+	return true
+}
+
+// addLost counts a child job that only a person can compensate. The step fails once to say so, and
+// its retry takes the child as compensated.
+func (p *progress) addLost(why string) {
+	p.reverted = true
+	if p.lostReported {
+		return
+	}
+	if p.lost++; p.why == "" {
+		p.why = why + ". Compensate it by hand, then retry this job to continue with the earlier steps"
+	}
+}
+
+// finishChildren ends the step when the outcomes of all its child jobs are known.
+func (t Tx) finishChildren(by *kernel.Job, i uint32, p progress) {
+	p.lostReported = p.lostReported || p.lost > 0 && p.stuck == 0
+	t.setProgress(by.Ref(i), p)
+	failed := p.stuck + p.lost
+	if failed == 0 {
+		t.Arrived(by, i, []byte("null"))
+		return
+	}
+	if failed > 1 {
+		p.why = fmt.Sprintf("%d child jobs were not compensated; the first: %s", failed, p.why)
+	}
+	t.GiveUp(by, i, &fsmpb.Error{Type: "fanfold.CompensationStuck", Message: p.why})
+}

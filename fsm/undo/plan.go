@@ -1,0 +1,189 @@
+package undo
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// plan returns the workflow that compensates the lost steps of a job, or the whole job if lost is
+// nil, and its input. The graph is nil if there is nothing to do.
+//
+// The workflow is a chain in reverse order of the job's steps, followed by its finally steps. Each
+// step has the name of the step that it is for.
+func (t Tx) plan(j *kernel.Job, lost []bool) (graph *dag.Graph, input []byte, err error) {
+	b := dag.NewBuilder(kernel.Truncate(j.Plan.Graph.Name, dag.MaxName-len(kernel.UndoSuffix)) + kernel.UndoSuffix)
+	doc := &document{}
+	last := []string(nil)
+	for i := len(j.Steps) - 1; i >= 0 && err == nil; i-- {
+		s := j.Plan.Steps[i].Step
+		if !s.Compensable() || j.Steps[i].Compensated() || lost != nil && !lost[i] {
+			continue
+		}
+		added := false
+		switch {
+		case s.Child():
+			added, err = t.children(j, uint32(i), doc)
+		case s.Kind == dag.StepMap:
+			added, err = t.items(j, uint32(i), doc)
+		default:
+			added, err = t.task(j, uint32(i), doc)
+		}
+		if added {
+			addCompensation(b, s, doc.last(), last)
+			last = []string{s.Name}
+		}
+	}
+	if err == nil && lost == nil {
+		err = t.finally(j, b, doc, last)
+	}
+	if err != nil || doc.n == 0 {
+		return nil, nil, err
+	}
+	b.Output(dag.Const([]byte("null")))
+	graph, err = b.Build()
+	return graph, append(doc.Bytes(), ']'), err
+}
+
+// addCompensation adds the step that compensates s.
+func addCompensation(b *dag.Builder, s *dag.Step, input dag.Expr, after []string) {
+	if s.Child() {
+		b.Compensate(s.Name, dag.Step{Task: s.Name, Input: input, After: after, Options: dag.Options{Queue: s.Options.Queue}})
+		return
+	}
+	step := dag.Step{Task: s.Undo.Task, Types: s.Undo.Types, Options: s.Undo.Options, Input: input, After: after}
+	if s.Kind == dag.StepMap {
+		step.Options.RunAll = true // an item that cannot be compensated is no reason to leave the others
+		b.Map(s.Name, step)
+	} else {
+		b.Task(s.Name, step)
+	}
+}
+
+// finally adds the finally steps that the job did not get to run.
+func (t Tx) finally(j *kernel.Job, b *dag.Builder, doc *document, after []string) error {
+	steps := j.Plan.Graph.FinallySteps()
+	if len(steps) == 0 || j.State == record.JobSuccess || !t.Reached(j) {
+		return nil
+	}
+	for _, i := range steps {
+		if !t.FinallyDue(j, uint32(i)) {
+			continue
+		}
+		in, err := t.InputDoc(j, uint32(i), kernel.BlobMax)
+		if errors.Is(err, io.ErrShortBuffer) || doc.Len()+len(in)+2 > kernel.BlobMax {
+			return errLarge
+		}
+		if err != nil {
+			return err
+		}
+		doc.open()
+		doc.Write(in)
+		s := j.Plan.Graph.Step(i)
+		b.Task(s.Name, dag.Step{Task: s.Task, Types: s.Types, Options: s.Options, Input: doc.last(), After: after})
+	}
+	return nil
+}
+
+// document is a list of what is undone, in the order in which that happens.
+type document struct {
+	bytes.Buffer
+	n int // items
+}
+
+var errLarge = fmt.Errorf("what there is to undo has more than %d MiB: undo it by hand, and have tasks return references to what is large", kernel.BlobMax>>20)
+
+func (d *document) open() {
+	d.n++
+	d.WriteByte("[,"[min(d.n-1, 1)])
+}
+
+// last is the expression for the item that was opened last.
+func (d *document) last() dag.Expr { return dag.Pick(dag.Input(), "/"+strconv.Itoa(d.n-1)) }
+
+// one writes what the undo of a task is given. out is nil where nobody knows whether the task has had an effect.
+func (d *document) one(in, out []byte, key string) error {
+	if d.Len()+len(in)+len(out)+len(key)+64 > kernel.BlobMax {
+		return errLarge
+	}
+	d.WriteString(`{"in":`)
+	d.Write(in)
+	if out != nil {
+		d.WriteString(`,"out":`)
+		d.Write(out)
+	}
+	name, err := json.Marshal(key)
+	d.WriteString(`,"key":`)
+	d.Write(name)
+	d.WriteByte('}')
+	return err
+}
+
+// task adds a plain step, if it has had an effect.
+func (t Tx) task(j *kernel.Job, i uint32, doc *document) (began bool, err error) {
+	ref := j.Ref(i)
+	effect, known := t.Took(j, ref)
+	if !effect {
+		return false, nil
+	}
+	in, err := t.InputDoc(j, i, kernel.BlobMax)
+	if errors.Is(err, io.ErrShortBuffer) {
+		err = errLarge
+	}
+	if err != nil {
+		return true, err
+	}
+	doc.open()
+	return true, t.write(j, ref, j.TimesUndone(t, i, j.Plan.Steps[i].Step), in, known, doc)
+}
+
+func (t Tx) write(j *kernel.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *document) (err error) {
+	var out []byte
+	if known {
+		if out, err = t.ResultDoc(j, ref); err != nil {
+			return err
+		}
+	}
+	return doc.one(in, out, nameOf(j, ref, undone))
+}
+
+// nameOf is what sdk.Key has told the task that is undone.
+func nameOf(j *kernel.Job, ref record.TaskRef, undone uint32) string {
+	name := fmt.Sprintf("%s/%s/%d", j.ID, j.Plan.Steps[ref.Step].Step.Name, ref.Shard)
+	if undone > 0 {
+		name += "/" + strconv.Itoa(int(undone))
+	}
+	return name
+}
+
+// items adds those of a map that have had an effect.
+func (t Tx) items(j *kernel.Job, i uint32, doc *document) (began bool, err error) {
+	list, undone := &document{}, j.TimesUndone(t, i, j.Plan.Steps[i].Step)
+	broken := t.EachBegun(j, i, func(ref record.TaskRef, item []byte) bool {
+		effect, known := t.Took(j, ref)
+		if effect {
+			list.open()
+			err = t.write(j, ref, undone, item, known, list)
+		}
+		return err == nil
+	})
+	switch {
+	case broken != nil:
+		return true, broken
+	case err != nil || list.n == 0:
+		return list.n > 0, err
+	case doc.Len()+list.Len()+2 > kernel.BlobMax:
+		return true, errLarge
+	}
+	doc.open()
+	doc.Write(list.Bytes())
+	doc.WriteByte(']')
+	return true, nil
+}
