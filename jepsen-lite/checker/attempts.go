@@ -76,6 +76,8 @@ func attempts(all []event) []evidence.Verdict {
 			}
 		case turned:
 			plain(graph[e.job], e.job, func(ref fsm.TaskRef) { delete(tasks, ref) })
+		case renewed:
+			forgetStep(tasks, e.ref)
 		case retried:
 			for ref, k := range tasks {
 				if ref.Job == e.job && !k.done {

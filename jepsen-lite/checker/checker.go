@@ -13,8 +13,8 @@ import (
 
 // Check judges a run, and counts what became of its submissions.
 func Check(e *evidence.Evidence) []evidence.Verdict {
-	all := turns(events(e.Ledger.Entries))
 	last := lastOf(e)
+	all := reruns(turns(events(e.Ledger.Entries)), last)
 	told, n := submissions(e.Ops, all)
 	e.Submissions = n
 	return slices.Concat([]evidence.Verdict{sameHashes(e), sameLogs(e), recount(e), neverBack(e), expiries(e.Ledger.Entries), probes(e), exits(e), quiet(e), tidy(e), fair(all)}, oneLeader(e), damaged(e), unique(all), told, leases(all), attempts(all), order(all, totals(last)),

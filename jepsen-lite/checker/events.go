@@ -33,6 +33,7 @@ const (
 	limitDeleted
 	rejected // SubmitJob was refused because another job has its unique key
 	turned   // a job has started itself anew: nothing of it is done
+	renewed  // after a retry, the step of ref starts clean under a new idempotency key
 )
 
 // event is one thing that the log says has happened. Refused commands are none, but for those that a unique key has refused.

@@ -29,6 +29,8 @@ func leases(all []event) []evidence.Verdict {
 		switch e.what {
 		case turned:
 			plain(graph[e.job], e.job, func(ref fsm.TaskRef) { delete(done, ref) })
+		case renewed:
+			forgetStep(done, e.ref)
 		case completed:
 			under(e, "CompleteTask of")
 			only.Count++

@@ -31,6 +31,11 @@ func order(all []event, total func(fsm.JobID, uint32) (n uint64, ok bool)) []evi
 				delete(p.done, ref)
 				delete(p.sums, stepRef{ref.Job, ref.Step})
 			})
+		case renewed:
+			forgetStep(p.done, e.ref)
+			forgetStep(p.missed, e.ref)
+			delete(p.sums, stepRef{e.job, e.ref.Step})
+			delete(given, stepRef{e.job, e.ref.Step})
 		case canceled:
 			cancels[e.job] = e.index
 		case retried:
