@@ -87,7 +87,7 @@ func (n *Node) takeIn(ctx context.Context, i *instance, server raft.Server, know
 		return fmt.Errorf("add node %s: %w", server.ID, err)
 	}
 	if known != nil && known.Suffrage == raft.Voter {
-		n.logger.Info("a node has moved", "moved", server.ID, "from", known.Address, "to", server.Address)
+		n.logger.Info("node address changed", "moved", server.ID, "from", known.Address, "to", server.Address)
 		return nil
 	}
 	if err := n.waitCaughtUp(ctx, i, server, index); err != nil {
@@ -96,14 +96,14 @@ func (n *Node) takeIn(ctx context.Context, i *instance, server raft.Server, know
 			return err
 		}
 		if left := i.log.wait(ctx, func() raft.Future { return i.raft.RemoveServer(server.ID, 0, 0) }); left != nil {
-			return refusal(fsm.CodeNotFound, "%v; it is left as a follower without a vote: `fanfold cluster remove %s` undoes that", err, server.ID)
+			return refusal(fsm.CodeNotFound, "%v; it remains as a non-voter: remove it with `fanfold cluster remove %s`", err, server.ID)
 		}
-		return refusal(fsm.CodeNotFound, "%v; it was not added, and nothing of it is left", err)
+		return refusal(fsm.CodeNotFound, "%v; the node was not added", err)
 	}
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.AddVoter(server.ID, server.Address, index, 0) }); err != nil {
-		return fmt.Errorf("make node %s a voter: %w", server.ID, err)
+		return fmt.Errorf("promote node %s to voter: %w", server.ID, err)
 	}
-	n.logger.Info("a node joined", "joined", server.ID)
+	n.logger.Info("node joined", "joined", server.ID)
 	return nil
 }
 
@@ -135,7 +135,7 @@ func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("node %s follows without a vote, but has not caught up yet (last error: %v): %w", server.ID, err, ctx.Err())
+			return fmt.Errorf("node %s is a non-voter and has not caught up yet (last error: %v): %w", server.ID, err, ctx.Err())
 		case <-ticker.C:
 		}
 		if _, err := n.leader(); err != nil {
@@ -147,9 +147,9 @@ func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server
 func (n *Node) silence(server raft.Server, err error) string {
 	raftAddress, apiAddress := splitAddress(server.Address)
 	if err != nil {
-		return fmt.Sprintf("node %s has not answered at %s (%v)", server.ID, apiAddress, err)
+		return fmt.Sprintf("node %s has been unreachable at %s (%v)", server.ID, apiAddress, err)
 	}
-	return fmt.Sprintf("node %s has not answered at its Raft address %s", server.ID, raftAddress)
+	return fmt.Sprintf("node %s has been unreachable at its Raft address %s", server.ID, raftAddress)
 }
 
 // forget removes the entry of a node that has lost its disk; an entry under another address is another
@@ -161,26 +161,26 @@ func (n *Node) forget(ctx context.Context, i *instance, id, apiAddress string) e
 		return nil
 	}
 	if _, api := splitAddress(s.Address); api != apiAddress {
-		return refusal(fsm.CodeConflict, "the cluster has a node %s already, at %s: choose another id; or remove that node first, if it is gone for good", id, api)
+		return refusal(fsm.CodeConflict, "node %s already exists at %s: choose another ID, or remove that node first if it is permanently gone", id, api)
 	}
 	here, err := n.askBriefly(ctx, apiAddress)
 	if err != nil {
-		return refusal(fsm.CodeNotFound, "node %s does not answer node %s at %s, where it says that it is reached: %v", id, n.cfg.NodeID, apiAddress, err)
+		return refusal(fsm.CodeNotFound, "node %s is unreachable from node %s at its advertised address %s: %v", id, n.cfg.NodeID, apiAddress, err)
 	}
 	if here.NodeId != id || here.ClusterId != "" {
-		return refusal(fsm.CodeConflict, "the cluster has a node %s already, which runs at %s and has its data: choose another id and other addresses", id, apiAddress)
+		return refusal(fsm.CodeConflict, "node %s already exists and is running at %s with its data: choose another ID and other addresses", id, apiAddress)
 	}
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.RemoveServer(s.ID, 0, 0) }); err != nil {
 		return fmt.Errorf("forget node %s: %w", id, err)
 	}
-	n.logger.Info("a member has no data; it joins anew", "member", id)
+	n.logger.Info("member has no data; rejoining it", "member", id)
 	return nil
 }
 
 // checkNewNode refuses what would harm the cluster; known is the node's entry when it has one.
 func (n *Node) checkNewNode(i *instance, id, raftAddress, apiAddress, clusterID string) (known *raft.Server, err error) {
 	if !nodeIDForm.MatchString(id) {
-		return nil, refusal(fsm.CodeInvalid, "node id %q: it needs 1 to 64 letters, digits, dots, dashes or underscores", id)
+		return nil, refusal(fsm.CodeInvalid, "invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", id)
 	}
 	for _, a := range []string{raftAddress, apiAddress} {
 		if err := checkAddress(a); err != nil {
@@ -197,14 +197,14 @@ func (n *Node) checkNewNode(i *instance, id, raftAddress, apiAddress, clusterID 
 		case string(s.ID) == id:
 			known = &s
 		case theirRaft == raftAddress || theirAPI == apiAddress:
-			return nil, refusal(fsm.CodeConflict, "node %s already has the address %s: choose another one, or remove that node first if it is gone for good", s.ID, s.Address)
+			return nil, refusal(fsm.CodeConflict, "node %s already has the address %s: choose another, or remove that node first if it is permanently gone", s.ID, s.Address)
 		}
 	}
 	return known, nil
 }
 
 func (n *Node) foreign(id, clusterID string) error {
-	return refusal(fsm.CodeConflict, "node %s belongs to cluster %s, this is cluster %s: stop it, and start it with an empty data directory and --join %s",
+	return refusal(fsm.CodeConflict, "node %s belongs to cluster %s, but this is cluster %s: restart it with an empty data directory and --join %s",
 		id, clusterID, n.ClusterID(), n.cfg.APIAdvertise)
 }
 
@@ -226,11 +226,11 @@ func (n *Node) introduce(ctx context.Context, i *instance, id, raftAddress, apiA
 		case err == nil && status.ClusterId != "" && status.ClusterId != n.ClusterID():
 			return "", n.foreign(id, status.ClusterId)
 		case err == nil && status.Advertised != "" && status.Advertised != string(ServerAddress(raftAddress, apiAddress)):
-			return "", refusal(fsm.CodeInvalid, "node %s says that others reach it at %s, not at %s/%s: add it as %s=%s", id, status.Advertised, raftAddress, apiAddress, id, status.Advertised)
+			return "", refusal(fsm.CodeInvalid, "node %s advertises %s, not %s/%s: add it as %s=%s", id, status.Advertised, raftAddress, apiAddress, id, status.Advertised)
 		case err == nil && status.ClusterId != "":
 			return status.ClusterId, nil
 		case err != nil && used && known.Address != ServerAddress(raftAddress, apiAddress):
-			return "", refusal(fsm.CodeConflict, "there is a node %s already, at %s: choose another id, or remove that node first", id, known.Address)
+			return "", refusal(fsm.CodeConflict, "node %s already exists at %s: choose another ID, or remove that node first", id, known.Address)
 		case ctx.Err() == nil && (time.Since(began) > addPatience || err != nil && time.Since(began) > startTime):
 			return "", n.absent(id, apiAddress, status)
 		}
@@ -246,9 +246,9 @@ func (n *Node) introduce(ctx context.Context, i *instance, id, raftAddress, apiA
 func (n *Node) absent(id, apiAddress string, status *apiv1.ClusterStatusResponse) error {
 	how := fmt.Sprintf("`fanfold server --id %s --data DIR --join %s`", id, n.cfg.APIAdvertise)
 	if status == nil {
-		return refusal(fsm.CodeNotFound, "no node answers at %s, so nothing was changed: start it by %s, and it is added by itself", apiAddress, how)
+		return refusal(fsm.CodeNotFound, "no node is reachable at %s, so nothing was changed: start it with %s, and it joins automatically", apiAddress, how)
 	}
-	return refusal(fsm.CodeConflict, "node %s has no data and does not ask this cluster to take it in, so nothing was changed: start it by %s", id, how)
+	return refusal(fsm.CodeConflict, "node %s has no data and is not trying to join this cluster, so nothing was changed: start it with %s", id, how)
 }
 
 // recognize makes sure that a node is where it says, and no other one, before Raft begins to talk to it there. One that was started with this
@@ -258,10 +258,11 @@ func (n *Node) recognize(ctx context.Context, id string, known *raft.Server, add
 	_, apiAddress := splitAddress(address)
 	here, err := n.askBriefly(ctx, apiAddress)
 	if err != nil {
-		return refusal(fsm.CodeNotFound, "node %s does not answer node %s at %s, where it says that it is reached: %v", id, n.cfg.NodeID, apiAddress, err)
+		return refusal(fsm.CodeNotFound, "node %s is unreachable from node %s at its advertised address %s: %v", id, n.cfg.NodeID, apiAddress, err)
 	}
 	if here.NodeId != id {
-		return refusal(fsm.CodeConflict, "node %s says that it is reached at %s, but from node %s that is node %s: start it with --api-advertise and --raft-advertise, addresses that all nodes can reach",
+		return refusal(fsm.CodeConflict, "node %s advertises %s, but from node %s that address reaches node %s: set "+
+			"--api-advertise and --raft-advertise to addresses that all nodes can reach",
 			id, apiAddress, n.cfg.NodeID, here.NodeId)
 	}
 	if known == nil || known.Address == address {
@@ -272,5 +273,6 @@ func (n *Node) recognize(ctx context.Context, id string, known *raft.Server, add
 	if err != nil || there.NodeId != id || there.ClusterId != n.ClusterID() || there.Process == here.Process {
 		return nil // it has moved
 	}
-	return refusal(fsm.CodeConflict, "node %s runs at %s, and what runs at %s has a copy of its data directory: stop the copy; a further node needs an id and an empty directory of its own", id, old, apiAddress)
+	return refusal(fsm.CodeConflict, "node %s is running at %s, and the process at %s uses a copy of its data "+
+		"directory: stop the copy; each node needs its own ID and an empty data directory", id, old, apiAddress)
 }

@@ -36,7 +36,7 @@ func TestAddNode_WhatDoesNotAnswerLeavesNothingBehind(t *testing.T) {
 		}()
 		w.until("it follows", func() bool { return len(leader.Status().Nodes) == 2 })
 		w.stop("n2")
-		refused(t, <-added, fsm.CodeNotFound, "n2:2", "nothing of it is left")
+		refused(t, <-added, fsm.CodeNotFound, "n2:2", "the node was not added")
 		if nodes := leader.Status().Nodes; len(nodes) != 1 {
 			t.Errorf("members %v", nodes)
 		}
@@ -61,8 +61,8 @@ func TestAddNode_APersonsSlipsAreRefused(t *testing.T) {
 		refused(t, add("other", "other:1", "other:2"), fsm.CodeConflict, "belongs to cluster", "--join n1:2")
 		refused(t, add("ohter", "other:1", "other:2"), fsm.CodeConflict, "is other, not ohter")
 		refused(t, add("n3", "n2:1", "n3:2"), fsm.CodeConflict, "node n2 already has the address")
-		refused(t, add("n2", "n3:1", "n3:2"), fsm.CodeConflict, "there is a node n2 already")
-		refused(t, add("idle", "idle:1", "idle:2"), fsm.CodeConflict, "does not ask this cluster", "--join n1:2")
+		refused(t, add("n2", "n3:1", "n3:2"), fsm.CodeConflict, "node n2 already exists")
+		refused(t, add("idle", "idle:1", "idle:2"), fsm.CodeConflict, "is not trying to join this cluster", "--join n1:2")
 		if err := add("n2", "n2:1", "n2:2"); err != nil {
 			t.Errorf("a member is added again: %v", err)
 		}
@@ -84,7 +84,7 @@ func TestAddNode_AnAddressThatIsAnothersFromHereIsRefused(t *testing.T) {
 		leader := w.leader("n1")
 		w.listeners["localhost:2"] = w.listeners["n1:2"]
 		_, err := leader.AddNode(w.ctx, "n2", "localhost:1", "localhost:2", leader.ClusterID())
-		refused(t, err, fsm.CodeConflict, "that is node n1", "--api-advertise")
+		refused(t, err, fsm.CodeConflict, "that address reaches node n1", "--api-advertise")
 		if nodes := leader.Status().Nodes; len(nodes) != 1 {
 			t.Errorf("members %v", nodes)
 		}
@@ -127,7 +127,7 @@ func TestRun_ACopiedDataDirectoryIsRefused(t *testing.T) {
 		copied := w.start("copy", as(id))
 		err := <-copied.run
 		copied.run = nil
-		if err == nil || !strings.Contains(err.Error(), "runs already, at "+id+":2") {
+		if err == nil || !strings.Contains(err.Error(), "is already running at "+id+":2") {
 			t.Errorf("error %v", err)
 		}
 		w.stop("copy")

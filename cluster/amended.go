@@ -56,9 +56,9 @@ func readAmendments(fs vfs.FS, dir string) (*amendments, error) {
 	case err != nil:
 		return nil, fmt.Errorf("cluster: %s in %s: %w", amendedFile, dir, err)
 	case a.Format > amendedFormat:
-		return nil, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("%s in %s has format %d, this program reads up to %d", amendedFile, dir, a.Format, amendedFormat)}
+		return nil, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("%s in %s has format %d; this binary supports up to %d", amendedFile, dir, a.Format, amendedFormat)}
 	case a.Sum != a.sum():
-		return nil, fmt.Errorf("cluster: %s in %s: %w", amendedFile, dir, wrong("its checksum says so"))
+		return nil, fmt.Errorf("cluster: %s in %s: %w", amendedFile, dir, wrong("checksum mismatch"))
 	}
 	return a, nil
 }
@@ -90,8 +90,8 @@ func (l amendedLog) GetLog(index uint64, log *raft.Log) error {
 
 // Errors of SkipEntry.
 var (
-	ErrNoEntry      = errors.New("cluster: the node's log does not have the entry")
-	ErrEntryApplied = errors.New("cluster: the node has applied the entry")
+	ErrNoEntry      = errors.New("cluster: the node's log does not contain entry")
+	ErrEntryApplied = errors.New("cluster: the node has already applied entry")
 )
 
 // SkipEntry makes a stopped node go on without an entry of its log: without its commands or, when a timer is named as the node's last words name
@@ -100,7 +100,7 @@ func SkipEntry(dataDir string, index uint64, timer string) (err error) {
 	cfg := Config{DataDir: dataDir, FS: vfs.Default}
 	raftDir := cfg.raftDir()
 	if _, err := os.Stat(filepath.Join(raftDir, stableFile)); err != nil {
-		return fmt.Errorf("cluster: %s is no data directory of a node: %w", dataDir, err)
+		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}
 	lock, err := lockDataDir(vfs.Default, dataDir)
 	if err != nil {
@@ -125,12 +125,12 @@ func amendEntry(fs vfs.FS, dir string, store raft.LogStore, index uint64, timer 
 	}
 	var entry raft.Log
 	if err := (amendedLog{store, all}).GetLog(index, &entry); errors.Is(err, raft.ErrLogNotFound) {
-		return fmt.Errorf("%w %d: if it is an old one, its state has it; if it is a new one, another node sends it as that one has it", ErrNoEntry, index)
+		return fmt.Errorf("%w %d: an older entry is already in its state, and a newer one will be replicated from another node", ErrNoEntry, index)
 	} else if err != nil {
 		return err
 	}
 	if entry.Type != raft.LogCommand {
-		return fmt.Errorf("cluster: entry %d of the log has no commands, it is Raft's own", index)
+		return fmt.Errorf("cluster: log entry %d is internal to Raft and contains no commands", index)
 	}
 	if timer == "" {
 		entry.Data, err = fsm.WithoutCommands(entry.Data)
@@ -162,7 +162,7 @@ func unapplied(stateDirectory string, index uint64) error {
 	}
 	applied, err := fsm.StoredIndex(vfs.Default, dir.join(now.name()))
 	if err == nil && applied >= index {
-		err = fmt.Errorf("%w %d, its state is at %d: all nodes go on without an entry, or none", ErrEntryApplied, index, applied)
+		err = fmt.Errorf("%w %d, and its state is at %d: either all nodes skip an entry, or none", ErrEntryApplied, index, applied)
 	}
 	return err
 }

@@ -44,7 +44,7 @@ func (r *replica) write(what string, do func(*fsm.Machine) error) error {
 	m, broken := r.current, r.broken
 	r.mu.RUnlock()
 	if broken {
-		return fmt.Errorf("cluster: cannot %s: a write to the state failed before", what)
+		return fmt.Errorf("cluster: cannot %s: an earlier write to the state failed", what)
 	}
 	progress := func() uint64 { return m.Doing().Index + m.TableWrites() }
 	defer r.watch.beginLong(what, progress, func() *ExitError {
@@ -54,8 +54,8 @@ func (r *replica) write(what string, do func(*fsm.Machine) error) error {
 		defer func() {
 			if v := recover(); v != nil {
 				stack := string(debug.Stack())
-				within(lastWords, func() { r.logger.Error("an entry of the log panics", "panic", v, "stack", stack) })
-				err = r.stuck(m, ExitInvariant, fmt.Sprintf("panics (%v)", v))
+				within(lastWords, func() { r.logger.Error("panic while applying a log entry", "panic", v, "stack", stack) })
+				err = r.stuck(m, ExitInvariant, fmt.Sprintf("panicked (%v)", v))
 			}
 		}()
 		return do(m)
@@ -80,15 +80,16 @@ func (r *replica) stuck(m *fsm.Machine, code int, what string) *ExitError {
 	}
 	i := slices.IndexFunc(logs, func(l *raft.Log) bool { return l.Index == at.Index })
 	if i < 0 || at.Writing {
-		return &ExitError{code, fmt.Sprintf("to write what the entries of the log up to %d have changed %s", at.Index, what)}
+		return &ExitError{code, fmt.Sprintf("writing the changes of log entries up to %d %s", at.Index, what)}
 	}
 	kinds := fsm.Kinds(logs[i].Data)
 	entry := strconv.FormatUint(at.Index, 10)
 	way := entry
 	if at.Firing || kinds == "" && at.Timer != "" {
-		kinds, way = "what a timer does", entry+" --timer "+at.Timer
+		kinds, way = "a timer", entry+" --timer "+at.Timer
 	}
-	return &ExitError{ExitInvariant, fmt.Sprintf("entry %s of the log (%s) %s. If it ends every node, and again after each start, "+
-		"go on without it: stop all nodes, and run on each of them, with its own directory, fanfold debug skip --data %s %s (docs/operations.md)",
+	return &ExitError{ExitInvariant, fmt.Sprintf("log entry %s (%s) %s. If it stops every node after every "+
+		"restart, skip it: stop all nodes, and on each one, with its own data directory, run fanfold debug "+
+		"skip --data %s %s (docs/operations.md)",
 		entry, kinds, what, filepath.Dir(r.dir.path), way)}
 }

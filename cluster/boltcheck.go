@@ -11,7 +11,7 @@ import (
 
 // errDamaged marks what is wrong with a file's content, as opposed to what is wrong with a disk. The node
 // stops with ExitCorruption of it: to start it again would not help.
-var errDamaged = errors.New("the file is damaged")
+var errDamaged = errors.New("the file is corrupt")
 
 // boltFile checks a bolt file before bolt opens it.
 //
@@ -74,16 +74,16 @@ func (b *boltFile) check() error {
 		meta := make([]byte, boltHeader+boltMetaSum+8)
 		at := i * b.pageSize
 		if _, err := b.file.ReadAt(meta, at); err != nil {
-			return wrong("it ends before its meta page %d", i)
+			return wrong("truncated before meta page %d", i)
 		}
 		flags, body := binary.NativeEndian.Uint16(meta[8:]), meta[boltHeader:]
 		sum := fnv.New64a()
 		_, _ = sum.Write(body[:boltMetaSum])
 		if flags&boltMeta == 0 || binary.NativeEndian.Uint32(body) != boltMagic || sum.Sum64() != binary.NativeEndian.Uint64(body[boltMetaSum:]) {
-			return wrong("meta page %d", i)
+			return wrong("invalid meta page %d", i)
 		}
 		if b.pageSize = int64(binary.NativeEndian.Uint32(body[8:])); b.pageSize < 512 || b.pageSize > 1<<16 {
-			return wrong("pages of %d bytes", b.pageSize)
+			return wrong("invalid page size of %d bytes", b.pageSize)
 		}
 		if newest == nil || txid(body) > txid(newest) {
 			newest = body
@@ -98,7 +98,7 @@ func txid(meta []byte) uint64 { return binary.NativeEndian.Uint64(meta[48:]) }
 // walk checks the tree below a page, whose keys are least or more, and less than end (nil: no bound).
 func (b *boltFile) walk(bucket string, id uint64, least, end []byte, depth int) error {
 	if id < 2 || id >= b.pages || b.seen[id] || depth > boltDepthMax {
-		return wrong("a page number %d that cannot be", id)
+		return wrong("invalid page number %d", id)
 	}
 	b.seen[id] = true
 	page := make([]byte, b.pageSize)
@@ -107,7 +107,7 @@ func (b *boltFile) walk(bucket string, id uint64, least, end []byte, depth int) 
 	}
 	more := uint64(binary.NativeEndian.Uint32(page[12:]))
 	if binary.NativeEndian.Uint64(page) != id || id+more >= b.pages || int64(id+more+1)*b.pageSize > b.size {
-		return wrong("the header of page %d", id)
+		return wrong("invalid header on page %d", id)
 	}
 	for n := range more {
 		if b.seen[id+n+1] {
@@ -128,7 +128,7 @@ func (b *boltFile) walk(bucket string, id uint64, least, end []byte, depth int) 
 func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) error {
 	flags, count := binary.NativeEndian.Uint16(page[8:]), int(binary.NativeEndian.Uint16(page[10:]))
 	if flags != boltBranch && flags != boltLeaf || boltHeader+count*boltElement > len(page) || flags == boltBranch && count == 0 {
-		return wrong("the kind of a page below bucket %q", bucket)
+		return wrong("invalid page type in bucket %q", bucket)
 	}
 	keys, at := make([][]byte, count), func(i int) []byte { return page[boltHeader+i*boltElement:] }
 	values := make([][]byte, count)
@@ -142,10 +142,10 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 			pos, ksize, vsize = binary.NativeEndian.Uint32(e[4:]), binary.NativeEndian.Uint32(e[8:]), binary.NativeEndian.Uint32(e[12:])
 		}
 		if uint64(pos)+uint64(ksize)+uint64(vsize) > uint64(len(e)) {
-			return wrong("an element of bucket %q lies outside of its page", bucket)
+			return wrong("an element of bucket %q lies outside its page", bucket)
 		}
 		if boltHeader+i*boltElement+int(pos) != used {
-			return wrong("an element of bucket %q is not where the one before it ends", bucket)
+			return wrong("an element of bucket %q does not follow the previous one", bucket)
 		}
 		used += int(ksize) + int(vsize)
 		keys[i], values[i] = e[pos:pos+ksize], e[pos+ksize:pos+ksize+vsize]
@@ -154,12 +154,12 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 			low = keys[i-1]
 		}
 		if order := bytes.Compare(keys[i], low); low != nil && (order < 0 || order == 0 && i > 0) || end != nil && bytes.Compare(keys[i], end) >= 0 {
-			return wrong("the order of the keys of bucket %q", bucket)
+			return wrong("the keys of bucket %q are out of order", bucket)
 		}
 	}
 	small := binary.NativeEndian.Uint64(page) == 0 // a bucket within a page has no number
 	if (small || count == 0) && len(bytes.TrimRight(page, "\x00")) > used {
-		return wrong("a page of bucket %q has more than it says", bucket)
+		return wrong("a page of bucket %q has trailing data", bucket)
 	}
 	for i := range keys {
 		var err error
@@ -175,11 +175,11 @@ func (b *boltFile) elements(bucket string, page, least, end []byte, depth int) e
 		case binary.NativeEndian.Uint32(at(i)) != 1:
 			err = wrong("%q is neither a value nor a bucket", keys[i])
 		case bucket != "" || len(values[i]) < boltHeader:
-			err = wrong("a bucket within bucket %q", bucket)
+			err = wrong("unexpected nested bucket in %q", bucket)
 		case binary.NativeEndian.Uint64(values[i]) != 0:
 			err = b.walk(string(keys[i]), binary.NativeEndian.Uint64(values[i]), nil, nil, depth+1)
 		case len(values[i]) < 2*boltHeader:
-			err = wrong("the small bucket %q", keys[i])
+			err = wrong("invalid inline bucket %q", keys[i])
 		default:
 			err = b.elements(string(keys[i]), values[i][boltHeader:], nil, nil, depth+1)
 		}

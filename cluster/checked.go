@@ -66,7 +66,7 @@ func (c *checkedLog) GetLog(index uint64, l *raft.Log) error {
 	case err != nil:
 		return err
 	case len(l.Extensions) == 0 && c.summed(index-1) && c.cutsBegun.Load() == cuts:
-		return wrong("entry %d of the log has lost its checksum", index)
+		return wrong("log entry %d has no checksum", index)
 	}
 	l.Extensions = nil
 	return nil
@@ -83,7 +83,7 @@ func (c *checkedLog) missing(index uint64, l *raft.Log) error {
 	err := c.read(index, l)
 	l.Extensions = nil
 	if errors.Is(err, raft.ErrLogNotFound) && c.cutsBegun.Load() == cuts {
-		return wrong("entry %d is missing from a log of %d to %d", index, first, last)
+		return wrong("entry %d is missing from the log (entries %d to %d)", index, first, last)
 	}
 	return err
 }
@@ -93,11 +93,11 @@ func (c *checkedLog) read(index uint64, l *raft.Log) error {
 	err := sound(func() error { return c.LogStore.GetLog(index, l) })
 	switch {
 	case err != nil && decoding(err):
-		return wrong("entry %d of the log cannot be read: %v", index, err)
+		return wrong("cannot read log entry %d: %v", index, err)
 	case err != nil:
 		return err
 	case l.Index != index || len(l.Extensions) > 0 && string(l.Extensions) != string(sumOfEntry(l)):
-		return wrong("entry %d of the log is not what was written", index)
+		return wrong("checksum mismatch in log entry %d", index)
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (c *checkedStable) Get(key []byte) (value []byte, err error) {
 	}
 	n := len(value) - sumSize
 	if n < 0 || string(c.sum(key, value[:n])) != string(value[n:]) {
-		return nil, wrong("what is kept as %s is not what was written", key)
+		return nil, wrong("checksum mismatch in stored value %s", key)
 	}
 	return value[:n], nil
 }
@@ -177,7 +177,7 @@ func (c *checkedStable) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, wrong("what is kept as %s is no number", key)
+		return 0, wrong("stored value %s is not a number", key)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }
@@ -217,7 +217,7 @@ func refuseDamaged(dir string, err error) error {
 	if !errors.Is(err, errDamaged) {
 		return err
 	}
-	return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%v; empty the data directory %s and start the node again: it joins anew", err, dir)}
+	return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%v; empty the data directory %s and restart the node to rejoin the cluster", err, dir)}
 }
 
 // damagedState says that a state that cannot be opened is damaged, unless it is the disk that failed, or the program

@@ -115,10 +115,10 @@ func (w wrongClocks) tell(logger *slog.Logger, self string, leads bool, ahead ma
 			delete(w, id)
 		case off > clockTolerance && !w[id]:
 			w[id] = true
-			logger.Warn("the clock of a node is wrong: the cluster goes by those of most nodes; set it, and let NTP keep it", "member", id, "ahead", by.Round(100*time.Millisecond))
+			logger.Warn("node clock is skewed; cluster time follows the majority: synchronize it with NTP", "member", id, "ahead", by.Round(100*time.Millisecond))
 		case off < clockTolerance/2 && w[id]:
 			delete(w, id)
-			logger.Info("the clock of a node is right again", "member", id)
+			logger.Info("node clock is in sync again", "member", id)
 		}
 	}
 }

@@ -200,10 +200,10 @@ func (c Config) withDefaults() (Config, error) {
 func (c *Config) problems() (all []error) {
 	problem := func(format string, args ...any) { all = append(all, fmt.Errorf("cluster: "+format, args...)) }
 	if !nodeIDForm.MatchString(c.NodeID) {
-		problem("node id %q: it needs 1 to 64 letters, digits, dots, dashes or underscores", c.NodeID)
+		problem("invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", c.NodeID)
 	}
 	if c.DataDir == "" {
-		problem("a data directory is needed")
+		problem("a data directory is required")
 	}
 	for _, a := range []struct{ name, address string }{
 		{"Raft address", c.RaftAddress}, {"API address", c.APIAddress},
@@ -217,30 +217,31 @@ func (c *Config) problems() (all []error) {
 		}
 	}
 	if c.AnyClient && c.Certificates == "" {
-		problem("clients without a certificate are let in anyway: a node without certificates asks for none")
+		problem("accepting any client requires TLS: a node without certificates never asks for one")
 	}
 	if len(c.Peers) > 0 && len(c.Join) > 0 {
-		problem("a node either founds a cluster with its peers or joins one; give peers or join, not both")
+		problem("peers and join are mutually exclusive: a node either bootstraps a cluster or joins one")
 	}
 	all = append(all, c.peerProblems()...)
 	if c.TimeoutMultiplier < 1 || c.TimeoutMultiplier > 20 {
-		problem("timeout multiplier %d: it lies between 1 and 20", c.TimeoutMultiplier)
+		problem("timeout multiplier %d: must be from 1 to 20", c.TimeoutMultiplier)
 	}
 	if c.HeartbeatTimeout < 10*time.Millisecond || c.ElectionTimeout < c.HeartbeatTimeout || c.LeaseTimeout > c.HeartbeatTimeout || c.LeaseTimeout < 5*time.Millisecond {
-		problem("timeouts: heartbeat %v (at least 10ms), election %v (at least the heartbeat's), lease %v (5ms to the heartbeat's)",
+		problem("invalid timeouts: heartbeat %v (at least 10ms), election %v (at least the heartbeat timeout), lease "+
+			"%v (from 5ms to the heartbeat timeout)",
 			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaseTimeout)
 	}
 	if c.StallTimeout < 100*time.Millisecond {
-		problem("stall timeout %v: at least 100ms", c.StallTimeout)
+		problem("stall timeout %v: must be at least 100ms", c.StallTimeout)
 	}
 	if c.StateCheckInterval > 0 && c.StateCheckInterval < time.Second {
 		problem("state check interval %v: must be at least 1s", c.StateCheckInterval)
 	}
 	if c.LogBytes < 1<<20 {
-		problem("log of %d bytes: at least 1 MiB", c.LogBytes)
+		problem("log size of %d bytes: must be at least 1 MiB", c.LogBytes)
 	}
 	if c.LogCacheEntries < 1 {
-		problem("log cache of %d entries: at least 1", c.LogCacheEntries)
+		problem("log cache of %d entries: must be at least 1", c.LogCacheEntries)
 	}
 	return all
 }
@@ -249,7 +250,7 @@ func (c *Config) peerProblems() (all []error) {
 	seen, self := map[string]bool{}, false
 	for _, p := range c.Peers {
 		if !nodeIDForm.MatchString(p.ID) || seen[p.ID] {
-			all = append(all, fmt.Errorf("cluster: peer %q: ids are needed, once each", p.ID))
+			all = append(all, fmt.Errorf("cluster: peer %q: each peer needs a valid, unique ID", p.ID))
 		}
 		seen[p.ID], self = true, self || p.ID == c.NodeID
 		for _, a := range []string{p.RaftAddress, p.APIAddress} {

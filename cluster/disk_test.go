@@ -71,7 +71,7 @@ func TestNode_ThreeNodesOnDiskAndTCP(t *testing.T) {
 	if _, err := ReplayLog(w.ctx, dirs["n1"], testLogger()); err == nil || !strings.Contains(err.Error(), "another process") {
 		t.Errorf("the log of a running node was replayed: %v", err)
 	}
-	if _, err := Open(Config{NodeID: "n1", DataDir: dirs["n1"], RaftAddress: "127.0.0.1:0", APIAddress: "127.0.0.1:0"}); err == nil || !strings.Contains(err.Error(), "another process uses this data directory") {
+	if _, err := Open(Config{NodeID: "n1", DataDir: dirs["n1"], RaftAddress: "127.0.0.1:0", APIAddress: "127.0.0.1:0"}); err == nil || !strings.Contains(err.Error(), "data directory is in use by another process") {
 		t.Errorf("a second process with the same directory: %v", err)
 	}
 	for _, id := range ids {
@@ -88,7 +88,7 @@ func TestNode_ThreeNodesOnDiskAndTCP(t *testing.T) {
 			t.Errorf("%s: the replay's hashes are %v, the nodes' at %d is %s", id, replayed.Hashes, index, want)
 		}
 	}
-	if _, err := ReplayLog(w.ctx, t.TempDir(), testLogger()); err == nil || !strings.Contains(err.Error(), "no data directory") {
+	if _, err := ReplayLog(w.ctx, t.TempDir(), testLogger()); err == nil || !strings.Contains(err.Error(), "not a node's data directory") {
 		t.Errorf("an empty directory was replayed: %v", err)
 	}
 }

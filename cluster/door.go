@@ -118,7 +118,7 @@ func (d *door) sort(conn net.Conn) {
 	if first[0] == 22 {
 		secured, err := d.secure.accept(ctx, begun)
 		if err != nil {
-			d.secure.logger.Debug("a connection to the API ended in its handshake", "from", conn.RemoteAddr(), "error", err)
+			d.secure.logger.Debug("API connection closed during the TLS handshake", "from", conn.RemoteAddr(), "error", err)
 			_ = conn.Close()
 			return
 		}

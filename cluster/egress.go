@@ -83,7 +83,7 @@ func (e *egress) run(ctx context.Context) {
 		}
 		wait, err := e.launch(ctx)
 		if err != nil { // the store is closing, or damaged: others stop the node for that
-			e.logger.Warn("deliveries cannot be read", "error", err)
+			e.logger.Warn("cannot read webhook deliveries", "error", err)
 			wait = time.Second
 		}
 		timer.Reset(wait)
@@ -161,7 +161,7 @@ func (e *egress) attempt(ctx context.Context, p *fsm.EndpointView, d *fsm.Delive
 	report := &fsmpb.ReportDelivery{
 		Delivery: d.Ref.Proto(), Attempt: d.Attempts + 1, Status: uint32(out.Status), Error: brief(out.Error), RetryAfterMs: out.RetryAfter.Milliseconds(),
 	}
-	e.logger.Debug("a webhook was sent", "endpoint", p.Name, "delivery", id, "event", d.Event, "attempt", report.Attempt, "status", out.Status, "error", report.Error)
+	e.logger.Debug("webhook sent", "endpoint", p.Name, "delivery", id, "event", d.Event, "attempt", report.Attempt, "status", out.Status, "error", report.Error)
 	for {
 		err := e.engine.ReportDelivery(ctx, report)
 		var over *engine.OverloadedError

@@ -34,7 +34,7 @@ const firstTerm = 1
 // found writes what a cluster begins with. Each founder writes the same.
 func (n *Node) found(conf *raft.Config, snapshots raft.SnapshotStore, transport raft.Transport, members raft.Configuration) error {
 	if err := raft.BootstrapCluster(conf, n.logs, &untermed{n.stable}, snapshots, transport, members); err != nil {
-		return fmt.Errorf("cluster: found the cluster: %w", err)
+		return fmt.Errorf("cluster: bootstrap: %w", err)
 	}
 	return nil
 }

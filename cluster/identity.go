@@ -40,7 +40,7 @@ const (
 )
 
 // ErrInUse is returned for a data directory that another process has open.
-var ErrInUse = errors.New("cluster: another process uses this data directory")
+var ErrInUse = errors.New("cluster: the data directory is in use by another process")
 
 // lockDataDir keeps a second process out.
 func lockDataDir(fs vfs.FS, dir string) (io.Closer, error) {
@@ -49,7 +49,7 @@ func lockDataDir(fs vfs.FS, dir string) (io.Closer, error) {
 	}
 	lock, err := fs.Lock(fs.PathJoin(dir, lockFile))
 	if err != nil {
-		return nil, fmt.Errorf("%w (%s is locked: %v); stop it, or give this node a directory of its own", ErrInUse, dir, err)
+		return nil, fmt.Errorf("%w (%s is locked: %v); stop it, or give this node its own directory", ErrInUse, dir, err)
 	}
 	return lock, nil
 }
@@ -67,10 +67,10 @@ func readIdentity(fs vfs.FS, dir string) (id identity, found bool, err error) {
 		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w: %v", identityFile, dir, errDamaged, err)
 	}
 	if id.Sum != 0 && id.Sum != id.sum() {
-		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w", identityFile, dir, wrong("its checksum says so"))
+		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w", identityFile, dir, wrong("checksum mismatch"))
 	}
 	if id.Format > identityFormat {
-		return identity{}, false, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("the data directory %s has format %d, written by a newer version of the program; this one reads up to %d", dir, id.Format, identityFormat)}
+		return identity{}, false, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("the data directory %s has format %d, written by a newer version; this binary supports up to %d", dir, id.Format, identityFormat)}
 	}
 	return id, true, nil
 }

@@ -29,10 +29,10 @@ func (r *replica) install(from io.Reader, index, term uint64) error {
 		}
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("cluster: the snapshot at index %d is refused, the state is as before: %w", index, err), r.dir.fs.RemoveAll(path))
+		return errors.Join(fmt.Errorf("cluster: rejected the snapshot at index %d; the state is unchanged: %w", index, err), r.dir.fs.RemoveAll(path))
 	}
 	if err := r.dir.commit(); err != nil { // which of the two is the current one, nobody knows
-		r.fail(ExitStateStore, fmt.Sprintf("make the received state the current one: %v", err))
+		r.fail(ExitStateStore, fmt.Sprintf("activate the received state: %v", err))
 		return errors.Join(err, next.Close())
 	}
 	r.mu.Lock()
@@ -60,10 +60,10 @@ func (r *replica) build(path string, from io.Reader, index, term uint64) (*fsm.M
 
 func (r *replica) fits(next *fsm.Machine, w fsm.Witness, index, term uint64) error {
 	if w.Index != index || w.Term != term {
-		return fmt.Errorf("it was announced as index %d of term %d, and is index %d of term %d", index, term, w.Index, w.Term)
+		return fmt.Errorf("it was announced as index %d of term %d, but is index %d of term %d", index, term, w.Index, w.Term)
 	}
 	if ours, theirs := r.machine().ClusterID(), next.ClusterID(); ours != "" && ours != theirs {
-		return fmt.Errorf("it is of cluster %q, this node belongs to %q", theirs, ours)
+		return fmt.Errorf("it is from cluster %q, but this node belongs to %q", theirs, ours)
 	}
 	return syncDir(r.dir.fs, r.dir.path)
 }
@@ -79,7 +79,7 @@ func (r *replica) retire(old *fsm.Machine, path string) {
 		case <-r.closing:
 		}
 		if err := errors.Join(old.Close(), r.dir.fs.RemoveAll(path)); err != nil {
-			r.logger.Warn("the replaced state could not be removed; the next start tries again", "error", err)
+			r.logger.Warn("cannot remove the replaced state; will retry at the next start", "error", err)
 		}
 	})
 }

@@ -35,7 +35,7 @@ type instance struct {
 }
 
 // errStartOver ends an instance whose log contradicts the installed state.
-var errStartOver = errors.New("cluster: the log contradicts the installed state; Raft starts over")
+var errStartOver = errors.New("cluster: the log conflicts with the installed state; restarting Raft")
 
 const shutdownTimeout = 15 * time.Second
 
@@ -70,8 +70,8 @@ func (i *instance) start() error {
 	}
 	if who := n.whoAmI(); !exists && who.Cluster != "" && !who.Joining {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"node %s was a member of cluster %s, but the log and the votes in %s are gone; "+
-				"empty the data directory, remove the node from the cluster and add it under a new id", who.Node, who.Cluster, n.cfg.DataDir)}
+			"node %s was a member of cluster %s, but its log and votes in %s are missing; empty the data directory, "+
+				"remove the node from the cluster and add it under a new ID", who.Node, who.Cluster, n.cfg.DataDir)}
 	}
 	if founders := n.founders(i.transport.LocalAddr()); !exists && founders != nil {
 		if err := n.found(conf, i.snapshots, i.transport, *founders); err != nil {
@@ -116,7 +116,7 @@ func (i *instance) tune(change func(*raft.ReloadableConfig)) {
 	c := i.raft.ReloadableConfig()
 	change(&c)
 	if err := i.raft.ReloadConfig(c); err != nil {
-		i.node.logger.Warn("Raft's configuration could not be changed", "error", err)
+		i.node.logger.Warn("cannot change the Raft configuration", "error", err)
 	}
 }
 
@@ -156,7 +156,7 @@ func (i *instance) handOver() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
 	if err := i.log.wait(ctx, i.raft.LeadershipTransfer); err != nil && ctx.Err() == nil {
-		i.node.logger.Warn("leadership was not handed over; the others elect after a heartbeat is missed", "error", err)
+		i.node.logger.Warn("leadership transfer failed; the other nodes will elect a leader after the heartbeat timeout", "error", err)
 	}
 }
 

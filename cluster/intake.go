@@ -34,7 +34,7 @@ func (n *Node) lookAtIntake() {
 		if refusal != nil {
 			n.logger.Warn(refusal.Message)
 		} else {
-			n.logger.Info("most nodes have room again: new jobs are taken")
+			n.logger.Info("a majority of the nodes have disk space again; accepting new jobs")
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (n *Node) intakeOf(servers []raft.Server) *fsm.Refusal {
 		return nil
 	}
 	r := fsm.Refusal{Code: fsm.CodeOverloaded, RetryAfterMS: intakeRetryMS}
-	r.Message = "no new jobs are taken, as the disks of too many nodes are nearly full (" + strings.Join(full, ", ") + "): make room on them; jobs that are there go on"
+	r.Message = "new jobs are rejected because too many nodes are low on disk space (" + strings.Join(full, ", ") + "): make room on their disks; existing jobs keep running"
 	return &r
 }
 

@@ -14,7 +14,7 @@ import (
 const joinRetry = 300 * time.Millisecond
 
 // ErrMisfit is why a node ends that does not fit the cluster it was to be a part of: to start it again in the same way does not help.
-var ErrMisfit = errors.New("cluster: this node does not fit the others")
+var ErrMisfit = errors.New("cluster: this node's configuration conflicts with the other nodes")
 
 // errJoin is an answer that asking again will not change.
 type errJoin struct{ reason string }
@@ -45,7 +45,7 @@ func (n *Node) askToJoin(ctx context.Context, address string) (joined bool, err 
 	if err := n.announce(ctx, i, address); err != nil {
 		return false, err
 	}
-	n.logger.Info("this node has joined the cluster", "through", address)
+	n.logger.Info("joined the cluster", "through", address)
 	return true, n.changeIdentity(func(id *identity) { id.Joining = false })
 }
 
@@ -66,7 +66,7 @@ func (n *Node) askAround(ctx context.Context, ask func(ctx context.Context, addr
 			case done, errors.Is(err, ErrMisfit), ctx.Err() != nil:
 				return err
 			case err != nil:
-				n.logger.Info("not yet a member; asking on", "through", address, "error", err)
+				n.logger.Info("not a member yet; retrying", "through", address, "error", err)
 			}
 		}
 		select {
@@ -128,7 +128,7 @@ func (n *Node) learnClusterID() {
 		return
 	}
 	if known := n.ClusterID(); known != "" && known != named {
-		n.fail(ExitCorruption, fmt.Sprintf("the state in %s is of cluster %s, the node belongs to cluster %s", n.cfg.DataDir, named, known))
+		n.fail(ExitCorruption, fmt.Sprintf("the state in %s is from cluster %s, but the node belongs to cluster %s", n.cfg.DataDir, named, known))
 		return
 	}
 	if err := n.changeIdentity(func(id *identity) { id.Cluster = named }); err != nil {

@@ -45,7 +45,7 @@ func copyState(dataDir, copied string, logger *slog.Logger) (m *fsm.Machine, err
 	if _, known, err := readIdentity(vfs.Default, dataDir); err != nil {
 		return nil, err
 	} else if !known {
-		return nil, fmt.Errorf("%s is no data directory of a node: it has no %s", dataDir, identityFile)
+		return nil, fmt.Errorf("%s is not a node's data directory: it has no %s", dataDir, identityFile)
 	}
 	dir, err := openStateDir(vfs.Default, filepath.Join(dataDir, "state"))
 	if err != nil {

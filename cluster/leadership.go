@@ -62,9 +62,9 @@ func (i *instance) runTerm(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, engine.ErrOutcomeUnknown), errors.Is(err, engine.ErrNotLeader):
-			logger.Info("the engine ended; it starts again if this node still leads", "cause", err)
+			logger.Info("engine stopped; it restarts if this node is still the leader", "cause", err)
 		default:
-			i.node.fail(ExitInvariant, fmt.Sprintf("the engine ended: %v", err))
+			i.node.fail(ExitInvariant, fmt.Sprintf("the engine stopped: %v", err))
 			return
 		}
 		select { // Raft may take a moment to notice that it no longer leads
@@ -94,7 +94,7 @@ func (i *instance) runEngine(ctx context.Context) error {
 	defer i.startZones(ctx, e)()
 	n.leading.Store(e)
 	defer n.leading.Store(nil)
-	n.logger.Info("this node leads", "term", i.raft.CurrentTerm())
+	n.logger.Info("became leader", "term", i.raft.CurrentTerm())
 	return e.Run(ctx)
 }
 
@@ -119,7 +119,7 @@ func (i *instance) nameCluster(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if err == nil {
-		n.logger.Info("a new cluster is founded", "cluster", hex.EncodeToString(id[:]))
+		n.logger.Info("bootstrapped a new cluster", "cluster", hex.EncodeToString(id[:]))
 		n.learnClusterID()
 	}
 	return err

@@ -52,7 +52,7 @@ func (i *instance) startZones(ctx context.Context, e *engine.Engine) (stop func(
 func (k *zoneKeeper) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := k.look(ctx); err != nil && ctx.Err() == nil {
-			k.logger.Warn("schedules keep the rules of their time zones for now", "error", err)
+			k.logger.Warn("cannot update time zone rules; schedules keep the current ones", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -82,7 +82,7 @@ func (k *zoneKeeper) look(ctx context.Context) error {
 		size, some = 0, nil
 	}
 	if len(behind) > 0 {
-		k.logger.Info("schedules follow newer rules of their time zones", "release", behind[0].Release, "zones", len(behind))
+		k.logger.Info("updated the time zone rules of schedules", "release", behind[0].Release, "zones", len(behind))
 	}
 	k.read.Store(true)
 	return nil

@@ -61,9 +61,11 @@ func (n *Node) warnIfOpen() {
 	}
 	switch {
 	case len(open) > 0 && n.secure == nil:
-		n.logger.Warn("OPEN TO THE NETWORK: whoever reaches these addresses can read and change everything, and nothing is encrypted; `fanfold tls init` makes certificates, --tls uses them", "addresses", open)
+		n.logger.Warn("OPEN TO THE NETWORK: anyone who can reach these addresses can read and change everything, and "+
+			"traffic is not encrypted; create certificates with `fanfold tls init` and pass them with --tls", "addresses", open)
 	case len(open) > 0 && n.cfg.AnyClient:
-		n.logger.Warn("OPEN TO THE NETWORK: clients need no certificate, so whoever reaches this address can read and change everything", "address", n.api.Addr().String())
+		n.logger.Warn("OPEN TO THE NETWORK: clients need no certificate, so anyone who can reach this address can "+
+			"read and change everything", "address", n.api.Addr().String())
 	}
 }
 
@@ -73,7 +75,7 @@ func advertised(address string, listening net.Addr) (string, error) {
 		return address, nil
 	}
 	if tcp, ok := listening.(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
-		return "", fmt.Errorf("the listener on %s accepts on all interfaces; say which address others reach it by (advertise)", listening)
+		return "", fmt.Errorf("the listener on %s accepts on all interfaces; set an address to advertise to other nodes", listening)
 	}
 	return listening.String(), nil
 }
@@ -167,7 +169,7 @@ func (n *Node) serveAPI(ctx context.Context) error {
 	}
 	select {
 	case err := <-failed:
-		err = fmt.Errorf("cluster: the API cannot be served: %w", err)
+		err = fmt.Errorf("cluster: cannot serve the API: %w", err)
 		n.stop(err)
 		return err
 	case <-ctx.Done():

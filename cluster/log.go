@@ -116,7 +116,7 @@ func (l *raftLog) noteTransfer(err error) {
 	long := !l.blockedSince.IsZero() && time.Since(l.blockedSince) > l.stuck
 	l.mu.Unlock()
 	if long && l.raft.State() == raft.Leader {
-		l.fail(ExitInvariant, "Raft has been refusing entries since a transfer of leadership that did not end")
+		l.fail(ExitInvariant, "Raft has been rejecting entries since a leadership transfer that never completed")
 	}
 }
 

@@ -89,7 +89,7 @@ func (i *instance) cutLog(ctx context.Context) {
 		}
 		i.tune(func(c *raft.ReloadableConfig) { c.TrailingLogs = min(c.TrailingLogs, bytes.trailing()) })
 		if err := i.log.wait(ctx, func() raft.Future { return i.raft.Snapshot() }); err != nil {
-			i.node.logger.Warn("the log could not be cut by bytes; it is tried again when it has grown as much", "error", err)
+			i.node.logger.Warn("cannot compact the log by size; will retry when it has grown further", "error", err)
 		}
 		i.tune(func(c *raft.ReloadableConfig) { c.TrailingLogs = i.conf.TrailingLogs })
 	}

@@ -59,7 +59,7 @@ const (
 // logKey judges a key of the log file: entries have their index for a key.
 func logKey(bucket string, key []byte) error {
 	if bucket != logBucket || len(key) != 8 {
-		return wrong("a key %q in bucket %q of the log", key, bucket)
+		return wrong("unexpected key %q in bucket %q of the log", key, bucket)
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func logKey(bucket string, key []byte) error {
 // stableKey judges a key of the file of the votes: one that was damaged would look like a vote that was not given.
 func stableKey(bucket string, key []byte) error {
 	if bucket != stableBucket || !stableKeys[strings.TrimPrefix(string(key), summedPrefix)] {
-		return wrong("a key %q in bucket %q of the votes", key, bucket)
+		return wrong("unexpected key %q in bucket %q of the votes", key, bucket)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func openBoltFile[T any](path string, mmapBytes int, readOnly bool, open func(*b
 		return err
 	})
 	if errors.Is(err, berrors.ErrTimeout) {
-		return store, fmt.Errorf("%w (%s is locked); stop it, or give this node a directory of its own", ErrInUse, path)
+		return store, fmt.Errorf("%w (%s is locked); stop it, or give this node its own directory", ErrInUse, path)
 	}
 	if err != nil {
 		return store, fmt.Errorf("cluster: open %s: %w", path, err)

@@ -176,7 +176,7 @@ func TestBoltLogs_ASecondProcessIsRefused(t *testing.T) {
 	}
 	defer stores.Close()
 	// A lock of the same process excludes too: bolt locks the open file.
-	if _, err := BoltLogs(dir); err == nil || !strings.Contains(err.Error(), "another process uses this data directory") {
+	if _, err := BoltLogs(dir); err == nil || !strings.Contains(err.Error(), "data directory is in use by another process") {
 		t.Errorf("error %v", err)
 	}
 }

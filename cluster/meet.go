@@ -46,9 +46,9 @@ func (n *Node) meet(ctx context.Context) error {
 		}
 		if err != nil && err.Error() != told {
 			told = err.Error()
-			n.logger.Warn("this node has no data and cannot begin yet", "error", err)
+			n.logger.Warn("this node has no data and cannot start yet", "error", err)
 		} else if round%50 == 10 {
-			n.logger.Info("this node has no data; it waits for the other nodes before Raft starts", "asked", n.others(), "without_cluster", news, "error", err)
+			n.logger.Info("this node has no data; waiting for the other nodes before starting Raft", "asked", n.others(), "without_cluster", news, "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -64,7 +64,8 @@ func (n *Node) askForCluster(ctx context.Context) (news int, joined bool, err er
 	for _, address := range n.others() {
 		status, unreachable := n.statusOf(ctx, address)
 		if code := connect.CodeOf(unreachable); unreachable != nil && (code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied) {
-			err = fmt.Errorf("%s: %w; a node that joins shows a token of the role join, which it reads from FANFOLD_TOKEN: `fanfold token create` makes one", address, unreachable)
+			err = fmt.Errorf("%s: %w; a joining node needs a token with the join role in FANFOLD_TOKEN: create one with "+
+				"`fanfold token create`", address, unreachable)
 		}
 		if unreachable != nil {
 			continue
@@ -89,7 +90,7 @@ func (n *Node) askForCluster(ctx context.Context) (news int, joined bool, err er
 func (n *Node) checkFounder(address string, theirs *apiv1.ClusterStatusResponse) error {
 	for _, p := range n.cfg.Peers {
 		if p.APIAddress == address && p.ID != theirs.NodeId {
-			return fmt.Errorf("--peers has %s at %s, but that is %s: give all nodes the same, right list", p.ID, address, theirs.NodeId)
+			return fmt.Errorf("--peers lists %s at %s, but that node is %s: give all nodes the same, correct list", p.ID, address, theirs.NodeId)
 		}
 	}
 	if ours := n.waitsFor(); ours != "" && theirs.Founders != "" && theirs.Founders != ours {

@@ -81,13 +81,13 @@ func (n *Node) ails(ctx context.Context, i *instance, s raft.Server) string {
 	first, _ := n.logs.FirstIndex()
 	switch {
 	case err != nil:
-		return fmt.Sprintf("node %s does not answer at %s", s.ID, apiAddress)
+		return fmt.Sprintf("node %s is unreachable at %s", s.ID, apiAddress)
 	case status.NodeId != string(s.ID):
-		return fmt.Sprintf("node %s answers at the address of %s, %s", status.NodeId, s.ID, apiAddress)
+		return fmt.Sprintf("node %s responds at the address of %s, %s", status.NodeId, s.ID, apiAddress)
 	case !i.peers.reachable(s.ID):
-		return fmt.Sprintf("node %s does not answer at its Raft address %s", s.ID, raftAddress)
+		return fmt.Sprintf("node %s is unreachable at its Raft address %s", s.ID, raftAddress)
 	case status.LastLogIndex+1 < first:
-		return fmt.Sprintf("node %s is far behind, and has yet to be sent the state", s.ID)
+		return fmt.Sprintf("node %s is far behind and needs a snapshot", s.ID)
 	}
 	return ""
 }

@@ -117,7 +117,7 @@ func (n *Node) open() error {
 		return err
 	}
 	if index, _ := n.replica.machine().Applied(); index > 0 && !known {
-		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%s has a state, but %s is gone", n.cfg.DataDir, identityFile)}
+		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%s contains a state, but %s is missing", n.cfg.DataDir, identityFile)}
 	}
 	if err := n.changeIdentity(func(id *identity) { id.Node = n.cfg.NodeID }); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (n *Node) open() error {
 func (n *Node) openIdentity() (known bool, err error) {
 	n.identity, known, err = readIdentity(n.cfg.FS, n.cfg.DataDir)
 	if known && n.identity.Node != n.cfg.NodeID {
-		return known, fmt.Errorf("cluster: the data directory %s belongs to node %q, not to %q: start it as %q, or give this node a directory of its own",
+		return known, fmt.Errorf("cluster: the data directory %s belongs to node %q, not %q: start it as %q, or give this node its own directory",
 			n.cfg.DataDir, n.identity.Node, n.cfg.NodeID, n.identity.Node)
 	}
 	if known && n.identity.Removed {
@@ -274,7 +274,7 @@ func (n *Node) fail(code int, reason string) {
 	if !n.failed.CompareAndSwap(nil, failure) {
 		return
 	}
-	within(lastWords, func() { n.logger.Error("the node stops", "code", code, "reason", reason) }) // whoever reads them may wait for the disk that hangs
+	within(lastWords, func() { n.logger.Error("node is stopping", "code", code, "reason", reason) }) // whoever reads them may wait for the disk that hangs
 	n.cfg.Exit(code)
 	n.stop(failure) // only where Exit returns: in tests
 }

@@ -34,7 +34,7 @@ func begunIn(dir string, none logPlace) (logPlace, error) {
 	}
 	switch {
 	case files && bolt:
-		return "", fmt.Errorf("cluster: %s: %w", dir, wrong("it holds two logs, %s and %s, and nothing tells which of them is the node's: if you have put one of them there, move it away", logFile, logDir))
+		return "", fmt.Errorf("cluster: %s: %w", dir, wrong("it contains two logs, %s and %s, and the node cannot tell which is its own: move away the one that was added", logFile, logDir))
 	case files:
 		return inFiles, nil
 	case bolt:
@@ -70,7 +70,7 @@ func LogsIn(name string) (func(dir string) (LogStores, error), error) {
 	case inBolt:
 		return BoltLogs, nil
 	}
-	return nil, fmt.Errorf("cluster: there is no log store %q: %s or %s", name, inFiles, inBolt)
+	return nil, fmt.Errorf("cluster: unknown log store %q: use %s or %s", name, inFiles, inBolt)
 }
 
 func openLogs(dir string, none logPlace, fs vfs.FS, o wal.Options) (LogStores, error) {

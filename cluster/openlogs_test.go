@@ -104,7 +104,7 @@ func TestLogs_TwoOfThemAreRefused(t *testing.T) {
 		},
 	} {
 		err := open()
-		if exitOf(err, ExitLogStore) != ExitCorruption || !strings.Contains(err.Error(), "move it away") {
+		if exitOf(err, ExitLogStore) != ExitCorruption || !strings.Contains(err.Error(), "move away") {
 			t.Errorf("%s: error %v", name, err)
 		}
 	}

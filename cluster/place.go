@@ -33,7 +33,7 @@ func (n *Node) keepPlace(ctx context.Context) error {
 				return err
 			}
 			if err != nil && ctx.Err() == nil {
-				n.logger.Warn("this node is not where the cluster looks for it", "error", err)
+				n.logger.Warn("this node's address differs from the one in the cluster's configuration", "error", err)
 			}
 		}
 		select {
@@ -106,8 +106,8 @@ func (n *Node) findPlace(ctx context.Context, i *instance) (met bool, err error)
 }
 
 func (n *Node) removed() error {
-	return &ExitError{Code: ExitRemoved, Reason: fmt.Sprintf("node %s was removed from its cluster, %s; "+
-		"to come back it needs an empty data directory in place of %s, and --join with the address of a member", n.cfg.NodeID, n.ClusterID(), n.cfg.DataDir)}
+	return &ExitError{Code: ExitRemoved, Reason: fmt.Sprintf("node %s was removed from cluster %s; to rejoin, "+
+		"empty its data directory %s and start it with --join and a member's address", n.cfg.NodeID, n.ClusterID(), n.cfg.DataDir)}
 }
 
 // acquaintances are the API addresses of all other nodes that this one has heard of.
@@ -142,7 +142,8 @@ func (n *Node) checkAlone(ctx context.Context) error {
 	for _, address := range slices.Compact(addresses) {
 		other, err := n.askBriefly(ctx, address)
 		if err == nil && other.NodeId == n.cfg.NodeID && other.ClusterId == n.ClusterID() && other.Process != "" && other.Process != n.process {
-			return fmt.Errorf("%w: node %s runs already, at %s, and %s is a copy of its data directory: stop the other one, or give this one an id and an empty directory of its own",
+			return fmt.Errorf("%w: node %s is already running at %s, and %s is a copy of its data directory: stop the "+
+				"other process, or give this node its own ID and an empty directory",
 				ErrMisfit, n.cfg.NodeID, address, n.cfg.DataDir)
 		}
 	}

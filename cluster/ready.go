@@ -43,16 +43,16 @@ func (n *Node) Unready() string {
 		return why
 	}
 	if n.progress.stands() {
-		return "the state does not follow the log any more"
+		return "the node has stopped applying log entries"
 	}
 	if what := n.watch.hanging(); what != "" { // before the disk is asked for its room
-		return "the disk hangs: " + what + " has not returned"
+		return "the disk is stalled: " + what + " has not returned"
 	}
 	if err := checkRoom(n.cfg.FS, n.cfg.DataDir); err != nil {
 		return err.Error()
 	}
 	if _, leads := n.Leading(); !leads && !n.current.Load() {
-		return "it has started, and has not caught up with the leader yet"
+		return "the node has not caught up with the leader since it started"
 	}
 	return ""
 }

@@ -27,7 +27,7 @@ func (i *instance) restore(source io.ReadCloser) error {
 		return fmt.Errorf("cluster: the snapshot at index %d is older than this node's state at %d", meta.Index, applied)
 	}
 	if err := n.replica.install(source, meta.Index, meta.Term); err != nil {
-		n.logger.Error("a snapshot was refused", "error", err)
+		n.logger.Error("snapshot rejected", "error", err)
 		return err
 	}
 	n.learnClusterID()
@@ -42,7 +42,7 @@ func (i *instance) restore(source io.ReadCloser) error {
 	if last < meta.Index {
 		return n.discardLog()
 	}
-	n.logger.Warn("the log contradicts the installed state; Raft starts over", "log_until", last, "state_at", meta.Index)
+	n.logger.Warn("the log conflicts with the installed state; restarting Raft", "log_until", last, "state_at", meta.Index)
 	i.conflict <- struct{}{}
 	<-i.down
 	return errStartOver
@@ -58,16 +58,16 @@ func (n *Node) reconcile() error {
 	}
 	if first > index+1 {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"the log in %s begins at %d, but the state ends at %d: the state was removed or restored from elsewhere; "+
-				"empty the data directory, remove the node from the cluster and add it under a new id", n.cfg.DataDir, first, index)}
+			"the log in %s starts at %d, but the state ends at %d: the state was removed or restored from elsewhere; "+
+				"empty the data directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, first, index)}
 	}
 	if index == 0 {
 		return nil
 	}
 	if term, err := n.stable.GetUint64([]byte("CurrentTerm")); isKeyMissing(err) || err == nil && term == 0 {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"the state in %s is at index %d, but the node's votes are gone: without them it could vote twice; "+
-				"empty the data directory, remove the node from the cluster and add it under a new id", n.cfg.DataDir, index)}
+			"the state in %s is at index %d, but the node's votes are missing, so it could vote twice; empty the data "+
+				"directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, index)}
 	} else if err != nil {
 		return err
 	}
@@ -77,17 +77,17 @@ func (n *Node) reconcile() error {
 	}
 	if first == 0 {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"the state in %s is at index %d, but the log is gone, and with it entries that this node has told others it has; "+
-				"empty the data directory, remove the node from the cluster and add it under a new id", n.cfg.DataDir, index)}
+			"the state in %s is at index %d, but the log is missing, including entries that this node acknowledged; "+
+				"empty the data directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, index)}
 	}
 	if state, err := n.replica.dir.current(); err != nil {
 		return err
 	} else if state.installed != index {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
-			"the state in %s has applied the entry at index %d of term %d, and the log does not hold it: the log has lost entries that this node has told others it has; "+
-				"empty the data directory and start the node again: it joins anew", n.cfg.DataDir, index, term)}
+			"the state in %s has applied entry %d of term %d, which is missing from the log: the log has lost entries "+
+				"that this node acknowledged; empty the data directory and restart the node to rejoin the cluster", n.cfg.DataDir, index, term)}
 	}
-	n.logger.Warn("the log does not hold the state's last entry and is discarded: a snapshot was installed just before the node stopped", "index", index, "term", term)
+	n.logger.Warn("discarding the log, which lacks the state's last entry: a snapshot was installed just before the node stopped", "index", index, "term", term)
 	return n.discardLog()
 }
 

@@ -74,14 +74,14 @@ func (f Refound) Run(snapshot io.Reader) (done Refounded, err error) {
 	}
 	for _, p := range f.Peers {
 		if !nodeIDForm.MatchString(p.ID) || p.ID == "." || p.ID == ".." {
-			return done, fmt.Errorf("node id %q: it needs 1 to 64 letters, digits, dots, dashes or underscores", p.ID)
+			return done, fmt.Errorf("invalid node ID %q: use 1 to 64 letters, digits, dots, dashes or underscores", p.ID)
 		}
 	}
 	if err := errors.Join((&Config{NodeID: f.Peers[0].ID, Peers: f.Peers}).peerProblems()...); err != nil {
 		return done, err
 	}
 	if names, err := os.ReadDir(f.DataDir); err == nil && len(names) > 0 {
-		return done, fmt.Errorf("%s is not empty: a restored node begins in a directory of its own", f.DataDir)
+		return done, fmt.Errorf("%s is not empty: restore needs an empty directory", f.DataDir)
 	}
 	lock, err := lockDataDir(vfs.Default, dirOf(f.Peers[0]))
 	if err != nil {
@@ -200,7 +200,7 @@ var machineRecord = []byte("\x01state")
 func rename(fs vfs.FS, path, before string, guarded bool, gap uint64) (after string, err error) {
 	old, err := hex.DecodeString(before)
 	if err != nil || len(old) != clusterIDLen/2 {
-		return "", fmt.Errorf("the state is of a cluster %q, which has not begun", before)
+		return "", fmt.Errorf("the state is from cluster %q, which was never initialized", before)
 	}
 	db, err := pebble.Open(path, &pebble.Options{FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatTableFormatV6, Logger: quiet{}})
 	if err != nil {
@@ -256,7 +256,7 @@ func renameRecord(record, old, id []byte, gap uint64) ([]byte, error) {
 	return append(append(renamed, id...), record[at+size+len(old):]...), nil
 }
 
-var errRecord = errors.New("the state's own record is not as this program knows it")
+var errRecord = errors.New("the state's metadata record has an unknown format")
 
 // quiet takes what Pebble says of every file that it opens.
 type quiet struct{}

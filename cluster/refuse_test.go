@@ -21,7 +21,7 @@ func TestOpen_ReportsEveryProblemAtOnce(t *testing.T) {
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, part := range []string{"node id", "data directory", "Raft address", "not both", "peer \"p\"", "must include this node", "multiplier", "stall timeout"} {
+	for _, part := range []string{"invalid node ID", "data directory", "Raft address", "mutually exclusive", "peer \"p\"", "must include this node", "multiplier", "stall timeout"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("nothing about %q in:\n%v", part, err)
 		}
@@ -50,13 +50,13 @@ func TestOpen_RefusesWhatDoesNotBelongTogether(t *testing.T) {
 	}{
 		{"another node's directory", func(w *world, n *testNode, c *Config) { c.NodeID = "n2" }, `belongs to node "n1", not to "n2"`},
 		{"no identity", func(w *world, n *testNode, c *Config) { n.disk.Remove("/data/node.json") }, "node.json is gone"},
-		{"damaged identity", func(w *world, n *testNode, c *Config) { writeFile(n.disk, "/data", identityFile, []byte("{")) }, "is damaged"},
+		{"damaged identity", func(w *world, n *testNode, c *Config) { writeFile(n.disk, "/data", identityFile, []byte("{")) }, "is corrupt"},
 		{"a newer version's directory", func(w *world, n *testNode, c *Config) {
 			writeFile(n.disk, "/data", identityFile, []byte(`{"format":2,"node":"n1"}`))
 		}, "newer version"},
 		{"another cluster's state", func(w *world, n *testNode, c *Config) {
 			writeIdentity(n.disk, "/data", identity{Node: "n1", Cluster: strings.Repeat("0", clusterIDLen)})
-		}, "is of cluster"},
+		}, "is from cluster"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -78,8 +78,8 @@ func TestRun_RefusesToStartWithoutItsPast(t *testing.T) {
 		lose func(*testNode)
 		want string
 	}{
-		{"the votes are gone", func(n *testNode) { n.vote = raft.NewInmemStore() }, "votes are gone"},
-		{"the log is gone", func(n *testNode) { n.log = raft.NewInmemStore() }, "log is gone"},
+		{"the votes are gone", func(n *testNode) { n.vote = raft.NewInmemStore() }, "votes are missing"},
+		{"the log is gone", func(n *testNode) { n.log = raft.NewInmemStore() }, "log is missing"},
 		{"the end of the log is gone", func(n *testNode) {
 			last, _ := n.log.LastIndex()
 			n.log.DeleteRange(last-1, last)

@@ -35,12 +35,12 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 	}
 	rest := slices.DeleteFunc(slices.Clone(servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == id })
 	if len(rest) == 0 {
-		return refusal(fsm.CodeConflict, "node %s is the last voter and cannot be removed; stop it, and what it has stays in its data directory", id)
+		return refusal(fsm.CodeConflict, "node %s is the last voter and cannot be removed; stop it instead, which keeps its data directory", id)
 	}
 	able, ailments := n.examine(ctx, i, rest)
 	if needed := len(rest)/2 + 1; len(able) < needed {
-		return refusal(fsm.CodeConflict, "without node %s the cluster would stand still: it would have %d of %d voters, and needs %d; %s. "+
-			"Mend that first, or remove that node in place of %s", id, len(able), len(rest), needed, strings.Join(ailments, ", "), id)
+		return refusal(fsm.CodeConflict, "removing node %s would lose the quorum: %d of %d voters would be "+
+			"available, and %d are needed; %s. Fix that first, or remove that node instead of %s", id, len(able), len(rest), needed, strings.Join(ailments, ", "), id)
 	}
 	if id == n.cfg.NodeID && n.stepAside(ctx, i, able) {
 		return engine.ErrNotLeader
@@ -48,7 +48,7 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 	if err := i.log.change(ctx, func() raft.Future { return i.raft.RemoveServer(raft.ServerID(id), 0, 0) }); err != nil {
 		return fmt.Errorf("remove node %s: %w", id, err)
 	}
-	n.logger.Info("a node was removed", "removed", id)
+	n.logger.Info("node removed", "removed", id)
 	return nil
 }
 

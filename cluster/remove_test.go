@@ -44,9 +44,9 @@ func TestRemoveNode_WhatWouldStopTheClusterIsRefused(t *testing.T) {
 		leader, others := w.three()
 		dead, alive := others[0], others[1]
 		w.stop(dead)
-		refused(t, leader.RemoveNode(w.ctx, alive), fsm.CodeConflict, "1 of 2 voters", "node "+dead+" does not answer")
+		refused(t, leader.RemoveNode(w.ctx, alive), fsm.CodeConflict, "1 of 2 voters", "node "+dead+" is unreachable")
 		refused(t, leader.RemoveNode(w.ctx, leader.id), fsm.CodeConflict, "1 of 2 voters")
-		refused(t, leader.TransferLeadership(w.ctx, dead), fsm.CodeConflict, "node "+dead+" does not answer")
+		refused(t, leader.TransferLeadership(w.ctx, dead), fsm.CodeConflict, "node "+dead+" is unreachable")
 		w.submit(leader) // it still leads, and has its majority
 		if err := leader.RemoveNode(w.ctx, dead); err != nil {
 			t.Errorf("the dead node: %v", err)

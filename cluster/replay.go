@@ -41,7 +41,8 @@ func ReplayLog(ctx context.Context, dataDir string, logger *slog.Logger) (*Repla
 		if e.Index == 1 {
 			r.First = 1
 		} else if r.First == 0 {
-			return fmt.Errorf("cluster: the log begins at index %d, what was before is only in the state: it cannot be replayed from nothing", e.Index)
+			return fmt.Errorf("cluster: the log starts at index %d because earlier entries were compacted, so it cannot "+
+				"be replayed from an empty state", e.Index)
 		}
 		r.Last = e.Index
 		if e.Command {
@@ -84,7 +85,7 @@ func (e LogRecord) Apply(m *fsm.Machine) (*fsm.Result, error) {
 func WalkLog(ctx context.Context, dataDir string, visit func(LogRecord) error) error {
 	path := filepath.Join(dataDir, "raft")
 	if _, err := os.Stat(filepath.Join(path, stableFile)); err != nil {
-		return fmt.Errorf("cluster: %s is no data directory of a node: %w", dataDir, err)
+		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}
 	lock, err := lockDataDir(vfs.Default, dataDir)
 	if err != nil {

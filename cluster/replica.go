@@ -116,7 +116,7 @@ func (s *localSnapshot) Persist(to raft.SnapshotSink) error {
 	}
 	k.local = true
 	if s.replica.machine() != s.of {
-		return errors.New("cluster: a snapshot from the leader has replaced the state meanwhile")
+		return errors.New("cluster: a snapshot from the leader has replaced the state")
 	}
 	return s.replica.flush()
 }
@@ -141,7 +141,7 @@ func (r *replica) Close() error {
 	r.retired.Wait()
 	m := r.machine()
 	defer r.watch.beginLong("close the state", m.TableWrites, func() *ExitError {
-		return &ExitError{ExitStateStore, "the state was not closed in time: a read of it does not end"}
+		return &ExitError{ExitStateStore, "timed out closing the state: a read is still in progress"}
 	})()
 	return m.Close()
 }

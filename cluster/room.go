@@ -25,7 +25,7 @@ func checkRoom(fs vfs.FS, path string) error {
 	if err != nil || disk.AvailBytes >= roomOf(disk) {
 		return nil
 	}
-	return fmt.Errorf("%s has %d MiB left: make room, and the state is copied by itself: %w", path, disk.AvailBytes>>20, syscall.ENOSPC)
+	return fmt.Errorf("%s has %d MiB left: make room, and the state transfer resumes automatically: %w", path, disk.AvailBytes>>20, syscall.ENOSPC)
 }
 
 // room is checked while many bytes are written.

@@ -87,7 +87,7 @@ func (s *secure) caller(shown []*x509.Certificate) api.Caller {
 	}
 	who := certs.Of(shown[0])
 	if who.Role == "" {
-		return api.Caller{Wrong: fmt.Sprintf("the certificate of %s has no URI such as %s among its names", shown[0].Subject, certs.Identity{Role: certs.Client, Name: "NAME"}.URL())}
+		return api.Caller{Wrong: fmt.Sprintf("the certificate of %s has no URI SAN such as %s", shown[0].Subject, certs.Identity{Role: certs.Client, Name: "NAME"}.URL())}
 	}
 	return api.Caller{Identity: who}
 }
@@ -115,7 +115,7 @@ func (s *secure) watch(ctx context.Context, isListed func(id string) bool) error
 	for {
 		if ends := s.folder.Current().Cert.Leaf.NotAfter; time.Until(ends) < expiresSoon && time.Since(reminded) > remindEvery {
 			reminded = time.Now()
-			s.logger.Warn("this node's certificate expires soon, and nobody will talk to it then: `fanfold tls renew` makes a new one", "expires", ends, "folder", s.folder.Dir())
+			s.logger.Warn("this node's certificate expires soon, after which all connections will fail: renew it with `fanfold tls renew`", "expires", ends, "folder", s.folder.Dir())
 		}
 		select {
 		case <-ctx.Done():
@@ -125,14 +125,14 @@ func (s *secure) watch(ctx context.Context, isListed func(id string) bool) error
 		changed, err := s.folder.Look()
 		if err != nil && err.Error() != told {
 			told = err.Error()
-			s.logger.Warn("the certificates have changed and cannot be used; those from before are", "error", err)
+			s.logger.Warn("the changed certificates are invalid; keeping the previous ones", "error", err)
 		}
 		if err == nil {
 			told = ""
 		}
 		closed := s.closeRefused(changed) + s.closeRemoved(isListed)
 		if changed || closed > 0 {
-			s.logger.Info("certificates were looked at", "changed", changed, "expire", s.folder.Current().Cert.Leaf.NotAfter, "connections_closed", closed)
+			s.logger.Info("certificates checked", "changed", changed, "expire", s.folder.Current().Cert.Leaf.NotAfter, "connections_closed", closed)
 		}
 	}
 }

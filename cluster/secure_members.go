@@ -33,7 +33,7 @@ func (n *Node) isMember(ctx context.Context, id string) error {
 	for i == nil { // Raft is starting here
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("node %s comes too early: %w", id, ctx.Err())
+			return fmt.Errorf("node %s is not yet known as a member: %w", id, ctx.Err())
 		case <-time.After(10 * time.Millisecond):
 			i = n.instance.Load()
 		}
@@ -54,7 +54,7 @@ func (n *Node) isMember(ctx context.Context, id string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("node %s is no member of this cluster, as far as this node and those it can reach know", id)
+	return fmt.Errorf("node %s is not a member of this cluster, according to this node and the nodes that it can reach", id)
 }
 
 // isListed reports whether a node is among the members, as far as this one knows.

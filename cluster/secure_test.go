@@ -62,7 +62,7 @@ func TestStreamLayer_OnlyItsNodesSpeakRaft(t *testing.T) {
 		{name: "a member", as: ours + "/n2", expect: "n1"},
 		{name: "a client", as: ours + "/alice", expect: "n1", refused: "it is client alice, and no node"},
 		{name: "a node of another CA", as: theirs + "/n2", hangs: "node n1 is from a CA that is not in ca.crt here"},
-		{name: "a node that was removed", as: ours + "/n1", expect: "n1", refused: "n1 is no member"},
+		{name: "a node that was removed", as: ours + "/n1", expect: "n1", refused: "n1 is not a member"},
 		{name: "an address where another node is", as: ours + "/n2", expect: "n3", hangs: "it is node n1, and not node n3"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -205,11 +205,11 @@ func TestDoor_SaysWhatIsMissing(t *testing.T) {
 	for _, test := range []struct{ name, dir, url, want string }{
 		{"a client", ours + "/alice", "https://" + address + "/metrics", "200 served"},
 		{"a node", ours + "/n2", "https://" + address + "/metrics", "200 served"},
-		{"nobody", ours, "https://" + address + "/metrics", "401 this node asks who calls"},
+		{"nobody", ours, "https://" + address + "/metrics", "401 client certificate required"},
 		{"nobody, where anybody may call", ours, "https://" + open + "/metrics", "200 served"},
 		{"a probe", ours, "https://" + address + "/livez", "200 served"},
 		{"an expired certificate", expired, "https://" + address + "/metrics", "client late has expired"},
-		{"without TLS", "", "http://" + address + "/metrics", "401 this port speaks TLS"},
+		{"without TLS", "", "http://" + address + "/metrics", "401 this port requires TLS"},
 		{"another CA", theirs + "/alice", "https://" + address + "/metrics", "is from a CA that is not in ca.crt here"},
 		{"another name", ours + "/alice", "https://" + elsewhere + "/metrics", "is for n2.example.com, and not for 127.0.0.1"},
 		{"TLS to a plain port", ours + "/alice", "https://" + plain.Addr().String(), "does not speak TLS"},

@@ -142,7 +142,7 @@ type spoolWriter struct {
 func (s *spoolWriter) Write(p []byte) (int, error) {
 	select {
 	case <-s.down:
-		return 0, errors.New("cluster: this node stops")
+		return 0, errors.New("cluster: this node is stopping")
 	default:
 	}
 	if err := s.room.use(len(p)); err != nil {

@@ -89,7 +89,7 @@ func (d *stateDir) current() (c current, err error) {
 		sum = c.sum()
 	}
 	if err != nil || c.number == 0 || sum != c.sum() || strings.IndexByte(string(content), '\n') != len(content)-1 {
-		return current{}, fmt.Errorf("cluster: %s: %w", d.join(currentFile), wrong("it says %q", content))
+		return current{}, fmt.Errorf("cluster: %s: %w", d.join(currentFile), wrong("unexpected content %q", content))
 	}
 	return c, nil
 }

@@ -54,10 +54,10 @@ func (i *instance) succeed(ctx context.Context) {
 		if _, now := i.raft.LeaderWithID(); now != "" && now != id || i.raft.State() != raft.Follower || turn > 0 && !i.gone(ctx, leader) {
 			continue // somebody leads, or this node stands already
 		}
-		i.node.logger.Info("the leader's process has ended; this node stands for election", "leader", id)
+		i.node.logger.Info("the leader's process has exited; starting an election", "leader", id)
 		var answer raft.TimeoutNowResponse
 		if err := i.transport.TimeoutNow(raft.ServerID(i.node.cfg.NodeID), i.transport.LocalAddr(), &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}, &answer); err != nil {
-			i.node.logger.Info("it does not; the others elect when heartbeats are missed", "error", err)
+			i.node.logger.Info("could not start an election; waiting for the heartbeat timeout", "error", err)
 		}
 	}
 }

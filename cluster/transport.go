@@ -211,7 +211,7 @@ func (c *greetedConn) greet() error {
 		if err := c.identify(); errors.Is(err, io.EOF) {
 			return io.EOF // somebody has looked whether this node is there
 		} else if err != nil {
-			return fmt.Errorf("cluster: %s may not speak Raft to this node: %w", c.RemoteAddr(), err)
+			return fmt.Errorf("cluster: Raft connection from %s rejected: %w", c.RemoteAddr(), err)
 		}
 	}
 	got := make([]byte, len(greetingMagic)+clusterIDLen)
@@ -220,7 +220,7 @@ func (c *greetedConn) greet() error {
 	}
 	magic, theirs := got[:len(greetingMagic)], string(bytes.TrimRight(got[len(greetingMagic):], " "))
 	if string(magic) != greetingMagic {
-		return fmt.Errorf("cluster: %s does not speak Fanfold's Raft", c.RemoteAddr())
+		return fmt.Errorf("cluster: %s does not use Fanfold's Raft protocol", c.RemoteAddr())
 	}
 	if ours := c.clusterID(); ours != "" && theirs != "" && ours != theirs {
 		return fmt.Errorf("cluster: %s belongs to cluster %s, this node to %s", c.RemoteAddr(), theirs, ours)

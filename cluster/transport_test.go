@@ -49,7 +49,7 @@ func TestStreamLayer_TurnsStrangersAway(t *testing.T) {
 				_, err = conn.Write([]byte("GET / HTTP/1.1\r\nHost: somewhere.example.org\r\n\r\n"))
 			}
 			return conn, err
-		}, "does not speak"},
+		}, "does not use Fanfold's Raft"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			server := listen(t, test.server)

@@ -36,16 +36,16 @@ func (n *Node) FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, err
 		}
 	}
 	if len(old) > 0 {
-		return 0, refusal(fsm.CodeConflict, "%s runs an older program: start it with this one, then finish the upgrade", strings.Join(old, ", "))
+		return 0, refusal(fsm.CodeConflict, "%s runs an older version: upgrade it, then finish the upgrade", strings.Join(old, ", "))
 	}
 	if len(silent) > 0 {
-		return 0, refusal(fsm.CodeConflict, "%s does not answer, and may run an older program: start it, or remove it if it is gone for good", strings.Join(silent, ", "))
+		return 0, refusal(fsm.CodeConflict, "%s is unreachable and may run an older version: start it, or remove it if it is permanently gone", strings.Join(silent, ", "))
 	}
 	if _, err := e.FinishUpgrade(ctx); err != nil {
 		return 0, err
 	}
 	version := n.replica.machine().Version()
-	n.logger.Info("the upgrade of the cluster is finished", "version", version)
+	n.logger.Info("cluster upgrade finished", "version", version)
 	return version, nil
 }
 

@@ -28,7 +28,7 @@ func TestFinishUpgrade_WaitsForEveryNode(t *testing.T) {
 			t.Errorf("with an old program on n3: %v", err)
 		}
 		w.stop("n3")
-		if err := finish(); err == nil || !strings.Contains(err.Error(), "n3 does not answer") {
+		if err := finish(); err == nil || !strings.Contains(err.Error(), "n3 is unreachable") {
 			t.Errorf("without n3: %v", err)
 		}
 		w.start("n3", newer)

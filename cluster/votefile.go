@@ -100,7 +100,7 @@ func (f *voteFile) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, wrong("what is kept as %s is no number", key)
+		return 0, wrong("stored value %s is not a number", key)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

@@ -108,9 +108,9 @@ func (w *watchdog) look() {
 	within(lastWords, func() {
 		stacks := make([]byte, 1<<20)
 		stacks = stacks[:runtime.Stack(stacks, true)]
-		w.log.Error("this does not end", "operation", stalled.name, "goroutines", string(stacks))
+		w.log.Error("operation is stalled", "operation", stalled.name, "goroutines", string(stacks))
 	})
-	end := &ExitError{stalled.code, stalled.name + " did not return in time: the disk hangs"}
+	end := &ExitError{stalled.code, stalled.name + " timed out: the disk is stalled"}
 	if stalled.why != nil {
 		end = stalled.why()
 	}
@@ -166,7 +166,7 @@ func (w *watchdog) warn(operation string) {
 	case w.warning <- struct{}{}:
 		go func() {
 			defer func() { <-w.warning }()
-			w.log.Warn("the disk is slow", "operation", operation, "longer_than", w.tick)
+			w.log.Warn("slow disk operation", "operation", operation, "longer_than", w.tick)
 		}()
 	default:
 	}

@@ -93,7 +93,7 @@ func (n *Node) lookAround(ctx context.Context, i *instance) {
 	}
 	if i.met.set(met) {
 		for id, last := range met {
-			n.logger.Info("a member is at another address than the cluster has of it", "member", id, "listed", last.listed, "at", last.at)
+			n.logger.Info("member is at a different address than configured", "member", id, "listed", last.listed, "at", last.at)
 		}
 	}
 }
@@ -104,5 +104,5 @@ func another(asked raft.ServerID, at raft.ServerAddress, answer raft.RPCHeader) 
 	if len(answer.ID) == 0 || string(answer.ID) == string(asked) {
 		return nil
 	}
-	return fmt.Errorf("cluster: %s is node %s by now, not %s", at, answer.ID, asked)
+	return fmt.Errorf("cluster: %s is now node %s, not %s", at, answer.ID, asked)
 }

@@ -198,7 +198,7 @@ func (c *Clock) follow(gap time.Duration, two bool) {
 	if c.apart += gap; c.apart >= c.cfg.StepAfter {
 		c.apart = 0
 		c.ahead += whole(off)
-		c.cfg.Logger.Warn("the cluster's wall time was set, because the clocks of most members say so", "by", time.Duration(off)*time.Microsecond)
+		c.cfg.Logger.Warn("adjusted the cluster's wall time to match the majority of the nodes", "by", time.Duration(off)*time.Microsecond)
 	}
 }
 

@@ -92,7 +92,7 @@ func (c Config) validate() error {
 		}
 	}
 	between := func(name string, v, least, most int) {
-		check(v >= least && v <= most, "Config.%s is %d; it has to be from %d to %d", name, v, least, most)
+		check(v >= least && v <= most, "Config.%s is %d; it must be from %d to %d", name, v, least, most)
 	}
 	check(c.Log != nil, "Config.Log is missing")
 	check(c.Machine != nil, "Config.Machine is missing")
@@ -171,7 +171,7 @@ func New(cfg Config) (*Engine, error) {
 // Precondition: the machine has applied everything that was committed before this term (a barrier).
 func (e *Engine) Run(ctx context.Context) error {
 	if e.ran.Swap(true) {
-		return errors.New("engine: Run was called twice; make a new Engine for a new term")
+		return errors.New("engine: Run was called twice; create a new Engine for each term")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

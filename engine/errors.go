@@ -12,7 +12,7 @@ var (
 	ErrNotLeader = errors.New("engine: not leader")
 	// ErrOutcomeUnknown means that the call was proposed and that this node will not learn whether it
 	// was committed. Repeating the call, on any leader, is safe and tells.
-	ErrOutcomeUnknown = errors.New("engine: outcome unknown: the leader changed while the call was on its way; repeat it")
+	ErrOutcomeUnknown = errors.New("engine: outcome unknown: the leader changed during the call; retry it")
 	// ErrOverloaded means that a queue is full and nothing of the call was proposed. It is always
 	// returned inside an *OverloadedError.
 	ErrOverloaded = errors.New("engine: overloaded")

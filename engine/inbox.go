@@ -64,7 +64,7 @@ func (b *inbox) push(c class, r *request) error {
 		return &OverloadedError{What: c.String(), RetryAfter: b.retryAfter(b.waiting[c])}
 	}
 	if l := b.lanes[c][r.namespace]; l != nil && l.loud && r.submits() && l.waiting.exceeds(load{b.limits[c].commands / loudRoom, b.limits[c].bytes / loudRoom}) {
-		return &OverloadedError{What: "namespace " + r.namespace + " gives way to others: its " + c.String(), RetryAfter: b.retryAfter(l.waiting)}
+		return &OverloadedError{What: "namespace " + r.namespace + " is throttled: its " + c.String(), RetryAfter: b.retryAfter(l.waiting)}
 	}
 	b.admit(c, r)
 	return nil

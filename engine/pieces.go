@@ -88,7 +88,7 @@ func (e *Engine) timed(en *entry) {
 			back.Units += p.r.units * p.n / len(p.r.ends)
 		}
 		if en.piece && e.givers.note(p.r.namespace, back.Back) {
-			e.cfg.Logger.Info("a namespace sends far more than another, and gives way to it", "namespace", p.r.namespace)
+			e.cfg.Logger.Info("throttling a namespace that sends far more than the others", "namespace", p.r.namespace)
 		}
 	}
 	switch {

@@ -71,7 +71,7 @@ func (e *Engine) loadPulses(v *fsm.View) error {
 func (e *Engine) endSilent(now, gap time.Duration) {
 	for _, one := range e.sessions.byID {
 		for _, cmd := range one.progress.silent(one.id, now, gap) {
-			e.cfg.Logger.Info("attempt gives no sign of life", "session", one.id, "task", cmd.GetTimeOutTask().GetTask())
+			e.cfg.Logger.Info("attempt missed its heartbeat timeout", "session", one.id, "task", cmd.GetTimeOutTask().GetTask())
 			e.enqueue(one.namespace, cmd)
 		}
 	}

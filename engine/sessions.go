@@ -137,7 +137,7 @@ func closeCommand(id uint64, lost bool) *fsmpb.Command {
 func (e *Engine) enqueue(namespace string, cmds ...*fsmpb.Command) {
 	r, err := newRequest(namespace, cmds, noReply{})
 	if err != nil {
-		e.cfg.Logger.Error("command not marshalled", "error", err)
+		e.cfg.Logger.Error("cannot marshal a command", "error", err)
 		return
 	}
 	e.inbox.pushAlways(urgent, r)

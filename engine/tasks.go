@@ -28,7 +28,7 @@ func (s *Stream) LogTask(tasks []*fsmpb.TaskLines) {
 	}
 	r, err := newRequest(s.namespace(), []*fsmpb.Command{{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: s.Session(), Tasks: tasks}}}}, noReply{})
 	if err != nil {
-		s.e.cfg.Logger.Error("command not marshalled", "error", err)
+		s.e.cfg.Logger.Error("cannot marshal a command", "error", err)
 		return
 	}
 	if err := s.e.inbox.push(urgent, r); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -78,7 +79,9 @@ func (e *JobError) Error() string {
 	}
 	if e.Step != "" {
 		fmt.Fprintf(&b, " at step %s", e.Step)
-		if e.Shard > 0 {
+		if node := dag.NodeOf(e.Shard); node.Level > 0 {
+			fmt.Fprintf(&b, "[level %d, node %d]", node.Level, node.Index)
+		} else if e.Shard > 0 {
 			fmt.Fprintf(&b, "[%d]", e.Shard)
 		}
 	}

@@ -99,17 +99,17 @@ func (a *actor) refusal(p permit, at *place) *fsm.Refusal {
 	switch {
 	case a == nil || !a.asked:
 	case !p.who.has(a.role):
-		return no("has the role %s, which may not do this", a.role)
+		return no("has the role %s, which does not permit this call", a.role)
 	case p.about == ofCluster && len(a.bound.Namespaces) > 0:
-		return no("has %s, and this is about the whole cluster", some("namespace", a.bound.Namespaces))
+		return no("is scoped to %s, but this call affects the whole cluster", some("namespace", a.bound.Namespaces))
 	case at == nil || p.about == ofNothing:
 	case !a.bound.HasNamespace(at.namespace) && at.id != "":
-		return refuse(fsm.CodeNotFound, fmt.Sprintf("no %s in namespace %.64s: %s sees only %s", at.id, at.namespace, a.by.name(), some("namespace", a.bound.Namespaces)))
+		return refuse(fsm.CodeNotFound, fmt.Sprintf("no %s in namespace %.64s: %s is scoped to %s", at.id, at.namespace, a.by.name(), some("namespace", a.bound.Namespaces)))
 	case !a.bound.HasNamespace(at.namespace):
-		return no("has %s, and not %.64s: name one of these", some("namespace", a.bound.Namespaces), cmp.Or(at.namespace, "all"))
+		return no("is scoped to %s, not %.64s: specify one of those", some("namespace", a.bound.Namespaces), cmp.Or(at.namespace, "all"))
 	default:
 		if i := slices.IndexFunc(at.queues, func(q string) bool { return !a.bound.HasQueue(q) }); i >= 0 {
-			return no("has %s, and not %.64s", some("queue", a.bound.Queues), at.queues[i])
+			return no("is scoped to %s, not %.64s", some("queue", a.bound.Queues), at.queues[i])
 		}
 	}
 	return nil

@@ -79,7 +79,7 @@ func (a *answers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return
 	}
-	busy := &answerPage{Title: "Please try again in a moment", Note: "The cluster that asks cannot be reached now.", Again: true, status: http.StatusServiceUnavailable}
+	busy := &answerPage{Title: "Please try again in a moment", Note: "The service is temporarily unavailable.", Again: true, status: http.StatusServiceUnavailable}
 	select {
 	case a.room <- struct{}{}:
 		defer func() { <-a.room }()
@@ -99,7 +99,7 @@ func (a *answers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for {
 		switch eng, leads := a.s.h.Leading(); {
 		case !ok:
-			a.show(w, &answerPage{Title: "This is no answer", Note: "Go back, and press one of the buttons.", Again: true, status: http.StatusBadRequest})
+			a.show(w, &answerPage{Title: "Invalid answer", Note: "Go back and choose one of the buttons.", Again: true, status: http.StatusBadRequest})
 			return
 		case leads:
 			if page := a.look(ctx, eng, r.PathValue("link"), answer); page != nil {
@@ -122,7 +122,7 @@ func (a *answers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // look answers by this node, which leads; nil: not any more. answer 0: nobody has pressed a button.
 func (a *answers) look(ctx context.Context, eng *engine.Engine, name string, answer uint32) *answerPage {
-	over := &answerPage{Title: "There is nothing to answer here any more", Note: "What was asked is done, or the address is not complete.", status: http.StatusNotFound}
+	over := &answerPage{Title: "This link is no longer valid", Note: "The request has been completed, or the link is incomplete.", status: http.StatusNotFound}
 	job, secret, _ := strings.Cut(name, ".")
 	id, err := jobIDOf(job)
 	if err != nil {
@@ -143,13 +143,13 @@ func (a *answers) look(ctx context.Context, eng *engine.Engine, name string, ans
 		case err == nil:
 			link.Chosen = int(answer)
 		case errors.As(err, &no) && no.Code == fsm.CodeInvalid:
-			return &answerPage{Title: "This is no answer", Link: link, Open: true, Note: "Press one of the buttons.", status: http.StatusBadRequest}
+			return &answerPage{Title: "Invalid answer", Link: link, Open: true, Note: "Choose one of the buttons.", status: http.StatusBadRequest}
 		case errors.As(err, &no):
 			if link, err = a.link(id, sum); err != nil {
 				return over
 			}
 			if link.Chosen == 0 {
-				return &answerPage{Title: "No answer is needed any more", Link: link, Note: "Somebody else has answered, or the time for it is over.", status: http.StatusConflict}
+				return &answerPage{Title: "An answer is no longer needed", Link: link, Note: "Someone else has answered, or the request has timed out.", status: http.StatusConflict}
 			}
 		default:
 			return nil // to try again is safe
@@ -158,11 +158,11 @@ func (a *answers) look(ctx context.Context, eng *engine.Engine, name string, ans
 	switch title := "A question for " + link.Person; {
 	case link.Chosen > 0 && link.Chosen <= len(link.Answers):
 		if answer > 0 && int(answer) != link.Chosen {
-			return &answerPage{Title: "This was answered before", Link: link, Said: link.Answers[link.Chosen-1].Label, status: http.StatusConflict}
+			return &answerPage{Title: "Already answered", Link: link, Said: link.Answers[link.Chosen-1].Label, status: http.StatusConflict}
 		}
 		return &answerPage{Title: "Thank you", Link: link, Said: link.Answers[link.Chosen-1].Label}
 	case a.s.cfg.Now().UnixMilli() >= link.UntilMS:
-		return &answerPage{Title: title, Link: link, Note: "The time to answer is over.", status: http.StatusGone}
+		return &answerPage{Title: title, Link: link, Note: "This link has expired.", status: http.StatusGone}
 	default:
 		return &answerPage{Title: title, Link: link, Open: true}
 	}
@@ -207,7 +207,7 @@ func (a *answers) forward(ctx context.Context, w http.ResponseWriter, r *http.Re
 func (a *answers) show(w http.ResponseWriter, p *answerPage) {
 	var out bytes.Buffer
 	if err := a.page.Execute(&out, p); err != nil {
-		a.s.logger.Error("the page of a link cannot be shown", "error", err)
+		a.s.logger.Error("cannot render the approval page", "error", err)
 		p.status = http.StatusInternalServerError
 		out.Reset()
 	}

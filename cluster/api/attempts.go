@@ -25,7 +25,7 @@ func listAttempts(v *fsm.View, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttempt
 		return nil, err
 	}
 	if q.Shard != nil && q.GetStep() == "" {
-		return nil, invalid("shard is given without a step: name the step whose item it is")
+		return nil, invalid("shard requires step")
 	}
 	if q.GetPageToken() != "" {
 		after.Ref.Job = id
@@ -37,7 +37,7 @@ func listAttempts(v *fsm.View, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttempt
 	}
 	if step := q.GetStep(); step != "" {
 		if _, err := v.Step(id, step); err != nil {
-			return nil, refuse(fsm.CodeNotFound, "the job has no step of that name; `fanfold job show` lists its steps")
+			return nil, refuse(fsm.CodeNotFound, "the job has no such step; `fanfold job show` lists its steps")
 		}
 	}
 	all, next, err := v.Attempts(id, fsm.AttemptFilter{Step: q.GetStep(), Shard: q.Shard}, after, size)

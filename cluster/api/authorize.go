@@ -36,7 +36,7 @@ func (s *server) authorized(next http.Handler) http.Handler {
 		if said := r.Header.Get(onBehalfHeader); said != "" && !s.isPage(r) && (node || !asked && r.TLS == nil) {
 			by, ok := onBehalf(said, set)
 			if !ok {
-				refuseCall(errors, w, r, codeUnauthenticated, "the token that the call was made with was revoked a moment ago")
+				refuseCall(errors, w, r, codeUnauthenticated, "the token was revoked")
 				return
 			}
 			next.ServeHTTP(w, by.in(r))
@@ -57,7 +57,7 @@ func (s *server) authorized(next http.Handler) http.Handler {
 				return
 			}
 			if name != "" {
-				stranger = name + " has no role in this cluster: whoever runs it gives one by --people-roles."
+				stranger = name + " has no role in this cluster. An administrator can assign one with --people-roles."
 			}
 			asked = true // where people sign in, nobody looks at pages as a stranger
 		}
@@ -84,9 +84,10 @@ func (s *server) authorized(next http.Handler) http.Handler {
 			s.askToSignIn(w, r, http.StatusUnauthorized, stranger)
 		case !ok && secret == "":
 			refuseCall(errors, w, r, codeUnauthenticated,
-				"this cluster asks for a token, and none was shown: give it by --token, FANFOLD_TOKEN or a context; whoever has an admin's makes one by `fanfold token create`")
+				"authentication required: pass a token with --token, FANFOLD_TOKEN or a context; an admin can create one "+
+					"with `fanfold token create`")
 		case !ok:
-			refuseCall(errors, w, r, codeUnauthenticated, "the token that was shown is none of this cluster, was revoked, or has expired: `fanfold token create` makes another")
+			refuseCall(errors, w, r, codeUnauthenticated, "the token is invalid, revoked or expired: create a new one with `fanfold token create`")
 		case no != nil:
 			refuseCall(errors, w, r, string(no.Code), no.Message)
 		default:

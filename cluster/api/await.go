@@ -86,7 +86,7 @@ func (a *awaiting) add(ctx context.Context, msg *apiv1.AwaitJobsRequest) error {
 		return err
 	}
 	if len(msg.GetIds()) > awaitIDsMax {
-		return tooLarge("%d ids in one message; send up to %d", len(msg.GetIds()), awaitIDsMax)
+		return tooLarge("%d IDs in one message; the maximum is %d", len(msg.GetIds()), awaitIDsMax)
 	}
 	ids := make([]fsm.JobID, 0, len(msg.GetIds()))
 	var wrong []*apiv1.JobResult
@@ -106,7 +106,7 @@ func (a *awaiting) add(ctx context.Context, msg *apiv1.AwaitJobsRequest) error {
 	unread := len(a.wrong)
 	a.mu.Unlock()
 	if unread > awaitIDsMax {
-		return tooLarge("%d wrong ids in a row, whose answers nobody reads", unread)
+		return tooLarge("%d invalid IDs in a row, and the client is not reading the responses", unread)
 	}
 	return a.listen(ctx, ids)
 }

@@ -38,7 +38,7 @@ func (b *backups) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer done()
 	if _, err := b.s.h.Machine().WriteBackup(&patient{w, http.NewResponseController(w)}); err != nil {
-		b.s.logger.Warn("a backup was not taken to its end", "to", r.RemoteAddr, "error", err)
+		b.s.logger.Warn("backup was interrupted", "to", r.RemoteAddr, "error", err)
 		panic(http.ErrAbortHandler) // who reads must not take it for whole
 	}
 }
@@ -50,24 +50,24 @@ func (b *backups) begin(w http.ResponseWriter, r *http.Request, places chan stru
 	_, known := h.LeaderAPI()
 	why := h.Unready()
 	if !leading && !known {
-		why = "no leader is known here, so that this state may be old"
+		why = "it knows no leader, so its state may be stale"
 	}
 	if why == "" && h.ClusterID() == "" {
-		why = "it knows no cluster yet"
+		why = "it has not joined a cluster yet"
 	}
 	if why == "" && !leading {
 		if err := b.catchUp(r.Context()); err != nil {
-			why = "it does not hear what the leader has: " + err.Error()
+			why = "it cannot catch up with the leader: " + err.Error()
 		}
 	}
 	if why != "" {
-		http.Error(w, "no backup of this node now: "+why, http.StatusServiceUnavailable)
+		http.Error(w, "this node cannot be backed up now: "+why, http.StatusServiceUnavailable)
 		return nil, false
 	}
 	select {
 	case places <- struct{}{}:
 	default:
-		http.Error(w, "another backup of this node is being taken: ask another node, or again when that is done", http.StatusTooManyRequests)
+		http.Error(w, "another backup of this node is in progress: use another node, or retry later", http.StatusTooManyRequests)
 		return nil, false
 	}
 	status := h.Status()

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrLogCut says that a node's log does not reach back that far.
-var ErrLogCut = errors.New("the log of this node does not reach back that far")
+var ErrLogCut = errors.New("this node's log does not go back that far")
 
 // changesAtOnce bounds the answers that are in memory.
 const changesAtOnce = 4
@@ -18,7 +18,7 @@ func (b *backups) changes(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	after, err := strconv.ParseUint(query.Get("after"), 10, 64)
 	if err != nil {
-		http.Error(w, "after is the index of the last entry that the caller has", http.StatusBadRequest)
+		http.Error(w, "after must be the index of the last entry that the caller has", http.StatusBadRequest)
 		return
 	}
 	done, ok := b.begin(w, r, b.following)

@@ -46,9 +46,9 @@ func (s *server) createBatchOf(q *apiv1.CreateBatchRequest) (fsm.BatchID, *fsmpb
 	case err != nil:
 		return id, nil, err
 	case len(q.GetName()) > nameMax:
-		return id, nil, invalid("the name of the batch has %d bytes; it may have %d", len(q.GetName()), nameMax)
+		return id, nil, invalid("the batch name is %d bytes; the maximum is %d", len(q.GetName()), nameMax)
 	case q.GetRetainMs() < 0 || q.GetRetainMs() > durationMaxMS:
-		return id, nil, invalid("retain_ms is %d: give milliseconds up to %d (100 years), 0 for the default", q.GetRetainMs(), int64(durationMaxMS))
+		return id, nil, invalid("retain_ms is %d: expected milliseconds up to %d (100 years), or 0 for the default", q.GetRetainMs(), int64(durationMaxMS))
 	}
 	c := &fsmpb.CreateBatch{Batch: id[:], Namespace: ns, Name: q.GetName(), ExpiresMs: q.GetExpiresMs(), RetainMs: q.GetRetainMs()}
 	for _, cb := range []struct {
@@ -76,11 +76,11 @@ func (s *server) callbackOf(name string, cb *apiv1.BatchCallback) (*fsmpb.BatchC
 	}
 	switch {
 	case len(data) > callbackDataMax:
-		return nil, tooLarge("the data of %s has %d bytes; it may have %d: keep it elsewhere and pass its name", name, len(data), callbackDataMax)
+		return nil, tooLarge("the data of %s is %d bytes; the maximum is %d: store it elsewhere and pass a reference", name, len(data), callbackDataMax)
 	case !json.Valid(data):
 		return nil, invalid("the data of %s is not valid JSON: encode it with encoding/json", name)
 	case cb.GetRetainMs() < 0 || cb.GetRetainMs() > durationMaxMS:
-		return nil, invalid("%s: retain_ms is %d: give milliseconds up to %d (100 years), 0 for the default", name, cb.GetRetainMs(), int64(durationMaxMS))
+		return nil, invalid("%s: retain_ms is %d: expected milliseconds up to %d (100 years), or 0 for the default", name, cb.GetRetainMs(), int64(durationMaxMS))
 	}
 	return &fsmpb.BatchCallback{Graph: cb.GetGraph(), Data: data, RetainMs: cb.GetRetainMs()}, nil
 }
@@ -88,7 +88,7 @@ func (s *server) callbackOf(name string, cb *apiv1.BatchCallback) (*fsmpb.BatchC
 func batchIDOf(text string) (fsm.BatchID, error) {
 	id, err := fsm.ParseJobID(text)
 	if err != nil || id.IsZero() {
-		return id, invalid("%.64q is no batch id: it has 26 letters and digits, as `fanfold batch list` prints them", text)
+		return id, invalid("invalid batch ID %.64q: expected 26 letters and digits, as printed by `fanfold batch list`", text)
 	}
 	return id, nil
 }
@@ -129,7 +129,7 @@ func batchOf(v *fsm.View, id, namespace string) (*fsm.BatchView, error) {
 // noBatch says which thing it was that is not there.
 func noBatch(id string, err error) error {
 	if errors.Is(err, fsm.ErrNotFound) {
-		return refuse(fsm.CodeNotFound, "there is no batch "+id+": it was never created, or was removed when its retention ended")
+		return refuse(fsm.CodeNotFound, "no batch "+id+": it was never created, or its retention period has ended")
 	}
 	return err
 }
@@ -162,7 +162,7 @@ func (s *server) CancelBatch(ctx context.Context, req *connect.Request[apiv1.Can
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CancelBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CancelBatchRequest) (*apiv1.CancelBatchResponse, error) {
 			if len(q.GetReason()) > reasonMax {
-				return nil, tooLarge("the reason has %d bytes; it may have %d", len(q.GetReason()), reasonMax)
+				return nil, tooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), reasonMax)
 			}
 			id, err := s.batchIn(q.GetId(), q.GetNamespace())
 			if err != nil {

@@ -34,7 +34,7 @@ func listBatches(v *fsm.View, q *apiv1.ListBatchesRequest) (*apiv1.ListBatchesRe
 	if q.GetState() != "" {
 		var ok bool
 		if state, ok = fsm.ParseBatchState(q.GetState()); !ok {
-			return nil, invalid("state %.32q: use OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED or EXPIRED", q.GetState())
+			return nil, invalid("invalid state %.32q: use OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED or EXPIRED", q.GetState())
 		}
 	}
 	all, next, err := v.Batches(ns, state, after, size)
@@ -64,7 +64,7 @@ func listBatchJobs(v *fsm.View, q *apiv1.ListBatchJobsRequest) (*apiv1.ListBatch
 	if q.GetState() != "" {
 		var ok bool
 		if state, ok = fsm.ParseJobState(q.GetState()); !ok {
-			return nil, invalid("state %.32q: use RUNNING, SUCCESS, FAILURE or CANCELED", q.GetState())
+			return nil, invalid("invalid state %.32q: use RUNNING, SUCCESS, FAILURE or CANCELED", q.GetState())
 		}
 	}
 	_, size, after, err := pageOf(q, jobIDOf)

@@ -46,9 +46,10 @@ func Guard(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		why := "this node asks who calls, and no certificate was shown: give the folder of one by --tls or FANFOLD_TLS; `fanfold tls add` makes it"
+		why := "client certificate required: set --tls or FANFOLD_TLS to a certificate directory, which `fanfold tls " +
+			"add` creates"
 		if caller.Wrong != "" {
-			why = "this node does not know who calls: " + caller.Wrong
+			why = "client certificate rejected: " + caller.Wrong
 		}
 		refuseCall(errors, w, r, codeUnauthenticated, why)
 	})
@@ -63,7 +64,7 @@ func PlainRefused() http.Handler {
 	errors := connect.NewErrorWriter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		refuseCall(errors, w, r, codeUnauthenticated,
-			"this port speaks TLS: call it by https://, with the folder of a certificate by --tls or FANFOLD_TLS")
+			"this port requires TLS: use https://, and set --tls or FANFOLD_TLS to a certificate directory")
 	})
 }
 

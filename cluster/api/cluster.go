@@ -102,7 +102,7 @@ func (s *server) AddNode(ctx context.Context, req *connect.Request[apiv1.AddNode
 				return nil, err
 			}
 			if q.GetRaftAddress() == "" || q.GetApiAddress() == "" {
-				return nil, invalid("a node needs a Raft and an API address that the others can reach")
+				return nil, invalid("a node needs Raft and API addresses that the other nodes can reach")
 			}
 			known := slices.ContainsFunc(s.h.Status().Nodes, func(n NodeStatus) bool { // a node says at each start where it is
 				return n.ID == q.GetId() && n.RaftAddress == q.GetRaftAddress() && n.APIAddress == q.GetApiAddress() && n.Voter

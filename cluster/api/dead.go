@@ -23,7 +23,7 @@ const deadGroupsMax = 1000
 func fillTimes(out *fsmpb.JobOptions, o *apiv1.JobOptions) error {
 	for name, ms := range map[string]int64{"start_by_ms": o.GetStartByMs(), "start_within_ms": o.GetStartWithinMs(), "timeout_ms": o.GetTimeoutMs(), "start_in_ms": o.GetStartInMs()} {
 		if ms < 0 || ms > timeMaxMS {
-			return invalid("%s is %d: give milliseconds, 0 for no limit", name, ms)
+			return invalid("%s is %d: expected milliseconds, or 0 for no limit", name, ms)
 		}
 	}
 	if err := instant("start_by_ms", o.GetStartByMs()); err != nil {
@@ -39,7 +39,7 @@ func filterOf(f *apiv1.DeadFilter) (*fsmpb.DeadFilter, error) {
 	if f.GetFingerprint() != "" {
 		n, err := strconv.ParseUint(f.GetFingerprint(), 16, 64)
 		if err != nil || n == 0 {
-			return nil, invalid("fingerprint %.32q: use the 16 hex digits that a list shows", f.GetFingerprint())
+			return nil, invalid("invalid fingerprint %.32q: expected the 16 hex digits of an error group", f.GetFingerprint())
 		}
 		out.Fingerprint = n
 	}

@@ -31,7 +31,7 @@ func (s *server) deed(ctx context.Context, msg proto.Message) context.Context {
 	if p.about == ofNamespace {
 		d.Namespace = s.place(msg, p).namespace
 	}
-	s.logger.Info("somebody changes the cluster", "call", d.Call, "who", d.Who, "certificate", d.Certificate, "from", d.From, "namespace", d.Namespace, "what", d.What)
+	s.logger.Info("audit event", "call", d.Call, "who", d.Who, "certificate", d.Certificate, "from", d.From, "namespace", d.Namespace, "what", d.What)
 	if s.h.Machine().Version() < fsm.VersionAudit {
 		return ctx
 	}

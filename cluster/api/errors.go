@@ -68,18 +68,18 @@ func (s *server) info(err error) *apiv1.ErrorInfo {
 		return s.notLeader()
 	case errors.Is(err, engine.ErrOutcomeUnknown):
 		return &apiv1.ErrorInfo{Code: codeOutcomeUnknown,
-			Message: "the leader changed while the call was on its way; it may have taken effect: repeat it, which is safe"}
+			Message: "the leader changed during the call, which may have taken effect: it is safe to retry"}
 	case errors.Is(err, fsm.ErrNotFound):
-		return &apiv1.ErrorInfo{Code: string(fsm.CodeNotFound), Message: "no such job; `fanfold job list` shows those there are"}
+		return &apiv1.ErrorInfo{Code: string(fsm.CodeNotFound), Message: "no such job; list jobs with `fanfold job list`"}
 	case errors.Is(err, pebble.ErrClosed):
-		return &apiv1.ErrorInfo{Code: codeNoLeader, RetryAfterMs: noLeaderRetryMS, Message: "this node is changing or closing its state; try again"}
+		return &apiv1.ErrorInfo{Code: codeNoLeader, RetryAfterMs: noLeaderRetryMS, Message: "this node is replacing or closing its state; try again"}
 	case errors.Is(err, engine.ErrSessionClosed):
 		return &apiv1.ErrorInfo{Code: string(fsm.CodeStale), Message: "the session was closed; open a new one"}
 	case errors.Is(err, engine.ErrStreamReplaced):
-		return &apiv1.ErrorInfo{Code: string(fsm.CodeStale), Message: "a newer stream of the same session took over"}
+		return &apiv1.ErrorInfo{Code: string(fsm.CodeStale), Message: "a newer stream of the same session replaced this one"}
 	}
 	s.logger.Error("internal error", "error", err)
-	return &apiv1.ErrorInfo{Code: codeInternal, Message: "internal error; the log of the answering node says more"}
+	return &apiv1.ErrorInfo{Code: codeInternal, Message: "internal error; see the node's log for details"}
 }
 
 // notLeader names the leader. A node that Raft has made leader and whose engine is not ready yet must
@@ -92,11 +92,11 @@ func (s *server) notLeader() *apiv1.ErrorInfo {
 	none := &apiv1.ErrorInfo{Code: codeNoLeader, RetryAfterMs: handOverRetryMS, Message: "no leader is ready at the moment; try again"}
 	if reached, voters := st.Quorum(); reached <= voters/2 && voters > 0 {
 		none.RetryAfterMs = noLeaderRetryMS
-		answer := "answer"
+		answer := "are reachable"
 		if reached == 1 {
-			answer = "answers"
+			answer = "is reachable"
 		}
-		none.Message = fmt.Sprintf("no leader: %d of %d nodes %s, and %d have to", reached, voters, answer, voters/2+1)
+		none.Message = fmt.Sprintf("no leader: %d of %d nodes %s, and a quorum needs %d", reached, voters, answer, voters/2+1)
 	}
 	return none
 }

@@ -36,7 +36,8 @@ func (s *server) ExplainTask(ctx context.Context, req *connect.Request[apiv1.Exp
 	}
 	stale.Stale = true
 	stale.Reasons = append([]*apiv1.Reason{{Code: "NO_QUORUM", Text: fmt.Sprintf(
-		"node %s finds no leader with a majority: nothing begins or ends until there is one. What follows is what this node knew last", s.h.Status().NodeID)}},
+		"node %s cannot reach a leader with a quorum: no task starts or finishes until one is elected. The following "+
+			"is this node's last known state", s.h.Status().NodeID)}},
 		stale.Reasons...)
 	return connect.NewResponse(stale), nil
 }

@@ -37,7 +37,7 @@ func (s *server) forkJob(ctx context.Context, eng *engine.Engine, q *apiv1.ForkJ
 			return nil, err
 		}
 		if value.GetBlob() != nil {
-			return nil, tooLarge("the input of a job that goes on from another may have %d bytes: pass a reference to what is large", inlineMax)
+			return nil, tooLarge("the input of a forked job is limited to %d bytes: pass a reference to large data", inlineMax)
 		}
 		input = value.GetInline()
 	}

@@ -130,13 +130,13 @@ func (s *server) forwardFailed(ctx context.Context, leader string, err error) er
 	}
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		return wireError(&apiv1.ErrorInfo{Code: string(fsm.CodeConflict),
-			Message: "the leader at " + leader + " runs an older program, which does not know this call: start it with the one of this node first"})
+			Message: "the leader at " + leader + " runs an older version that does not support this call: upgrade it first"})
 	}
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "dial" {
 		return wireError(&apiv1.ErrorInfo{Code: codeNoLeader, RetryAfterMs: noLeaderRetryMS,
-			Message: "the leader at " + leader + " cannot be reached; try again"})
+			Message: "the leader at " + leader + " is unreachable; try again"})
 	}
 	return wireError(&apiv1.ErrorInfo{Code: codeOutcomeUnknown,
-		Message: "the connection to the leader at " + leader + " broke; the call may have taken effect: repeat it, which is safe"})
+		Message: "the connection to the leader at " + leader + " was lost, and the call may have taken effect: it is safe to retry"})
 }

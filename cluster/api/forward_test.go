@@ -114,7 +114,7 @@ func TestForward_ALeaderOfBeforeIsSaidToBeOne(t *testing.T) {
 	address := old.Listener.Addr().String()
 	w.follower.leader.Store(&address)
 	_, err := w.other.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{}))
-	if info := wantCode(t, err, "CONFLICT"); !strings.Contains(info.GetMessage(), "older program") {
+	if info := wantCode(t, err, "CONFLICT"); !strings.Contains(info.GetMessage(), "older version") {
 		t.Error(info.GetMessage())
 	}
 }

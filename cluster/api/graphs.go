@@ -42,9 +42,9 @@ func newGraphCache() *graphCache {
 func (c *graphCache) check(graph []byte) error {
 	switch {
 	case len(graph) == 0:
-		return invalid("a job needs a graph: the SDK's workflow makes it")
+		return invalid("a job needs a graph; the SDK builds one from a workflow")
 	case len(graph) > dag.MaxEncoded:
-		return tooLarge("the graph has %d bytes; it may have %d: nest smaller workflows, or map over items", len(graph), dag.MaxEncoded)
+		return tooLarge("the graph is %d bytes; the maximum is %d: use child workflows, or map over items", len(graph), dag.MaxEncoded)
 	}
 	if v, known := c.lookup(graph); known {
 		return v.err

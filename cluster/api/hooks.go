@@ -75,7 +75,7 @@ func (rc *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m := &message{began: time.Now(), came: rc.s.cfg.Now(), job: fsm.JobID(ulid.Make()), forwarded: r.Header.Get(forwardedHeader) != ""}
 	m.namespace, m.source = named(r)
 	if !rc.enter(ctx, !m.forwarded) {
-		rc.refusal(&engine.OverloadedError{What: "receiver of webhooks", RetryAfter: time.Second}).write(w)
+		rc.refusal(&engine.OverloadedError{What: "webhook receiver", RetryAfter: time.Second}).write(w)
 		return
 	}
 	leave := sync.OnceFunc(func() { <-rc.room })
@@ -107,7 +107,7 @@ func (rc *receiver) read(m *message, r *http.Request) (refused *reply) {
 	}
 	body, err := io.ReadAll(io.LimitReader(r.Body, int64(limit)+1))
 	if err != nil {
-		return rc.refusal(fmt.Errorf("%w: the body ends too early: %w", webhook.ErrIncomplete, err))
+		return rc.refusal(fmt.Errorf("%w: the body is truncated: %w", webhook.ErrIncomplete, err))
 	}
 	m.body, m.rest = body, len(body) > limit
 	return nil
@@ -151,11 +151,11 @@ func (rc *receiver) receive(ctx context.Context, eng *engine.Engine, in *message
 	case err != nil:
 		return nil, err
 	case source.Paused:
-		return nil, refuse(fsm.CodeWebhookPaused, "this source is paused: send again later")
+		return nil, refuse(fsm.CodeWebhookPaused, "this source is paused: retry later")
 	case !wanted(source, m.Event):
-		return &received{Ignored: fmt.Sprintf("events of type %q are not wanted here", m.Event)}, nil
+		return &received{Ignored: fmt.Sprintf("this source ignores events of type %q", m.Event)}, nil
 	case len(m.ID) > nameMax:
-		return nil, invalid("the message's id has %d bytes; it may have %d", len(m.ID), nameMax)
+		return nil, invalid("the message ID is %d bytes; the maximum is %d", len(m.ID), nameMax)
 	}
 	c := &fsmpb.ReceiveWebhook{Namespace: in.namespace, Source: in.source, Delivery: m.ID, Job: in.job[:], Event: truncated(m.Event), Bare: source.Signal != ""}
 	if c.Bare && len(payload) > inlineMax {
@@ -193,7 +193,7 @@ func (rc *receiver) source(ns, name string) (*fsm.SourceView, error) {
 	defer v.Close()
 	source, err := v.Source(ns, name)
 	if errors.Is(err, fsm.ErrNotFound) {
-		return nil, refuse(fsm.CodeNotFound, fmt.Sprintf("there is no such webhook source: %q in namespace %q", truncated(name), truncated(ns)))
+		return nil, refuse(fsm.CodeNotFound, fmt.Sprintf("no webhook source %q in namespace %q", truncated(name), truncated(ns)))
 	}
 	return source, err
 }
@@ -252,7 +252,7 @@ func (rc *receiver) refusal(err error) *reply {
 	info := &apiv1.ErrorInfo{}
 	switch {
 	case errors.As(err, &large):
-		status, info.Code, info.Message = http.StatusRequestEntityTooLarge, string(fsm.CodeTooLarge), fmt.Sprintf("the message may have %d bytes", large.Limit)
+		status, info.Code, info.Message = http.StatusRequestEntityTooLarge, string(fsm.CodeTooLarge), fmt.Sprintf("the message exceeds the maximum of %d bytes", large.Limit)
 	case errors.Is(err, webhook.ErrSignature), errors.Is(err, webhook.ErrTime):
 		status, info.Code, info.Message = http.StatusUnauthorized, string(fsm.CodeInvalid), err.Error()
 	case errors.Is(err, webhook.ErrIncomplete):

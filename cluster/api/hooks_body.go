@@ -22,19 +22,19 @@ func payloadOf(h http.Header, body []byte) ([]byte, error) {
 	case json.Valid(body) && utf8.Valid(body):
 		return body, nil
 	case len(bytes.TrimSpace(body)) == 0:
-		return nil, invalid("the body is empty, and not JSON")
+		return nil, invalid("the body is empty; expected JSON")
 	case kind == "application/x-www-form-urlencoded", bytes.HasPrefix(body, []byte("payload=")):
-		return nil, invalid("the body is a form, and not JSON: set the webhook's content type to application/json")
+		return nil, invalid("the body is form-encoded, not JSON: set the webhook's content type to application/json")
 	case !utf8.Valid(body):
 		at := 0
 		for r, n := utf8.DecodeRune(body); r != utf8.RuneError || n > 1; r, n = utf8.DecodeRune(body[at:]) {
 			at += n
 		}
-		return nil, invalid("the body is not UTF-8 at byte %d: have the sender send JSON in UTF-8", at)
+		return nil, invalid("the body is not UTF-8 at byte %d: configure the sender to use JSON in UTF-8", at)
 	}
 	var wrong *json.SyntaxError
 	if err := json.Unmarshal(body, new(json.RawMessage)); !errors.As(err, &wrong) {
-		return nil, invalid("the body is not JSON: have the sender send application/json")
+		return nil, invalid("the body is not JSON: configure the sender to use application/json")
 	}
 	before := body[:max(0, min(int(wrong.Offset)-1, len(body)))]
 	return nil, invalid("the body is not JSON at line %d, column %d: %v", 1+bytes.Count(before, []byte("\n")),

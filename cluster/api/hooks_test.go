@@ -166,8 +166,8 @@ func TestHooks_WhatIsNotRightIsAnsweredWithAReason(t *testing.T) {
 		status           int
 		says             string
 	}{
-		{"unknown source", "/hooks/default/none", body, nil, 404, "no such webhook source"},
-		{"unknown namespace", "/hooks/other/s", body, nil, 404, "no such webhook source"},
+		{"unknown source", "/hooks/default/none", body, nil, 404, "no webhook source"},
+		{"unknown namespace", "/hooks/other/s", body, nil, 404, "no webhook source"},
 		{"unsigned", "/hooks/default/s", body, func(h http.Header) { h.Del(webhook.HeaderSignature) }, 400, "webhook-signature"},
 		{"wrong signature", "/hooks/default/s", body, func(h http.Header) { h.Set(webhook.HeaderID, "other") }, 401, "wrong signature"},
 		{"too old", "/hooks/default/s", body, old, 401, "tolerance"},
@@ -179,7 +179,7 @@ func TestHooks_WhatIsNotRightIsAnsweredWithAReason(t *testing.T) {
 		{"long id", "/hooks/default/s", body, func(h http.Header) {
 			key, _ := webhook.ParseSecret(webhook.Standard, hookSecret)
 			webhook.Sign(h, [][]byte{key}, strings.Repeat("m", 300), time.Now(), []byte(body))
-		}, 400, "id has 300 bytes"},
+		}, 400, "ID is 300 bytes"},
 	} {
 		change := c.change
 		if change == nil {

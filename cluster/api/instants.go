@@ -9,9 +9,9 @@ const instantMinMS = 100_000_000_000
 func instant(name string, ms int64) error {
 	switch {
 	case ms < 0 || ms > timeMaxMS:
-		return invalid("%s is %d: give unix milliseconds up to the year 9999, or 0", name, ms)
+		return invalid("%s is %d: expected Unix milliseconds up to the year 9999, or 0", name, ms)
 	case ms > 0 && ms < instantMinMS && ms > instantMinMS/1000:
-		return invalid("%s is %d, which is in %d: give milliseconds; in seconds it would be %s", name, ms,
+		return invalid("%s is %d, which is in the year %d: expected milliseconds; read as seconds, it would be %s", name, ms,
 			time.UnixMilli(ms).UTC().Year(), time.Unix(ms, 0).UTC().Format(time.RFC3339))
 	}
 	return nil

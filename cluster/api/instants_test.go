@@ -45,7 +45,7 @@ func TestInstants_SecondsAreRefused(t *testing.T) {
 		return err
 	})
 	for name, err := range refusals {
-		if info := wantCode(t, err, "INVALID"); !strings.Contains(info.GetMessage(), name+" is 1798000000, which is in 1970: give milliseconds; in seconds it would be 2026-12-") {
+		if info := wantCode(t, err, "INVALID"); !strings.Contains(info.GetMessage(), name+" is 1798000000, which is in the year 1970: expected milliseconds; read as seconds, it would be 2026-12-") {
 			t.Error(info.GetMessage())
 		}
 	}

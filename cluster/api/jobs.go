@@ -74,14 +74,14 @@ func (s *server) submitJobs(ctx context.Context, eng *engine.Engine, req *apiv1.
 
 func checkSubmit(req *apiv1.SubmitJobsRequest) error {
 	if n := len(req.GetJobs()); n > submitJobsMax {
-		return tooLarge("%d jobs in one call; send up to %d", n, submitJobsMax)
+		return tooLarge("%d jobs in one call; the maximum is %d", n, submitJobsMax)
 	}
 	bytes := 0
 	for _, j := range req.GetJobs() {
 		bytes += len(j.GetGraph()) + len(j.GetInput().GetInline())
 	}
 	if bytes > submitBytesMax {
-		return tooLarge("%d bytes of graphs and inputs in one call; send up to %d, in several calls", bytes, submitBytesMax)
+		return tooLarge("%d bytes of graphs and inputs in one call; the maximum is %d: split it into several calls", bytes, submitBytesMax)
 	}
 	return nil
 }
@@ -127,7 +127,7 @@ func (s *server) CancelJob(ctx context.Context, req *connect.Request[apiv1.Cance
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CancelJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CancelJobRequest) (*apiv1.CancelJobResponse, error) {
 			if len(q.GetReason()) > reasonMax {
-				return nil, tooLarge("the reason has %d bytes; it may have %d", len(q.GetReason()), reasonMax)
+				return nil, tooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), reasonMax)
 			}
 			id, err := s.jobIn(q.GetId(), q.GetNamespace())
 			if err != nil {
@@ -161,7 +161,8 @@ func (s *server) StartJob(ctx context.Context, req *connect.Request[apiv1.StartJ
 				return nil, err
 			}
 			if s.h.Machine().Version() < fsm.VersionStartJob { // a node with the program before would stop at the command
-				return nil, refuse(fsm.CodeConflict, "jobs can be started early, and moved, once the cluster's upgrade is finished: `fanfold cluster upgrade finish`")
+				return nil, refuse(fsm.CodeConflict, "starting a job early or rescheduling it requires a finished cluster "+
+					"upgrade: run `fanfold cluster upgrade finish`")
 			}
 			state, index, err := eng.Start(ctx, &fsmpb.StartJob{Job: id[:], NotBeforeMs: q.GetNotBeforeMs(), StartInMs: q.GetStartInMs()})
 			return &apiv1.StartJobResponse{State: state.String(), Index: index}, err
@@ -205,12 +206,12 @@ func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJob
 	if q.GetState() != "" {
 		state, ok := fsm.ParseJobState(q.GetState())
 		if !ok {
-			return nil, invalid("state %.32q: use RUNNING, PAUSED, SUCCESS, FAILURE or CANCELED", q.GetState())
+			return nil, invalid("invalid state %.32q: use RUNNING, PAUSED, SUCCESS, FAILURE or CANCELED", q.GetState())
 		}
 		filter.State = state
 	}
 	if len(q.GetText()) > textMax || strings.ContainsRune(q.GetText(), 0) {
-		return nil, invalid("text: a search is for 1 to %d bytes", textMax)
+		return nil, invalid("text: the search text must be 1 to %d bytes, without NUL", textMax)
 	}
 	res := &apiv1.ListJobsResponse{Index: v.Index()}
 	var jobs []*fsm.JobView
@@ -296,7 +297,7 @@ func taskStateOf(name string) (fsm.TaskState, error) {
 	if s, ok := fsm.ParseTaskState(name); ok {
 		return s, nil
 	}
-	return 0, invalid("state %.32q: use a task's state, for instance STARTED, RETRY or DEAD", name)
+	return 0, invalid("invalid state %.32q: use a task state, such as STARTED, RETRY or DEAD", name)
 }
 
 // taskToken reads the page token of ListTasks: step.shard of the last task of the page before.

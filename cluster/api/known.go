@@ -26,7 +26,7 @@ func knownJobs(v *fsm.View, q *apiv1.KnownJobsRequest) (*apiv1.KnownJobsResponse
 		return nil, err
 	}
 	if len(q.GetIds()) > knownMax {
-		return nil, invalid("%d jobs are asked for, and %d may be: make several calls", len(q.GetIds()), knownMax)
+		return nil, invalid("%d jobs requested; the maximum is %d: split them into several calls", len(q.GetIds()), knownMax)
 	}
 	res := &apiv1.KnownJobsResponse{ClusterId: v.ClusterID(), Namespace: ns}
 	for _, text := range q.GetIds() {

@@ -71,11 +71,11 @@ func limitOf(l *apiv1.Limit) (*fsmpb.Limit, error) {
 	}
 	scope, ok := fsmpb.LimitScope_value[scopePrefix+l.GetScope()]
 	if !ok || scope == 0 {
-		return nil, invalid("a limit's scope is QUEUE or TASK, not %.32q", l.GetScope())
+		return nil, invalid("a limit's scope must be QUEUE or TASK, not %.32q", l.GetScope())
 	}
 	kind, ok := fsmpb.LimitKind_value[kindPrefix+l.GetKind()]
 	if !ok || kind == 0 {
-		return nil, invalid("a limit's kind is RATE, WINDOW or CONCURRENCY, not %.32q", l.GetKind())
+		return nil, invalid("a limit's kind must be RATE, WINDOW or CONCURRENCY, not %.32q", l.GetKind())
 	}
 	if err := checkName(strings.ToLower(l.GetScope()), l.GetName()); err != nil {
 		return nil, err

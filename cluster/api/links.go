@@ -32,7 +32,7 @@ func (s *server) CreateLink(ctx context.Context, req *connect.Request[apiv1.Crea
 				return nil, err
 			}
 			if q.GetWithinMs() < 0 || q.GetWithinMs() > linkWithinMax.Milliseconds() {
-				return nil, invalid("a link is good for up to %v", linkWithinMax)
+				return nil, invalid("a link can be valid for at most %v", linkWithinMax)
 			}
 			if err := s.signalsKnown(); err != nil {
 				return nil, err
@@ -62,7 +62,7 @@ func (s *server) CreateLink(ctx context.Context, req *connect.Request[apiv1.Crea
 // signalsKnown refuses what a node with the program before would stop at.
 func (s *server) signalsKnown() error {
 	if s.h.Machine().Version() < fsm.VersionSignals {
-		return refuse(fsm.CodeConflict, "signals need all nodes at today's program: `fanfold cluster upgrade finish` says when they are")
+		return refuse(fsm.CodeConflict, "signals require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 	}
 	return nil
 }

@@ -16,7 +16,8 @@ import (
 // namespacesKnown refuses what nodes with an older program would stop at.
 func (s *server) namespacesKnown() error {
 	if s.h.Machine().Version() < fsm.VersionNamespaces {
-		return refuse(fsm.CodeConflict, "namespaces can be bounded and deleted once all nodes have today's program: `fanfold cluster upgrade finish` says when they do")
+		return refuse(fsm.CodeConflict, "namespace quotas and deletion require a finished cluster upgrade: upgrade "+
+			"all nodes, then run `fanfold cluster upgrade finish`")
 	}
 	return nil
 }
@@ -54,7 +55,7 @@ func (s *server) GetNamespace(ctx context.Context, req *connect.Request[apiv1.Ge
 				return nil, err
 			}
 			if n.Empty() {
-				return nil, refuse(fsm.CodeNotFound, "there is nothing in namespace "+name+": `fanfold namespace list` shows those there are")
+				return nil, refuse(fsm.CodeNotFound, "no jobs or settings in namespace "+name+": list namespaces with `fanfold namespace list`")
 			}
 			return &apiv1.GetNamespaceResponse{Namespace: namespaceTo(&n), Index: v.Index()}, nil
 		})

@@ -39,7 +39,7 @@ func optionsOf(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([]byte,
 		return nil, err
 	}
 	if out.Version = o.GetVersion(); out.Version != "" && version < fsm.VersionSteer {
-		return nil, refuse(fsm.CodeConflict, "a job can be bound to a version of its tasks once the cluster's upgrade is finished: `fanfold cluster upgrade finish`")
+		return nil, refuse(fsm.CodeConflict, "pinning a job to a version requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
 	}
 	if out.Attributes = o.GetAttributes(); len(out.Attributes) > 0 {
 		if r := fsm.CheckAttributes(out.Attributes); r != nil {

@@ -10,12 +10,12 @@ import (
 func purgedEnd(f fsm.Finished) (*apiv1.JobResult, error) {
 	res := &apiv1.JobResult{Id: f.Job.String(), State: f.State.String()}
 	if f.State != fsm.JobSuccess {
-		res.Error = &apiv1.TaskError{Type: "purged", Message: "the job was purged before its error could be read: let its queue keep ended jobs for longer"}
+		res.Error = &apiv1.TaskError{Type: "purged", Message: "the job was purged before its error could be read: increase its queue's retention"}
 		return res, nil
 	}
 	doc, ok := f.Result()
 	if !ok {
-		return nil, refuse(fsm.CodeNotFound, "job "+res.Id+" has succeeded, and was purged before its result could be read: let its queue keep ended jobs for longer")
+		return nil, refuse(fsm.CodeNotFound, "job "+res.Id+" succeeded, but was purged before its result could be read: increase its queue's retention")
 	}
 	res.Result = doc
 	return res, nil

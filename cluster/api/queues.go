@@ -97,7 +97,7 @@ func (s *server) GetQueue(ctx context.Context, req *connect.Request[apiv1.GetQue
 			}
 			one, err := v.Queue(namespace, name)
 			if err != nil {
-				return nil, refuse(fsm.CodeNotFound, "no queue "+name+" in namespace "+namespace+"; `fanfold queue list` shows those there are")
+				return nil, refuse(fsm.CodeNotFound, "no queue "+name+" in namespace "+namespace+"; list queues with `fanfold queue list`")
 			}
 			res := &apiv1.GetQueueResponse{Queue: queue(&one), Index: v.Index()}
 			s.addWaits(res.GetQueue())
@@ -170,15 +170,15 @@ func tally(t fsm.Tally) *apiv1.JobTally { return &apiv1.JobTally{Jobs: t.Jobs, B
 // fillFlow translates the options of queues, keys and limits.
 func fillFlow(out *fsmpb.JobOptions, o *apiv1.JobOptions) error {
 	if len(o.GetPartition()) > nameMax {
-		return invalid("the partition has %d bytes; it may have %d: use a hash of it", len(o.GetPartition()), nameMax)
+		return invalid("the partition is %d bytes; the maximum is %d: use a hash of it", len(o.GetPartition()), nameMax)
 	}
 	for _, r := range o.GetPartition() {
 		if r < ' ' || r == 0x7f {
-			return invalid("the partition %.64q has a control character", o.GetPartition())
+			return invalid("the partition %.64q contains a control character", o.GetPartition())
 		}
 	}
 	if o.GetPriority() > 10 {
-		return invalid("priority is %d: give 1 (first) to 10 (last), 0 for the graph's own", o.GetPriority())
+		return invalid("priority is %d: expected 1 (highest) to 10 (lowest), or 0 for the graph's priority", o.GetPriority())
 	}
 	out.Partition, out.Priority = o.GetPartition(), o.GetPriority()
 	return nil

@@ -77,7 +77,7 @@ func (o *reported) fillItems(session uint64, results [][]byte) *fsm.Refusal {
 	size := 0
 	for _, doc := range results {
 		if size += len(doc); size > inlineMax || !validJSON(doc) {
-			return refuse(fsm.CodeConflict, "the results are too large together, or one is no JSON: report each by itself")
+			return refuse(fsm.CodeConflict, "the results are too large in total, or one is not JSON: report them separately")
 		}
 	}
 	o.cmd.Kind = &fsmpb.Command_CompleteItems{CompleteItems: &fsmpb.CompleteItems{Session: session, Fence: &o.fence, Task: &o.task, Results: results}}

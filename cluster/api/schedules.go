@@ -62,7 +62,7 @@ func (s *server) PauseSchedule(ctx context.Context, req *connect.Request[apiv1.P
 				return nil, err
 			}
 			if len(q.GetNote()) > reasonMax {
-				return nil, tooLarge("the note has %d bytes; it may have %d", len(q.GetNote()), reasonMax)
+				return nil, tooLarge("the note is %d bytes; the maximum is %d", len(q.GetNote()), reasonMax)
 			}
 			index, err := eng.PauseSchedule(ctx, ns, q.GetName(), q.GetNote())
 			return &apiv1.PauseScheduleResponse{Index: index}, err
@@ -166,7 +166,7 @@ func previewSpan(q *apiv1.PreviewScheduleRequest) (afterMS int64, n int, err err
 		n = previewDefault
 	}
 	if n > previewMax {
-		return 0, 0, invalid("a preview is of up to %d ticks from a time in unix milliseconds", previewMax)
+		return 0, 0, invalid("a preview takes a count of up to %d runs and a start time in Unix milliseconds", previewMax)
 	}
 	return from - 1, n, nil
 }
@@ -181,7 +181,7 @@ func previewAnswer(ticks []fsm.TickView) *apiv1.PreviewScheduleResponse {
 
 func noSchedule(err error, namespace, name string) error {
 	if errors.Is(err, fsm.ErrNotFound) {
-		return refuse(fsm.CodeNotFound, "no schedule "+name+" in namespace "+namespace+"; `fanfold schedule list` shows those there are")
+		return refuse(fsm.CodeNotFound, "no schedule "+name+" in namespace "+namespace+"; list schedules with `fanfold schedule list`")
 	}
 	return err
 }

@@ -29,7 +29,7 @@ func (s *server) scheduleOf(p *apiv1.Schedule) (*fsmpb.SetSchedule, error) {
 		return nil, err
 	}
 	if p.GetRetainMs() < 0 || p.GetRetainMs() > durationMaxMS {
-		return nil, invalid("retain_ms is %d: give milliseconds up to %d (100 years), 0 for the default", p.GetRetainMs(), int64(durationMaxMS))
+		return nil, invalid("retain_ms is %d: expected milliseconds up to %d (100 years), or 0 for the default", p.GetRetainMs(), int64(durationMaxMS))
 	}
 	set.Graph, set.RetainMs = p.GetGraph(), p.GetRetainMs()
 	set.Options, err = optionsOf(p.GetOptions(), nil, 0)
@@ -64,11 +64,11 @@ func (s *server) timesOf(p *apiv1.Schedule) (*fsmpb.SetSchedule, error) {
 	}
 	missed, ok := fsmpb.Missed_value["MISSED_"+orDefault(p.GetMissed(), "FIRE_ONCE")]
 	if !ok {
-		return nil, invalid("missed %.32q: use FIRE_ONCE, FIRE_ALL or SKIP", p.GetMissed())
+		return nil, invalid("invalid missed policy %.32q: use FIRE_ONCE, FIRE_ALL or SKIP", p.GetMissed())
 	}
 	overlap, ok := fsmpb.Overlap_value["OVERLAP_"+orDefault(p.GetOverlap(), "SKIP")]
 	if !ok {
-		return nil, invalid("overlap %.32q: use SKIP, ALLOW, QUEUE_ONE or CANCEL_OLD", p.GetOverlap())
+		return nil, invalid("invalid overlap policy %.32q: use SKIP, ALLOW, QUEUE_ONE or CANCEL_OLD", p.GetOverlap())
 	}
 	set.Missed, set.Overlap = fsmpb.Missed(missed), fsmpb.Overlap(overlap)
 	return set, nil

@@ -223,7 +223,7 @@ func (s *server) withSizeLimit(next http.Handler) http.Handler {
 	errors := connect.NewErrorWriter()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.ContentLength > readMax && errors.IsSupported(r) {
-			_ = errors.Write(w, r, s.fail(tooLarge("the call has %d bytes; send up to %d, in several calls", r.ContentLength, readMax)))
+			_ = errors.Write(w, r, s.fail(tooLarge("the request is %d bytes; the maximum is %d: split it into several calls", r.ContentLength, readMax)))
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -23,7 +23,7 @@ func (s *server) signIn(w http.ResponseWriter, r *http.Request, set *fsm.Tokens)
 		return
 	}
 	if _, ok := s.find(r.Context(), secret); !ok {
-		s.askToSignIn(w, r, http.StatusUnauthorized, "This is no token of the cluster, or it was revoked, or has expired.")
+		s.askToSignIn(w, r, http.StatusUnauthorized, "The token is invalid, revoked or expired.")
 		return
 	}
 	http.SetCookie(w, &http.Cookie{Name: tokenCookie, Value: secret, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode})
@@ -36,10 +36,10 @@ var signInForm = template.Must(template.New("").Parse(`<!doctype html><html lang
 <title>Sign in · Fanfold</title><link rel="stylesheet" href="assets/style.css"><link rel="icon" href="assets/icon.svg">
 <main><h1>Sign in</h1>
 {{with .Problem}}<p role="alert">{{.}}</p>{{end}}
-{{with .At}}<p><a href="{{$.Start}}">Sign in at {{.}}</a>, or by a token:</p>{{end}}
+{{with .At}}<p><a href="{{$.Start}}">Sign in with {{.}}</a>, or use a token:</p>{{end}}
 <form method="post" action="sign-in"><input type="hidden" name="back" value="{{.Back}}"><input name="cluster" value="fanfold" autocomplete="username" hidden>
 <p><label>Token <input type="password" name="token" autocomplete="current-password" required autofocus></label> <button>Sign in</button></p>
-<p>Whoever has an admin's makes one by <code>fanfold token create</code>.</p></form></main></html>
+<p>An admin can create one with <code>fanfold token create</code>.</p></form></main></html>
 `))
 
 // askToSignIn shows a form for a token, and the way to the provider at which people sign in.

@@ -16,7 +16,7 @@ func (s *server) PauseJob(ctx context.Context, req *connect.Request[apiv1.PauseJ
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PauseJobRequest) (*apiv1.PauseJobResponse, error) {
 			if len(q.GetReason()) > reasonMax {
-				return nil, tooLarge("the reason has %d bytes; it may have %d", len(q.GetReason()), reasonMax)
+				return nil, tooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), reasonMax)
 			}
 			id, err := s.steered(q.GetId(), q.GetNamespace())
 			if err != nil {
@@ -43,7 +43,7 @@ func (s *server) SetMap(ctx context.Context, req *connect.Request[apiv1.SetMapRe
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetMap,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetMapRequest) (*apiv1.SetMapResponse, error) {
 			if q.MaxParallel == nil && q.Tolerate == nil {
-				return nil, invalid("say what to change: max_parallel, tolerate or both")
+				return nil, invalid("max_parallel or tolerate is required")
 			}
 			id, err := s.steered(q.GetId(), q.GetNamespace())
 			if err != nil {
@@ -65,7 +65,7 @@ func (s *server) steered(id, namespace string) (fsm.JobID, error) {
 
 func (s *server) steers() error {
 	if s.h.Machine().Version() < fsm.VersionSteer {
-		return refuse(fsm.CodeConflict, "a job can be steered once the cluster's upgrade is finished: `fanfold cluster upgrade finish`")
+		return refuse(fsm.CodeConflict, "pausing or changing a job requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
 	}
 	return nil
 }

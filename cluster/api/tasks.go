@@ -22,7 +22,7 @@ func (s *server) SaveTask(ctx context.Context, req *connect.Request[apiv1.SaveTa
 			case err != nil:
 				return nil, err
 			case len(q.GetData()) > fsm.SaveMax:
-				return nil, tooLarge("the checkpoint has %d bytes and may have %d: store the data elsewhere and save where it is", len(q.GetData()), fsm.SaveMax)
+				return nil, tooLarge("the checkpoint is %d bytes; the maximum is %d: store the data elsewhere and save a reference", len(q.GetData()), fsm.SaveMax)
 			case !json.Valid(q.GetData()):
 				return nil, invalid("data is not valid JSON: encode it with encoding/json")
 			}
@@ -104,7 +104,7 @@ func taskOf(v *fsm.View, id, namespace, step string, shard uint64) (ref fsm.Task
 	}
 	n, err := v.Step(job, step)
 	if err != nil {
-		return ref, refuse(fsm.CodeNotFound, "the job has no step of that name; `fanfold job show` lists its steps")
+		return ref, refuse(fsm.CodeNotFound, "the job has no such step; `fanfold job show` lists its steps")
 	}
 	return fsm.TaskRef{Job: job, Step: n, Shard: shard}, nil
 }

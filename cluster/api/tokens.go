@@ -18,7 +18,7 @@ func (s *server) CreateToken(ctx context.Context, req *connect.Request[apiv1.Cre
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CreateTokenRequest) (*apiv1.CreateTokenResponse, error) {
 			role, ok := fsm.ParseRole(q.GetRole())
 			if !ok {
-				return nil, invalid("the role of a token is read, submit, work, operate, backup, join or admin, not %.32q", q.GetRole())
+				return nil, invalid("a token's role must be read, submit, work, operate, backup, join or admin, not %.32q", q.GetRole())
 			}
 			if err := checkName("token", q.GetName()); err != nil {
 				return nil, err
@@ -38,7 +38,8 @@ func (s *server) CreateToken(ctx context.Context, req *connect.Request[apiv1.Cre
 				c.Nodes = make([]byte, 32)
 				_, _ = rand.Read(c.Nodes) // never fails
 			} else if role > fsm.RoleAdmin || len(c.Namespaces)+len(c.Queues) > 0 { // nodes with an older program would make a token for everything
-				return nil, refuse(fsm.CodeConflict, "tokens for some namespaces or queues, or for backups or new nodes alone, need all nodes at today's program: `fanfold cluster upgrade finish` says when they are")
+				return nil, refuse(fsm.CodeConflict, "scoped tokens and the backup and join roles require a finished "+
+					"cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 			}
 			index, err := eng.SetToken(ctx, c)
 			return &apiv1.CreateTokenResponse{Index: index}, err
@@ -48,7 +49,7 @@ func (s *server) CreateToken(ctx context.Context, req *connect.Request[apiv1.Cre
 // tokensKnown refuses what nodes with an older program would stop at.
 func (s *server) tokensKnown() error {
 	if s.h.Machine().Version() < fsm.VersionTokens {
-		return refuse(fsm.CodeConflict, "tokens need all nodes at today's program: `fanfold cluster upgrade finish` says when they are")
+		return refuse(fsm.CodeConflict, "tokens require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 	}
 	return nil
 }

@@ -38,10 +38,10 @@ func uniqueOf(u *apiv1.Unique, input *fsmpb.Value, version uint32) (*fsmpb.Uniqu
 		OnConflict: fsmpb.Unique_Conflict(on), PeriodMs: u.GetPeriodMs(), MaxMs: u.GetMaxMs(),
 	}
 	if len(out.Key) > nameMax || len(u.GetByValue()) > nameMax {
-		return nil, invalid("the unique key has %d bytes; it may have %d: use a hash of it", max(len(out.Key), len(u.GetByValue())), nameMax)
+		return nil, invalid("the unique key is %d bytes; the maximum is %d: use a hash of it", max(len(out.Key), len(u.GetByValue())), nameMax)
 	}
 	if out.Key == "" && input == nil {
-		return nil, invalid("the unique key is missing: it can be derived of an input only, and here is none yet")
+		return nil, invalid("the unique key is missing, and there is no input to derive it from")
 	}
 	if out.Key == "" {
 		out.Key, out.Derived = inputkey.OfBytes(input.GetInline()), true
@@ -70,7 +70,7 @@ func nameAt(what, name string, names []string) (int, error) {
 			return i, nil
 		}
 	}
-	return 0, invalid("%s of a unique key is %.32q: use one of %q", what, name, names)
+	return 0, invalid("invalid unique key %s %.32q: use one of %q", what, name, names)
 }
 
 func uniqueStatus(u *fsm.UniqueView) *apiv1.UniqueStatus {

@@ -61,7 +61,7 @@ func namespaceOf(name string) (string, error) {
 
 func checkName(what, name string) error {
 	if !dag.ValidName(name) {
-		return invalid("%s %.64q: use 1 to %d characters of A-Z, a-z, 0-9 and ._/-", what, name, nameMax)
+		return invalid("invalid %s %.64q: use 1 to %d characters from A-Z, a-z, 0-9 and ._/-", what, name, nameMax)
 	}
 	return nil
 }
@@ -69,7 +69,7 @@ func checkName(what, name string) error {
 func jobIDOf(text string) (fsm.JobID, error) {
 	id, err := fsm.ParseJobID(text)
 	if err != nil || id.IsZero() {
-		return fsm.JobID{}, invalid("%.64q is no job id: it has 26 letters and digits, as `fanfold job list` prints them", text)
+		return fsm.JobID{}, invalid("invalid job ID %.64q: expected 26 letters and digits, as printed by `fanfold job list`", text)
 	}
 	return id, nil
 }
@@ -99,9 +99,9 @@ func (s *server) submitOf(j *apiv1.Job, into *submitted) (fsm.JobID, *fsmpb.Subm
 	}
 	switch {
 	case j.GetRetainMs() < 0 || j.GetRetainMs() > durationMaxMS:
-		return id, nil, invalid("retain_ms is %d: give milliseconds up to %d (100 years), 0 for the default", j.GetRetainMs(), int64(durationMaxMS))
+		return id, nil, invalid("retain_ms is %d: expected milliseconds up to %d (100 years), or 0 for the default", j.GetRetainMs(), int64(durationMaxMS))
 	case len(j.GetKey()) > nameMax:
-		return id, nil, invalid("the idempotency key has %d bytes; it may have %d: use a hash of it", len(j.GetKey()), nameMax)
+		return id, nil, invalid("the idempotency key is %d bytes; the maximum is %d: use a hash of it", len(j.GetKey()), nameMax)
 	}
 	options, err := optionsOf(j.GetOptions(), input, s.h.Machine().Version())
 	if err != nil {
@@ -132,11 +132,11 @@ func fillValue(out *fsmpb.Value, what string, v *apiv1.Value) error {
 	inline, blob := v.GetInline(), v.GetBlob()
 	switch {
 	case blob != nil && len(inline) > 0:
-		return invalid("%s is given twice, inline and as a blob: leave one out", what)
+		return invalid("%s is given both inline and as a blob: omit one", what)
 	case blob != nil:
 		return fillBlob(out, what, blob)
 	case len(inline) > inlineMax:
-		return tooLarge("%s has %d bytes; up to %d go inline, more as a blob (PutChunk)", what, len(inline), inlineMax)
+		return tooLarge("%s is %d bytes; the inline maximum is %d: upload larger values as a blob (PutChunk)", what, len(inline), inlineMax)
 	case len(inline) == 0:
 		out.Inline = jsonNull
 	case !validJSON(inline):
@@ -150,13 +150,13 @@ func fillValue(out *fsmpb.Value, what string, v *apiv1.Value) error {
 func fillBlob(out *fsmpb.Value, what string, b *apiv1.Blob) error {
 	switch {
 	case len(b.GetId()) != blobIDBytes:
-		return invalid("%s: a blob id has %d bytes, not %d", what, blobIDBytes, len(b.GetId()))
+		return invalid("%s: a blob ID must be %d bytes, not %d", what, blobIDBytes, len(b.GetId()))
 	case b.GetSize() == 0:
-		return invalid("%s: a blob of 0 bytes is no JSON", what)
+		return invalid("%s: an empty blob is not valid JSON", what)
 	case b.GetSize() > blobMax:
-		return tooLarge("%s has %d bytes; a value may have %d: keep the data elsewhere and pass its name", what, b.GetSize(), blobMax)
+		return tooLarge("%s is %d bytes; the maximum is %d: store the data elsewhere and pass a reference", what, b.GetSize(), blobMax)
 	case len(b.GetSha256()) != 32:
-		return invalid("%s: sha256 has 32 bytes, not %d", what, len(b.GetSha256()))
+		return invalid("%s: sha256 must be 32 bytes, not %d", what, len(b.GetSha256()))
 	}
 	out.Blob = &fsmpb.Blob{Id: b.GetId(), Size: b.GetSize(), Sha256: b.GetSha256()}
 	return nil
@@ -181,25 +181,25 @@ func openOf(h *apiv1.Hello) (*fsmpb.OpenSession, error) {
 	case len(h.GetWorker()) == 0 || len(h.GetWorker()) > nameMax:
 		return nil, invalid("a worker needs a name of 1 to %d bytes", nameMax)
 	case len(h.GetQueues()) == 0 || len(h.GetQueues()) > queuesMax:
-		return nil, invalid("a worker serves 1 to %d queues, not %d", queuesMax, len(h.GetQueues()))
+		return nil, invalid("a worker must serve 1 to %d queues, not %d", queuesMax, len(h.GetQueues()))
 	case len(h.GetKinds()) == 0 || len(h.GetKinds()) > kindsMax:
-		return nil, invalid("a worker runs 1 to %d kinds of task, not %d: register the tasks before Run", kindsMax, len(h.GetKinds()))
+		return nil, invalid("a worker must run 1 to %d kinds of task, not %d: register the tasks before Run", kindsMax, len(h.GetKinds()))
 	case len(h.GetLabels()) > labelsMax:
-		return nil, invalid("a worker may have %d labels, not %d", labelsMax, len(h.GetLabels()))
+		return nil, invalid("a worker can have at most %d labels, not %d", labelsMax, len(h.GetLabels()))
 	case ttl < ttlMinMS || ttl > ttlMaxMS:
-		return nil, invalid("ttl_ms is %d; it has to be from %d to %d", ttl, ttlMinMS, ttlMaxMS)
+		return nil, invalid("ttl_ms is %d; it must be from %d to %d", ttl, ttlMinMS, ttlMaxMS)
 	case h.GetSlots() > slotsMax:
-		return nil, invalid("a worker has at most %d slots, not %d: start more workers", slotsMax, h.GetSlots())
+		return nil, invalid("a worker can have at most %d slots, not %d: start more workers", slotsMax, h.GetSlots())
 	case h.GetStrict() && h.GetSlots() == 0:
-		return nil, invalid("strict goes with slots: say how many slots the queues share")
+		return nil, invalid("strict requires slots: set the number of slots that the queues share")
 	case len(nonce) != 16:
-		return nil, invalid("nonce has 16 bytes, not %d", len(nonce))
+		return nil, invalid("nonce must be 16 bytes, not %d", len(nonce))
 	}
 	if err := checkVersion(h.GetVersion()); err != nil {
 		return nil, err
 	}
 	if n := helloBytes(h); n > helloMax {
-		return nil, tooLarge("the names, types and labels of the worker have %d bytes together; they may have %d: offer the tasks by several workers", n, helloMax)
+		return nil, tooLarge("the worker's names, types and labels total %d bytes; the maximum is %d: split the tasks across several workers", n, helloMax)
 	}
 	open := &fsmpb.OpenSession{Namespace: ns, Worker: h.GetWorker(), Labels: h.GetLabels(), TtlMs: ttl, Nonce: nonce,
 		Slots: h.GetSlots(), Strict: h.GetStrict(), Version: h.GetVersion()}
@@ -223,7 +223,7 @@ func fillLanes(open *fsmpb.OpenSession, h *apiv1.Hello) error {
 			return err
 		}
 		if q.GetSlots() == 0 || q.GetSlots() > slotsMax {
-			return invalid("queue %q has %d slots; a worker has 1 to %d in a queue", q.GetQueue(), q.GetSlots(), slotsMax)
+			return invalid("queue %q has %d slots; a worker must have 1 to %d per queue", q.GetQueue(), q.GetSlots(), slotsMax)
 		}
 		open.Queues = append(open.Queues, &fsmpb.QueueSlots{Queue: q.GetQueue(), Slots: q.GetSlots()})
 	}
@@ -232,7 +232,7 @@ func fillLanes(open *fsmpb.OpenSession, h *apiv1.Hello) error {
 			return err
 		}
 		if len(k.GetTypes()) > nameMax {
-			return tooLarge("task %q: the fingerprint of its types has %d bytes; it may have %d, as in a graph: use a hash", k.GetName(), len(k.GetTypes()), nameMax)
+			return tooLarge("task %q: its type fingerprint is %d bytes; the maximum is %d: use a hash", k.GetName(), len(k.GetTypes()), nameMax)
 		}
 		open.Kinds = append(open.Kinds, &fsmpb.TaskKind{Name: k.GetName(), Types: k.GetTypes()})
 	}
@@ -257,7 +257,7 @@ func pageOf[T any](q pageQuery, parse func(token string) (T, error)) (ns string,
 	}
 	if q.GetPageToken() != "" {
 		if after, err = parse(q.GetPageToken()); err != nil {
-			return ns, 0, after, invalid("page_token: use the one of the answer before")
+			return ns, 0, after, invalid("invalid page_token: use the token from the previous response")
 		}
 	}
 	return ns, size, after, nil
@@ -269,7 +269,7 @@ func pageSize(size uint32) (int, error) {
 	case size == 0:
 		return pageDefault, nil
 	case size > pageMax:
-		return 0, invalid("page_size is %d; a page has up to %d", size, pageMax)
+		return 0, invalid("page_size is %d; the maximum is %d", size, pageMax)
 	}
 	return int(size), nil
 }

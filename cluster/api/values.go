@@ -22,13 +22,13 @@ func (s *server) PutChunk(ctx context.Context, req *connect.Request[apiv1.PutChu
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PutChunkRequest) (*apiv1.PutChunkResponse, error) {
 			switch {
 			case len(q.GetBlob()) != blobIDBytes:
-				return nil, invalid("blob has %d bytes; a blob id is %d random bytes", len(q.GetBlob()), blobIDBytes)
+				return nil, invalid("blob is %d bytes; a blob ID must be %d random bytes", len(q.GetBlob()), blobIDBytes)
 			case len(q.GetData()) == 0:
-				return nil, invalid("data is empty; a chunk has 1 to %d bytes", inlineMax)
+				return nil, invalid("data is empty; a chunk must be 1 to %d bytes", inlineMax)
 			case len(q.GetData()) > inlineMax:
-				return nil, tooLarge("data has %d bytes; a chunk has 1 to %d", len(q.GetData()), inlineMax)
+				return nil, tooLarge("data is %d bytes; a chunk must be 1 to %d", len(q.GetData()), inlineMax)
 			case q.GetIndex() >= chunksMax:
-				return nil, tooLarge("chunk %d is past the limit of %d MiB: keep the data elsewhere and pass its name", q.GetIndex(), blobMax>>20)
+				return nil, tooLarge("chunk %d exceeds the limit of %d MiB: store the data elsewhere and pass a reference", q.GetIndex(), blobMax>>20)
 			}
 			if r := eng.Refuses(); r != nil && !q.GetResult() {
 				return nil, r
@@ -110,16 +110,16 @@ func writeValue(w io.Writer, v *fsm.View, j *fsm.JobView, q *apiv1.ReadValueRequ
 	case *apiv1.ReadValueRequest_Result:
 		switch {
 		case !j.State.Ended():
-			return refuse(fsm.CodeNotEnded, "job "+j.ID.String()+" is "+j.State.String()+": wait for its end (`fanfold job watch`), then read the result")
+			return refuse(fsm.CodeNotEnded, "job "+j.ID.String()+" is "+j.State.String()+": wait for it to finish (`fanfold job watch`), then read the result")
 		case j.State != fsm.JobSuccess:
-			return refuse(fsm.CodeNotFound, "job "+j.ID.String()+" ended as "+j.State.String()+" and has no result; `fanfold job show` says why")
+			return refuse(fsm.CodeNotFound, "job "+j.ID.String()+" finished as "+j.State.String()+" and has no result; see `fanfold job show`")
 		}
 		return v.JobResult(w, j.ID)
 	case *apiv1.ReadValueRequest_Step:
 		for i := range j.Steps {
 			if st := &j.Steps[i]; st.Name == what.Step {
 				if q.GetPartial() && st.Kind != string(dag.StepMap) {
-					return invalid("step %s is no map: it has its result, or none", st.Name)
+					return invalid("step %s is not a map, so it has no partial result", st.Name)
 				}
 				if st.State != fsm.TaskSuccess && !q.GetPartial() {
 					return refuse(fsm.CodeNotEnded, "step "+st.Name+" is "+st.State.String()+" and has no result (yet)")
@@ -127,11 +127,11 @@ func writeValue(w io.Writer, v *fsm.View, j *fsm.JobView, q *apiv1.ReadValueRequ
 				return v.StepResult(w, j.ID, what.Step)
 			}
 		}
-		return refuse(fsm.CodeNotFound, "the job has no step of that name; `fanfold job show` lists its steps")
+		return refuse(fsm.CodeNotFound, "the job has no such step; `fanfold job show` lists its steps")
 	case *apiv1.ReadValueRequest_Graph:
 		return v.JobGraph(w, j.ID)
 	case *apiv1.ReadValueRequest_Task:
 		return v.TaskInput(w, fsm.TaskRef{Job: j.ID, Step: what.Task.GetStep(), Shard: what.Task.GetShard()})
 	}
-	return invalid("say which value to read: input, result, graph, step or task")
+	return invalid("specify the value to read: input, result, graph, step or task")
 }

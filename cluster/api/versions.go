@@ -72,7 +72,7 @@ func (s *server) rollJobs(ctx context.Context, eng *engine.Engine, q *apiv1.Roll
 	case err != nil:
 		return nil, err
 	case q.GetFrom() == q.GetTo():
-		return nil, invalid("jobs go from one version to another: give two")
+		return nil, invalid("from and to must be different versions")
 	}
 	var after fsm.JobID
 	if q.GetPageToken() != "" {

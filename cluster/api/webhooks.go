@@ -30,7 +30,7 @@ func hookName(n *apiv1.WebhookName) (*fsmpb.WebhookName, error) {
 	case *apiv1.WebhookName_Endpoint:
 		out.Kind, err = &fsmpb.WebhookName_Endpoint{Endpoint: k.Endpoint}, checkName("webhook endpoint", k.Endpoint)
 	default:
-		err = invalid("name a webhook source or a webhook endpoint")
+		err = invalid("a webhook source or endpoint is required")
 	}
 	return out, err
 }
@@ -76,7 +76,7 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, 
 	}
 	if p := q.GetEndpoint(); p != nil {
 		if u, err := url.Parse(p.GetUrl()); err != nil || u.Hostname() == "" || u.User != nil {
-			return nil, "", invalid("the URL %.200q has not the form https://host/path", p.GetUrl())
+			return nil, "", invalid("invalid URL %.200q: expected https://host/path", p.GetUrl())
 		}
 		c.Endpoint = &fsmpb.WebhookEndpoint{Url: p.GetUrl(), Events: p.GetEvents(), Workflows: p.GetWorkflows(), Parallel: p.GetParallel(), TimeoutMs: p.GetTimeoutMs()}
 	}
@@ -115,7 +115,7 @@ func (s *server) ChangeWebhook(ctx context.Context, req *connect.Request[apiv1.C
 			}
 			change, ok := hookChanges[q.GetChange()]
 			if !ok {
-				return nil, invalid("change %.32q: use delete, pause, resume or test", q.GetChange())
+				return nil, invalid("invalid change %.32q: use delete, pause, resume or test", q.GetChange())
 			}
 			test, index, err := eng.ChangeWebhook(ctx, &fsmpb.ChangeWebhook{Name: name, Change: change})
 			if err != nil {
@@ -188,7 +188,7 @@ func listDeliveries(v *fsm.View, q *apiv1.ListDeliveriesRequest) (*apiv1.ListDel
 	if q.GetState() != "" {
 		var ok bool
 		if state, ok = fsm.ParseDeliveryState(q.GetState()); !ok {
-			return nil, invalid("state %.32q: use PENDING, DELIVERED or FAILED", q.GetState())
+			return nil, invalid("invalid state %.32q: use PENDING, DELIVERED or FAILED", q.GetState())
 		}
 	}
 	res := &apiv1.ListDeliveriesResponse{Index: v.Index()}
@@ -202,7 +202,7 @@ func listDeliveries(v *fsm.View, q *apiv1.ListDeliveriesRequest) (*apiv1.ListDel
 	}
 	all, next, err := v.Deliveries(ns, q.GetEndpoint(), state, before, size)
 	if errors.Is(err, fsm.ErrNotFound) {
-		return nil, refuse(fsm.CodeNotFound, fmt.Sprintf("there is no webhook endpoint %q in namespace %s: `fanfold webhook endpoint list` shows those there are", q.GetEndpoint(), ns))
+		return nil, refuse(fsm.CodeNotFound, fmt.Sprintf("no webhook endpoint %q in namespace %s: list endpoints with `fanfold webhook endpoint list`", q.GetEndpoint(), ns))
 	}
 	if err != nil {
 		return nil, err
@@ -241,13 +241,14 @@ func oneDelivery(v *fsm.View, ns string, q *apiv1.ListDeliveriesRequest) (*apiv1
 		out.Body = d.Body
 		return out, nil
 	}
-	return nil, refuse(fsm.CodeNotFound, "there is no such delivery: `fanfold webhook delivery list ENDPOINT` shows those that are kept, the last 1000 that ended and all that are pending")
+	return nil, refuse(fsm.CodeNotFound, "no such delivery: `fanfold webhook delivery list ENDPOINT` lists all "+
+		"pending deliveries and the last 1000 finished ones")
 }
 
 func deliveryOf(id string) (fsm.DeliveryRef, error) {
 	ref, ok := fsm.ParseDeliveryID(id)
 	if !ok {
-		return ref, invalid("%.64q is no delivery id: it begins with msg_, as `fanfold webhook delivery list` prints them", id)
+		return ref, invalid("invalid delivery ID %.64q: expected msg_..., as printed by `fanfold webhook delivery list`", id)
 	}
 	return ref, nil
 }

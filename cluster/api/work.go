@@ -36,7 +36,7 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	}
 	hello := first.GetHello()
 	if hello == nil {
-		return invalid("the first message of a worker's stream is a hello")
+		return invalid("the first message on a worker's stream must be a hello")
 	}
 	if err := s.may(ctx, first); err != nil {
 		return err
@@ -193,7 +193,7 @@ func (w *working) sendAll(stream *workStream, o *engine.Outgoing, beat bool) err
 	}
 	machine := w.s.h.Machine()
 	if err := machine.LoadInputs(o.Grants, inlineMax); err != nil {
-		w.s.logger.Error("inputs of granted tasks not readable", "error", err) // each is tried by itself below
+		w.s.logger.Error("cannot read the inputs of dispatched tasks", "error", err) // each is tried by itself below
 	}
 	grants := o.Grants
 	if !w.items {
@@ -205,7 +205,7 @@ func (w *working) sendAll(stream *workStream, o *engine.Outgoing, beat bool) err
 		g := &grants[i]
 		input, large, err := machine.GrantInput(g, inlineMax)
 		if err != nil {
-			w.s.logger.Error("input of a granted task not readable, handing it back", "task", g.Task, "fence", g.Fence, "error", err)
+			w.s.logger.Error("cannot read the input of a dispatched task; requeuing it", "task", g.Task, "fence", g.Fence, "error", err)
 			w.out.Release(*g)
 			continue
 		}

@@ -49,7 +49,7 @@ type Member struct {
 // Create makes a CA in a folder that has none.
 func Create(dir string) (*Authority, error) {
 	if _, err := os.Stat(filepath.Join(dir, certs.CAFile)); !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s has a CA already: `fanfold tls add` makes a certificate by it, `fanfold tls renew` makes all of them anew", dir)
+		return nil, fmt.Errorf("%s already contains a CA: `fanfold tls add` issues a certificate, and `fanfold tls renew` renews all of them", dir)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -66,7 +66,7 @@ func Create(dir string) (*Authority, error) {
 func Open(dir string) (*Authority, error) {
 	key, err := readKey(filepath.Join(dir, keyFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s has no CA (%s): `fanfold tls init` makes one", dir, keyFile)
+		return nil, fmt.Errorf("%s contains no CA (%s): create one with `fanfold tls init`", dir, keyFile)
 	}
 	if err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func Open(dir string) (*Authority, error) {
 func (a *Authority) signBy(key *ecdsa.PrivateKey) error {
 	at := slices.IndexFunc(a.trusted, func(c *x509.Certificate) bool { return key.PublicKey.Equal(c.PublicKey) })
 	if at < 0 {
-		return fmt.Errorf("%s has no certificate of the key beside it", filepath.Join(a.dir, certs.CAFile))
+		return fmt.Errorf("%s contains no certificate that matches the CA key", filepath.Join(a.dir, certs.CAFile))
 	}
 	a.key = key
 	a.trusted[0], a.trusted[at] = a.trusted[at], a.trusted[0]
@@ -95,11 +95,11 @@ var nameForm = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]{0,63}$`)
 // Issue makes the folder of a member, or its certificate anew. It returns the folder.
 func (a *Authority) Issue(m Member, lives time.Duration) (dir string, err error) {
 	if !nameForm.MatchString(m.Name) {
-		return "", fmt.Errorf("name %q: it needs 1 to 64 letters, digits, dots, dashes or underscores, and no dot in front", m.Name)
+		return "", fmt.Errorf("invalid name %q: use 1 to 64 letters, digits, dots, dashes or underscores, not starting with a dot", m.Name)
 	}
 	dir = filepath.Join(a.dir, m.Name)
 	if old, err := readMember(dir); err == nil && old.Role != m.Role {
-		return "", fmt.Errorf("%s is the folder of a %s already: choose another name", dir, old.Role)
+		return "", fmt.Errorf("%s already belongs to a %s: choose another name", dir, old.Role)
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -179,7 +179,7 @@ func readMember(dir string) (Member, error) {
 	}
 	m := Member{Identity: certs.Of(chain[0]), Hosts: slices.Clone(chain[0].DNSNames), Expires: chain[0].NotAfter}
 	if m.Name != filepath.Base(dir) {
-		return Member{}, fmt.Errorf("%s holds the certificate of %s", dir, m.Identity)
+		return Member{}, fmt.Errorf("%s contains the certificate of %s", dir, m.Identity)
 	}
 	for _, ip := range chain[0].IPAddresses {
 		m.Hosts = append(m.Hosts, ip.String())

@@ -52,7 +52,7 @@ func readKey(path string) (*ecdsa.PrivateKey, error) {
 	}
 	block, _ := pem.Decode(content)
 	if block == nil {
-		return nil, fmt.Errorf("%s holds no key in PEM", path)
+		return nil, fmt.Errorf("%s contains no PEM-encoded key", path)
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
@@ -60,7 +60,7 @@ func readKey(path string) (*ecdsa.PrivateKey, error) {
 	}
 	key, ok := parsed.(*ecdsa.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("%s holds a %T, and not the key that `fanfold tls init` has made", path, parsed)
+		return nil, fmt.Errorf("%s contains a %T, not a key created by `fanfold tls init`", path, parsed)
 	}
 	return key, nil
 }
@@ -82,7 +82,7 @@ func readCertificates(path string) (all []*x509.Certificate, err error) {
 		all = append(all, cert)
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%s holds no certificate in PEM", path)
+		return nil, fmt.Errorf("%s contains no PEM-encoded certificate", path)
 	}
 	return all, nil
 }

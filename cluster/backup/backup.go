@@ -49,10 +49,10 @@ const (
 )
 
 // ErrDamaged is returned for a file that is no backup, or not a whole one.
-var ErrDamaged = errors.New("the backup is damaged: take another one")
+var ErrDamaged = errors.New("the backup is corrupt: use another one")
 
 // ErrKey is returned for the wrong key, or none.
-var ErrKey = errors.New("the key is not that of the backup")
+var ErrKey = errors.New("wrong key for this backup")
 
 // Writer writes a backup. It is whole when Close has returned nil.
 type Writer struct {
@@ -117,23 +117,23 @@ func (kind Kind) NewReader(r io.Reader, secret *Key) (Header, io.Reader, error) 
 	in := bufio.NewReaderSize(r, 64<<10)
 	line, err := in.Peek(len(kind))
 	if err != nil || Kind(line) != kind {
-		return h, nil, fmt.Errorf("%w (it does not begin as a backup of version 1 does)", ErrDamaged)
+		return h, nil, fmt.Errorf("%w (it has no version 1 backup header)", ErrDamaged)
 	}
 	line = nil
 	for len(line) == 0 || line[len(line)-1] != '\n' {
 		b, err := in.ReadByte()
 		if err != nil || len(line) >= headerMax {
-			return h, nil, fmt.Errorf("%w (its first line does not end)", ErrDamaged)
+			return h, nil, fmt.Errorf("%w (its header is not terminated)", ErrDamaged)
 		}
 		line = append(line, b)
 	}
 	if err := json.Unmarshal(line[len(kind):], &h); err != nil || h.Rounds < 0 || h.Rounds > roundsMax {
-		return h, nil, fmt.Errorf("%w (its first line does not parse: %v)", ErrDamaged, err)
+		return h, nil, fmt.Errorf("%w (cannot parse its header: %v)", ErrDamaged, err)
 	}
 	var from io.Reader = in
 	switch {
 	case h.Salt != nil && secret == nil:
-		return h, nil, fmt.Errorf("%w: it is encrypted, and needs the key file that it was made with", ErrKey)
+		return h, nil, fmt.Errorf("%w: it is encrypted, and needs the key file that it was created with", ErrKey)
 	case h.Salt != nil:
 		key, err := secret.cipher(h)
 		if err != nil {
@@ -234,23 +234,23 @@ func (o *opener) Read(p []byte) (int, error) {
 func (o *opener) open() error {
 	var head [4]byte
 	if _, err := io.ReadFull(o.from, head[:]); err != nil {
-		return fmt.Errorf("%w (it is cut short)", ErrDamaged)
+		return fmt.Errorf("%w (truncated)", ErrDamaged)
 	}
 	size := binary.BigEndian.Uint32(head[:])
 	o.last = size&lastChunk != 0
 	if size &^= lastChunk; size > chunk+uint32(o.key.Overhead()) {
-		return fmt.Errorf("%w (a piece of %d bytes)", ErrDamaged, size)
+		return fmt.Errorf("%w (invalid chunk size of %d bytes)", ErrDamaged, size)
 	}
 	sealed := make([]byte, size)
 	if _, err := io.ReadFull(o.from, sealed); err != nil {
-		return fmt.Errorf("%w (it is cut short)", ErrDamaged)
+		return fmt.Errorf("%w (truncated)", ErrDamaged)
 	}
 	plain, err := o.key.Open(sealed[:0], nonce(o.number, o.last), sealed, o.about)
 	if err != nil && o.number == 0 {
-		return fmt.Errorf("%w, or its first bytes are damaged", ErrKey)
+		return fmt.Errorf("%w, or its first bytes are corrupt", ErrKey)
 	}
 	if err != nil {
-		return fmt.Errorf("%w (piece %d is not what was written)", ErrDamaged, o.number)
+		return fmt.Errorf("%w (chunk %d failed its integrity check)", ErrDamaged, o.number)
 	}
 	o.plain, o.number = plain, o.number+1
 	return nil

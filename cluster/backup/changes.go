@@ -46,12 +46,12 @@ func ReadChanges(r io.Reader, after uint64) (all []Change, err error) {
 	}
 	for len(b) > 0 {
 		if len(b) < changeHead || uint64(binary.BigEndian.Uint32(b[24:])) > uint64(len(b)-changeHead) {
-			return nil, fmt.Errorf("%w (the change after entry %d is cut short)", ErrDamaged, after)
+			return nil, fmt.Errorf("%w (the change after entry %d is truncated)", ErrDamaged, after)
 		}
 		end := changeHead + int(binary.BigEndian.Uint32(b[24:]))
 		c := Change{binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:]), time.UnixMilli(int64(binary.BigEndian.Uint64(b[16:]))).UTC(), b[changeHead:end]}
 		if after++; c.Index != after {
-			return nil, fmt.Errorf("%w (entry %d stands in the place of %d)", ErrDamaged, c.Index, after)
+			return nil, fmt.Errorf("%w (found entry %d, expected %d)", ErrDamaged, c.Index, after)
 		}
 		all, b = append(all, c), b[end:]
 	}

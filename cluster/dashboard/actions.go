@@ -18,7 +18,7 @@ import (
 const formMax = 1 << 20 // an input of a task has 256 KiB, and forms write three bytes for a quote
 
 // why is told with each change that has a reason.
-const why = "by hand, in the dashboard"
+const why = "manually, from the dashboard"
 
 // action is what a button does, and the page to go to after it; "": the one that the button is on. The form has a name (a job's id, a
 // queue, a schedule, a group of dead jobs) and its namespace.
@@ -191,12 +191,12 @@ func runTask(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Valu
 func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, formMax)
 	if err := r.ParseForm(); err != nil {
-		d.refuse(w, r, http.StatusBadRequest, "this form cannot be read: "+err.Error())
+		d.refuse(w, r, http.StatusBadRequest, "invalid form: "+err.Error())
 		return
 	}
 	form := r.PostForm
 	if subtle.ConstantTimeCompare([]byte(form.Get("token")), []byte(tokenOf(w, r))) != 1 {
-		d.refuse(w, r, http.StatusForbidden, "this page is older than the browser's cookies, or the browser keeps none: go back, and repeat what you did")
+		d.refuse(w, r, http.StatusForbidden, "the page has expired, or cookies are disabled: go back and try again")
 		return
 	}
 	switch form.Get("do") {
@@ -221,7 +221,7 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 		act = d.again
 	}
 	if act == nil || form.Get("name") == "" {
-		d.refuse(w, r, http.StatusBadRequest, "there is no such action")
+		d.refuse(w, r, http.StatusBadRequest, "unknown action")
 		return
 	}
 	to, err := act(r.Context(), d.api, form)
@@ -249,7 +249,7 @@ func (d *dashboard) back(text string) string {
 
 // refuse says why nothing was done. What was typed stays.
 func (d *dashboard) refuse(w http.ResponseWriter, r *http.Request, status int, why string) {
-	f := &frame{Title: "Not done", Error: why, Back: d.back(r.PostForm.Get("back")), Token: tokenOf(w, r), Namespace: r.PostForm.Get("namespace")}
+	f := &frame{Title: "Action failed", Error: why, Back: d.back(r.PostForm.Get("back")), Token: tokenOf(w, r), Namespace: r.PostForm.Get("namespace")}
 	if do := r.PostForm.Get("do"); do == "task.run" || do == "job.again" {
 		f.Typed = r.PostForm
 	}
@@ -260,7 +260,8 @@ func (d *dashboard) refuse(w http.ResponseWriter, r *http.Request, status int, w
 
 // elsewhere answers a form that seems to come from another website.
 func (d *dashboard) elsewhere(w http.ResponseWriter, r *http.Request) {
-	d.refuse(w, r, http.StatusForbidden, "the browser says that this came from another website. Behind a proxy, have it pass on the host that was asked for: the header Host")
+	d.refuse(w, r, http.StatusForbidden, "cross-site request rejected. If the dashboard is behind a proxy, "+
+		"configure the proxy to forward the Host header")
 }
 
 // tokenOf is in a page's forms and in a cookie, so that another website cannot send one. A node keeps none of them: behind a proxy a form

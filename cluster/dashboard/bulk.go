@@ -27,11 +27,11 @@ var bulks = map[string]struct {
 	States          []string
 	each            action
 }{
-	"pause":  {"Pause", "paused: nothing of them begins, and what runs ends.", []string{"RUNNING"}, actions["job.pause"]},
-	"resume": {"Resume", "resumed, where they stopped.", []string{"PAUSED"}, actions["job.resume"]},
-	"cancel": {"Cancel", "canceled: what has not begun never will. It cannot be undone.", []string{"RUNNING", "PAUSED"}, actions["job.cancel"]},
-	"retry":  {"Run again", "run again, from the steps that have failed.", []string{"FAILURE", "CANCELED"}, actions["job.retry"]},
-	"delete": {"Delete", "deleted, with all inputs, results and logs. It cannot be undone.", []string{"SUCCESS", "FAILURE", "CANCELED"}, actions["job.delete"]},
+	"pause":  {"Pause", "paused. Running tasks finish, and no new tasks start.", []string{"RUNNING"}, actions["job.pause"]},
+	"resume": {"Resume", "resumed.", []string{"PAUSED"}, actions["job.resume"]},
+	"cancel": {"Cancel", "canceled. Waiting tasks will not start. This cannot be undone.", []string{"RUNNING", "PAUSED"}, actions["job.cancel"]},
+	"retry":  {"Retry", "retried from the failed steps.", []string{"FAILURE", "CANCELED"}, actions["job.retry"]},
+	"delete": {"Delete", "deleted, with all inputs, results and logs. This cannot be undone.", []string{"SUCCESS", "FAILURE", "CANCELED"}, actions["job.delete"]},
 }
 
 type bulkView struct {
@@ -47,10 +47,10 @@ func (d *dashboard) bulk(ctx context.Context, q url.Values, _ *memory) (any, err
 	v := &bulkView{filter: filterOf(q), Do: q.Get("do")}
 	b, ok := bulks[v.Do]
 	if !ok {
-		return nil, noSuch("there is no such action")
+		return nil, noSuch("unknown action")
 	}
 	if !slices.Contains(b.States, v.State) {
-		return nil, noSuch(fmt.Sprintf("choose jobs of one state first, of %v", b.States))
+		return nil, noSuch(fmt.Sprintf("first filter the jobs by one of these states: %v", b.States))
 	}
 	v.Button, v.Becomes = b.Button, b.Becomes
 	jobs, err := d.find(ctx, v.filter, "", bulkMax, bulkCount)
@@ -69,7 +69,7 @@ func (d *dashboard) all(ctx context.Context, api apiv1connect.FanfoldHandler, fo
 	b, ok := bulks[form.Get("act")]
 	most, err := strconv.Atoi(form.Get("jobs"))
 	if !ok || err != nil || most < 1 || most > bulkMax || !slices.Contains(b.States, f.State) {
-		return "", noSuch("there is no such action")
+		return "", noSuch("unknown action")
 	}
 	jobs, err := d.find(ctx, f, "", bulkMax, bulkCount)
 	if err != nil {
@@ -98,7 +98,7 @@ func (d *dashboard) all(ctx context.Context, api apiv1connect.FanfoldHandler, fo
 	}
 	wg.Wait()
 	if failed > 0 {
-		return "", fmt.Errorf("%d of %d jobs were hit, the others not: %s", len(ids)-failed, len(ids), told(first))
+		return "", fmt.Errorf("the action succeeded for only %d of %d jobs: %s", len(ids)-failed, len(ids), told(first))
 	}
 	return address("jobs", "namespace", f.Namespace, "state", f.State, "workflow", f.Workflow, "text", f.Text, "part", f.Part), nil
 }

@@ -95,14 +95,14 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		{"job", page{"Job", d.job, false}},
 		{"task", page{"Task", d.task, false}},
 		{"map", page{"Map", d.items, false}},
-		{"bulk", page{"All of a filter", d.bulk, false}},
+		{"bulk", page{"Bulk action", d.bulk, false}},
 		{"start", page{"Start a job", d.start, false}},
 		{"dead", page{"Dead jobs", d.dead, true}},
 		{"deadjobs", page{"Dead jobs", d.deadJobs, false}},
 		{"queues", page{"Queues", d.queues, true}},
 		{"queue", page{"Queue", d.queue, false}},
 		{"workers", page{"Workers", d.workers, true}},
-		{"versions", page{"Versions of workflows", d.versions, false}},
+		{"versions", page{"Workflow versions", d.versions, false}},
 		{"schedules", page{"Schedules", d.schedules, true}},
 		{"schedule", page{"Schedule", d.schedule, false}},
 		{"batches", page{"Batches", d.batches, true}},
@@ -114,7 +114,7 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		{"namespaces", page{"Namespaces", d.namespaces, true}},
 		{"cluster", page{"Cluster", d.cluster, true}},
 		{"tokens", page{"Tokens", d.tokens, false}},
-		{"audit", page{"Changes", d.audit, false}},
+		{"audit", page{"Audit log", d.audit, false}},
 	} {
 		d.pages[p.name], d.order = p.page, append(d.order, p.name)
 	}
@@ -178,7 +178,7 @@ func (d *dashboard) get(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.WriteHeader(http.StatusNotFound)
-		d.render(w, "refused", &frame{Title: "No such page", Error: "The overview has links to all that there are.", Back: "overview"})
+		d.render(w, "refused", &frame{Title: "Page not found", Error: "The overview links to all pages.", Back: "overview"})
 		return
 	}
 	tokenOf(w, r) // from now on the request has one
@@ -236,7 +236,7 @@ func (d *dashboard) render(w interface{ Write([]byte) (int, error) }, name strin
 	var out bytes.Buffer // a template that fails leaves no half page
 	if err := d.tmpl.ExecuteTemplate(&out, name, f); err != nil {
 		out.Reset()
-		out.WriteString("this page cannot be shown: " + template.HTMLEscapeString(err.Error()))
+		out.WriteString("cannot render this page: " + template.HTMLEscapeString(err.Error()))
 	}
 	_, _ = w.Write(out.Bytes())
 }

@@ -294,7 +294,7 @@ func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 	_, at := serve(t)
 	for _, page := range []string{"overview", "jobs", "job?id=" + id, "task?step=plan&id=" + id, "map?id=" + id + "&step=" + url.QueryEscape(evil), "task?shard=3&id=" + id + "&step=" + url.QueryEscape(evil), "dead", "queues", "workers", "versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x", "limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id, "deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start", "bulk?do=retry&state=FAILURE&workflow=" + url.QueryEscape(evil)} {
 		status, body := get(t, at+page)
-		if status != http.StatusOK || strings.Contains(body, "cannot be shown") || strings.Contains(body, "<script>") {
+		if status != http.StatusOK || strings.Contains(body, "cannot render this page") || strings.Contains(body, "<script>") {
 			t.Errorf("%s: %d\n%s", page, status, body)
 		}
 		if page != "cluster" && !strings.Contains(body, "&lt;script&gt;") {
@@ -315,7 +315,7 @@ func TestPages_SayWhyTheyShowNothing(t *testing.T) {
 		t.Errorf("a page that there is not: %d", status)
 	}
 	n.leader = ""
-	if _, body := get(t, at+"jobs"); !strings.Contains(body, "There is no leader") || !strings.Contains(body, id) {
+	if _, body := get(t, at+"jobs"); !strings.Contains(body, "The cluster has no leader") || !strings.Contains(body, id) {
 		t.Errorf("without a leader: %s", body)
 	}
 }
@@ -502,7 +502,7 @@ func TestBulk_HitsWhatItHasNamed(t *testing.T) {
 
 func TestSearch_SaysHowFarItCame(t *testing.T) {
 	_, at := serve(t)
-	for text, want := range map[string]string{"part": "12500 jobs were searched, back to those made", "gone": "1000000 jobs were searched, to the oldest"} {
+	for text, want := range map[string]string{"part": "Searched 12500 jobs, back to those created", "gone": "Searched all 1000000 jobs"} {
 		if _, body := get(t, at+"jobs?text="+text); !strings.Contains(body, want) {
 			t.Errorf("%s: %s", text, body)
 		}
@@ -673,7 +673,7 @@ func TestTimeline_TheLongestWayIsMarked(t *testing.T) {
 		step("sum", "task", 9000, 11_000, "quick", "each"),
 	}}
 	line.finish(1000, 11_000)
-	if want := "plan 1 s, then each 4 s after a wait of 3 s, then sum 2 s"; line.Longest != want || line.Rows[1].Critical || !line.Rows[2].Critical {
+	if want := "plan 1 s, then each 4 s after waiting 3 s, then sum 2 s"; line.Longest != want || line.Rows[1].Critical || !line.Rows[2].Critical {
 		t.Errorf("%s, not %s: %+v", line.Longest, want, line.Rows)
 	}
 	if r := line.Rows[2]; r.X != 100 || r.Wait != 300 || r.Run != 400 {

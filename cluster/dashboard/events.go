@@ -25,14 +25,14 @@ func (d *dashboard) events(ctx context.Context, j *apiv1.JobStatus, rows []bar) 
 	for _, r := range rows {
 		if r.Step.GetKind() != "task" {
 			if r.Began != 0 {
-				all = append(all, event{r.Began, "began with its first item", r.Name, ""})
+				all = append(all, event{r.Began, "first item started", r.Name, ""})
 			}
 			continue
 		}
 		for _, a := range r.attempts {
-			all = append(all, event{a.GetBeganMs(), fmt.Sprintf("attempt %d began", a.GetNumber()), r.Name, a.GetWorker()})
+			all = append(all, event{a.GetBeganMs(), fmt.Sprintf("attempt %d started", a.GetNumber()), r.Name, a.GetWorker()})
 			if a.GetEndedMs() != 0 {
-				what := "ended: " + a.GetState()
+				what := "finished: " + a.GetState()
 				if a.GetErrorMessage() != "" {
 					what += ", " + a.GetErrorMessage()
 				}
@@ -47,7 +47,7 @@ func (d *dashboard) events(ctx context.Context, j *apiv1.JobStatus, rows []bar) 
 		}
 	}
 	if j.GetFinishedMs() != 0 {
-		all = append(all, event{At: j.GetFinishedMs(), What: "ended: " + j.GetState()})
+		all = append(all, event{At: j.GetFinishedMs(), What: "finished: " + j.GetState()})
 	}
 	slices.SortStableFunc(all, func(a, b event) int { return cmp.Compare(a.At, b.At) })
 	return all[max(0, len(all)-eventsMax):]

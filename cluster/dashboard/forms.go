@@ -37,7 +37,7 @@ func lasting(form url.Values, field string) (ms int64, err error) {
 	if text == "" {
 		return 0, nil
 	}
-	wrong := fmt.Errorf("%q is not a time: write 90s, 5m, 2h30m or 30d", text)
+	wrong := fmt.Errorf("%q is not a duration: use a form such as 90s, 5m, 2h30m or 30d", text)
 	var sum time.Duration
 	rest := text
 	for _, long := range []struct {
@@ -76,7 +76,7 @@ func instant(form url.Values, field string) (ms int64, err error) {
 			return t.UnixMilli(), nil
 		}
 	}
-	return 0, fmt.Errorf("%q is not a moment: write 2026-11-23 08:00, in UTC", text)
+	return 0, fmt.Errorf("%q is not a valid time: use the form 2026-11-23 08:00, in UTC", text)
 }
 
 // setMap changes a map. What is left empty stays.
@@ -123,7 +123,7 @@ func oneTask(task, queue string) ([]byte, error) {
 func moveJob(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Values) (string, error) {
 	at, err := instant(form, "at")
 	if err == nil && at == 0 {
-		err = errors.New("say when it begins")
+		err = errors.New("a start time is required")
 	}
 	if err != nil {
 		return "", err
@@ -249,7 +249,7 @@ func backfill(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Val
 		return "", err
 	}
 	if from == 0 {
-		return "", errors.New("say from when on")
+		return "", errors.New("a start time is required")
 	}
 	if to == 0 {
 		to = time.Now().UnixMilli() - 1000
@@ -263,7 +263,7 @@ func backfill(ctx context.Context, api apiv1connect.FanfoldHandler, form url.Val
 			return "", nil
 		}
 		if from = res.GetNextMs(); made >= bulkMax {
-			return "", fmt.Errorf("%d jobs were made: go on from %s when they are done", made, time.UnixMilli(from).UTC().Format(time.DateTime))
+			return "", fmt.Errorf("%d jobs were created: when they have finished, continue from %s", made, time.UnixMilli(from).UTC().Format(time.DateTime))
 		}
 	}
 }

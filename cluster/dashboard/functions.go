@@ -42,12 +42,13 @@ var functions = template.FuncMap{
 	"level":   func(l int32) string { return fmt.Sprintf("%-5s", slog.Level(l)) },
 	"step":    stepAddress,
 	"state":   glance.State,
+	"shard":   glance.Shard,
 	"lower":   strings.ToLower,
 	"are": func(jobs uint64) string {
 		if jobs == 1 {
-			return "1 job is"
+			return "1 job will be"
 		}
-		return fmt.Sprintf("%d jobs are", jobs)
+		return fmt.Sprintf("%d jobs will be", jobs)
 	},
 	"rate": func(n float64) string { return fmt.Sprintf("%.1f", n) },
 	"part": func(n, of uint64) string {
@@ -65,10 +66,10 @@ var functions = template.FuncMap{
 	"bound": func(l *apiv1.Limit) string {
 		text := fmt.Sprintf("%d at a time", l.GetN())
 		if l.GetPeriodMs() > 0 {
-			text = fmt.Sprintf("%d in %s", l.GetN(), span(time.Duration(l.GetPeriodMs())*time.Millisecond))
+			text = fmt.Sprintf("%d per %s", l.GetN(), span(time.Duration(l.GetPeriodMs())*time.Millisecond))
 		}
 		if l.GetPerPartition() {
-			text += ", of each partition"
+			text += ", per partition"
 		}
 		return text
 	},
@@ -99,10 +100,10 @@ var functions = template.FuncMap{
 	"persecond": func(r *apiv1.SubmitRate) uint64 { return max(1, r.GetN()*1000/uint64(max(1, r.GetPeriodMs()))) },
 	"quota":     func(any) *apiv1.Quota { return nil }, // of a namespace that has none
 	"missed": func() [][2]string {
-		return [][2]string{{"FIRE_ONCE", "make one job"}, {"FIRE_ALL", "make all of their jobs"}, {"SKIP", "are left out"}}
+		return [][2]string{{"FIRE_ONCE", "run once"}, {"FIRE_ALL", "run all"}, {"SKIP", "skip"}}
 	},
 	"overlaps": func() [][2]string {
-		return [][2]string{{"SKIP", "is left out"}, {"ALLOW", "makes a job beside it"}, {"QUEUE_ONE", "waits for its end"}, {"CANCEL_OLD", "cancels it"}}
+		return [][2]string{{"SKIP", "skip"}, {"ALLOW", "run concurrently"}, {"QUEUE_ONE", "wait for it to finish"}, {"CANCEL_OLD", "cancel it"}}
 	},
 	"join":    func(names []string) string { return strings.Join(names, ", ") },
 	"link":    address,

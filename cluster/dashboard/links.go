@@ -32,7 +32,7 @@ func (d *dashboard) createLink(w http.ResponseWriter, r *http.Request) {
 		d.refuse(w, r, http.StatusConflict, told(err))
 		return
 	}
-	d.showSecret(w, r, "link", "A link for "+q.GetPerson(), at)
+	d.showSecret(w, r, "link", "Approval link for "+q.GetPerson(), at)
 }
 
 // reached is how the browser reaches the cluster. Only the page's own address has what a proxy puts before the path.
@@ -57,12 +57,12 @@ func answers(form url.Values) (all []*apiv1.Answer, err error) {
 		}
 		value, err := document(url.Values{"input": {cmp.Or(text, "null")}})
 		if err != nil {
-			return nil, errors.New("the answer " + label + ": write Yes=true, or Yes={\"by\":\"card\"}")
+			return nil, errors.New("invalid answer " + label + `: use LABEL=JSON, such as Yes=true or Yes={"by":"card"}`)
 		}
 		all = append(all, &apiv1.Answer{Label: strings.TrimSpace(label), Value: value})
 	}
 	if len(all) == 0 {
-		return nil, errors.New("say what can be answered: write Yes=true, and other answers in lines below")
+		return nil, errors.New("at least one answer is required: enter one per line, such as Yes=true")
 	}
 	return all, nil
 }

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -103,7 +105,7 @@ func shardOf(text string) (*uint64, error) {
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return nil, noSuch("an item is a number, from 0 on")
+		return nil, noSuch("an item must be a number from 0 up")
 	}
 	return &n, nil
 }
@@ -142,4 +144,16 @@ func (l *logTail) follow(ctx context.Context, d *dashboard, q *apiv1.ListLogsReq
 			return nil
 		}
 	}
+}
+
+// Position says which task of its step the page shows; it is empty for the step as a whole.
+func (v *taskView) Position() string {
+	shard, _ := shardOf(v.Shard) // task has checked it
+	if shard == nil {
+		return ""
+	}
+	if dag.NodeOf(*shard).Level > 0 {
+		return glance.Shard(*shard)
+	}
+	return "item " + v.Shard
 }

@@ -124,7 +124,7 @@ func (t *timeline) critical(at map[string]int) {
 		r.Critical = true
 		text := r.Name + " " + span(time.Duration(r.Ended-r.Began)*time.Millisecond)
 		if wait := r.Began - r.Ready; wait >= 1000 {
-			text += " after a wait of " + span(time.Duration(wait)*time.Millisecond)
+			text += " after waiting " + span(time.Duration(wait)*time.Millisecond)
 		}
 		way = append(way, text)
 		last = -1

@@ -74,7 +74,7 @@ func neighbours(s *apiv1.ClusterStatusResponse, asked string, secure bool) (page
 		pages = nil
 	}
 	if s.GetLeaderId() == "" {
-		noLeader = "There is no leader: this is what node " + s.GetNodeId() + " knew last, and nothing can be changed until one is elected."
+		noLeader = "The cluster has no leader. This is the last known state of node " + s.GetNodeId() + ", and changes are not possible until a leader is elected."
 	}
 	return pages, noLeader
 }

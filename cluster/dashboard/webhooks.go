@@ -59,7 +59,7 @@ func (d *dashboard) delivery(ctx context.Context, q url.Values, _ *memory) (any,
 		return nil, err
 	}
 	if len(res.GetDeliveries()) == 0 {
-		return nil, noSuch("there is no such delivery")
+		return nil, noSuch("no such delivery")
 	}
 	return res.GetDeliveries()[0], nil
 }

@@ -72,12 +72,12 @@ func (n Need) Missing(workers []*apiv1.Worker) string {
 	}
 	if elsewhere != "" {
 		if meant := plainjson.Nearest(n.Queue, queues.all); meant != "" && !queues.seen[n.Queue] {
-			return fmt.Sprintf("worker %s runs task %q, but no connected worker takes from queue %q: did you mean %q?", elsewhere, n.Task, n.Queue, meant)
+			return fmt.Sprintf("worker %s runs task %q, but no connected worker serves queue %q: did you mean %q?", elsewhere, n.Task, n.Queue, meant)
 		}
-		return fmt.Sprintf("worker %s runs task %q, but does not take from queue %q: add the queue to a worker", elsewhere, n.Task, n.Queue)
+		return fmt.Sprintf("worker %s runs task %q, but does not serve queue %q: add the queue to a worker", elsewhere, n.Task, n.Queue)
 	}
 	if meant := plainjson.Nearest(n.Task, offered.all); meant != "" {
-		return fmt.Sprintf("no connected worker runs task %q: did you mean %q? The job waits until a worker offers it", n.Task, meant)
+		return fmt.Sprintf("no connected worker runs task %q: did you mean %q? The job waits until a worker runs it", n.Task, meant)
 	}
 	return fmt.Sprintf("no connected worker runs task %q: the job waits until one does (see `fanfold worker list`)", n.Task)
 }

@@ -34,20 +34,21 @@ func Document(version string) []byte {
 			"operationId": m.Name(),
 			"requestBody": schema{"required": true, "content": content(ref(m.Input()))},
 			"responses": schema{
-				"200":     schema{"description": "the answer", "content": content(ref(m.Output()))},
-				"default": schema{"description": "it was not done", "content": content(schema{"$ref": "#/components/schemas/Error"})},
+				"200":     schema{"description": "success", "content": content(ref(m.Output()))},
+				"default": schema{"description": "error", "content": content(schema{"$ref": "#/components/schemas/Error"})},
 			},
 		}}
 	}
 	schemas["Error"] = schema{"type": "object", "required": []string{"code"}, "properties": schema{
-		"code":    schema{"type": "string", "description": "of Connect, as invalid_argument or unavailable"},
-		"message": schema{"type": "string", "description": "what is wrong, and what to do"},
-		"details": schema{"type": "array", "items": schema{"type": "object"}, "description": "ErrorInfo has the API's own code"},
+		"code":    schema{"type": "string", "description": "Connect error code, such as invalid_argument or unavailable"},
+		"message": schema{"type": "string", "description": "what went wrong and how to fix it"},
+		"details": schema{"type": "array", "items": schema{"type": "object"}, "description": "contains an ErrorInfo with Fanfold's error code"},
 	}}
 	data, err := json.Marshal(schema{
 		"openapi": "3.1.0",
 		"info": schema{"title": "Fanfold", "version": version,
-			"description": "Calls by JSON over HTTP. Any node takes them, and passes them on to the leader. Numbers of 64 bits are answered as texts, and taken as either."},
+			"description": "JSON over HTTP. Any node accepts calls and forwards them to the leader. 64-bit integers are " +
+				"returned as strings, and accepted as strings or numbers."},
 		"paths": paths, "components": schema{"schemas": schemas},
 	})
 	if err != nil {
@@ -98,7 +99,7 @@ func value(schemas map[string]schema, f protoreflect.FieldDescriptor) schema {
 	case protoreflect.StringKind:
 		return schema{"type": "string"}
 	case protoreflect.BytesKind:
-		return schema{"type": []string{"string", "object", "array"}, "description": "base64; where it is a JSON document, an object or a list may stand there as it is"}
+		return schema{"type": []string{"string", "object", "array"}, "description": "base64; a JSON object or array may also be given directly"}
 	case protoreflect.Int64Kind, protoreflect.Uint64Kind, protoreflect.Sint64Kind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
 		return schema{"type": []string{"string", "integer"}, "format": "int64"}
 	case protoreflect.DoubleKind, protoreflect.FloatKind:

@@ -29,22 +29,22 @@ type Rule struct {
 func ParseRule(text string) (r Rule, err error) {
 	i := strings.LastIndex(text, "=")
 	if i <= 0 {
-		return r, fmt.Errorf("%q: write GROUP=ROLE, or GROUP=ROLE:NAMESPACE+NAMESPACE", text)
+		return r, fmt.Errorf("invalid rule %q: expected GROUP=ROLE or GROUP=ROLE:NAMESPACE+NAMESPACE", text)
 	}
 	role, namespaces, bounded := strings.Cut(text[i+1:], ":")
 	r.Who = text[:i]
 	var ok bool
 	if r.Role, ok = fsm.ParseRole(role); !ok || r.Role == fsm.RoleWork || r.Role >= fsm.RoleBackup {
-		return r, fmt.Errorf("%q: the role of a person is read, submit, operate or admin, not %q", text, role)
+		return r, fmt.Errorf("%q: a user's role must be read, submit, operate or admin, not %q", text, role)
 	}
 	if !bounded {
 		return r, nil
 	}
 	if r.Namespaces = strings.Split(namespaces, "+"); slices.Contains(r.Namespaces, "") {
-		return r, fmt.Errorf("%q: a namespace has a name", text)
+		return r, fmt.Errorf("%q: a namespace name is empty", text)
 	}
 	if r.Role == fsm.RoleAdmin {
-		return r, fmt.Errorf("%q: an admin's role holds for all namespaces", text)
+		return r, fmt.Errorf("%q: the admin role cannot be scoped to namespaces", text)
 	}
 	return r, nil
 }

@@ -59,13 +59,13 @@ func (p *Provider) Open() error {
 	issuer, issuerErr := url.Parse(p.Issuer)
 	switch {
 	case err != nil || at.Scheme != "https" && at.Scheme != "http" || at.Host == "" || !strings.HasSuffix(at.Path, "/"):
-		return fmt.Errorf("the address of the dashboard is as browsers see it, and ends with a slash, as https://fanfold.example.com/ui/, not %q", p.Address)
+		return fmt.Errorf("the dashboard URL must be its public URL and end with a slash, such as https://fanfold.example.com/ui/, not %q", p.Address)
 	case issuerErr != nil || issuer.Scheme != "https" && issuer.Scheme != "http" || issuer.Host == "":
-		return fmt.Errorf("the issuer is an address, as https://accounts.example.com, not %q", p.Issuer)
+		return fmt.Errorf("the issuer must be a URL, such as https://accounts.example.com, not %q", p.Issuer)
 	case p.ClientID == "" || p.ClientSecret == "":
-		return errors.New("the provider gives a client an id and a secret: both are needed")
+		return errors.New("both a client ID and a client secret are required")
 	case len(p.ClientSecret) < secretMin:
-		return fmt.Errorf("the secret of the provider has %d characters: browsers are known by it, and it needs %d", len(p.ClientSecret), secretMin)
+		return fmt.Errorf("the client secret has %d characters, but needs at least %d because it also protects session cookies", len(p.ClientSecret), secretMin)
 	}
 	if p.Client == nil {
 		p.Client = &http.Client{Timeout: providerPatience}
@@ -94,7 +94,7 @@ func (p *Provider) discovered(ctx context.Context) (*oidc.Provider, oauth2.Confi
 	if p.found == nil {
 		found, err := oidc.NewProvider(ctx, p.Issuer)
 		if err != nil {
-			return nil, oauth2.Config{}, fmt.Errorf("the provider of identities does not answer as one does: %w", err)
+			return nil, oauth2.Config{}, fmt.Errorf("identity provider discovery failed: %w", err)
 		}
 		p.found = found
 	}
@@ -137,9 +137,9 @@ func (p *Provider) done(w http.ResponseWriter, r *http.Request, rules []Rule) er
 	q := r.URL.Query()
 	switch {
 	case !ok || q.Get("state") != s.State:
-		return errors.New("this did not begin in this browser, or too long ago: sign in once more")
+		return errors.New("the sign-in was not started in this browser, or has expired: sign in again")
 	case q.Get("error") != "":
-		return fmt.Errorf("the provider of identities says %.200q: %.500s", q.Get("error"), q.Get("error_description"))
+		return fmt.Errorf("the identity provider returned %.200q: %.500s", q.Get("error"), q.Get("error_description"))
 	}
 	drop(w, startedCookie)
 	ctx, cancel := p.asking(r)
@@ -150,15 +150,15 @@ func (p *Provider) done(w http.ResponseWriter, r *http.Request, rules []Rule) er
 	}
 	answer, err := config.Exchange(ctx, q.Get("code"), oauth2.VerifierOption(s.Verifier))
 	if err != nil {
-		return fmt.Errorf("the provider of identities does not say who you are: %w", err)
+		return fmt.Errorf("the identity provider did not issue a token: %w", err)
 	}
 	raw, _ := answer.Extra("id_token").(string)
 	token, err := provider.VerifierContext(ctx, &oidc.Config{ClientID: p.ClientID, Now: p.Now}).Verify(ctx, raw)
 	if err != nil {
-		return fmt.Errorf("what the provider of identities says cannot be relied on: %w", err)
+		return fmt.Errorf("the identity provider's ID token is invalid: %w", err)
 	}
 	if token.Nonce != s.Nonce {
-		return errors.New("what the provider of identities says was meant for somebody else: sign in once more")
+		return errors.New("the ID token was issued for another sign-in: sign in again")
 	}
 	claims, err := p.claims(ctx, provider, token, answer)
 	if err != nil {
@@ -179,7 +179,7 @@ func (p *Provider) done(w http.ResponseWriter, r *http.Request, rules []Rule) er
 func (p *Provider) claims(ctx context.Context, provider *oidc.Provider, token *oidc.IDToken, access *oauth2.Token) (map[string]any, error) {
 	var claims, more map[string]any
 	if err := token.Claims(&claims); err != nil {
-		return nil, fmt.Errorf("what the provider of identities says cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot parse the identity provider's claims: %w", err)
 	}
 	named := claims[p.UserClaim] != nil && (p.UserClaim != "email" || claims["email_verified"] != nil)
 	grouped := p.GroupsClaim == "" || claims[p.GroupsClaim] != nil
@@ -191,9 +191,9 @@ func (p *Provider) claims(ctx context.Context, provider *oidc.Provider, token *o
 	case err != nil && named:
 		return claims, nil
 	case err != nil:
-		return nil, fmt.Errorf("the provider of identities does not say who you are: %w", err)
+		return nil, fmt.Errorf("cannot get user info from the identity provider: %w", err)
 	case info.Subject != token.Subject || info.Claims(&more) != nil:
-		return nil, errors.New("what the provider of identities says is about somebody else: sign in once more")
+		return nil, errors.New("the identity provider returned info for another user: sign in again")
 	}
 	if !named { // both or neither: it is this address that was verified
 		claims[p.UserClaim], claims["email_verified"] = more[p.UserClaim], more["email_verified"]
@@ -210,9 +210,10 @@ func (p *Provider) person(claims map[string]any, rules []Rule) (who Person, err 
 	verified := claims["email_verified"]
 	switch {
 	case !isName(who.Name):
-		return who, fmt.Errorf("the provider of identities gives you no %q: whoever runs the cluster chooses another claim by --oidc-user-claim", p.UserClaim)
+		return who, fmt.Errorf("the identity provider sent no %q claim: an administrator can choose another with --oidc-user-claim", p.UserClaim)
 	case p.UserClaim == "email" && verified != true && verified != "true":
-		return who, errors.New("the provider of identities has not verified your address: do that there, or whoever runs the cluster chooses another claim by --oidc-user-claim")
+		return who, errors.New("the identity provider has not verified your email address: verify it there, or ask " +
+			"an administrator to choose another claim with --oidc-user-claim")
 	}
 	var groups []any
 	switch of := claims[p.GroupsClaim].(type) {

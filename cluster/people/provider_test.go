@@ -166,8 +166,8 @@ func TestProvider_AsksUserInfoForWhatTheTokenLacks(t *testing.T) {
 		{map[string]any{"email": "bob@example.com", "email_verified": true}, "", "200 bob@example.com []"},
 		{map[string]any{"email": "bob@example.com", "email_verified": false}, ann, "has not verified"},
 		{nil, `{"sub":"1","email":"ann@example.com"}`, "has not verified"},
-		{map[string]any{"sub": "2"}, ann, "about somebody else"},
-		{nil, "", "does not say who you are"},
+		{map[string]any{"sub": "2"}, ann, "info for another user"},
+		{nil, "", "cannot get user info"},
 	} {
 		at.claims, at.info = test.claims, test.info
 		if got := get(t, browser, address+"oidc"); !strings.Contains(got, test.want) {
@@ -196,7 +196,7 @@ func TestProvider_BelievesNothingElse(t *testing.T) {
 		}
 	}
 	at.claims = map[string]any{"email": "ann@example.com", "email_verified": true}
-	if got := get(t, browser, address+"oidc-done?code=c&state=x"); !strings.HasPrefix(got, "403 this did not begin in this browser") {
+	if got := get(t, browser, address+"oidc-done?code=c&state=x"); !strings.HasPrefix(got, "403 the sign-in was not started in this browser") {
 		t.Errorf("a link that somebody has sent: %s", got)
 	}
 	if got := get(t, browser, address+"overview"); got != "200  [] false at /ui/overview" {
@@ -227,7 +227,7 @@ func TestProvider_BelievesNothingElse(t *testing.T) {
 	}
 	at.Close()
 	p.Provider.found = nil
-	if got := get(t, browser, address+"oidc"); !strings.HasPrefix(got, "403 the provider of identities does not answer") {
+	if got := get(t, browser, address+"oidc"); !strings.HasPrefix(got, "403 identity provider discovery failed") {
 		t.Errorf("without the provider: %s", got)
 	}
 }

@@ -37,7 +37,7 @@ func (c Codec) Marshal(message any) ([]byte, error) { return c.MarshalAppend(nil
 func (c Codec) MarshalAppend(b []byte, message any) ([]byte, error) {
 	m, ok := message.(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("%T is no message", message)
+		return nil, fmt.Errorf("%T is not a protobuf message", message)
 	}
 	return protojson.MarshalOptions{UseProtoNames: c.snake}.MarshalAppend(b, m)
 }
@@ -48,7 +48,7 @@ func (c Codec) MarshalAppend(b []byte, message any) ([]byte, error) {
 func (Codec) Unmarshal(data []byte, message any) error {
 	m, ok := message.(proto.Message)
 	if !ok {
-		return fmt.Errorf("%T is no message", message)
+		return fmt.Errorf("%T is not a protobuf message", message)
 	}
 	data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
 	if len(data) == 0 {
@@ -65,7 +65,7 @@ func (Codec) Unmarshal(data []byte, message any) error {
 	}
 	err := protojson.Unmarshal(data, m)
 	if err != nil && strings.Contains(err.Error(), "for bytes field") {
-		return fmt.Errorf("%w: a JSON object or list stands there as it is, a text in quotes is taken for base64", err)
+		return fmt.Errorf("%w: give a JSON object or array directly; a quoted string is decoded as base64", err)
 	}
 	return err
 }

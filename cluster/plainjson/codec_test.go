@@ -33,7 +33,7 @@ func TestUnmarshal_WhatIsNotKnownIsNamed(t *testing.T) {
 
 func TestUnmarshal_ATextAloneIsAskedForInBase64(t *testing.T) {
 	err := Codecs()[0].Unmarshal([]byte(`{"inline":"hello"}`), new(apiv1.Value))
-	if err == nil || !strings.Contains(err.Error(), "taken for base64") {
+	if err == nil || !strings.Contains(err.Error(), "decoded as base64") {
 		t.Error(err)
 	}
 }

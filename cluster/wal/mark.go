@@ -70,11 +70,11 @@ func parseMark(b []byte) (spot, error) {
 		return spot{}, nil
 	}
 	if v := le.Uint32(b[4:]); v != markVersion {
-		return spot{}, fmt.Errorf("wal: %s has format %d, and this program knows %d", markName, v, markVersion)
+		return spot{}, fmt.Errorf("wal: %s has format %d; this binary supports %d", markName, v, markVersion)
 	}
 	p := spot{le.Uint64(b[8:]), int64(le.Uint64(b[16:]))}
 	if p.at < 0 {
-		return spot{}, fmt.Errorf("%w: %s names byte %d", ErrCorrupt, markName, p.at)
+		return spot{}, fmt.Errorf("%w: %s has the invalid offset %d", ErrCorrupt, markName, p.at)
 	}
 	return p, nil
 }

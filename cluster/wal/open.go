@@ -39,7 +39,7 @@ func Open(fs vfs.FS, dir string, o Options) (l *Log, err error) {
 		}
 	}
 	if end := l.end(); end.before(l.mark.last) {
-		return l, fmt.Errorf("%w: it ends at byte %d of %s, and went on until byte %d of %s", ErrCorrupt,
+		return l, fmt.Errorf("%w: it ends at byte %d of %s, but was synced up to byte %d of %s", ErrCorrupt,
 			end.at, segmentName(end.segment), l.mark.last.at, segmentName(l.mark.last.segment))
 	}
 	if o.ReadOnly {
@@ -69,7 +69,7 @@ func (l *Log) renew() error {
 			return fmt.Errorf("wal: read %s: %w", tail.name, err)
 		}
 		if _, err := tail.file.WriteAt(content, from); err != nil {
-			return fmt.Errorf("wal: write %s again: %w", tail.name, err)
+			return fmt.Errorf("wal: rewrite %s: %w", tail.name, err)
 		}
 	}
 	if err := tail.file.Sync(); err != nil {
@@ -124,15 +124,15 @@ func (l *Log) load(number uint64, newest bool) error {
 	ok = ok && h.kind == kindSegment && h.index == number
 	switch _, begun := begunFrom(content, spot{number, headerBytes}); {
 	case !ok && isFormat1(content):
-		err = fmt.Errorf("wal: %s has format 1, and this program knows %d", s.name, version)
+		err = fmt.Errorf("wal: %s has format 1; this binary supports %d", s.name, version)
 	case !ok && newest && !begun && (number == 1 || len(l.segments) > 0):
 		return l.unbegun(s)
 	case !ok:
 		err = fmt.Errorf("%w: %s has no header", ErrCorrupt, s.name)
 	case h.detail != version:
-		err = fmt.Errorf("wal: %s has format %d, and this program knows %d", s.name, h.detail, version)
+		err = fmt.Errorf("wal: %s has format %d; this binary supports %d", s.name, h.detail, version)
 	case len(l.segments) > 0 && h.before != l.chain:
-		err = fmt.Errorf("%w: %s does not go on where %s ends", ErrCorrupt, s.name, l.segments[len(l.segments)-1].name)
+		err = fmt.Errorf("%w: %s does not continue from the end of %s", ErrCorrupt, s.name, l.segments[len(l.segments)-1].name)
 	}
 	if err != nil {
 		return errors.Join(err, s.file.Close())
@@ -144,7 +144,7 @@ func (l *Log) load(number uint64, newest bool) error {
 // unbegun removes a segment of which the power failed while it was begun. Nothing can be in it yet.
 func (l *Log) unbegun(s *segment) error {
 	if l.mark.last.segment >= s.number {
-		return errors.Join(fmt.Errorf("%w: %s has no header, and the log went on in it", ErrCorrupt, s.name), s.file.Close())
+		return errors.Join(fmt.Errorf("%w: %s has no header, although entries were written to it", ErrCorrupt, s.name), s.file.Close())
 	}
 	if err := s.file.Close(); err != nil || l.o.ReadOnly {
 		return err
@@ -175,12 +175,12 @@ func (l *Log) replay(s *segment, content []byte) error {
 			if len(l.places) == 0 {
 				l.first = h.index
 			} else if h.index != l.last()+1 {
-				return fmt.Errorf("%w: in %s entry %d follows on %d", ErrCorrupt, s.name, h.index, l.last())
+				return fmt.Errorf("%w: in %s, entry %d follows entry %d", ErrCorrupt, s.name, h.index, l.last())
 			}
 			l.places = append(l.places, place{s, s.end, uint32(headerBytes + h.size())})
 			s.top = max(s.top, h.index)
 		default:
-			return fmt.Errorf("wal: %s has a record of kind %d, which this program does not know", s.name, h.kind)
+			return fmt.Errorf("wal: %s has a record of unknown kind %d", s.name, h.kind)
 		}
 		l.chain = sum
 		s.end += int64(headerBytes + h.size())

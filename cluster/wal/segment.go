@@ -65,13 +65,13 @@ func (l *Log) roll() (err error) {
 	if len(l.spares) > 0 {
 		spare := l.spares[0]
 		if err := errors.Join(spare.file.Close(), l.fs.Rename(l.fs.PathJoin(l.dir, spare.name), path)); err != nil {
-			return fmt.Errorf("wal: use %s again: %w", spare.name, err)
+			return fmt.Errorf("wal: reuse %s: %w", spare.name, err)
 		}
 		l.spares = l.spares[1:]
 		next.filled = spare.filled
 	}
 	if next.file, err = l.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified); err != nil {
-		return fmt.Errorf("wal: make %s: %w", next.name, err)
+		return fmt.Errorf("wal: create %s: %w", next.name, err)
 	}
 	// The name comes first: an old segment's name must not be found on what is written now.
 	if err := syncDir(l.fs, l.dir); err != nil {

@@ -54,9 +54,9 @@ const (
 
 var (
 	// ErrCorrupt means that the log is damaged where it had been acknowledged. It is not a torn end.
-	ErrCorrupt  = errors.New("wal: the log is damaged")
-	errFailed   = errors.New("wal: a write failed before, and nothing is known of what is on the disk")
-	errReadOnly = errors.New("wal: opened for reading only")
+	ErrCorrupt  = errors.New("wal: the log is corrupt")
+	errFailed   = errors.New("wal: an earlier write failed, so the contents of the disk are unknown")
+	errReadOnly = errors.New("wal: opened read-only")
 )
 
 // Log is a raft.LogStore. Its methods are safe for concurrent use; appends and cuts wait for each other,
@@ -151,7 +151,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	ends := make([]int, len(logs))
 	for i, log := range logs {
 		if log.Index != next+uint64(i) {
-			return fmt.Errorf("wal: entry %d cannot follow on %d", log.Index, next+uint64(i)-1)
+			return fmt.Errorf("wal: entry %d cannot follow entry %d", log.Index, next+uint64(i)-1)
 		}
 		h := headerOf(log)
 		h.fresh = i == 0

@@ -44,10 +44,10 @@ func Load(name string) ([]byte, error) {
 	if f == nil {
 		for known := range all {
 			if strings.EqualFold(known, name) {
-				return nil, fmt.Errorf("there is no time zone %q: write %s", name, known)
+				return nil, fmt.Errorf("unknown time zone %q: use %s", name, known)
 			}
 		}
-		return nil, fmt.Errorf("there is no time zone %.64q: use a name of the IANA database, as Europe/Berlin or UTC", name)
+		return nil, fmt.Errorf("unknown time zone %.64q: use an IANA name, such as Europe/Berlin or UTC", name)
 	}
 	r, err := f.Open()
 	if err != nil {

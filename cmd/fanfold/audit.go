@@ -18,8 +18,7 @@ func (a *app) audit() *cobra.Command {
 	var request apiv1.ListAuditRequest
 	var since, until string
 	cmd := &cobra.Command{
-		Use: "audit", Short: "List what people have changed: who, what, when and from where", Args: arguments(cobra.NoArgs),
-		Example: "  fanfold audit --since 24h\n  fanfold audit --call PauseQueue --text mail",
+		Use: "audit", Short: "List the audit log: who changed what, when and from where", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			client, err := a.client()
 			if err != nil {
@@ -36,7 +35,7 @@ func (a *app) audit() *cobra.Command {
 				return err
 			}
 			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("WHEN", "WHO", "FROM", "CALL", "NAMESPACE", "WHAT")
@@ -47,13 +46,13 @@ func (a *app) audit() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&request.Namespace, "namespace", "", "only in this one (default: all, and the whole cluster)")
-	typed.NameVar(flags, &request.Who, "who", "", "only by this person, token or certificate")
-	typed.NameVar(flags, &request.Call, "call", "", "only this call, as PauseQueue")
-	typed.NameVar(flags, &request.Text, "text", "", "only with this in what was changed, or in the address that it came from")
-	typed.NameVar(flags, &since, "since", "", "only since then: 2026-01-02T15:04:05Z, 2026-01-02, or so long ago (24h, 7d)")
-	typed.NameVar(flags, &until, "until", "", "only before then")
-	typed.CountVar(flags, &request.PageSize, "limit", 100, "leave it out for 100", "how many changes")
-	flags.StringVar(&request.PageToken, "after", "", "go on after an earlier list")
+	flags.StringVar(&request.Namespace, "namespace", "", "only events in this namespace (default: all namespaces and cluster-wide events)")
+	typed.NameVar(flags, &request.Who, "who", "", "only events by this user, token or certificate")
+	typed.NameVar(flags, &request.Call, "call", "", "only events of this API call, such as PauseQueue")
+	typed.NameVar(flags, &request.Text, "text", "", "search for this text in the changed object and the client address")
+	typed.NameVar(flags, &since, "since", "", "only events since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	typed.NameVar(flags, &until, "until", "", "only events before this time (same formats as --since)")
+	typed.CountVar(flags, &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of events to list")
+	flags.StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }

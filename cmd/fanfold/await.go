@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
@@ -108,7 +109,7 @@ func (a *app) printEnd(end jobEnd) error {
 func jobError(job *apiv1.JobStatus) error {
 	switch job.GetState() {
 	case "FAILURE":
-		return exit.With(exit.JobFailed, "see `fanfold job show "+job.GetId()+"`; mend the cause and run `fanfold job retry "+job.GetId()+"`",
+		return exit.With(exit.JobFailed, "see `fanfold job show "+job.GetId()+"`; fix the cause, then run `fanfold job retry "+job.GetId()+"`",
 			fmt.Errorf("job %s failed: %s", job.GetId(), taskError(job.GetError())))
 	case "CANCELED":
 		reason := job.GetCancelReason()
@@ -124,10 +125,7 @@ func taskError(e *apiv1.TaskError) string {
 	if e == nil {
 		return "no error was recorded"
 	}
-	place := e.GetStep()
-	if e.GetShard() > 0 {
-		place = fmt.Sprintf("%s[%d]", place, e.GetShard())
-	}
+	place := glance.Task(e.GetStep(), e.GetShard())
 	if place != "" {
 		place += ": "
 	}

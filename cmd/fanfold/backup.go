@@ -35,17 +35,20 @@ func (a *app) backup() *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
 		Use:   "backup FILE|DIR",
-		Short: "Write a copy of the cluster's state to a file, while it works",
-		Long: `Writes the state as it is at one moment. The file is there whole, or not at all. In a directory it is named by the time; --keep removes the oldest
-ones there. With --key-file it is encrypted by what that file holds: a passphrase, or random bytes.
+		Short: "Back up a running cluster to a file, a directory or S3",
+		Long: `Writes a consistent snapshot of the cluster's state. The file appears atomically. In a
+directory, backups are named by time, and --keep deletes the oldest. --key-file encrypts the
+backup with the file's contents: a passphrase or random bytes.
 
-With --follow the command goes on, and adds what has changed every two seconds: all disks of the cluster can be lost, and only these seconds with them.
+With --follow, the command keeps running and appends changes every two seconds, so losing every
+disk in the cluster loses only those seconds.
 
-s3://BUCKET/FOLDER/ is a directory too; the variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL say who asks, and where.
+s3://BUCKET/PREFIX/ works as a directory. Credentials and endpoint come from AWS_ACCESS_KEY_ID,
+AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
 
-With --data it is the state of a stopped node, with all of its log: the way back when most nodes have lost their disks.`,
-		Example: "  fanfold backup /backups/ --follow --keep 48 --key-file /etc/fanfold/backup.key",
-		Args:    arguments(cobra.ExactArgs(1)),
+With --data, the backup is taken from a stopped node's data directory, including its whole log.
+Use this to recover when a majority of the nodes have lost their disks.`,
+		Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			to, name, err := a.openVault(args[0], f.keyFile, f.files)
 			if err != nil {
@@ -53,31 +56,31 @@ With --data it is the state of a stopped node, with all of its log: the way back
 			}
 			for _, flag := range []string{"keep", "follow", "files"} {
 				if name != "" && cmd.Flags().Changed(flag) {
-					return exit.Usagef("--%s is for a directory, and %s is none: end it with a slash", flag, args[0])
+					return exit.Usagef("--%s requires a directory, but %s is not one: end the path with a slash", flag, args[0])
 				}
 			}
 			switch {
 			case f.follow && f.disk != "":
-				return exit.Usagef("--follow needs a cluster that answers: leave out --data")
+				return exit.Usagef("--follow requires a running cluster and cannot be used with --data")
 			case f.follow && f.keep == 0:
-				return exit.Usagef("--follow takes a new backup every %v: say by --keep how many stay", f.every)
+				return exit.Usagef("--follow takes a full backup every %v: set --keep to limit how many are retained", f.every)
 			case !f.follow && cmd.Flags().Changed("every"):
-				return exit.Usagef("--every is for --follow")
+				return exit.Usagef("--every requires --follow")
 			}
 			if _, err := os.Stat(f.files); err != nil && f.files != "" && !strings.Contains(f.files, "://") {
-				return exit.Usagef("--files is the folder that workers have in %s: %v", data.AddressVariable, err)
+				return exit.Usagef("--files must be the store that workers have in %s: %v", data.AddressVariable, err)
 			}
 			return a.takeBackup(cmd.Context(), to, name, f)
 		},
 	}
 	cmd.AddCommand(a.backupVerify())
 	flags := cmd.Flags()
-	flags.StringVar(&f.keyFile, "key-file", "", "encrypt by the content of this file")
-	flags.StringVar(&f.disk, "data", "", "data directory of a stopped node, in place of a cluster that answers")
-	flags.StringVar(&f.files, "files", "", "the store of the workers (FANFOLD_DATA): copy the files of jobs in it, too")
-	flags.BoolVar(&f.follow, "follow", false, "go on until interrupted, and add what changes")
-	typed.LastingVar(flags, &f.every, "every", time.Hour, "a backup takes its time", "with --follow: how often the whole state is written anew")
-	typed.CountVar(flags, &f.keep, "keep", 0, "leave it out to keep all", "how many backups stay in the directory")
+	flags.StringVar(&f.keyFile, "key-file", "", "encrypt the backup with the key in this file")
+	flags.StringVar(&f.disk, "data", "", "back up this data directory of a stopped node instead of a running cluster")
+	flags.StringVar(&f.files, "files", "", "also back up job files from this worker data store (FANFOLD_DATA)")
+	flags.BoolVar(&f.follow, "follow", false, "keep running, and back up changes continuously")
+	typed.LastingVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h", "interval between full backups, with --follow")
+	typed.CountVar(flags, &f.keep, "keep", 0, "omit the flag to keep all backups", "number of backups to retain in the directory")
 	return cmd
 }
 
@@ -102,12 +105,12 @@ func (a *app) takeBackup(ctx context.Context, to *vault.Vault, name string, f ba
 		}
 		var h backup.Header
 		h, size, err = to.Take(ctx, nodes, name)
-		from = "by node " + h.Node
+		from = "from node " + h.Node
 	}
 	if err != nil {
 		return err
 	}
-	to.Note("%s: %s, %s; `fanfold backup verify` reads it whole", to.Path(name), output.Bytes(size), from)
+	to.Note("%s: %s, %s; check it with `fanfold backup verify`", to.Path(name), output.Bytes(size), from)
 	if f.keep > 0 {
 		return to.RemoveOld(ctx, f.keep)
 	}
@@ -146,9 +149,10 @@ func (a *app) backupOfDisk(ctx context.Context, data string, to *vault.Vault, na
 		return err
 	})
 	if errors.Is(err, cluster.ErrInUse) {
-		return "", 0, exit.With(exit.Conflict, "stop that node for good, or leave out --data: a cluster that answers is copied while it works", err)
+		return "", 0, exit.With(exit.Conflict, "stop that node permanently, or omit --data to back up the running cluster", err)
 	}
-	return fmt.Sprintf("of the disk %s, up to entry %d of term %d: take the disk where these are highest; what only lost disks had is not in it", data, w.Index, w.Term), size, nodeError(err)
+	return fmt.Sprintf("from disk %s, up to entry %d of term %d: use the disk with the highest term and entry; "+
+		"writes that reached only the lost disks are not included", data, w.Index, w.Term), size, nodeError(err)
 }
 
 const secretMin, secretMax = 8, 64 << 10
@@ -162,7 +166,7 @@ func readSecret(path string) ([]byte, error) {
 		return nil, exit.With(exit.Usage, "", err)
 	}
 	if n := len(strings.TrimSpace(string(content))); n < secretMin || n > secretMax {
-		return nil, exit.Usagef("--key-file %s: a key has %d to %d bytes, this one has %d", path, secretMin, secretMax, n)
+		return nil, exit.Usagef("--key-file %s: the key must be %d to %d bytes long, but is %d", path, secretMin, secretMax, n)
 	}
 	return content, nil
 }

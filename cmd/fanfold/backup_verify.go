@@ -30,7 +30,7 @@ func (a *app) backupVerify() *cobra.Command {
 	var from restorePoint
 	var scratch string
 	cmd := &cobra.Command{
-		Use: "verify FILE|DIR", Short: "Restore a backup into a scratch folder, and check all of it", Args: arguments(cobra.ExactArgs(1)),
+		Use: "verify FILE|DIR", Short: "Verify a backup by restoring it to a temporary directory", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, err := os.MkdirTemp(scratch, "fanfold-verify-*")
 			if err != nil {
@@ -66,13 +66,13 @@ func (a *app) backupVerify() *cobra.Command {
 				rows.Add("by", output.Dash(row.Node))
 				rows.Add("taken", row.Taken.Format(time.RFC3339))
 				rows.Add("reaches", row.Reaches.Format(time.RFC3339))
-				rows.Add("until entry", row.Until)
+				rows.Add("last entry", row.Until)
 				rows.Add("state hash", row.Hash)
-				rows.Add("files of jobs", row.Files)
+				rows.Add("job files", row.Files)
 			})
 		},
 	}
 	from.declare(cmd)
-	cmd.Flags().StringVar(&scratch, "scratch", "", "where there is room for the state (default: the system's folder for temporary files)")
+	cmd.Flags().StringVar(&scratch, "scratch", "", "directory with enough space for the restored state (default: the temporary directory)")
 	return cmd
 }

@@ -58,7 +58,7 @@ func (a *app) followRedrive(ctx context.Context, client *remote.Client, namespac
 		}
 		if now.GetState() != "RUNNING" { // or it has ended so long ago that it is not listed any more
 			show()
-			fmt.Fprintf(a.err, "%d jobs, %d refused\n", now.GetDone(), now.GetRefused())
+			fmt.Fprintf(a.err, "%d jobs, %d rejected\n", now.GetDone(), now.GetRefused())
 			return nil
 		}
 		show(progress.Bar{Label: "jobs", State: now.GetState(), Done: now.GetDone(), Total: max(jobs, now.GetDone())})

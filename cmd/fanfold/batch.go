@@ -18,7 +18,7 @@ import (
 )
 
 func (a *app) batch() *cobra.Command {
-	return group("batch", "Groups of jobs with callbacks", a.batchCreate(), a.batchClose(), a.batchReopen(), a.batchCancel(),
+	return group("batch", "Manage batches: groups of jobs with completion callbacks", a.batchCreate(), a.batchClose(), a.batchReopen(), a.batchCancel(),
 		a.batchShow(), a.batchList(), a.batchJobs(), a.batchPurge())
 }
 
@@ -34,13 +34,13 @@ func (a *app) batchCreate() *cobra.Command {
 	var success, complete, death, data, queue string
 	var expires, retain time.Duration
 	cmd := &cobra.Command{
-		Use: "create [--on-success TASK] [--on-complete TASK] [--on-death TASK]", Short: "Create an open batch and print its id",
+		Use: "create [--on-success TASK] [--on-complete TASK] [--on-death TASK]", Short: "Create an open batch and print its ID",
 		Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if request.Id == "" {
 				request.Id = ulid.Make().String()
 			} else if _, err := ulid.ParseStrict(request.Id); err != nil {
-				return exit.Usagef("--id %q is not a ULID (26 characters): %v", request.Id, err)
+				return exit.Usagef("invalid --id %q: expected a ULID (26 characters): %v", request.Id, err)
 			}
 			document, err := a.readInput(data)
 			if err != nil {
@@ -77,28 +77,28 @@ func (a *app) batchCreate() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	typed.NameVar(flags, &request.Id, "id", "", "batch id (a ULID); the same id again is the same batch")
+	typed.NameVar(flags, &request.Id, "id", "", "batch ID (a ULID); repeating the command with the same ID returns the same batch")
 	flags.StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
-	flags.StringVar(&request.Name, "name", "", "name for people")
+	flags.StringVar(&request.Name, "name", "", "display name of the batch")
 	flags.StringVar(&success, "on-success", "", "task to run when all jobs have succeeded")
-	flags.StringVar(&complete, "on-complete", "", "task to run when all jobs have ended")
-	flags.StringVar(&death, "on-death", "", "task to run when the first job has failed")
-	flags.StringVar(&queue, "queue", "", `queue of the callbacks (default "default")`)
-	flags.StringVar(&data, "data", "null", "data of the callbacks: JSON, @FILE or -")
-	typed.SpanVar(flags, &expires, "expires-in", 0, "cancel what has not ended after this time (default: never)")
-	typed.LastingVar(flags, &retain, "retain", 0, "leave it out for a week", "how long the batch is kept after its end (default 168h)")
+	flags.StringVar(&complete, "on-complete", "", "task to run when all jobs have finished")
+	flags.StringVar(&death, "on-death", "", "task to run when the first job fails")
+	flags.StringVar(&queue, "queue", "", `queue for the callback tasks (default "default")`)
+	flags.StringVar(&data, "data", "null", "data passed to the callbacks: JSON, @FILE, or - for stdin")
+	typed.SpanVar(flags, &expires, "expires-in", 0, "cancel unfinished jobs after this duration (default: never)")
+	typed.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default of one week", "retention period after the batch finishes (default 168h)")
 	return cmd
 }
 
 func (a *app) batchClose() *cobra.Command {
-	return a.onBatch("close ID", "No more jobs come from outside: decide when the last has ended", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
+	return a.onBatch("close ID", "Close a batch to new jobs, so that it can complete", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CloseBatch, &apiv1.CloseBatchRequest{Id: id, Namespace: namespace})
 		return a.done(err, "batch %s is %s", id, answer.GetState())
 	})
 }
 
 func (a *app) batchReopen() *cobra.Command {
-	return a.onBatch("reopen ID", "Take close back, while a job of the batch lives", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
+	return a.onBatch("reopen ID", "Reopen a closed batch that still has unfinished jobs", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReopenBatch, &apiv1.ReopenBatchRequest{Id: id, Namespace: namespace})
 		return a.done(err, "batch %s is %s", id, answer.GetState())
 	})
@@ -106,23 +106,23 @@ func (a *app) batchReopen() *cobra.Command {
 
 func (a *app) batchCancel() *cobra.Command {
 	var reason string
-	cmd := a.onBatch("cancel ID", "Cancel the jobs of a batch that live", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
+	cmd := a.onBatch("cancel ID", "Cancel a batch's unfinished jobs", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelBatch, &apiv1.CancelBatchRequest{Id: id, Namespace: namespace, Reason: reason})
 		return a.done(err, "batch %s is %s", id, answer.GetState())
 	})
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for those who look at the jobs later")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the jobs")
 	return cmd
 }
 
 func (a *app) batchPurge() *cobra.Command {
-	return a.onBatch("purge ID", "Remove a batch that has ended; its jobs stay", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
+	return a.onBatch("purge ID", "Delete a finished batch, but not its jobs", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeBatch, &apiv1.PurgeBatchRequest{Id: id, Namespace: namespace})
-		return a.done(err, "batch %s is removed", id)
+		return a.done(err, "batch %s deleted", id)
 	})
 }
 
 func (a *app) batchShow() *cobra.Command {
-	return a.onBatch("show ID", "Show a batch: its state, its counts, its callbacks", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
+	return a.onBatch("show ID", "Show a batch's state, job counts and callbacks", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBatch, &apiv1.GetBatchRequest{Id: id, Namespace: namespace})
 		if err != nil {
 			return err
@@ -162,7 +162,7 @@ func (a *app) batchList() *cobra.Command {
 				return err
 			}
 			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ID", "NAME", "STATE", "JOBS", "LIVE", "SUCCEEDED", "FAILED", "CANCELED", "AGE")
@@ -174,24 +174,24 @@ func (a *app) batchList() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
-	cmd.Flags().StringVar(&request.State, "state", "", "only batches in this state: OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED, EXPIRED")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "leave it out for 50", "how many batches")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "go on after an earlier list")
-	cmd.Flags().BoolVar(&request.Stale, "stale", false, "the answering node's own view: works without a leader")
+	cmd.Flags().StringVar(&request.State, "state", "", "only batches in this state: OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED or EXPIRED")
+	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of batches to list")
+	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cmd.Flags().BoolVar(&request.Stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd
 }
 
 func (a *app) batchJobs() *cobra.Command {
 	var state, after string
 	var limit uint32
-	cmd := a.onBatch("jobs ID", "List the jobs of a batch, oldest first", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
+	cmd := a.onBatch("jobs ID", "List a batch's jobs, oldest first", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBatchJobs,
 			&apiv1.ListBatchJobsRequest{Id: id, Namespace: namespace, State: strings.ToUpper(state), PageSize: limit, PageToken: after})
 		if err != nil {
 			return err
 		}
 		if token := answer.GetNextPageToken(); token != "" {
-			fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+			fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 		}
 		return a.printer().Message(answer, func(rows *output.Rows) {
 			rows.Add("ID", "STATE")
@@ -200,8 +200,8 @@ func (a *app) batchJobs() *cobra.Command {
 			}
 		})
 	})
-	cmd.Flags().StringVar(&state, "state", "", "only jobs in this state: RUNNING, SUCCESS, FAILURE, CANCELED")
-	typed.CountVar(cmd.Flags(), &limit, "limit", 100, "leave it out for 100", "how many jobs")
-	cmd.Flags().StringVar(&after, "after", "", "go on after an earlier list")
+	cmd.Flags().StringVar(&state, "state", "", "only jobs in this state: RUNNING, SUCCESS, FAILURE or CANCELED")
+	typed.CountVar(cmd.Flags(), &limit, "limit", 100, "omit the flag for the default of 100", "maximum number of jobs to list")
+	cmd.Flags().StringVar(&after, "after", "", "page token printed by the previous call")
 	return cmd
 }

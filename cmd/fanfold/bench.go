@@ -20,9 +20,10 @@ func (a *app) bench() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "bench [" + strings.Join(bench.Workloads(), "|") + "|all]...",
-		Short: "Measure a cluster on this machine",
-		Long: `Starts nodes as processes of their own with fresh data, measures, and removes them. The client and the worker are in
-this process, so the processor time of the nodes is theirs alone. "all" is everything but neighbours, failover and backlog.`,
+		Short: "Benchmark a temporary cluster on this machine",
+		Long: `Starts nodes as separate processes with empty data directories, runs the workloads, and removes
+the nodes. The client and the worker run in this process, so server CPU time covers only the
+nodes. "all" runs every workload except neighbours, failover and backlog.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
@@ -34,7 +35,7 @@ this process, so the processor time of the nodes is theirs alone. "all" is every
 				}
 			}
 			if config.Nodes < 1 || config.Clients < 1 || config.Tasks < 0 {
-				return exit.Usagef("--nodes and --clients are at least 1, --tasks is not negative")
+				return exit.Usagef("--nodes and --clients must be at least 1, and --tasks must not be negative")
 			}
 			config.Workloads = args
 			config.Note = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }
@@ -56,14 +57,14 @@ this process, so the processor time of the nodes is theirs alone. "all" is every
 	}
 	cmd.AddCommand(a.benchCurves(), a.benchData(), benchFlood())
 	flags := cmd.Flags()
-	flags.IntVar(&config.Nodes, "nodes", 1, "how many nodes")
-	flags.IntVar(&config.Tasks, "tasks", 0, "tasks of drain (default 20000) or backlog (default 1000000)")
-	flags.IntVar(&config.Payload, "payload", 200, "bytes of JSON of each task")
-	flags.IntVar(&config.Clients, "clients", 64, "submitters, and tasks that the worker runs at once")
-	typed.LastingVar(flags, &config.Span, "span", 10*time.Second, "nothing is measured in no time", "how long single submits are measured")
-	flags.StringVar(&config.Dir, "data", "", "where the nodes keep their data (default: the folder for temporary files)")
-	flags.BoolVar(&config.TLS, "secure", false, "nodes and clients speak TLS, by certificates that are made for the run")
-	flags.BoolVar(&asJSON, "json", false, "the same as -o json")
+	flags.IntVar(&config.Nodes, "nodes", 1, "number of nodes")
+	flags.IntVar(&config.Tasks, "tasks", 0, "number of tasks for drain (default 20000) or backlog (default 1000000)")
+	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
+	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
+	typed.LastingVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s", "how long to measure single submissions")
+	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
+	flags.BoolVar(&config.TLS, "secure", false, "use TLS, with certificates generated for the run")
+	flags.BoolVar(&asJSON, "json", false, "same as -o json")
 	return cmd
 }
 
@@ -92,14 +93,14 @@ func number(v float64) string {
 
 func known(v float64, format string) string {
 	if v < 0 {
-		return "not known"
+		return "unknown"
 	}
 	return fmt.Sprintf(format, v)
 }
 
 func size(bytes int64) string {
 	if bytes < 0 {
-		return "not known"
+		return "unknown"
 	}
 	return fmt.Sprintf("%d MiB", bytes>>20)
 }

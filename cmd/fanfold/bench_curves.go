@@ -21,10 +21,12 @@ func (a *app) benchCurves() *cobra.Command {
 	names, long := bench.Curves()
 	cmd := &cobra.Command{
 		Use:   "curves [" + strings.Join(names, "|") + "|all]...",
-		Short: "Measure throughput, latency, memory and log as something grows",
-		Long: `Measures each curve at sizes that are spaced logarithmically, on nodes of its own, and writes NAME.svg and NAME.json to
---dir. What is cut by a bound of time, or fails, is named in both and has no value. "all" is everything but ` + strings.Join(long, ", ") + `;
---to goes beyond a curve's own end, or stops before it: "backlog --to 10000000" and "length" (30 minutes) take long.`,
+		Short: "Benchmark how throughput, latency, memory and log size scale",
+		Long: `Measures each curve at logarithmically spaced sizes on fresh nodes, and writes NAME.svg and
+NAME.json to --dir. Points that fail or exceed the time limit are listed without a value.
+"all" runs every curve except ` + strings.Join(long, ", ") + `.
+
+--to extends or shortens a curve. "backlog --to 10000000" and "length" (30 minutes) are slow.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
@@ -36,7 +38,8 @@ func (a *app) benchCurves() *cobra.Command {
 				}
 			}
 			if config.Nodes < 0 || config.Clients < 1 || config.Payload < 0 || config.From < 0 || config.To < 0 || config.For <= 0 || config.Bound < 0 {
-				return exit.Usagef("--clients is at least 1, --for is above 0, and --nodes, --payload, --from, --to and --bound are not negative")
+				return exit.Usagef("--clients must be at least 1, --for must be positive, and --nodes, --payload, --from, " +
+					"--to and --bound must not be negative")
 			}
 			config.Names = args
 			config.Note = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }
@@ -54,18 +57,18 @@ func (a *app) benchCurves() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&config.Nodes, "nodes", 0, "how many nodes (default: each curve's own, 1 or 3)")
-	typed.SpanVar(flags, &config.For, "for", 5*time.Second, "how long a point is measured")
-	typed.SpanVar(flags, &config.Bound, "bound", 0, "how long a curve may take (default: each curve's own)")
-	flags.Float64Var(&config.From, "from", 0, "the smallest size (default: each curve's own)")
-	flags.Float64Var(&config.To, "to", 0, "the largest size (default: each curve's own)")
-	flags.IntVar(&config.Payload, "payload", 200, "bytes of JSON of each task")
-	flags.IntVar(&config.Clients, "clients", 64, "submitters, and tasks that the worker runs at once")
-	flags.StringVar(&config.LogStore, "log-store", "", "of the nodes: bolt or wal (default: that of fanfold server)")
-	flags.StringVar(&config.Dir, "data", "", "where the nodes keep their data (default: the folder for temporary files)")
-	flags.StringVar(&config.Out, "dir", "", "where to write NAME.svg and NAME.json (default: nowhere)")
-	flags.StringVar(&config.Commit, "commit", "", "what is measured, for the conditions (default: what the executable knows)")
-	flags.BoolVar(&config.Missing, "missing", false, "leave out the curves whose NAME.json is in --dir; they are drawn again from it")
+	flags.IntVar(&config.Nodes, "nodes", 0, "number of nodes (default: 1 or 3, depending on the curve)")
+	typed.SpanVar(flags, &config.For, "for", 5*time.Second, "how long to measure each point")
+	typed.SpanVar(flags, &config.Bound, "bound", 0, "time limit for each curve (default: depends on the curve)")
+	flags.Float64Var(&config.From, "from", 0, "smallest size (default: depends on the curve)")
+	flags.Float64Var(&config.To, "to", 0, "largest size (default: depends on the curve)")
+	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
+	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
+	flags.StringVar(&config.LogStore, "log-store", "", "log store of the nodes: bolt or wal (default: as for fanfold server)")
+	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
+	flags.StringVar(&config.Out, "dir", "", "directory for NAME.svg and NAME.json (default: write no files)")
+	flags.StringVar(&config.Commit, "commit", "", "commit to record with the results (default: the binary's build information)")
+	flags.BoolVar(&config.Missing, "missing", false, "skip curves whose NAME.json is already in --dir, and redraw them from it")
 	return cmd
 }
 

@@ -25,11 +25,14 @@ func (a *app) benchData() *cobra.Command {
 	names := databench.Workloads()
 	cmd := &cobra.Command{
 		Use:   "data [" + strings.Join(names, "|") + "|all]...",
-		Short: "Measure map-reduce over data beside programs without a cluster",
-		Long: `Counts words (of one file, and of the same text in 100,000 files), sorts records of 100 bytes, adds them up by their first letters
-(evenly, and with half of them in one group) and makes an index of a source tree, each first by a plain program on all
-processors, for sorting by the system's sort, and then as a job. The answers are compared whole: any difference ends the command
-with 1. Nodes and workers are processes of their own with fresh data, which is removed at the end.`,
+		Short: "Benchmark map-reduce against single-process programs",
+		Long: `Runs each workload first as a plain program on all CPUs (the system's sort, for sorting) and
+then as a job, and compares the complete results. Any difference exits with 1.
+
+The workloads are a word count (of one file, and of the same text in 100,000 files), a sort of
+100-byte records, sums grouped by key prefix (uniform, and with half of the records in one
+group), and an index of a source tree. Nodes and workers run as separate processes with
+temporary data.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
@@ -41,15 +44,15 @@ with 1. Nodes and workers are processes of their own with fresh data, which is r
 				}
 			}
 			if config.Kill != "" && config.Kill != "leader" && config.Kill != "worker" {
-				return exit.Usagef("--kill %q: use leader or worker", config.Kill)
+				return exit.Usagef("invalid --kill %q: use leader or worker", config.Kill)
 			}
 			if config.Nodes < 1 || config.Workers < 1 || config.Rounds < 1 || config.Again < 1 || mebibytes < 1 {
-				return exit.Usagef("--nodes, --workers, --rounds, --again and --size are at least 1")
+				return exit.Usagef("--nodes, --workers, --rounds, --again and --size must be at least 1")
 			}
 			if config.Text == "" {
 				var err error
 				if config.Text, err = demoPath(cmd.Context(), nil); err != nil {
-					return exit.Usagef("the source tree of Go is not on this machine: name a folder of texts by --text")
+					return exit.Usagef("the Go source tree was not found on this machine: set --text to a directory of text files")
 				}
 			}
 			if profile != "" {
@@ -72,16 +75,16 @@ with 1. Nodes and workers are processes of their own with fresh data, which is r
 	}
 	cmd.AddCommand(a.benchDataWorker())
 	flags := cmd.Flags()
-	flags.IntVar(&config.Nodes, "nodes", 3, "how many nodes")
-	flags.IntVar(&config.Port, "port", 0, "the first port of the nodes, which take two each (default: any free ones)")
-	flags.IntVar(&config.Workers, "workers", 2, "how many worker processes, each for one task at a time")
-	flags.IntVar(&config.Rounds, "rounds", 1, "how often to run all")
-	flags.StringVar(&config.Kill, "kill", "", "what to kill when half of a map is done: leader or worker")
-	flags.Int64Var(&mebibytes, "size", 1024, "MiB of text, and of records")
-	flags.IntVar(&config.Again, "again", 1, "how often the text is read for words, by links to it: ten times the data without ten times the disk")
-	flags.StringVar(&config.Text, "text", "", "folder with .go and .txt files, for words and index (default: the source tree of Go)")
-	flags.StringVar(&profile, "profile", "", "folder in which the workers write profiles of their processor time")
-	flags.StringVar(&config.Dir, "data", "", "where to write (default: the folder for temporary files)")
+	flags.IntVar(&config.Nodes, "nodes", 3, "number of nodes")
+	flags.IntVar(&config.Port, "port", 0, "first port for the nodes, which use two each (default: any free ports)")
+	flags.IntVar(&config.Workers, "workers", 2, "number of worker processes, each with one slot")
+	flags.IntVar(&config.Rounds, "rounds", 1, "number of times to run the workloads")
+	flags.StringVar(&config.Kill, "kill", "", "process to kill halfway through each map: leader or worker")
+	flags.Int64Var(&mebibytes, "size", 1024, "size of the text and of the records, in MiB")
+	flags.IntVar(&config.Again, "again", 1, "read the text this many times through links, to scale the word count without using more disk")
+	flags.StringVar(&config.Text, "text", "", "directory of .go and .txt files for words and index (default: the Go source tree)")
+	flags.StringVar(&profile, "profile", "", "directory for the workers' CPU profiles")
+	flags.StringVar(&config.Dir, "data", "", "working directory (default: the temporary directory)")
 	return cmd
 }
 
@@ -89,7 +92,7 @@ func (a *app) benchDataWorker() *cobra.Command {
 	var withParent bool
 	var profile string
 	cmd := &cobra.Command{
-		Use: "worker", Short: "Run a worker of the benchmark", Hidden: true, Args: arguments(cobra.NoArgs),
+		Use: "worker", Short: "Run a benchmark worker", Hidden: true, Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
 			if withParent {
@@ -118,8 +121,8 @@ func (a *app) benchDataWorker() *cobra.Command {
 			return worker.Run(ctx)
 		},
 	}
-	cmd.Flags().StringVar(&profile, "profile", "", "folder for a profile")
-	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "stop when standard input ends")
+	cmd.Flags().StringVar(&profile, "profile", "", "directory for the CPU profile")
+	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
 	_ = cmd.Flags().MarkHidden(child.ParentFlag)
 	return cmd
 }

@@ -12,7 +12,7 @@ import (
 func benchFlood() *cobra.Command {
 	var withParent bool
 	cmd := &cobra.Command{
-		Use: "flood KIND ADDRESSES CERTIFICATES", Short: "Be the loud namespace of the benchmark", Hidden: true, Args: arguments(cobra.ExactArgs(3)),
+		Use: "flood KIND ADDRESSES CERTIFICATES", Short: "Generate the benchmark's noisy-neighbor load", Hidden: true, Args: arguments(cobra.ExactArgs(3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if withParent {
@@ -23,6 +23,6 @@ func benchFlood() *cobra.Command {
 			return bench.Flood(ctx, args[0], remote.Addresses(args[1]), args[2])
 		},
 	}
-	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "stop when standard input ends")
+	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
 	return cmd
 }

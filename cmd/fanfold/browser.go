@@ -14,7 +14,7 @@ func (a *app) openBrowser(address string) {
 	}
 	cmd := exec.Command(program[0], append(program[1:], address)...)
 	if err := cmd.Start(); err != nil {
-		fmt.Fprintf(a.err, "note: no browser opens: %v\n", err)
+		fmt.Fprintf(a.err, "note: cannot open a browser: %v\n", err)
 		return
 	}
 	go func() { _ = cmd.Wait() }() // it says by itself what is wrong

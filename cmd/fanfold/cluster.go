@@ -13,13 +13,13 @@ import (
 )
 
 func (a *app) cluster() *cobra.Command {
-	return group("cluster", "See and change the cluster", a.clusterStatus(), a.clusterHash(), a.clusterAdd(),
+	return group("cluster", "Inspect the cluster and manage its membership", a.clusterStatus(), a.clusterHash(), a.clusterAdd(),
 		a.clusterRemove(), a.clusterReplace(), a.clusterTransfer(), a.clusterBudget(), a.clusterUpgrade())
 }
 
 func (a *app) clusterStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show nodes, leader, log position and counters", Args: arguments(cobra.NoArgs),
+		Use: "status", Short: "Show the nodes, leader, log position and counters", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -46,7 +46,7 @@ func clusterTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	}
 	for _, node := range s.GetNodes() {
 		if ahead := node.GetClockAheadMs(); ahead > clockTolerance || ahead < -clockTolerance {
-			rows.Add("clock", node.GetId()+" is "+aheadOrBehind(ahead)+": set it, and let NTP keep it (the cluster goes by the clocks of most nodes)")
+			rows.Add("clock", node.GetId()+" is "+aheadOrBehind(ahead)+": synchronize it with NTP (cluster time follows the majority of the nodes)")
 		}
 	}
 	rows.Add()
@@ -73,14 +73,14 @@ func countersTable(rows *output.Rows, c *apiv1.Counters) {
 	rows.Add("JOBS", "submitted", c.GetJobsSubmitted(), "succeeded", c.GetJobsSucceeded(), "failed", c.GetJobsFailed(), "canceled", c.GetJobsCanceled())
 	rows.Add("", "expired", c.GetJobsExpired(), "purged", c.GetJobsPurged(), "discarded", c.GetJobsDiscarded())
 	rows.Add("ATTEMPTS", "started", c.GetGrants(), "accepted", c.GetCompletions(), "failed", c.GetFailures(), "lost", c.GetCrashes())
-	rows.Add("REPORTS", "stale", c.GetStale(), "repeated", c.GetDuplicates(), "handed back", c.GetReleases(), "dead", c.GetDead())
+	rows.Add("REPORTS", "stale", c.GetStale(), "repeated", c.GetDuplicates(), "released", c.GetReleases(), "dead", c.GetDead())
 	rows.Add("", "snoozed", c.GetSnoozes(), "rate limited", c.GetRateLimited(), "discarded", c.GetDiscards(), "saves", c.GetSaves())
 	rows.Add("LOG LINES", "stored", c.GetLogLines(), "dropped", c.GetLogLinesDropped())
 	rows.Add("WORKERS", "opened", c.GetSessionsOpened(), "lost", c.GetSessionsLost())
 	rows.Add("UNIQUE", "deduplicated", c.GetDeduplicated(), "replaced", c.GetReplaced())
 	rows.Add("BATCHES", "created", c.GetBatchesCreated(), "callbacks", c.GetBatchCallbacks())
 	rows.Add("SCHEDULES", "created", c.GetSchedulesCreated(), "deleted", c.GetSchedulesDeleted())
-	rows.Add("TICKS", "fired", c.GetTicksFired(), "skipped", c.GetTicksSkipped(), "missed", c.GetTicksMissed(), "refused", c.GetTicksRefused())
+	rows.Add("SCHEDULES", "fired", c.GetTicksFired(), "skipped", c.GetTicksSkipped(), "missed", c.GetTicksMissed(), "rejected", c.GetTicksRefused())
 	rows.Add("WEBHOOKS", "delivered", c.GetDeliveries(), "failed", c.GetDeliveryFailures())
 	rows.Add("TIMERS", "fired", c.GetTimersFired())
 }

@@ -11,9 +11,10 @@ import (
 
 func (a *app) clusterBudget() *cobra.Command {
 	return &cobra.Command{
-		Use: "budget [jobs=N][,bytes=SIZE] | none", Short: "Show or set what the whole cluster takes in", Args: arguments(cobra.MaximumNArgs(1)),
-		Long: `Without an argument it shows the budget and what is used of it: unfinished jobs, and the bytes of the inputs and
-results of all jobs, ended ones too. A submission above it is refused with OVER_BUDGET.`,
+		Use: "budget [jobs=N][,bytes=SIZE] | none", Short: "Show or set the cluster-wide quota on jobs and bytes", Args: arguments(cobra.MaximumNArgs(1)),
+		Long: `Without an argument, shows the quota (budget) and its usage: the number of unfinished jobs, and
+the size of the inputs and results of all jobs, including finished ones. Submissions over the
+quota are rejected with OVER_BUDGET.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -25,7 +26,7 @@ results of all jobs, ended ones too. A submission above it is refused with OVER_
 					return err
 				}
 				_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetBudget, &apiv1.SetBudgetRequest{Budget: budget})
-				return a.done(err, "the cluster's budget is %s", budgetText(budget))
+				return a.done(err, "cluster quota set to %s", budgetText(budget))
 			}
 			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBudget, &apiv1.GetBudgetRequest{})
 			if err != nil {

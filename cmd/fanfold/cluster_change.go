@@ -13,7 +13,7 @@ import (
 
 func (a *app) clusterAdd() *cobra.Command {
 	return &cobra.Command{
-		Use: "add ID=RAFT/API", Short: "Add a node that is not yet a member", Args: arguments(cobra.ExactArgs(1)),
+		Use: "add ID=RAFT/API", Short: "Add a node to the cluster", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			peer, err := parsePeer(args[0])
 			if err != nil {
@@ -25,28 +25,28 @@ func (a *app) clusterAdd() *cobra.Command {
 			}
 			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.AddNode,
 				&apiv1.AddNodeRequest{Id: peer.id, RaftAddress: peer.raft, ApiAddress: peer.api})
-			return a.done(err, "node %s is a member", peer.id)
+			return a.done(err, "node %s added", peer.id)
 		},
 	}
 }
 
 func (a *app) clusterRemove() *cobra.Command {
 	return &cobra.Command{
-		Use: "remove ID", Short: "Remove a node for good", Args: arguments(cobra.ExactArgs(1)),
+		Use: "remove ID", Short: "Permanently remove a node from the cluster", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
 			if err != nil {
 				return err
 			}
 			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RemoveNode, &apiv1.RemoveNodeRequest{Id: args[0]})
-			return a.done(err, "node %s is no longer a member", args[0])
+			return a.done(err, "node %s removed", args[0])
 		},
 	}
 }
 
 func (a *app) clusterTransfer() *cobra.Command {
 	return &cobra.Command{
-		Use: "transfer [ID]", Short: "Hand leadership to another node", Args: arguments(cobra.MaximumNArgs(1)),
+		Use: "transfer [ID]", Short: "Transfer leadership to another node", Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -57,7 +57,7 @@ func (a *app) clusterTransfer() *cobra.Command {
 				request.To = args[0]
 			}
 			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.TransferLeadership, request)
-			return a.done(err, "leadership is handed over")
+			return a.done(err, "leadership transferred")
 		},
 	}
 }

@@ -19,8 +19,9 @@ const hashWaitMS = 30_000
 
 func (a *app) clusterHash() *cobra.Command {
 	return &cobra.Command{
-		Use: "hash", Short: "Compare the state hashes of all nodes at one log index", Args: arguments(cobra.NoArgs),
-		Long: "Writes a marker to the log; every node computes the hash of its state at that index. Exits with 74 when two differ.",
+		Use: "hash", Short: "Verify that all nodes have the same state hash", Args: arguments(cobra.NoArgs),
+		Long: "Writes a marker to the log, and compares the state hash that each node computes at that index.\n" +
+			"Exits with 74 if the hashes differ.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -77,11 +78,11 @@ func (a *app) printHashes(hashes []*apiv1.NodeHashResponse) error {
 func judgeHashes(index uint64, hashes []*apiv1.NodeHashResponse, missing []error) error {
 	for _, h := range hashes {
 		if !h.GetKnown() {
-			missing = append(missing, fmt.Errorf("node %s does not know its hash at index %d", h.GetNodeId(), index))
+			missing = append(missing, fmt.Errorf("node %s has no state hash for index %d", h.GetNodeId(), index))
 		} else if h.GetHash() != hashes[0].GetHash() {
-			return exit.With(exit.Divergence, "stop the cluster and keep all data directories: this is a bug to be reported",
+			return exit.With(exit.Divergence, "stop the cluster, keep all data directories, and report this as a bug",
 				fmt.Errorf("the states of %s and %s differ at index %d", hashes[0].GetNodeId(), h.GetNodeId(), index))
 		}
 	}
-	return exit.With(exit.Unavailable, "repeat the command when all nodes are up", errors.Join(missing...))
+	return exit.With(exit.Unavailable, "run the command again when all nodes are up", errors.Join(missing...))
 }

@@ -25,12 +25,12 @@ func (a *app) clusterReplace() *cobra.Command {
 	var by string
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "replace ID --by ID|ADDRESS", Short: "Put a new node in the place of a dead one", Args: arguments(cobra.ExactArgs(1)),
-		Long: `Waits until the new node, which is started with --join and an empty directory, has all that the others have, and removes the old
-one then. --by is its id, or the address of its API. Where the new one takes over the id or the address, the old one has to go first.
+		Use: "replace ID --by ID|ADDRESS", Short: "Replace a failed node with a new one", Args: arguments(cobra.ExactArgs(1)),
+		Long: `Waits until the new node, started with --join and an empty data directory, has caught up, and
+then removes the old node. --by is the new node's ID or API address. If the new node reuses the
+old ID or address, the old node is removed first.
 
-Each step says what it did. Interrupted, or told the same twice, the command goes on where the cluster is.`,
-		Example: "  fanfold cluster replace n3 --by n4",
+The command reports each step. It is idempotent: if it is interrupted, run it again to resume.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := required(cmd, "by"); err != nil {
 				return err
@@ -47,13 +47,13 @@ Each step says what it did. Interrupted, or told the same twice, the command goe
 			}
 			err = a.replaceNode(ctx, client, args[0], by)
 			if err != nil && cmd.Context().Err() == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return exit.With(exit.WaitOver, "the same command goes on from here", fmt.Errorf("node %s is not replaced after %v", args[0], timeout))
+				return exit.With(exit.WaitOver, "run the same command again to resume", fmt.Errorf("node %s was not replaced within %v", args[0], timeout))
 			}
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&by, "by", "", "id of the new node, or its API address (required)")
-	typed.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "give up after this time (default: never)")
+	cmd.Flags().StringVar(&by, "by", "", "ID or API address of the new node (required)")
+	typed.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
 	return cmd
 }
 
@@ -73,9 +73,9 @@ func (a *app) replaceNode(ctx context.Context, client *remote.Client, old, by st
 	}
 	switch {
 	case gone == nil:
-		a.note("node %s is no member any more", old)
+		a.note("node %s was already removed", old)
 	case gone == next && gone.GetReachable():
-		return exit.With(exit.Conflict, "give --by another id or address, or stop it first", fmt.Errorf("%s is node %s itself, which answers", by, old))
+		return exit.With(exit.Conflict, "give --by a different ID or address, or stop the old node first", fmt.Errorf("%s is node %s itself, which is still running", by, old))
 	case gone == next: // the new one cannot come while the cluster has another node of its id or address
 		if err := a.removeNode(ctx, client, old); err != nil {
 			return err
@@ -92,7 +92,7 @@ func (a *app) removeNode(ctx context.Context, client *remote.Client, id string) 
 	if code, _ := exit.Of(err); code == exit.NotFound { // the answer to a first call was lost
 		err = nil
 	}
-	return a.done(err, "node %s is no longer a member", id)
+	return a.done(err, "node %s removed", id)
 }
 
 // awaitNode waits until a node is a voter, and says what it waits for when that changes.
@@ -111,16 +111,17 @@ func (a *app) awaitNode(ctx context.Context, client *remote.Client, by string) e
 		case err != nil && (ctx.Err() != nil || !remote.Passing(err)):
 			return err
 		case err != nil:
-			tell("no node answers; asking on")
+			tell("no node is reachable; retrying")
 		case node == nil:
-			tell("waiting for %s to join: start it there by `fanfold server --id ID --data DIR --join %s`, with the addresses at which the others reach it%s",
+			tell("waiting for %s to join: start it with `fanfold server --id ID --data DIR --join %s`, using addresses "+
+				"that the other nodes can reach%s",
 				by, joinAddress(status), a.passes())
 		case !node.GetVoter():
-			tell("node %s has joined, and is sent what the others have", node.GetId())
+			tell("node %s has joined and is catching up", node.GetId())
 		case !node.GetReachable():
-			tell("node %s is a member and does not answer: start it", node.GetId())
+			tell("node %s is a member but is unreachable: start it", node.GetId())
 		default:
-			a.note("node %s is a member, and has what the others have", node.GetId())
+			a.note("node %s is a member and has caught up", node.GetId())
 			return nil
 		}
 		if err := rest(ctx, replaceLook); err != nil {
@@ -133,9 +134,9 @@ func (a *app) awaitNode(ctx context.Context, client *remote.Client, by string) e
 func (a *app) passes() string {
 	switch {
 	case a.target.tls != "":
-		return ", and --tls with a certificate that `fanfold tls add` makes"
+		return ", and --tls with a certificate from `fanfold tls add`"
 	case a.target.token != "":
-		return ", and FANFOLD_TOKEN as `fanfold token create NAME --role join --expires-in 1h` prints it"
+		return ", and FANFOLD_TOKEN set to the output of `fanfold token create NAME --role join --expires-in 1h`"
 	}
 	return ""
 }

@@ -12,12 +12,12 @@ import (
 )
 
 func (a *app) clusterUpgrade() *cobra.Command {
-	return group("upgrade", "Bring what a new program can do into use", a.clusterUpgradeFinish())
+	return group("upgrade", "Manage rolling upgrades", a.clusterUpgradeFinish())
 }
 
 func (a *app) clusterUpgradeFinish() *cobra.Command {
 	return &cobra.Command{
-		Use: "finish", Short: "Begin with what is new, once every node runs the new program; there is no way back", Args: arguments(cobra.NoArgs),
+		Use: "finish", Short: "Enable new features once all nodes are upgraded (irreversible)", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -44,12 +44,12 @@ func upgradeLine(s *apiv1.ClusterStatusResponse) string {
 			old = append(old, node.GetId())
 		}
 	}
-	state := fmt.Sprintf("the cluster is at version %d, this node's program knows %d", at, newest)
+	state := fmt.Sprintf("the cluster is at version %d, and this node supports %d", at, newest)
 	switch {
 	case len(old) > 0:
-		return state + "; an older one runs on " + strings.Join(old, ", ")
+		return state + "; an older binary runs on " + strings.Join(old, ", ")
 	case len(silent) > 0:
-		return state + "; nothing is known of " + strings.Join(silent, ", ")
+		return state + "; version unknown for " + strings.Join(silent, ", ")
 	}
-	return state + "; so do all: fanfold cluster upgrade finish"
+	return state + "; all nodes are upgraded: run fanfold cluster upgrade finish"
 }

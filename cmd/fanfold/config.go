@@ -94,7 +94,7 @@ func serverSettings(flags *pflag.FlagSet, own []string) ([]setting, error) {
 		}
 	}
 	if len(errs) > 0 {
-		return nil, exit.With(exit.Usage, "`fanfold config print` shows all settings, and where each is from", errors.Join(errs...))
+		return nil, exit.With(exit.Usage, "`fanfold config print` shows every setting and its source", errors.Join(errs...))
 	}
 	var all []setting
 	for _, name := range own {
@@ -123,7 +123,7 @@ func readSettings(path string) (all []setting, err error) {
 	defer f.Close()
 	content, err := io.ReadAll(io.LimitReader(f, configMax+1))
 	if err != nil || len(content) > configMax {
-		return nil, errors.Join(err, fmt.Errorf("%s is no file of settings of up to %d bytes", path, configMax))
+		return nil, errors.Join(err, fmt.Errorf("%s is not a readable configuration file of at most %d bytes", path, configMax))
 	}
 	var doc yaml.Node
 	if err := yaml.Unmarshal(content, &doc); err != nil {
@@ -133,7 +133,7 @@ func readSettings(path string) (all []setting, err error) {
 		return nil, nil
 	}
 	if doc.Content[0].Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("%s: write a line for each setting, as id: n1", path)
+		return nil, fmt.Errorf("%s: expected one setting per line, such as id: n1", path)
 	}
 	seen := map[string]bool{}
 	pairs := doc.Content[0].Content
@@ -141,7 +141,7 @@ func readSettings(path string) (all []setting, err error) {
 		key, value := pairs[i], cmp.Or(pairs[i+1].Alias, pairs[i+1])
 		at := fmt.Sprintf("%s:%d", path, key.Line)
 		if seen[key.Value] {
-			return nil, fmt.Errorf("%s: %s is there twice", at, key.Value)
+			return nil, fmt.Errorf("%s: duplicate key %s", at, key.Value)
 		}
 		seen[key.Value] = true
 		var items []string
@@ -154,7 +154,7 @@ func readSettings(path string) (all []setting, err error) {
 			}
 		}
 		if len(items) == 0 || slices.Contains(items, "") {
-			return nil, fmt.Errorf("%s: %s needs a value, or a list of them", at, key.Value)
+			return nil, fmt.Errorf("%s: %s needs a value or a list of values", at, key.Value)
 		}
 		all = append(all, setting{key.Value, strings.Join(items, ","), at})
 	}
@@ -172,15 +172,16 @@ func settingNames(flags *pflag.FlagSet) (names []string) {
 }
 
 func (a *app) config() *cobra.Command {
-	return group("config", "See how a node is configured", a.configPrint())
+	return group("config", "Inspect a node's configuration", a.configPrint())
 }
 
 func (a *app) configPrint() *cobra.Command {
 	server := a.server()
 	own := settingNames(server.Flags())
 	cmd := &cobra.Command{
-		Use: "print [FLAG...]", Short: "Show what `fanfold server` would be told here, and by whom", Args: arguments(cobra.NoArgs),
-		Long: `Takes the flags of fanfold server, and shows each setting with its value and where that is from: a flag, a variable, a line of the file, or the default.`,
+		Use: "print [FLAG...]", Short: "Print the effective server configuration and its sources", Args: arguments(cobra.NoArgs),
+		Long: "Accepts the flags of `fanfold server`, and prints each setting with its value and source: a\n" +
+			"flag, an environment variable, a line of the configuration file, or the default.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := serverSettings(cmd.Flags(), own)
 			if err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 func (a *app) context() *cobra.Command {
-	return group("context", "Keep the clusters that you work with under names", a.contextList(), a.contextSet(), a.contextUse(), a.contextDelete())
+	return group("context", "Manage contexts: named connection settings for clusters", a.contextList(), a.contextSet(), a.contextUse(), a.contextDelete())
 }
 
 type contextRow struct {
@@ -29,7 +29,7 @@ type contextRow struct {
 
 func (a *app) contextList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List them; * is the one in use", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List contexts; * marks the current one", Args: arguments(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -56,8 +56,7 @@ func (a *app) contextList() *cobra.Command {
 
 func (a *app) contextSet() *cobra.Command {
 	return &cobra.Command{
-		Use: "set NAME --address HOST:PORT[,HOST:PORT...] [--tls DIR] [--token TOKEN]", Short: "Keep how a cluster is reached, or change what is given; the first one is in use at once", Args: arguments(cobra.ExactArgs(1)),
-		Example: "  fanfold context set prod --address 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 --tls ~/certs/alice",
+		Use: "set NAME --address HOST:PORT[,HOST:PORT...] [--tls DIR] [--token TOKEN]", Short: "Create or update a context; the first one becomes current", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -76,7 +75,7 @@ func (a *app) contextSet() *cobra.Command {
 				}
 			}
 			if len(remote.Addresses(kept.Address)) == 0 {
-				return exit.Usagef("--address must be given: host:port of one or more nodes")
+				return exit.Usagef("--address is required: give the host:port of one or more nodes")
 			}
 			baseURL := wire.BaseURL
 			if kept.TLS != "" {
@@ -92,7 +91,7 @@ func (a *app) contextSet() *cobra.Command {
 				file.Current = args[0]
 			}
 			err = file.Write()
-			return a.done(err, "context %s is kept; commands go to %s", args[0], goesTo(file))
+			return a.done(err, "context %s saved; commands go to %s", args[0], goesTo(file))
 		},
 	}
 }
@@ -117,7 +116,7 @@ func goesTo(file contexts.File) string {
 
 func (a *app) contextUse() *cobra.Command {
 	return &cobra.Command{
-		Use: "use NAME", Short: "Have commands go to this cluster, where nothing else says where to go", Args: arguments(cobra.ExactArgs(1)),
+		Use: "use NAME", Short: "Set the current context", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -134,7 +133,7 @@ func (a *app) contextUse() *cobra.Command {
 
 func (a *app) contextDelete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete NAME", Short: "Forget a cluster's address; nothing happens to the cluster", Args: arguments(cobra.ExactArgs(1)),
+		Use: "delete NAME", Short: "Delete a context, without affecting its cluster", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -147,7 +146,7 @@ func (a *app) contextDelete() *cobra.Command {
 			if file.Current == args[0] {
 				file.Current = ""
 			}
-			return a.done(file.Write(), "context %s is forgotten; commands go to %s", args[0], goesTo(file))
+			return a.done(file.Write(), "context %s deleted; commands go to %s", args[0], goesTo(file))
 		},
 	}
 }

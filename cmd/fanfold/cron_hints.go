@@ -18,8 +18,8 @@ func cronArguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)
 		if text := cmd.Flags().Lookup("cron").Value.String(); err != nil && text != "" && !strings.ContainsAny(text, " @") {
-			return exit.With(exit.Usage, "put the expression in quotes: --cron '"+text+" * * * *'",
-				errors.New("--cron has only "+strconv.Quote(text)+": the shell has taken the rest of the expression for arguments"))
+			return exit.With(exit.Usage, "quote the expression: --cron '"+text+" * * * *'",
+				errors.New("--cron received only "+strconv.Quote(text)+": the shell split the rest of the expression into arguments"))
 		}
 		return arguments(check)(cmd, args)
 	}
@@ -65,7 +65,7 @@ func cronNote(expr string) string {
 		if (u.size-1)/step >= len(at) {
 			at = append(at, "...")
 		}
-		return fmt.Sprintf("*/%d of the %s begins anew each %s (%s); --every %d%s keeps the distance", step, u.name, u.of, strings.Join(at, ", "), step, u.unit)
+		return fmt.Sprintf("*/%d of the %s restarts each %s (%s); use --every %d%s for a constant interval", step, u.name, u.of, strings.Join(at, ", "), step, u.unit)
 	}
 	return ""
 }
@@ -75,13 +75,13 @@ func cronHint(expr string) string {
 	lower := strings.ToLower(strings.TrimSpace(expr))
 	five, seconds := fieldsOf(lower)
 	if every, ok := strings.CutPrefix(lower, "@every "); ok {
-		return "write --every " + strings.TrimSpace(every)
+		return "use --every " + strings.TrimSpace(every)
 	}
 	if strings.HasPrefix(lower, "@") || strings.Contains(lower, "tz=") {
 		return ""
 	}
 	if len(five) == 7 {
-		return "leave out the year, which is the last of seven: --cron '" + strings.Join(strings.Fields(expr)[:6], " ") + "'; --start and --end bound the years"
+		return "omit the seventh field (the year): --cron '" + strings.Join(strings.Fields(expr)[:6], " ") + "'; limit the years with --start and --end"
 	}
 	if len(five) != 5 {
 		return ""
@@ -96,9 +96,9 @@ func cronHint(expr string) string {
 			if step == 60 {
 				hours = "*"
 			}
-			return fmt.Sprintf("every %d hours is --cron '%s'", step/60, strings.Join(append([]string{"0", hours}, five[2:]...), " "))
+			return fmt.Sprintf("for every %d hours, use --cron '%s'", step/60, strings.Join(append([]string{"0", hours}, five[2:]...), " "))
 		}
-		return fmt.Sprintf("a step is within one %s; an interval is --every %d%s", u.of, step, u.unit)
+		return fmt.Sprintf("a cron step restarts each %s; for a constant interval, use --every %d%s", u.of, step, u.unit)
 	}
 	day, weekday := five[2], five[4]
 	month := func(name string) bool {
@@ -106,12 +106,13 @@ func cronHint(expr string) string {
 	}
 	switch {
 	case strings.HasPrefix(day, "l"):
-		return fmt.Sprintf("for the last day of the month, tick on each that may be it, --cron '%s %s 28-31 %s *', and let the task go on if the next day is a 1st; the end of that day is --cron '0 0 1 * *'",
+		return fmt.Sprintf("for the last day of the month, use --cron '%s %s 28-31 %s *' and have the task check "+
+			"that tomorrow is the 1st; for the end of that day, use --cron '0 0 1 * *'",
 			five[0], five[1], five[3])
 	case strings.ContainsAny(weekday, "#l") && !month(weekday), strings.HasSuffix(day, "w"):
-		return fmt.Sprintf("tick on all such days, as --cron '%s %s * %s %s', and let the task look at the date", five[0], five[1], five[3], strings.TrimRight(strings.Split(weekday, "#")[0], "l"))
+		return fmt.Sprintf("run on all such days with --cron '%s %s * %s %s', and have the task check the date", five[0], five[1], five[3], strings.TrimRight(strings.Split(weekday, "#")[0], "l"))
 	case seconds:
-		return "of six fields the first is the second; a year has none: --cron '" + strings.Join(strings.Fields(expr)[:5], " ") + "'"
+		return "with six fields, the first is the second; there is no year field: --cron '" + strings.Join(strings.Fields(expr)[:5], " ") + "'"
 	}
 	return ""
 }

@@ -18,7 +18,7 @@ import (
 )
 
 func (a *app) dead() *cobra.Command {
-	return group("dead", "See dead jobs, and run them again", a.deadList(), a.deadGroups(), a.deadRetry(), a.deadDiscard(), a.deadRedrives(), a.deadStop())
+	return group("dead", "Inspect, retry and discard jobs in the dead-letter queue", a.deadList(), a.deadGroups(), a.deadRetry(), a.deadDiscard(), a.deadRedrives(), a.deadStop())
 }
 
 // deadFlags are the flags that select dead jobs.
@@ -29,12 +29,12 @@ type deadFlags struct {
 
 func (f *deadFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
-	typed.NameVar(cmd.Flags(), &f.workflow, "workflow", "", "only jobs of this workflow, or task")
-	typed.NameVar(cmd.Flags(), &f.queue, "queue", "", "only jobs that died in this queue")
+	typed.NameVar(cmd.Flags(), &f.workflow, "workflow", "", "only jobs of this workflow or task")
+	typed.NameVar(cmd.Flags(), &f.queue, "queue", "", "only jobs that failed in this queue")
 	typed.NameVar(cmd.Flags(), &f.errorType, "error-type", "", "only jobs with an error of this type")
-	typed.NameVar(cmd.Flags(), &f.fingerprint, "fingerprint", "", "only jobs of this group of errors (dead groups)")
-	typed.NameVar(cmd.Flags(), &f.since, "since", "", "only jobs that died since then: 2026-01-02T15:04:05Z, 2026-01-02, or so long ago (24h, 7d)")
-	typed.NameVar(cmd.Flags(), &f.until, "until", "", "only jobs that died before then")
+	typed.NameVar(cmd.Flags(), &f.fingerprint, "fingerprint", "", "only jobs in this error group (see fanfold dead groups)")
+	typed.NameVar(cmd.Flags(), &f.since, "since", "", "only jobs that failed since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	typed.NameVar(cmd.Flags(), &f.until, "until", "", "only jobs that failed before this time (same formats as --since)")
 }
 
 func (f *deadFlags) empty() bool {
@@ -60,7 +60,7 @@ func deadTime(flag, text string) (int64, error) {
 	}
 	t, err := typed.Moment(text, time.Now(), time.Local)
 	if err != nil {
-		return 0, exit.Usagef("%s %q is neither a time (2026-01-02T15:04:05Z, 2026-01-02) nor a span ago (24h, 7d)", flag, text)
+		return 0, exit.Usagef("invalid %s %q: expected a time (2026-01-02T15:04:05Z, 2026-01-02) or a duration (24h, 7d)", flag, text)
 	}
 	return t.UnixMilli(), nil
 }
@@ -69,7 +69,7 @@ func (a *app) deadList() *cobra.Command {
 	var f deadFlags
 	var request apiv1.ListDeadRequest
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the dead jobs, the newest first", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List jobs in the dead-letter queue, newest first", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			client, err := a.client()
 			if err != nil {
@@ -84,7 +84,7 @@ func (a *app) deadList() *cobra.Command {
 				return err
 			}
 			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("JOB", "DIED", "WORKFLOW", "STEP", "QUEUE", "GROUP", "ERROR")
@@ -95,8 +95,8 @@ func (a *app) deadList() *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "leave it out for 100", "how many jobs")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "go on after an earlier list")
+	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of jobs to list")
+	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
 
@@ -107,7 +107,7 @@ func ago(ms int64) string {
 func (a *app) deadGroups() *cobra.Command {
 	var f deadFlags
 	cmd := &cobra.Command{
-		Use: "groups", Short: "Group the dead jobs by their errors, the largest group first", Args: arguments(cobra.NoArgs),
+		Use: "groups", Short: "Group dead jobs by error, largest group first", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -122,7 +122,8 @@ func (a *app) deadGroups() *cobra.Command {
 				return err
 			}
 			if answer.GetPartial() {
-				fmt.Fprintln(a.err, "there are more than the newest 100,000 dead jobs, or the largest 1,000 groups: narrow down by --since or --workflow")
+				fmt.Fprintln(a.err, "results cover only the newest 100,000 dead jobs and the largest 1,000 groups: filter "+
+					"with --since or --workflow")
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("GROUP", "JOBS", "FIRST", "LAST", "WORKFLOWS", "NEWEST", "ERROR")
@@ -142,9 +143,12 @@ func (a *app) deadRetry() *cobra.Command {
 	var all bool
 	var rate, reason string
 	cmd := &cobra.Command{
-		Use: "retry [ID] [--all | FILTER] [--rate N/s]", Short: "Run dead jobs again: one, or those that a filter selects, at a rate",
-		Long: `Runs dead jobs again from where they stopped. With an ID that job, at once. Otherwise the jobs that the flags select (or
---all), the oldest first, at a rate; it prints the id of the redrive, which goes on in the cluster by itself (dead redrives, dead stop).`,
+		Use: "retry [ID] [--all | FILTER] [--rate N/s]", Short: "Retry (redrive) one dead job, or all that match a filter",
+		Long: "Retries dead jobs from the steps that failed. With an ID, that job is retried immediately.\n" +
+			"With a filter or --all, the cluster starts a redrive, which retries the matching jobs in the\n" +
+			"background, oldest first, at --rate. The command prints the redrive's ID; see `fanfold dead " +
+			"redrives`\n" +
+			"and `fanfold dead stop`.",
 		Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
@@ -169,17 +173,17 @@ func (a *app) deadRetry() *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "all dead jobs of the namespace")
-	cmd.Flags().BoolVar(&f.wait, "wait", false, "of several jobs: wait until the cluster has been through them")
-	cmd.Flags().StringVar(&rate, "rate", "100/s", "at most so many jobs in a second, minute or hour: 100/s, 10/m")
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for people")
+	cmd.Flags().BoolVar(&all, "all", false, "select all dead jobs in the namespace")
+	cmd.Flags().BoolVar(&f.wait, "wait", false, "with a filter or --all, wait until every matching job has been processed")
+	cmd.Flags().StringVar(&rate, "rate", "100/s", "maximum rate, in jobs per second, minute or hour: 100/s, 10/m, 5/h")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the redrive")
 	return cmd
 }
 
 // onlyID refuses an ID with a selection: it would be unclear whether one job is meant or all of them.
 func onlyID(cmd *cobra.Command, f deadFlags, all bool) error {
 	if all || !f.empty() || cmd.Flags().Changed("rate") {
-		return exit.Usagef("%s takes an ID, or flags that select jobs, or --all, and --rate only with the latter", cmd.CommandPath())
+		return exit.Usagef("%s takes either an ID, filter flags or --all; --rate cannot be used with an ID", cmd.CommandPath())
 	}
 	return nil
 }
@@ -187,7 +191,7 @@ func onlyID(cmd *cobra.Command, f deadFlags, all bool) error {
 // redrive starts a redrive of what the flags select.
 func (a *app) redrive(cmd *cobra.Command, client *remote.Client, f deadFlags, all bool, rate string, q *apiv1.StartRedriveRequest) (err error) {
 	if all != f.empty() {
-		return exit.Usagef("%s takes an ID, or flags that select jobs, or --all", cmd.CommandPath())
+		return exit.Usagef("%s takes either an ID, filter flags or --all", cmd.CommandPath())
 	}
 	q.Id, q.Namespace = ulid.Make().String(), f.namespace
 	if q.Filter, err = f.filter(); err != nil {
@@ -216,7 +220,7 @@ func redriveRate(text string) (jobs uint32, periodMS int64, err error) {
 	count, err := strconv.ParseUint(n, 10, 32)
 	period, ok := map[string]int64{"s": 1000, "m": 60_000, "h": 3_600_000}[unit]
 	if err != nil || !ok || count == 0 || count > 1000 {
-		return 0, 0, exit.Usagef("--rate %q: write 1 to 1000 jobs in a second, minute or hour, as in 100/s, 10/m, 5/h", text)
+		return 0, 0, exit.Usagef("invalid --rate %q: expected 1 to 1000 jobs per second, minute or hour, such as 100/s, 10/m or 5/h", text)
 	}
 	return uint32(count), period, nil
 }
@@ -226,7 +230,7 @@ func (a *app) deadDiscard() *cobra.Command {
 	var all bool
 	var rate, reason string
 	cmd := &cobra.Command{
-		Use: "discard [ID] [--all | FILTER] --reason TEXT", Short: "Remove dead jobs for good: one, or those that a filter selects",
+		Use: "discard [ID] [--all | FILTER] --reason TEXT", Short: "Permanently delete one dead job, or all that match a filter",
 		Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := required(cmd, "reason"); err != nil {
@@ -254,17 +258,17 @@ func (a *app) deadDiscard() *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().BoolVar(&all, "all", false, "all dead jobs of the namespace")
-	cmd.Flags().BoolVar(&f.wait, "wait", false, "of several jobs: wait until the cluster has been through them")
-	cmd.Flags().StringVar(&rate, "rate", "1000/s", "at most so many jobs in a second, minute or hour: 100/s, 10/m")
-	cmd.Flags().StringVar(&reason, "reason", "", "why: it removes jobs that were never done")
+	cmd.Flags().BoolVar(&all, "all", false, "select all dead jobs in the namespace")
+	cmd.Flags().BoolVar(&f.wait, "wait", false, "with a filter or --all, wait until every matching job has been processed")
+	cmd.Flags().StringVar(&rate, "rate", "1000/s", "maximum rate, in jobs per second, minute or hour: 100/s, 10/m, 5/h")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason for discarding the jobs (required)")
 	return cmd
 }
 
 func (a *app) deadRedrives() *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "redrives", Short: "List the redrives: those that run, and the last hundred that have ended", Args: arguments(cobra.NoArgs),
+		Use: "redrives", Short: "List running redrives and the last 100 finished ones", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -275,7 +279,7 @@ func (a *app) deadRedrives() *cobra.Command {
 				return err
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
-				rows.Add("REDRIVE", "STATE", "DOES", "DONE", "REFUSED", "STARTED", "REASON", "LAST REFUSAL")
+				rows.Add("REDRIVE", "STATE", "ACTION", "DONE", "REJECTED", "STARTED", "REASON", "LAST REJECTION")
 				for _, r := range answer.GetRedrives() {
 					does := "retry"
 					if r.GetDiscard() {
@@ -291,14 +295,14 @@ func (a *app) deadRedrives() *cobra.Command {
 }
 
 func (a *app) deadStop() *cobra.Command {
-	return a.onID("stop REDRIVE", "Stop a redrive where it is", cobra.NoFileCompletions, func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	return a.onID("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions, func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive, &apiv1.StopRedriveRequest{Id: id, Namespace: f.namespace})
 		if err != nil {
 			return err
 		}
 		return a.printer().Message(answer, func(rows *output.Rows) {
 			if answer.GetEnded() {
-				rows.Add("it had ended before; see `fanfold dead redrives`")
+				rows.Add("the redrive had already finished; see `fanfold dead redrives`")
 			} else {
 				rows.Add("stopped")
 			}

@@ -13,16 +13,16 @@ import (
 )
 
 func (a *app) debug() *cobra.Command {
-	return group("debug", "Look into a cluster, and into the data of a stopped node, and mend it", a.debugReplay(), a.debugSkip(), a.debugBundle())
+	return group("debug", "Collect diagnostics, and inspect or repair a stopped node", a.debugReplay(), a.debugSkip(), a.debugBundle())
 }
 
 func (a *app) debugReplay() *cobra.Command {
 	var data string
 	cmd := &cobra.Command{
-		Use: "replay --data DIR", Short: "Replay a stopped node's log into an empty state and print its hashes",
-		Long: `Applies the whole log of a stopped node to an empty state in memory, and prints the state hash at each
-marker that ` + "`fanfold cluster hash`" + ` wrote. They must be those that the nodes had. It needs the log from its first entry:
-start the node with a --trailing-logs larger than the log.`,
+		Use: "replay --data DIR", Short: "Replay a stopped node's log and print its state hashes",
+		Long: "Applies the whole log of a stopped node to an empty in-memory state, and prints the state hash at\n" +
+			"each marker written by `fanfold cluster hash`. The hashes must match those that the nodes reported.\n" +
+			"Replay needs the log from its first entry, so run the node with --trailing-logs larger than the log.",
 		Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := required(cmd, "data"); err != nil {
@@ -52,7 +52,7 @@ start the node with a --trailing-logs larger than the log.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&data, "data", "", "data directory of the node (required)")
+	cmd.Flags().StringVar(&data, "data", "", "the node's data directory (required)")
 	return cmd
 }
 
@@ -67,6 +67,6 @@ func replay(ctx context.Context, data string, index uint64) (string, error) {
 			return h.Hash, nil
 		}
 	}
-	return "", exit.With(exit.Corruption, "", fmt.Errorf("the log, from %d to %d, has no hash marker at index %d",
+	return "", exit.With(exit.Corruption, "", fmt.Errorf("the log (entries %d to %d) has no hash marker at index %d",
 		replayed.First, replayed.Last, index))
 }

@@ -33,9 +33,10 @@ func (a *app) debugBundle() *cobra.Command {
 	var logs []string
 	var data string
 	cmd := &cobra.Command{
-		Use: "bundle [FILE]", Short: "Gather what helps to find out what ails a cluster, without secrets", Args: arguments(cobra.MaximumNArgs(1)),
-		Long: `Writes an archive (tar, gzip) with what each node says of itself and of the others, its metrics, what waits in the queues, the limits, the workers, and what fanfold doctor
-finds. Inputs, results, headers, logs of tasks, keys and certificates are not in it; names of queues and tasks are. --log adds the end of a node's log.`,
+		Use: "bundle [FILE]", Short: "Collect a support bundle, without secrets", Args: arguments(cobra.MaximumNArgs(1)),
+		Long: "Writes a .tar.gz archive with each node's status and metrics, the queues, limits and workers, and\n" +
+			"the output of `fanfold doctor`. It contains queue and task names, but no inputs, results, headers,\n" +
+			"task logs, keys or certificates. --log adds the tail of a node's log file.",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			client, err := a.client()
 			if err != nil {
@@ -56,11 +57,11 @@ finds. Inputs, results, headers, logs of tasks, keys and certificates are not in
 				b.log(fmt.Sprintf("logs/%d-%s", i+1, filepath.Base(path)), path)
 			}
 			err = errors.Join(b.end(), f.Close())
-			return a.done(err, "%s: look through it before you send it to anybody", name)
+			return a.done(err, "wrote %s: review its contents before you share it", name)
 		},
 	}
-	cmd.Flags().StringSliceVar(&logs, "log", nil, "files with logs of nodes")
-	cmd.Flags().StringVar(&data, "data", "", "data directory of a node on this machine, for its disk's speed")
+	cmd.Flags().StringSliceVar(&logs, "log", nil, "node log files to include")
+	cmd.Flags().StringVar(&data, "data", "", "data directory of a node on this machine, to measure its disk")
 	return cmd
 }
 

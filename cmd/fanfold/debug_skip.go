@@ -14,12 +14,13 @@ import (
 func (a *app) debugSkip() *cobra.Command {
 	var data, timer string
 	cmd := &cobra.Command{
-		Use: "skip --data DIR ENTRY", Short: "Make a stopped node go on without an entry of its log that ends it",
-		Long: `An entry that panics or never ends does so on every node, and again after each start. The node's last words have
-the number of the entry, and this command as it is to be run. Stop all nodes, run it on each of them, and start them then: a node that
-applied the entry would differ from the others. One that does not have the entry yet needs nothing; the others send it as they have it.
+		Use: "skip --data DIR ENTRY", Short: "Make a stopped node skip a log entry that crashes it",
+		Long: `A log entry that panics or hangs does so on every node and after every restart. The node's last
+log message contains the entry's index and the exact command to run. Stop all nodes, run the command
+on each, and only then restart them: a node that applied the entry would diverge from the others.
+A node that has not received the entry needs no change, because it gets the amended entry.
 
-The commands of the entry are left out; --timer leaves out what one timer does instead. Nothing else is lost.`,
+The entry's commands are skipped; with --timer, one timer is skipped instead. Nothing else is lost.`,
 		Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := required(cmd, "data"); err != nil {
@@ -27,7 +28,7 @@ The commands of the entry are left out; --timer leaves out what one timer does i
 			}
 			entry, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil || entry == 0 {
-				return exit.With(exit.Usage, "", fmt.Errorf("%q is no number of an entry", args[0]))
+				return exit.With(exit.Usage, "", fmt.Errorf("invalid log index %q", args[0]))
 			}
 			err = cluster.SkipEntry(data, entry, timer)
 			switch {
@@ -38,11 +39,11 @@ The commands of the entry are left out; --timer leaves out what one timer does i
 			case err != nil:
 				return err
 			}
-			fmt.Fprintf(a.err, "the node goes on without entry %d; run this on every node that has it before you start one\n", entry)
+			fmt.Fprintf(a.err, "the node will skip entry %d; run this command on every node that has the entry before you restart any of them\n", entry)
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&data, "data", "", "data directory of the node (required)")
-	cmd.Flags().StringVar(&timer, "timer", "", "leave out what this timer does, as the node's last words name it")
+	cmd.Flags().StringVar(&data, "data", "", "the node's data directory (required)")
+	cmd.Flags().StringVar(&timer, "timer", "", "skip only this timer, as named in the node's last log message")
 	return cmd
 }

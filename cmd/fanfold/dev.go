@@ -36,22 +36,24 @@ func (a *app) dev() *cobra.Command {
 	var f devFlags
 	cmd := &cobra.Command{
 		Use:   "dev [--nodes 1|3] [--api ADDR] [--raft ADDR] [--demo [PATH]]",
-		Short: "Run a cluster on this machine, for development or as a demo",
-		Long: `Without --demo: runs a cluster and prints its addresses and a first command, until Ctrl-C. One node runs in this
-process; three are processes of their own. The data is in a temporary folder and removed at the end, unless --data or
---keep says otherwise. --api and --raft say where the first node listens; --address and FANFOLD_ADDR are for those who call.
+		Short: "Run a local development cluster, or the demo",
+		Long: `Runs a local cluster until Ctrl-C, and prints its addresses. A single node runs in this process;
+three or five run as separate processes. Data goes to a temporary directory that is removed on
+exit, unless you pass --data or --keep. --api and --raft set the first node's listen addresses;
+--address and FANFOLD_ADDR affect only clients.
 
-With --demo: counts and indexes the words of all text files under PATH (default: the source tree of Go) on the cluster,
-kills a process on the way, compares the answer with other programs', and exits with 1 on any difference.`,
+With --demo, runs a word count and an inverted index over the text files under PATH (default:
+the Go source tree), kills a process partway through, and compares the results with those of
+independent programs. Any difference exits with 1.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && !f.demo {
-				return exit.Usagef("dev takes a path only with --demo")
+				return exit.Usagef("a path argument requires --demo")
 			}
 			return arguments(cobra.MaximumNArgs(1))(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.nodes != 1 && f.nodes != 3 && f.nodes != 5 {
-				return exit.Usagef("--nodes %d: use 1, 3 or 5", f.nodes)
+				return exit.Usagef("invalid --nodes %d: use 1, 3 or 5", f.nodes)
 			}
 			if err := f.checkAddresses(); err != nil {
 				return err
@@ -75,19 +77,19 @@ kills a process on the way, compares the answer with other programs', and exits 
 		},
 	}
 	flags := cmd.Flags()
-	flags.IntVar(&f.nodes, "nodes", 1, "how many nodes: 1, 3 or 5")
-	flags.StringVar(&f.api, "api", "", "where the first node serves the API (default: "+cluster.DefaultAPIAddress+", or any port if that is taken)")
-	flags.StringVar(&f.raft, "raft", "", "where the first node talks to others (default: any free port)")
-	flags.StringVar(&f.data, "data", "", "where to keep the data (default: a temporary folder)")
+	flags.IntVar(&f.nodes, "nodes", 1, "number of nodes: 1, 3 or 5")
+	flags.StringVar(&f.api, "api", "", "API listen address of the first node (default: "+cluster.DefaultAPIAddress+", or a free port if that is in use)")
+	flags.StringVar(&f.raft, "raft", "", "Raft listen address of the first node (default: a free port)")
+	flags.StringVar(&f.data, "data", "", "data directory (default: a temporary directory)")
 	flags.BoolVar(&f.open, "open", false, "open the dashboard in a browser")
-	flags.BoolVar(&f.keep, "keep", false, "keep the temporary folder")
-	flags.StringVar(&f.log, "log", "warn", "log level of the node in this process (one node, no demo)")
-	flags.BoolVar(&f.demo, "demo", false, "run the demo on the folder PATH, then stop")
-	flags.IntVar(&f.workers, "workers", 3, "demo: how many worker processes")
-	flags.StringVar(&f.kill, "kill", "leader", "demo: what to kill: leader, follower, worker, freeze (a worker past its lease), random or none")
-	flags.IntVar(&f.rounds, "rounds", 1, "demo: how often to run the jobs")
-	typed.CountVar(flags, &f.seed, "seed", 0, "leave it out to have one drawn", "demo: seed of the random choices (default: drawn, and printed on failure)")
-	typed.LastingVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "a worker that is silent for no time has lost its tasks", "demo: how long a silent worker keeps its tasks")
+	flags.BoolVar(&f.keep, "keep", false, "keep the temporary data directory on exit")
+	flags.StringVar(&f.log, "log", "warn", "log level of the in-process node (single node, without --demo)")
+	flags.BoolVar(&f.demo, "demo", false, "run the demo on the directory PATH, then exit")
+	flags.IntVar(&f.workers, "workers", 3, "demo: number of worker processes")
+	flags.StringVar(&f.kill, "kill", "leader", "demo: process to kill: leader, follower, worker, freeze (suspend a worker past its lease), random or none")
+	flags.IntVar(&f.rounds, "rounds", 1, "demo: number of times to run the jobs")
+	typed.CountVar(flags, &f.seed, "seed", 0, "omit the flag for a random seed", "demo: random seed (default: random, printed on failure)")
+	typed.LastingVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "omit the flag for the default of 2s", "demo: how long a worker's leases last without a heartbeat")
 	cmd.AddCommand(a.devWorker())
 	return cmd
 }
@@ -121,10 +123,10 @@ func (f devFlags) checkAddresses() error {
 			continue
 		}
 		if f.demo {
-			return exit.Usagef("%s goes without --demo, which uses any free ports", flag)
+			return exit.Usagef("%s cannot be used with --demo, which picks free ports", flag)
 		}
 		if _, port, err := net.SplitHostPort(address); err != nil || port == "" || port == "0" {
-			return exit.Usagef("%s %q: write host:port, as 127.0.0.1:7400", flag, address)
+			return exit.Usagef("invalid %s %q: expected host:port, such as 127.0.0.1:7400", flag, address)
 		}
 	}
 	return nil
@@ -136,8 +138,8 @@ var loopback = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustPa
 // devEmbedded runs one node in this process.
 func (a *app) devEmbedded(ctx context.Context, f devFlags, dir string) error {
 	if procs.Several(dir) {
-		return exit.With(exit.Conflict, "start it with --nodes 3 or 5, as it was, or name another folder by --data",
-			fmt.Errorf("%s has the data of a cluster of several nodes", dir))
+		return exit.With(exit.Conflict, "start it with its original --nodes 3 or 5, or choose another --data directory",
+			fmt.Errorf("%s contains the data of a multi-node cluster", dir))
 	}
 	ports, err := child.Ports(2)
 	if err != nil {
@@ -153,7 +155,7 @@ func (a *app) devEmbedded(ctx context.Context, f devFlags, dir string) error {
 	}
 	config := cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger, Version: buildVersion(), WebhookAllow: loopback}
 	return runNode(ctx, config, func() {
-		fmt.Fprintf(a.out, "One node runs in this process.\n  API   %s\n  data  %s\n", api, dir)
+		fmt.Fprintf(a.out, "One node is running in this process.\n  API   %s\n  data  %s\n", api, dir)
 		a.firstCommand([]string{api}, f.open)
 	})
 }
@@ -177,7 +179,7 @@ func (a *app) devCluster(ctx context.Context, f devFlags, dir string) error {
 	if err := c.StartAll(ready); err != nil {
 		return errors.Join(err, stop())
 	}
-	fmt.Fprintf(a.out, "%d nodes run, each a process of its own; their data and logs are in %s\n", f.nodes, dir)
+	fmt.Fprintf(a.out, "%d nodes are running as separate processes; their data and logs are in %s\n", f.nodes, dir)
 	for _, node := range c.Nodes {
 		fmt.Fprintf(a.out, "  %s  pid %-7d API %s  Raft %s\n", node.ID, node.Process.PID(), node.API, node.Raft)
 	}
@@ -194,7 +196,7 @@ func (a *app) devCluster(ctx context.Context, f devFlags, dir string) error {
 		for _, node := range c.Nodes { // killing one is what people do with this: say so and go on
 			if !node.Process.Running() && !seen[node.ID] {
 				seen[node.ID] = true
-				fmt.Fprintf(a.err, "node %s has ended; start it again by: %s\n", node.ID, strings.Join(c.Command(node), " "))
+				fmt.Fprintf(a.err, "node %s exited; restart it with: %s\n", node.ID, strings.Join(c.Command(node), " "))
 			}
 		}
 	}
@@ -208,11 +210,12 @@ func (a *app) firstCommand(addresses []string, open bool) {
 		prefix = "FANFOLD_ADDR=" + strings.Join(addresses, ",") + " "
 	}
 	page := "http://" + addresses[0] + "/"
-	fmt.Fprintf(a.out, "See it in a browser: %s\n", page)
+	fmt.Fprintf(a.out, "Dashboard: %s\n", page)
 	if open {
 		a.openBrowser(page)
 	}
-	fmt.Fprintf(a.out, "Try in another terminal:\n  %s%s cluster status\n  %sgo run ./docs/examples/order\nCtrl-C stops.\n",
+	fmt.Fprintf(a.out, "Try in another terminal:\n  %s%s cluster status\n  %sgo run ./docs/examples/order\n"+
+		"Press Ctrl-C to stop.\n",
 		prefix, commandName(), prefix)
 }
 

@@ -21,13 +21,13 @@ func (a *app) devDemo(ctx context.Context, f devFlags, dir string, args []string
 		return exit.With(exit.Usage, "", err)
 	}
 	if f.rounds < 1 || f.workers < 1 {
-		return exit.Usagef("--rounds and --workers are at least 1")
+		return exit.Usagef("--rounds and --workers must be at least 1")
 	}
 	if victim == demo.Follower && f.nodes == 1 {
-		return exit.Usagef("--kill follower needs --nodes 3")
+		return exit.Usagef("--kill follower requires --nodes 3")
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
-		return exit.With(exit.Conflict, "name another folder by --data", fmt.Errorf("the demo needs an empty folder and %s has files in it", dir))
+		return exit.With(exit.Conflict, "choose another --data directory", fmt.Errorf("the demo needs an empty directory, but %s is not empty", dir))
 	}
 	path, err := demoPath(ctx, args)
 	if err != nil {
@@ -55,8 +55,8 @@ func demoPath(ctx context.Context, args []string) (string, error) {
 	}
 	path := filepath.Join(root, "src")
 	if _, err := os.Stat(path); root == "" || err != nil {
-		return "", exit.With(exit.Usage, "name a folder of text: fanfold dev --nodes 3 --demo PATH",
-			fmt.Errorf("the source tree of Go, which the demo reads by default, is not on this machine"))
+		return "", exit.With(exit.Usage, "give a directory of text files: fanfold dev --nodes 3 --demo PATH",
+			fmt.Errorf("the Go source tree, the demo's default input, was not found on this machine"))
 	}
 	return path, nil
 }

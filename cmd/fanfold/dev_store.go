@@ -26,7 +26,7 @@ func (a *app) forgetCluster(dir string) {
 			continue
 		}
 		if err := data.Forget(ctx, identity.Cluster); err != nil {
-			fmt.Fprintf(a.err, "files of this cluster's jobs may stay in the store: %v\n", err)
+			fmt.Fprintf(a.err, "could not remove this cluster's job files from the data store: %v\n", err)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (a *app) devWorker() *cobra.Command {
 	var ttl, pause time.Duration
 	var withParent bool
 	cmd := &cobra.Command{
-		Use: "worker", Short: "Run a worker of the demo's tasks", Args: arguments(cobra.NoArgs),
+		Use: "worker", Short: "Run a worker for the demo's tasks", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
 			if withParent {
@@ -56,12 +56,12 @@ func (a *app) devWorker() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&name, "name", "", "name of the worker (default: host and process id)")
-	typed.CountVar(flags, &slots, "slots", 2, "a worker without a slot does nothing", "how many tasks at once")
-	typed.LastingVar(flags, &ttl, "lease-ttl", 15*time.Second, "a worker that is silent for no time has lost its tasks", "how long the tasks are kept while the worker is silent")
-	typed.SpanVar(flags, &pause, "pause", 0, "how long to wait after each split of a map")
-	flags.StringVar(&level, "log", "info", "log level: debug, info, warn, error")
-	flags.BoolVar(&withParent, child.ParentFlag, false, "stop when standard input ends")
+	flags.StringVar(&name, "name", "", "worker name (default: host name and process ID)")
+	typed.CountVar(flags, &slots, "slots", 2, "omit the flag for the default", "number of tasks to run concurrently")
+	typed.LastingVar(flags, &ttl, "lease-ttl", 15*time.Second, "omit the flag for the default of 15s", "how long the worker's leases last without a heartbeat")
+	typed.SpanVar(flags, &pause, "pause", 0, "delay after each split of a map")
+	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
+	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
 	_ = flags.MarkHidden(child.ParentFlag)
 	return cmd
 }

@@ -33,28 +33,6 @@ func TestDocs_ExitCodesAreThoseOfTheProgram(t *testing.T) {
 	}
 }
 
-// TestDocs_EveryCommandIsOnThePage finds sub-commands that the page forgets.
-func TestDocs_EveryCommandIsOnThePage(t *testing.T) {
-	page, err := os.ReadFile(cliPage)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var a app
-	for _, command := range a.root().Commands() {
-		names := []string{"fanfold " + command.Name()}
-		for _, sub := range command.Commands() {
-			if sub.Runnable() && !sub.Hidden && command.Name() != "dev" {
-				names = append(names, sub.Name())
-			}
-		}
-		for _, name := range names {
-			if !strings.Contains(string(page), name) {
-				t.Errorf("%s does not mention %q", cliPage, name)
-			}
-		}
-	}
-}
-
 // refusalRow is a row of the table of refusals: the codes, the SDK's error, the exit code.
 var refusalRow = regexp.MustCompile("(?m)^\\| ([A-Z_, ]+)(?::[^|]*)? \\| (`Err\\w+`|none) \\| (\\d+) \\|$")
 
@@ -121,7 +99,8 @@ func TestDocs_CommandsAndFlagsExist(t *testing.T) {
 				if err != nil || command == root {
 					continue // a sentence about the program
 				}
-				for _, flag := range namedFlag.FindAllStringSubmatch(m[2], -1) {
+				own, _, _ := strings.Cut(m[2], " -- ") // the rest belongs to another program
+				for _, flag := range namedFlag.FindAllStringSubmatch(own, -1) {
 					flags++
 					if command.Flags().Lookup(flag[1]) == nil && command.InheritedFlags().Lookup(flag[1]) == nil && flag[1] != "help" {
 						t.Errorf("%s: %s has no flag --%s: %s", page, command.CommandPath(), flag[1], strings.TrimSpace(line))

@@ -47,31 +47,32 @@ const (
 func (a *app) doctor() *cobra.Command {
 	var data string
 	cmd := &cobra.Command{
-		Use: "doctor [--data DIR]", Short: "Look for what ails the cluster and this machine", Args: arguments(cobra.NoArgs),
-		Long: `Looks at the nodes from here: names, ports, certificates, clocks, versions, who lags. And at this machine: how long a write to the disk takes, how much room there is, and its
-limits; --data names the disk. Nothing is changed. It ends with 1 when something is bad.`,
+		Use: "doctor [--data DIR]", Short: "Diagnose problems with the cluster and this machine", Args: arguments(cobra.NoArgs),
+		Long: `Checks the cluster from this machine: name resolution, ports, certificates, clock skew, versions
+and replication lag. Also checks this machine's fsync latency, free disk space and open file limit;
+--data selects the disk. Changes nothing. Exits with 1 if a check fails.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all := append(a.examineCluster(cmd.Context()), examineMachine(data)...)
 			err := a.printer().Value(all, func(rows *output.Rows) {
-				rows.Add("", "ABOUT", "FOUND", "NEXT")
+				rows.Add("", "CHECK", "RESULT", "NEXT")
 				for _, f := range all {
 					rows.Add(f.Result, f.About, f.Says, output.Dash(f.Next))
 				}
 			})
 			if ailing := slices.ContainsFunc(all, func(f finding) bool { return f.Result == bad }); err == nil && ailing {
-				return exit.With(exit.Failure, "", errors.New("something is bad: see above"))
+				return exit.With(exit.Failure, "", errors.New("one or more checks failed"))
 			}
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&data, "data", "", "data directory of a node on this machine (default: the folder for temporary files)")
+	cmd.Flags().StringVar(&data, "data", "", "data directory of a node on this machine (default: the temporary directory)")
 	return cmd
 }
 
 func (a *app) examineCluster(ctx context.Context) []finding {
 	client, err := a.client()
 	if err != nil {
-		return []finding{{"address", bad, err.Error(), "--address or FANFOLD_ADDR says where the nodes are"}}
+		return []finding{{"address", bad, err.Error(), "set the node addresses with --address or FANFOLD_ADDR"}}
 	}
 	var all []finding
 	if a.target.tls != "" {
@@ -82,7 +83,8 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 	for i, address := range a.withMembers(ctx, client, given) {
 		status, found := examineNode(ctx, client, address)
 		if i >= len(given) && found.Result == bad { // behind a proxy that is as it should be
-			found.Result, found.Next = doubtful, "callers are sent to this address when its node leads: see its --api-advertise, and the way from here to there"
+			found.Result, found.Next = doubtful, "clients are redirected to this address when the node is the leader: "+
+				"check its --api-advertise and the network route"
 		}
 		all = append(all, found)
 		all = append(all, examineStateChecks(status)...)
@@ -121,20 +123,20 @@ func (a *app) withMembers(ctx context.Context, client *remote.Client, given []st
 func examineFolder(dir string) finding {
 	folder, err := certs.Open(dir)
 	if err != nil {
-		return finding{"certificates", bad, err.Error(), "fanfold tls add makes them"}
+		return finding{"certificates", bad, err.Error(), "create certificates with fanfold tls add"}
 	}
 	own := folder.Current().Cert
 	if own == nil {
-		return finding{"certificates", doubtful, dir + " has a CA and no certificate: only nodes with --any-client answer", "fanfold tls add makes one"}
+		return finding{"certificates", doubtful, dir + " has a CA but no client certificate: only nodes started with --any-client will accept connections", "create one with fanfold tls add"}
 	}
 	return examineCertificate("certificates", own.Leaf)
 }
 
 func examineCertificate(about string, cert *x509.Certificate) finding {
-	f := finding{about, fine, fmt.Sprintf("%s, until %s", certs.Of(cert), cert.NotAfter.Format(time.DateOnly)), ""}
+	f := finding{about, fine, fmt.Sprintf("%s, valid until %s", certs.Of(cert), cert.NotAfter.Format(time.DateOnly)), ""}
 	left := time.Until(cert.NotAfter)
 	if left < expiresSoon {
-		f.Result, f.Next = doubtful, "fanfold tls renew makes new ones"
+		f.Result, f.Next = doubtful, "renew the certificates with fanfold tls renew"
 	}
 	if left < 0 {
 		f.Result = bad
@@ -172,42 +174,42 @@ func examineNode(ctx context.Context, client *remote.Client, address string) (*a
 	asked := time.Now()
 	answer, err := client.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
 	if err == nil {
-		return answer.Msg, finding{about, fine, fmt.Sprintf("%s answers in %v", answer.Msg.GetNodeId(), time.Since(asked).Round(100*time.Microsecond)), ""}
+		return answer.Msg, finding{about, fine, fmt.Sprintf("%s responded in %v", answer.Msg.GetNodeId(), time.Since(asked).Round(100*time.Microsecond)), ""}
 	}
 	if info := remote.Info(err); info != nil {
 		return nil, finding{about, bad, info.GetMessage(), ""}
 	}
 	var name *net.DNSError
-	next := "is the node running, and the port open between here and there?"
+	next := "check that the node is running and that its port is reachable from this machine"
 	if errors.As(err, &name) {
-		next = "the name is not known on this machine"
+		next = "the host name does not resolve on this machine"
 	}
 	return nil, finding{about, bad, err.Error(), next}
 }
 
 func examineStatus(s *apiv1.ClusterStatusResponse) (all []finding) {
 	if s.GetLeaderId() == "" {
-		all = append(all, finding{"leader", bad, "there is none", "more than half of the nodes have to run and reach each other: look at those below"})
+		all = append(all, finding{"leader", bad, "no leader", "a majority of the nodes must be running and connected: check the members below"})
 	} else {
-		all = append(all, finding{"leader", fine, fmt.Sprintf("%s, since term %d", s.GetLeaderId(), s.GetTerm()), ""})
+		all = append(all, finding{"leader", fine, fmt.Sprintf("%s, term %d", s.GetLeaderId(), s.GetTerm()), ""})
 	}
 	for _, n := range s.GetNodes() {
 		about := "member " + n.GetId()
 		switch {
 		case n.GetId() != s.GetNodeId() && !n.GetReachable():
-			all = append(all, finding{about, bad, "does not answer " + s.GetNodeId(), "start it, look at the ports between them (--api and --raft), or fanfold cluster remove " + n.GetId()})
+			all = append(all, finding{about, bad, "is unreachable from " + s.GetNodeId(), "start the node, check its --api and --raft ports, or run fanfold cluster remove " + n.GetId()})
 			continue
 		case n.GetBehind() > glance.BehindMax:
-			all = append(all, finding{about, doubtful, fmt.Sprintf("%d entries behind", n.GetBehind()), "it catches up, unless its disk is too slow: run this on its machine, with --data"})
+			all = append(all, finding{about, doubtful, fmt.Sprintf("%d log entries behind", n.GetBehind()), "it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})
 		}
 		if ahead := n.GetClockAheadMs(); ahead > clockTolerance || ahead < -clockTolerance {
-			all = append(all, finding{about, doubtful, "its clock is " + aheadOrBehind(ahead), "set it, and let NTP keep it"})
+			all = append(all, finding{about, doubtful, "its clock is " + aheadOrBehind(ahead), "synchronize the clock with NTP"})
 		}
 	}
 	if line := upgradeLine(s); line != "" {
 		all = append(all, finding{"versions", doubtful, line, "see docs/upgrade.md"})
 	} else {
-		all = append(all, finding{"versions", fine, fmt.Sprintf("the cluster is at version %d, as are its programs", max(1, s.GetClusterVersion())), ""})
+		all = append(all, finding{"versions", fine, fmt.Sprintf("the cluster and all its binaries are at version %d", max(1, s.GetClusterVersion())), ""})
 	}
 	return all
 }
@@ -216,16 +218,16 @@ func examineMachine(data string) []finding {
 	dir := cmp.Or(data, os.TempDir())
 	all := []finding{examineDisk(dir)}
 	if disk, err := vfs.Default.GetDiskUsage(dir); err == nil && disk.TotalBytes > 0 {
-		f := finding{"room in " + dir, fine, output.Bytes(int64(disk.AvailBytes)) + " of " + output.Bytes(int64(disk.TotalBytes)) + " are free", ""}
+		f := finding{"disk space in " + dir, fine, output.Bytes(int64(disk.AvailBytes)) + " of " + output.Bytes(int64(disk.TotalBytes)) + " free", ""}
 		if disk.AvailBytes*100/disk.TotalBytes < diskLittle {
-			f.Result, f.Next = doubtful, "make room: a node ends when it cannot write its log"
+			f.Result, f.Next = doubtful, "free up disk space: a node exits when it cannot write its log"
 		}
 		all = append(all, f)
 	}
 	if files, known := openFilesLimit(); known {
-		f := finding{"open files", fine, fmt.Sprintf("a process may have %d", files), ""}
+		f := finding{"open files", fine, fmt.Sprintf("limit is %d per process", files), ""}
 		if files < filesFew {
-			f.Result, f.Next = doubtful, fmt.Sprintf("give nodes %d or more: LimitNOFILE= of systemd, ulimit -n", filesFew)
+			f.Result, f.Next = doubtful, fmt.Sprintf("raise the limit to at least %d: LimitNOFILE= in systemd, or ulimit -n", filesFew)
 		}
 		all = append(all, f)
 	}
@@ -234,16 +236,16 @@ func examineMachine(data string) []finding {
 
 // examineDisk writes as the log does, and says how long the slowest of most writes took.
 func examineDisk(dir string) finding {
-	about := "writes to " + dir
+	about := "fsync in " + dir
 	took, err := syncTimes(dir)
 	if err != nil {
-		return finding{about, bad, err.Error(), "--data names the directory of a node"}
+		return finding{about, bad, err.Error(), "set --data to a node's data directory"}
 	}
 	slices.Sort(took)
 	half, most := took[len(took)/2], took[len(took)*95/100]
-	f := finding{about, fine, fmt.Sprintf("on the disk in %v, 95%% of them in %v", half.Round(10*time.Microsecond), most.Round(10*time.Microsecond)), ""}
+	f := finding{about, fine, fmt.Sprintf("median %v, p95 %v", half.Round(10*time.Microsecond), most.Round(10*time.Microsecond)), ""}
 	if most > syncSlow {
-		f.Result, f.Next = doubtful, "every change waits for such a write: a disk of its own, and a faster one, makes the cluster faster"
+		f.Result, f.Next = doubtful, "every write waits for an fsync: use a faster or dedicated disk"
 	}
 	return f
 }

@@ -22,7 +22,7 @@ func encodedNote(doc []byte) string {
 	}
 	what := "encoded"
 	if i > 0 {
-		what = "encoded in part"
+		what = "partly encoded"
 	}
-	return fmt.Sprintf("%s by %s, key %q: a program with that key reads it", what, e.Codec, e.Key)
+	return fmt.Sprintf("%s by %s, key %q: only a client with that key can decode it", what, e.Codec, e.Key)
 }

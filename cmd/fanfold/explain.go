@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
@@ -14,35 +15,30 @@ import (
 
 func (a *app) explain() *cobra.Command {
 	var step string
-	var shard uint64
-	cmd := a.onJob("explain ID", "Say why a job, or one of its tasks, is not done", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	var shard shardFlag
+	cmd := a.onJob("explain ID", "Explain why a job or task has not finished", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		request := &apiv1.ExplainTaskRequest{Id: id, Namespace: f.namespace, Step: step}
-		if cmd.Flags().Changed("shard") {
-			request.Shard = &shard
-		}
+		request.Shard = shard.shard
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ExplainTask, request)
 		if err != nil {
 			return err
 		}
 		return a.printer().Message(answer, func(rows *output.Rows) { explainTable(rows, answer) })
 	})
-	cmd.Flags().StringVar(&step, "step", "", "the step (default: the one that says most)")
-	cmd.Flags().Uint64Var(&shard, "shard", 0, "item of an Each")
+	cmd.Flags().StringVar(&step, "step", "", "step to explain (default: the most relevant step)")
+	shard.register(cmd, "task of --step to explain")
 	return cmd
 }
 
 func explainTable(rows *output.Rows, answer *apiv1.ExplainTaskResponse) {
-	name := answer.GetStep()
-	if answer.GetShard() > 0 {
-		name = fmt.Sprintf("%s[%d]", name, answer.GetShard())
-	}
+	name := glance.Task(answer.GetStep(), answer.GetShard())
 	rows.Add("job", answer.GetId(), answer.GetJobState())
 	rows.Add("task", name, answer.GetState())
 	if answer.GetStale() {
-		rows.Add("", "", "an old state: there is no leader")
+		rows.Add("", "", "possibly stale: the cluster has no leader")
 	}
 	rows.Add()
-	rows.Add("WHY", "UNTIL", "WHAT")
+	rows.Add("REASON", "UNTIL", "DETAILS")
 	now := time.Now()
 	if answer.GetStale() {
 		now = time.UnixMilli(answer.GetNowMs())
@@ -63,13 +59,13 @@ func until(ms int64, now time.Time) string {
 func reasonText(r *apiv1.Reason, now time.Time) string {
 	text := r.GetText()
 	if r.GetSinceMs() > 0 {
-		text += ", since " + output.Duration(now.Sub(time.UnixMilli(r.GetSinceMs())))
+		text += " (since " + output.Duration(now.Sub(time.UnixMilli(r.GetSinceMs()))) + " ago)"
 	}
 	if p := r.GetProgress(); p != nil {
 		text += ", at " + progressText(p)
 	}
 	if r.GetCode() == "LIMIT_FULL" && r.GetPosition() > 0 {
-		text += fmt.Sprintf("; place %d in line", r.GetPosition())
+		text += fmt.Sprintf("; position %d in the queue", r.GetPosition())
 	}
 	return text
 }

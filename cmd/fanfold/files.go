@@ -30,7 +30,7 @@ func (a *app) readFile(name string) ([]byte, error) {
 	}
 	raw, err := io.ReadAll(io.LimitReader(in, fileMax+1))
 	if err == nil && len(raw) > fileMax {
-		err = fmt.Errorf("%s has more than %d bytes", fileName(name), fileMax)
+		err = fmt.Errorf("%s is larger than %d bytes", fileName(name), fileMax)
 	}
 	return raw, exit.With(exit.Usage, "", err)
 }
@@ -53,7 +53,7 @@ func (a *app) readGraphFile(name string) (*dag.Graph, error) {
 	switch text = bytes.TrimSpace(text); {
 	case err != nil:
 	case len(text) == 0:
-		err = errors.New("line 1, column 1: there is nothing; a graph is JSON, or text as in `greet: hello:task`")
+		err = errors.New("line 1, column 1: the input is empty; expected a graph as JSON, or as text such as `greet: hello:task`")
 	case bytes.HasPrefix(text, []byte("{")):
 		if _, err = typed.JSON(raw); err == nil {
 			if graph, err = dag.Decode(text); err != nil {
@@ -64,7 +64,7 @@ func (a *app) readGraphFile(name string) (*dag.Graph, error) {
 		graph, err = dag.Parse(string(text))
 	}
 	if err != nil {
-		return nil, exit.With(exit.Usage, "mend the graph and submit again; nothing was stored", fmt.Errorf("%s: %w", fileName(name), err))
+		return nil, exit.With(exit.Usage, "fix the graph and submit again; nothing was stored", fmt.Errorf("%s: %w", fileName(name), err))
 	}
 	return graph, nil
 }
@@ -75,8 +75,8 @@ func (a *app) readInput(text string) ([]byte, error) {
 	if !ok && text != "-" {
 		document, err := typed.Input([]byte(text))
 		if err != nil {
-			return nil, exit.With(exit.Usage, `quote it for the shell, as in -i '{"id":1}'; a plain string needs its own quotes: -i '"text"'`,
-				fmt.Errorf("the input is not a JSON document: %w", err))
+			return nil, exit.With(exit.Usage, `quote it for the shell, as in -i '{"id":1}'; a JSON string needs its own quotes: -i '"text"'`,
+				fmt.Errorf("the input is not valid JSON: %w", err))
 		}
 		return document, nil
 	}
@@ -86,7 +86,7 @@ func (a *app) readInput(text string) ([]byte, error) {
 	}
 	document, err := typed.Input(raw)
 	if err != nil {
-		return nil, exit.With(exit.Usage, "mend the file; nothing was stored", fmt.Errorf("%s is not a JSON document: %w", fileName(name), err))
+		return nil, exit.With(exit.Usage, "fix the file; nothing was stored", fmt.Errorf("%s is not valid JSON: %w", fileName(name), err))
 	}
 	return document, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
@@ -16,23 +17,20 @@ import (
 
 func (a *app) jobAttempts() *cobra.Command {
 	var request apiv1.ListAttemptsRequest
-	var shard int64
+	var shard shardFlag
 	var stacks bool
-	cmd := a.onJob("attempts ID", "List the attempts of a job's tasks: who ran them, when, and why they ended", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("attempts ID", "List a job's task attempts, with worker, timing and outcome", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace = id, f.namespace
-		if shard >= 0 {
-			n := uint64(shard)
-			request.Shard = &n
-		}
+		request.Shard = shard.shard
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAttempts, &request)
 		if err != nil {
 			return err
 		}
 		if token := answer.GetNextPageToken(); token != "" {
-			fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+			fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 		}
 		err = a.printer().Message(answer, func(rows *output.Rows) {
-			rows.Add("STEP", "SHARD", "ROUND", "ATTEMPT", "STATE", "WORKER", "BEGAN", "TOOK", "ERROR")
+			rows.Add("STEP", "SHARD", "ROUND", "ATTEMPT", "STATE", "WORKER", "STARTED", "DURATION", "ERROR")
 			for _, t := range answer.GetAttempts() {
 				took, text := "-", "-"
 				if t.GetEndedMs() > 0 {
@@ -41,21 +39,21 @@ func (a *app) jobAttempts() *cobra.Command {
 				if t.GetErrorType() != "" {
 					text = t.GetErrorType() + ": " + t.GetErrorMessage()
 				}
-				rows.Add(t.GetStep(), t.GetShard(), t.GetRound(), t.GetNumber(), t.GetState(), output.Dash(t.GetWorker()),
+				rows.Add(t.GetStep(), glance.Shard(t.GetShard()), t.GetRound(), t.GetNumber(), t.GetState(), output.Dash(t.GetWorker()),
 					time.UnixMilli(t.GetBeganMs()).UTC().Format(time.RFC3339), took, text)
 			}
 		})
 		for _, t := range answer.GetAttempts() {
 			if stacks && t.GetErrorStack() != "" && a.printer().Format.ForPeople() {
-				fmt.Fprintf(a.out, "\n%s/%d attempt %d:\n%s\n", t.GetStep(), t.GetShard(), t.GetNumber(), output.Plain(strings.TrimSpace(t.GetErrorStack())))
+				fmt.Fprintf(a.out, "\n%s attempt %d:\n%s\n", glance.Task(t.GetStep(), t.GetShard()), t.GetNumber(), output.Plain(strings.TrimSpace(t.GetErrorStack())))
 			}
 		}
 		return err
 	})
 	cmd.Flags().StringVar(&request.Step, "step", "", "only attempts of this step")
-	cmd.Flags().Int64Var(&shard, "shard", -1, "only attempts of this item or node (with --step)")
-	cmd.Flags().BoolVar(&stacks, "stacks", false, "print the stacks of panics below")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "leave it out for 100", "how many attempts")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "go on after an earlier list")
+	shard.register(cmd, "only attempts of this task of --step")
+	cmd.Flags().BoolVar(&stacks, "stacks", false, "also print the stack traces of panics")
+	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of attempts to list")
+	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }

@@ -13,17 +13,17 @@ import (
 
 func (a *app) jobCancel() *cobra.Command {
 	var reason string
-	cmd := a.onJob("cancel ID", "Cancel a job: nothing of it starts any more", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("cancel ID", "Cancel a job", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelJob,
 			&apiv1.CancelJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
-	cmd.Flags().StringVar(&reason, "reason", "", "why, for those who look at the job later")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the job")
 	return cmd
 }
 
 func (a *app) jobRetry() *cobra.Command {
-	return a.onJob("retry ID", "Run the failed and canceled steps of an ended job again", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	return a.onJob("retry ID", "Retry the failed and canceled steps of a finished job", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
 			&apiv1.RetryJobRequest{Id: id, Namespace: f.namespace})
 		return a.done(err, "job %s is %s", id, answer.GetState())
@@ -31,10 +31,10 @@ func (a *app) jobRetry() *cobra.Command {
 }
 
 func (a *app) jobPurge() *cobra.Command {
-	return a.onJob("purge ID", "Remove an ended job with its results", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	return a.onJob("purge ID", "Delete a finished job and its results", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeJob,
 			&apiv1.PurgeJobRequest{Id: id, Namespace: f.namespace})
-		return a.done(err, "job %s is removed", id)
+		return a.done(err, "job %s deleted", id)
 	})
 }
 

@@ -19,7 +19,7 @@ func (a *app) jobFork() *cobra.Command {
 	var request apiv1.ForkJobRequest
 	var input string
 	var results []string
-	cmd := a.onJob("fork ID [--from STEP] [-i JSON|@FILE|-]", "Begin a job that goes on from a step of another", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace, request.NewId = id, f.namespace, ulid.Make().String()
 		if cmd.Flags().Changed("input") {
 			doc, err := a.readInput(input)
@@ -32,7 +32,7 @@ func (a *app) jobFork() *cobra.Command {
 			step, value, _ := strings.Cut(r, "=")
 			doc, err := typed.Input([]byte(value))
 			if err != nil {
-				return exit.Usagef("--result %q has not the form STEP=JSON: %v", r, err)
+				return exit.Usagef("invalid --result %q: expected STEP=JSON: %v", r, err)
 			}
 			if request.Results == nil {
 				request.Results = make(map[string][]byte)
@@ -45,19 +45,20 @@ func (a *app) jobFork() *cobra.Command {
 		}
 		return a.printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
 	})
-	cmd.Long = `Begins a job that goes on from a step of another, and prints its id. What had succeeded before that step is taken over; the step, what comes after
-it, and what had not succeeded run. Without --from everything runs again.`
-	cmd.Flags().StringVar(&request.From, "from", "", "the step that runs first")
-	cmd.Flags().StringVarP(&input, "input", "i", "", "another input: JSON, @FILE or - (default: that of the old job)")
-	cmd.Flags().StringArrayVar(&results, "result", nil, "STEP=JSON: what a step before is taken to have returned; may be given many times")
+	cmd.Long = `Starts a new job from a step of an existing job and prints the new ID. Results of steps that
+succeeded before that step are reused. The step, everything after it, and all steps that had not
+succeeded run again. Without --from, every step runs again.`
+	cmd.Flags().StringVar(&request.From, "from", "", "first step to run again")
+	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin (default: the original job's input)")
+	cmd.Flags().StringArrayVar(&results, "result", nil, "override the result of an earlier step, as STEP=JSON (repeatable)")
 	return cmd
 }
 
 func (a *app) jobChange() *cobra.Command {
 	var input, step string
-	cmd := a.onJob("change ID -i JSON|@FILE|-", "Give a job that has not ended another input, or one of its tasks that waits", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("change ID -i JSON|@FILE|-", "Change the input of an unfinished job or of a waiting task", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		if !cmd.Flags().Changed("input") {
-			return exit.Usagef("give the new input with -i")
+			return exit.Usagef("-i is required: it sets the new input")
 		}
 		doc, err := a.readInput(input)
 		if err != nil {
@@ -69,16 +70,16 @@ func (a *app) jobChange() *cobra.Command {
 		}
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeInput,
 			&apiv1.ChangeInputRequest{Id: id, Namespace: f.namespace, Step: step, Input: value})
-		return a.done(err, "job %s is %s, and what begins from now on has the new input", id, answer.GetState())
+		return a.done(err, "job %s is %s; tasks that start from now on get the new input", id, answer.GetState())
 	})
-	cmd.Flags().StringVarP(&input, "input", "i", "", "the new input: JSON, @FILE or -")
-	cmd.Flags().StringVar(&step, "step", "", "of this task alone, in place of what its workflow gives it")
+	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin")
+	cmd.Flags().StringVar(&step, "step", "", "override the input of this step only")
 	return cmd
 }
 
 func (a *app) jobView() *cobra.Command {
 	var name string
-	cmd := a.onJob("view ID", "Print what a job shows to those who follow it", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("view ID", "Print the views (queryable state) that a job has published", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListShown, &apiv1.ListShownRequest{Id: id, Namespace: f.namespace, Name: name})
 		if err != nil {
 			return err
@@ -90,7 +91,7 @@ func (a *app) jobView() *cobra.Command {
 			}
 		})
 	})
-	cmd.Flags().StringVar(&name, "name", "", "only this view")
+	cmd.Flags().StringVar(&name, "name", "", "print only the view with this name")
 	return cmd
 }
 
@@ -103,7 +104,7 @@ func pairs(flag string, given []string) (map[string]string, error) {
 	for _, g := range given {
 		name, value, ok := strings.Cut(g, "=")
 		if !ok || name == "" {
-			return nil, exit.Usagef("--%s %q has not the form NAME=VALUE", flag, g)
+			return nil, exit.Usagef("invalid --%s %q: expected NAME=VALUE", flag, g)
 		}
 		all[name] = value
 	}

@@ -36,9 +36,9 @@ func jobID(ctx context.Context, client *remote.Client, namespace, id string) (st
 	}
 	switch len(found) {
 	case 0:
-		return "", exit.With(exit.NotFound, "`fanfold job list` shows those there are", exit.Usagef("no job's id begins with %s", id))
+		return "", exit.With(exit.NotFound, "list jobs with `fanfold job list`", exit.Usagef("no job ID starts with %s", id))
 	case 1:
 		return found[0], nil
 	}
-	return "", exit.Usagef("more than one job's id begins with %s: %s is one, %s another", id, found[0], found[1])
+	return "", exit.Usagef("job ID prefix %s is ambiguous: it matches %s and %s", id, found[0], found[1])
 }

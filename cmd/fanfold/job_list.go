@@ -42,10 +42,10 @@ func (a *app) jobList() *cobra.Command {
 				return err
 			}
 			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
-				rows.Add("ID", "WORKFLOW", "STATE", "AGE", "TOOK")
+				rows.Add("ID", "WORKFLOW", "STATE", "AGE", "DURATION")
 				for _, job := range answer.GetJobs() {
 					rows.Add(job.GetId(), job.GetWorkflow(), glance.State(job), output.Age(job.GetCreatedMs(), time.Now()), took(job))
 				}
@@ -53,14 +53,15 @@ func (a *app) jobList() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
-	cmd.Flags().StringVar(&request.State, "state", "", "only jobs in this state: SCHEDULED, RUNNING (with those), PAUSED, SUCCESS, FAILURE, CANCELED")
+	cmd.Flags().StringVar(&request.State, "state", "", "only jobs in this state: SCHEDULED, RUNNING (includes SCHEDULED), PAUSED, SUCCESS, FAILURE or CANCELED")
 	cmd.Flags().StringVar(&request.Workflow, "workflow", "", "only jobs of this workflow")
-	typed.NameVar(cmd.Flags(), &request.Text, "text", "", "only jobs that mention it: in their id, key, workflow, tasks, errors, headers, schedule, batch, or the first 128 bytes of their input")
-	cmd.Flags().StringArrayVar(&where, "where", nil, "NAME=VALUE: only jobs that have this attribute; may be given many times")
-	cmd.Flags().StringVar(&request.PartOf, "part-of", "", "ID: only jobs that are steps of this one")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "leave it out for 50", "how many jobs")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "go on after an earlier list")
-	cmd.Flags().BoolVar(&stale, "stale", false, "the answering node's own view: works without a leader")
+	typed.NameVar(cmd.Flags(), &request.Text, "text", "", "search for this text in the ID, key, workflow, task "+
+		"names, errors, headers, schedule, batch and first 128 bytes of input")
+	cmd.Flags().StringArrayVar(&where, "where", nil, "only jobs with this attribute, as NAME=VALUE (repeatable)")
+	cmd.Flags().StringVar(&request.PartOf, "part-of", "", "only child jobs of the job with this ID")
+	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of jobs to list")
+	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	cmd.Flags().BoolVar(&stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd
 }
 

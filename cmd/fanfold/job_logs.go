@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
@@ -21,17 +22,15 @@ const logWaitMS = 4000
 func (a *app) jobLogs() *cobra.Command {
 	var request apiv1.ListLogsRequest
 	var follow bool
-	var shard uint64
+	var shard shardFlag
 	var level string
-	cmd := a.onJob("logs ID", "Print what a job's tasks have logged", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("logs ID", "Print the logs of a job's tasks", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace = id, f.namespace
-		if cmd.Flags().Changed("shard") {
-			request.Shard = &shard
-		}
+		request.Shard = shard.shard
 		if level != "" {
 			var l slog.Level
 			if err := l.UnmarshalText([]byte(level)); err != nil {
-				return exit.Usagef("--level %q: use debug, info, warn or error", level)
+				return exit.Usagef("invalid --level %q: use debug, info, warn or error", level)
 			}
 			n := int32(l)
 			request.MinLevel = &n
@@ -41,10 +40,10 @@ func (a *app) jobLogs() *cobra.Command {
 		}
 		return a.printLogs(cmd.Context(), client, &request, follow)
 	})
-	cmd.Flags().StringVar(&request.Step, "step", "", "only lines of this step")
-	cmd.Flags().Uint64Var(&shard, "shard", 0, "only lines of this item of an Each")
-	cmd.Flags().StringVar(&level, "level", "", "only lines from this level up: debug, info, warn, error")
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on until the job has ended")
+	cmd.Flags().StringVar(&request.Step, "step", "", "only log lines of this step")
+	shard.register(cmd, "only log lines of this task")
+	cmd.Flags().StringVar(&level, "level", "", "minimum level: debug, info, warn or error")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new lines until the job finishes")
 	return cmd
 }
 
@@ -64,7 +63,7 @@ func (a *app) printLogs(ctx context.Context, client *remote.Client, request *api
 			continue
 		}
 		if n := page.GetDropped(); n > 0 {
-			fmt.Fprintf(a.err, "note: %d lines of the job are not here: a task keeps its last 64 KiB, a job its last 4 MiB\n", n)
+			fmt.Fprintf(a.err, "note: %d log lines were dropped: only the last 64 KiB per task and 4 MiB per job are kept\n", n)
 		}
 		return nil
 	}
@@ -76,10 +75,7 @@ func (a *app) printLogLine(e *apiv1.TaskLogEntry) error {
 		return a.printer().Message(e, nil)
 	}
 	at := time.UnixMilli(e.GetLine().GetTimeMs()).UTC().Format("2006-01-02T15:04:05.000Z")
-	name := e.GetStep()
-	if e.GetShard() > 0 {
-		name = fmt.Sprintf("%s[%d]", name, e.GetShard())
-	}
+	name := glance.Task(e.GetStep(), e.GetShard())
 	_, err := fmt.Fprintf(a.out, "%s %-5s %s#%d %s\n", at, slog.Level(e.GetLine().GetLevel()), name, e.GetAttempt(), output.Plain(e.GetLine().GetText()))
 	return err
 }

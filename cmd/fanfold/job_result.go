@@ -31,7 +31,7 @@ func (a *app) jobResult() *cobra.Command {
 			return a.printStepResult(ctx, client, &apiv1.ReadValueRequest{Id: id, Namespace: f.namespace, What: &apiv1.ReadValueRequest_Step{Step: step}, Partial: partial})
 		}
 		if partial {
-			return exit.Usagef("say with --step which map's results are wanted")
+			return exit.Usagef("--partial requires --step with the name of a map step")
 		}
 		if wait {
 			return a.awaitJob(ctx, client, f.namespace, id)
@@ -47,10 +47,10 @@ func (a *app) jobResult() *cobra.Command {
 		}
 		return a.printResult(ctx, client, answer)
 	})
-	cmd.Flags().StringVar(&step, "step", "", "the result of this step, which has to be done")
-	cmd.Flags().BoolVar(&partial, "partial", false, "with --step, of a map that is not done: the results that are there")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the end of the job")
-	typed.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "give up after this time (default: never)")
+	cmd.Flags().StringVar(&step, "step", "", "print the result of this finished step instead")
+	cmd.Flags().BoolVar(&partial, "partial", false, "print the results so far of an unfinished map (requires --step)")
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the job to finish")
+	typed.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
 	return cmd
 }
 

@@ -13,7 +13,11 @@ import (
 
 func (a *app) jobSaved() *cobra.Command {
 	var request apiv1.ListSavedRequest
-	cmd := a.onJob("saved ID", "Print what a task that is not done has saved for its next attempt", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	var shard shardFlag
+	cmd := a.onJob("saved ID", "Print the checkpoints that an unfinished task has saved", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+		if shard.shard != nil {
+			request.Shard = *shard.shard
+		}
 		request.Id, request.Namespace = id, f.namespace
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListSaved, &request)
 		if err != nil {
@@ -26,8 +30,8 @@ func (a *app) jobSaved() *cobra.Command {
 			}
 		})
 	})
-	cmd.Flags().StringVar(&request.Step, "step", "", "the step (default: the only one)")
-	cmd.Flags().Uint64Var(&request.Shard, "shard", 0, "item of an Each")
+	cmd.Flags().StringVar(&request.Step, "step", "", "step name (optional if the job has one step)")
+	shard.register(cmd, "task of --step")
 	return cmd
 }
 

@@ -37,17 +37,17 @@ func jobTable(rows *output.Rows, job *apiv1.JobStatus) {
 	}
 	rows.Add("took", took(job))
 	if n := job.GetRuns(); n > 0 {
-		rows.Add("runs", fmt.Sprintf("started itself anew %d times, last at %s", n, time.UnixMilli(job.GetRunSinceMs()).UTC().Format(time.RFC3339)))
+		rows.Add("runs", fmt.Sprintf("continued as new %d times, last at %s", n, time.UnixMilli(job.GetRunSinceMs()).UTC().Format(time.RFC3339)))
 	}
 	pauseRows(rows, job.GetPause())
 	if v := job.GetVersion(); v != "" {
-		rows.Add("version", v+" of its tasks")
+		rows.Add("version", v+" (pinned)")
 	}
 	if of := job.GetPartOf(); of != "" {
-		rows.Add("part of", partText(job))
+		rows.Add("parent", partText(job))
 	}
 	if of := job.GetForkOf(); of != "" {
-		rows.Add("goes on from", stepOf(of, job.GetForkStep()))
+		rows.Add("forked from", stepOf(of, job.GetForkStep()))
 	}
 	for _, name := range slices.Sorted(maps.Keys(job.GetAttributes())) {
 		rows.Add("attribute", name+"="+job.GetAttributes()[name])
@@ -62,10 +62,10 @@ func jobTable(rows *output.Rows, job *apiv1.JobStatus) {
 		rows.Add("reason", output.Dash(job.GetCancelReason()))
 	}
 	if u := job.GetUndo(); u != nil {
-		rows.Add("undo", undoText(u))
+		rows.Add("compensation", undoText(u))
 	}
 	if of := job.GetUndoOf(); of != "" {
-		rows.Add("undoes", "job "+of)
+		rows.Add("compensates", "job "+of)
 	}
 	rows.Add()
 	rows.Add("STEP", "TASK", "STATE", "DONE", "RUNNING", "RETRY", "DEAD", "AFTER", "NOTE")
@@ -106,7 +106,7 @@ func undoText(u *apiv1.UndoStatus) string {
 	case u.GetId() == "":
 		return u.GetState() + ": " + u.GetReason()
 	case u.GetState() == "STUCK":
-		return fmt.Sprintf("STUCK: %s; `fanfold job retry %s` goes on with it", u.GetReason(), u.GetId())
+		return fmt.Sprintf("STUCK: %s; resume the compensation with `fanfold job retry %s`", u.GetReason(), u.GetId())
 	}
 	return u.GetState() + " by job " + u.GetId()
 }
@@ -126,12 +126,12 @@ func stepNote(step *apiv1.StepStatus) string {
 	if step.GetDueMs() != 0 {
 		what := "due in "
 		if step.GetState() == "WAITING" {
-			what = "gives up in "
+			what = "times out in "
 		}
 		notes = append(notes, what+output.Duration(time.Until(time.UnixMilli(step.GetDueMs()))))
 	}
 	if step.GetCrashes() > 0 {
-		notes = append(notes, fmt.Sprintf("lost its worker %d times", step.GetCrashes()))
+		notes = append(notes, fmt.Sprintf("worker crashed %d times", step.GetCrashes()))
 	}
 	if step.GetError() != nil && step.GetState() != "SUCCESS" {
 		notes = append(notes, step.GetError().GetMessage())

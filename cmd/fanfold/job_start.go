@@ -15,9 +15,9 @@ import (
 func (a *app) jobStart() *cobra.Command {
 	var startAt string
 	var runIn time.Duration
-	cmd := a.onJob("start ID", "Start a job that waits for its start time now, or move that time", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("start ID", "Start a delayed job now, or change its start time", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		if startAt != "" && runIn != 0 {
-			return exit.Usagef("--start-at and --run-in exclude each other")
+			return exit.Usagef("--start-at and --run-in are mutually exclusive")
 		}
 		request := &apiv1.StartJobRequest{Id: id, Namespace: f.namespace, StartInMs: typed.Millis(runIn)}
 		starts := time.Now().Add(runIn)
@@ -34,7 +34,7 @@ func (a *app) jobStart() *cobra.Command {
 		}
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
-	typed.NameVar(cmd.Flags(), &startAt, "start-at", "", "move it to this time: 2026-11-23T08:00:00Z, \"2026-11-23 08:00\"")
-	typed.SpanVar(cmd.Flags(), &runIn, "run-in", 0, "the same, from now on")
+	typed.NameVar(cmd.Flags(), &startAt, "start-at", "", `new start time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
+	typed.SpanVar(cmd.Flags(), &runIn, "run-in", 0, "new start time, as a delay from now")
 	return cmd
 }

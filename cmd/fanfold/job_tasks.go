@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
@@ -16,27 +17,27 @@ import (
 
 func (a *app) jobTasks() *cobra.Command {
 	var request apiv1.ListTasksRequest
-	cmd := a.onJob("tasks ID", "List a job's live, dead and canceled tasks", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("tasks ID", "List a job's active, dead and canceled tasks", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace, request.State = id, f.namespace, strings.ToUpper(request.State)
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTasks, &request)
 		if err != nil {
 			return err
 		}
 		if token := answer.GetNextPageToken(); token != "" {
-			fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+			fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 		}
 		return a.printer().Message(answer, func(rows *output.Rows) {
-			rows.Add("STEP", "SHARD", "STATE", "ATTEMPTS", "LOST", "WORKER", "DUE", "ERROR")
+			rows.Add("STEP", "SHARD", "STATE", "ATTEMPTS", "CRASHES", "WORKER", "DUE", "ERROR")
 			for _, task := range answer.GetTasks() {
-				rows.Add(task.GetStep(), task.GetShard(), task.GetState(), begun(task.GetAttempts(), task.GetState()), task.GetCrashes(),
+				rows.Add(task.GetStep(), glance.Shard(task.GetShard()), task.GetState(), begun(task.GetAttempts(), task.GetState()), task.GetCrashes(),
 					output.Dash(task.GetWorker()), due(task.GetDueMs()), output.Dash(task.GetError().GetMessage()))
 			}
 		})
 	})
 	cmd.Flags().StringVar(&request.Step, "step", "", "only tasks of this step")
-	cmd.Flags().StringVar(&request.State, "state", "", "only tasks in this state: PENDING, STARTED, RETRY, SUCCESS, DEAD, CANCELED")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "leave it out for 100", "how many tasks")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "go on after an earlier list")
+	cmd.Flags().StringVar(&request.State, "state", "", "only tasks in this state: PENDING, STARTED, RETRY, SUCCESS, DEAD or CANCELED")
+	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of tasks to list")
+	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
 

@@ -15,7 +15,7 @@ import (
 const watchIntervalMS = 200
 
 func (a *app) jobWatch() *cobra.Command {
-	return a.onJob("watch ID", "Follow a job until it ends", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	return a.onJob("watch ID", "Follow a job's progress until it finishes", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		ctx := cmd.Context()
 		display := progress.New(a.out)
 		var last *apiv1.JobStatus

@@ -17,13 +17,13 @@ import (
 )
 
 func (a *app) limit() *cobra.Command {
-	return group("limit", "See and set limits of queues and tasks", a.limitList(), a.limitSet(), a.limitDelete())
+	return group("limit", "Manage rate limits and concurrency limits", a.limitList(), a.limitSet(), a.limitDelete())
 }
 
 func (a *app) limitList() *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the limits, and how full they are", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List limits and their current usage", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -83,7 +83,7 @@ type limitFlags struct {
 func (a *app) limitSet() *cobra.Command {
 	var f limitFlags
 	cmd := &cobra.Command{
-		Use: "set (queue|task) NAME (--rate N/PERIOD | --window N/PERIOD | --concurrency N)", Short: "Make a limit, or change its numbers at once",
+		Use: "set (queue|task) NAME (--rate N/PERIOD | --window N/PERIOD | --concurrency N)", Short: "Create or update a rate limit or concurrency limit",
 		Args: arguments(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			limit, err := f.limit(args)
@@ -95,14 +95,14 @@ func (a *app) limitSet() *cobra.Command {
 				return err
 			}
 			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit, &apiv1.SetLimitRequest{Limit: limit})
-			return a.done(err, "%s %s has the limit %s", args[0], args[1], limitText(limit))
+			return a.done(err, "limit on %s %s set to %s", args[0], args[1], limitText(limit))
 		},
 	}
-	cmd.Flags().StringVar(&f.rate, "rate", "", "N/PERIOD, evenly spaced, as in 100/1m")
-	typed.CountVar(cmd.Flags(), &f.burst, "burst", 1, "1 is one at a time", "with --rate: how many may begin at once after a pause")
-	cmd.Flags().StringVar(&f.window, "window", "", "N/PERIOD: at most N begin in any window of this length")
-	typed.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to start nothing, use `fanfold queue pause`", "at most N run at a time")
-	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "each partition has its own N")
+	cmd.Flags().StringVar(&f.rate, "rate", "", "rate limit with evenly spaced starts, as N/PERIOD, such as 100/1m")
+	typed.CountVar(cmd.Flags(), &f.burst, "burst", 1, "omit the flag for the default", "number of tasks that may start at once after an idle period, with --rate")
+	cmd.Flags().StringVar(&f.window, "window", "", "sliding-window limit, as N/PERIOD: at most N tasks start in any window of that length")
+	typed.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to stop all tasks, use `fanfold queue pause`", "maximum number of tasks running at once")
+	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "apply the limit separately to each partition (fairness key)")
 	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
 	return cmd
 }
@@ -119,7 +119,7 @@ func (f *limitFlags) limit(args []string) (*apiv1.Limit, error) {
 		}
 	}
 	if given != 1 {
-		return nil, exit.Usagef("give exactly one of --rate, --window and --concurrency")
+		return nil, exit.Usagef("exactly one of --rate, --window and --concurrency is required")
 	}
 	switch {
 	case f.rate != "":
@@ -137,7 +137,7 @@ func (f *limitFlags) limit(args []string) (*apiv1.Limit, error) {
 func (f *limitFlags) identity(args []string) (*apiv1.Limit, error) {
 	scope := strings.ToUpper(args[0])
 	if scope != "QUEUE" && scope != "TASK" {
-		return nil, exit.Usagef("a limit is on a queue or a task, and not on a %q", args[0])
+		return nil, exit.Usagef("invalid limit scope %q: use queue or task", args[0])
 	}
 	return &apiv1.Limit{Namespace: f.namespace, Scope: scope, Name: args[1], PerPartition: f.perPartition, Kind: strings.ToUpper(f.kind)}, nil
 }
@@ -149,17 +149,17 @@ func parseRate(flag, text string) (n uint64, ms int64, err error) {
 		n, err = strconv.ParseUint(count, 10, 64)
 	}
 	if ok && err == nil && n == 0 {
-		return 0, 0, exit.With(exit.Usage, "to start nothing, use `fanfold queue pause`", fmt.Errorf("%s %q: it is at least 1", flag, text))
+		return 0, 0, exit.With(exit.Usage, "to stop all tasks, use `fanfold queue pause`", fmt.Errorf("invalid %s %q: N must be at least 1", flag, text))
 	}
 	if !ok || err != nil {
-		return 0, 0, exit.Usagef("%s %q: write N/PERIOD, as in 100/1m", flag, text)
+		return 0, 0, exit.Usagef("invalid %s %q: expected N/PERIOD, such as 100/1m", flag, text)
 	}
 	if period != "" && (period[0] < '0' || period[0] > '9') {
 		period = "1" + period
 	}
 	d, err := typed.Span(period)
 	if err != nil || d < time.Millisecond {
-		return 0, 0, exit.Usagef("%s %q: %q is not a period of at least 1ms, as in 1m", flag, text, period)
+		return 0, 0, exit.Usagef("invalid %s %q: period %q must be a duration of at least 1ms, such as 1m", flag, text, period)
 	}
 	return n, d.Milliseconds(), nil
 }
@@ -167,7 +167,7 @@ func parseRate(flag, text string) (n uint64, ms int64, err error) {
 func (a *app) limitDelete() *cobra.Command {
 	var f limitFlags
 	cmd := &cobra.Command{
-		Use: "delete (queue|task) NAME --kind (rate|window|concurrency)", Short: "Remove a limit; what waited for it alone begins at once",
+		Use: "delete (queue|task) NAME --kind (rate|window|concurrency)", Short: "Delete a limit",
 		Args: arguments(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := required(cmd, "kind"); err != nil {
@@ -182,11 +182,11 @@ func (a *app) limitDelete() *cobra.Command {
 				return err
 			}
 			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteLimit, &apiv1.DeleteLimitRequest{Limit: limit})
-			return a.done(err, "%s %s has no limit of %s any more", args[0], args[1], strings.ToLower(f.kind))
+			return a.done(err, "limit on %s %s deleted (%s)", args[0], args[1], strings.ToLower(f.kind))
 		},
 	}
-	cmd.Flags().StringVar(&f.kind, "kind", "", "rate, window or concurrency")
-	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "the limit that each partition has")
+	cmd.Flags().StringVar(&f.kind, "kind", "", "kind of limit: rate, window or concurrency")
+	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "delete the per-partition limit")
 	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
 	return cmd
 }

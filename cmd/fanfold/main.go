@@ -1,6 +1,6 @@
-// Command fanfold is a node of a Fanfold cluster, the tool that asks and steers one, and the
-// development cluster with its demo and benchmarks. One file per sub-command; docs/reference/cli.md describes
-// them all, with the exit codes.
+// Command fanfold runs the nodes of a Fanfold cluster and is the client that inspects and manages
+// one. It also contains the development cluster, the demo and the benchmarks. Each subcommand has
+// its own file; docs/reference/commands.md is generated from them.
 package main
 
 import (
@@ -50,7 +50,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		fmt.Fprintln(errOut, "fanfold:", err)
 	}
 	if code == exit.Usage && hint == "" {
-		hint = "see `fanfold --help`, or --help after any command"
+		hint = "see `fanfold --help`, or add --help to any command"
 	}
 	if hint != "" {
 		fmt.Fprintln(errOut, "next:", hint)
@@ -73,7 +73,7 @@ type app struct {
 const defaultAddress = "127.0.0.1:7400"
 
 func (a *app) root() *cobra.Command {
-	root := group("fanfold", "Fanfold: durable workflows in one binary", a.dev(), a.server(), a.submit(),
+	root := group("fanfold", "Fanfold is a durable workflow engine and task queue in one binary", a.dev(), a.server(), a.submit(),
 		a.job(), a.workflow(), a.dead(), a.worker(), a.batch(), a.queue(), a.limit(), a.token(), a.cluster(), a.bench(), a.chaos(), a.debug(), a.version(), a.exitCodes(),
 		a.webhook(),
 		a.explain(),
@@ -90,6 +90,7 @@ func (a *app) root() *cobra.Command {
 		a.doctor(),
 	)
 	alias(root)
+	describe(root)
 	a.watching(root)
 	a.completeFlags(root)
 	root.SilenceErrors, root.SilenceUsage = true, true

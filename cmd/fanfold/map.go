@@ -37,32 +37,32 @@ func (a *app) mapFiles() *cobra.Command {
 	var most, need string
 	cmd := &cobra.Command{
 		Use:   "map [--input PATTERN | --lines FILE] [--output DIR] -- COMMAND [ARGUMENT]...",
-		Short: "Run a command for each of many files or lines, and go on after any interruption",
-		Long: `Runs a command for each file that a pattern names, or for each line of a file (- for standard input), several at once, on this
-machine. What is done is remembered: after Ctrl-C, a crash or a restart of the machine the same command line goes on where it
-was, and after failures it runs only what has failed again. A node of its own remembers it, as long as there is something left, or
-the cluster that --address, --context or the environment names.
+		Short: "Run a command over many files or lines, in parallel and resumably",
+		Long: `Runs a command in parallel on this machine, once for each file that matches a pattern or each
+line of a file (- for stdin). Progress is durable: after Ctrl-C, a crash or a reboot, the same
+command line resumes, and after failures it reruns only what failed. Progress is stored in an
+embedded node until the work is complete, or in the cluster selected by --address, --context or
+the environment.
 
-In the arguments {in} or {} is the input; {.} is it without its extension, {/} without its folder, {//} its folder, {/.} its bare
-name, {#} its number; without any of them the input is the last argument. {out} is the file to write, which appears in
---output when the command has succeeded; without {out} that is what the command prints. One argument with spaces in it is a line
-for sh, in which the inputs are quoted.
+Placeholders in the arguments: {in} or {} is the input, {.} the input without its extension, {/}
+its base name, {//} its directory, {/.} its base name without the extension, and {#} its number.
+Without a placeholder, the input is appended as the last argument. {out} is the file to write,
+which is moved to --output when the command succeeds; without {out}, the command's stdout is
+used. A single argument that contains spaces is run by sh, with the inputs quoted.
 
-    fanfold map --input 'scans/*.png' --output thumbs --ext jpg -- convert {in} -resize 200 {out}
-    ls *.log | fanfold map -j 4 -- gzip
-
-Exit code 75 of the command runs it again later, 65 gives the input up, any other but 0 is a failure.`,
+If the command exits with 75, it runs again later. 65 fails the input permanently. Any other
+nonzero code is a failure that is retried.`,
 		Args:                  arguments(cobra.MinimumNArgs(1)),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.Pattern != "" && cmd.Flags().Changed("lines") {
-				return exit.Usagef("--input is for files and --lines for lines: give one of them")
+				return exit.Usagef("--input (files) and --lines are mutually exclusive")
 			}
 			if c.Pattern == "" && c.Lines == "-" && isTerminal(a.in) {
-				return exit.Usagef("nothing to run the command for: give files by --input, or lines by --lines or standard input")
+				return exit.Usagef("no inputs: give files with --input, or lines with --lines or on standard input")
 			}
 			if c.Ext != "" && c.Output == "" {
-				return exit.Usagef("--ext is for the files in --output")
+				return exit.Usagef("--ext requires --output")
 			}
 			if again {
 				size, err := output.ParseBytes(most)
@@ -70,16 +70,16 @@ Exit code 75 of the command runs it again later, 65 gives the input up, any othe
 					return exit.With(exit.Usage, "", fmt.Errorf("--reuse-size: %w", err))
 				}
 				if size == 0 {
-					return exit.Usagef("--reuse-size 0 keeps nothing: leave --reuse out")
+					return exit.Usagef("--reuse-size must be positive: omit --reuse to cache nothing")
 				}
 				reuse.Bytes = int64(size)
 				c.Reuse = &reuse
 			} else if cmd.Flags().Changed("reuse-size") || cmd.Flags().Changed("reuse-age") {
-				return exit.Usagef("--reuse-size and --reuse-age go with --reuse")
+				return exit.Usagef("--reuse-size and --reuse-age require --reuse")
 			}
 			if cmd.Flags().Changed("need") {
 				if again {
-					return exit.Usagef("--need counts what is made now, and --reuse takes what was made before: give one of them")
+					return exit.Usagef("--need and --reuse are mutually exclusive")
 				}
 				var err error
 				if c.Need, err = needed(need); err != nil {
@@ -104,22 +104,22 @@ Exit code 75 of the command runs it again later, 65 gives the input up, any othe
 	}
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // what comes after the command is its own
-	flags.StringVar(&c.Pattern, "input", "", "the files, as a pattern in quotes: 'scans/**/*.png', or a folder")
-	flags.StringVar(&c.Lines, "lines", "-", "a file with a line for each run; - is standard input")
-	flags.StringVar(&c.Output, "output", "", "folder for what the command makes of each input (default: standard output)")
-	flags.StringVar(&c.Ext, "ext", "", "extension of the files in --output (default: that of the input)")
+	flags.StringVar(&c.Pattern, "input", "", "input files: a quoted glob such as 'scans/**/*.png', or a directory")
+	flags.StringVar(&c.Lines, "lines", "-", "file with one input per line; - is stdin")
+	flags.StringVar(&c.Output, "output", "", "directory for the output of each input (default: stdout)")
+	flags.StringVar(&c.Ext, "ext", "", "extension of the files in --output (default: the input's extension)")
 	jobs := pflag.NewFlagSet("", pflag.ContinueOnError)
-	typed.CountVar(jobs, &c.Parallel, "jobs", runtime.NumCPU(), "a map of no commands at once never ends", "how many commands run at once (default: as many as there are processors)")
+	typed.CountVar(jobs, &c.Parallel, "jobs", runtime.NumCPU(), "omit the flag for one command per CPU", "number of commands to run concurrently (default: the number of CPUs)")
 	jobs.VisitAll(func(f *pflag.Flag) { f.Shorthand = "j"; flags.AddFlag(f) })
-	typed.CountVar(flags, &c.Attempts, "attempts", 3, "a command that is never tried does nothing", "how often a command is tried that fails")
-	flags.BoolVar(&c.CopySlow, "copy-slow", false, "run the last commands a second time, beside the first, if they take much longer than the others")
-	flags.StringVar(&need, "need", "", "end when so many commands have succeeded, as a number or a share: 10, 90%")
-	flags.StringVar(&c.JobLog, "joblog", "", "write a line about each run to this file, as GNU parallel does")
-	flags.BoolVar(&c.Fresh, "fresh", false, "run all, also what an earlier run of this command line has done")
-	flags.BoolVar(&c.Remote, "remote", false, "run the commands on workers that fanfold worker exec --allow-commands has started, and not here")
-	flags.BoolVar(&again, "reuse", false, "take what the same command has made of the same input before, and keep what it makes now")
-	typed.LastingVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "leave --reuse out to keep nothing", "how long a result is kept after it was last taken")
-	flags.StringVar(&most, "reuse-size", "10GB", "how much all results that are kept may take")
+	typed.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per input")
+	flags.BoolVar(&c.CopySlow, "copy-slow", false, "speculative execution: start a second copy of the last commands if they run much longer than the rest")
+	flags.StringVar(&need, "need", "", "stop after this many commands have succeeded, as a count or percentage: 10, 90%")
+	flags.StringVar(&c.JobLog, "joblog", "", "append a line per run to this file, in GNU parallel's joblog format")
+	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs and process every input")
+	flags.BoolVar(&c.Remote, "remote", false, "run the commands on workers started with fanfold worker exec --allow-commands")
+	flags.BoolVar(&again, "reuse", false, "cache results, and reuse those of the same command and input")
+	typed.LastingVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing", "how long a cached result is kept after its last use")
+	flags.StringVar(&most, "reuse-size", "10GB", "maximum total size of the cache")
 	return cmd
 }
 
@@ -132,13 +132,13 @@ func needed(text string) (sdk.EachOption, error) {
 	} else if n, err := strconv.ParseUint(text, 10, 32); err == nil && n > 0 {
 		return sdk.Need(int(n)), nil
 	}
-	return nil, exit.Usagef("--need %.40q is neither a number from 1 up nor a share from 0.1%% to 100%%", text)
+	return nil, exit.Usagef("invalid --need %.40q: expected a count of at least 1, or a percentage from 0.1%% to 100%%", text)
 }
 
 // beforeRemote is for commands that run on other workers.
 func (a *app) beforeRemote(cmd *cobra.Command, c *filemap.Config) error {
 	if !a.target.named {
-		return exit.Usagef("--remote needs a cluster with workers: name it by --address, --context or FANFOLD_ADDR")
+		return exit.Usagef("--remote requires a cluster with workers: select it with --address, --context or FANFOLD_ADDR")
 	}
 	if !cmd.Flags().Changed("jobs") {
 		c.Parallel = 0 // as many as the workers take
@@ -152,7 +152,8 @@ func (a *app) beforeRemote(cmd *cobra.Command, c *filemap.Config) error {
 		return err
 	}
 	if need := (offers.Need{Task: filemap.CommandTask, Queue: filemap.CommandQueue}); need.Missing(answer.GetWorkers()) != "" {
-		fmt.Fprintln(a.err, "note: no connected worker allows commands: start `fanfold worker exec --allow-commands` where they may run")
+		fmt.Fprintln(a.err, "note: no connected worker allows commands: start `fanfold worker exec --allow-commands` "+
+			"on the machines that should run them")
 	}
 	return nil
 }
@@ -180,7 +181,7 @@ func (a *app) ownNode(ctx context.Context, dir string) (*sdk.Client, func() erro
 	}
 	node, err := cluster.Open(cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger, Version: buildVersion()})
 	if errors.Is(err, cluster.ErrInUse) {
-		return nil, nil, exit.With(exit.Conflict, "wait for its end", errors.New("the same command line is running"))
+		return nil, nil, exit.With(exit.Conflict, "wait for it to finish", errors.New("the same command line is already running"))
 	}
 	if err != nil {
 		return nil, nil, nodeError(err)

@@ -17,12 +17,12 @@ import (
 )
 
 func (a *app) namespace() *cobra.Command {
-	return group("namespace", "See what namespaces have, bound what they may take, and delete them", a.namespaceList(), a.namespaceShow(), a.namespaceSet(), a.namespaceDelete())
+	return group("namespace", "Manage namespaces and their quotas", a.namespaceList(), a.namespaceShow(), a.namespaceSet(), a.namespaceDelete())
 }
 
 func (a *app) namespaceList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the namespaces, with what they use of what they may", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List namespaces with their usage and quotas", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -45,7 +45,7 @@ func (a *app) namespaceList() *cobra.Command {
 func namespaceRow(n *apiv1.Namespace) []any {
 	state := "open"
 	if n.GetDeleting() {
-		state = fmt.Sprintf("deleting, %d jobs are gone", n.GetDeletedJobs())
+		state = fmt.Sprintf("deleting, %d jobs deleted", n.GetDeletedJobs())
 	}
 	q, plain := n.GetQuota(), func(n uint64) string { return fmt.Sprint(n) }
 	return []any{n.GetName(), usedOf(n.GetUnfinishedJobs(), q.GetJobs(), plain), usedOf(n.GetBytes(), q.GetBytes(), func(n uint64) string { return output.Bytes(int64(n)) }),
@@ -69,7 +69,7 @@ func rateText(r *apiv1.SubmitRate) string {
 
 func (a *app) namespaceShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Show all that is in a namespace", Args: arguments(cobra.ExactArgs(1)),
+		Use: "show NAME", Short: "Show a namespace's contents, usage and quotas", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := a.namespaceNow(cmd, args[0])
 			if err != nil {
@@ -77,7 +77,7 @@ func (a *app) namespaceShow() *cobra.Command {
 			}
 			return a.printer().Message(n, func(rows *output.Rows) {
 				row := namespaceRow(n)
-				for i, title := range []string{"namespace", "unfinished jobs", "bytes", "submissions", "running tasks", "ended jobs", "workers", "state"} {
+				for i, title := range []string{"namespace", "unfinished jobs", "bytes", "submissions", "running tasks", "finished jobs", "workers", "state"} {
 					rows.Add(title, row[i])
 				}
 				rows.Add("waiting tasks", n.GetWaitingTasks())
@@ -101,12 +101,11 @@ func (a *app) namespaceNow(cmd *cobra.Command, name string) (*apiv1.Namespace, e
 func (a *app) namespaceSet() *cobra.Command {
 	var jobs, bytes, rate, slots string
 	cmd := &cobra.Command{
-		Use: "set NAME [--jobs N] [--bytes SIZE] [--rate N/PERIOD] [--slots N]", Short: "Bound what a namespace takes of the cluster", Args: arguments(cobra.ExactArgs(1)),
-		Long: `Bounds what a namespace takes of the cluster, from now on. What no flag names stays as it is, and none lifts a bound.
+		Use: "set NAME [--jobs N] [--bytes SIZE] [--rate N/PERIOD] [--slots N]", Short: "Set a namespace's quotas", Args: arguments(cobra.ExactArgs(1)),
+		Long: `Sets a namespace's quotas. Quotas that you omit are unchanged; the value none removes one.
 
-A submission above --jobs or --bytes is refused at once; one above --rate is told when to come again, and clients do that by themselves.
-Above --slots tasks wait.`,
-		Example: "  fanfold namespace set eu --jobs 100000 --bytes 10GB --rate 500/1s --slots 50\n  fanfold namespace set eu --rate none",
+Submissions over --jobs or --bytes are rejected. Submissions over --rate are told when to retry,
+which clients do automatically. Tasks over --slots wait.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			quota := new(apiv1.Quota)
 			for _, bound := range []struct {
@@ -120,7 +119,7 @@ Above --slots tasks wait.`,
 				n := uint64(0)
 				if bound.text != "none" {
 					if n, err = bound.read(bound.text); err == nil && n == 0 {
-						err = fmt.Errorf("a bound is above 0, and none lifts it")
+						err = fmt.Errorf("a quota must be positive; use none to remove it")
 					}
 					if err != nil {
 						return exit.Usagef("--%s %q: %v", bound.flag, bound.text, err)
@@ -137,55 +136,56 @@ Above --slots tasks wait.`,
 				}
 			}
 			if quota.Jobs == nil && quota.Bytes == nil && quota.Slots == nil && quota.Rate == nil {
-				return exit.Usagef("give at least one of --jobs, --bytes, --rate and --slots; a namespace without bounds needs not be set")
+				return exit.Usagef("at least one of --jobs, --bytes, --rate and --slots is required; a namespace without quotas needs no setup")
 			}
 			client, err := a.client()
 			if err != nil {
 				return err
 			}
 			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetNamespace, &apiv1.SetNamespaceRequest{Name: args[0], Quota: quota})
-			return a.done(err, "namespace %s is set", args[0])
+			return a.done(err, "namespace %s updated", args[0])
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&jobs, "jobs", "", "unfinished jobs, or none")
-	flags.StringVar(&bytes, "bytes", "", "bytes of the inputs and results of all its jobs, as 10GB, or none")
-	flags.StringVar(&rate, "rate", "", "submissions, as 500/1s, or none")
-	flags.StringVar(&slots, "slots", "", "tasks that run at a time, or none")
+	flags.StringVar(&jobs, "jobs", "", "maximum number of unfinished jobs, or none")
+	flags.StringVar(&bytes, "bytes", "", "maximum total size of job inputs and results, such as 10GB, or none")
+	flags.StringVar(&rate, "rate", "", "maximum submission rate, such as 500/1s, or none")
+	flags.StringVar(&slots, "slots", "", "maximum number of running tasks, or none")
 	return cmd
 }
 
 func (a *app) namespaceDelete() *cobra.Command {
 	var sure bool
 	cmd := &cobra.Command{
-		Use: "delete NAME [--yes]", Short: "Remove a namespace with all that is in it, for good", Args: arguments(cobra.ExactArgs(1)),
-		Long: `Says what is in the namespace, asks for its name once more, and then removes all of it: jobs with their results, running ones too,
-schedules, webhooks, batches, limits and bounds. It takes nothing new from then on. The work goes on in the background, beside that of
-others: fanfold namespace list shows how far it is.`,
+		Use: "delete NAME [--yes]", Short: "Permanently delete a namespace and everything in it", Args: arguments(cobra.ExactArgs(1)),
+		Long: "Shows the namespace's contents, asks you to confirm its name, and then deletes everything in it:\n" +
+			"jobs (including running ones) and their results, schedules, webhooks, batches, limits and\n" +
+			"quotas. The namespace accepts no new work from then on. Deletion runs in the background;\n" +
+			"`fanfold namespace list` shows its progress.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := a.namespaceNow(cmd, args[0])
 			if err != nil {
 				return err
 			}
 			if n.GetDeleting() {
-				return a.done(nil, "namespace %s is being deleted already: %d jobs are gone, and %d left", args[0], n.GetDeletedJobs(), n.GetUnfinishedJobs()+n.GetEndedJobs())
+				return a.done(nil, "namespace %s is already being deleted: %d jobs deleted, %d remaining", args[0], n.GetDeletedJobs(), n.GetUnfinishedJobs()+n.GetEndedJobs())
 			}
-			fmt.Fprintf(a.err, "namespace %s has %d unfinished and %d ended jobs, %d schedules, %d webhooks and %d batches\n",
+			fmt.Fprintf(a.err, "namespace %s has %d unfinished and %d finished jobs, %d schedules, %d webhooks and %d batches\n",
 				args[0], n.GetUnfinishedJobs(), n.GetEndedJobs(), n.GetSchedules(), n.GetWebhooks(), n.GetBatches())
 			if !sure {
-				fmt.Fprint(a.err, "all of it is removed for good; to go on, type the name of the namespace: ")
+				fmt.Fprint(a.err, "all of it will be deleted permanently; type the namespace's name to confirm: ")
 				line, err := bufio.NewReader(io.LimitReader(a.in, 1024)).ReadString('\n')
 				if strings.TrimSpace(line) != args[0] {
 					if err != nil {
 						fmt.Fprintln(a.err)
 					}
-					return exit.With(exit.Usage, "give --yes where nobody can answer", fmt.Errorf("that is not its name: nothing was done"))
+					return exit.With(exit.Usage, "use --yes to skip the confirmation", fmt.Errorf("the name does not match: nothing was deleted"))
 				}
 			}
 			_, err = remote.Call(cmd.Context(), a.nodes, apiv1connect.FanfoldClient.DeleteNamespace, &apiv1.DeleteNamespaceRequest{Name: args[0]})
-			return a.done(err, "namespace %s goes: `fanfold namespace list` shows how far it is", args[0])
+			return a.done(err, "deleting namespace %s: `fanfold namespace list` shows the progress", args[0])
 		},
 	}
-	cmd.Flags().BoolVar(&sure, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&sure, "yes", false, "skip the confirmation prompt")
 	return cmd
 }

@@ -15,7 +15,7 @@ func parsePeer(text string) (peer, error) {
 	id, addresses, ok := strings.Cut(text, "=")
 	raft, api, both := strings.Cut(addresses, "/")
 	if !ok || !both || id == "" || raft == "" || api == "" {
-		return peer{}, fmt.Errorf("bad node %q: write id=raft-host:port/api-host:port", text)
+		return peer{}, fmt.Errorf("invalid node %q: expected id=raft-host:port/api-host:port", text)
 	}
 	return peer{id: id, raft: raft, api: api}, nil
 }

@@ -16,14 +16,14 @@ import (
 )
 
 func (a *app) queue() *cobra.Command {
-	return group("queue", "See and steer the queues", a.queueList(), a.queueShow(), a.queueSet(), a.queuePause(), a.queueResume(),
+	return group("queue", "Inspect and manage queues", a.queueList(), a.queueShow(), a.queueSet(), a.queuePause(), a.queueResume(),
 		a.queueDrain(), a.queueUndrain(), a.queuePurge())
 }
 
 func (a *app) queueList() *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the queues: what waits, what runs, and who could take more", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List queues with their backlog, running tasks and free slots", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -36,7 +36,7 @@ func (a *app) queueList() *cobra.Command {
 			}
 			for _, queue := range answer.GetQueues() {
 				if queue.GetPending() > 0 && queue.GetSlots() == 0 {
-					fmt.Fprintf(a.err, "note: %d tasks wait in %q and no worker takes from it\n", queue.GetPending(), queue.GetName())
+					fmt.Fprintf(a.err, "note: %d tasks are waiting in %q, which has no workers\n", queue.GetPending(), queue.GetName())
 				}
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
@@ -96,7 +96,7 @@ func (a *app) onQueue(use, short string, do func(cmd *cobra.Command, client *rem
 }
 
 func (a *app) queueShow() *cobra.Command {
-	return a.onQueue("show", "Show a queue: its work, its settings, its jobs", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
+	return a.onQueue("show", "Show a queue's tasks, settings and job counts", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetQueue, &apiv1.GetQueueRequest{Name: name})
 		if err != nil {
 			return err
@@ -114,7 +114,7 @@ func queueTable(rows *output.Rows, q *apiv1.Queue) {
 	set := q.GetSettings()
 	ageing := "off"
 	if set.GetAgeingMs() >= 0 {
-		ageing = output.Duration(time.Duration(set.GetAgeingMs())*time.Millisecond) + " for one level of priority"
+		ageing = output.Duration(time.Duration(set.GetAgeingMs())*time.Millisecond) + " per priority level"
 	}
 	rows.Add("ageing", ageing)
 	for _, partition := range slices.Sorted(maps.Keys(set.GetWeights())) {

@@ -11,30 +11,30 @@ import (
 )
 
 func (a *app) queuePause() *cobra.Command {
-	return a.onQueue("pause", "Start nothing more from a queue; what runs goes on", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
+	return a.onQueue("pause", "Pause a queue: running tasks finish, and no new tasks start", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseQueue, &apiv1.PauseQueueRequest{Name: name})
 		return a.done(err, "queue %s is paused", name.GetQueue())
 	})
 }
 
 func (a *app) queueResume() *cobra.Command {
-	return a.onQueue("resume", "Let a paused queue start tasks again", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
+	return a.onQueue("resume", "Resume a paused queue", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeQueue, &apiv1.ResumeQueueRequest{Name: name})
-		return a.done(err, "queue %s is resumed", name.GetQueue())
+		return a.done(err, "queue %s resumed", name.GetQueue())
 	})
 }
 
 func (a *app) queueDrain() *cobra.Command {
-	return a.onQueue("drain", "Take no new jobs for a queue; what waits runs out", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
+	return a.onQueue("drain", "Drain a queue: reject new jobs and finish the existing ones", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DrainQueue, &apiv1.DrainQueueRequest{Name: name})
-		return a.done(err, "queue %s takes no new jobs", name.GetQueue())
+		return a.done(err, "queue %s is draining: new jobs are rejected", name.GetQueue())
 	})
 }
 
 func (a *app) queueUndrain() *cobra.Command {
-	return a.onQueue("undrain", "Let a drained queue take new jobs again", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
+	return a.onQueue("undrain", "Let a drained queue accept new jobs again", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.UndrainQueue, &apiv1.UndrainQueueRequest{Name: name})
-		return a.done(err, "queue %s takes new jobs", name.GetQueue())
+		return a.done(err, "queue %s accepts new jobs", name.GetQueue())
 	})
 }
 
@@ -42,7 +42,7 @@ func (a *app) queueUndrain() *cobra.Command {
 const purgePoll = 50 * time.Millisecond
 
 func (a *app) queuePurge() *cobra.Command {
-	return a.onQueue("purge", "Cancel the jobs that only wait in a queue now", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
+	return a.onQueue("purge", "Clear a queue: cancel its jobs that have not started", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
 		ctx := cmd.Context()
 		if _, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.PurgeQueue, &apiv1.PurgeQueueRequest{Name: name}); err != nil {
 			return err
@@ -53,7 +53,7 @@ func (a *app) queuePurge() *cobra.Command {
 				return err
 			}
 			if jobs := answer.GetQueue().GetJobs(); !jobs.GetPurging() {
-				return a.done(nil, "queue %s is purged: %d jobs canceled", name.GetQueue(), jobs.GetPurged())
+				return a.done(nil, "queue %s purged: %d jobs canceled", name.GetQueue(), jobs.GetPurged())
 			}
 			select {
 			case <-time.After(purgePoll):

@@ -19,7 +19,7 @@ import (
 func (a *app) queueSet() *cobra.Command {
 	var ageing, budget string
 	var weights, keeps []string
-	cmd := a.onQueue("set", "Change settings of a queue; it is made when it is not there", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
+	cmd := a.onQueue("set", "Create a queue or change its settings", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
 		settings := new(apiv1.QueueSettings)
 		for _, set := range []func() error{
 			func() error { return setAgeing(settings, ageing) },
@@ -37,17 +37,19 @@ func (a *app) queueSet() *cobra.Command {
 			}
 		}
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetQueue, &apiv1.SetQueueRequest{Name: name, Settings: settings})
-		return a.done(err, "queue %s is set", name.GetQueue())
+		return a.done(err, "queue %s updated", name.GetQueue())
 	})
-	cmd.Long = `Changes settings of a queue. What no flag names stays as it is.
+	cmd.Long = `Changes a queue's settings, and creates the queue if necessary. Settings that you omit are
+unchanged.
 
---keep bounds the ended jobs of one state, and replaces what was set for it: --keep failure:age=720h,count=100000,bytes=1GB
-(what is left out has no bound, and the default age). --budget bounds the unfinished jobs: --budget jobs=1000000,bytes=10GB,
-or none. Sizes are bytes, or end in kB, MB, GB, TB.`
-	cmd.Flags().StringVar(&ageing, "ageing", "", `waiting that is worth one level of priority, as in 30s; "off" for none (default 1m)`)
-	cmd.Flags().StringArrayVar(&weights, "weight", nil, "PARTITION=N: its share, 1 to 1,000; 0 is back to 1; may be repeated")
-	cmd.Flags().StringArrayVar(&keeps, "keep", nil, "STATE:[age=D][,count=N][,bytes=SIZE]: success, failure or canceled; may be repeated")
-	cmd.Flags().StringVar(&budget, "budget", "", "[jobs=N][,bytes=SIZE], or none")
+--keep replaces the retention policy for finished jobs in one state, as in --keep
+failure:age=720h,count=100000,bytes=1GB. An omitted count or size is unlimited, and an omitted
+age uses the default. --budget sets a quota on unfinished jobs, as in --budget
+jobs=1000000,bytes=10GB; none removes it. Sizes are in bytes, or end in kB, MB, GB or TB.`
+	cmd.Flags().StringVar(&ageing, "ageing", "", `waiting time that raises a task's priority by one level, such as 30s, or "off" (default 1m)`)
+	cmd.Flags().StringArrayVar(&weights, "weight", nil, "fair-share weight of a partition, as PARTITION=N from 1 to 1,000; 0 resets it to 1 (repeatable)")
+	cmd.Flags().StringArrayVar(&keeps, "keep", nil, "retention for success, failure or canceled jobs, as STATE:[age=D][,count=N][,bytes=SIZE] (repeatable)")
+	cmd.Flags().StringVar(&budget, "budget", "", "quota on unfinished jobs, as [jobs=N][,bytes=SIZE], or none")
 	return cmd
 }
 
@@ -59,7 +61,7 @@ func setAgeing(to *apiv1.QueueSettings, text string) error {
 	if text != "off" {
 		d, err := typed.Span(text)
 		if err != nil || d < time.Millisecond {
-			return exit.Usagef(`--ageing %q: give a time of at least 1ms, as in 30s, or off`, text)
+			return exit.Usagef(`invalid --ageing %q: expected a duration of at least 1ms, such as 30s, or off`, text)
 		}
 		ms = typed.Millis(d)
 	}
@@ -71,11 +73,11 @@ func setWeights(to *apiv1.QueueSettings, texts []string) error {
 	for _, text := range texts {
 		i := strings.LastIndexByte(text, '=')
 		if i < 0 {
-			return exit.Usagef("--weight %q: write PARTITION=N", text)
+			return exit.Usagef("invalid --weight %q: expected PARTITION=N", text)
 		}
 		n, err := strconv.ParseUint(text[i+1:], 10, 32)
 		if err != nil {
-			return exit.Usagef("--weight %q: %q is not a number", text, text[i+1:])
+			return exit.Usagef("invalid --weight %q: %q is not a number", text, text[i+1:])
 		}
 		if to.Weights == nil {
 			to.Weights = make(map[string]uint32)
@@ -97,7 +99,7 @@ func setKeeps(to *apiv1.QueueSettings, texts []string) error {
 		case "canceled":
 			to.Canceled = keep
 		default:
-			return exit.Usagef("--keep %q: begin with success:, failure: or canceled:", text)
+			return exit.Usagef("invalid --keep %q: it must start with success:, failure: or canceled:", text)
 		}
 		err := eachPair("--keep", list, func(key, value string) (bound uint64, err error) {
 			switch key {
@@ -113,7 +115,7 @@ func setKeeps(to *apiv1.QueueSettings, texts []string) error {
 				bound, err = output.ParseBytes(value)
 				keep.Bytes = bound
 			default:
-				return 0, exit.Usagef("--keep knows age, count and bytes, and not %q", key)
+				return 0, exit.Usagef("unknown --keep key %q: use age, count or bytes", key)
 			}
 			return bound, err
 		})
@@ -139,12 +141,12 @@ func parseBudget(text string) (*apiv1.Budget, error) {
 			bound, err = output.ParseBytes(value)
 			b.Bytes = bound
 		default:
-			return 0, exit.Usagef("a budget is of jobs and bytes, and not of %q", key)
+			return 0, exit.Usagef("unknown budget key %q: use jobs or bytes", key)
 		}
 		return bound, err
 	})
 	if err == nil && b.GetJobs() == 0 && b.GetBytes() == 0 {
-		err = exit.Usagef("a budget is jobs=N, bytes=SIZE, both with a comma between, or none")
+		err = exit.Usagef("invalid budget: expected jobs=N, bytes=SIZE, both separated by a comma, or none")
 	}
 	return b, err
 }
@@ -158,7 +160,7 @@ func eachPair(what, list string, f func(key, value string) (bound uint64, err er
 		}
 		bound, err := f(key, value)
 		if err == nil && bound == 0 {
-			err = errors.New("a bound is above 0; leave it out for none")
+			err = errors.New("the limit must be positive; omit it for no limit")
 		}
 		if err != nil {
 			if code, _ := exit.Of(err); code == exit.Usage {
@@ -173,7 +175,7 @@ func eachPair(what, list string, f func(key, value string) (bound uint64, err er
 func wholeNumber(text string) (uint64, error) {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		err = errors.New("it is not a whole number, as 100000")
+		err = errors.New("expected a whole number, such as 100000")
 	}
 	return n, err
 }

@@ -26,27 +26,30 @@ func (a *app) restore() *cobra.Command {
 	var f cluster.Refound
 	cmd := &cobra.Command{
 		Use:   "restore FILE|DIR --data DIR (--id ID | --peers ID=RAFT/API,...)",
-		Short: "Begin a new cluster with the state of a backup",
-		Long: `Of a directory it takes the newest backup and all changes that follow it, or those until a moment; of a file, that backup alone.
+		Short: "Restore a backup as a new cluster",
+		Long: `Given a directory, restores the newest backup and the changes recorded after it, up to --until
+if set. Given a file, restores only that backup.
 
-With --id it makes the data directory of a cluster of one, which others can join. With --peers it makes a directory for each node below --data: bring
-them to their machines, and start the nodes as always.
+With --id, creates the data directory of a single-node cluster that other nodes can join. With
+--peers, creates one directory per node under --data: copy each to its machine and start the
+nodes as usual.
 
-The cluster is a new one. What was done after the backup is not known to it: jobs that have ended since run again, and those that came since are gone. Stop what is
-left of the old cluster first, or both run the same jobs.`,
+The result is a new cluster that knows nothing of what happened after the backup: jobs that
+finished since then run again, and jobs submitted since then are lost. Stop the remaining nodes
+of the old cluster first, or both clusters will run the same jobs.`,
 		Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if err := required(cmd, "data"); err != nil {
 				return err
 			}
 			if (f.NodeID == "") == (len(peers) == 0) {
-				return exit.Usagef("give --id for a cluster of one node, or --peers for one of several")
+				return exit.Usagef("give either --id for a single node, or --peers for several")
 			}
 			if f.Peers, err = parsePeers(peers); err != nil {
 				return err
 			}
 			if f.OpenLogs, err = cluster.LogsIn(logStore); err != nil {
-				return exit.Usagef("--log-store %q: wal or bolt", logStore)
+				return exit.Usagef("invalid --log-store %q: use wal or bolt", logStore)
 			}
 			if f.Logger, err = newLogger(a.err, "warn"); err != nil {
 				return err
@@ -60,9 +63,9 @@ left of the old cluster first, or both run the same jobs.`,
 			if err != nil {
 				return err
 			}
-			v.Note("%s has a new cluster, %s, with the state that cluster %s had at %s", f.DataDir, done.Cluster, done.Before, done.At.Format(time.RFC3339))
+			v.Note("restored to %s as new cluster %s, from the state of cluster %s at %s", f.DataDir, done.Cluster, done.Before, done.At.Format(time.RFC3339))
 			if len(peers) == 0 {
-				v.Note("next: fanfold server --id %s --data %s ..., and when it answers, other nodes with empty directories", f.NodeID, f.DataDir)
+				v.Note("next: fanfold server --id %s --data %s ...; once it is up, join other nodes with empty data directories", f.NodeID, f.DataDir)
 			}
 			for _, p := range f.Peers {
 				v.Note("next: fanfold server --id %s --data %s --raft %s --api %s --peers %s", p.ID, filepath.Join(f.DataDir, p.ID), p.RaftAddress, p.APIAddress, strings.Join(peers, ","))
@@ -72,32 +75,32 @@ left of the old cluster first, or both run the same jobs.`,
 	}
 	from.declare(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&from.files, "files", "", "the store of the workers (FANFOLD_DATA): put the files of jobs back that it lacks")
-	flags.StringVar(&f.NodeID, "id", "", "name of the only node")
-	flags.StringSliceVar(&peers, "peers", nil, "all nodes, as id=raft/api")
-	flags.StringVar(&f.DataDir, "data", "", "where the data goes, empty or not there yet (required)")
-	flags.StringVar(&logStore, "log-store", "wal", "where a node keeps its log: wal or bolt")
+	flags.StringVar(&from.files, "files", "", "also restore missing job files to this worker data store (FANFOLD_DATA)")
+	flags.StringVar(&f.NodeID, "id", "", "node ID, for a single-node cluster")
+	flags.StringSliceVar(&peers, "peers", nil, "all nodes of the new cluster, as ID=RAFT/API")
+	flags.StringVar(&f.DataDir, "data", "", "target directory, which must be empty or absent (required)")
+	flags.StringVar(&logStore, "log-store", "wal", "Raft log store: wal or bolt")
 	return cmd
 }
 
 func restoreFiles(ctx context.Context, v *vault.Vault) error {
 	if v.Files == nil {
 		if n, _ := v.CountFiles(ctx); n > 0 { // a hint, which who may not list the directory does without
-			v.Note("%d files of jobs were not put back: --files names their store", n)
+			v.Note("%d job files were not restored: set --files to their data store", n)
 		}
 		return nil
 	}
 	n, err := v.RestoreFiles(ctx)
-	v.Note("%d files of jobs are back in their store", n)
-	return exit.With(exit.Failure, "the cluster can be started; jobs that need a file that is not back will fail", err)
+	v.Note("%d job files restored", n)
+	return exit.With(exit.Failure, "the cluster can be started, but jobs that need a missing file will fail", err)
 }
 
 // restorePoint is the flags that say what of a backup is read.
 type restorePoint struct{ keyFile, files, until string }
 
 func (p *restorePoint) declare(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&p.keyFile, "key-file", "", "what the backup was encrypted by")
-	cmd.Flags().StringVar(&p.until, "until", "", "the state at this moment, such as 2026-12-24T18:00:00Z or -10m")
+	cmd.Flags().StringVar(&p.keyFile, "key-file", "", "file with the key that the backup was encrypted with")
+	cmd.Flags().StringVar(&p.until, "until", "", "use the state at this point in time, such as 2026-12-24T18:00:00Z or -10m")
 }
 
 // advance is cluster.Refound.Advance.
@@ -110,7 +113,7 @@ func (a *app) readBackup(ctx context.Context, address string, p restorePoint, us
 		return nil, err
 	}
 	var until time.Time
-	early := "it has no backup"
+	early := "no backup found"
 	if p.until != "" {
 		if until, err = typed.Moment(p.until, time.Now(), time.Local); err != nil {
 			return nil, exit.Usagef("--until: %v", err)
@@ -124,7 +127,7 @@ func (a *app) readBackup(ctx context.Context, address string, p restorePoint, us
 		} else if name == "" {
 			return nil, exit.Usagef("%s: %s", address, early)
 		}
-		v.Note("reading %s, and the changes after it", v.Path(name))
+		v.Note("reading %s and the changes after it", v.Path(name))
 	}
 	return v, backupError(v.Read(ctx, name, backup.State, func(h backup.Header, snapshot io.Reader) error {
 		if !until.IsZero() && h.Taken.After(until) {
@@ -145,11 +148,11 @@ func backupError(err error) error {
 	case code != exit.Failure:
 		return err
 	case errors.Is(err, backup.ErrKey):
-		return exit.With(exit.Usage, "--key-file names the file that it was encrypted by", err)
+		return exit.With(exit.Usage, "set --key-file to the key that the backup was encrypted with", err)
 	case errors.Is(err, fsm.ErrSnapshot):
 		return backupError(backup.ErrDamaged) // what the other says is for a node that was sent it
 	case errors.Is(err, backup.ErrDamaged):
-		return exit.With(exit.Corruption, fmt.Sprintf("name an older backup; with --until %s the changes after it are taken, too", time.Now().UTC().Format(time.RFC3339)), err)
+		return exit.With(exit.Corruption, fmt.Sprintf("choose an older backup, and add --until %s to also apply the changes after it", time.Now().UTC().Format(time.RFC3339)), err)
 	}
 	return nodeError(err)
 }

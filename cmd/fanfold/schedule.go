@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) schedule() *cobra.Command {
-	return group("schedule", "Make jobs by the clock", a.scheduleSet(), a.scheduleList(), a.scheduleShow(), a.schedulePreview(),
+	return group("schedule", "Manage cron and interval schedules", a.scheduleSet(), a.scheduleList(), a.scheduleShow(), a.schedulePreview(),
 		a.schedulePause(), a.scheduleResume(), a.scheduleTrigger(), a.scheduleBackfill(), a.scheduleDelete())
 }
 
@@ -43,7 +43,7 @@ func moment(flag, text string, zone *time.Location) (ms int64, err error) {
 	}
 	t, err := typed.Moment(text, time.Now(), zone)
 	if err != nil {
-		return 0, exit.With(exit.Usage, `write it as 2026-11-23T08:00:00Z, "2026-11-23 08:00", 2026-11-23, or -24h for a day ago`,
+		return 0, exit.With(exit.Usage, `use a time such as 2026-11-23T08:00:00Z, "2026-11-23 08:00", 2026-11-23, or -24h for a day ago`,
 			fmt.Errorf("--%s %w", flag, err))
 	}
 	return t.UnixMilli(), nil

@@ -15,34 +15,34 @@ import (
 
 func (a *app) schedulePause() *cobra.Command {
 	var note string
-	cmd := a.onSchedule("pause NAME", "Stop the ticks of a schedule", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
+	cmd := a.onSchedule("pause NAME", "Pause a schedule", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseSchedule,
 			&apiv1.PauseScheduleRequest{Namespace: namespace, Name: name, Note: note})
 		return a.done(err, "schedule %s is paused", name)
 	})
-	cmd.Flags().StringVar(&note, "note", "", "why, for those who look at it later")
+	cmd.Flags().StringVar(&note, "note", "", "note to record on the schedule")
 	return cmd
 }
 
 func (a *app) scheduleResume() *cobra.Command {
-	return a.onSchedule("resume NAME", "Let the ticks of a paused schedule go on from now", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
+	return a.onSchedule("resume NAME", "Resume a paused schedule from the current time", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeSchedule,
 			&apiv1.ResumeScheduleRequest{Namespace: namespace, Name: name})
-		return a.done(err, "schedule %s goes on", name)
+		return a.done(err, "schedule %s resumed", name)
 	})
 }
 
 func (a *app) scheduleDelete() *cobra.Command {
-	return a.onSchedule("delete NAME", "Remove a schedule; its jobs go on", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
+	return a.onSchedule("delete NAME", "Delete a schedule, but not its jobs", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteSchedule,
 			&apiv1.DeleteScheduleRequest{Namespace: namespace, Name: name})
-		return a.done(err, "schedule %s is removed", name)
+		return a.done(err, "schedule %s deleted", name)
 	})
 }
 
 func (a *app) scheduleTrigger() *cobra.Command {
 	var tick string
-	cmd := a.onSchedule("trigger NAME", "Make a job of a schedule at once, and print its id", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
+	cmd := a.onSchedule("trigger NAME", "Run a schedule now and print the job ID", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
 		var zone *time.Location
 		var ms int64
 		if tick != "" {
@@ -60,17 +60,17 @@ func (a *app) scheduleTrigger() *cobra.Command {
 			return err
 		}
 		if ms != 0 {
-			fmt.Fprintln(a.err, "its tick is", inZone(ms, zone))
+			fmt.Fprintln(a.err, "scheduled time:", inZone(ms, zone))
 		}
 		return a.printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
 	})
-	cmd.Flags().StringVar(&tick, "tick", "", "what the job is told as its tick, by the clocks of the schedule's zone (default: now)")
+	cmd.Flags().StringVar(&tick, "tick", "", "scheduled time to pass to the job, in the schedule's time zone (default: now)")
 	return cmd
 }
 
 func (a *app) scheduleBackfill() *cobra.Command {
 	var from, to string
-	cmd := a.onSchedule("backfill NAME --from TIME [--to TIME]", "Make the jobs of past ticks that are not there", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
+	cmd := a.onSchedule("backfill NAME --from TIME [--to TIME]", "Create the missing jobs for past scheduled runs", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
 		if err := required(cmd, "from"); err != nil {
 			return err
 		}
@@ -85,7 +85,7 @@ func (a *app) scheduleBackfill() *cobra.Command {
 		if q.ToMs, err = moment("to", to, zone); err != nil {
 			return err
 		}
-		span := "ticks from " + inZone(q.FromMs, zone) + " on, before " + inZone(q.ToMs, zone)
+		span := "runs from " + inZone(q.FromMs, zone) + " until " + inZone(q.ToMs, zone)
 		total := new(apiv1.BackfillScheduleResponse)
 		for {
 			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.BackfillSchedule, q)
@@ -105,7 +105,7 @@ func (a *app) scheduleBackfill() *cobra.Command {
 			rows.Add(total.GetCreated(), total.GetExisting())
 		})
 	})
-	cmd.Flags().StringVar(&from, "from", "", "the first tick at this time or after, by the clocks of the schedule's zone")
-	cmd.Flags().StringVar(&to, "to", "-1s", "and before this one, which is not in the future")
+	cmd.Flags().StringVar(&from, "from", "", "start of the range (inclusive), in the schedule's time zone")
+	cmd.Flags().StringVar(&to, "to", "-1s", "end of the range (exclusive), which must not be in the future")
 	return cmd
 }

@@ -16,7 +16,7 @@ import (
 func (a *app) scheduleList() *cobra.Command {
 	var request apiv1.ListSchedulesRequest
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the schedules by name", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List schedules", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -27,7 +27,7 @@ func (a *app) scheduleList() *cobra.Command {
 				return err
 			}
 			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("NAME", "WORKFLOW", "WHEN", "NEXT", "LAST", "RUNNING", "STATE", "NOTE")
@@ -39,8 +39,8 @@ func (a *app) scheduleList() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "leave it out for 100", "how many schedules")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "go on after an earlier list")
+	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of schedules to list")
+	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
 
@@ -71,7 +71,7 @@ func listNote(s *apiv1.ScheduleStatus) string {
 	if h == nil || len(s.GetRecent()) == 0 || s.GetRecent()[0].GetOutcome() != "SKIPPED" && s.GetWaitingTickMs() == 0 {
 		return note
 	}
-	held := "held by job " + h.GetJob() + ", " + h.GetState()
+	held := "blocked by job " + h.GetJob() + ", " + h.GetState()
 	if h.GetUntilMs() != 0 {
 		held += " until " + when(h.GetUntilMs())
 	}

@@ -20,12 +20,12 @@ func (a *app) schedulePreview() *cobra.Command {
 	var count uint32
 	cmd := &cobra.Command{
 		Use:   "preview (NAME | --cron EXPR [--zone ZONE] | --every DURATION)",
-		Short: "List the next ticks of a schedule, or of one that is not set yet",
+		Short: "List the next run times of a schedule or cron expression",
 		Args:  cronArguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			loose := times.cron != "" || times.every != 0
 			if loose == (len(args) == 1) {
-				return exit.Usagef("preview takes either the name of a schedule, or --cron or --every")
+				return exit.Usagef("preview takes either a schedule name, --cron or --every")
 			}
 			client, err := a.client()
 			if err != nil {
@@ -59,10 +59,10 @@ func (a *app) schedulePreview() *cobra.Command {
 				fmt.Fprintln(a.err, "note:", note)
 			}
 			if from != "" {
-				fmt.Fprintln(a.err, "ticks from", inZone(q.FromMs, zone), "on")
+				fmt.Fprintln(a.err, "runs starting at", inZone(q.FromMs, zone))
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
-				rows.Add("TICK", "UTC", "FIRED")
+				rows.Add("SCHEDULED", "UTC", "FIRED")
 				for _, t := range answer.GetTicks() {
 					rows.Add(t.GetLocal(), when(t.GetTickMs()), when(t.GetDueMs()))
 				}
@@ -71,7 +71,7 @@ func (a *app) schedulePreview() *cobra.Command {
 	}
 	times.add(cmd)
 	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
-	cmd.Flags().StringVar(&from, "from", "", "ticks from this time on, by the clocks of the schedule's zone (default: now)")
-	typed.CountVar(cmd.Flags(), &count, "count", 10, "leave it out for 10", "how many, up to 1,000")
+	cmd.Flags().StringVar(&from, "from", "", "list runs from this time on, in the schedule's time zone (default: now)")
+	typed.CountVar(cmd.Flags(), &count, "count", 10, "omit the flag for the default of 10", "number of runs to list, up to 1,000")
 	return cmd
 }

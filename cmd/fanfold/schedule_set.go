@@ -25,10 +25,12 @@ func (a *app) scheduleSet() *cobra.Command {
 	var retain time.Duration
 	cmd := &cobra.Command{
 		Use:   "set NAME (--cron EXPR [--zone ZONE] | --every DURATION) (GRAPH | --task TASK) [-i JSON|@FILE|-]",
-		Short: "Make a schedule, or change the one of that name",
-		Long: `Makes a schedule, or changes the one of that name: each tick makes one job. Of a schedule that is there, what is not
-given stays as it is. Other times begin from now; the same times again change nothing of what is due. A schedule that is
-paused stays paused.`,
+		Short: "Create or update a schedule",
+		Long: `Creates or updates a schedule. Each scheduled run (tick) submits one job.
+
+When you update a schedule, settings that you omit are unchanged. New timing takes effect from
+now; repeating the same timing does not affect runs that are already due. A paused schedule
+stays paused.`,
 		Args: cronArguments(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
@@ -89,12 +91,12 @@ paused stays paused.`,
 	times.add(cmd)
 	times.addPolicies(cmd)
 	limits.addOfSteps(cmd)
-	cmd.Flags().StringVar(&job.task, "task", "", "the jobs are one task of this name")
-	cmd.Flags().StringVar(&job.queue, "queue", "", `queue of the jobs' tasks (default: what the graph says; "default" with --task)`)
-	cmd.Flags().StringVarP(&job.input, "input", "i", "null", "the jobs' input: JSON, @FILE or -; up to 256 KiB")
+	cmd.Flags().StringVar(&job.task, "task", "", "run this single task instead of a graph")
+	cmd.Flags().StringVar(&job.queue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
+	cmd.Flags().StringVarP(&job.input, "input", "i", "null", "job input, up to 256 KiB: JSON, @FILE, or - for stdin")
 	cmd.Flags().StringVar(&job.namespace, "namespace", "", `namespace (default "default")`)
-	typed.LastingVar(cmd.Flags(), &retain, "retain", 0, "leave it out for the default", "how long a job is kept after its end (default: by how it ended)")
-	cmd.Flags().BoolVar(&paused, "paused", false, "a new schedule begins paused")
+	typed.LastingVar(cmd.Flags(), &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
 	return cmd
 }
 
@@ -124,12 +126,12 @@ func (a *app) noteTicks(ctx context.Context, client *remote.Client, m *apiv1.Sch
 	}
 	switch {
 	case m.GetPaused():
-		fmt.Fprintf(a.err, "note: it is paused; `fanfold schedule resume %s` lets it tick\n", m.GetName())
+		fmt.Fprintf(a.err, "note: the schedule is paused; resume it with `fanfold schedule resume %s`\n", m.GetName())
 	case len(ticks) == 0 && m.GetEndMs() != 0:
-		fmt.Fprintln(a.err, "note: it has no tick left; --end none takes its end away")
+		fmt.Fprintln(a.err, "note: the schedule has no future runs; --end none removes its end time")
 	case len(ticks) == 0:
-		fmt.Fprintln(a.err, "note: it has no tick left")
+		fmt.Fprintln(a.err, "note: the schedule has no future runs")
 	default:
-		fmt.Fprintln(a.err, "it ticks at", strings.Join(ticks, ", "))
+		fmt.Fprintln(a.err, "next runs:", strings.Join(ticks, ", "))
 	}
 }

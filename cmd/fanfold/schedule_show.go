@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) scheduleShow() *cobra.Command {
-	return a.onSchedule("show NAME", "Show a schedule and its last ticks", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
+	return a.onSchedule("show NAME", "Show a schedule and its recent runs", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
 		if err != nil {
 			return err
@@ -37,8 +37,8 @@ func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
 		name string
 		ms   int64
 	}{
-		{"start", set.GetStartMs()}, {"end", set.GetEndMs()}, {"next tick", s.GetNextTickMs()}, {"fires at", s.GetNextDueMs()},
-		{"last tick", s.GetLastTickMs()}, {"waiting tick", s.GetWaitingTickMs()},
+		{"start", set.GetStartMs()}, {"end", set.GetEndMs()}, {"next run", s.GetNextTickMs()}, {"fires at", s.GetNextDueMs()},
+		{"last run", s.GetLastTickMs()}, {"waiting run", s.GetWaitingTickMs()},
 	} {
 		if row.ms != 0 {
 			rows.Add(row.name, when(row.ms))
@@ -46,18 +46,18 @@ func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
 	}
 	rows.Add("running", s.GetRunning())
 	if h := s.GetHolding(); h != nil {
-		rows.Add("held by", "job "+h.GetJob()+", made "+output.Duration(time.Since(time.UnixMilli(h.GetSinceMs())))+" ago, "+h.GetState())
+		rows.Add("blocked by", "job "+h.GetJob()+", created "+output.Duration(time.Since(time.UnixMilli(h.GetSinceMs())))+" ago, "+h.GetState())
 		rows.Add("", holdingText(h))
 		if s.GetSkipped() > 0 || s.GetWaitingTickMs() > 0 {
-			rows.Add("", "to go on: `fanfold job cancel "+h.GetJob()+"`, or let ticks start beside it with --overlap allow")
+			rows.Add("", "to unblock it, run `fanfold job cancel "+h.GetJob()+"`, or allow concurrent runs with --overlap allow")
 		}
 	}
-	rows.Add("ticks", fmt.Sprintf("%d fired, %d skipped, %d missed, %d refused", s.GetFired(), s.GetSkipped(), s.GetMissed(), s.GetRefused()))
+	rows.Add("runs", fmt.Sprintf("%d fired, %d skipped, %d missed, %d rejected", s.GetFired(), s.GetSkipped(), s.GetMissed(), s.GetRefused()))
 	if len(s.GetRecent()) == 0 {
 		return
 	}
 	rows.Add()
-	rows.Add("TICK", "DECIDED", "LATE", "OUTCOME", "JOB", "")
+	rows.Add("SCHEDULED", "DECIDED", "LATE", "OUTCOME", "JOB", "")
 	for _, t := range s.GetRecent() {
 		late := time.Duration(t.GetAtMs()-t.GetTickMs()) * time.Millisecond
 		rows.Add(when(t.GetTickMs()), when(t.GetAtMs()), late, t.GetOutcome(), t.GetJob(), t.GetReason())

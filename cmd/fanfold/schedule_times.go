@@ -23,25 +23,25 @@ type scheduleTimes struct {
 
 func (f *scheduleTimes) add(cmd *cobra.Command) {
 	f.flags = cmd.Flags()
-	typed.NameVar(f.flags, &f.cron, "cron", "", `minute, hour, day of month, month, day of week, in quotes; a sixth field, first, is the second; or @daily`)
-	typed.LastingVar(f.flags, &f.every, "every", 0, "the shortest is 1s", "an interval, at least 1s")
+	typed.NameVar(f.flags, &f.cron, "cron", "", `quoted cron expression: [second] minute hour day-of-month month day-of-week, or a macro such as @daily`)
+	typed.LastingVar(f.flags, &f.every, "every", 0, "the shortest interval is 1s", "interval between runs, at least 1s")
 	typed.NameVar(f.flags, &f.zone, "zone", "", "time zone of --cron, --start and --end, such as Europe/Berlin (default UTC)")
-	typed.NameVar(f.flags, &f.start, "start", "", `no tick before this time, or "none"`)
-	typed.NameVar(f.flags, &f.end, "end", "", `no tick at this time or after, or "none"`)
-	typed.SpanVar(f.flags, &f.jitter, "jitter", 0, "fire each tick up to so much later")
+	typed.NameVar(f.flags, &f.start, "start", "", `time before which the schedule does not run, or "none"`)
+	typed.NameVar(f.flags, &f.end, "end", "", `time from which the schedule no longer runs, or "none"`)
+	typed.SpanVar(f.flags, &f.jitter, "jitter", 0, "delay each run by a random amount up to this duration")
 }
 
 func (f *scheduleTimes) addPolicies(cmd *cobra.Command) {
-	typed.NameVar(f.flags, &f.missed, "missed", "fire-once", "ticks that were not fired in time: fire-once, fire-all or skip")
-	typed.CountVar(f.flags, &f.missedMax, "missed-max", 0, "for none, use --missed skip", "with fire-all, at most so many (default 100)")
-	typed.NameVar(f.flags, &f.overlap, "overlap", "skip", "a tick while a job of the schedule runs: skip, allow, queue-one or cancel-old")
-	typed.SpanVar(f.flags, &f.late, "max-lateness", 0, "a tick that could not be fired for so long is missed; 0 is no bound, and with skip 1m")
+	typed.NameVar(f.flags, &f.missed, "missed", "fire-once", "policy for missed runs: fire-once, fire-all or skip")
+	typed.CountVar(f.flags, &f.missedMax, "missed-max", 0, "to run none, use --missed skip", "maximum number of missed runs to catch up with fire-all (default 100)")
+	typed.NameVar(f.flags, &f.overlap, "overlap", "skip", "policy when the previous job is still running: skip, allow, queue-one or cancel-old")
+	typed.SpanVar(f.flags, &f.late, "max-lateness", 0, "delay after which a run counts as missed; 0 means no limit, or 1m with --missed skip")
 }
 
 // fill writes what was given into a schedule. The rest of it stays.
 func (f *scheduleTimes) fill(m *apiv1.Schedule) error {
 	if f.cron != "" && f.every != 0 {
-		return exit.Usagef("--cron and --every exclude each other")
+		return exit.Usagef("--cron and --every are mutually exclusive")
 	}
 	if f.cron != "" {
 		m.Cron, m.EveryMs = f.cron, 0
@@ -92,5 +92,5 @@ func (f *scheduleTimes) over(m *apiv1.Schedule) error {
 	if f.end == "" || m.GetEndMs() == 0 || m.GetEndMs() > time.Now().UnixMilli() {
 		return nil
 	}
-	return exit.With(exit.Usage, "to stop a schedule, use `fanfold schedule pause` or `delete`", errors.New("--end "+f.end+" has passed: the schedule would never tick"))
+	return exit.With(exit.Usage, "to stop a schedule, use `fanfold schedule pause` or `delete`", errors.New("--end "+f.end+" is in the past: the schedule would never run"))
 }

@@ -38,7 +38,7 @@ func storedZone(ctx context.Context, client *remote.Client, namespace, name stri
 func inZone(ms int64, zone *time.Location) string {
 	name := " (" + zone.String() + ")"
 	if zone == time.Local {
-		name = " (this machine's clock)"
+		name = " (local time)"
 	}
 	return time.UnixMilli(ms).In(zone).Format(time.RFC3339) + name
 }

@@ -3,12 +3,10 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net/netip"
 	"os"
-	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -29,12 +27,13 @@ func (a *app) server() *cobra.Command {
 	var signIn signInFlags
 	cmd := &cobra.Command{
 		Use:   "server --id ID --data DIR [--api ADDR] [--raft ADDR] [--peers ID=RAFT/API,... | --join API,...]",
-		Short: "Run one node of a cluster",
-		Long: `Runs one node until SIGTERM or SIGINT. With --peers, the nodes named (this one among them) found a cluster
-together: give all of them the same list. With --join, the node asks a running cluster to take it in. With neither, it
-founds a cluster of its own. All three matter at the first start only: later the data directory knows.
-
-What flags say can be in a file, too (--config), and in variables; fanfold config print shows what holds.`,
+		Short: "Run a cluster node",
+		Long: "Runs a node until SIGTERM or SIGINT. With --peers, the listed nodes, including this one,\n" +
+			"bootstrap a cluster together; give all of them the same list. With --join, the node joins a\n" +
+			"running cluster. With neither, it bootstraps a single-node cluster. These flags matter only on\n" +
+			"the first start; after that, membership is read from the data directory.\n\n" +
+			"Every flag can also be set in a file (--config) or an environment variable. `fanfold config\n" +
+			"print` shows the effective configuration.",
 		Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if _, err := serverSettings(cmd.Flags(), own); err != nil {
@@ -55,12 +54,12 @@ What flags say can be in a file, too (--config), and in variables; fanfold confi
 				config.Join = append(config.Join, strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://"), "/"))
 			}
 			if config.OpenLogs, err = cluster.LogsIn(logStore); err != nil {
-				return exit.Usagef("--log-store %q: wal or bolt", logStore)
+				return exit.Usagef("invalid --log-store %q: use wal or bolt", logStore)
 			}
 			for _, text := range allow {
 				network, err := netip.ParsePrefix(text)
 				if err != nil {
-					return exit.Usagef("--webhook-allow %q: give a network, as 10.1.0.0/16", text)
+					return exit.Usagef("invalid --webhook-allow %q: expected a network, such as 10.1.0.0/16", text)
 				}
 				config.WebhookAllow = append(config.WebhookAllow, network)
 			}
@@ -84,30 +83,31 @@ What flags say can be in a file, too (--config), and in variables; fanfold confi
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&config.NodeID, "id", "", "name of the node, for ever (required)")
+	flags.StringVar(&config.NodeID, "id", "", "permanent ID of this node (required)")
 	flags.StringVar(&config.DataDir, "data", "", "data directory (required)")
-	flags.StringVar(&config.APIAddress, "api", cluster.DefaultAPIAddress, "where to serve the API")
-	flags.StringVar(&config.RaftAddress, "raft", cluster.DefaultRaftAddress, "where to talk to the other nodes")
-	flags.StringVar(&config.APIAdvertise, "api-advertise", "", "where others reach the API (default: --api)")
-	flags.StringVar(&config.RaftAdvertise, "raft-advertise", "", "where others reach --raft (default: --raft)")
-	flags.StringSliceVar(&peers, "peers", nil, "the nodes that found a cluster together, as id=raft/api")
-	flags.StringVar(&join, "join", "", "API addresses of a cluster to join")
-	typed.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "leave it out for 20480", "log entries kept for followers that lag (default 20480)")
-	typed.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "leave it out for 8192", "log entries between two flushes of the state (default 8192)")
+	flags.StringVar(&config.APIAddress, "api", cluster.DefaultAPIAddress, "API listen address")
+	flags.StringVar(&config.RaftAddress, "raft", cluster.DefaultRaftAddress, "Raft listen address, for traffic between nodes")
+	flags.StringVar(&config.APIAdvertise, "api-advertise", "", "API address to advertise to clients and nodes (default: --api)")
+	flags.StringVar(&config.RaftAdvertise, "raft-advertise", "", "Raft address to advertise to other nodes (default: --raft)")
+	flags.StringSliceVar(&peers, "peers", nil, "initial members of a new cluster, as ID=RAFT/API")
+	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
+	typed.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480", "number of log entries to keep for lagging followers (default 20480)")
+	typed.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "omit the flag for the default of 8192", "number of log entries between state flushes (default 8192)")
 	typed.SpanVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
-	flags.StringVar(&logStore, "log-store", "wal", "where a new node keeps its log: wal (files of its own), or bolt; one that has a log goes on with it")
-	typed.CountVar(flags, &config.CacheBytes, "cache", 0, "leave it out for the size that the store chooses", "bytes of block cache (default: chosen by the store)")
-	flags.StringSliceVar(&allow, "webhook-allow", nil, "networks that webhooks may be delivered to although they are not public")
-	flags.StringVar(&config.Certificates, "tls", "", "folder of this node's certificates, as fanfold tls init makes them: both ports speak TLS")
-	flags.BoolVar(&config.AnyClient, "any-client", false, "with --tls: let clients in that show no certificate")
-	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false, "ask nobody for a token, to make a new one when all of admins are lost")
+	flags.StringVar(&logStore, "log-store", "wal", "Raft log store for a new node: wal or bolt; an existing node keeps its store")
+	typed.CountVar(flags, &config.CacheBytes, "cache", 0, "omit the flag to let the store choose", "block cache size in bytes (default: chosen by the store)")
+	flags.StringSliceVar(&allow, "webhook-allow", nil, "private networks that webhooks may be delivered to, in CIDR notation")
+	flags.StringVar(&config.Certificates, "tls", "", "directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
+	flags.BoolVar(&config.AnyClient, "any-client", false, "accept clients without a certificate, with --tls")
+	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false, "disable token authentication, to recover when all admin tokens are lost")
 	signIn.flags(flags)
-	flags.BoolVar(&config.NoAudit, "no-audit", false, "keep no list of what people change; give it to all nodes")
-	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "do not slow a namespace that floods the cluster down for the sake of others; give it to all nodes")
-	flags.StringVar(&level, "log", "info", "log level: debug, info, warn, error")
-	flags.BoolVar(&withParent, child.ParentFlag, false, "stop when standard input ends")
+	flags.BoolVar(&config.NoAudit, "no-audit", false, "disable the audit log (set on all nodes)")
+	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "disable throttling of namespaces that flood the cluster (set on all nodes)")
+	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
+	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
 	_ = flags.MarkHidden(child.ParentFlag)
-	flags.String(configFlag, "", "file with these settings, a line for each, as id: n1; FANFOLD_CONFIG names it, too, and FANFOLD_CONFIG_ID is --id, and so on")
+	flags.String(configFlag, "", "YAML configuration file, keyed by flag name (or FANFOLD_CONFIG); variables such "+
+		"as FANFOLD_CONFIG_ID set single flags")
 	own = settingNames(flags)
 	return cmd
 }
@@ -138,7 +138,7 @@ func nodeError(err error) error {
 	case errors.As(err, &stopped):
 		return exit.With(exit.Code(stopped.Code), "", err)
 	case errors.Is(err, cluster.ErrInUse):
-		return exit.With(exit.Conflict, "stop the other process, or give this node a directory of its own by --data", err)
+		return exit.With(exit.Conflict, "stop the other process, or give this node its own --data directory", err)
 	case errors.Is(err, cluster.ErrMisfit):
 		return exit.With(exit.Conflict, "", err) // it says what to do
 	}
@@ -149,14 +149,7 @@ func nodeError(err error) error {
 func newLogger(w io.Writer, level string) (*slog.Logger, error) {
 	var at slog.Level
 	if err := at.UnmarshalText([]byte(strings.ToUpper(level))); err != nil {
-		return nil, exit.Usagef("--log %q: use debug, info, warn or error", level)
+		return nil, exit.Usagef("invalid --log %q: use debug, info, warn or error", level)
 	}
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: at})), nil
-}
-
-func buildVersion() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		return fmt.Sprint(info.Main.Version)
-	}
-	return "unknown"
 }

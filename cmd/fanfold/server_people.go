@@ -21,24 +21,25 @@ type signInFlags struct {
 }
 
 func (f *signInFlags) flags(flags *pflag.FlagSet) {
-	flags.StringSliceVar(&f.roles, "people-roles", nil, "what people may do who sign in to the dashboard, as staff=read,eu=operate:eu+eu-test,ann@example.com=admin; the first that fits counts, and * fits all")
-	flags.StringSliceVar(&f.proxies, "people-proxy", nil, "addresses of a proxy that signs people in, as 10.0.0.5 or 10.1.0.0/16")
-	flags.StringVar(&f.user, "people-user-header", "X-Forwarded-User", "header in which the proxy names them")
-	flags.StringVar(&f.groups, "people-groups-header", "X-Forwarded-Groups", "header in which it names their groups, with commas between")
-	flags.StringVar(&f.provider.Issuer, "oidc-issuer", "", "address of a provider (OpenID Connect) at which people sign in to the dashboard")
-	flags.StringVar(&f.provider.ClientID, "oidc-client", "", "id that the provider has given to Fanfold")
-	flags.StringVar(&f.secretFile, "oidc-secret-file", "", "file with the secret that goes with it; the same for all nodes")
-	flags.StringVar(&f.provider.Address, "oidc-url", "", "address of the dashboard as browsers see it, as https://fanfold.example.com/ui/; the provider sends them to oidc-done there")
-	flags.StringVar(&f.provider.UserClaim, "oidc-user-claim", "email", "claim with a person's name")
-	flags.StringVar(&f.provider.GroupsClaim, "oidc-groups-claim", "groups", "claim with their groups")
-	flags.StringSliceVar(&f.provider.Scopes, "oidc-scopes", []string{"profile", "email"}, "scopes to ask for beside openid")
+	flags.StringSliceVar(&f.roles, "people-roles", nil, "roles of dashboard users and groups, such as "+
+		"staff=read,eu=operate:eu+eu-test,ann@example.com=admin; the first match wins, and * matches everyone")
+	flags.StringSliceVar(&f.proxies, "people-proxy", nil, "addresses of a trusted authenticating proxy, such as 10.0.0.5 or 10.1.0.0/16")
+	flags.StringVar(&f.user, "people-user-header", "X-Forwarded-User", "header in which the proxy sends the user name")
+	flags.StringVar(&f.groups, "people-groups-header", "X-Forwarded-Groups", "header in which the proxy sends comma-separated groups")
+	flags.StringVar(&f.provider.Issuer, "oidc-issuer", "", "OpenID Connect issuer URL, for single sign-on to the dashboard")
+	flags.StringVar(&f.provider.ClientID, "oidc-client", "", "OpenID Connect client ID")
+	flags.StringVar(&f.secretFile, "oidc-secret-file", "", "file with the OpenID Connect client secret (the same on all nodes)")
+	flags.StringVar(&f.provider.Address, "oidc-url", "", "public URL of the dashboard, such as https://fanfold.example.com/ui/; the redirect URI is oidc-done under it")
+	flags.StringVar(&f.provider.UserClaim, "oidc-user-claim", "email", "claim that contains the user name")
+	flags.StringVar(&f.provider.GroupsClaim, "oidc-groups-claim", "groups", "claim that contains the user's groups")
+	flags.StringSliceVar(&f.provider.Scopes, "oidc-scopes", []string{"profile", "email"}, "scopes to request in addition to openid")
 }
 
 // people is nil where nobody signs people in.
 func (f *signInFlags) people() (*people.People, error) {
 	if len(f.proxies) == 0 && f.provider.Issuer == "" {
 		if len(f.roles) > 0 {
-			return nil, exit.Usagef("--people-roles says what people may do who sign in: --people-proxy or --oidc-issuer says where they do")
+			return nil, exit.Usagef("--people-roles requires a sign-in method: --people-proxy or --oidc-issuer")
 		}
 		return nil, nil
 	}
@@ -52,7 +53,7 @@ func (f *signInFlags) people() (*people.People, error) {
 			f.provider.ClientSecret = strings.TrimSpace(string(secret))
 		}
 		if err := f.provider.Open(); err != nil {
-			return nil, exit.With(exit.Usage, "give --oidc-issuer, --oidc-client, --oidc-secret-file and --oidc-url", err)
+			return nil, exit.With(exit.Usage, "set --oidc-issuer, --oidc-client, --oidc-secret-file and --oidc-url", err)
 		}
 		p.Provider = &f.provider
 	}
@@ -65,7 +66,7 @@ func (f *signInFlags) people() (*people.People, error) {
 			at, err = one.Prefix(one.BitLen())
 		}
 		if err != nil {
-			return nil, exit.Usagef("--people-proxy %q: give an address or a network, as 10.0.0.5 or 10.1.0.0/16", text)
+			return nil, exit.Usagef("invalid --people-proxy %q: expected an address or a network, such as 10.0.0.5 or 10.1.0.0/16", text)
 		}
 		p.Proxy.At = append(p.Proxy.At, at)
 	}
@@ -77,7 +78,7 @@ func (f *signInFlags) people() (*people.People, error) {
 		p.Rules = append(p.Rules, r)
 	}
 	if len(p.Rules) == 0 {
-		return nil, exit.Usagef("--people-roles has to say what those may do who sign in, as *=read")
+		return nil, exit.Usagef("--people-roles is required to give signed-in users a role, such as *=read")
 	}
 	return p, nil
 }

@@ -17,20 +17,21 @@ import (
 )
 
 func (a *app) signal() *cobra.Command {
-	return group("signal", "Messages to workflows that wait for them", a.signalSend(), a.signalLink())
+	return group("signal", "Send signals to running workflows", a.signalSend(), a.signalLink())
 }
 
 func (a *app) signalSend() *cobra.Command {
 	var q apiv1.SendSignalRequest
 	var input string
 	cmd := &cobra.Command{
-		Use: "send NAME (--job ID | --job-key KEY | --workflow NAME --unique KEY | --about SUBJECT) [-i JSON|@FILE|-]", Short: "Send a signal",
-		Long: `Sends a value to the first step that waits for a signal of this name: of one job, or, with --about, of whichever job waits for it
-about an order, a customer or what else its workflow says. A signal that comes early is kept.`,
+		Use: "send NAME (--job ID | --job-key KEY | --workflow NAME --unique KEY | --about SUBJECT) [-i JSON|@FILE|-]", Short: "Send a signal to a job",
+		Long: `Sends a value to the first step that is waiting for the named signal. Address a specific job, or
+use --about to reach whichever job is waiting on that subject, such as an order or a customer. A
+signal that arrives early is buffered.`,
 		Args: arguments(cobra.ExactArgs(1)), ValidArgsFunction: a.completeSignal(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if q.Id == "" && q.JobKey == "" && q.Unique == "" && q.Subject == "" {
-				return exit.Usagef("who gets the signal? Give --job, --job-key, --unique or --about")
+				return exit.Usagef("no recipient: give --job, --job-key, --unique or --about")
 			}
 			doc, err := a.readInput(input)
 			if err != nil {
@@ -47,26 +48,26 @@ about an order, a customer or what else its workflow says. A signal that comes e
 				}
 			}
 			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SendSignal, &q)
-			what := fmt.Sprintf("job %s has the signal %s", answer.GetId(), q.Name)
+			what := fmt.Sprintf("job %s received signal %s", answer.GetId(), q.Name)
 			switch {
 			case answer.GetExisting():
-				what = "a signal with this key came before: nothing has changed"
+				what = "a signal with this key was already sent: nothing changed"
 			case answer.GetId() == "":
-				what = "no job waits for it yet: the signal is kept for a week"
+				what = "no job is waiting yet: the signal is buffered for a week"
 			}
 			return a.done(err, "%s", what)
 		},
 	}
 	f := cmd.Flags()
-	typed.NameVar(f, &q.Id, "job", "", "the job's id")
-	typed.NameVar(f, &q.JobKey, "job-key", "", "the idempotency key that the job was submitted with")
-	typed.NameVar(f, &q.Unique, "unique", "", "the unique key of a job of --workflow")
-	typed.NameVar(f, &q.Workflow, "workflow", "", "the workflow that --unique belongs to")
-	typed.NameVar(f, &q.Subject, "about", "", "what the signal is about, such as the number of an order")
-	typed.NameVar(f, &q.Key, "key", "", "a second signal with this key changes nothing")
-	typed.NameVar(f, &q.By, "by", "", "who sends it, for people")
+	typed.NameVar(f, &q.Id, "job", "", "ID of the job")
+	typed.NameVar(f, &q.JobKey, "job-key", "", "idempotency key that the job was submitted with")
+	typed.NameVar(f, &q.Unique, "unique", "", "unique key of a job of --workflow")
+	typed.NameVar(f, &q.Workflow, "workflow", "", "workflow that --unique belongs to")
+	typed.NameVar(f, &q.Subject, "about", "", "subject of the signal, such as an order number")
+	typed.NameVar(f, &q.Key, "key", "", "idempotency key: a repeated signal with this key is ignored")
+	typed.NameVar(f, &q.By, "by", "", "sender name to record with the signal")
 	typed.NameVar(f, &q.Namespace, "namespace", "default", "namespace")
-	f.StringVarP(&input, "input", "i", "null", "the value: JSON, @FILE or -")
+	f.StringVarP(&input, "input", "i", "null", "signal value: JSON, @FILE, or - for stdin")
 	return cmd
 }
 
@@ -76,11 +77,10 @@ func (a *app) signalLink() *cobra.Command {
 	var within time.Duration
 	var at string
 	cmd := &cobra.Command{
-		Use: "link NAME --job ID --for PERSON --answer LABEL=JSON [--answer LABEL=JSON]", Short: "Let one person answer a job, on a page with a button for each answer",
-		Long: `Prints the address of a page on which one person can send a signal to a job, once, without a token. Whoever knows the address can
-answer. To open it changes nothing, so it may go by mail.`,
-		Example: `  fanfold signal link expense.decided --job 01MAHEX5 --for ann --asks 'A train ticket for 30 EUR?' --expires 72h \
-    --answer 'Approve={"yes":true}' --answer 'Reject={"yes":false}'`,
+		Use: "link NAME --job ID --for PERSON --answer LABEL=JSON [--answer LABEL=JSON]", Short: "Create a single-use approval link that sends a signal",
+		Long: `Prints the URL of a page with one button per answer. Anyone who has the URL can use it once,
+without a token, to send the signal to the job. Opening the page changes nothing, so the link is
+safe to send by email.`,
 		Args: arguments(cobra.ExactArgs(1)), ValidArgsFunction: a.completeSignal(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := required(cmd, "job", "for"); err != nil {
@@ -90,12 +90,12 @@ answer. To open it changes nothing, so it may go by mail.`,
 				label, value, _ := strings.Cut(text, "=")
 				doc, err := typed.Input([]byte(cmp.Or(value, "null")))
 				if err != nil {
-					return exit.With(exit.Usage, `quote it for the shell, as in --answer 'Approve={"yes":true}'`, fmt.Errorf("the answer %s has no JSON document: %w", label, err))
+					return exit.With(exit.Usage, `quote it for the shell, as in --answer 'Approve={"yes":true}'`, fmt.Errorf("answer %s is not valid JSON: %w", label, err))
 				}
 				q.Answers = append(q.Answers, &apiv1.Answer{Label: label, Value: doc})
 			}
 			if len(answers) == 0 {
-				return exit.Usagef(`what can be answered? Give each answer by --answer, as in --answer 'Approve={"yes":true}'`)
+				return exit.Usagef(`at least one --answer is required, such as --answer 'Approve={"yes":true}'`)
 			}
 			client, err := a.client()
 			if err != nil {
@@ -121,12 +121,12 @@ answer. To open it changes nothing, so it may go by mail.`,
 		},
 	}
 	f := cmd.Flags()
-	typed.NameVar(f, &q.Id, "job", "", "the job's id (required)")
-	typed.NameVar(f, &q.Person, "for", "", "who answers: the signal is by them (required)")
-	f.StringArrayVar(&answers, "answer", nil, "a button, and the value that it sends (required; up to 20)")
-	f.StringVar(&q.Asks, "asks", "", "what is asked, as text (default: the signal's name)")
-	typed.SpanVar(f, &within, "expires", 7*24*time.Hour, "how long the link is good for")
-	f.StringVar(&at, "at", "", "how people reach the cluster, as https://jobs.example.org (default: the node that --address names)")
+	typed.NameVar(f, &q.Id, "job", "", "ID of the job (required)")
+	typed.NameVar(f, &q.Person, "for", "", "recipient, recorded as the signal's sender (required)")
+	f.StringArrayVar(&answers, "answer", nil, "button label and the value that it sends, as LABEL=JSON (required; repeatable up to 20 times)")
+	f.StringVar(&q.Asks, "asks", "", "question to display (default: the signal's name)")
+	typed.SpanVar(f, &within, "expires", 7*24*time.Hour, "link validity period")
+	f.StringVar(&at, "at", "", "public base URL of the cluster, such as https://jobs.example.org (default: from --address)")
 	typed.NameVar(f, &q.Namespace, "namespace", "default", "namespace")
 	return cmd
 }

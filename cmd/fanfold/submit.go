@@ -36,12 +36,13 @@ func (a *app) submit() *cobra.Command {
 	var f submitFlags
 	cmd := &cobra.Command{
 		Use:   "submit (GRAPH | --task NAME) [-i JSON|@FILE|-] [--wait]",
-		Short: "Submit a job: a workflow's graph, or one task",
-		Long: `Submits a job and prints its id. GRAPH is a file with a graph, as JSON or in the text form (- for standard
-input). With --task the job is one task of that name. The input is a JSON document: on the command line, @FILE,
-or - for standard input; null when -i is not given.
+		Short: "Submit a job: a single task or a workflow graph",
+		Long: `Submits a job and prints its ID. GRAPH is a file that contains a workflow graph in JSON or text
+form, or - for stdin. With --task, the job is a single task. The input is JSON, given inline, as
+@FILE, or as - for stdin; it defaults to null.
 
-With --wait the command waits for the end of the job and prints its result; the exit code tells how it ended.`,
+With --wait, the command waits for the job and prints its result, and the exit code reports the
+outcome.`,
 		Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
@@ -53,19 +54,19 @@ With --wait the command waits for the end of the job and prints its result; the 
 			return a.submitJob(ctx, f, args)
 		},
 	}
-	cmd.Flags().StringVar(&f.task, "task", "", "submit one task of this name instead of a graph")
-	cmd.Flags().StringVar(&f.queue, "queue", "", `queue of the job's tasks (default: what the graph says; "default" with --task)`)
-	cmd.Flags().StringVarP(&f.input, "input", "i", "null", "the job's input: JSON, @FILE or -")
-	typed.NameVar(cmd.Flags(), &f.id, "id", "", "job id (a ULID); the same id again is the same job")
-	typed.NameVar(cmd.Flags(), &f.key, "key", "", "idempotency key: a second submit with it within 24 h, or while the job runs, returns the first job")
+	cmd.Flags().StringVar(&f.task, "task", "", "submit this single task instead of a graph")
+	cmd.Flags().StringVar(&f.queue, "queue", "", `queue for the job's tasks (default: as set in the graph, or "default" with --task)`)
+	cmd.Flags().StringVarP(&f.input, "input", "i", "null", "job input: JSON, @FILE, or - for stdin")
+	typed.NameVar(cmd.Flags(), &f.id, "id", "", "job ID (a ULID); repeating the command with the same ID returns the same job")
+	typed.NameVar(cmd.Flags(), &f.key, "key", "", "idempotency key: resubmitting within 24 h, or while the job runs, returns the first job")
 	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
-	cmd.Flags().StringVar(&f.partition, "partition", "", "partition of the job's tasks: queues are fair between them, limits may count each")
-	cmd.Flags().IntVar(&f.priority, "priority", -1, "priority of the job's tasks: 0 goes first, 9 last (default: their own)")
+	cmd.Flags().StringVar(&f.partition, "partition", "", "fairness key (partition) of the job's tasks, for fair queuing and per-partition limits")
+	cmd.Flags().IntVar(&f.priority, "priority", -1, "priority of the job's tasks, from 0 (highest) to 9 (lowest); -1 keeps each task's own")
 	f.unique.add(cmd.Flags())
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "wait for the result and print it")
 	f.limits.add(cmd)
 	f.job.add(cmd)
-	typed.SpanVar(cmd.Flags(), &f.timeout, "timeout", 0, "give up after this time; the job goes on (default: never)")
+	typed.SpanVar(cmd.Flags(), &f.timeout, "timeout", 0, "stop waiting after this duration; the job keeps running (default: no timeout)")
 	return cmd
 }
 
@@ -87,7 +88,7 @@ func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error
 	if f.id == "" {
 		f.id = ulid.Make().String()
 	} else if _, err := ulid.ParseStrict(f.id); err != nil {
-		return exit.Usagef("--id %q is not a ULID (26 characters): %v", f.id, err)
+		return exit.Usagef("invalid --id %q: expected a ULID (26 characters): %v", f.id, err)
 	}
 	options, err := f.options()
 	if err != nil {
@@ -118,14 +119,14 @@ func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error
 		return err
 	}
 	if len(answer.GetResults()) != 1 {
-		return fmt.Errorf("the cluster answered one job with %d results", len(answer.GetResults()))
+		return fmt.Errorf("the cluster returned %d results for one job", len(answer.GetResults()))
 	}
 	result := answer.GetResults()[0]
 	if result.GetError() != nil {
 		return remote.Refused(result.GetError())
 	}
 	if result.GetExisting() && result.GetId() != f.id {
-		fmt.Fprintf(a.err, "note: job %s was there before, and has the key; no new job was made\n", result.GetId())
+		fmt.Fprintf(a.err, "note: job %s already has this key; no new job was created\n", result.GetId())
 	}
 	a.noteMissing(ctx, client, f.namespace, offers.Of(graph))
 	if !f.wait {
@@ -138,7 +139,7 @@ func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error
 // options are those of the job; nil: it has none.
 func (f *submitFlags) options() (*apiv1.JobOptions, error) {
 	if f.priority < -1 || f.priority > 9 {
-		return nil, exit.Usagef("--priority %d is not from 0 to 9", f.priority)
+		return nil, exit.Usagef("invalid --priority %d: expected 0 to 9", f.priority)
 	}
 	o := &apiv1.JobOptions{Partition: f.partition, Priority: uint32(f.priority + 1)} // 0 there: the tasks' own
 	if err := f.limits.options(o); err != nil {

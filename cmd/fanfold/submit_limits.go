@@ -28,28 +28,28 @@ type timeFlags struct {
 func (f *timeFlags) add(cmd *cobra.Command) {
 	f.addOfSteps(cmd)
 	flags := cmd.Flags()
-	typed.NameVar(flags, &f.startBy, "start-by", "", "drop the job if nothing of it has started by then (2026-01-02T15:04:05Z, 1d)")
-	typed.SpanVar(flags, &f.startWithin, "start-within", 0, "the same, from the submission on; 0 is for ever")
-	typed.SpanVar(flags, &f.jobTimeout, "job-timeout", 0, "fail the job after this time; 0 is never")
+	typed.NameVar(flags, &f.startBy, "start-by", "", "expire the job if it has not started by this time (2026-01-02T15:04:05Z, 1d)")
+	typed.SpanVar(flags, &f.startWithin, "start-within", 0, "expire the job if it has not started within this duration; 0 means never")
+	typed.SpanVar(flags, &f.jobTimeout, "job-timeout", 0, "fail the job if it has not finished within this duration; 0 means never")
 }
 
 // addOfSteps adds those that override writes into the graph.
 func (f *timeFlags) addOfSteps(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	f.given = flags.Changed
-	typed.CountVar(flags, &f.attempts, "attempts", 0, "1 is the first attempt, and no other", "attempts of each task, the first included (default 25)")
-	typed.SpanVar(flags, &f.first, "retry-first", 0, "delay after the first failure; 0 is at once (default: the curve n^4 + 15 s)")
-	typed.LastingVar(flags, &f.cap, "retry-cap", 0, "leave it out for 24h", "longest delay (default 24h)")
-	flags.Float64Var(&f.factor, "retry-factor", 0, "what the delay grows by with each failure, from 1 (default 2)")
-	flags.Float64Var(&f.jitter, "retry-jitter", 0, "random part of a delay, up to 1; 0 for none (default 0.1)")
-	typed.CountVar(flags, &f.crashLimit, "crash-limit", 0, "with 1 a task ends when it loses its first worker", "how many workers a task may lose (default 3)")
-	typed.SpanVar(flags, &f.deadline, "retry-deadline", 0, "no attempt begins later than this after the first; 0 is any time (default: what the graph says)")
-	flags.StringSliceVar(&f.permanentOn, "permanent-on", nil, "types of errors after which no attempt is made")
-	flags.StringSliceVar(&f.discardOn, "discard-on", nil, "types of errors that end the job quietly")
-	typed.SpanVar(flags, &f.attemptTimeout, "attempt-timeout", 0, "soft limit of an attempt; 0 is none (default: what the graph says)")
-	typed.LastingVar(flags, &f.hardTimeout, "hard-timeout", 0, "leave it out for the soft limit and 20s", "when an attempt's lease ends (default: the soft limit and 20s)")
-	typed.SpanVar(flags, &f.heartbeatTimeout, "heartbeat-timeout", 0, "how long a function may go without a sign of life; 0 is for ever (default: what the graph says)")
-	typed.SpanVar(flags, &f.queueWait, "queue-wait", 0, "how long a task may wait for its first attempt; 0 is for ever (default: what the graph says)")
+	typed.CountVar(flags, &f.attempts, "attempts", 0, "use 1 for no retries", "maximum attempts per task, including the first (default 25)")
+	typed.SpanVar(flags, &f.first, "retry-first", 0, "backoff after the first failure; 0 retries immediately (default: n^4 + 15 s)")
+	typed.LastingVar(flags, &f.cap, "retry-cap", 0, "omit the flag for the default of 24h", "maximum backoff (default 24h)")
+	flags.Float64Var(&f.factor, "retry-factor", 0, "backoff multiplier, at least 1 (default 2)")
+	flags.Float64Var(&f.jitter, "retry-jitter", 0, "random fraction of the backoff, up to 1; 0 disables jitter (default 0.1)")
+	typed.CountVar(flags, &f.crashLimit, "crash-limit", 0, "use 1 to fail a task on the first worker crash", "number of worker crashes after which a task fails (default 3)")
+	typed.SpanVar(flags, &f.deadline, "retry-deadline", 0, "stop retrying this long after the first attempt; 0 means never (default: as set in the graph)")
+	flags.StringSliceVar(&f.permanentOn, "permanent-on", nil, "non-retryable error types")
+	flags.StringSliceVar(&f.discardOn, "discard-on", nil, "error types that discard the job instead of failing it")
+	typed.SpanVar(flags, &f.attemptTimeout, "attempt-timeout", 0, "soft timeout of each attempt; 0 disables it (default: as set in the graph)")
+	typed.LastingVar(flags, &f.hardTimeout, "hard-timeout", 0, "omit the flag for the soft timeout plus 20s", "hard timeout, which revokes an attempt's lease (default: the soft timeout plus 20s)")
+	typed.SpanVar(flags, &f.heartbeatTimeout, "heartbeat-timeout", 0, "maximum time between a task's heartbeats; 0 disables it (default: as set in the graph)")
+	typed.SpanVar(flags, &f.queueWait, "queue-wait", 0, "maximum time that a task may wait for its first attempt; 0 means no limit (default: as set in the graph)")
 }
 
 // options writes what concerns the job itself.
@@ -63,7 +63,7 @@ func (f *timeFlags) options(o *apiv1.JobOptions) error {
 // override writes what was given into the options of every step.
 func (f *timeFlags) override(g *dag.Graph) (*dag.Graph, error) {
 	if f.given("retry-factor") && !(f.factor >= 1 && f.factor <= 1000) || f.given("retry-jitter") && !(f.jitter <= 1) {
-		return nil, exit.Usagef("--retry-factor is from 1 to 1,000, --retry-jitter up to 1")
+		return nil, exit.Usagef("--retry-factor must be from 1 to 1,000, and --retry-jitter at most 1")
 	}
 	set := func(flag string, field *int64, d time.Duration) {
 		if f.given(flag) {
@@ -105,5 +105,5 @@ func (f *timeFlags) override(g *dag.Graph) (*dag.Graph, error) {
 		}
 	}
 	checked, err := dag.Decode(dag.Encode(g))
-	return checked, exit.With(exit.Usage, "correct the limits and submit again; nothing was stored", err)
+	return checked, exit.With(exit.Usage, "fix the timeout and retry flags and submit again; nothing was stored", err)
 }

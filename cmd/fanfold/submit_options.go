@@ -24,21 +24,21 @@ type jobOptionFlags struct {
 }
 
 func (f *jobOptionFlags) add(cmd *cobra.Command) {
-	typed.NameVar(cmd.Flags(), &f.startAt, "start-at", "", "nothing of the job begins before this time: 2026-11-23T08:00:00Z, \"2026-11-23 08:00\"")
-	typed.SpanVar(cmd.Flags(), &f.runIn, "run-in", 0, "the same, from now on")
-	typed.LastingVar(cmd.Flags(), &f.retain, "retain", 0, "leave it out for the default", "how long the job is kept after its end (default: by how it ended)")
-	cmd.Flags().StringArrayVar(&f.headers, "header", nil, "NAME=VALUE for the job's handlers; may be given many times")
-	cmd.Flags().StringArrayVar(&f.attributes, "attribute", nil, "NAME=VALUE that the job is found by; may be given many times")
-	cmd.Flags().StringVar(&f.signal, "signal", "", "NAME=JSON: a signal to the job, or to the one that has its --unique")
-	typed.NameVar(cmd.Flags(), &f.version, "version", "", "only workers of this version get the job's tasks")
-	typed.NameVar(cmd.Flags(), &f.partitionBy, "partition-by", "", "JSON pointer to a task's partition in its input, as /customer/id")
+	typed.NameVar(cmd.Flags(), &f.startAt, "start-at", "", `delay the job until this time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
+	typed.SpanVar(cmd.Flags(), &f.runIn, "run-in", 0, "delay the job by this duration")
+	typed.LastingVar(cmd.Flags(), &f.retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	cmd.Flags().StringArrayVar(&f.headers, "header", nil, "header for the job's handlers, as NAME=VALUE (repeatable)")
+	cmd.Flags().StringArrayVar(&f.attributes, "attribute", nil, "search attribute, as NAME=VALUE (repeatable)")
+	cmd.Flags().StringVar(&f.signal, "signal", "", "signal-with-start, as NAME=JSON: signal the new job, or the existing one with the same --unique key")
+	typed.NameVar(cmd.Flags(), &f.version, "version", "", "pin the job to this worker version")
+	typed.NameVar(cmd.Flags(), &f.partitionBy, "partition-by", "", "JSON pointer to the partition in each task's input, such as /customer/id")
 }
 
 // fill writes the flags into a job.
 func (f *jobOptionFlags) fill(job *apiv1.Job) (err error) {
 	switch {
 	case f.startAt != "" && f.runIn != 0:
-		return exit.Usagef("--start-at and --run-in exclude each other")
+		return exit.Usagef("--start-at and --run-in are mutually exclusive")
 	case f.runIn > 0:
 		job.Options.StartInMs = typed.Millis(f.runIn)
 		job.NotBeforeMs = time.Now().Add(f.runIn).UnixMilli() // for clusters that do not know the other yet
@@ -52,7 +52,7 @@ func (f *jobOptionFlags) fill(job *apiv1.Job) (err error) {
 		name, value, _ := strings.Cut(f.signal, "=")
 		doc, err := typed.Input([]byte(cmp.Or(value, "null")))
 		if err != nil {
-			return exit.With(exit.Usage, `quote it for the shell, as in --signal 'approved={"yes":true}'`, fmt.Errorf("the signal %s has no JSON document: %w", name, err))
+			return exit.With(exit.Usage, `quote it for the shell, as in --signal 'approved={"yes":true}'`, fmt.Errorf("signal %s is not valid JSON: %w", name, err))
 		}
 		job.Signal = &apiv1.JobSignal{Name: name, Value: doc}
 	}

@@ -22,15 +22,15 @@ type uniqueFlags struct {
 const derivedKey = "="
 
 func (f *uniqueFlags) add(flags *pflag.FlagSet) {
-	typed.NameVar(flags, &f.unique, "unique", "", "unique key: while a job of it lives there is no other; without a value it is derived from the input")
+	typed.NameVar(flags, &f.unique, "unique", "", "allow only one unfinished job with this key; without a value, the key is derived from the input")
 	flags.Lookup("unique").NoOptDefVal = derivedKey
-	flags.StringVar(&f.scope, "unique-scope", "", "until-done (default), until-success or until-start")
-	typed.SpanVar(flags, &f.ttl, "unique-ttl", 0, "the unique key is free after this time at the latest (default: never)")
-	flags.StringVar(&f.conflict, "on-conflict", "", "existing (default), replace or reject")
-	typed.NameVar(flags, &f.throttle, "throttle", "", "KEY=DURATION: at most one job in this time")
-	typed.NameVar(flags, &f.debounce, "debounce", "", "KEY=DURATION[,MOST]: start this long after the last submission, with its input")
-	typed.NameVar(flags, &f.latest, "keep-latest", "", "KEY: one job runs and one waits, the latest")
-	typed.NameVar(flags, &f.batch, "batch", "", "id of the batch that the job is in")
+	flags.StringVar(&f.scope, "unique-scope", "", "how long the unique key is held: until-done (default), until-success or until-start")
+	typed.SpanVar(flags, &f.ttl, "unique-ttl", 0, "release the unique key after this duration at the latest (default: never)")
+	flags.StringVar(&f.conflict, "on-conflict", "", "what to do if the key is taken: existing (default), replace or reject")
+	typed.NameVar(flags, &f.throttle, "throttle", "", "accept at most one job per period, as KEY=DURATION")
+	typed.NameVar(flags, &f.debounce, "debounce", "", "start this long after the last submission, with its input, as KEY=DURATION[,MAX]")
+	typed.NameVar(flags, &f.latest, "keep-latest", "", "for this key, run one job at a time and keep only the latest one waiting")
+	typed.NameVar(flags, &f.batch, "batch", "", "ID of the batch to add the job to")
 }
 
 // fill writes the flags into the options of a job.
@@ -44,11 +44,11 @@ func (f *uniqueFlags) fill(o *apiv1.JobOptions) error {
 	}
 	switch {
 	case given > 1:
-		return exit.Usagef("--unique, --throttle, --debounce and --keep-latest exclude each other")
+		return exit.Usagef("--unique, --throttle, --debounce and --keep-latest are mutually exclusive")
 	case f.unique == "" && (f.scope != "" || f.ttl != 0):
-		return exit.Usagef("--unique-scope and --unique-ttl go with --unique")
+		return exit.Usagef("--unique-scope and --unique-ttl require --unique")
 	case f.conflict != "" && f.unique == "" && f.throttle == "":
-		return exit.Usagef("--on-conflict goes with --unique or --throttle")
+		return exit.Usagef("--on-conflict requires --unique or --throttle")
 	}
 	u := &apiv1.Unique{Scope: f.scope, OnConflict: f.conflict}
 	var err error
@@ -77,17 +77,17 @@ func (f *uniqueFlags) fill(o *apiv1.JobOptions) error {
 func keyed(flag, text string) (key string, period, most int64, err error) {
 	at := strings.LastIndexByte(text, '=')
 	if at < 1 {
-		return "", 0, 0, exit.Usagef("%s %q has not the form KEY=DURATION", flag, text)
+		return "", 0, 0, exit.Usagef("invalid %s %q: expected KEY=DURATION", flag, text)
 	}
 	first, second, two := strings.Cut(text[at+1:], ",")
 	d, err := typed.Span(first)
 	if err != nil || d <= 0 {
-		return "", 0, 0, exit.Usagef("%s: %q is no duration above 0, as 5s or 2m", flag, first)
+		return "", 0, 0, exit.Usagef("%s: %q is not a positive duration, such as 5s or 2m", flag, first)
 	}
 	if two {
 		m, err := typed.Span(second)
 		if err != nil || m <= 0 {
-			return "", 0, 0, exit.Usagef("%s: %q is no duration above 0, as 5s or 2m", flag, second)
+			return "", 0, 0, exit.Usagef("%s: %q is not a positive duration, such as 5s or 2m", flag, second)
 		}
 		most = typed.Millis(m)
 	}

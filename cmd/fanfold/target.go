@@ -30,10 +30,10 @@ type target struct {
 func (a *app) targetFlags(flags *pflag.FlagSet) {
 	a.target.given = flags
 	flags.StringVar(&a.address, "address", os.Getenv("FANFOLD_ADDR"),
-		"API address of one or more nodes, with commas between; default from FANFOLD_ADDR, then the context in use, then "+defaultAddress)
-	flags.StringVar(&a.target.tls, "tls", "", "folder of this caller's certificates, as fanfold tls init makes them; default from FANFOLD_TLS")
-	flags.StringVar(&a.target.token, "token", "", "this caller's token, where the cluster asks for one; default from FANFOLD_TOKEN, which others on this machine cannot see")
-	flags.StringVar(&a.target.context, "context", "", "a cluster that fanfold context set has kept; default from FANFOLD_CONTEXT")
+		"comma-separated API addresses of the nodes; defaults to FANFOLD_ADDR, the current context, or "+defaultAddress)
+	flags.StringVar(&a.target.tls, "tls", "", "directory of client certificates (see fanfold tls init); defaults to FANFOLD_TLS")
+	flags.StringVar(&a.target.token, "token", "", "API token; prefer FANFOLD_TOKEN, which other users of this machine cannot see")
+	flags.StringVar(&a.target.context, "context", "", "context to use (see fanfold context); defaults to FANFOLD_CONTEXT")
 }
 
 // resolve finds where the nodes are. What is said about the address stands by itself: certificates of another cluster's context do not go with it.
@@ -44,7 +44,7 @@ func (a *app) resolve() error {
 	}
 	chosen := t.given.Changed("address")
 	if chosen && t.given.Changed("context") {
-		return exit.Usagef("--address and --context both say where the nodes are: give one of them")
+		return exit.Usagef("--address and --context are mutually exclusive")
 	}
 	if !t.given.Changed("tls") {
 		t.tls = os.Getenv("FANFOLD_TLS")
@@ -67,7 +67,7 @@ func (a *app) resolve() error {
 		if name != "" {
 			kept, err := file.Get(name)
 			if err != nil {
-				return exit.With(exit.Usage, "`fanfold context list` shows them", err)
+				return exit.With(exit.Usage, "list contexts with `fanfold context list`", err)
 			}
 			a.address = kept.Address
 			t.tls, t.token = cmp.Or(t.tls, kept.TLS), cmp.Or(t.token, kept.Token)
@@ -90,19 +90,19 @@ func (a *app) client() (*remote.Client, error) {
 	}
 	addresses := remote.Addresses(a.address)
 	if len(addresses) == 0 {
-		return nil, exit.Usagef("--address is empty: give host:port of a node")
+		return nil, exit.Usagef("--address is empty: give the host:port of a node")
 	}
 	baseURL, folder := wire.BaseURL, (*certs.Folder)(nil)
 	if a.target.tls != "" {
 		var err error
 		if folder, err = certs.Open(a.target.tls); err != nil {
-			return nil, exit.With(exit.Usage, "--tls, FANFOLD_TLS or the context names that folder", err)
+			return nil, exit.With(exit.Usage, "check the certificate directory in --tls, FANFOLD_TLS or the context", err)
 		}
 		baseURL = wire.SecureURL
 	}
 	for _, address := range addresses {
 		if _, err := baseURL(address); err != nil {
-			return nil, exit.With(exit.Usage, "--address, or else FANFOLD_ADDR, says where the nodes are", err)
+			return nil, exit.With(exit.Usage, "check the node addresses in --address or FANFOLD_ADDR", err)
 		}
 	}
 	a.nodes = remote.NewSecure(addresses, folder, a.target.token)

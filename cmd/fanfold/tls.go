@@ -19,7 +19,7 @@ import (
 const certificateLives = 365 * 24 * time.Hour
 
 func (a *app) tls() *cobra.Command {
-	return group("tls", "Make certificates for nodes and clients", a.tlsInit(), a.tlsAdd(), a.tlsRenew(), a.tlsRotate(), a.tlsList())
+	return group("tls", "Manage mutual TLS certificates for nodes and clients", a.tlsInit(), a.tlsAdd(), a.tlsRenew(), a.tlsRotate(), a.tlsList())
 }
 
 func (a *app) tlsInit() *cobra.Command {
@@ -27,11 +27,11 @@ func (a *app) tlsInit() *cobra.Command {
 	var lives time.Duration
 	cmd := &cobra.Command{
 		Use:   "init DIR NODE=HOST[,HOST...]...",
-		Short: "Make a CA, and a folder of certificates for each node and client",
-		Long: `Makes a CA in DIR, and below it a folder for each node and client: what --tls takes. HOST is a name or an IP address at which
-clients call the node; localhost is added. Keep ca.key where nobody else reads it: no node needs it.`,
-		Example: "  fanfold tls init certs n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3,n3.example.com --client alice,ci",
-		Args:    arguments(cobra.MinimumNArgs(2)),
+		Short: "Create a CA and certificates for nodes and clients",
+		Long: `Creates a certificate authority in DIR, and a subdirectory for each node and client to pass to
+--tls. HOST is a DNS name or IP address that clients use to reach the node; localhost is always
+added. Keep ca.key private: no node needs it.`,
+		Args: arguments(cobra.MinimumNArgs(2)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			members, err := membersOf(args[1:], clients)
 			if err != nil {
@@ -44,32 +44,33 @@ clients call the node; localhost is added. Keep ca.key where nobody else reads i
 			if err := a.issue(ca, members, lives); err != nil {
 				return err
 			}
-			fmt.Fprintf(a.err, "bring each folder to its machine; a node takes it by --tls, everybody else by --tls, FANFOLD_TLS or `fanfold context set`\n"+
-				"keep %s where nobody else reads it\n", filepath.Join(args[0], "ca.key"))
+			fmt.Fprintf(a.err, "copy each directory to its machine; nodes load it with --tls, and clients with --tls, "+
+				"FANFOLD_TLS or `fanfold context set`\n"+
+				"keep %s private\n", filepath.Join(args[0], "ca.key"))
 			return nil
 		},
 	}
-	cmd.Flags().StringSliceVar(&clients, "client", []string{"client"}, "names of clients")
+	cmd.Flags().StringSliceVar(&clients, "client", []string{"client"}, "names of the clients to issue certificates for")
 	livesFlag(cmd, &lives)
 	return cmd
 }
 
 func livesFlag(cmd *cobra.Command, to *time.Duration) {
-	typed.LastingVar(cmd.Flags(), to, "lives", certificateLives, "a certificate that has expired is of no use", "how long the certificates hold")
+	typed.LastingVar(cmd.Flags(), to, "lives", certificateLives, "omit the flag for the default", "certificate validity period")
 }
 
 func (a *app) tlsAdd() *cobra.Command {
 	var clients []string
 	var lives time.Duration
 	cmd := &cobra.Command{
-		Use: "add DIR [NODE=HOST[,HOST...]]...", Short: "Make certificates for more nodes and clients, or for other hosts", Args: arguments(cobra.MinimumNArgs(1)),
+		Use: "add DIR [NODE=HOST[,HOST...]]...", Short: "Issue certificates for more nodes, clients or hosts", Args: arguments(cobra.MinimumNArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			members, err := membersOf(args[1:], clients)
 			if err != nil {
 				return err
 			}
 			if len(members) == 0 {
-				return exit.Usagef("name a node, as n4=10.0.0.4, or a client by --client")
+				return exit.Usagef("give a node, such as n4=10.0.0.4, or a client with --client")
 			}
 			ca, err := authority.Open(args[0])
 			if err != nil {
@@ -78,7 +79,7 @@ func (a *app) tlsAdd() *cobra.Command {
 			return a.issue(ca, members, lives)
 		},
 	}
-	cmd.Flags().StringSliceVar(&clients, "client", nil, "names of clients")
+	cmd.Flags().StringSliceVar(&clients, "client", nil, "names of the clients to issue certificates for")
 	livesFlag(cmd, &lives)
 	return cmd
 }
@@ -86,7 +87,7 @@ func (a *app) tlsAdd() *cobra.Command {
 func (a *app) tlsRenew() *cobra.Command {
 	var lives time.Duration
 	cmd := &cobra.Command{
-		Use: "renew DIR", Short: "Make the certificates of all members anew, by the same CA", Args: arguments(cobra.ExactArgs(1)),
+		Use: "renew DIR", Short: "Renew all certificates with the same CA", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
 			if err != nil {
@@ -96,7 +97,7 @@ func (a *app) tlsRenew() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintln(a.err, "bring each folder to its machine; who runs reads it within a second or two")
+			fmt.Fprintln(a.err, "copy each directory to its machine; running processes reload it within two seconds")
 			return a.members(args[0], members)
 		},
 	}
@@ -108,9 +109,11 @@ func (a *app) tlsRotate() *cobra.Command {
 	var lives time.Duration
 	cmd := &cobra.Command{
 		Use:   "rotate DIR",
-		Short: "Take the next of three steps to a new CA",
-		Long: `Changes the CA while everything runs, in three steps: the new CA is trusted beside the old one; all certificates are made by it; the old one
-is trusted no more, and connections that it vouched for end. After each step bring the folders to their machines, and run it again.`,
+		Short: "Rotate the CA without downtime, one of three steps at a time",
+		Long: `Replaces the CA of a running cluster in three steps: trust the new CA alongside the old one;
+reissue all certificates with the new CA; stop trusting the old CA, which closes the connections
+that relied on it. After each step, copy the directories to their machines and run the command
+again.`,
 		Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
@@ -122,9 +125,12 @@ is trusted no more, and connections that it vouched for end. After each step bri
 				return err
 			}
 			says := map[authority.Step]string{
-				authority.Trusted:  "step 1 of 3: a new CA is trusted beside the old one. Bring all folders to their machines, then run this again",
-				authority.Signed:   "step 2 of 3: all certificates are by the new CA. Bring all folders to their machines, then run this again",
-				authority.Replaced: "step 3 of 3: the old CA is trusted no more. Bring all folders to their machines: connections that it vouched for end then",
+				authority.Trusted: "step 1 of 3: the new CA is trusted alongside the old one. Copy all directories to " +
+					"their machines, then run this command again",
+				authority.Signed: "step 2 of 3: all certificates are issued by the new CA. Copy all directories to their " +
+					"machines, then run this command again",
+				authority.Replaced: "step 3 of 3: the old CA is no longer trusted. Copy all directories to their machines; " +
+					"connections that relied on it will close",
 			}
 			fmt.Fprintln(a.err, says[step])
 			return nil
@@ -136,7 +142,7 @@ is trusted no more, and connections that it vouched for end. After each step bri
 
 func (a *app) tlsList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list DIR", Short: "List the members of a CA, and when their certificates expire", Args: arguments(cobra.ExactArgs(1)),
+		Use: "list DIR", Short: "List a CA's certificates and their expiry dates", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
 			if err != nil {
@@ -191,11 +197,11 @@ func membersOf(nodes, clients []string) (all []authority.Member, err error) {
 		name, list, ok := strings.Cut(text, "=")
 		hosts := strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 		if !ok || name == "" || len(hosts) == 0 {
-			return nil, exit.Usagef("%q: give a node as NAME=HOST, or NAME=HOST,HOST", text)
+			return nil, exit.Usagef("invalid node %q: expected NAME=HOST or NAME=HOST,HOST", text)
 		}
 		for _, host := range hosts {
 			if strings.ContainsAny(host, "/: ") && strings.Count(host, ":") < 2 {
-				return nil, exit.Usagef("%q: %q is no name of a machine and no IP address; leave the port out", text, host)
+				return nil, exit.Usagef("invalid node %q: %q is not a host name or IP address; omit the port", text, host)
 			}
 		}
 		for _, local := range []string{"localhost", "127.0.0.1"} {
@@ -211,7 +217,7 @@ func membersOf(nodes, clients []string) (all []authority.Member, err error) {
 	seen := map[string]bool{}
 	for _, m := range all {
 		if seen[m.Name] {
-			return nil, exit.Usagef("%q is named twice: each node and client has a name of its own", m.Name)
+			return nil, exit.Usagef("duplicate name %q: each node and client needs its own name", m.Name)
 		}
 		seen[m.Name] = true
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 func (a *app) token() *cobra.Command {
-	return group("token", "See and set who may call the cluster, and what", a.tokenList(), a.tokenCreate(), a.tokenRevoke())
+	return group("token", "Manage API tokens and their roles (RBAC)", a.tokenList(), a.tokenCreate(), a.tokenRevoke())
 }
 
 func (a *app) tokenCreate() *cobra.Command {
@@ -25,13 +25,13 @@ func (a *app) tokenCreate() *cobra.Command {
 	var lives time.Duration
 	var namespaces, queues []string
 	cmd := &cobra.Command{
-		Use: "create NAME --role read|submit|work|operate|backup|join|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]", Short: "Make a token, and print it this once", Args: arguments(cobra.ExactArgs(1)),
-		Long: `Makes a token and prints it on standard output, this once: the cluster keeps only its SHA-256 sum. From the first one on
-the cluster asks every caller for a token, so that is one of an admin, without an end.
+		Use: "create NAME --role read|submit|work|operate|backup|join|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]", Short: "Create a token and print its secret once", Args: arguments(cobra.ExactArgs(1)),
+		Long: `Creates a token and prints its secret to stdout. The secret cannot be shown again, because the
+cluster stores only its SHA-256 hash. Creating the first token turns on authentication for every
+caller, so it must be an admin token that never expires.
 
-With --namespace its holder sees and changes only what is there. With --queue its workers serve only these queues, its jobs
-go to no others, and it changes no others.`,
-		Example: "  export FANFOLD_TOKEN=$(fanfold token create root --role admin)\n  fanfold token create ci --role submit --expires-in 30d\n  fanfold token create mailer --role work --namespace eu,us --queue mail",
+--namespace scopes the token to those namespaces. --queue scopes it to those queues: its workers
+serve only them, its jobs go only to them, and it cannot change other queues.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := required(cmd, "role"); err != nil {
 				return err
@@ -52,16 +52,16 @@ go to no others, and it changes no others.`,
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&role, "role", "", "what its holder may do: read, submit, work, operate, backup, join or admin (required)")
-	cmd.Flags().StringSliceVar(&namespaces, "namespace", nil, "namespaces that it is good for, with commas between (default: all)")
-	cmd.Flags().StringSliceVar(&queues, "queue", nil, "queues that it is good for, with commas between (default: all)")
-	typed.SpanVar(cmd.Flags(), &lives, "expires-in", 0, "how long it holds (default: until it is revoked)")
+	cmd.Flags().StringVar(&role, "role", "", "role: read, submit, work, operate, backup, join or admin (required)")
+	cmd.Flags().StringSliceVar(&namespaces, "namespace", nil, "comma-separated namespaces to scope the token to (default: all)")
+	cmd.Flags().StringSliceVar(&queues, "queue", nil, "comma-separated queues to scope the token to (default: all)")
+	typed.SpanVar(cmd.Flags(), &lives, "expires-in", 0, "token validity period (default: until revoked)")
 	return cmd
 }
 
 func (a *app) tokenList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the tokens, without their secrets", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List tokens, without their secrets", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -89,14 +89,14 @@ func orAll(names []string) string { return cmp.Or(strings.Join(names, ","), "all
 
 func (a *app) tokenRevoke() *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke NAME", Short: "Make a token worth nothing, within seconds", Args: arguments(cobra.ExactArgs(1)),
+		Use: "revoke NAME", Short: "Revoke a token, effective within seconds", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
 			if err != nil {
 				return err
 			}
 			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteToken, &apiv1.DeleteTokenRequest{Name: args[0]})
-			return a.done(err, "the token %s is revoked", args[0])
+			return a.done(err, "token %s revoked", args[0])
 		},
 	}
 }

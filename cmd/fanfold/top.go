@@ -33,7 +33,7 @@ func (a *app) top() *cobra.Command {
 	var namespace string
 	var meter glance.Meter
 	cmd := &cobra.Command{
-		Use: "top", Short: "See at a glance what the cluster does: rates, the fullest queues, the busiest workers", Args: arguments(cobra.NoArgs),
+		Use: "top", Short: "Show throughput, the longest queues and the busiest workers", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -96,7 +96,7 @@ func busy(w *apiv1.Worker) (n uint32) {
 
 func topTable(rows *output.Rows, v *topView) {
 	rows.Add(fmt.Sprintf("%d of %d nodes, leader %s", v.Reached, v.Nodes, output.Dash(v.Leader)))
-	rows.Add(fmt.Sprintf("each second: %.1f jobs in, %.1f jobs done, %.1f tasks done, %.1f attempts failed",
+	rows.Add(fmt.Sprintf("per second: %.1f jobs submitted, %.1f jobs finished, %.1f tasks completed, %.1f attempts failed",
 		v.Rates.Submitted, v.Rates.Ended, v.Rates.Tasks, v.Rates.Failures))
 	rows.Add()
 	rows.Add("QUEUE", "PENDING", "STARTED", "SLOTS", "FREE", "STATE", "LONGEST WAIT")
@@ -114,6 +114,6 @@ func topTable(rows *output.Rows, v *topView) {
 
 func more(rows *output.Rows, what string, n int) {
 	if n > topRows {
-		rows.Add(fmt.Sprintf("and %d %s more", n-topRows, what))
+		rows.Add(fmt.Sprintf("and %d more %s", n-topRows, what))
 	}
 }

@@ -2,8 +2,10 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,9 +22,30 @@ func (a *app) version() *cobra.Command {
 }
 
 func versionText() string {
-	version := "unknown"
+	return fmt.Sprintf("fanfold %s %s %s/%s", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}
+
+// release is the release that this source belongs to. docs/formats.md lists the earlier ones.
+const release = "v0.3.0"
+
+// pseudoVersion matches the end of the module version that Go derives for an untagged commit.
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{7})[0-9a-f]{5}(\+dirty)?$`)
+
+func buildVersion() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
-		version = info.Main.Version
+		return releaseOf(info.Main.Version)
 	}
-	return fmt.Sprintf("fanfold %s %s %s/%s", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return release
+}
+
+// releaseOf turns a build's module version into a release number. A tag is used as it is. Other
+// builds report release, with their commit as build metadata if it is known.
+func releaseOf(module string) string {
+	if m := pseudoVersion.FindStringSubmatch(module); m != nil {
+		return release + "+" + m[1] + strings.Replace(m[2], "+", ".", 1)
+	}
+	if strings.HasPrefix(module, "v") {
+		return module
+	}
+	return release
 }

@@ -37,14 +37,14 @@ func (a *app) watching(cmd *cobra.Command) {
 			continue
 		}
 		var every time.Duration
-		typed.SpanVar(c.Flags(), &every, "watch", 0, "show it again and again, at this interval; alone: each second")
+		typed.SpanVar(c.Flags(), &every, "watch", 0, "refresh at this interval (every second if no value is given)")
 		c.Flags().Lookup("watch").NoOptDefVal = "1s"
 		check := c.Args
 		c.Args = func(cmd *cobra.Command, args []string) error {
 			err := check(cmd, args)
 			if err != nil && cmd.Flags().Changed("watch") && len(args) > 0 {
 				if _, wrong := typed.Span(args[len(args)-1]); wrong == nil {
-					return exit.With(exit.Usage, "write --watch="+args[len(args)-1], err)
+					return exit.With(exit.Usage, "use --watch="+args[len(args)-1], err)
 				}
 			}
 			return err

@@ -19,7 +19,7 @@ import (
 )
 
 func (a *app) webhook() *cobra.Command {
-	return group("webhook", "Messages that start jobs or are signals to them, and events that are delivered", a.webhookSource(), a.webhookEndpoint(), a.webhookDelivery())
+	return group("webhook", "Manage incoming and outgoing webhooks", a.webhookSource(), a.webhookEndpoint(), a.webhookDelivery())
 }
 
 // hookName names a source or an endpoint in a request.
@@ -56,7 +56,7 @@ func (a *app) webhookChange(verb, short, done string, of hookName) *cobra.Comman
 func (a *app) webhookList(what string, keep func(*apiv1.ListWebhooksResponse), table func(*output.Rows, *apiv1.ListWebhooksResponse)) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the " + what + ", with their counts", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List " + what + " and their counters", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -84,8 +84,8 @@ func (a *app) readSecrets(values []string) (secrets []string, err error) {
 	for _, v := range values {
 		name, ok := strings.CutPrefix(v, "@")
 		if !ok && v != "-" {
-			return nil, exit.With(exit.Usage, "put it into a file and give --secret @FILE, or --secret - and write it to standard input",
-				errors.New("a secret does not belong on a command line"))
+			return nil, exit.With(exit.Usage, "use --secret @FILE, or --secret - to read it from standard input",
+				errors.New("secrets are not accepted on the command line"))
 		}
 		if v == "-" {
 			name = v
@@ -100,12 +100,12 @@ func (a *app) readSecrets(values []string) (secrets []string, err error) {
 		}
 		secret := strings.TrimSpace(string(text))
 		if secret == "" {
-			return nil, exit.Usagef("%s is empty: it has to hold the secret", fileName(name))
+			return nil, exit.Usagef("%s is empty: it must contain the secret", fileName(name))
 		}
 		// Nobody can type these into the form of a sender, and what is not the same there verifies no message.
 		if at := strings.IndexFunc(secret, func(r rune) bool { return !unicode.IsPrint(r) }); at >= 0 {
 			r, _ := utf8.DecodeRuneInString(secret[at:])
-			return nil, exit.Usagef("%s has %U inside of the secret, which is a line break or cannot be seen: it has to hold one secret, and nothing else", fileName(name), r)
+			return nil, exit.Usagef("%s contains the line break or invisible character %U: it must contain exactly one secret", fileName(name), r)
 		}
 		secrets = append(secrets, secret)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func (a *app) webhookDelivery() *cobra.Command {
-	return group("delivery", "Events on their way to an endpoint, and the last 1,000 that ended", a.webhookDeliveryList(), a.webhookDeliveryShow(), a.webhookDeliveryReplay())
+	return group("delivery", "Inspect and replay outgoing webhook deliveries", a.webhookDeliveryList(), a.webhookDeliveryShow(), a.webhookDeliveryReplay())
 }
 
 func (a *app) webhookDeliveryList() *cobra.Command {
@@ -34,7 +34,7 @@ func (a *app) webhookDeliveryList() *cobra.Command {
 				return err
 			}
 			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "there are more: add --after %s\n", token)
+				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ID", "EVENT", "JOB", "STATE", "ATTEMPTS", "LAST", "NEXT", "AGE")
@@ -46,9 +46,9 @@ func (a *app) webhookDeliveryList() *cobra.Command {
 		},
 	}
 	namespaceFlag(cmd, &request.Namespace)
-	cmd.Flags().StringVar(&request.State, "state", "", "only deliveries in this state: PENDING, DELIVERED, FAILED")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "leave it out for 50", "how many deliveries")
-	cmd.Flags().StringVar(&request.PageToken, "after", "", "go on after an earlier list")
+	cmd.Flags().StringVar(&request.State, "state", "", "only deliveries in this state: PENDING, DELIVERED or FAILED")
+	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of deliveries to list")
+	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
 
@@ -63,7 +63,7 @@ func nextOf(d *apiv1.Delivery) string {
 func (a *app) webhookDeliveryShow() *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "show ID", Short: "Show a delivery with its body", Args: arguments(cobra.ExactArgs(1)),
+		Use: "show ID", Short: "Show a delivery and its body", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -97,10 +97,10 @@ func (a *app) webhookDeliveryReplay() *cobra.Command {
 	var namespace, endpoint string
 	var since time.Duration
 	cmd := &cobra.Command{
-		Use: "replay (ID | --failed ENDPOINT [--since 24h])", Short: "Deliver again, under the same id: one, or all that have failed", Args: arguments(cobra.MaximumNArgs(1)),
+		Use: "replay (ID | --failed ENDPOINT [--since 24h])", Short: "Redeliver one delivery, or all failed ones, with the same ID", Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (endpoint != "") {
-				return exit.Usagef("replay takes either a delivery's id or --failed ENDPOINT")
+				return exit.Usagef("replay takes either a delivery ID or --failed ENDPOINT")
 			}
 			request := &apiv1.ReplayDeliveryRequest{Namespace: namespace, Endpoint: endpoint}
 			if len(args) == 1 {
@@ -114,11 +114,11 @@ func (a *app) webhookDeliveryReplay() *cobra.Command {
 				return err
 			}
 			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReplayDelivery, request)
-			return a.done(err, "%d deliveries are due now", answer.GetReplayed())
+			return a.done(err, "%d deliveries queued for replay", answer.GetReplayed())
 		},
 	}
 	namespaceFlag(cmd, &namespace)
-	typed.NameVar(cmd.Flags(), &endpoint, "failed", "", "all of this endpoint that have failed")
-	typed.LastingVar(cmd.Flags(), &since, "since", 0, "leave it out for all", "with --failed: only those that are not older")
+	typed.NameVar(cmd.Flags(), &endpoint, "failed", "", "replay all failed deliveries of this endpoint")
+	typed.LastingVar(cmd.Flags(), &since, "since", 0, "omit the flag to replay all of them", "with --failed, only deliveries newer than this duration")
 	return cmd
 }

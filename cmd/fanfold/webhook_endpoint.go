@@ -15,11 +15,11 @@ import (
 )
 
 func (a *app) webhookEndpoint() *cobra.Command {
-	return group("endpoint", "Receivers that events are delivered to", a.webhookEndpointSet(), a.webhookEndpointList(),
-		a.webhookChange("pause", "Hold the deliveries; new ones wait", "is paused", endpointName),
-		a.webhookChange("resume", "Deliver again, also after a 410", "is active", endpointName),
+	return group("endpoint", "Manage outgoing webhooks: endpoints that receive job events", a.webhookEndpointSet(), a.webhookEndpointList(),
+		a.webhookChange("pause", "Pause an endpoint; new deliveries are queued", "is paused", endpointName),
+		a.webhookChange("resume", "Resume an endpoint that was paused, or disabled by a 410", "is active", endpointName),
 		a.webhookEndpointTest(),
-		a.webhookChange("delete", "Remove an endpoint with its deliveries", "is deleted", endpointName))
+		a.webhookChange("delete", "Delete an endpoint and its deliveries", "is deleted", endpointName))
 }
 
 func (a *app) webhookEndpointSet() *cobra.Command {
@@ -30,12 +30,14 @@ func (a *app) webhookEndpointSet() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "set NAME --url URL [--event EVENT]... [--workflow NAME]...",
-		Short: "Make an endpoint, or change one: where events go, and which",
-		Long: `Makes a webhook endpoint, or changes the one of this name. Every event of the namespace that it wants is posted to the
-URL, signed as Standard Webhooks has it, until the receiver answers 2xx or three days are over.
+		Short: "Create or update an endpoint",
+		Long: `Creates or updates a webhook endpoint. Matching events in the namespace are posted to the URL,
+signed according to Standard Webhooks, and retried for up to three days until the receiver
+returns 2xx.
 
-A new endpoint is given a secret, which is printed, this once; --secret gives your own. With --rotate a new secret comes
-first and deliveries are signed by the old one too.`,
+A new endpoint gets a generated secret, which is printed once; use --secret to supply your own.
+With --rotate, a new secret becomes the primary one, and deliveries are also signed with the
+previous secret.`,
 		Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := required(cmd, "url"); err != nil {
@@ -66,21 +68,21 @@ first and deliveries are signed by the old one too.`,
 				return err
 			}
 			if made == "" {
-				return a.done(nil, "endpoint %s is set; its secrets are as they were given", args[0])
+				return a.done(nil, "endpoint %s saved; no secret was generated", args[0])
 			}
-			fmt.Fprintln(a.err, "the receiver's secret, which is not shown again:")
+			fmt.Fprintln(a.err, "signing secret for the receiver (not shown again):")
 			return a.printer().Value(map[string]string{"secret": made}, func(rows *output.Rows) { rows.Add(made) })
 		},
 	}
 	namespaceFlag(cmd, &namespace)
 	flags := cmd.Flags()
-	flags.StringVar(&endpoint.Url, "url", "", "where to post (required)")
-	flags.StringSliceVar(&endpoint.Events, "event", nil, "job.success, job.failure, job.canceled, task.dead (default: all)")
+	flags.StringVar(&endpoint.Url, "url", "", "URL to post events to (required)")
+	flags.StringSliceVar(&endpoint.Events, "event", nil, "event types: job.success, job.failure, job.canceled, task.dead (default: all)")
 	flags.StringSliceVar(&endpoint.Workflows, "workflow", nil, "only events of these workflows (default: all)")
-	flags.StringArrayVar(&secrets, "secret", nil, "secret, as @FILE or - for standard input; up to two")
-	flags.BoolVar(&rotate, "rotate", false, "a new secret; the first one stays as the second")
-	typed.CountVar(flags, &endpoint.Parallel, "parallel", 0, "`fanfold webhook endpoint pause` holds the deliveries", "deliveries under way at once (default 4, at most 64)")
-	typed.LastingVar(flags, &timeout, "timeout", 0, "leave it out for 15s", "of one attempt (default 15s, at most 1m)")
+	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
+	flags.BoolVar(&rotate, "rotate", false, "generate a new secret, and keep the current one as the secondary")
+	typed.CountVar(flags, &endpoint.Parallel, "parallel", 0, "to stop deliveries, use `fanfold webhook endpoint pause`", "maximum concurrent deliveries (default 4, at most 64)")
+	typed.LastingVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s", "timeout of each delivery attempt (default 15s, at most 1m)")
 	return cmd
 }
 
@@ -112,9 +114,9 @@ func (a *app) noteEndpoints(endpoints []*apiv1.WebhookEndpointStatus) {
 	for _, p := range endpoints {
 		switch {
 		case p.GetDisabled() != "":
-			fmt.Fprintf(a.err, "note: %s is disabled: %s; `fanfold webhook endpoint resume %s` undoes that\n", p.GetName(), p.GetDisabled(), p.GetName())
+			fmt.Fprintf(a.err, "note: %s is disabled: %s; enable it with `fanfold webhook endpoint resume %s`\n", p.GetName(), p.GetDisabled(), p.GetName())
 		case p.GetDropped() > 0:
-			fmt.Fprintf(a.err, "note: %d events were not delivered to %s, because too many were pending\n", p.GetDropped(), p.GetName())
+			fmt.Fprintf(a.err, "note: %d events for %s were dropped because too many deliveries were pending\n", p.GetDropped(), p.GetName())
 		}
 	}
 }
@@ -122,7 +124,7 @@ func (a *app) noteEndpoints(endpoints []*apiv1.WebhookEndpointStatus) {
 func (a *app) webhookEndpointTest() *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "test NAME", Short: "Deliver an event of type webhook.test, and print the delivery's id", Args: arguments(cobra.ExactArgs(1)),
+		Use: "test NAME", Short: "Send a webhook.test event and print the delivery ID", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
 			if err != nil {

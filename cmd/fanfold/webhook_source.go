@@ -17,10 +17,10 @@ import (
 )
 
 func (a *app) webhookSource() *cobra.Command {
-	return group("source", "Messages that senders post, and that become jobs", a.webhookSourceSet(), a.webhookSourceList(),
-		a.webhookChange("pause", "Answer senders that they come again later", "is paused", sourceName),
-		a.webhookChange("resume", "Take messages again", "takes messages", sourceName),
-		a.webhookChange("delete", "Remove a source; its jobs go on", "is deleted", sourceName))
+	return group("source", "Manage incoming webhooks: sources that start jobs or send signals", a.webhookSourceSet(), a.webhookSourceList(),
+		a.webhookChange("pause", "Pause a source; senders are told to retry later", "is paused", sourceName),
+		a.webhookChange("resume", "Resume a paused source", "is active", sourceName),
+		a.webhookChange("delete", "Delete a source, but not its jobs", "is deleted", sourceName))
 }
 
 func (a *app) webhookSourceSet() *cobra.Command {
@@ -31,18 +31,20 @@ func (a *app) webhookSourceSet() *cobra.Command {
 	var tolerance, retain time.Duration
 	cmd := &cobra.Command{
 		Use:   "set NAME (GRAPH | --task TASK | --signal NAME --about POINTER [GRAPH]) [--scheme SCHEME] --secret @FILE",
-		Short: "Make a source, or change one: what its messages run, and how they are signed",
-		Long: `Makes a webhook source, or changes the one of this name. Senders then post to http://NODE/hooks/NAMESPACE/NAME, which the
-command prints as senders need it: a slash in a name is %2F there. Each message that is signed by a secret becomes a
-job, once for each of the sender's ids. The job's input is {"id","source","event","received_ms","payload"};
-payload is the message's body.
+		Short: "Create or update a source",
+		Long: `Creates or updates a webhook source. Senders post to http://NODE/hooks/NAMESPACE/NAME; the
+command prints the exact path, with any slash in a name encoded as %2F. Each correctly signed
+message starts one job, deduplicated by the sender's message ID. The job's input is
+{"id","source","event","received_ms","payload"}, where payload is the message body.
 
-With --signal a message becomes no job: its body is sent to the workflow that waits for the signal about what the message has
-at --about, as the number of an order. With a graph too, the signal goes to the job that has this as its unique key, and starts it if
-none does: the body is its input.
+With --signal, the body is instead sent as a signal to the workflow that is waiting on the
+subject found at --about, such as an order number. If you also give a graph, the signal goes to
+the job that has the subject as its unique key; if there is none, that job is started with the
+body as its input.
 
-Secrets are stored in the cluster's state and are never shown. Without --secret those that there are stay; with --rotate
-the given one comes first and the one that was first stays valid as the second.`,
+Secrets are stored in the cluster's state and never shown. Without --secret, the existing
+secrets are kept. With --rotate, the given secret becomes the primary one and the previous one
+stays valid.`,
 		Args: arguments(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if source.Signal == "" || len(args) > 1 && f.task == "" {
@@ -52,14 +54,14 @@ the given one comes first and the one that was first stays valid as the second.`
 				}
 				source.Graph = dag.Encode(graph)
 			} else if f.task != "" {
-				return exit.Usagef("a task takes no signals: give --signal, with a graph or without, or --task")
+				return exit.Usagef("--task and --signal are mutually exclusive: a single task cannot receive signals")
 			}
 			keys, err := a.readSecrets(secrets)
 			if err != nil {
 				return err
 			}
 			if rotate && len(keys) != 1 {
-				return exit.Usagef("--rotate goes with one --secret, the new one")
+				return exit.Usagef("--rotate requires exactly one --secret, the new one")
 			}
 			client, err := a.client()
 			if err != nil {
@@ -77,17 +79,17 @@ the given one comes first and the one that was first stays valid as the second.`
 	}
 	namespaceFlag(cmd, &f.namespace)
 	flags := cmd.Flags()
-	flags.StringVar(&f.task, "task", "", "run one task of this name instead of a graph")
-	flags.StringVar(&f.queue, "queue", "", `queue of the task (with --task; default "default")`)
-	flags.StringVar(&source.Signal, "signal", "", "send messages as signals of this name, in place of making jobs")
-	flags.StringVar(&source.About, "about", "", "where in a message is what the signal is about, as /data/order (with --signal)")
-	flags.StringVar(&source.Scheme, "scheme", "standard", "how senders sign: standard, github or stripe")
-	flags.StringArrayVar(&secrets, "secret", nil, "secret, as @FILE or - for standard input; up to two")
-	flags.BoolVar(&rotate, "rotate", false, "keep the first secret as the second")
-	typed.LastingVar(flags, &tolerance, "tolerance", 0, "leave it out for 5m", "how far a sender's time may be off (default 5m)")
-	typed.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "leave it out for 1 MiB", "largest body (default 1 MiB, at most 25 MiB)")
-	flags.StringSliceVar(&source.Events, "event", nil, "only messages of these types (default: all but GitHub's ping)")
-	typed.LastingVar(flags, &retain, "retain", 0, "leave it out for the default", "how long a job is kept after its end (default: as for any job)")
+	flags.StringVar(&f.task, "task", "", "run this single task instead of a graph")
+	flags.StringVar(&f.queue, "queue", "", `queue for the task, with --task (default "default")`)
+	flags.StringVar(&source.Signal, "signal", "", "deliver messages as signals with this name instead of starting jobs")
+	flags.StringVar(&source.About, "about", "", "JSON pointer to the signal's subject in the message, such as /data/order (with --signal)")
+	flags.StringVar(&source.Scheme, "scheme", "standard", "signature scheme: standard, github or stripe")
+	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
+	flags.BoolVar(&rotate, "rotate", false, "keep the current secret as the secondary")
+	typed.LastingVar(flags, &tolerance, "tolerance", 0, "omit the flag for the default of 5m", "maximum clock skew of a sender's timestamp (default 5m)")
+	typed.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "omit the flag for the default", "maximum body size in bytes (default 1 MiB, at most 25 MiB)")
+	flags.StringSliceVar(&source.Events, "event", nil, "only messages of these event types (default: all except GitHub's ping)")
+	typed.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
 	return cmd
 }
 
@@ -119,7 +121,7 @@ func lastOf(status uint32, err string) string {
 	case status != 0:
 		return fmt.Sprint(status)
 	case err != "":
-		return "no answer"
+		return "no response"
 	}
 	return "-"
 }

@@ -14,13 +14,13 @@ import (
 )
 
 func (a *app) worker() *cobra.Command {
-	return group("worker", "See the workers, or be one", a.workerList(), a.workerExec(), a.workerWatch())
+	return group("worker", "List workers, or run one", a.workerList(), a.workerExec(), a.workerWatch())
 }
 
 func (a *app) workerList() *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the connected workers and their slots", Args: arguments(cobra.NoArgs),
+		Use: "list", Short: "List connected workers and their slots", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.client()
 			if err != nil {

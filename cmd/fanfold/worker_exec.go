@@ -23,15 +23,15 @@ func (a *app) workerExec() *cobra.Command {
 	var p program.Program
 	cmd := &cobra.Command{
 		Use:   "exec (--task NAME -- COMMAND [ARGUMENT]... | --allow-commands)",
-		Short: "Run a command for each task of a name",
-		Long: `Runs a command for each task of a name, until it is interrupted. The command gets the task's input on standard
-input, as JSON, and writes its result to standard output, as JSON too. Lines on standard error are the task's log.
-
-Exit code 0 is success, 75 runs the task again later and counts nothing, 65 gives it up for good, and any
-other is a failure, which is retried. What a task brings is never a part of the command line.
-
-With --allow-commands it runs the commands of ` + "`fanfold map --remote`" + ` instead. Then whoever may submit jobs to the cluster can do on this machine what
-this worker's user can.`,
+		Short: "Run a worker that executes a command for each task",
+		Long: "Runs a worker that executes a command for each task with the given name, until interrupted. The\n" +
+			"command reads the task's JSON input from stdin and writes its JSON result to stdout. Lines on\n" +
+			"stderr go to the task's log.\n\n" +
+			"Exit code 0 is success. 75 snoozes the task without counting an attempt, 65 fails it\n" +
+			"permanently, and any other code is a failure that is retried. Task data never becomes part of\n" +
+			"the command line.\n\n" +
+			"With --allow-commands, the worker instead runs the commands submitted by `fanfold map --remote`.\n" +
+			"Anyone who can submit jobs to the cluster can then run any command as this worker's user.",
 		Args: arguments(func(cmd *cobra.Command, args []string) error {
 			if allow {
 				return cobra.NoArgs(cmd, args)
@@ -43,7 +43,7 @@ this worker's user can.`,
 			if allow {
 				for _, other := range []string{"task", "queue", "text", "again-in"} {
 					if cmd.Flags().Changed(other) {
-						return exit.Usagef("--%s is for a command of this worker's own: leave it out with --allow-commands", other)
+						return exit.Usagef("--%s cannot be used with --allow-commands", other)
 					}
 				}
 				queue, task = filemap.CommandQueue, filemap.CommandTask
@@ -55,13 +55,13 @@ this worker's user can.`,
 			}
 			for flag, given := range map[string]string{"task": task, "queue": queue} {
 				if !dag.ValidName(given) {
-					return exit.Usagef("--%s %q: a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -", flag, given)
+					return exit.Usagef("invalid --%s %q: a name is 1 to 255 characters from A-Z a-z 0-9 . _ / -", flag, given)
 				}
 			}
 			if !allow {
 				path, err := exec.LookPath(args[0])
 				if err != nil {
-					return exit.With(exit.Usage, "give the command by its path, or one that is in PATH", err)
+					return exit.With(exit.Usage, "give the command's full path, or add it to PATH", err)
 				}
 				p.Path, p.Args = path, args[1:]
 			}
@@ -93,15 +93,15 @@ this worker's user can.`,
 	}
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // what comes after the command is its own
-	flags.StringVar(&task, "task", "", "name of the tasks to run")
-	flags.BoolVar(&allow, "allow-commands", false, "run the commands that others submit by fanfold map --remote, as many at once as there are processors")
-	flags.StringVar(&queue, "queue", "default", "queue to take them from")
-	typed.CountVar(flags, &slots, "slots", 1, "a worker without a slot does nothing", "how many commands run at once")
-	flags.BoolVar(&p.Text, "text", false, "the command's output is a text: the result is a JSON string, without the last line's end")
-	typed.LastingVar(flags, &p.AgainIn, "again-in", 30*time.Second, "a task that is not ready would run all the time", "how long a task waits after the exit code 75")
-	flags.StringVar(&name, "name", "", "name of the worker (default: host and process id)")
-	flags.StringVar(&version, "version", "", "version of the command, for jobs that are bound to one")
+	flags.StringVar(&task, "task", "", "name of the task to run")
+	flags.BoolVar(&allow, "allow-commands", false, "run commands submitted with fanfold map --remote, one per CPU at a time")
+	flags.StringVar(&queue, "queue", "default", "queue to take tasks from")
+	typed.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")
+	flags.BoolVar(&p.Text, "text", false, "treat stdout as text: the result is a JSON string, without the trailing newline")
+	typed.LastingVar(flags, &p.AgainIn, "again-in", 30*time.Second, "omit the flag for the default of 30s", "how long to snooze a task after exit code 75")
+	flags.StringVar(&name, "name", "", "worker name (default: host name and process ID)")
+	flags.StringVar(&version, "version", "", "worker version, for jobs that are pinned to one")
 	flags.StringVar(&namespace, "namespace", "", `namespace (default "default")`)
-	flags.StringVar(&level, "log", "info", "log level: debug, info, warn, error")
+	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	return cmd
 }

@@ -24,17 +24,18 @@ func (a *app) workerWatch() *cobra.Command {
 	var level string
 	cmd := &cobra.Command{
 		Use:   "watch NAME PATTERN (GRAPH | --task TASK)",
-		Short: "Submit a job for each new file",
-		Long: `Submits a job for each file that a pattern names, those too that are there when it begins. Each file has exactly one job, until
-its size or its time of change is another. One that is still being written waits. The job's input is {"path": ..., "size": ...}.
+		Short: "Watch a directory or bucket and submit a job for each new file",
+		Long: `Submits one job for each file that matches the pattern, including files that already exist. A
+file gets another job only if its size or modification time changes. Files that are still being
+written are skipped until they settle. The job's input is {"path": ..., "size": ...}.
 
-The schedule NAME of the cluster says when to look, and this worker does, until it is interrupted. Run it on several machines that see
-the files, and any of them may die. s3://BUCKET/FOLDER/*.png watches a bucket.`,
-		Example: "  fanfold worker watch inbox '/srv/scans/*.png' --task thumbnail",
-		Args:    arguments(cobra.RangeArgs(2, 3)),
+The cluster schedule NAME triggers each scan, and this worker performs it until interrupted. For
+high availability, run it on several machines that see the same files. A pattern such as
+s3://BUCKET/PREFIX/*.png watches a bucket.`,
+		Args: arguments(cobra.RangeArgs(2, 3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !dag.ValidName(args[0]) {
-				return exit.Usagef("%q: a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -", args[0])
+				return exit.Usagef("invalid name %q: a name is 1 to 255 characters from A-Z a-z 0-9 . _ / -", args[0])
 			}
 			graph, err := a.readGraph(job, args[2:])
 			if err != nil {
@@ -65,19 +66,19 @@ the files, and any of them may die. s3://BUCKET/FOLDER/*.png watches a bucket.`,
 				return err
 			}
 			a.noteMissing(cmd.Context(), nodes, job.namespace, offers.Of(graph))
-			fmt.Fprintf(a.err, "watching %s; schedule %s stays when this worker ends: `fanfold schedule delete %s` ends it, too\n", args[1], args[0], args[0])
+			fmt.Fprintf(a.err, "watching %s; schedule %s remains after this worker exits: remove it with `fanfold schedule delete %s`\n", args[1], args[0], args[0])
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{queue: 1}, Logger: logger})
 			worker.Register(watch)
 			return calledWrong(worker.Run(cmd.Context()))
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&job.task, "task", "", "the jobs are one task of this name")
-	flags.StringVar(&job.queue, "queue", "", `queue of the jobs' tasks (default: what the graph says; "default" with --task)`)
+	flags.StringVar(&job.task, "task", "", "run this single task instead of a graph")
+	flags.StringVar(&job.queue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
 	flags.StringVar(&job.namespace, "namespace", "", `namespace (default "default")`)
-	typed.LastingVar(flags, &every, "every", 10*time.Second, "a watch that never looks finds nothing", "how often to look")
-	typed.LastingVar(flags, &quiet, "quiet", 5*time.Second, "a file that has just changed may change again", "for how long a file must not have changed to be complete")
-	flags.StringVar(&level, "log", "info", "log level: debug, info, warn, error")
+	typed.LastingVar(flags, &every, "every", 10*time.Second, "omit the flag for the default of 10s", "interval between scans")
+	typed.LastingVar(flags, &quiet, "quiet", 5*time.Second, "omit the flag for the default of 5s", "how long a file must be unchanged to count as complete")
+	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	return cmd
 }
 

@@ -15,14 +15,14 @@ import (
 )
 
 func (a *app) workflow() *cobra.Command {
-	return group("workflow", "See which versions of workflows run, and have their jobs go on with another", a.workflowVersions(), a.workflowRoll())
+	return group("workflow", "Manage workflow versions and pinned jobs", a.workflowVersions(), a.workflowRoll())
 }
 
 func (a *app) workflowVersions() *cobra.Command {
 	var request apiv1.ListVersionsRequest
 	var drained string
 	cmd := &cobra.Command{
-		Use: "versions [WORKFLOW]", Short: "List which versions of workflows unfinished jobs have, and who runs their tasks", Args: arguments(cobra.MaximumNArgs(1)),
+		Use: "versions [WORKFLOW]", Short: "List the versions that unfinished jobs use, and their workers", Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.client()
 			if err != nil {
@@ -38,7 +38,7 @@ func (a *app) workflowVersions() *cobra.Command {
 				if drained == "" || left == 0 && !answer.GetPartial() {
 					return a.printVersions(answer)
 				}
-				fmt.Fprintf(a.err, "%d jobs are bound to version %s\n", left, drained)
+				fmt.Fprintf(a.err, "%d jobs are pinned to version %s\n", left, drained)
 				if err := rest(cmd.Context(), drainEvery); err != nil {
 					return err
 				}
@@ -46,7 +46,7 @@ func (a *app) workflowVersions() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
-	cmd.Flags().StringVar(&drained, "until-drained", "", "wait until no unfinished job is bound to this version: then its workers can stop")
+	cmd.Flags().StringVar(&drained, "until-drained", "", "wait until no unfinished job is pinned to this version, so that its workers can stop")
 	return cmd
 }
 
@@ -64,7 +64,7 @@ func boundTo(answer *apiv1.ListVersionsResponse, version string) (jobs uint64) {
 
 func (a *app) printVersions(answer *apiv1.ListVersionsResponse) error {
 	if answer.GetPartial() {
-		fmt.Fprintln(a.err, "there are more jobs than could be counted: these are the youngest")
+		fmt.Fprintln(a.err, "too many jobs to count: only the newest are included")
 	}
 	return a.printer().Message(answer, func(rows *output.Rows) {
 		rows.Add("WORKFLOW", "GRAPH", "VERSION", "JOBS", "OLDEST", "WORKERS", "NOTE")
@@ -76,7 +76,7 @@ func (a *app) printVersions(answer *apiv1.ListVersionsResponse) error {
 				note = "drained: its workers can stop"
 			}
 			if n := len(v.GetMissing()); n > 0 {
-				note = "no worker offers " + strings.Join(v.GetMissing()[:min(n, 3)], ", ")
+				note = "no worker runs " + strings.Join(v.GetMissing()[:min(n, 3)], ", ")
 				if n > 3 {
 					note += fmt.Sprintf(" and %d more", n-3)
 				}
@@ -89,10 +89,10 @@ func (a *app) printVersions(answer *apiv1.ListVersionsResponse) error {
 func (a *app) workflowRoll() *cobra.Command {
 	var request apiv1.RollJobsRequest
 	cmd := &cobra.Command{
-		Use: "roll [WORKFLOW] --from VERSION --to VERSION", Short: "Have the jobs that are bound to one version of their tasks go on with another", Args: arguments(cobra.MaximumNArgs(1)),
+		Use: "roll [WORKFLOW] --from VERSION --to VERSION", Short: "Move jobs that are pinned to one version to another", Args: arguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("from") || !cmd.Flags().Changed("to") {
-				return exit.Usagef("say with --from and --to which versions; '' is none: such jobs go to any worker")
+				return exit.Usagef("--from and --to are required; '' means unpinned, so that any worker may run the job")
 			}
 			client, err := a.client()
 			if err != nil {
@@ -103,15 +103,15 @@ func (a *app) workflowRoll() *cobra.Command {
 				answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RollJobs, &request)
 				jobs += answer.GetJobs()
 				if request.PageToken = answer.GetNextPageToken(); err != nil || request.PageToken == "" {
-					return a.done(err, "jobs that are bound to %s now: %d", versionName(request.GetTo()), jobs)
+					return a.done(err, "jobs now pinned to %s: %d", versionName(request.GetTo()), jobs)
 				}
 			}
 		},
 		DisableFlagsInUseLine: true,
 	}
 	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
-	cmd.Flags().StringVar(&request.From, "from", "", "the version that the jobs are bound to; '' for those that are bound to none")
-	cmd.Flags().StringVar(&request.To, "to", "", "the version that they go on with; '' for any")
+	cmd.Flags().StringVar(&request.From, "from", "", "version that the jobs are pinned to; '' selects unpinned jobs")
+	cmd.Flags().StringVar(&request.To, "to", "", "version to pin them to; '' unpins them")
 	return cmd
 }
 

@@ -3,7 +3,7 @@
 #
 #   docs/deploy/release.sh [DIR]        DIR is the output directory (default: dist)
 #
-# The version is the commit's tag, as the binary itself says it. One commit gives the same bytes every time. PLATFORMS chooses systems.
+# The version is what `fanfold version` prints: the commit's tag, or else the release number and the commit. One commit gives the same bytes every time. PLATFORMS chooses systems.
 # Needs Go, tar, zip for Windows, and dpkg-deb for the packages.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -20,7 +20,7 @@ build() { # SYSTEM ARCHITECTURE FILE
 
 build "$(go env GOHOSTOS)" "$(go env GOHOSTARCH)" "$work/fanfold"
 version="$("$work/fanfold" version | cut -d' ' -f2)"
-case "$version" in v*) version="${version#v}" ;; *) version=0.0.0-devel ;; esac
+version="${version#v}"
 echo "fanfold $version, into $out" >&2
 
 package() { # ARCHITECTURE BINARY

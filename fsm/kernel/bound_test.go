@@ -41,7 +41,7 @@ func TestBindJob_OnlyWorkersOfTheVersionGetTasks(t *testing.T) {
 	v := h.M.View()
 	why, err := v.Explain(job, "", nil)
 	_ = v.Close()
-	if err != nil || !strings.Contains(why.Reasons[0].Text, "bound to version v1, and others run another: new, plain") {
+	if err != nil || !strings.Contains(why.Reasons[0].Text, "pinned to version v1; workers on other versions: new, plain") {
 		t.Errorf("explained: %+v, %v", why.Reasons, err)
 	}
 	h.Reopen()

@@ -178,14 +178,14 @@ func TestUndo_ThatFailsIsAPersonsMatter(t *testing.T) {
 		t.Fatal(err)
 	}
 	id, _ := record.ParseJobID(by)
-	l.known(1, "could NOT be undone: job "+by)
+	l.known(1, "compensation FAILED: job "+by)
 	l.forks("retry job " + by + " first")
 	l.ran, l.fail = nil, nil
 	l.run(l.Apply(fsmtest.Retry(id)))
 	if len(l.ran) != 1 || l.steps() != "UNDONE UNDONE SUCCESS DEAD" {
 		t.Errorf("undone then: %v, steps %s", l.ran, l.steps())
 	}
-	l.known(0, "what it had done was undone")
+	l.known(0, "its compensation has finished")
 	l.forks("")
 	l.run(l.Apply(fsmtest.Retry(job)))
 	if l.Job(job).State != record.JobSuccess {

@@ -142,7 +142,7 @@ type explainer struct {
 func (x *explainer) add(r Reason) { x.e.Reasons = append(x.e.Reasons, r) }
 
 func (x *explainer) jobEnded() {
-	text := "the job ended as " + x.j.State.String()
+	text := "the job finished as " + x.j.State.String()
 	switch {
 	case x.j.Failed:
 		text += ": " + x.j.EndReason(x.j.Plan.Graph)
@@ -151,14 +151,14 @@ func (x *explainer) jobEnded() {
 	}
 	x.add(Reason{Why: WhyJobEnded, Text: text, SinceMS: x.v.State.Shown(x.j.FinishedMS)})
 	if u := kernel.UndoingOf(x.v.Disk, x.j.ID); u != nil && u.State != 0 {
-		text := "job " + u.By.String() + " undoes what it had done"
+		text := "job " + u.By.String() + " is running its compensation"
 		switch {
 		case u.State == kernel.UndoDone:
-			text = "what it had done was undone"
+			text = "its compensation has finished"
 		case u.State == kernel.UndoStuck && u.By.IsZero():
-			text = "what it had done could NOT be undone: " + u.Why
+			text = "its compensation FAILED: " + u.Why
 		case u.State == kernel.UndoStuck:
-			text = "what it had done could NOT be undone: " + u.Why + "; `fanfold job retry " + u.By.String() + "` goes on with it"
+			text = "its compensation FAILED: " + u.Why + "; resume it with `fanfold job retry " + u.By.String() + "`"
 		}
 		x.add(Reason{Why: WhyJobEnded, Text: text, Job: u.By})
 	}
@@ -183,21 +183,21 @@ func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
 	case record.TaskRetry:
 		x.retry(ref, tk)
 	case record.TaskSuccess:
-		x.add(Reason{Why: WhyDone, Text: "it has succeeded"})
+		x.add(Reason{Why: WhyDone, Text: "the task succeeded"})
 	case record.TaskDead:
-		x.add(Reason{Why: WhyDead, Text: fmt.Sprintf("it is dead after %d attempts and %d lost workers%s", tk.Attempts, tk.Crashes, x.lastError(ref))})
+		x.add(Reason{Why: WhyDead, Text: fmt.Sprintf("the task is dead after %d attempts and %d worker crashes%s", tk.Attempts, tk.Crashes, x.lastError(ref))})
 	case record.TaskCanceled:
-		x.add(Reason{Why: WhyCanceled, Text: "it was canceled" + kernel.Because(x.j.EndReason(x.j.Plan.Graph))})
+		x.add(Reason{Why: WhyCanceled, Text: "the task was canceled" + kernel.Because(x.j.EndReason(x.j.Plan.Graph))})
 	case record.TaskSkipped:
-		text := "its job ended before it could begin"
+		text := "the job finished before the step could start"
 		if !x.j.Failed && x.j.Reason == "" {
 			text = cmp.Or(x.v.WhySkipped(x.j, x.step), text)
 		}
-		x.add(Reason{Why: WhySkipped, Text: "it was skipped: " + text})
+		x.add(Reason{Why: WhySkipped, Text: "the step was skipped: " + text})
 	case record.TaskExpired:
-		x.add(Reason{Why: WhyExpired, Text: "it had to begin by a time, and did not"})
+		x.add(Reason{Why: WhyExpired, Text: "the task did not start before its deadline"})
 	case record.TaskUndone:
-		x.add(Reason{Why: WhyUndone, Text: "it had run, and was undone when its job had ended without success"})
+		x.add(Reason{Why: WhyUndone, Text: "the task ran, and was compensated because the job did not succeed"})
 	}
 }
 
@@ -208,7 +208,7 @@ func (x *explainer) paused() {
 	if h.At != "" {
 		text += " before step " + h.At
 	}
-	x.add(Reason{Why: WhyJobPaused, Text: text + kernel.Because(h.Reason) + "; `fanfold job resume " + x.j.ID.String() + "` lets it go on", SinceMS: h.SinceMS})
+	x.add(Reason{Why: WhyJobPaused, Text: text + kernel.Because(h.Reason) + "; resume it with `fanfold job resume " + x.j.ID.String() + "`", SinceMS: h.SinceMS})
 }
 
 func (x *explainer) lastError(ref record.TaskRef) string {
@@ -235,7 +235,7 @@ func (x *explainer) blocked() {
 	}
 	if len(names) > 0 {
 		const most = 20 // a step can wait for thousands
-		text := "it waits for "
+		text := "waiting for "
 		if s := x.sp.Step; s.Kind == dag.StepSome {
 			text += "the " + s.What() + ": "
 		}
@@ -246,7 +246,7 @@ func (x *explainer) blocked() {
 		x.add(Reason{Why: WhyBlocked, Text: text, Steps: names})
 	}
 	if !x.j.State.Ended() && !x.held() && len(names) == 0 { // putOff
-		x.add(Reason{Why: WhyBlocked, Text: "it begins in a moment: much else begins at the same time"})
+		x.add(Reason{Why: WhyBlocked, Text: "about to start: many steps became ready at the same time"})
 	}
 }
 
@@ -257,17 +257,17 @@ func (x *explainer) waiting(tk *kernel.Task) {
 		return
 	}
 	if x.sp.Step.Kind != dag.StepSignal {
-		r := Reason{Why: WhyWaiting, Text: "it waits for a job of its own", SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq))}
+		r := Reason{Why: WhyWaiting, Text: "waiting for a child job", SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq))}
 		if b := x.v.Disk.Get(children.KeyChild(x.j.Ref(x.step))); b != nil {
 			r.Job = record.JobID(b)
-			r.Text = "it waits for job " + r.Job.String()
+			r.Text = "waiting for child job " + r.Job.String()
 		}
 		x.add(r)
 		return
 	}
-	text := "it waits for the signal " + x.sp.Step.Task
+	text := "waiting for signal " + x.sp.Step.Task
 	if at := x.sp.Opts.Subject; at != "" {
-		text += ", by its id" + x.about(at)
+		text += ", addressed by job ID" + x.about(at)
 	}
 	x.add(Reason{Why: WhyWaiting, Text: text, SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq)), UntilMS: x.v.due(x.j, x.sp.Step, tk)})
 }
@@ -278,19 +278,19 @@ func (x *explainer) about(at string) string {
 	if err := x.v.TaskInput(doc, x.j.Ref(x.step)); err != nil {
 		return ""
 	}
-	return fmt.Sprintf(" or about %.100s", dag.Part(doc.Bytes(), at))
+	return fmt.Sprintf(" or by subject %.100s", dag.Part(doc.Bytes(), at))
 }
 
 // many names the first of the jobs that a step waits for.
 func (x *explainer) many(m *children.Many, tk *kernel.Task) Reason {
 	r := Reason{Why: WhyWaiting, SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq)),
-		Text: fmt.Sprintf("it waits for %d jobs of its own; %d of %d items were begun", m.Live, m.Next, m.Total)}
+		Text: fmt.Sprintf("waiting for %d child jobs; %d of %d items have started", m.Live, m.Next, m.Total)}
 	for n := range m.Next {
 		at := x.j.Ref(x.step)
 		at.Shard = n + 1
 		if b := x.v.Disk.Get(children.KeyChild(at)); b != nil && x.v.Disk.Get(record.KeyResult(at)) == nil {
 			r.Job = record.JobID(b)
-			r.Text += fmt.Sprintf("; the first that runs is job %s, of item %d", r.Job, n)
+			r.Text += fmt.Sprintf("; the first running child is job %s (item %d)", r.Job, n)
 			break
 		}
 	}
@@ -300,9 +300,9 @@ func (x *explainer) many(m *children.Many, tk *kernel.Task) Reason {
 // scheduled says why a job has not begun: its time, or its unique key.
 func (x *explainer) scheduled(due int64) {
 	if x.sp.Step.Until != nil && due > 0 && !x.j.Waits(&x.v.State) {
-		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("it begins at the date that is in %s", x.sp.Step.Until), UntilMS: due})
+		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("starts at the time given by %s", x.sp.Step.Until), UntilMS: due})
 	} else if ms := x.sp.Opts.DelayMS; ms > 0 && !x.j.Waits(&x.v.State) {
-		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("it begins %v after what it needs is done", time.Duration(ms)*time.Millisecond), UntilMS: due})
+		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("starts %v after its dependencies finish", time.Duration(ms)*time.Millisecond), UntilMS: due})
 	} else if !x.held() {
 		x.add(Reason{Why: WhyScheduled, Text: "the job is not due yet", UntilMS: due})
 	}
@@ -318,7 +318,7 @@ func (x *explainer) held() bool {
 	}
 	if u != nil && !u.WaitsFor.IsZero() {
 		x.add(Reason{Why: WhyKeepLatest, Job: u.WaitsFor, Text: fmt.Sprintf(
-			"of the key %q one job runs at a time: this one, the latest, begins when job %s has ended", u.Unique.Key, u.WaitsFor)})
+			"only one job runs at a time for key %q: this job, the latest, starts when job %s finishes", u.Unique.Key, u.WaitsFor)})
 		if waits {
 			x.add(Reason{Why: WhyScheduled, Text: "the job is not due yet", UntilMS: start})
 		}
@@ -329,7 +329,7 @@ func (x *explainer) held() bool {
 		return false
 	case u != nil && u.Unique.Mode == fsmpb.Unique_DEBOUNCE:
 		x.add(Reason{Why: WhyDebounce, UntilMS: start, Text: fmt.Sprintf(
-			"it begins when no submission of the key %q has come for %d ms", u.Unique.Key, u.Unique.PeriodMs)})
+			"debounced: starts when key %q has had no submission for %d ms", u.Unique.Key, u.Unique.PeriodMs)})
 	default:
 		x.add(Reason{Why: WhyScheduled, Text: "the job is not due yet", UntilMS: start})
 	}
@@ -337,16 +337,16 @@ func (x *explainer) held() bool {
 }
 
 func (x *explainer) retry(ref record.TaskRef, tk *kernel.Task) {
-	text := fmt.Sprintf("attempt %d of %d did not succeed%s; the next waits for its time", tk.Attempts, x.sp.Retry.MaxAttempts, x.lastError(ref))
+	text := fmt.Sprintf("attempt %d of %d failed%s; waiting to retry", tk.Attempts, x.sp.Retry.MaxAttempts, x.lastError(ref))
 	if tk.Attempts == 0 {
-		text = "it has put itself off"
+		text = "the task snoozed itself"
 	}
 	x.add(Reason{Why: WhyRetry, Text: text, UntilMS: x.v.State.Shown(tk.Due)})
 }
 
 func (x *explainer) running(ref record.TaskRef, tk *kernel.Task) {
 	r := Reason{Why: WhyRunning, Session: tk.Session, Fence: tk.Fence, Worker: x.v.worker(tk.Session), Queue: x.sp.Opts.Queue}
-	r.Text = fmt.Sprintf("attempt %d runs on worker %s", tk.Attempts+1, r.Worker)
+	r.Text = fmt.Sprintf("attempt %d is running on worker %s", tk.Attempts+1, r.Worker)
 	if b := x.v.Disk.Get(record.KeyLease(tk.Session, tk.Fence)); b != nil {
 		l := kernel.DecodeLease(bytes.Clone(b))
 		r.SinceMS, r.UntilMS = x.v.State.Shown(l.GrantedMS), x.v.State.Shown(l.LimitMS)

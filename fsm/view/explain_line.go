@@ -19,19 +19,19 @@ func (x *explainer) pending(ref record.TaskRef) {
 	q, err := x.v.Queue(x.j.Namespace, w.Queue)
 	paused := w.QueuePaused || err == nil && q.Paused
 	if paused {
-		x.add(Reason{Why: WhyQueuePaused, Queue: w.Queue, Text: "queue " + w.Queue + " is paused; `fanfold queue resume` lets it go on"})
+		x.add(Reason{Why: WhyQueuePaused, Queue: w.Queue, Text: "queue " + w.Queue + " is paused; resume it with `fanfold queue resume`"})
 	}
 	place := w.Ahead + 1
 	if w.PausedUntil > x.v.WallMS() {
 		x.add(Reason{Why: WhyRateLimited, Queue: w.Queue, UntilMS: w.PausedUntil, Position: place,
-			Text: "a handler of task " + w.Kind + " was told to slow down" + inPartition(w.Partition)})
+			Text: "a handler of task " + w.Kind + " reported a rate limit" + inPartition(w.Partition)})
 	}
 	for _, l := range w.Limits {
 		x.add(Reason{Why: WhyLimitFull, Queue: w.Queue, Limit: l.Limit, UntilMS: l.UntilMS, Position: place, Text: limitText(l, w.Partition)})
 	}
 	free := x.workers(&w, x.kindOf(ref), place)
 	if free && len(x.e.Reasons) == 0 {
-		x.add(Reason{Why: WhyInLine, Queue: w.Queue, Position: place, Text: fmt.Sprintf("it waits for its turn in queue %s, place %s", w.Queue, placeText(&w))})
+		x.add(Reason{Why: WhyInLine, Queue: w.Queue, Position: place, Text: fmt.Sprintf("waiting in queue %s at position %s", w.Queue, placeText(&w))})
 	}
 }
 
@@ -51,7 +51,7 @@ func inPartition(p string) string {
 
 func placeText(w *WhyNot) string {
 	if w.AheadMore {
-		return fmt.Sprintf("after more than %d", w.Ahead)
+		return fmt.Sprintf("beyond %d", w.Ahead)
 	}
 	return fmt.Sprint(w.Ahead + 1)
 }
@@ -72,9 +72,9 @@ func limitText(l LimitFull, partition string) string {
 	}
 	switch l.Limit.GetKind() {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
-		return fmt.Sprintf("%s may have %d attempts running at once, and has them", where, l.Limit.GetN())
+		return fmt.Sprintf("%s is at its concurrency limit of %d running attempts", where, l.Limit.GetN())
 	default:
-		return fmt.Sprintf("%s may begin %d attempts in %d ms, and has", where, l.Limit.GetN(), l.Limit.GetPeriodMs())
+		return fmt.Sprintf("%s is at its rate limit of %d attempts per %d ms", where, l.Limit.GetN(), l.Limit.GetPeriodMs())
 	}
 }
 
@@ -114,21 +114,21 @@ func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
 		x.add(Reason{Why: WhyNoWorker, Queue: w.Queue, Position: place, Text: noWorkerText(kind, w.Queue, elsewhere, draining, away) + otherVersion(x.j.ID, version, others)})
 	case left == 0:
 		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: place, Text: fmt.Sprintf(
-			"all %d slots of the %d workers that offer task %s in queue %s are busy; place %s in line", slots, len(serving), kind, w.Queue, placeText(w))})
+			"all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue", slots, len(serving), kind, w.Queue, placeText(w))})
 	}
 	return left > 0
 }
 
 func noWorkerText(kind, queue string, elsewhere, draining, away []string) string {
-	text := "no live worker offers task " + kind + " in queue " + queue
+	text := "no connected worker runs task " + kind + " in queue " + queue
 	if len(draining) > 0 {
 		text += "; shutting down: " + some(draining)
 	}
 	if len(away) > 0 {
-		text += "; without a connection: " + some(away)
+		text += "; disconnected: " + some(away)
 	}
 	if len(elsewhere) > 0 {
-		text += "; it is offered in other queues by " + some(elsewhere)
+		text += "; workers that run it in other queues: " + some(elsewhere)
 	}
 	return text
 }
@@ -138,9 +138,9 @@ func otherVersion(id record.JobID, version string, others []string) string {
 	if version == "" {
 		return ""
 	}
-	text := "; the job is bound to version " + version
+	text := "; the job is pinned to version " + version
 	if len(others) > 0 {
-		text += ", and others run another: " + some(others) + ". `fanfold job bind " + id.String() + " --to VERSION` has them take it"
+		text += "; workers on other versions: " + some(others) + ". To use them, run `fanfold job bind " + id.String() + " --to VERSION`"
 	}
 	return text
 }
@@ -172,22 +172,22 @@ func (x *explainer) group() {
 }
 
 func (x *explainer) parallel(g *kernel.Group) {
-	x.add(Reason{Why: WhyParallel, Text: fmt.Sprintf("%d items of the step are live, as many as MaxParallel allows", g.Live)})
+	x.add(Reason{Why: WhyParallel, Text: fmt.Sprintf("%d items of the step are active, which is its MaxParallel limit", g.Live)})
 }
 
 // live says what the tasks of a group do that have records.
 func (x *explainer) live(g *kernel.Group) {
 	if g.Retry > 0 {
-		x.add(Reason{Why: WhyRetry, Text: fmt.Sprintf("%d of its tasks wait for another attempt", g.Retry)})
+		x.add(Reason{Why: WhyRetry, Text: fmt.Sprintf("%d of its tasks are waiting to retry", g.Retry)})
 	}
 	if g.Held > 0 {
 		x.add(Reason{Why: WhyRunning, Queue: x.sp.Opts.Queue, Text: fmt.Sprintf("%d of its tasks are running, %d are done", g.Held, g.Ok)})
 	}
 	if waits := g.Live - g.Held - g.Retry; waits > 0 && len(x.e.Reasons) == 0 {
-		x.add(Reason{Why: WhyInLine, Queue: x.sp.Opts.Queue, Text: fmt.Sprintf("%d of its tasks wait for a slot", waits)})
+		x.add(Reason{Why: WhyInLine, Queue: x.sp.Opts.Queue, Text: fmt.Sprintf("%d of its tasks are waiting for a worker slot", waits)})
 	}
 	if len(x.e.Reasons) == 0 {
-		x.add(Reason{Why: WhyChildren, Text: "the values that it folds are not there yet"})
+		x.add(Reason{Why: WhyChildren, Text: "waiting for the values to reduce"})
 	}
 }
 
@@ -209,11 +209,11 @@ func (x *explainer) shard(n uint64) error {
 				return nil
 			}
 			x.e.State = record.TaskDead
-			x.add(Reason{Why: WhyDead, Text: "it is dead, and its error is its result: " + string(r.Value.Inline)})
+			x.add(Reason{Why: WhyDead, Text: "the task is dead, and its error is recorded as its result: " + string(r.Value.Inline)})
 			return nil
 		}
 		x.e.State = record.TaskSuccess
-		x.add(Reason{Why: WhyDone, Text: "it has succeeded"})
+		x.add(Reason{Why: WhyDone, Text: "the task succeeded"})
 		return nil
 	}
 	b := x.v.Disk.Get(record.KeyGroup(x.j.ID, x.step))
@@ -232,7 +232,7 @@ func (x *explainer) shard(n uint64) error {
 		}
 		if node.Level > 1 || g.Limit == 0 {
 			x.e.State = record.TaskBlocked
-			x.add(Reason{Why: WhyChildren, Text: "the values that it folds are not there yet"})
+			x.add(Reason{Why: WhyChildren, Text: "waiting for the values to reduce"})
 			return nil
 		}
 		at = node.Index
@@ -244,7 +244,7 @@ func (x *explainer) shard(n uint64) error {
 		x.e.State = s.State
 	}
 	if at > g.Next {
-		x.add(Reason{Why: WhyNotMade, Position: at - g.Next + 1, Text: fmt.Sprintf("%d items of the list come before it", at-g.Next)})
+		x.add(Reason{Why: WhyNotMade, Position: at - g.Next + 1, Text: fmt.Sprintf("%d items are ahead of it in the list", at-g.Next)})
 	}
 	switch {
 	case s.State.Ended():

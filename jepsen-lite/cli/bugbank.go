@@ -21,10 +21,10 @@ func bugbankCommand() *cobra.Command {
 	var names []string
 	var out, format string
 	cmd := &cobra.Command{
-		Use: "bugbank", Short: "Plant bugs in Fanfold, and demand that each is caught", Args: cobra.NoArgs,
-		Long: `Builds a binary with each bug of the bank in turn, and runs the workload and the nemeses that should bring it out until an
-invariant that it breaks is found broken. The same cells without a bug have to hold. It needs the go command and a checkout of
-the source.`,
+		Use: "bugbank", Short: "Inject known bugs and verify that the checks catch each one", Args: cobra.NoArgs,
+		Long: `Builds a binary with each bug from the bank in turn, and runs the workload and nemeses that
+should expose it until an invariant is violated. The same cells must pass without the bug.
+Requires the go command and a source checkout.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for c.Seed == 0 {
 				c.Seed = rand.Uint64N(1 << 32)
@@ -50,21 +50,21 @@ the source.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&names, "bug", nil, "only these bugs, with commas between (default: all)")
-	f.IntVar(&c.Runs, "runs", 10, "how many runs a bug may need")
-	f.Uint64Var(&c.Seed, "seed", 0, "of a bug's first run; the next has the next one (0: drawn, and shown)")
-	f.BoolVar(&c.Control, "control", true, "run every cell without a bug too")
+	f.StringSliceVar(&names, "bug", nil, "comma-separated bugs to run (default: all)")
+	f.IntVar(&c.Runs, "runs", 10, "maximum runs per bug")
+	f.Uint64Var(&c.Seed, "seed", 0, "seed of each bug's first run, incremented for each further run (0: random, and printed)")
+	f.BoolVar(&c.Control, "control", true, "also run each cell without the bug")
 	f.String("binary", "", "")
 	_ = f.MarkDeprecated("binary", "a binary is built for each bug")
-	f.StringVar(&out, "dir", "", "directory for all that the runs leave (default: a new one below the system's temporary one)")
-	f.StringVarP(&format, "output", "o", "table", "table or json")
+	f.StringVar(&out, "dir", "", "directory for the runs' artifacts (default: a new temporary directory)")
+	f.StringVarP(&format, "output", "o", "table", "output format: table or json")
 	cmd.AddCommand(plantCommand())
 	return cmd
 }
 
 func plantCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "plant BUG", Short: "Print the path of what plants a bug, for go build -overlay", Args: cobra.ExactArgs(1),
+		Use: "plant BUG", Short: "Print the go build -overlay file that injects a bug", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			bugs, err := bank.Find(names)
 			if err != nil {

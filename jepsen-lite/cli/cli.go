@@ -52,9 +52,10 @@ func CodeOf(err error) int {
 // executable is started again: none, or "chaos".
 func Command(use string, prefix ...string) *cobra.Command {
 	root := &cobra.Command{
-		Use: use, Short: "Break a cluster on this machine, and judge whether it kept its promises",
-		Long: `Starts nodes and workers as processes of their own, with a network between them that can be cut and slowed down, keeps them
-busy, breaks them, heals them, and compares what clients were told with what the committed log says.`,
+		Use: use, Short: "Run fault-injection tests against a local cluster",
+		Long: `Starts nodes and workers as separate processes on a network that can be partitioned and delayed.
+Runs a workload, injects and heals faults, and checks what clients observed against the
+committed log.`,
 		SilenceErrors: true, SilenceUsage: true,
 	}
 	root.AddCommand(runCommand(prefix), matrixCommand(prefix), bugbankCommand(), digestCommand(), listCommand(), simCommand(prefix), simServeCommand(), nodeCommand(), workerCommand())
@@ -67,7 +68,7 @@ func runCommand(prefix []string) *cobra.Command {
 	var out string
 	var format string
 	cmd := &cobra.Command{
-		Use: "run", Short: "Run one workload under the nemeses named", Args: cobra.NoArgs,
+		Use: "run", Short: "Run one workload under the given faults (nemeses)", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if done, err := inNamespace(cmd.Context(), c.Nemeses); done {
 				return err
@@ -89,22 +90,25 @@ func runCommand(prefix []string) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.IntVar(&c.Nodes, "nodes", 3, "how many nodes")
-	f.IntVar(&c.Workers, "workers", 4, "how many worker processes")
-	f.IntVar(&c.Clients, "clients", 8, "how many clients at once")
-	f.IntVar(&c.Rate, "rate", workload.SteadyRate, "how many tasks come every second in the workload steady")
-	f.StringVar(&c.Workload, "workload", "submit", "what keeps the cluster busy; `list` names them")
-	f.StringSliceVar(&c.Nemeses, "nemesis", nil, "what breaks it, with commas between; `list` names them")
-	f.DurationVar(&c.Time, "time", 30*time.Second, "how long the load lasts")
-	f.DurationVar(&c.Settle, "settle", 0, "how long jobs may take to end when everything is healed (default 5m)")
-	f.Uint64Var(&c.Seed, "seed", 0, "of all random choices of the run (0: drawn, and shown)")
-	f.StringVar(&c.Mode, "mode", trial.Safety, "safety: strike and heal, at random; liveness: strike once, do not heal, and demand progress; quiet: break nothing, and demand that the leader stays; strained: demand that while each fsync takes 500 ms")
-	f.StringVar(&c.LogStore, "log-store", "wal", "where the nodes keep their logs: wal or bolt")
-	f.BoolVar(&c.Secure, "secure", false, "certificates for everybody, and a cluster that asks for tokens")
+	f.IntVar(&c.Nodes, "nodes", 3, "number of nodes")
+	f.IntVar(&c.Workers, "workers", 4, "number of worker processes")
+	f.IntVar(&c.Clients, "clients", 8, "number of concurrent clients")
+	f.IntVar(&c.Rate, "rate", workload.SteadyRate, "tasks per second in the steady workload")
+	f.StringVar(&c.Workload, "workload", "submit", "workload to run (see the list command)")
+	f.StringSliceVar(&c.Nemeses, "nemesis", nil, "comma-separated faults to inject (see the list command)")
+	f.DurationVar(&c.Time, "time", 30*time.Second, "duration of the workload")
+	f.DurationVar(&c.Settle, "settle", 0, "time allowed for jobs to finish after all faults are healed (default 5m)")
+	f.Uint64Var(&c.Seed, "seed", 0, "random seed (0: random, and printed)")
+	f.StringVar(&c.Mode, "mode", trial.Safety, "safety: inject and heal faults at random; liveness: inject one "+
+		"lasting fault and require progress; quiet: no faults, and the leader must not change; strained: "+
+		"like quiet, with each fsync taking 500 ms")
+	f.StringVar(&c.LogStore, "log-store", "wal", "Raft log store of the nodes: wal or bolt")
+	f.BoolVar(&c.Secure, "secure", false, "enable mutual TLS and token authentication")
 	f.BoolVar(&c.Race, "race", false, "build the nodes with the race detector")
-	f.StringVar(&c.NodeBinary, "node-binary", "", "a jepsen-lite to run the nodes with; nemeses inside the nodes need one built with the tag chaos (default: this one, or one that is built when it is needed)")
-	f.StringVar(&out, "dir", "", "directory for all that the run leaves (default: a new one below the system's temporary one)")
-	f.StringVarP(&format, "output", "o", "table", "table or json")
+	f.StringVar(&c.NodeBinary, "node-binary", "", "jepsen-lite binary for the nodes; in-process faults need the "+
+		"chaos build tag (default: this binary, or one built on demand)")
+	f.StringVar(&out, "dir", "", "directory for the run's artifacts (default: a new temporary directory)")
+	f.StringVarP(&format, "output", "o", "table", "output format: table or json")
 	return cmd
 }
 
@@ -184,7 +188,7 @@ func printSummary(w io.Writer, s *trial.Summary) {
 
 func listCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "The workloads and the nemeses", Args: cobra.NoArgs,
+		Use: "list", Short: "List the workloads and faults (nemeses)", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) {
 			w := cmd.OutOrStdout()
 			fmt.Fprintln(w, "workloads:")

@@ -29,10 +29,11 @@ func matrixCommand(prefix []string) *cobra.Command {
 	c := matrix.Config{}
 	var tier, out, format string
 	cmd := &cobra.Command{
-		Use: "matrix", Short: "Run many workloads under many nemeses", Args: cobra.NoArgs,
-		Long: `Runs the cells of a tier: smoke within four minutes, nightly every workload under every kind of fault, random any workload under up
-to three nemeses of any kind for as long as --for says. A run that is invalid is run once more with another seed; a cell that is
-then still invalid has not passed.`,
+		Use: "matrix", Short: "Run a matrix of workloads and faults", Args: cobra.NoArgs,
+		Long: `Runs the cells of a tier: smoke finishes within four minutes, nightly runs every workload under
+every kind of fault, and random combines any workload with up to three faults until --for
+expires. An invalid run is repeated once with another seed; if it is invalid again, the cell
+does not pass.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for c.Seed == 0 {
 				c.Seed = rand.Uint64N(1 << 32)
@@ -80,17 +81,17 @@ then still invalid has not passed.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&tier, "tier", "smoke", strings.Join(matrix.Tiers, ", "))
-	f.DurationVar(&c.Trial.Time, "time", 0, "how long the load of each run lasts (default: smoke 12s, nightly 1m, random 20s)")
-	f.DurationVar(&c.For, "for", 0, "how long new runs are begun (default: random 2h, else until all have been)")
-	f.IntVar(&c.Parallel, "parallel", 2, "how many runs at a time")
-	f.StringVar(&c.Trial.LogStore, "log-store", "", "where all nodes keep their logs: wal or bolt (default: wal, and bolt in a quarter of the cells)")
-	f.BoolVar(&c.Trial.Secure, "secure", false, "all runs with certificates and tokens (default: some of them)")
-	f.IntVar(&c.Trial.Nodes, "nodes", 3, "how many nodes each")
-	f.IntVar(&c.Trial.Workers, "workers", 4, "how many worker processes each")
-	f.IntVar(&c.Trial.Clients, "clients", 8, "how many clients each")
-	f.Uint64Var(&c.Seed, "seed", 0, "of all random choices (0: drawn, and shown)")
-	f.StringVar(&out, "dir", "", "directory for all that the runs leave (default: a new one below the system's temporary one)")
-	f.StringVarP(&format, "output", "o", "table", "table or json")
+	f.DurationVar(&c.Trial.Time, "time", 0, "duration of each run's workload (default: smoke 12s, nightly 1m, random 20s)")
+	f.DurationVar(&c.For, "for", 0, "stop starting new runs after this duration (default: 2h for random, otherwise no limit)")
+	f.IntVar(&c.Parallel, "parallel", 2, "number of concurrent runs")
+	f.StringVar(&c.Trial.LogStore, "log-store", "", "Raft log store of all nodes: wal or bolt (default: wal, and bolt in a quarter of the cells)")
+	f.BoolVar(&c.Trial.Secure, "secure", false, "enable mutual TLS and tokens in all runs (default: in some)")
+	f.IntVar(&c.Trial.Nodes, "nodes", 3, "number of nodes per run")
+	f.IntVar(&c.Trial.Workers, "workers", 4, "number of worker processes per run")
+	f.IntVar(&c.Trial.Clients, "clients", 8, "number of clients per run")
+	f.Uint64Var(&c.Seed, "seed", 0, "random seed (0: random, and printed)")
+	f.StringVar(&out, "dir", "", "directory for the runs' artifacts (default: a new temporary directory)")
+	f.StringVarP(&format, "output", "o", "table", "output format: table or json")
 	return cmd
 }
 
@@ -146,7 +147,7 @@ func printRows(w io.Writer, o *matrix.Outcome, dir string) {
 
 func digestCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "digest directory...", Short: "Print what the matrices in these directories came to, as Markdown", Args: cobra.MinimumNArgs(1),
+		Use: "digest directory...", Short: "Summarize the results of matrix runs as Markdown", Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, dirs []string) error {
 			var all []*matrix.Outcome
 			for _, dir := range dirs {

@@ -24,9 +24,10 @@ func simCommand(prefix []string) *cobra.Command {
 	var plan, writes bool
 	var step int
 	cmd := &cobra.Command{
-		Use: "sim", Short: "Run simulated clusters in one process, thousands of seeds", Args: cobra.NoArgs,
-		Long: `Runs clusters whose network, disks and clocks are in memory, under virtual time. Each seed is a plan of operations and
-faults of its own. A plan that breaks an invariant is shrunk, and the command that repeats it is printed.`,
+		Use: "sim", Short: "Run simulated clusters in one process, over many seeds", Args: cobra.NoArgs,
+		Long: `Runs clusters with an in-memory network, disks and clocks under virtual time. Each seed
+generates its own plan of operations and faults. A plan that violates an invariant is shrunk,
+and the command to reproduce it is printed.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if plan {
 				return printPlan(cmd.OutOrStdout(), c.Tier, c.First, keep)
@@ -53,19 +54,19 @@ faults of its own. A plan that breaks an invariant is shrunk, and the command th
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.Tier, "tier", sim.TierCluster, strings.Join(sim.Tiers, " or "))
-	f.Uint64Var(&c.First, "first", 1, "the first seed")
-	f.IntVar(&c.Seeds, "seeds", 100, "how many seeds")
-	f.StringVar(&keep.Ops, "ops", "", "of the plan, only these operations, with commas between, or none (default: all)")
-	f.StringVar(&keep.Faults, "faults", "", "of the plan, only these faults, with commas between, or none (default: all)")
-	f.DurationVar(&keep.Load, "load", 0, "how long there are operations and faults (default: as the plan says)")
-	f.StringVar(&keep.Crash, "crash", "", "lose the power of a node at a write: node/write/before or node/write/after, nodes from 0, writes from 1")
-	f.BoolVar(&c.Shrink, "shrink", true, "make what fails smaller")
-	f.BoolVar(&c.Twice, "twice", false, "run each plan a second time, and count how many histories are the same")
-	f.IntVar(&c.Stop, "stop", 3, "end after so many failures; 0: never")
-	f.BoolVar(&writes, "writes", false, "instead: run one scenario again and again, and lose the power of each node at each of its writes")
-	f.IntVar(&step, "step", 1, "of --writes: crash at every step-th write")
-	f.BoolVar(&plan, "plan", false, "show the plan of the first seed, and run nothing")
-	f.StringVarP(&format, "output", "o", "table", "table or json")
+	f.Uint64Var(&c.First, "first", 1, "first seed")
+	f.IntVar(&c.Seeds, "seeds", 100, "number of seeds")
+	f.StringVar(&keep.Ops, "ops", "", "comma-separated operations of the plan to keep, or none (default: all)")
+	f.StringVar(&keep.Faults, "faults", "", "comma-separated faults of the plan to keep, or none (default: all)")
+	f.DurationVar(&keep.Load, "load", 0, "duration of operations and faults (default: as in the plan)")
+	f.StringVar(&keep.Crash, "crash", "", "simulate power loss at a write: node/write/before or node/write/after, counting nodes from 0 and writes from 1")
+	f.BoolVar(&c.Shrink, "shrink", true, "shrink failing plans")
+	f.BoolVar(&c.Twice, "twice", false, "run each plan twice and count identical histories")
+	f.IntVar(&c.Stop, "stop", 3, "stop after this many failures; 0 means never")
+	f.BoolVar(&writes, "writes", false, "instead of seeds, repeat one scenario with a power loss at each write of each node")
+	f.IntVar(&step, "step", 1, "with --writes, crash only at every Nth write")
+	f.BoolVar(&plan, "plan", false, "print the first seed's plan without running it")
+	f.StringVarP(&format, "output", "o", "table", "output format: table or json")
 	return cmd
 }
 

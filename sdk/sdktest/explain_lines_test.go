@@ -57,7 +57,7 @@ func TestExplain_SaysWhichLimitOrPauseHoldsATask(t *testing.T) {
 
 		submit(mail, sdk.Partition("acme")) // takes the first turn
 		second, third := submit(mail, sdk.Partition("acme")), submit(mail, sdk.Partition("acme"))
-		if r := explained(t, client, second, "LIMIT_FULL", "queue narrow in partition acme may begin 1 attempts in 60000 ms"); r.Position != 1 || in(r.UntilMs) != time.Minute {
+		if r := explained(t, client, second, "LIMIT_FULL", "queue narrow in partition acme is at its rate limit of 1 attempts per 60000 ms"); r.Position != 1 || in(r.UntilMs) != time.Minute {
 			t.Errorf("the second is at place %d and waits %v", r.Position, in(r.UntilMs))
 		}
 		if r := explained(t, client, third, "LIMIT_FULL", "queue narrow"); r.Position != 2 || r.Queue != "narrow" {
@@ -68,7 +68,7 @@ func TestExplain_SaysWhichLimitOrPauseHoldsATask(t *testing.T) {
 			t.Fatal(err)
 		}
 		submit(one)
-		if r := explained(t, client, submit(one), "LIMIT_FULL", "task one may have 1 attempts running at once"); r.UntilMs != 0 || r.Position != 1 {
+		if r := explained(t, client, submit(one), "LIMIT_FULL", "task one is at its concurrency limit of 1 running attempts"); r.UntilMs != 0 || r.Position != 1 {
 			t.Errorf("a concurrency limit: place %d, until %d", r.Position, r.UntilMs)
 		}
 
@@ -117,7 +117,7 @@ func TestExplain_SaysWhichKeyHoldsAJob(t *testing.T) {
 		}
 		first := submit(sdk.KeepLatest("catalogue"))
 		latest := submit(sdk.KeepLatest("catalogue"))
-		if r := explained(t, client, latest.ID(), "KEEP_LATEST", `of the key "catalogue" one job runs at a time`); r.Job != first.ID() {
+		if r := explained(t, client, latest.ID(), "KEEP_LATEST", `only one job runs at a time for key "catalogue"`); r.Job != first.ID() {
 			t.Errorf("it waits for %q, and should for %q", r.Job, first.ID())
 		}
 		if got, _ := codes(t, client, latest.ID(), sdk.OfStep("after")); got != "BLOCKED KEEP_LATEST" {
@@ -126,7 +126,7 @@ func TestExplain_SaysWhichKeyHoldsAJob(t *testing.T) {
 		quiet := submit(sdk.Debounce("search", 20*time.Second, time.Minute))
 		time.Sleep(15 * time.Second)
 		submit(sdk.Debounce("search", 20*time.Second, time.Minute))
-		if r := explained(t, client, quiet.ID(), "DEBOUNCE", `the key "search" has come for 20000 ms`); in(r.UntilMs) != 20*time.Second {
+		if r := explained(t, client, quiet.ID(), "DEBOUNCE", `key "search" has had no submission for 20000 ms`); in(r.UntilMs) != 20*time.Second {
 			t.Errorf("it starts in %v", in(r.UntilMs))
 		}
 		explained(t, client, submit(sdk.RunIn(time.Hour)).ID(), "SCHEDULED", "not due")

@@ -65,12 +65,12 @@ func TestExplain_SaysWhatATaskWaitsFor(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect("NO_WORKER", "no live worker offers task first", job.ID())
+		expect("NO_WORKER", "no connected worker runs task first", job.ID())
 		expect("BLOCKED", "first (PENDING)", job.ID(), sdk.OfStep("item"))
 		expect("BLOCKED", "first (PENDING)", job.ID(), sdk.OfItem("item", 2))
 		elsewhere := c.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"wrong": 1}}, first)
 		synctest.Wait()
-		expect("NO_WORKER", "in other queues by "+elsewhere.Host, job.ID())
+		expect("NO_WORKER", "in other queues: "+elsewhere.Host, job.ID())
 		busy, err := two.Submit(t.Context(), client, 1)
 		if err != nil {
 			t.Fatal(err)
@@ -94,7 +94,7 @@ func TestExplain_SaysWhatATaskWaitsFor(t *testing.T) {
 		expect("NOT_MADE NO_WORKER", "2 items", job.ID(), sdk.OfItem("item", 2))
 		c.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"other": 10}}, item)
 		time.Sleep(time.Second)
-		expect("PARALLEL RUNNING", "2 items of the step are live", job.ID())
+		expect("PARALLEL RUNNING", "2 items of the step are active", job.ID())
 		expect("PARALLEL", "2 items", job.ID(), sdk.OfItem("item", 2))
 		expect("RUNNING", "attempt 1", job.ID(), sdk.OfItem("item", 1))
 		expect("DONE", "succeeded", job.ID(), sdk.OfStep("first"))

@@ -8,9 +8,9 @@
 		try {
 			const answer = await fetch(address, { method: "POST", credentials: "include", headers: { "Content-Type": "application/json" }, body: stored });
 			const text = await answer.text();
-			return answer.ok ? text : `${stored}\n\nThe decoder says: ${text}`;
+			return answer.ok ? text : `${stored}\n\nDecoder error: ${text}`;
 		} catch {
-			return `${stored}\n\nThe decoder at ${address} does not answer, or not to this page.`;
+			return `${stored}\n\nThe decoder at ${address} is unreachable, or does not allow requests from this page.`;
 		}
 	}
 

@@ -25,10 +25,10 @@
 			link.href = "jobs?" + filter;
 			link.textContent = words;
 			const one = document.createElement("span");
-			one.append(link, " ", button("×", "Forget the filter " + words, () => keep(read().filter((f) => f !== filter))));
+			one.append(link, " ", button("×", "Remove the filter " + words, () => keep(read().filter((f) => f !== filter))));
 			return one;
 		}));
-		if (now && !all.includes(now)) box.append(button("Keep this filter", "Keep this filter", () => keep([...read(), now])));
+		if (now && !all.includes(now)) box.append(button("Save this filter", "Save this filter", () => keep([...read(), now])));
 	}
 	if (box) show();
 }

@@ -53,7 +53,7 @@ function follow() {
 button.hidden = false;
 button.addEventListener("click", () => {
 	paused = !paused;
-	button.textContent = paused ? "Go on" : "Pause updates";
+	button.textContent = paused ? "Resume updates" : "Pause updates";
 	button.setAttribute("aria-pressed", String(paused));
 });
 document.addEventListener("visibilitychange", follow);

@@ -1,7 +1,7 @@
 // Draws the items of a map, a point or a square each, from what the page's stream says has changed.
 "use strict";
 {
-	const names = ["waits", "is done", "is not wanted any more", "runs", "has failed, and has another attempt", "is dead"];
+	const names = ["is waiting", "is done", "was discarded", "is running", "is waiting to retry", "is dead"];
 	const low = 440, tall = 900; // pixels: of squares, and of points; more items than fit share points
 	const marked = 3; // states from here on are seen among a million others: their points are larger
 	const themes = matchMedia("(prefers-color-scheme: dark)");

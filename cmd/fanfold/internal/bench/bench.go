@@ -118,7 +118,7 @@ func Run(ctx context.Context, config Config, version string) (*Report, error) {
 		Started: time.Now().UTC().Format(time.RFC3339),
 	}
 	if !readable() {
-		config.Note("this system has no /proc: processor time and memory of the nodes are not measured")
+		config.Note("this system has no /proc: the nodes' CPU time and memory are not measured")
 	}
 	var err error
 	if report.Fsync, err = fsyncTime(config.Dir); err != nil {

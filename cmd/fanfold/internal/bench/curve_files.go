@@ -21,7 +21,7 @@ func readCurve(config CurvesConfig, name string) *Curve {
 	}
 	c := &Curve{}
 	if err := json.Unmarshal(data, c); err != nil {
-		config.Note("%s is no curve, and is measured again: %v", config.path(name, ".json"), err)
+		config.Note("%s is not a valid curve file; measuring again: %v", config.path(name, ".json"), err)
 		return nil
 	}
 	return c

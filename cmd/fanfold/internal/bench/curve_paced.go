@@ -134,14 +134,14 @@ func (m *machine) pacedPoint(ctx context.Context, perSecond float64) (Values, er
 	values := s.values(warm)
 	if n := failed.Load(); n > 0 {
 		values[keyFailed] = float64(n)
-		m.Note("paced: %d were not taken: %v", n, *firstErr.Load())
+		m.Note("paced: %d submissions were rejected: %v", n, *firstErr.Load())
 	}
 	values[keySent] = rate(len(s.ended), sent)
 	if err := meter.read(ctx, values); err != nil {
 		return nil, err
 	}
 	if values[keyFailed] == float64(len(s.ended)) {
-		return nil, fmt.Errorf("nothing was taken: %w", *firstErr.Load())
+		return nil, fmt.Errorf("no submission was accepted: %w", *firstErr.Load())
 	}
 	return values, nil
 }

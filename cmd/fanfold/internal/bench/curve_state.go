@@ -93,7 +93,7 @@ func (m *machine) restart(ctx context.Context) (time.Duration, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return 0, fmt.Errorf("the killed node has not come back: %w", context.Cause(ctx))
+			return 0, fmt.Errorf("the killed node did not come back: %w", context.Cause(ctx))
 		case <-time.After(lookEvery):
 		}
 	}

@@ -31,7 +31,7 @@ var losses = []struct {
 // leaderLost measures what the loss of the leader costs tasks that come at a steady rate, from when one is due to its result. A call that fails is an error.
 func leaderLost(ctx context.Context, m *machine) (values []Value, err error) {
 	if m.Nodes < 3 {
-		return nil, errors.New("another node has to take over: give --nodes 3")
+		return nil, errors.New("failover needs another node to take over: use --nodes 3")
 	}
 	client, err := m.newClient("")
 	if err != nil {

@@ -78,7 +78,7 @@ func (m *machine) until(ctx context.Context, f *fleet, done func() (bool, error)
 			return context.Cause(ctx)
 		case err := <-f.ended:
 			f.workers--
-			return fmt.Errorf("a worker ended: %w", err)
+			return fmt.Errorf("a worker exited: %w", err)
 		case <-ticker.C:
 		}
 	}

@@ -82,7 +82,8 @@ func Flood(ctx context.Context, name string, addresses []string, certificates st
 		})
 	}
 	if err = group.Wait(); life.Err() != nil {
-		return fmt.Errorf("its work was not done %v after its end: it gets the processors last, so measure on a quiet machine", stopPatience)
+		return fmt.Errorf("the flood did not finish within %v of being stopped: it runs at the lowest CPU priority, "+
+			"so measure on an idle machine", stopPatience)
 	}
 	return err
 }

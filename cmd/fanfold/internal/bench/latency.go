@@ -69,7 +69,7 @@ func (m *machine) open(ctx context.Context) ([]time.Duration, error) {
 	for i := range spans {
 		end, ok := m.pace.endOf(openFirstID + i)
 		if !ok {
-			return nil, fmt.Errorf("task %d ended without its handler", i)
+			return nil, fmt.Errorf("task %d finished without running its handler", i)
 		}
 		spans[i] = end.Sub(submitted[i])
 	}

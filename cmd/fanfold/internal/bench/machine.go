@@ -122,14 +122,14 @@ func (m *machine) awaitSucceeded(ctx context.Context, jobs uint64) error {
 		case done != last:
 			last, moved = done, time.Now()
 		case time.Since(moved) > startPatience:
-			return fmt.Errorf("nothing has moved for %s: %d of %d jobs are done", startPatience, done, jobs)
+			return fmt.Errorf("no progress for %s: %d of %d jobs are done", startPatience, done, jobs)
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case err := <-m.drained:
 			m.drain, m.drained = nil, nil
-			return fmt.Errorf("the worker ended: %w", err)
+			return fmt.Errorf("the worker exited: %w", err)
 		case <-ticker.C:
 		}
 	}

@@ -96,7 +96,7 @@ func (t *tenant) beside(ctx context.Context, m *machine, f flood) (spans []time.
 	}
 	defer func() {
 		if err = errors.Join(err, loud.Crashed(), loud.Stop(ctx)); err == nil && loud.ExitCode() != 0 {
-			err = fmt.Errorf("the flood of %s could not finish what it had begun", f.name)
+			err = fmt.Errorf("the flood of %s did not finish its work", f.name)
 		}
 	}()
 	if spans, err = t.paced(ctx, m, calmRate, m.Span); err != nil {

@@ -22,7 +22,7 @@ func textFiles(root string) (paths []string, err error) {
 	})
 	slices.Sort(paths) // WalkDir has a/b.go behind a/b/c.go
 	if err == nil && len(paths) == 0 {
-		err = fmt.Errorf("%s has no .go and no .txt files: name another folder by --text", root)
+		err = fmt.Errorf("%s contains no .go or .txt files: choose another directory with --text", root)
 	}
 	return paths, err
 }
@@ -50,7 +50,7 @@ func writeText(dir string, texts []string, size int64) (path string, err error) 
 				_ = to.WriteByte('\n')
 			}
 			if left == before {
-				return fmt.Errorf("the texts are empty")
+				return fmt.Errorf("the text files are empty")
 			}
 		}
 		return nil

@@ -366,7 +366,7 @@ func compare(ctx context.Context, want string, got answer) error {
 		return err
 	}
 	if _, err := c.want.ReadByte(); err != io.EOF {
-		return fmt.Errorf("the answer ends at byte %d, before the baseline's", c.at)
+		return fmt.Errorf("the result ends at byte %d, before the baseline does", c.at)
 	}
 	return nil
 }
@@ -383,10 +383,10 @@ func (c *comparer) Write(got []byte) (int, error) {
 	if err != nil || !bytes.Equal(got, c.buf[:n]) {
 		for i := range min(n, len(got)) {
 			if got[i] != c.buf[i] {
-				return 0, fmt.Errorf("the answer differs from the baseline's at byte %d: %.200q in place of %.200q", c.at+int64(i), got[max(0, i-50):], c.buf[max(0, i-50):n])
+				return 0, fmt.Errorf("the result differs from the baseline at byte %d: got %.200q, want %.200q", c.at+int64(i), got[max(0, i-50):], c.buf[max(0, i-50):n])
 			}
 		}
-		return 0, fmt.Errorf("the answer goes on where the baseline's ends, at byte %d", c.at+int64(n))
+		return 0, fmt.Errorf("the result is longer than the baseline, which ends at byte %d", c.at+int64(n))
 	}
 	c.at += int64(n)
 	return n, nil

@@ -73,7 +73,7 @@ func (r *run) hashOf(ctx context.Context, node *procs.Node, index uint64) (strin
 		select {
 		case <-ctx.Done():
 			if err == nil {
-				err = errors.New("it has not reached that index, or has no hash for it")
+				err = errors.New("the node has not reached that index, or has no hash for it")
 			}
 			return "", fmt.Errorf("the state hash of node %s at log index %d: %w; its log is %s", node.ID, index, err, node.Process.Log)
 		case <-ticker.C:

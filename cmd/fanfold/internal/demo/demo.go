@@ -75,7 +75,7 @@ func Run(ctx context.Context, display *progress.Display, config Config) (err err
 		return fmt.Errorf("seed %d: %w", r.Seed, err)
 	}
 	r.note("")
-	r.note("All checks passed: %d round(s), %d fault(s), %s in all.", r.Rounds, r.faults, output.Duration(time.Since(started)))
+	r.note("All checks passed: %d round(s), %d fault(s), %s in total.", r.Rounds, r.faults, output.Duration(time.Since(started)))
 	return nil
 }
 
@@ -83,15 +83,15 @@ func Run(ctx context.Context, display *progress.Display, config Config) (err err
 func (r *run) find() error {
 	corpus, err := textfiles.Find(r.Path)
 	if err != nil {
-		return fmt.Errorf("the folder of the demo: %w", err)
+		return fmt.Errorf("read the demo's input directory: %w", err)
 	}
 	if len(corpus.Files) == 0 || corpus.Bytes == 0 {
-		return fmt.Errorf("there is no text file under %s: name a folder of text after --demo", r.Path)
+		return fmt.Errorf("no text files under %s: give a directory of text files after --demo", r.Path)
 	}
 	r.corpus = corpus
 	r.note("Corpus: %d text files, %s, under %s", len(corpus.Files), output.Bytes(corpus.Bytes), corpus.Root)
 	if corpus.Unreadable > 0 {
-		r.note("        %d files or folders could not be read and are left out", corpus.Unreadable)
+		r.note("        %d unreadable files or directories were skipped", corpus.Unreadable)
 	}
 	return nil
 }

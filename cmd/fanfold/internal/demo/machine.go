@@ -53,7 +53,7 @@ func (r *run) start(ctx context.Context) error {
 	}
 	leader := cluster.Leader(ctx)
 	if leader == nil {
-		return errors.New("the cluster lost its leader while it started: run the command again")
+		return errors.New("the cluster lost its leader during startup: run the command again")
 	}
 	r.note("Cluster: %d node process(es), leader %s elected after %d ms; data and logs in %s",
 		len(cluster.Nodes), leader.ID, time.Since(started).Milliseconds(), r.Dir)
@@ -61,7 +61,7 @@ func (r *run) start(ctx context.Context) error {
 		r.note("  %s  pid %-7d api %s  raft %s", node.ID, node.Process.PID(), node.API, node.Raft)
 	}
 	page := "http://" + cluster.Addresses()[0] + "/"
-	r.note("See it in a browser while it runs: %s", page)
+	r.note("Dashboard: %s", page)
 	if r.Open != nil {
 		r.Open(page)
 	}
@@ -107,7 +107,7 @@ func (r *run) pause() time.Duration {
 
 func (r *run) pauseNote() string {
 	if pause := r.pause(); pause > 0 {
-		return fmt.Sprintf(" (small corpus: they pause %d ms per split, so that there is something to see)", pause.Milliseconds())
+		return fmt.Sprintf(" (small corpus: they pause %d ms per split, so that progress is visible)", pause.Milliseconds())
 	}
 	return ""
 }

@@ -34,15 +34,15 @@ func (r *run) reportOutage() {
 		return
 	}
 	if o.leaderAt.IsZero() {
-		r.note("Failover: no other leader was seen after the kill of %s", o.killed)
+		r.note("Failover: no new leader was seen after %s was killed", o.killed)
 		return
 	}
-	text := fmt.Sprintf("Failover: %s led %s after the kill", o.leader, ms(o.leaderAt.Sub(o.killedAt)))
+	text := fmt.Sprintf("Failover: %s became leader %s after the kill", o.leader, ms(o.leaderAt.Sub(o.killedAt)))
 	if o.progressAt.IsZero() {
 		r.note("%s; all tasks were done by then", text)
 		return
 	}
-	r.note("%s, the first result was accepted %s after it; for %s no result was accepted",
+	r.note("%s, and the first result was accepted %s after the kill; no result was accepted for %s",
 		text, ms(o.progressAt.Sub(o.killedAt)), ms(o.progressAt.Sub(later(o.lastBefore, o.killedAt))))
 }
 
@@ -61,11 +61,12 @@ func (r *run) reportCounters(ctx context.Context, before *apiv1.Counters) error 
 	if err != nil {
 		return err
 	}
-	r.note("Attempts: %d started, %d results accepted, %d attempts lost with their worker, %d failed, %d handed back; %d stale results refused",
+	r.note("Attempts: %d started, %d results accepted, %d lost in worker crashes, %d failed, %d released; %d "+
+		"stale results rejected",
 		now.GetGrants()-before.GetGrants(), now.GetCompletions()-before.GetCompletions(), now.GetCrashes()-before.GetCrashes(),
 		now.GetFailures()-before.GetFailures(), now.GetReleases()-before.GetReleases(), now.GetStale()-before.GetStale())
 	if n := now.GetDuplicates() - before.GetDuplicates(); n > 0 {
-		r.note("          %d results came twice, because the first answer was lost, and were counted once", n)
+		r.note("          %d results were sent twice because the first acknowledgment was lost, and were counted once", n)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (r *run) round(ctx context.Context, n int) error {
 		return fmt.Errorf("result of the inverted index: %w", err)
 	}
 	r.display.Finish()
-	r.note("Both jobs done after %s: %d different words, %d files indexed", output.Duration(took), len(counts), len(r.corpus.Files))
+	r.note("Both jobs finished in %s: %d distinct words, %d files indexed", output.Duration(took), len(counts), len(r.corpus.Files))
 	r.reportOutage()
 	if err := r.reportCounters(ctx, before); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (r *run) follow(ctx context.Context, f *fault, ids ...string) error {
 			return err
 		}
 		if now.Sub(moved) > stuckAfter {
-			return fmt.Errorf("nothing has moved for %s: %d of %d tasks are done; see the logs in %s", stuckAfter, done, total, r.Dir)
+			return fmt.Errorf("no progress for %s: %d of %d tasks are done; see the logs in %s", stuckAfter, done, total, r.Dir)
 		}
 		select {
 		case <-ctx.Done():

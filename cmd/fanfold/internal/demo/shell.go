@@ -31,12 +31,12 @@ const (
 func (r *run) compareShell(ctx context.Context, counts map[string]uint64) error {
 	for _, tool := range []string{"sh", "tr", "sort", "uniq"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			r.note("  not compared with %s: there is no %s on this machine", pipeline, tool)
+			r.note("  not compared with %s: %s is not installed", pipeline, tool)
 			return nil
 		}
 	}
 	if r.corpus.Bytes > shellBytes || len(r.corpus.Files) > shellFiles {
-		r.note("  not compared with %s: the corpus is too large for it", pipeline)
+		r.note("  not compared with %s: the corpus is too large", pipeline)
 		return nil
 	}
 	started := time.Now()
@@ -61,7 +61,7 @@ func (r *run) compareShell(ctx context.Context, counts map[string]uint64) error 
 	if err := sum.compareCounts(counts); err != nil {
 		return fmt.Errorf("the word count differs from that of %s: %w", pipeline, err)
 	}
-	r.note("  equal: the word count is that of %s, run on each file (%s)", pipeline, output.Duration(time.Since(started)))
+	r.note("  equal: the word count matches %s, run on each file (%s)", pipeline, output.Duration(time.Since(started)))
 	return nil
 }
 

@@ -70,7 +70,7 @@ func (r *run) compareSequential(counts map[string]uint64, index map[string][]int
 		}
 		r.truth = found
 		if found.foreign > 0 {
-			r.note("  %d text file(s) not in UTF-8, of which only the letters A to Z make words: %v", found.foreign, found.because)
+			r.note("  %d text file(s) are not UTF-8; only their letters A to Z form words: %v", found.foreign, found.because)
 		}
 		took = ", which took " + output.Duration(time.Since(started))
 	}
@@ -84,7 +84,7 @@ func (r *run) compareSequential(counts map[string]uint64, index map[string][]int
 	for _, n := range r.truth.counts {
 		words += n
 	}
-	r.note("  equal: word count and index are those of a plain sequential run (%d words, %d different%s)", words, len(counts), took)
+	r.note("  equal: the word count and index match a sequential run (%d words, %d distinct%s)", words, len(counts), took)
 	return nil
 }
 
@@ -104,7 +104,7 @@ func (t *truth) compareCounts(counts map[string]uint64) error {
 
 func (t *truth) compareIndex(corpus *textfiles.Corpus, index map[string][]int) error {
 	if len(index) != len(t.files) {
-		return fmt.Errorf("there are %d different words and the index has %d", len(t.files), len(index))
+		return fmt.Errorf("there are %d distinct words, but the index has %d", len(t.files), len(index))
 	}
 	for word, want := range t.files {
 		got := index[word]

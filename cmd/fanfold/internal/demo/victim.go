@@ -89,7 +89,7 @@ func (r *run) strike(ctx context.Context, f *fault, moment string) (struck bool,
 		if err := w.process.Freeze(); err != nil {
 			return false, err
 		}
-		f.restart, f.undo, f.downFor = w.process.Thaw, "Let "+w.name+" go on", r.LeaseTTL+downFor
+		f.restart, f.undo, f.downFor = w.process.Thaw, "Resumed "+w.name+" (SIGCONT)", r.LeaseTTL+downFor
 		r.note("Froze worker %s (SIGSTOP) %s", w.name, moment)
 	default:
 		leader := r.cluster.Leader(ctx)

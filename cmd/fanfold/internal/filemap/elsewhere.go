@@ -110,7 +110,7 @@ func newElsewhere(client *sdk.Client, r *runner, n note, c Config) (*elsewhere, 
 		return nil, err
 	}
 	if len(e.order) > orderMax {
-		return nil, exit.Usagef("the command has more than %d bytes: put it into a script that the workers have", orderMax)
+		return nil, exit.Usagef("the command is longer than %d bytes: put it in a script on the workers", orderMax)
 	}
 	options := []sdk.EachOption{sdk.StepName("run"), sdk.RunAll(), sdk.Queue(CommandQueue), retry(c)}
 	if c.CopySlow {
@@ -169,7 +169,7 @@ func (e *elsewhere) send(ctx context.Context, id string, names []string) error {
 				err = e.put(ctx, path, inputFile(id, name), there)
 			}
 			if err != nil {
-				return fmt.Errorf("send %s to the store: %w", path, err)
+				return fmt.Errorf("upload %s to the data store: %w", path, err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
@@ -317,7 +317,7 @@ func (e *elsewhere) finish(ctx context.Context, id string, names []string, items
 		lost = nil
 	}
 	if len(lost) > 0 {
-		e.runner.display.Note(fmt.Sprintf("the store has lost %d results: they are made again", len(lost)))
+		e.runner.display.Note(fmt.Sprintf("%d results are missing from the data store and will be recomputed", len(lost)))
 	}
 	return lost, e.store.Remove(ctx, "jobs/"+id+"/")
 }
@@ -343,7 +343,7 @@ func (e *elsewhere) collect(ctx context.Context, id string) error {
 			err = e.store.Remove(ctx, file)
 		}
 		if err != nil {
-			return fmt.Errorf("receive a result: %w", err)
+			return fmt.Errorf("download a result: %w", err)
 		}
 	}
 	return nil

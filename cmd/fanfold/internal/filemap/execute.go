@@ -44,7 +44,7 @@ func execute(ctx context.Context, args []string, out *os.File) (ending, error) {
 	err := program.RunGroup(cmd, func() { told.Store(true) })
 	end.Took, end.told = time.Since(end.Started), told.Load()
 	if cmd.ProcessState == nil {
-		return end, sdk.Permanent(fmt.Errorf("the command cannot be started: %w", err))
+		return end, sdk.Permanent(fmt.Errorf("cannot start the command: %w", err))
 	}
 	end.Printed, _ = out.Seek(0, io.SeekCurrent)
 	end.Code, end.Signal, end.State, end.Said = cmd.ProcessState.ExitCode(), signalOf(cmd.ProcessState), cmd.ProcessState.String(), said.String()

@@ -154,7 +154,7 @@ func (m *mapping) run(ctx context.Context) error {
 			}
 			id = sdk.NewJobID()
 			if err := m.note.write(id); err != nil {
-				return fmt.Errorf("remember the job, to go on with it later: %w", err)
+				return fmt.Errorf("save the job ID for resuming: %w", err)
 			}
 			m.runner.job.Store(&id)
 			if err := m.place.submit(ctx, id, names); err != nil {
@@ -166,7 +166,7 @@ func (m *mapping) run(ctx context.Context) error {
 		lost, err := m.follow(ctx, id, names)
 		if err != nil {
 			if ctx.Err() != nil {
-				fmt.Fprintln(m.Err, "stopping; the same command line goes on where this one ends")
+				fmt.Fprintln(m.Err, "stopping; run the same command line to resume")
 			}
 			return errors.Join(err, m.place.stop())
 		}
@@ -191,14 +191,14 @@ func (m *mapping) reuse(ctx context.Context, names []string) (rest []string, err
 		}
 		taken, err := m.runner.memory.take(ctx, name, m.Out)
 		if err != nil {
-			return nil, fmt.Errorf("take the result for %s from an earlier run: %w", name, err)
+			return nil, fmt.Errorf("reuse the cached result for %s: %w", name, err)
 		}
 		if !taken {
 			rest = append(rest, name)
 		}
 	}
 	if n := len(names) - len(rest); n > 0 {
-		fmt.Fprintf(m.Err, "%d of %d as before\n", n, len(names))
+		fmt.Fprintf(m.Err, "%d of %d reused from the cache\n", n, len(names))
 	}
 	return rest, nil
 }
@@ -244,9 +244,9 @@ func (m *mapping) earlier(ctx context.Context) (id string, covered map[string]bo
 		if err := m.client.Retry(ctx, id); err != nil {
 			return "", covered, err
 		}
-		fmt.Fprintf(m.Err, "again only what has failed: %d of job %s\n", left, id)
+		fmt.Fprintf(m.Err, "retrying %d failed inputs of job %s\n", left, id)
 	default:
-		fmt.Fprintf(m.Err, "going on with job %s: %d left\n", id, left)
+		fmt.Fprintf(m.Err, "resuming job %s: %d left\n", id, left)
 	}
 	for _, name := range list {
 		covered[name] = true
@@ -308,5 +308,5 @@ func (m *mapping) failures(last *sdk.JobStatus) error {
 	for _, s := range last.GetSteps() {
 		dead, total = dead+s.GetDead(), total+s.GetTotal()
 	}
-	return exit.With(exit.JobFailed, "the same command line runs only these again; with --fresh it runs all", fmt.Errorf("%d of %d failed", dead, total))
+	return exit.With(exit.JobFailed, "run the same command line to retry only these, or add --fresh to run all", fmt.Errorf("%d of %d failed", dead, total))
 }

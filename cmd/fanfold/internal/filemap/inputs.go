@@ -29,7 +29,7 @@ func (c *Config) inputs(ctx context.Context) (*inputs, error) {
 	if c.Pattern != "" {
 		found, err := data.Find(ctx, c.Pattern)
 		if err != nil {
-			return nil, exit.With(exit.Usage, "put the pattern in quotes, so that the shell leaves it as it is", err)
+			return nil, exit.With(exit.Usage, "quote the pattern so that the shell does not expand it", err)
 		}
 		for _, f := range found {
 			in.list = append(in.list, wired(f.Name))
@@ -53,7 +53,7 @@ func (c *Config) inputs(ctx context.Context) (*inputs, error) {
 			in.list[i] = wired(line)
 		}
 		if len(in.list) == 0 {
-			return nil, exit.Usagef("there are no lines to run the command for")
+			return nil, exit.Usagef("the input has no lines")
 		}
 	}
 	targets := map[string]string{}
@@ -64,7 +64,7 @@ func (c *Config) inputs(ctx context.Context) (*inputs, error) {
 		if in.output != "" {
 			to := in.target(name)
 			if other, taken := targets[to]; taken {
-				return nil, exit.Usagef("%q and %q would both go to %s", other, name, to)
+				return nil, exit.Usagef("%q and %q would both be written to %s", other, name, to)
 			}
 			targets[to] = name
 		}

@@ -45,7 +45,7 @@ func (r *runner) item(ctx context.Context, name string) (done, error) {
 	}
 	number := r.in.numbers[name]
 	if number == 0 {
-		return done{}, sdk.Permanent(fmt.Errorf("%q is not among the inputs any more", name))
+		return done{}, sdk.Permanent(fmt.Errorf("%q is no longer among the inputs", name))
 	}
 	var target, made string
 	if r.in.output != "" {
@@ -62,7 +62,7 @@ func (r *runner) item(ctx context.Context, name string) (done, error) {
 	err := r.run(ctx, name, made, number)
 	if err == nil && target != "" {
 		if err = os.Rename(made, target); errors.Is(err, fs.ErrNotExist) {
-			err = errors.New("the command ended well and has not written {out}")
+			err = errors.New("the command succeeded but did not write {out}")
 		}
 	}
 	r.mu.Lock()
@@ -98,7 +98,7 @@ func (r *runner) run(ctx context.Context, name, made string, number int) error {
 		return err
 	}
 	if err := r.memory.keep(ctx, name, before, made, out); err != nil {
-		sdk.Log(ctx).Warn("the result is not kept for later command lines", "error", err.Error())
+		sdk.Log(ctx).Warn("could not cache the result", "error", err.Error())
 	}
 	return nil
 }

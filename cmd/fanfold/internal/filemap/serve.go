@@ -22,7 +22,7 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	var o order
 	headers := sdk.Headers(ctx)
 	if err := json.Unmarshal([]byte(headers[orderHeader]), &o); err != nil || len(o.Args) == 0 {
-		return done{}, sdk.Permanent(errors.New("this job brings no command: submit it by `fanfold map --remote`"))
+		return done{}, sdk.Permanent(errors.New("the job contains no command: submit it with `fanfold map --remote`"))
 	}
 	store, err := data.Open(headers[storeHeader])
 	if err != nil {
@@ -68,7 +68,7 @@ func serve(ctx context.Context, p parcel) (done, error) {
 			return done{}, err
 		}
 		if content, err = os.Open(made); errors.Is(err, fs.ErrNotExist) && verdict == nil {
-			verdict = errors.New("the command ended well and has not written {out}")
+			verdict = errors.New("the command succeeded but did not write {out}")
 		}
 		defer content.Close() // of none it is an error that nobody needs
 	}
@@ -79,7 +79,7 @@ func serve(ctx context.Context, p parcel) (done, error) {
 		content = nil // half a file is nothing to give back
 	}
 	if err := give(ctx, store, r, content); err != nil {
-		return done{}, fmt.Errorf("give the result back through the store %s: %w", headers[storeHeader], err)
+		return done{}, fmt.Errorf("upload the result to data store %s: %w", headers[storeHeader], err)
 	}
 	return done{end.Took.Seconds()}, verdict
 }
@@ -97,7 +97,7 @@ func beginning(out product) (string, error) {
 func within(dir, folder, path string) (string, error) {
 	name := filepath.Base(path)
 	if name == "." || name == ".." || name == string(filepath.Separator) {
-		return "", sdk.Permanent(fmt.Errorf("%q is no name of a file", path))
+		return "", sdk.Permanent(fmt.Errorf("%q is not a file name", path))
 	}
 	dir = filepath.Join(dir, folder)
 	return filepath.Join(dir, name), os.Mkdir(dir, 0o700)
@@ -106,7 +106,8 @@ func within(dir, folder, path string) (string, error) {
 func fetch(ctx context.Context, store data.Store, name, to string) error {
 	from, err := store.Read(ctx, name, 0, -1)
 	if err != nil {
-		return fmt.Errorf("worker %s does not find this job's files in the store %s: set %s, for all workers and where `fanfold map` is called, to a folder or bucket that all of them reach: %w",
+		return fmt.Errorf("worker %s cannot find this job's files in data store %s: set %s on all workers and for "+
+			"`fanfold map` to a directory or bucket that they share: %w",
 			sdk.Info(ctx).Worker, sdk.Headers(ctx)[storeHeader], data.AddressVariable, err)
 	}
 	defer from.Close()

@@ -24,7 +24,7 @@ type note struct {
 func newNote(parts ...string) (note, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {
-		return note{}, fmt.Errorf("find the folder in which to remember the job: %w", err)
+		return note{}, fmt.Errorf("find the directory for the job's progress: %w", err)
 	}
 	dir = filepath.Join(dir, "fanfold-map")
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -147,7 +147,7 @@ func nameOf(item json.RawMessage) (string, error) {
 			}
 		}
 	}
-	return "", exit.Usagef("this has no names: use another format than -o %s", Names)
+	return "", exit.Usagef("this output has no names: use a format other than -o %s", Names)
 }
 
 // yaml writes the same document, in the same order: JSON is YAML, in another style.

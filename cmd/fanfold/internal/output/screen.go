@@ -38,7 +38,7 @@ func (s *Screen) Draw() error {
 func frame(text []byte, height int) []byte {
 	lines := bytes.Split(bytes.TrimSuffix(text, []byte("\n")), []byte("\n"))
 	if more := len(lines) - (height - 1); more > 0 {
-		lines = append(lines[:height-2:height-2], fmt.Appendf(nil, "… and %d lines more", more+1))
+		lines = append(lines[:height-2:height-2], fmt.Appendf(nil, "… and %d more lines", more+1))
 	}
 	out := []byte("\x1b[H")
 	for _, line := range lines {

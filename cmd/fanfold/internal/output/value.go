@@ -55,7 +55,7 @@ func ParseBytes(text string) (uint64, error) {
 			text, scale = strings.TrimSpace(number), math.Pow10(3*(i+1))
 		}
 	}
-	wrong := fmt.Errorf("%q is not a size: write 100kB, 100MB or 2GB, or a number of bytes", given)
+	wrong := fmt.Errorf("invalid size %q: expected a number of bytes, or a size such as 100kB, 100MB or 2GB", given)
 	if scale == 1 {
 		n, err := strconv.ParseUint(strings.TrimSpace(strings.TrimSuffix(text, "B")), 10, 64)
 		if err != nil {

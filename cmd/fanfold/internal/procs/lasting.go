@@ -16,8 +16,8 @@ const lastingFile = "nodes.json"
 // first node listens.
 func Lasting(dir string, n int, firstAPI, api, raft string) (*Cluster, error) {
 	if Single(dir) {
-		return nil, exit.With(exit.Conflict, "start it with --nodes 1, or name another folder by --data",
-			fmt.Errorf("%s has the data of a single node", dir))
+		return nil, exit.With(exit.Conflict, "start it with --nodes 1, or choose another --data directory",
+			fmt.Errorf("%s contains the data of a single node", dir))
 	}
 	file := filepath.Join(dir, lastingFile)
 	if !Several(dir) {
@@ -29,12 +29,12 @@ func Lasting(dir string, n int, firstAPI, api, raft string) (*Cluster, error) {
 	}
 	var nodes []*Node
 	if err := json.Unmarshal(kept, &nodes); err != nil || len(nodes) == 0 {
-		return nil, exit.With(exit.Corruption, "name another folder by --data", fmt.Errorf("%s does not say where the nodes are: %w", file, err))
+		return nil, exit.With(exit.Corruption, "choose another --data directory", fmt.Errorf("cannot read the node addresses from %s: %w", file, err))
 	}
 	first := nodes[0]
 	if len(nodes) != n || api != "" && api != first.API || raft != "" && raft != first.Raft {
-		return nil, exit.With(exit.Conflict, "start it as it was, or name another folder by --data",
-			fmt.Errorf("%s has a cluster of %d nodes, the first of them with --api %s --raft %s", dir, len(nodes), first.API, first.Raft))
+		return nil, exit.With(exit.Conflict, "start it with its original flags, or choose another --data directory",
+			fmt.Errorf("%s contains a cluster of %d nodes, whose first node has --api %s --raft %s", dir, len(nodes), first.API, first.Raft))
 	}
 	return newCluster(dir, nodes), nil
 }

@@ -90,7 +90,7 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 	case told.Load():
 		return nil, context.Cause(ctx)
 	case cmd.ProcessState == nil:
-		return nil, fmt.Errorf("the command cannot be started: %w", err)
+		return nil, fmt.Errorf("cannot start the command: %w", err)
 	case cmd.ProcessState.Success():
 		return p.result(out.text.Bytes())
 	}
@@ -104,13 +104,14 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 	return nil, failed
 }
 
-var errTooLong = fmt.Errorf("the command wrote more than %d MiB to standard output, the most that a result may have; write it to a file and print a reference to it", resultMax>>20)
+var errTooLong = fmt.Errorf("the command wrote more than %d MiB to standard output, the maximum result size; "+
+	"write the data to a file and print its path", resultMax>>20)
 
 // result is what the command has written. Nothing at all is null. The work is done, so what is no JSON does not make another attempt.
 func (p *Program) result(out []byte) (json.RawMessage, error) {
 	if p.Text {
 		if !utf8.Valid(out) {
-			return nil, sdk.Permanent(errors.New("the command's output is not UTF-8, which a text has to be"))
+			return nil, sdk.Permanent(errors.New("the command's output is not valid UTF-8"))
 		}
 		return json.Marshal(strings.TrimSuffix(strings.TrimSuffix(string(out), "\n"), "\r"))
 	}
@@ -119,7 +120,7 @@ func (p *Program) result(out []byte) (json.RawMessage, error) {
 	}
 	doc, err := typed.JSON(out)
 	if err != nil {
-		return nil, sdk.Permanent(fmt.Errorf("the command's output is not a JSON document: %w; a worker with --text takes it as a text", err))
+		return nil, sdk.Permanent(fmt.Errorf("the command's output is not valid JSON: %w; start the worker with --text to accept plain text", err))
 	}
 	return doc, nil
 }

@@ -17,7 +17,7 @@ func OfJob(prefix string, job *apiv1.JobStatus) []Bar {
 			notes = append(notes, strings.TrimSpace(fmt.Sprintf("%d/%d %s", p.GetDone(), p.GetTotal(), p.GetNote())))
 		}
 		if step.GetRetrying() > 0 {
-			notes = append(notes, fmt.Sprintf("%d wait to be tried again", step.GetRetrying()))
+			notes = append(notes, fmt.Sprintf("%d waiting to retry", step.GetRetrying()))
 		}
 		if step.GetDead() > 0 {
 			notes = append(notes, fmt.Sprintf("%d dead", step.GetDead()))

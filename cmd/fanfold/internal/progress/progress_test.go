@@ -67,7 +67,7 @@ func TestOfJob_OneBarPerStep(t *testing.T) {
 	}})
 	want := []Bar{
 		{Label: "wc plan", State: "SUCCESS", Done: 1, Total: 1},
-		{Label: "wc count", State: "STARTED", Done: 3, Total: 9, Note: "2 wait to be tried again, 1 dead"},
+		{Label: "wc count", State: "STARTED", Done: 3, Total: 9, Note: "2 waiting to retry, 1 dead"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

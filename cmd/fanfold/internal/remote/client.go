@@ -110,7 +110,7 @@ func (c *Client) At(address string) apiv1connect.FanfoldClient {
 }
 
 // ErrGone is the answer 410 to Get.
-var ErrGone = errors.New("it is not there any more")
+var ErrGone = errors.New("no longer available")
 
 // Get asks one node for what is not of the API, such as GET /backup. An answer that is not 200 is an error with its text.
 func (c *Client) Get(ctx context.Context, address, path string) (*http.Response, error) {
@@ -128,7 +128,7 @@ func (c *Client) Get(ctx context.Context, address, path string) (*http.Response,
 	}
 	text, _ := io.ReadAll(io.LimitReader(answer.Body, 4<<10))
 	if answer.StatusCode == http.StatusNotFound {
-		text = []byte("it runs an older program, which does not know " + request.URL.Path)
+		text = []byte("the node runs an older version that does not support " + request.URL.Path)
 	}
 	err = errors.Join(fmt.Errorf("%s: %s", address, strings.TrimSpace(string(text))), answer.Body.Close())
 	if answer.StatusCode == http.StatusGone {

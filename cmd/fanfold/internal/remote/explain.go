@@ -59,22 +59,22 @@ func (c *Client) explain(ctx context.Context, err error) error {
 		return err
 	}
 	if unwritable(err) {
-		return exit.With(exit.Usage, "have the terminal, or the script, use UTF-8", errors.New("an argument is not UTF-8"))
+		return exit.With(exit.Usage, "set the terminal or script to UTF-8", errors.New("an argument is not valid UTF-8"))
 	}
 	if failed.Code() == connect.CodeUnimplemented {
-		return exit.With(exit.Conflict, "start all nodes with this program first", errors.New("the node that was to answer runs an older program, which does not know this command"))
+		return exit.With(exit.Conflict, "upgrade all nodes first", errors.New("the node runs an older version that does not support this command"))
 	}
 	if busy := wire.BusyOf(err); busy != nil {
-		return exit.With(exit.Unavailable, "try again then, or name the nodes themselves by --address", busy)
+		return exit.With(exit.Unavailable, "retry later, or connect directly to the nodes with --address", busy)
 	}
 	var stranger x509.UnknownAuthorityError
 	if errors.As(err, &stranger) {
-		return exit.With(exit.Denied, "--tls, or FANFOLD_TLS, names the folder with the CA of the nodes", fmt.Errorf("%s: %s", strings.Join(c.addresses, ", "), failed.Message()))
+		return exit.With(exit.Denied, "set --tls or FANFOLD_TLS to a directory that contains the cluster's CA", fmt.Errorf("%s: %s", strings.Join(c.addresses, ", "), failed.Message()))
 	}
 	if transient(err) {
 		return exit.With(exit.Unavailable,
-			"start a node with `fanfold dev`, or name the nodes by --address or FANFOLD_ADDR (host:port,host:port)",
-			fmt.Errorf("no node answers at %s: %s", strings.Join(c.addresses, ", "), failed.Message()))
+			"start a node with `fanfold dev`, or set --address or FANFOLD_ADDR (host:port,host:port)",
+			fmt.Errorf("no node is reachable at %s: %s", strings.Join(c.addresses, ", "), failed.Message()))
 	}
 	return fmt.Errorf("%s: %s", failed.Code(), failed.Message())
 }
@@ -83,7 +83,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 // before the caller does that it is over.
 func interrupted(ctx context.Context, err error) error {
 	if !errors.Is(ctx.Err(), context.Canceled) {
-		return exit.With(exit.WaitOver, "", errors.New("the time given by --timeout is over"))
+		return exit.With(exit.WaitOver, "", errors.New("--timeout expired"))
 	}
 	return exit.With(exit.Interrupted, "", err)
 }
@@ -102,20 +102,21 @@ func Refused(info *apiv1.ErrorInfo) error {
 	case "CONFLICT", "EXISTS", "QUEUE_DRAINING", "TYPE_MISMATCH":
 		return exit.With(exit.Conflict, "", err)
 	case "NOT_ENDED":
-		return exit.With(exit.Conflict, "wait for it by `fanfold job watch`, or stop it by `fanfold job cancel`", err)
+		return exit.With(exit.Conflict, "wait for it with `fanfold job watch`, or stop it with `fanfold job cancel`", err)
 	case "NO_LEADER", "NOT_LEADER":
-		return exit.With(exit.Unavailable, "`fanfold cluster status` says which nodes answer; `job list` and `batch list` with --stale show what one node knows", err)
+		return exit.With(exit.Unavailable, "`fanfold cluster status` shows which nodes are reachable; `job list "+
+			"--stale` and `batch list --stale` work without a leader", err)
 	case "OVER_BUDGET":
-		return exit.With(exit.Unavailable, "try again when jobs have ended; `fanfold queue show` and `fanfold cluster budget` say what there is", err)
+		return exit.With(exit.Unavailable, "retry when some jobs have finished; `fanfold queue show` and `fanfold cluster budget` show the quotas", err)
 	case "OVERLOADED":
 		if strings.Contains(info.GetMessage(), ": make room") {
-			return exit.With(exit.Unavailable, "`fanfold doctor --data DIR` on these machines says how much there is", err)
+			return exit.With(exit.Unavailable, "run `fanfold doctor --data DIR` on those machines to see their free space", err)
 		}
 		return exit.With(exit.Unavailable, "try again in a moment", err)
 	case "UNAUTHENTICATED", "FORBIDDEN":
 		return exit.With(exit.Denied, "", err) // the message says what to give
 	case "OUTCOME_UNKNOWN":
-		return exit.With(exit.Unavailable, "the same command may be repeated safely", err)
+		return exit.With(exit.Unavailable, "it is safe to run the same command again", err)
 	}
 	return exit.With(exit.Failure, "", err)
 }

@@ -154,7 +154,7 @@ func TestCall_WhatANodeSaysComesBeforeWhoIsSilent(t *testing.T) {
 func TestCall_ANodeOfBeforeIsSaidToBeOne(t *testing.T) {
 	one := serve(t, &node{})
 	_, err := Call(context.Background(), New([]string{one.address}), apiv1connect.FanfoldClient.FinishUpgrade, &apiv1.FinishUpgradeRequest{})
-	if code, _ := exit.Of(err); code != exit.Conflict || !strings.Contains(err.Error(), "older program") {
+	if code, _ := exit.Of(err); code != exit.Conflict || !strings.Contains(err.Error(), "older version") {
 		t.Errorf("exit code %d: %v", code, err)
 	}
 }

@@ -31,8 +31,8 @@ const (
 // uploaded here. A blob that no job names is removed by the cluster after an hour. It tells how many bytes have been sent.
 func (c *Client) Upload(ctx context.Context, namespace string, document []byte, told func(sent int)) (*apiv1.Value, error) {
 	if len(document) > valueLimit {
-		return nil, exit.With(exit.Usage, "store it elsewhere and submit its address",
-			fmt.Errorf("the input has %d bytes and the limit is %d (64 MiB)", len(document), valueLimit))
+		return nil, exit.With(exit.Usage, "store the data elsewhere and submit a reference to it",
+			fmt.Errorf("the input is %d bytes; the maximum is %d (64 MiB)", len(document), valueLimit))
 	}
 	if len(document) <= inlineLimit {
 		return &apiv1.Value{Inline: document}, nil
@@ -73,7 +73,7 @@ func (c *Client) ReadValue(ctx context.Context, w io.Writer, request *apiv1.Read
 		func(message *apiv1.ReadValueResponse) error {
 			data := message.GetData()
 			if request.GetPartial() && skip > 0 {
-				return errors.New("the stream broke off, and there may be more results by now: run the command again")
+				return errors.New("the connection was interrupted, and the partial results may have changed: run the command again")
 			}
 			passed := min(skip, len(data))
 			skip -= passed

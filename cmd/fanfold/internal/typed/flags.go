@@ -41,7 +41,7 @@ func SpanVar(flags *pflag.FlagSet, to *time.Duration, name string, otherwise tim
 	flags.Var(value[time.Duration]{to, "duration", func(text string) (time.Duration, error) {
 		d, err := Span(text)
 		if err == nil && d < 0 {
-			err = errors.New("it is negative")
+			err = errors.New("must not be negative")
 		}
 		return d, err
 	}}, name, usage)
@@ -53,7 +53,7 @@ func LastingVar(flags *pflag.FlagSet, to *time.Duration, name string, otherwise 
 	flags.Var(value[time.Duration]{to, "duration", func(text string) (time.Duration, error) {
 		d, err := Span(text)
 		if err == nil && d <= 0 {
-			err = errors.New("it has to be above 0; " + zero)
+			err = errors.New("must be positive; " + zero)
 		}
 		return d, err
 	}}, name, usage)
@@ -70,11 +70,11 @@ func CountVar[T uint32 | uint64 | int | int64](flags *pflag.FlagSet, to *T, name
 		n, err := strconv.ParseUint(text, 0, size)
 		switch {
 		case errors.Is(err, strconv.ErrRange):
-			return 0, errors.New("it is too large")
+			return 0, errors.New("out of range")
 		case err != nil:
-			return 0, errors.New("it is not a whole number from 1 up")
+			return 0, errors.New("must be a positive whole number")
 		case n == 0:
-			return 0, errors.New("it has to be at least 1; " + zero)
+			return 0, errors.New("must be at least 1; " + zero)
 		}
 		return T(n), nil
 	}}, name, usage)
@@ -86,7 +86,7 @@ func NameVar(flags *pflag.FlagSet, to *string, name, otherwise, usage string) {
 	*to = otherwise
 	flags.Var(value[string]{to, "string", func(text string) (string, error) {
 		if text == "" {
-			return "", errors.New("it is empty: is a variable of the shell not set? Leave the flag out for none")
+			return "", errors.New("must not be empty (is a shell variable unset?); omit the flag for no value")
 		}
 		return text, nil
 	}}, name, usage)

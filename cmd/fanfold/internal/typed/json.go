@@ -23,7 +23,7 @@ func JSON(raw []byte) ([]byte, error) {
 		return doc, nil
 	}
 	if len(doc) == 0 {
-		return nil, errors.New("line 1, column 1: there is nothing; write null for no value")
+		return nil, errors.New("line 1, column 1: the input is empty; use null for no value")
 	}
 	at, cause := mistake(text)
 	return nil, fmt.Errorf("%s: %s", place(text, at), cause)
@@ -36,7 +36,7 @@ func Input(raw []byte) ([]byte, error) {
 		return nil, err
 	}
 	if at := halfCharacter(doc); at >= 0 {
-		return nil, fmt.Errorf(`%s: %s is half a character, and nobody can read it: was the text cut, or not UTF-8 before?`, place(doc, at), doc[at:at+6])
+		return nil, fmt.Errorf(`%s: %s is an unpaired surrogate: the text may have been truncated or wrongly encoded`, place(doc, at), doc[at:at+6])
 	}
 	return doc, nil
 }
@@ -83,40 +83,40 @@ func mistake(text []byte) (at int, cause string) {
 	rest := text[at:]
 	if strings.HasPrefix(failed.Error(), "unexpected end") {
 		end := len(bytes.TrimRightFunc(text, unicode.IsSpace))
-		return end, "it ends before everything is closed: a quote, bracket or brace is missing"
+		return end, "unexpected end of input: a closing quote, bracket or brace is missing"
 	}
 	c, _ := utf8.DecodeRune(rest)
 	before := bytes.TrimRightFunc(text[:at], unicode.IsSpace)
 	switch {
 	case (c == '}' || c == ']' || c == ',') && bytes.HasSuffix(before, []byte(",")):
-		return len(before) - 1, "a comma too many: remove it"
+		return len(before) - 1, "extra comma: remove it"
 	case c == '/', c == '#':
-		return at, "a comment, which JSON does not have: remove it"
+		return at, "JSON does not allow comments: remove it"
 	case c == '\'':
-		return at, `a text in single quotes: JSON has "double" ones`
+		return at, `single-quoted string: JSON requires "double quotes"`
 	case strings.ContainsRune("“”„‟‘’«»", c):
-		return at, fmt.Sprintf(`a typographic quote (%c): JSON has the plain "`, c)
+		return at, fmt.Sprintf(`typographic quote (%c): JSON requires the plain "`, c)
 	case c == '\n' && strings.Contains(failed.Error(), "in string literal"):
-		return at, `a line break inside of a text: write \n, or close the quote`
+		return at, `line break inside a string: use \n, or close the quote`
 	case c == '\t' && strings.Contains(failed.Error(), "in string literal"):
-		return at, `a tab inside of a text: write \t`
+		return at, `tab inside a string: use \t`
 	case strings.Contains(failed.Error(), " escape"):
-		return max(0, bytes.LastIndexByte(text[:at], '\\')), `a single backslash inside of a text, as in a path of Windows: write \\\\`
+		return max(0, bytes.LastIndexByte(text[:at], '\\')), `unescaped backslash inside a string, as in a Windows path: use \\`
 	case c >= '0' && c <= '9' && bytes.HasSuffix(text[:at], []byte("0")):
-		return at - 1, `a number that begins with 0: take the 0 away, or put "quotes" around all of it`
+		return at - 1, `number with a leading 0: remove the 0, or put the value in "quotes"`
 	case c > unicode.MaxASCII && (unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)):
-		return at, fmt.Sprintf("an invisible character (%U): remove it, or put a plain space", c)
+		return at, fmt.Sprintf("invisible character (%U): remove it, or use a plain space", c)
 	case strings.Contains(failed.Error(), "after top-level value"):
-		return at, fmt.Sprintf("%q comes after the end of the document", c)
+		return at, fmt.Sprintf("unexpected %q after the end of the document", c)
 	}
 	if start, word := wordAround(text, at); word != "" {
 		switch strings.ToLower(word) {
 		case "true", "false", "null":
-			return start, fmt.Sprintf("write %s in small letters", strings.ToLower(word))
+			return start, fmt.Sprintf("write %s in lowercase", strings.ToLower(word))
 		case "none", "nil", "undefined":
-			return start, fmt.Sprintf("%s is null in JSON", word)
+			return start, fmt.Sprintf("%s is not valid JSON: use null", word)
 		case "nan", "inf", "infinity":
-			return start, fmt.Sprintf("%s is no number in JSON: write null, or a text", word)
+			return start, fmt.Sprintf("%s is not a JSON number: use null or a string", word)
 		}
 		if unicode.IsLetter(c) && at == start {
 			return start, fmt.Sprintf(`%.40s needs "quotes"`, word)

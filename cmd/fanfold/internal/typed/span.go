@@ -9,7 +9,7 @@ import (
 
 // Span reads a span of time: as Go writes it (1h30m, 250ms), and with days and weeks (1d, 2w, 1d12h).
 func Span(text string) (time.Duration, error) {
-	wrong := func(why string) error { return fmt.Errorf("%q is no span of time: %s", text, why) }
+	wrong := func(why string) error { return fmt.Errorf("%q is not a duration: %s", text, why) }
 	rest, sign := text, time.Duration(1)
 	if cut, ok := strings.CutPrefix(rest, "-"); ok {
 		rest, sign = cut, -1
@@ -24,12 +24,12 @@ func Span(text string) (time.Duration, error) {
 		number := len(rest) - len(strings.TrimLeft(rest, "0123456789."))
 		unit := len(rest[number:]) - len(strings.TrimLeftFunc(rest[number:], func(r rune) bool { return r != '.' && (r < '0' || r > '9') }))
 		if number == 0 {
-			return 0, wrong("write it as 30s, 5m, 2h, 1d, 2w or 1h30m")
+			return 0, wrong("use a form such as 30s, 5m, 2h, 1d, 2w or 1h30m")
 		}
 		name, scale := rest[number:number+unit], time.Duration(1)
 		switch name {
 		case "":
-			return 0, wrong("it has no unit; write " + rest + "s for seconds, " + rest + "m for minutes")
+			return 0, wrong("the unit is missing; use " + rest + "s for seconds or " + rest + "m for minutes")
 		case "d":
 			name, scale = "h", 24
 		case "w":
@@ -40,7 +40,7 @@ func Span(text string) (time.Duration, error) {
 			return 0, wrong("the units are ms, s, m, h, d and w, as in 30s, 1d or 1h30m")
 		}
 		if part > math.MaxInt64/scale || sum > math.MaxInt64-part*scale {
-			return 0, wrong("the longest is 292 years")
+			return 0, wrong("the maximum is 292 years")
 		}
 		sum += part * scale
 		rest = rest[number+unit:]
@@ -74,5 +74,5 @@ func Moment(text string, now time.Time, zone *time.Location) (time.Time, error) 
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%s is no time", text)
+	return time.Time{}, fmt.Errorf("%s is not a valid time", text)
 }

@@ -19,8 +19,8 @@ func TestSpan(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"": "write it as", "d": "write it as", "30": "write 30s for seconds", "1h30": "no unit", "1y": "the units are", "5 m": "the units are",
-		"1..5s": "the units are", "200000d": "292 years", "100000d100000d": "292 years", "--1d": "write it as",
+		"": "use a form such as", "d": "use a form such as", "30": "write 30s for seconds", "1h30": "unit is missing", "1y": "the units are", "5 m": "the units are",
+		"1..5s": "the units are", "200000d": "292 years", "100000d100000d": "292 years", "--1d": "use a form such as",
 	} {
 		if got, err := Span(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q is %v, %v; want %q", text, got, err, want)
@@ -60,8 +60,8 @@ func TestFlags_WhatIsGivenIsNeverTheDefault(t *testing.T) {
 	CountVar(flags, &count, "count", 7, "pause instead", "")
 	NameVar(flags, &name, "name", "", "")
 	for arg, want := range map[string]string{
-		"--span=-1s": "negative", "--lasting=0s": "above 0; leave it out", "--lasting=30": "no unit", "--count=0": "at least 1; pause instead",
-		"--count=-1": "whole number", "--count=4294967296": "too large", "--name=": "variable of the shell",
+		"--span=-1s": "negative", "--lasting=0s": "must be positive; leave it out", "--lasting=30": "unit is missing", "--count=0": "at least 1; pause instead",
+		"--count=-1": "whole number", "--count=4294967296": "out of range", "--name=": "shell variable",
 	} {
 		if err := flags.Parse([]string{arg}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", arg, err, want)

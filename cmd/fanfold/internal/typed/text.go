@@ -21,7 +21,7 @@ var (
 // translated, since it says so; any other that is not UTF-8 is an error: what it means would be a guess.
 func Text(raw []byte) ([]byte, error) {
 	if bytes.HasPrefix(raw, markUTF32LE) || bytes.HasPrefix(raw, markUTF32BE) {
-		return nil, errors.New("it is in UTF-32: save it as UTF-8")
+		return nil, errors.New("the text is UTF-32: save it as UTF-8")
 	}
 	if order := wide(raw); order != nil {
 		var err error
@@ -58,7 +58,7 @@ func wide(raw []byte) binary.ByteOrder {
 
 func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
 	if len(raw)%2 != 0 {
-		return nil, fmt.Errorf("it is in UTF-16 and ends in the middle of a character, at byte %d: save it as UTF-8", len(raw)-1)
+		return nil, fmt.Errorf("the UTF-16 text ends in the middle of a character at byte %d: save it as UTF-8", len(raw)-1)
 	}
 	out := make([]byte, 0, len(raw)/2+len(raw)/8)
 	for i := 0; i < len(raw); i += 2 {
@@ -69,7 +69,7 @@ func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
 				low = rune(order.Uint16(raw[i+2:]))
 			}
 			if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-				return nil, fmt.Errorf("it is in UTF-16 and has half a character at byte %d: save it as UTF-8", i)
+				return nil, fmt.Errorf("the UTF-16 text has an unpaired surrogate at byte %d: save it as UTF-8", i)
 			}
 			i += 2
 		}
@@ -91,11 +91,11 @@ func notUTF8(raw []byte) error {
 	looks := "Latin-1"
 	switch b := raw[at]; {
 	case bytes.HasPrefix(raw, []byte("\x1f\x8b")):
-		looks = "gzip: unpack it first"
+		looks = "gzip: decompress it first"
 	case !utf8.FullRune(raw[at:]) && len(raw)-at > 1:
-		looks = "a text that was cut off"
+		looks = "truncated text"
 	case bytes.IndexByte(raw, 0) >= 0:
-		looks = "no text at all"
+		looks = "binary data"
 	case b < 0xa0:
 		looks = "Windows-1252"
 	}

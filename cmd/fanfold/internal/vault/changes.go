@@ -58,10 +58,10 @@ func (v *Vault) writeChanges(ctx context.Context, cluster string, all []backup.C
 func (v *Vault) readChanges(ctx context.Context, p piece, base backup.Header) (all []backup.Change, err error) {
 	err = v.Read(ctx, p.name(), backup.Changes, func(h backup.Header, r io.Reader) (err error) {
 		if h.Cluster != p.cluster || base.Salt != nil && h.Salt == nil {
-			return fmt.Errorf("%w (it is of another cluster, or not encrypted as the backup is)", backup.ErrDamaged)
+			return fmt.Errorf("%w (it is from another cluster, or is not encrypted like the backup)", backup.ErrDamaged)
 		}
 		if all, err = backup.ReadChanges(r, p.first-1); err == nil && uint64(len(all)) != p.last-p.first+1 {
-			return fmt.Errorf("%w (it is cut short)", backup.ErrDamaged)
+			return fmt.Errorf("%w (truncated)", backup.ErrDamaged)
 		}
 		return err
 	})
@@ -83,7 +83,7 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 		}
 		all, err := v.readChanges(ctx, p, base)
 		if p.first > at+1 {
-			err = fmt.Errorf("the changes of entries %d to %d are not in %s", at+1, p.first-1, v.Path(changesDir))
+			err = fmt.Errorf("the changes for entries %d to %d are missing from %s", at+1, p.first-1, v.Path(changesDir))
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -91,7 +91,7 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 		case err != nil && !until.IsZero() && !reached.Before(until):
 			return reached, nil
 		case err != nil:
-			return reached, exit.With(exit.Corruption, "--until "+reached.Format(time.RFC3339Nano)+" takes all that is before them", err)
+			return reached, exit.With(exit.Corruption, "--until "+reached.Format(time.RFC3339Nano)+" restores everything before them", err)
 		}
 		for _, c := range all[at+1-p.first:] {
 			if !until.IsZero() && c.At.After(until) {

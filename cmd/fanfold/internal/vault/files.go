@@ -65,7 +65,7 @@ func (v *Vault) CopyFiles(ctx context.Context) error {
 			err = v.store.Remove(ctx, goneDir+name)
 		}
 		if err != nil {
-			return fmt.Errorf("copy %s of the store: %w", name, err)
+			return fmt.Errorf("copy %s from the data store: %w", name, err)
 		}
 	}
 	for name := range copies {
@@ -84,7 +84,7 @@ func (v *Vault) CopyFiles(ctx context.Context) error {
 func (v *Vault) checkKey(ctx context.Context, copies map[string]data.Entry) error {
 	for _, e := range copies {
 		if err := v.ours(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
-			return fmt.Errorf("the files that are there already have another key: take a new directory for a new key: %w", err)
+			return fmt.Errorf("the existing files are encrypted with a different key: use a new directory for a new key: %w", err)
 		}
 		break
 	}
@@ -108,7 +108,7 @@ func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
 func copyWhole(to io.Writer, from io.Reader, size int64) error {
 	n, err := io.Copy(to, from)
 	if err == nil && n != size {
-		return fmt.Errorf("%w (%d bytes of a file of %d)", backup.ErrDamaged, n, size)
+		return fmt.Errorf("%w (got %d of %d bytes)", backup.ErrDamaged, n, size)
 	}
 	return err
 }
@@ -141,7 +141,7 @@ func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
 	copies, err := filesIn(ctx, v.store, filesDir)
 	for name := range copies {
 		if err := v.readFile(ctx, name, io.Discard); err != nil {
-			return 0, exit.With(exit.Corruption, "remove that copy: the next backup with --files makes it anew", err)
+			return 0, exit.With(exit.Corruption, "delete that copy: the next backup with --files recreates it", err)
 		}
 	}
 	return len(copies), err
@@ -185,7 +185,7 @@ func (v *Vault) restoreFile(ctx context.Context, name string) error {
 func (v *Vault) readFile(ctx context.Context, name string, to io.Writer) error {
 	return v.Read(ctx, filesDir+name, backup.File, func(h backup.Header, r io.Reader) error {
 		if h.Name != name {
-			return fmt.Errorf("%w (it is the copy of %q)", backup.ErrDamaged, h.Name)
+			return fmt.Errorf("%w (it is a copy of %q)", backup.ErrDamaged, h.Name)
 		}
 		return copyWhole(to, r, h.Size)
 	})

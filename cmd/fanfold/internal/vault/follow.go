@@ -94,7 +94,7 @@ func (f *Follower) Run(ctx context.Context) error {
 			case f.base.Cluster == "":
 				return t.err
 			default:
-				f.Vault.Note("a backup has failed, and is tried again in %v: %v", retakeAfter, t.err)
+				f.Vault.Note("backup failed; retrying in %v: %v", retakeAfter, t.err)
 				f.retake = time.Now().Add(retakeAfter)
 			}
 		}
@@ -110,7 +110,7 @@ func (f *Follower) resume(ctx context.Context) error {
 	name := all[len(all)-1]
 	h, err := f.Vault.header(ctx, name, backup.State)
 	if err != nil {
-		return exit.With(exit.Failure, "where that file is damaged, remove it", err)
+		return exit.With(exit.Failure, "if that file is corrupt, delete it", err)
 	}
 	f.owner = h.Cluster
 	if f.Vault.ours(ctx, name, backup.State) != nil || h.Index == 0 {
@@ -129,7 +129,7 @@ func (f *Follower) resume(ctx context.Context) error {
 			f.at = max(f.at, p.last)
 		}
 	}
-	f.Vault.Note("going on after %s and its changes until entry %d", f.Vault.Path(name), f.at)
+	f.Vault.Note("resuming after %s and its changes up to entry %d", f.Vault.Path(name), f.at)
 	return err
 }
 
@@ -146,7 +146,7 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	now, all, err := f.From.Changes(ctx, f.cluster, f.at, f.whole())
 	cut := errors.Is(err, api.ErrLogCut)
 	if cut {
-		f.Vault.Note("the nodes have no entry %d any more: what follows it is safe when the next backup is whole", f.at+1)
+		f.Vault.Note("the nodes no longer have entry %d: later changes are not protected until the next full backup completes", f.at+1)
 		now, _, err = f.From.Changes(ctx, "", 0, false)
 	}
 	if err != nil {
@@ -154,8 +154,9 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 	}
 	// Nodes that have all lost their disks found an empty cluster. Its backups must not take the place of those that are needed now.
 	if f.owner != "" && now.Cluster != f.owner {
-		return false, exit.With(exit.Conflict, "if its nodes have lost their data, `fanfold restore` brings it back; a new or restored cluster needs a directory of its own",
-			fmt.Errorf("%s has the backups of cluster %s, and the nodes are of cluster %s", f.Vault.Path(""), f.owner, now.Cluster))
+		return false, exit.With(exit.Conflict, "if its nodes have lost their data, recover with `fanfold restore`; a "+
+			"new or restored cluster needs its own backup directory",
+			fmt.Errorf("%s contains backups of cluster %s, but the nodes belong to cluster %s", f.Vault.Path(""), f.owner, now.Cluster))
 	}
 	if cut || f.cluster == "" {
 		f.owner, f.cluster, f.from, f.at = now.Cluster, now.Cluster, now.Index, now.Index
@@ -179,9 +180,9 @@ func (f *Follower) take(ctx context.Context) (t taken) {
 	if t.Header, t.size, t.err = f.Vault.Take(ctx, f.From, name); t.err != nil {
 		return t
 	}
-	f.Vault.Note("%s: %s, by node %s; what changes follows every %v", f.Vault.Path(name), output.Bytes(t.size), t.Node, FollowEvery)
+	f.Vault.Note("%s: %s, from node %s; backing up changes every %v", f.Vault.Path(name), output.Bytes(t.size), t.Node, FollowEvery)
 	if err := f.Vault.RemoveOld(ctx, f.Keep); err != nil && ctx.Err() == nil {
-		f.Vault.Note("old backups were not removed: %v", err)
+		f.Vault.Note("could not delete old backups: %v", err)
 	}
 	return t
 }
@@ -211,10 +212,10 @@ type trouble struct {
 func (t *trouble) say(err error) {
 	switch {
 	case err == nil && !t.said.IsZero():
-		t.note("%s are kept again", t.what)
+		t.note("%s are being backed up again", t.what)
 		t.said = time.Time{}
 	case err != nil && time.Since(t.said) >= time.Minute:
-		t.note("%s are not kept at present, and tried again: %v", t.what, err)
+		t.note("%s are not being backed up; retrying: %v", t.what, err)
 		t.said = time.Now()
 	}
 }

@@ -85,7 +85,7 @@ func (n *Nodes) ask(ctx context.Context, path string, silence time.Duration, tak
 		errs = append(errs, err)
 	}
 	n.remember(nil)
-	return exit.With(exit.Unavailable, "`fanfold cluster status` says which nodes answer", errors.Join(errs...))
+	return exit.With(exit.Unavailable, "`fanfold cluster status` shows which nodes are reachable", errors.Join(errs...))
 }
 
 func (n *Nodes) remember(order []string) {
@@ -125,7 +125,7 @@ func (n *Nodes) find(ctx context.Context) (order []string) {
 func (n *Nodes) askOne(ctx context.Context, address, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silent := time.AfterFunc(silence, func() { cancel(fmt.Errorf("%s has said nothing for %v", address, silence)) })
+	silent := time.AfterFunc(silence, func() { cancel(fmt.Errorf("%s has sent nothing for %v", address, silence)) })
 	answer, err := n.Client.Get(ctx, address, path)
 	if silent.Stop(); err == nil {
 		defer answer.Body.Close()

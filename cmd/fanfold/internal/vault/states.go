@@ -98,7 +98,7 @@ func (v *Vault) thin(ctx context.Context, all []string, keep int) (stay []string
 		stay = append(stay, name)
 	}
 	if foreign > 0 {
-		v.Note("backups in %s that are of another cluster, or of a stopped node's disk, stay until you remove them: %d", v.Path(""), foreign)
+		v.Note("backups in %s from another cluster or from a stopped node's disk are not deleted automatically: %d", v.Path(""), foreign)
 	}
 	slices.Reverse(stay)
 	return stay, nil
@@ -117,7 +117,7 @@ func (v *Vault) RemoveOld(ctx context.Context, keep int) error {
 	needed := map[string]uint64{} // by cluster: the changes after this index
 	for _, name := range slices.Backward(all) {
 		if oldest, err = v.header(ctx, name, backup.State); errors.Is(err, backup.ErrDamaged) {
-			v.Note("old changes and files stay, as one backup does not say what it needs: %v", err)
+			v.Note("keeping old changes and files, because a backup's header is unreadable: %v", err)
 			return nil
 		} else if err != nil {
 			return err

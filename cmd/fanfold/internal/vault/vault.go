@@ -70,7 +70,7 @@ func (v *Vault) Path(name string) string {
 }
 
 // errVault marks an error of the place that a backup goes to: no other node can do better.
-var errVault = errors.New("the backup cannot be kept there")
+var errVault = errors.New("cannot store the backup there")
 
 // Write puts a file in place when all of it is there.
 func (v *Vault) Write(ctx context.Context, name string, kind backup.Kind, h backup.Header, fill func(io.Writer) error) (size int64, err error) {

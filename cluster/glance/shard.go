@@ -1,0 +1,25 @@
+package glance
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+// Shard formats a task's position in its step: the index of a map item, or the level and index of
+// a fold's node, whose shard number packs both and means nothing to a reader.
+func Shard(shard uint64) string {
+	if node := dag.NodeOf(shard); node.Level > 0 {
+		return fmt.Sprintf("level %d, node %d", node.Level, node.Index)
+	}
+	return strconv.FormatUint(shard, 10)
+}
+
+// Task names a task by its step and, unless it is shard 0, its position in the step.
+func Task(step string, shard uint64) string {
+	if shard == 0 {
+		return step
+	}
+	return step + "[" + Shard(shard) + "]"
+}

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+// listed returns cmd and the commands below it that --help lists, parents first.
+func listed(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
+	for _, sub := range cmd.Commands() {
+		if sub.IsAvailableCommand() {
+			all = append(all, listed(sub)...)
+		}
+	}
+	return all
+}
+
+var (
+	exampleCommand = regexp.MustCompile(`(?m)(?:^ *|\| |\$\()fanfold (.*?)\)?$`)
+	exampleWord    = regexp.MustCompile(`'[^']*'|\S+`)
+)
+
+func TestHelp_EveryCommandHasAValidExample(t *testing.T) {
+	var paths []string
+	for _, cmd := range listed(new(app).root()) {
+		path := cmd.CommandPath()
+		paths = append(paths, path)
+		if n := len(cmd.Short); n == 0 || n > 80 {
+			t.Errorf("%s: the summary has %d characters, want 1 to 80", path, n)
+		}
+		lines := exampleCommand.FindAllStringSubmatch(strings.ReplaceAll(cmd.Example, "\\\n", ""), -1)
+		if len(lines) == 0 {
+			t.Errorf("%s has no example: add one to help_examples.go", path)
+		}
+		for _, line := range lines {
+			words := exampleWord.FindAllString(line[1], -1)
+			for i := range words {
+				words[i] = strings.Trim(words[i], "'")
+			}
+			found, args, err := new(app).root().Find(words)
+			if err == nil {
+				err = found.ParseFlags(args)
+			}
+			if err == nil {
+				err = found.ValidateArgs(found.Flags().Args())
+			}
+			switch {
+			case err != nil:
+				t.Errorf("fanfold %s: %v", line[1], err)
+			case !strings.HasPrefix(found.CommandPath(), path):
+				t.Errorf("fanfold %s is not an example of %s", line[1], path)
+			case found.Use == found.Name() && found.Flags().NArg() > 0:
+				t.Errorf("fanfold %s: %s has no such subcommand", line[1], found.CommandPath())
+			}
+		}
+	}
+	for path := range examples {
+		if !slices.Contains(paths, path) {
+			t.Errorf("help_examples.go has an example of %q, which is not a command", path)
+		}
+	}
+}
+
+func TestHelp_CommandsAreGrouped(t *testing.T) {
+	var ungrouped []string
+	for _, cmd := range new(app).root().Commands() {
+		if cmd.GroupID == "" && cmd.IsAvailableCommand() {
+			ungrouped = append(ungrouped, cmd.Name())
+		}
+	}
+	if want := []string{"exit-codes", "version"}; !slices.Equal(ungrouped, want) {
+		t.Errorf("commands in no group of helpGroups: %v, want %v", ungrouped, want)
+	}
+}

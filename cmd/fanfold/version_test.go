@@ -1,0 +1,18 @@
+package main
+
+import "testing"
+
+func TestVersion_IsAReleaseNumber(t *testing.T) {
+	for module, want := range map[string]string{
+		"":                                     release,
+		"(devel)":                              release,
+		"v0.3.1":                               "v0.3.1",
+		"v0.0.0-20261225201434-8a5b232c1d2e":   release + "+8a5b232",
+		"v0.2.1-0.20261225201434-8a5b232c1d2e": release + "+8a5b232",
+		"v0.0.0-20261225201434-8a5b232c1d2e+dirty": release + "+8a5b232.dirty",
+	} {
+		if got := releaseOf(module); got != want {
+			t.Errorf("module version %q is reported as %q, want %q", module, got, want)
+		}
+	}
+}
