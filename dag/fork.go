@@ -85,3 +85,10 @@ func (g *Graph) Returns(id StepID) (yes bool) {
 	g.ends(func(e *Expr) { yes = yes || e.Op == OpStep && e.id == id })
 	return yes
 }
+
+// ReadsForkInput reports whether a step of a forked graph reads the original input, and not only
+// results that were taken over.
+func (s *Step) ReadsForkInput() (yes bool) {
+	s.walk(func(e *Expr) { yes = yes || e.Op == OpPick && e.Of.Op == OpInput && e.At == Pointer(ForkInput) })
+	return yes
+}

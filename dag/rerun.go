@@ -80,6 +80,9 @@ func (g *Graph) lostTo(history []StepHistory) []StepID {
 		lostTo[i] = NoStep
 	}
 	for i := len(g.Steps) - 1; i >= 0 && g.Races(); i-- {
+		if !history[i].Succeeded {
+			continue
+		}
 		for _, loser := range g.Losers(StepID(i), history) {
 			lostTo[loser] = StepID(i)
 		}
@@ -87,12 +90,12 @@ func (g *Graph) lostTo(history []StepHistory) []StepID {
 	return lostTo
 }
 
-// Losers returns the steps of the losing branches of a race that has succeeded, in descending
-// order. These are the steps that only the race needed, except those that succeeded on the way to
-// a winning value. A race with LetRun has no losers, nor has any other kind of step.
+// Losers returns the steps of the losing branches of a race that is over, in descending order.
+// These are the steps that only the race needed, except those that succeeded on the way to a winning
+// value. All branches of a skipped race lose, and none of one that succeeded with LetRun.
 func (g *Graph) Losers(race StepID, history []StepHistory) (losers []StepID) {
 	s := &g.Steps[race]
-	if s.Kind != StepSome || s.Options.LetRun || !history[race].Succeeded {
+	if s.Kind != StepSome || s.Options.LetRun && history[race].Succeeded {
 		return nil
 	}
 	inRace, needed := make([]bool, race+1), make([]bool, race+1)

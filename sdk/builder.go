@@ -227,7 +227,8 @@ func (b *builder) findUnused(out *dag.Expr) {
 		}
 	}
 	for i := len(b.steps) - 1; i >= 0; i-- {
-		if s := &b.steps[i]; used[s.Name] {
+		if s := &b.steps[i]; used[s.Name] || s.Finally {
+			used[s.Name] = true
 			walkSteps(&s.Input, mark)
 			for c := range s.When {
 				walkSteps(&s.When[c].Of, mark)

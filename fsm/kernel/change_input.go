@@ -38,6 +38,9 @@ func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer {
 	return Answer{Job: j.ID, State: j.State}
 }
 
+// Altered reports whether the input of the job or of one of its tasks was changed.
+func (j *Job) Altered() bool { return j.alters }
+
 func keyOther(id record.JobID, step uint32) []byte {
 	return record.BigEndian.AppendUint32(record.KeyData(id, record.PartOther), step)
 }
@@ -85,6 +88,17 @@ func (t *Tx) mayChange(j *Job, i uint32) *Refusal {
 			return Refuse(CodeConflict, "step %s of job %s goes over its list, which has to stay: `fanfold job fork --from %s` begins anew with another", sp.Step.Name, j.ID, sp.Step.Name)
 		}
 	}
+	if t.Since(VersionRerun) && !s.Compensated() {
+		t.flushGroups(j)
+		began := j.began(j.source(t.M, t), i)
+		if over := !sp.Plain() || sp.Step.Kind == dag.StepJobs; over && began && s.State != record.TaskPending && s.State != record.TaskSuccess {
+			// It lost a race, or waits for its turn after a retry; it may still resume.
+			return Refuse(CodeConflict, "step %s of job %s has processed a part of its list, so the list cannot change: `fanfold job fork --from %[1]s` starts it over with another", sp.Step.Name, j.ID)
+		}
+		if sp.Step.Compensable() && (begun || began && sp.Plain()) {
+			return Refuse(CodeConflict, "step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one", sp.Step.Name, j.ID)
+		}
+	}
 	if begun && sp.Step.Undo != nil {
 		return Refuse(CodeConflict, "step %s of job %s may have to be undone, with the input that it had: `fanfold job fork` begins another job with a new one", sp.Step.Name, j.ID)
 	}
@@ -98,7 +112,7 @@ func (t *Tx) changeJob(j *Job, input Value) *Refusal {
 	var lists, dates []uint32
 	for i := range j.Steps {
 		i := uint32(i)
-		if !j.Plan.Steps[i].Step.Reads(dag.OpInput) {
+		if !t.readsInput(j, i) {
 			continue
 		}
 		if r := t.mayChange(j, i); r != nil {
@@ -110,6 +124,16 @@ func (t *Tx) changeJob(j *Job, input Value) *Refusal {
 		case j.delayed(i) && j.Plan.Steps[i].Step.Until != nil && t.Get(j.delayKey(i)) != nil:
 			dates = append(dates, i)
 		}
+	}
+	if t.Since(VersionRerun) {
+		if j.Opts.ForkTakes {
+			var r *Refusal
+			if input, r = t.forkInput(j, input); r != nil {
+				return r
+			}
+		}
+		t.freezeDecisions(j)
+		j.alters = true
 	}
 	for _, i := range lists {
 		for _, d := range j.Plan.Graph.Dependents(dag.StepID(i)) {
@@ -139,12 +163,25 @@ func (t *Tx) changeJob(j *Job, input Value) *Refusal {
 	return nil
 }
 
+// readsInput reports whether a step depends on the job's input.
+func (t *Tx) readsInput(j *Job, i uint32) bool {
+	s := j.Plan.Steps[i].Step
+	if j.Opts.ForkTakes && t.Since(VersionRerun) {
+		return s.ReadsForkInput()
+	}
+	return s.Reads(dag.OpInput)
+}
+
 // leaveList takes a map or fold of which nothing has begun back to before it was looked at.
 func (t *Tx) leaveList(j *Job, i uint32) {
 	g := t.Group(j, i)
 	t.unqueueGroup(j, i, g)
 	t.pending(j, &j.Plan.Steps[i], -int64(g.Waiting()))
-	t.clearStep(j, i)
+	if t.Since(VersionRerun) {
+		t.clearGroup(j, i)
+	} else {
+		t.clearStep(j, i)
+	}
 	j.Steps[i].set(j.Ref(i), record.TaskBlocked)
 	j.touch(i)
 }

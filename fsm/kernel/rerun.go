@@ -12,7 +12,9 @@ func (t *Tx) rerun(j *Job) {
 	t.forgetFailure(j)
 	g := j.Plan.Graph
 	j.Left, j.known = 0, nil
-	for n, action := range g.Rerun(history) {
+	actions := g.Rerun(history)
+	t.thawDecisions(j, history, actions)
+	for n, action := range actions {
 		i, s := uint32(n), &j.Steps[n]
 		switch {
 		case action.Runs():
@@ -73,7 +75,7 @@ func (t *Tx) rerunStep(j *Job, i uint32, action dag.RerunAction, h dag.StepHisto
 	}
 	t.skipGroup(j, i, false)
 	delete(t.M.lists, ref)
-	s.marks &^= markCompensated | markMissedItems
+	s.marks &^= markCompensated | markMissedItems | markLosersHandled
 	s.set(ref, record.TaskBlocked)
 	s.Attempts, s.Crashes, s.Seq, s.Due, s.since = 0, 0, 0, 0, 0
 }
@@ -95,7 +97,7 @@ func (t *Tx) startClean(j *Job, i uint32, h dag.StepHistory) {
 		s.epoch = min(s.epoch+1, maxEpoch)
 	}
 	s.Fence = record.Fence{}
-	s.marks &^= markBegan | markLosersHandled
+	s.marks &^= markBegan
 }
 
 // clearGroup removes a map or fold with the attempts and checkpoints of its tasks. What an
@@ -117,7 +119,7 @@ func keyTuning(step record.TaskRef) []byte { return append(keyOther(step.Job, st
 
 // restoreTuning gives a new group the settings that clearGroup has kept.
 func (t *Tx) restoreTuning(j *Job, i uint32, g *Group) {
-	if j.Steps[i].epoch == 0 {
+	if j.Steps[i].epoch == 0 && !j.alters {
 		return
 	}
 	if b := t.Get(keyTuning(j.Ref(i))); b != nil {

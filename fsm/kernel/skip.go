@@ -47,9 +47,7 @@ func (t *Tx) decide(j *Job, i uint32) (taken bool, err error) {
 		if decided {
 			continue
 		}
-		t.flushGroups(j)
-		t.Spend(KeyCost)
-		if holds, err := when[c].Holds(j.source(t.M, t)); err != nil {
+		if holds, err := t.holds(j, &when[c]); err != nil {
 			return false, err
 		} else if !holds {
 			t.markStep(j, i, markNotTaken)
@@ -92,6 +90,13 @@ func (v *View) WhySkipped(j *Job, i uint32) string {
 	}
 	for c := range s.When {
 		w := s.When[c]
+		if value := j.frozen(v.Disk, DecisionKey(&w)); value != nil {
+			if holds, err := withValue(&w, value).Holds(source{}); err == nil && !holds {
+				w.Not = !w.Not
+				return w.String() + " (decided before the input was changed)"
+			}
+			continue
+		}
 		if holds, err := w.Holds(source{j.carried, v.Disk, j.ID, j.Plan.Graph, nil}); err == nil && !holds && !w.Of.Lacks(skipped) {
 			w.Not = !w.Not
 			return w.String()

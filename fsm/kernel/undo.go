@@ -214,7 +214,7 @@ func (t *Tx) TakeLosers(j *Job) (lost []bool) {
 	t.M.Did.Steps += len(j.Steps)
 	for i := range j.Steps {
 		s, step := &j.Steps[i], j.Plan.Steps[i].Step
-		if step.Kind != dag.StepSome || s.State != record.TaskSuccess || step.Options.LetRun || s.marked(markLosersHandled) {
+		if step.Kind != dag.StepSome || !Done(s.State) || s.marked(markLosersHandled) {
 			continue
 		}
 		if history == nil {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"maps"
+	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -11,90 +13,56 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// forkMax bounds what a job takes over from another: each of its steps reads it.
-const forkMax = 4 << 20
-
-// Fork is a job that goes on from a step of another.
+// Fork is a new job that continues from a step of another.
 type Fork struct {
 	Graph, Input []byte
 	Options      *fsmpb.JobOptions
+	// Plan says which steps of the old job are taken over. The others run from their start.
+	Plan []RerunStep
 }
 
-// forkDoc is its input (dag.Graph.Fork).
+// forkDoc is the input of such a job (dag.Graph.Fork).
 type forkDoc struct {
 	Input json.RawMessage            `json:"input"`
 	Steps map[string]json.RawMessage `json:"steps"`
 }
 
-// Fork makes a job that goes on from a step of another, or, from "", does all of it again. What had succeeded and does not come after that step is
-// taken over, or is as results says; all else runs. input replaces that of the job, nil: it stays.
+// Fork prepares a job that continues from a step of another, or runs all of it again if from is "".
+// It takes over what dag.Graph.Rerun keeps. results replaces the results of earlier steps, and
+// input, unless it is nil, the job's input.
 func (v View) Fork(id record.JobID, from string, input []byte, results map[string][]byte) (f *Fork, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
 	if j == nil {
 		return nil, kernel.ErrNotFound
 	}
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
-	later, err := laterThan(g, from)
+	p, err := v.planFork(j, from, input != nil, results)
 	if err != nil {
-		return nil, kernel.Refuse(kernel.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", id, from)
+		return nil, err
 	}
-	b := &bounded{left: forkMax}
-	read := func(render func(io.Writer) error) ([]byte, error) {
-		b.Buffer = bytes.Buffer{}
-		err := render(b)
-		return b.Bytes(), err
-	}
-	doc, again := &forkDoc{}, j.Opts.GetForkTakes()
-	if doc.Input, err = read(func(w io.Writer) error { return v.JobInput(w, id) }); err == nil && again {
-		err = json.Unmarshal(doc.Input, doc)
-	}
+	doc, err := v.forkDoc(j, p, results)
 	if err != nil {
 		return nil, err
 	}
 	if input != nil {
 		doc.Input = input
 	}
-	if doc.Steps == nil {
-		doc.Steps = make(map[string]json.RawMessage)
-	}
-	taken := make([]bool, g.Len())
-	for i := range j.Steps {
-		name := g.Step(dag.StepID(i)).Name
-		result, given := results[name]
-		switch {
-		case given && later[i]:
-			return nil, kernel.Refuse(kernel.CodeInvalid, "step %s runs in the new job: give results of steps that do not come after %q", name, from)
-		case later[i] || !given && j.Steps[i].State != record.TaskSuccess:
-			continue
-		case !given:
-			if g.Step(dag.StepID(i)).Undo != nil {
-				if err := v.keeps(j, name); err != nil {
-					return nil, err
-				}
-			}
-			if result, err = read(func(w io.Writer) error { return v.StepResult(w, id, name) }); err != nil {
-				return nil, err
-			}
-		}
-		taken[i], doc.Steps[name] = true, result
-	}
-	for name := range results {
-		if _, ok := doc.Steps[name]; !ok {
-			return nil, kernel.Refuse(kernel.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", id, name)
-		}
-	}
 	o := j.Opts
-	f = &Fork{Options: &fsmpb.JobOptions{
+	f = &Fork{Plan: rerunPlan(p.graph, p.history, p.actions), Options: &fsmpb.JobOptions{
 		Partition: o.GetPartition(), Priority: o.GetPriority(), TimeoutMs: o.GetTimeoutMs(), Headers: o.GetHeaders(),
 		Version: o.GetVersion(), Attributes: o.GetAttributes(), ForkOf: id[:], ForkStep: from, ForkTakes: len(doc.Steps) > 0,
 	}}
+	for i := range f.Plan {
+		if _, given := results[f.Plan[i].Name]; given {
+			f.Plan[i].Why = "its result is given"
+		}
+	}
+	g := p.pinnedGraph()
 	if len(doc.Steps) == 0 {
 		f.Graph, f.Input = dag.Encode(g), doc.Input
 		return f, nil
 	}
-	is := func(of []bool) func(dag.StepID) bool { return func(d dag.StepID) bool { return of[d] } }
-	rest, err := g.Fork(is(taken), is(needless(j, g, taken, later)), again)
+	rest, err := g.Fork(p.taken, func(d dag.StepID) bool { return p.leftOut[d] }, o.GetForkTakes())
 	if err != nil {
 		return nil, kernel.Refuse(kernel.CodeInvalid, "job %s: %v", id, err)
 	}
@@ -107,52 +75,82 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	return f, err
 }
 
-// keeps refuses to take over what a step has done while that is undone, or may be: the new job would ship what is paid back.
-func (v View) keeps(j *kernel.Job, step string) error {
+// forkDoc collects the old job's input and the results that the fork takes over.
+func (v View) forkDoc(j *kernel.Job, p *forkPlan, results map[string][]byte) (doc *forkDoc, err error) {
+	b := &bounded{left: kernel.ForkMax}
+	read := func(render func(io.Writer) error) ([]byte, error) {
+		b.Buffer = bytes.Buffer{}
+		err := render(b)
+		return b.Bytes(), err
+	}
+	doc = &forkDoc{}
+	if doc.Input, err = read(func(w io.Writer) error { return v.JobInput(w, j.ID) }); err == nil && j.Opts.GetForkTakes() {
+		err = json.Unmarshal(doc.Input, doc)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if doc.Steps == nil {
+		doc.Steps = make(map[string]json.RawMessage)
+	}
+	for i := range p.graph.Steps {
+		s := &p.graph.Steps[i]
+		if !p.taken(dag.StepID(i)) {
+			continue
+		}
+		result, given := results[s.Name]
+		if !given && s.Compensable() {
+			err = v.mayTakeOver(j, s.Name)
+		}
+		if !given && err == nil {
+			result, err = read(func(w io.Writer) error { return v.StepResult(w, j.ID, s.Name) })
+		}
+		if err != nil {
+			return nil, err
+		}
+		doc.Steps[s.Name] = result
+	}
+	for _, name := range slices.Sorted(maps.Keys(results)) {
+		if _, ok := doc.Steps[name]; !ok {
+			return nil, noSuchStep(j.ID, name)
+		}
+		doc.Steps[name] = results[name] // it may be one that the old job took over itself
+	}
+	return doc, nil
+}
+
+func noSuchStep(id record.JobID, name string) error {
+	return kernel.Refuse(kernel.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", id, name)
+}
+
+// mayTakeOver rejects taking over the result of a step that is being compensated, or still may be:
+// the new job would ship an order that the old one refunds.
+func (v View) mayTakeOver(j *kernel.Job, step string) error {
 	if !j.State.Ended() {
-		return kernel.Refuse(kernel.CodeConflict, "job %s has not ended, and undoes step %s if it fails: cancel it or await its end first, or begin before that step", j.ID, step)
+		return kernel.Refuse(kernel.CodeConflict, "job %s has not ended, and compensates step %s if it fails: cancel it or wait for it first, or fork from an earlier step", j.ID, step)
 	}
-	u := kernel.UndoingOf(v.Disk, j.ID)
-	switch {
+	switch u := kernel.UndoingOf(v.Disk, j.ID); {
 	case u == nil || u.State != kernel.UndoRuns && u.State != kernel.UndoStuck:
-		return nil
+	case u.Partial && j.State == record.JobSuccess && !u.Requested: // only losers are left
 	case u.State == kernel.UndoRuns:
-		return kernel.Refuse(kernel.CodeConflict, "job %s undoes step %s of job %s: go on from there when it has ended", u.By, step, j.ID)
-	case u.By.IsZero() || v.Disk.Get(record.KeyJob(u.By)) == nil: // somebody has deleted it
-		return kernel.Refuse(kernel.CodeConflict, "step %s of job %s could not be undone: %s. Begin before that step, or say what it returned", step, j.ID, u.Why)
+		return kernel.Refuse(kernel.CodeConflict, "job %s is compensating step %s of job %s: fork when it has finished", u.By, step, j.ID)
+	case u.By.IsZero() || v.Disk.Get(record.KeyJob(u.By)) == nil: // it was deleted
+		return kernel.Refuse(kernel.CodeConflict, "step %s of job %s could not be compensated: %s. Fork from an earlier step, or give its result", step, j.ID, u.Why)
+	default:
+		return kernel.Refuse(kernel.CodeConflict, "step %s of job %s was not compensated: retry the compensation job %s first", step, j.ID, u.By)
 	}
-	return kernel.Refuse(kernel.CodeConflict, "step %s of job %s was not undone: retry job %s first, which does it", step, j.ID, u.By)
-}
-
-// laterThan are a step and those that come after it; of "" all.
-func laterThan(g *dag.Graph, from string) ([]bool, error) {
-	later := make([]bool, g.Len())
-	at, ok := g.Lookup(from)
-	if from != "" && !ok {
-		return nil, kernel.ErrNotFound
+	parent, ok := record.JobIDOf(j.Opts.Parent)
+	if !ok || j.State != record.JobSuccess {
+		return nil
 	}
-	for i := range later {
-		later[i] = from == "" || dag.StepID(i) == at
-		for _, d := range g.Dependencies(dag.StepID(i)) {
-			later[i] = later[i] || later[d]
-		}
+	p := kernel.ReadJob(v.Disk, parent)
+	if p == nil || !bytes.Equal(v.Disk.Get(record.KeyChild(record.TaskRef{Job: parent, Step: j.Opts.ParentStep, Shard: j.Opts.ParentItem})), j.ID[:]) {
+		return nil
 	}
-	return later, nil
-}
-
-// needless are the steps that were passed over, and that nothing which runs in the new job refers to.
-func needless(j *kernel.Job, g *dag.Graph, taken, later []bool) []bool {
-	out := make([]bool, g.Len())
-	for i := g.Len() - 1; i >= 0; i-- {
-		out[i] = j.Steps[i].State == record.TaskSkipped && !later[i]
-		for _, d := range g.Dependents(dag.StepID(i)) {
-			out[i] = out[i] && (taken[d] || out[d])
-		}
-		if out[i] && g.Returns(dag.StepID(i)) {
-			out[i] = false
-		}
+	if s := v.M.Graphs.Get(v.Disk, p.Graph).Step(dag.StepID(j.Opts.ParentStep)); s.Compensable() {
+		return v.mayTakeOver(p, s.Name)
 	}
-	return out
+	return nil
 }
 
 // bounded is a buffer for what may be taken over.
@@ -163,7 +161,7 @@ type bounded struct {
 
 func (b *bounded) Write(p []byte) (int, error) {
 	if b.left -= len(p); b.left < 0 {
-		return 0, kernel.Refuse(kernel.CodeTooLarge, "a job takes over at most %d MiB of inputs and results: go on from an earlier step, or have tasks return references to what is large", forkMax>>20)
+		return 0, kernel.Refuse(kernel.CodeTooLarge, "a fork takes over at most %d MiB of input and results: fork from an earlier step, or have tasks return references to large values", kernel.ForkMax>>20)
 	}
 	return b.Buffer.Write(p)
 }

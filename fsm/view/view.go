@@ -82,7 +82,7 @@ func (v View) job(j *kernel.Job) *JobView {
 	copy(view.ForkOf[:], j.Opts.ForkOf)
 	view.ForkStep = j.Opts.GetForkStep()
 	v.part(view, j.Opts)
-	if g.Undoable() && j.State.Ended() {
+	if g.Compensable() {
 		if u := kernel.UndoingOf(v.Disk, j.ID); u != nil && u.State != 0 {
 			view.Undo = u
 		}

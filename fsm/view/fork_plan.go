@@ -1,0 +1,132 @@
+package view
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// forkPlan says which steps of a job a fork takes over, and which decisions it inherits.
+type forkPlan struct {
+	graph   *dag.Graph
+	history []dag.StepHistory
+	actions []dag.RerunAction
+	leftOut []bool                    // steps that are omitted and that nothing in the fork refers to
+	pinned  map[record.KeyHash][]byte // values that decide in place of the fork's own
+}
+
+func (p *forkPlan) taken(i dag.StepID) bool { return p.actions[i] == dag.RerunKeep }
+
+// planFork applies dag.Graph.Rerun to a fork. newInput says that the fork has another input.
+func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[string][]byte) (*forkPlan, error) {
+	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	start, ok := g.Lookup(from)
+	if from != "" && !ok {
+		return nil, noSuchStep(j.ID, from)
+	}
+	p := &forkPlan{graph: g, history: j.History(v.Disk, g), pinned: make(map[record.KeyHash][]byte)}
+	decisions := j.Decisions(v.Disk, g, p.history)
+	later := make([]bool, g.Len())
+	for i := range later {
+		p.history[i].Forced = from == "" || dag.StepID(i) == start
+		later[i] = p.history[i].Forced || slices.ContainsFunc(g.Dependencies(dag.StepID(i)), func(d dag.StepID) bool { return later[d] })
+		if _, given := results[g.Steps[i].Name]; !given {
+			continue
+		}
+		if later[i] {
+			return nil, kernel.Refuse(kernel.CodeInvalid, "step %s runs in the new job: give results only of steps that do not come after %q", g.Steps[i].Name, from)
+		}
+		if h := &p.history[i]; g.Steps[i].Kind != dag.StepSome || h.Succeeded {
+			h.Began, h.Succeeded, h.Compensated = true, true, false
+		}
+	}
+	p.actions = g.Rerun(p.history)
+	if from != "" && (newInput || len(results) > 0) {
+		if err := p.decideAgainAt(start, decisions); err != nil {
+			return nil, err
+		}
+	}
+	for i := range p.actions {
+		if _, given := results[g.Steps[i].Name]; given {
+			p.actions[i] = dag.RerunKeep
+		}
+	}
+	for _, d := range decisions {
+		if d.Value != nil && !d.Reopened(p.actions) && (newInput || len(results) > 0 || j.Altered()) {
+			p.pinned[kernel.DecisionKey(&dag.Condition{Of: *d.Of})] = d.Value
+		}
+	}
+	p.findLeftOut()
+	return p, nil
+}
+
+// decideAgainAt reopens the decisions of the step that a fork with changed values starts at. A
+// decision stands if the fork keeps a result that was produced under it.
+func (p *forkPlan) decideAgainAt(start dag.StepID, decisions []*kernel.Decision) error {
+	for _, d := range decisions {
+		if d.Value == nil || !slices.Contains(d.Steps, start) {
+			continue
+		}
+		kept := slices.IndexFunc(d.Steps, p.taken)
+		if kept >= 0 && p.history[start].NotTaken {
+			return kernel.Refuse(kernel.CodeConflict, "step %s is on a branch that was not taken, and the fork would keep step %s of the other branch: fork from %[2]s to decide again",
+				p.graph.Step(start).Name, p.graph.Step(d.Steps[kept]).Name)
+		}
+		for _, i := range d.Steps {
+			p.history[i].Forced = p.history[i].Forced || kept < 0
+		}
+	}
+	p.actions = p.graph.Rerun(p.history)
+	return nil
+}
+
+func (p *forkPlan) findLeftOut() {
+	g := p.graph
+	p.leftOut = make([]bool, g.Len())
+	for i := g.Len() - 1; i >= 0; i-- {
+		remains := func(d dag.StepID) bool { return !p.taken(d) && !p.leftOut[d] }
+		p.leftOut[i] = p.actions[i] == dag.RerunOmit && !slices.ContainsFunc(g.Dependents(dag.StepID(i)), remains) && !g.Returns(dag.StepID(i))
+	}
+}
+
+// pinnedGraph returns the old job's graph with what the fork inherits written into its steps.
+func (p *forkPlan) pinnedGraph() *dag.Graph {
+	g := *p.graph
+	g.Steps = slices.Clone(g.Steps)
+	onlyFinally := true
+	rerunBefore := make([][]string, len(g.Steps)) // of a step that is taken over: its ancestors that run
+	for i := range g.Steps {
+		s, id := &g.Steps[i], dag.StepID(i)
+		onlyFinally = onlyFinally && (s.Finally || p.taken(id) || p.leftOut[i])
+		s.When = slices.Clone(s.When)
+		for c := range s.When {
+			if value := p.pinned[kernel.DecisionKey(&s.When[c])]; value != nil {
+				s.When[c].Of = dag.Const(value)
+			}
+		}
+		if p.actions[i] == dag.RerunOmit && p.history[i].Began { // it has to be skipped again
+			s.When = []dag.Condition{{Of: dag.Const([]byte("false")), Is: []dag.Raw{dag.Raw("true")}}}
+		}
+		if s.Kind == dag.StepSome {
+			continue // a race does not wait for all of its ancestors
+		}
+		// A given result takes its step out of the graph, but not the order that ran through it.
+		for _, d := range p.graph.Dependencies(id) {
+			rerunBefore[i] = append(rerunBefore[i], rerunBefore[d]...)
+			if p.taken(id) && p.actions[d].Runs() {
+				rerunBefore[i] = append(rerunBefore[i], g.Steps[d].Name)
+			}
+		}
+		slices.Sort(rerunBefore[i])
+		if rerunBefore[i] = slices.Compact(rerunBefore[i]); !p.taken(id) && len(rerunBefore[i]) > 0 {
+			s.After = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.After, rerunBefore[i]))))
+			rerunBefore[i] = nil
+		}
+	}
+	for i := range g.Steps {
+		g.Steps[i].Finally = g.Steps[i].Finally && !onlyFinally
+	}
+	return &g
+}
