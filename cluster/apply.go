@@ -46,7 +46,10 @@ func (r *replica) write(what string, do func(*fsm.Machine) error) error {
 	if broken {
 		return fmt.Errorf("cluster: cannot %s: an earlier write to the state failed", what)
 	}
-	progress := func() uint64 { return m.Doing().Index + m.TableWrites() }
+	progress := func() uint64 {
+		at := m.Doing()
+		return at.Index + at.Progress + m.TableWrites()
+	}
 	defer r.watch.beginLong(what, progress, func() *ExitError {
 		return r.stuck(m, ExitStateStore, fmt.Sprintf("took more than %v", longTicks*r.watch.tick))
 	})()

@@ -138,6 +138,9 @@ type Config struct {
 	Calm func() <-chan struct{}
 	// OnCommand is fsm.Options.OnCommand; for tests.
 	OnCommand func(*fsmpb.Command)
+	// AfterOperation and OnIncident are those of fsm.Options; for tests.
+	AfterOperation func(operation string, job fsm.JobID, workflow string)
+	OnIncident     func(fsm.Incident)
 	// Version is shown in the cluster's status.
 	Version string
 

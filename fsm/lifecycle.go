@@ -73,23 +73,42 @@ func (joined) JobCreated(t *kernel.Tx, j *kernel.Job) {
 	t.WatchTime(j)
 }
 
-// JobEnded is called when a job has reached a terminal state.
+// JobEnded is called when a job has reached a terminal state. Each call stands behind Notifies, so
+// that a quarantine can leave out the one that panics.
 func (joined) JobEnded(t *kernel.Tx, j *kernel.Job) {
-	t.UserKeyEnded(j)
-	if j.Opts.Unique != nil {
+	if t.Notifies(j, "idempotency key") {
+		t.UserKeyEnded(j)
+	}
+	if j.Opts.Unique != nil && t.Notifies(j, "unique key") {
 		unique.In(t).JobEnded(j)
 	}
-	if len(j.Opts.Batch) > 0 {
+	if len(j.Opts.Batch) > 0 && t.Notifies(j, "batch") {
 		batches.In(t).JobEnded(j)
 	}
-	queues.In(t).JobEnded(j)
-	schedules.In(t).JobEnded(j)
-	t.UnwatchTime(j)
-	dead.In(t).JobEnded(j)
-	webhooks.In(t).JobEnded(j)
-	signals.In(t).JobEnded(j)
-	undo.In(t).JobEnded(j)
-	children.In(t).JobEnded(j) // the last: another job goes on by it
+	if t.Notifies(j, "queue counters") {
+		queues.In(t).JobEnded(j)
+	}
+	if t.Notifies(j, "schedule") {
+		schedules.In(t).JobEnded(j)
+	}
+	if t.Notifies(j, "timeouts") {
+		t.UnwatchTime(j)
+	}
+	if t.Notifies(j, "dead-letter queue") {
+		dead.In(t).JobEnded(j)
+	}
+	if t.Notifies(j, "webhooks") {
+		webhooks.In(t).JobEnded(j)
+	}
+	if t.Notifies(j, "signals") {
+		signals.In(t).JobEnded(j)
+	}
+	if t.Notifies(j, "compensation") {
+		undo.In(t).JobEnded(j)
+	}
+	if t.Notifies(j, "parent job") {
+		children.In(t).JobEnded(j) // the last: another job goes on by it
+	}
 }
 
 // JobSettled is called when a job has ended and its compensation has finished or is stuck.
@@ -133,6 +152,9 @@ func (joined) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
 
 // MayReopen decides whether RetryJob may make an ended job run again. It changes nothing.
 func (joined) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
+	if r := kernel.RefuseDamaged(j); r != nil {
+		return r
+	}
 	if j.Opts.Unique != nil {
 		if r := unique.In(t).MayReopen(j); r != nil {
 			return r

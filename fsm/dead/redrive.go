@@ -219,6 +219,9 @@ func (t Tx) FireRedrive(id RedriveID) {
 			break
 		}
 		j := t.Job(e.id)
+		if j == nil {
+			continue // purged together with an earlier job of this turn
+		}
 		steps += len(j.Steps)
 		var a kernel.Answer
 		if d.start.Discard {

@@ -19,6 +19,9 @@ type LogEntry struct {
 // Apply applies committed entries in order, and returns a result for each; nil for one at or below the applied index, which
 // was applied before. What it changes reaches Pebble later (behind.go), in batches that end between two entries.
 //
+// A panic costs the job, command or timer that caused it (rollback.go). Apply passes it on only if
+// that does not help. The data of the entries must not change afterwards: it may be applied again.
+//
 // An error is a fault of this machine: a part of the entries may be applied in memory, and the process
 // has to stop; after a restart the log repeats them. Only one goroutine may call Apply.
 func (m *Machine) Apply(entries []LogEntry) (results []*Result, err error) {
@@ -37,21 +40,17 @@ func (m *Machine) Apply(entries []LogEntry) (results []*Result, err error) {
 		if e.Index <= m.State.Index {
 			continue
 		}
-		timers, data, err := entry.Amended(e.Data)
-		if err != nil {
-			return nil, fmt.Errorf("%w (log index %d)", err, e.Index)
-		}
-		entry, err := entry.DecodeEntry(data)
-		if err != nil {
-			return nil, fmt.Errorf("%w (log index %d)", err, e.Index)
-		}
 		m.doing.apply(e.Index)
-		for _, key := range timers {
-			m.tx.dropTimer(key)
+		result, f := m.attempt(e)
+		if f != nil {
+			result = m.recoverEntry(e, f)
 		}
-		results[i] = m.apply(e, entry)
+		results[i] = result
+		m.reportIncidents()
+		t := m.tx
+		t.journal, t.journaled = append(t.journal, e), t.journaled+len(e.Data)
 		m.doing.write()
-		if hash := hashRequest(entry); hash != nil || len(m.tx.ranges) > 0 {
+		if hash := t.hashRequest; hash != nil || f != nil || t.endsBatch || len(t.ranges) > 0 {
 			m.commit()
 			if hash != nil {
 				m.hash(e.Index, hash)
@@ -66,10 +65,32 @@ func (m *Machine) Apply(entries []LogEntry) (results []*Result, err error) {
 
 var errHalfApplied = errors.New("fsm: an entry of the log was not applied to its end")
 
+func decodeEntry(e LogEntry) (droppedTimers [][]byte, decoded *fsmpb.Entry) {
+	droppedTimers, data, err := entry.Amended(e.Data)
+	if err == nil {
+		decoded, err = entry.DecodeEntry(data)
+	}
+	if err != nil {
+		panic(record.Fault{Err: fmt.Errorf("%w (log index %d)", err, e.Index)})
+	}
+	return droppedTimers, decoded
+}
+
+// applyEntry is apply for an entry as the log has it.
+func (m *Machine) applyEntry(e LogEntry) *Result {
+	droppedTimers, decoded := decodeEntry(e)
+	for _, key := range droppedTimers {
+		m.tx.dropTimer(key)
+	}
+	m.tx.hashRequest = hashRequest(decoded)
+	return m.apply(e, decoded)
+}
+
 // apply is one entry: what is due by its time, its commands, then leases for what became runnable.
 func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
 	t := m.tx
 	m.State.Index, m.State.term = e.Index, e.Term
+	t.enter(site{})
 	m.setTimes(t, entry)
 	t.Index, t.pos, t.extra = e.Index, 0, 0
 	t.Retired, t.cost = 0, 0
@@ -80,22 +101,22 @@ func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
 	t.fire()
 	t.cost = 0 // what is due must not keep out who calls
 	for i, c := range entry.Commands {
+		t.enter(site{phase: phaseCommand, n: uint64(i)})
 		if i > 0 && t.Spent() && canWait(c) {
 			t.Result.Answers[i].Again = true
 			continue
 		}
-		if m.Opts.OnCommand != nil {
-			m.Opts.OnCommand(c)
-		}
-		answer, known := m.features.Run(t, c)
-		if !known {
-			panic(record.Fault{Err: fmt.Errorf("%w (a command of an unknown kind at log index %d)", record.ErrFormat, t.Index)})
-		}
-		t.Result.Answers[i] = answer
+		t.Result.Answers[i] = t.command(c)
 	}
+	t.enter(site{})
+	t.remedyDispatch()
 	t.cost = 0
 	t.match()
 	t.copySlow()
+	t.enter(site{})
+	if t.miscounted {
+		t.Repair()
+	}
 	t.flushSessions()
 	t.forget()
 	t.Result.NextDueMS = t.nextDue()
@@ -105,6 +126,29 @@ func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
 	t.Result.Work = m.Did
 	return t.Result
 }
+
+// command runs one command of the entry.
+func (t *Tx) command(c *fsmpb.Command) Answer {
+	if r := t.recovery.find(t.op.site); r != nil {
+		if a, done := t.remedyCommand(r, c); done {
+			return a
+		}
+	}
+	if t.M.Opts.OnCommand != nil {
+		t.M.Opts.OnCommand(c)
+	}
+	a, known := t.M.features.Run(t, c)
+	if !known {
+		panic(record.Fault{Err: fmt.Errorf("%w (a command of an unknown kind at log index %d)", record.ErrFormat, t.Index)})
+	}
+	if t.M.Opts.AfterOperation != nil {
+		t.planted(describeCommand(c))
+	}
+	return a
+}
+
+// EndBatch has the current entry committed at once, so that it is never rolled back and replayed.
+func (t *Tx) EndBatch() { t.endsBatch = true }
 
 func Refuse(code Code, format string, args ...any) *Refusal {
 	return &Refusal{Code: code, Message: fmt.Sprintf(format, args...)}

@@ -82,6 +82,9 @@ func (t *Tx) done() {
 // has reports whether the changes are n times what is worth a batch.
 func (t *Tx) has(n int) bool {
 	n *= t.worth
+	if len(t.journal) >= n*journalEntries || t.journaled >= n*journalBytes {
+		return true
+	}
 	return t.gathered() >= n*behindChanges || t.bytes >= n*behindBytes
 }
 

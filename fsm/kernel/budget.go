@@ -27,13 +27,19 @@ const (
 )
 
 // Spend counts work.
-func (t *Tx) Spend(cost int) { t.cost += cost }
+func (t *Tx) Spend(cost int) {
+	t.cost += cost
+	t.op.spend(cost)
+}
 
 // SpendJob counts a turn of a job that takes all of its steps.
-func (t *Tx) SpendJob(j *Job) { t.cost += KeyCost + stepCost*len(j.Steps) }
+func (t *Tx) SpendJob(j *Job) { t.Spend(KeyCost + stepCost*len(j.Steps)) }
 
 // Spent reports whether the rest has to wait for the next entry.
-func (t *Tx) Spent() bool { return t.cost >= EntryCost && t.Since(Version2) }
+func (t *Tx) Spent() bool {
+	t.op.look(scanWeight)
+	return t.cost >= EntryCost && t.Since(Version2)
+}
 
 // canWait reports whether a command may come later than others of its entry. Those that can cost much have a caller that waits for the
 // answer, so nobody has relied on their order. What workers report comes in the order in which they said it.

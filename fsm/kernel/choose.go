@@ -35,12 +35,14 @@ func (t *Tx) best(q *Queue, free []*slotGroup) (*lane, item, *slotGroup) {
 		return nil, item{}, nil
 	}
 	t.M.Did.Visits += len(q.classes)
+	t.enter(site{phase: phaseChoose, n: uint64(q.ID)})
 	var p *pick
 	if len(q.parts) > 0 {
 		p = t.bestFair(q, free)
 	} else {
 		p = t.bestPlain(q, free)
 	}
+	t.op.site = site{}
 	if p == nil {
 		return nil, item{}, nil
 	}

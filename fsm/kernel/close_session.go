@@ -23,6 +23,7 @@ func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer {
 	held := make(map[uint32]uint32) // by queue: looked up only
 	for _, f := range s.fences() {
 		l := s.leases[f]
+		t.op.focus = l.Ref.Job
 		t.dropLease(s, f, l)
 		if l.Revoked {
 			continue
@@ -37,6 +38,7 @@ func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer {
 			t.handBack(j, l.Ref, tk, s, f, l)
 		}
 	}
+	t.op.focus, t.op.last = record.JobID{}, record.JobID{}
 	t.Del(record.KeySession(s.ID))
 	t.M.detach(s)
 	if c.Lost {

@@ -55,8 +55,9 @@ func (t *Tx) FireCopies(ref record.TaskRef) {
 // copySlow looks at the maps whose time to do so has come.
 func (t *Tx) copySlow() {
 	for _, ref := range t.slow {
+		t.enter(site{phase: phaseCopy, ref: ref})
 		j := t.Job(ref.Job)
-		if j == nil || j.State.Ended() || j.Steps[ref.Step].State != record.TaskStarted {
+		if j == nil || j.State.Ended() || !t.mayCopy(j, ref.Step) {
 			continue
 		}
 		g := t.Group(j, ref.Step)
@@ -66,6 +67,15 @@ func (t *Tx) copySlow() {
 		}
 	}
 	t.slow = t.slow[:0]
+}
+
+// mayCopy reports whether a step is a running map with speculative execution. The job of the timer
+// may have been purged in this entry, and its ID reused for another graph.
+func (t *Tx) mayCopy(j *Job, step uint32) bool {
+	if int(step) >= len(j.Steps) || j.Plan.Steps[step].Plain() || j.Steps[step].State != record.TaskStarted {
+		return false
+	}
+	return j.Plan.Steps[step].Opts.CopySlow || !t.Since(VersionReusedIDs)
 }
 
 // copyItems has slow items run a second time, and returns when to look again, 0 if the next lease decides.

@@ -3,8 +3,6 @@ package kernel
 import (
 	"encoding/hex"
 	"sync"
-
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Doing is where Apply is, for whoever finds that it does not come back.
@@ -14,6 +12,8 @@ type Doing struct {
 	Timer string
 	// Firing: that timer is at work. Writing: the entries are applied, and what they have changed is written.
 	Firing, Writing bool
+	// Progress grows during long work within one entry that is certain to end.
+	Progress uint64
 }
 
 type doing struct {
@@ -23,6 +23,7 @@ type doing struct {
 	byWall          bool // that timer goes by wall time
 	fired           bool
 	firing, writing bool
+	progress        uint64
 }
 
 func (d *doing) apply(index uint64) {
@@ -43,6 +44,12 @@ func (d *doing) fireNoMore() {
 	d.mu.Unlock()
 }
 
+func (d *doing) advance() {
+	d.mu.Lock()
+	d.progress++
+	d.mu.Unlock()
+}
+
 func (d *doing) write() {
 	d.mu.Lock()
 	d.writing = true
@@ -54,13 +61,9 @@ func (m *Machine) Doing() Doing {
 	d := &m.doing
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	at := Doing{Index: d.index, Firing: d.firing, Writing: d.writing}
+	at := Doing{Index: d.index, Firing: d.firing, Writing: d.writing, Progress: d.progress}
 	if d.fired {
-		key := record.KeyTimer(int64(d.timer.a), record.Duty(d.timer.b), d.timer.ref)
-		if d.byWall {
-			key[0] = record.TagWall
-		}
-		at.Timer = hex.EncodeToString(key)
+		at.Timer = hex.EncodeToString(timerKey(d.timer, d.byWall))
 	}
 	return at
 }

@@ -110,3 +110,6 @@ func ReadNewer() (err error) {
 	decodeState((&State{version: Version + 1}).encode())
 	return nil
 }
+
+// Current is the transaction of the entry that is being applied.
+func (m *Machine) Current() *Tx { return m.tx }

@@ -17,6 +17,12 @@ type features interface {
 	Flush(t *Tx)
 	// WallSetBack is called when the wall clock shows an earlier time than in the entry before.
 	WallSetBack(t *Tx)
+	// Upgraded is called when the cluster's version has been raised.
+	Upgraded(t *Tx, from uint32)
+	// Recount recomputes the job counters that features keep.
+	Recount(t *Tx)
+	// TimerSubject names what a timer that belongs to no job is for.
+	TimerSubject(t *Tx, d record.Duty, ref record.TaskRef) string
 
 	// admit decides on a submission that is valid by itself, before anything of it is stored. done: the
 	// answer is final, and no job is made.

@@ -25,5 +25,8 @@ func LiftVersion(t *Tx, c *fsmpb.FinishUpgrade) Answer {
 	if before < Version3 && t.Since(Version3) {
 		t.recount()
 	}
+	if before < t.M.State.version {
+		t.M.features.Upgraded(t, before)
+	}
 	return Answer{}
 }

@@ -112,7 +112,7 @@ func (l *lane) first(t *Tx) (item, bool) {
 	return l.w.first(func(after item, n int) []item {
 		low := append(record.KeyRunnable(l.queue, l.kind, l.partID(), l.prio, after.b, after.ref.Shard), 0)
 		var items []item
-		t.Ascend(low, record.PrefixEnd(record.KeyLane(l.queue, l.kind, l.partID(), l.prio)), n, func(k, v []byte) {
+		t.ascend(low, record.PrefixEnd(record.KeyLane(l.queue, l.kind, l.partID(), l.prio)), n, func(k, v []byte) {
 			ref, _ := record.ParseRef(v)
 			items = append(items, item{a: uint64(l.prio), b: record.ParseRunnable(k).Seq, ref: ref})
 		})

@@ -9,9 +9,6 @@ func (m *Machine) load() {
 	if b := m.Disk.Get(record.KeyState()); b != nil {
 		m.State = decodeState(b)
 	}
-	if b := m.Disk.Get(record.KeyConf()); b != nil {
-		m.confIdx, m.conf = decodeConf(b)
-	}
 	m.loadNames()
 	m.loadBounds()
 	m.loadPartitions()
@@ -25,7 +22,6 @@ func (m *Machine) load() {
 	for _, q := range m.Names.Queues[1:] {
 		m.Look(q)
 	}
-	m.publish()
 }
 
 func (m *Machine) loadNames() {

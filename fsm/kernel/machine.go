@@ -35,6 +35,13 @@ type Options struct {
 	OnFatal func(code int, reason string)
 	// OnCommand, for tests, is called before each command runs, and with nil before a timer fires.
 	OnCommand func(*fsmpb.Command)
+	// AfterOperation lets tests plant a bug. It is called at the end of each command, timer and
+	// grant, and before each part of a quarantine, with the name that an incident would have. job
+	// and workflow are empty for an operation that is about no job.
+	AfterOperation func(operation string, job record.JobID, workflow string)
+	// OnIncident is called by Apply for each internal error that it has isolated, after it has
+	// logged it. In a test binary Apply isolates errors only if this is set, and panics otherwise.
+	OnIncident func(Incident)
 	// OnHash is told the state hash that a HashState command asked for. It is called by Apply, from a
 	// goroutine of its own if Background runs it in one.
 	OnHash func(HashResult)
@@ -71,6 +78,28 @@ type Machine struct {
 	applying sync.Mutex    // guards what follows: Apply holds it, and Settle
 	broken   error         // the first fault; the process has to stop
 
+	memory
+	features features
+	Memory   [memories]any // what they keep in memory; their Load replaces it
+
+	retried atomic.Uint64 // see ActionRetried
+
+	Graphs graphCache // for readers
+	hashes hashes
+
+	mu      sync.Mutex // guards what follows
+	applied Witness    // Configuration left out
+	stored  Witness    // the same, of what Pebble has
+	flushed Witness
+	cluster [16]byte
+	conf    []byte
+	confIdx uint64
+	wake    chan struct{} // closed and replaced when applied moves
+}
+
+// memory is everything that the kernel derives from the store or has not written to it yet. After a
+// panic it is replaced as a whole (rollback.go).
+type memory struct {
 	State      State
 	Names      names
 	Limits     []*Limit // by id, ascending
@@ -89,8 +118,6 @@ type Machine struct {
 	wakes      *btree.BTreeG[*wake]
 	sharing    []*Session // with shared slots, by id
 	tx         *Tx
-	features   features
-	Memory     [memories]any                // what they keep in memory
 	changes    map[string]*change           // of tx, empty without one
 	Did        Work                         // since the present entry began
 	tasks      map[record.TaskRef]*heldTask // of tx, and without one held
@@ -111,18 +138,17 @@ type Machine struct {
 	lastGraph []byte           // of the last submission
 	lastHash  record.GraphHash // its hash
 	picks     []pick
+}
 
-	Graphs graphCache // for readers
-	hashes hashes
-
-	mu      sync.Mutex // guards what follows
-	applied Witness    // Configuration left out
-	stored  Witness    // the same, of what Pebble has
-	flushed Witness
-	cluster [16]byte
-	conf    []byte
-	confIdx uint64
-	wake    chan struct{} // closed and replaced when applied moves
+func newMemory() memory {
+	return memory{
+		State: State{version: Version1},
+		Names: newNames(), sessions: make(map[uint64]*Session), stretches: make(map[record.TaskRef][]*stretch), nonces: make(map[string]uint64),
+		timers: newWindow(timerWindow), wallTimers: newWindow(timerWindow), parts: make(map[uint64]*partition),
+		pauses: make(map[pauseKey]int64), Expiries: newExpiries(), wakes: newWakes(),
+		Jobs: make(map[record.JobID]*Job), plans: make(map[planKey]*Plan),
+		decoded: make(map[record.GraphHash]*dag.Graph), lists: make(map[record.TaskRef]*dag.List),
+	}
 }
 
 // Open opens the state in dir, or begins it. All memory state is rebuilt from what is stored.
@@ -152,16 +178,13 @@ func open(fs vfs.FS, dir string, o Options, f features, h *health, fill func(*pe
 	in := newReaders()
 	m = &Machine{
 		db: db, health: h, pace: p, Disk: disk{r: db}, reads: disk{db, in}, Readers: in, Opts: o,
-		Names: newNames(), sessions: make(map[uint64]*Session), stretches: make(map[record.TaskRef][]*stretch), nonces: make(map[string]uint64),
-		timers: newWindow(timerWindow), wallTimers: newWindow(timerWindow), parts: make(map[uint64]*partition),
-		pauses: make(map[pauseKey]int64), Expiries: newExpiries(), wakes: newWakes(),
-		Jobs: make(map[record.JobID]*Job), plans: make(map[planKey]*Plan),
-		decoded: make(map[record.GraphHash]*dag.Graph), lists: make(map[record.TaskRef]*dag.List),
-		wake:     make(chan struct{}),
-		features: f,
-		State:    State{version: Version1},
+		memory: newMemory(), features: f, wake: make(chan struct{}),
+	}
+	if b := m.Disk.Get(record.KeyConf()); b != nil {
+		m.confIdx, m.conf = decodeConf(b)
 	}
 	m.load()
+	m.publish()
 	if _, err := m.Flush(); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,9 @@ import (
 const grantMax = 2000
 
 // grantedEnough reports whether the rest of the grants follows in the next entry. Items of lists are read for them.
-func (t *Tx) grantedEnough() bool { return t.granted() >= grantMax || t.Spent() }
+func (t *Tx) grantedEnough() bool {
+	return t.granted() >= grantMax || t.Spent() || t.recovery.stopsGrants(t.granted())
+}
 
 // Look marks a queue in which a slot or a task has become free: match looks at it.
 //
@@ -85,9 +87,10 @@ func (t *Tx) matchQueue(q *Queue) bool {
 		if t.grantedEnough() {
 			return false
 		}
-		if !t.grantStretch(q, i, g) {
-			t.grant(q, l, i, g)
+		if j := t.enterGrant(l, i); !t.grantStretch(q, j, i, g) {
+			t.grantTask(j, l, i, g)
 		}
+		t.leaveGrant()
 		if g.free() == 0 {
 			free = slices.DeleteFunc(free, func(x *slotGroup) bool { return x == g })
 		}
@@ -133,7 +136,7 @@ func (t *Tx) matchJoint() bool {
 		l := best.lane
 		kind, queue := m.Names.kindAt(l.kind), l.queue
 		m.again = m.again[:0]
-		t.grant(m.Names.Queues[queue], l, best.head, best.taker)
+		t.grant(l, best.head, best.taker)
 		look(queue)
 		if space := m.Names.Queues[queue].Space; len(kind.limits) > 0 || space.full() { // what it allows may be taken now
 			for _, id := range ids {
@@ -181,10 +184,14 @@ func mostFree(free []*slotGroup, kind uint32, ahead bool) *slotGroup {
 }
 
 // grant leases the task at the head of a lane to a session.
-func (t *Tx) grant(q *Queue, from *lane, head item, g *slotGroup) {
+func (t *Tx) grant(from *lane, head item, g *slotGroup) {
+	t.grantTask(t.enterGrant(from, head), from, head, g)
+	t.leaveGrant()
+}
+
+func (t *Tx) grantTask(j *Job, from *lane, head item, g *slotGroup) {
 	t.Spend(grantCost)
 	ref := head.ref
-	j := t.Job(ref.Job)
 	sp := &j.Plan.Steps[ref.Step]
 	var tk *Task
 	var input []byte

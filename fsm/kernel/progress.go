@@ -241,6 +241,9 @@ const (
 
 // End moves a job into a terminal state. What it was and its results stay until they are purged.
 func (t *Tx) End(j *Job, s record.JobState) {
+	if j.State.Ended() && t.Since(VersionEndOnce) {
+		panic("fsm: job " + j.ID.String() + " has ended as " + j.State.String() + " and cannot end again as " + s.String())
+	}
 	j.State = s
 	t.unbind(j)
 	t.dropHalt(j)

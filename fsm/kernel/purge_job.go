@@ -64,6 +64,9 @@ func (t *Tx) Purge(j *Job) {
 }
 
 func (t *Tx) small(j *Job) bool {
+	if j.Quarantined() { // its record may not account for all of its keys
+		return false
+	}
 	if len(j.Steps) > purgeSmall || j.Blobs > 0 || j.Logged || j.shows || j.alters || j.Plan.Graph.Compensable() || j.Plan.Graph.Internal() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
 		return false
 	}

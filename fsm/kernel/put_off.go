@@ -82,6 +82,9 @@ func (t *Tx) FireBegin(id record.JobID) {
 		}
 		return
 	}
+	if t.Since(VersionReusedIDs) && t.M.features.JobHeld(t, j) {
+		return // the timer was set for an earlier job with this ID
+	}
 	t.M.Did.Steps += len(j.Steps)
 	for i := range j.Steps {
 		s := &j.Steps[i]

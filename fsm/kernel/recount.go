@@ -1,6 +1,10 @@
 package kernel
 
-import "github.com/fanfold/fanfold/fsm/record"
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
 
 // recount counts the jobs of all queues, and the unfinished steps of all tasks, anew. At version 1 a job that ended as it began, such as a
 // map over an empty list alone, was counted twice, and counts below zero say that a queue is full. It reads every job once, a second for
@@ -33,10 +37,30 @@ func (t *Tx) recount() {
 	for _, j := range t.M.Jobs {
 		count(j)
 	}
-	t.Scan([]byte{record.TagJob}, func(k, b []byte) bool {
+	t.Ascend([]byte{record.TagJob}, []byte{record.TagJob + 1}, 0, func(k, b []byte) {
+		t.M.doing.advance()
 		if id := record.ParseJobKey(k); t.M.Jobs[id] == nil {
 			count(DecodeJob(id, b))
 		}
-		return true
+	})
+}
+
+// Repair recomputes job counters that are known to be wrong. Up to version 4 a schedule could end a
+// job twice. It reads every job, and must not be called while a job changes its state.
+func (t *Tx) Repair() {
+	t.miscounted = false
+	t.recount()
+	t.M.features.Recount(t)
+	t.noteIncident(ActionRecounted, "job counters", "", nil)
+}
+
+// RepairSoon has Repair called at the end of the entry.
+func (t *Tx) RepairSoon() { t.miscounted = true }
+
+// CountersWrapped reports whether a queue's count of unfinished jobs, or of their bytes, has gone
+// below zero.
+func (t *Tx) CountersWrapped() bool {
+	return slices.ContainsFunc(t.M.Names.Queues[1:], func(q *Queue) bool {
+		return int64(q.Live.Jobs) < 0 || int64(q.Live.Bytes) < 0
 	})
 }

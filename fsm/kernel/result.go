@@ -64,6 +64,7 @@ const (
 	CodeNotEnded     Code = "NOT_ENDED" // the job is still running
 	CodeCanceled     Code = "CANCELED"  // the job had ended; the lease is over now
 	CodeOverloaded   Code = "OVERLOADED"
+	CodeInternal     Code = "INTERNAL" // the command ran into a bug and was not applied
 
 	CodeWebhookPaused Code = "WEBHOOK_PAUSED" // the source takes no messages at the moment
 	CodeQueueDraining Code = "QUEUE_DRAINING" // the queue takes no new jobs

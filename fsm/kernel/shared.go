@@ -28,7 +28,7 @@ func (t *Tx) matchShared() bool {
 		case t.grantedEnough():
 			return false
 		default:
-			t.grant(t.M.Names.Queues[g.Queue], l, i, g)
+			t.grant(l, i, g)
 			if s.freeShared() > 0 {
 				continue
 			}

@@ -45,7 +45,7 @@ func (t *Tx) dropStart(j *Job) {
 	switch {
 	case j.ByWall:
 		t.ClearWallTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
-	case j.NotBefore > t.Now:
+	case j.NotBefore > t.Now, j.NotBefore > 0 && t.Since(VersionReusedIDs): // a timer that is due may not have fired yet
 		t.ClearTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
 	}
 }

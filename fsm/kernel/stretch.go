@@ -68,11 +68,10 @@ func (sp *StepPlan) inStretches() bool {
 
 // grantStretch grants a session items of the map at the head of a lane, as many as may wait in it, and reports whether it did. What fills slots,
 // and all that limits and partitions have a say in, goes one by one.
-func (t *Tx) grantStretch(q *Queue, head item, g *slotGroup) bool {
+func (t *Tx) grantStretch(q *Queue, j *Job, head item, g *slotGroup) bool {
 	if head.ref.Shard != GroupShard || g.s.Shared > 0 || g.idle() > 0 || len(q.parts) > 0 || t.M.taskLimits > 0 || !t.Since(VersionItems) {
 		return false
 	}
-	j := t.Job(head.ref.Job)
 	step := head.ref.Step
 	sp, of := &j.Plan.Steps[step], t.Group(j, step)
 	most := min(uint64(max(g.Prefetch/StretchPart, 1)), stretchMost, uint64(g.free()), of.Limit-of.Next, uint64(of.MaxParallel(sp)-of.Live), uint64(grantMax-t.granted()))

@@ -40,7 +40,7 @@ func (t *Tx) firstTimer() (item, bool) {
 
 // timersAfter reads up to n timers of an order after a key of it.
 func (t *Tx) timersAfter(key []byte, n int) (items []item) {
-	t.Ascend(append(key, 0), []byte{key[0] + 1}, n, func(k, _ []byte) {
+	t.ascend(append(key, 0), []byte{key[0] + 1}, n, func(k, _ []byte) {
 		due, d, ref := record.ParseTimer(k)
 		items = append(items, item{a: uint64(due), b: uint64(d), ref: ref})
 	})
@@ -62,19 +62,47 @@ func (t *Tx) fire() {
 			return
 		}
 		t.M.doing.fire(i, byWall)
-		if t.M.Opts.OnCommand != nil {
-			t.M.Opts.OnCommand(nil)
-		}
-		if byWall {
-			t.takeWallTimer(i)
-		} else {
-			t.ClearTimer(int64(i.a), record.Duty(i.b), i.ref)
-		}
-		t.M.State.TimersFired++
-		t.M.Did.Visits++
-		t.Spend(2 * KeyCost)
-		t.M.features.Fire(t, record.Duty(i.b), i.ref)
+		t.enter(site{phaseTimer, uint64(n), i.ref})
+		t.fireOne(i, byWall)
+		t.op.site = site{}
 	}
+}
+
+func (t *Tx) fireOne(i item, byWall bool) {
+	d := record.Duty(i.b)
+	t.op.duty = d
+	if r := t.recovery.find(t.op.site); r != nil && !t.remedyTimer(r, timerKey(i, byWall)) {
+		return
+	}
+	if t.M.Opts.OnCommand != nil {
+		t.M.Opts.OnCommand(nil)
+	}
+	if byWall {
+		t.takeWallTimer(i)
+	} else {
+		t.ClearTimer(int64(i.a), d, i.ref)
+	}
+	t.M.State.TimersFired++
+	t.M.Did.Visits++
+	t.Spend(2 * KeyCost)
+	if t.outlivesQuarantine(d, i.ref) {
+		return
+	}
+	t.M.features.Fire(t, d, i.ref)
+	if t.M.Opts.AfterOperation != nil {
+		name, owner := describeTimer(d)
+		if owner == ownerOther {
+			i.ref.Job = record.JobID{}
+		}
+		t.planted(name, i.ref.Job)
+	}
+}
+
+func timerKey(i item, byWall bool) []byte {
+	if byWall {
+		return record.KeyWallTimer(int64(i.a), record.Duty(i.b), i.ref)
+	}
+	return record.KeyTimer(int64(i.a), record.Duty(i.b), i.ref)
 }
 
 // FireTask ends a task's backoff. Invariant: the timer exists only while the task is in RETRY.
@@ -86,8 +114,12 @@ func (t *Tx) FireTask(ref record.TaskRef) {
 	t.runnable(j, ref, tk)
 }
 
+// FirePurge removes a job whose retention is over. A job that was ended twice has left a second
+// timer, which may meet the job too early, or another job with its ID.
 func (t *Tx) FirePurge(id record.JobID) {
-	if j := t.Job(id); j != nil {
-		t.Purge(j)
+	j := t.Job(id)
+	if j == nil || t.Since(VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now) {
+		return
 	}
+	t.Purge(j)
 }

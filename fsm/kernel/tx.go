@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/google/btree"
 
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -61,6 +62,16 @@ type Tx struct {
 
 	Retired int              // jobs that retention has purged or listed in this entry
 	slow    []record.TaskRef // maps that may have slow items
+
+	hashRequest *fsmpb.HashState // of this entry, or nil
+	endsBatch   bool             // see EndBatch
+	miscounted  bool             // see RepairSoon
+
+	op        operation
+	journal   []LogEntry // applied since the last commit
+	journaled int        // their bytes
+	recovery  *recovery  // nil unless this entry has panicked before
+	incidents []Incident // of this entry
 }
 
 type change struct {
@@ -186,6 +197,12 @@ func (t *Tx) Scan(prefix []byte, f func(key, val []byte) bool) {
 // Ascend calls f for the keys in [low, high) in order, at most limit of them (0 = all), this call's
 // changes included; it looks at all of them. Key and value are valid only during the call.
 func (t *Tx) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
+	t.op.look(scanWeight)
+	t.ascend(low, high, limit, f)
+}
+
+// ascend is Ascend for filling a cache, which must not count as work of the operation.
+func (t *Tx) ascend(low, high []byte, limit int, f func(key, val []byte)) {
 	own := t.own(low, high, limit)
 	n := 0
 	emit := func(k, v []byte) bool {
@@ -347,6 +364,7 @@ func (t *Tx) flushJob(j *Job) {
 
 // Job loads a job for reading and writing, or returns nil.
 func (t *Tx) Job(id record.JobID) *Job {
+	t.op.look(1)
 	j := t.M.Jobs[id]
 	if j == nil {
 		if j = ReadJob(t, id); j == nil {
@@ -359,6 +377,7 @@ func (t *Tx) Job(id record.JobID) *Job {
 	if j.Purged {
 		return nil
 	}
+	t.op.last = id
 	if j.Plan == nil {
 		j.Plan = t.M.PlanOf(t, j.Graph, j.Namespace)
 		j.bound = t.M.Names.boundID(j)

@@ -84,7 +84,19 @@ func (t *Tx) submittedByKey(graph record.GraphHash, c *fsmpb.SubmitJob) (Answer,
 	if k.sum != submissionSum(graph, c.Input) {
 		return No(CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.job), true
 	}
+	if t.lostItsJob(k) {
+		return No(CodeConflict, "the idempotency key %q was used within 24 hours for job %s, which was purged; another job has its ID now", c.Key, k.job), true
+	}
 	return t.Existing(k.job), true
+}
+
+// lostItsJob reports whether the ID in a key now belongs to a job that was created after the key.
+func (t *Tx) lostItsJob(k *userKey) bool {
+	if k.until == 0 || !t.Since(VersionReusedIDs) { // without a timer the key lasts as long as its job
+		return false
+	}
+	j := t.Job(k.job)
+	return j != nil && j.CreatedMS > k.until-UserKeyMS
 }
 
 // Existing answers a submission with a job that was there before. The job may have been purged since.
@@ -111,7 +123,7 @@ func (t *Tx) RememberKey(c *fsmpb.SubmitJob, graph record.GraphHash, id record.J
 // JobOfKey finds the job that was submitted with an idempotency key.
 func (t *Tx) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
 	k := t.userKey(userKeyHash(namespace, key))
-	if k == nil {
+	if k == nil || t.lostItsJob(k) {
 		return id, false
 	}
 	return k.job, true

@@ -60,6 +60,17 @@ const VersionRerun = Version5
 // and finally steps.
 const VersionNestedSagas = Version5
 
+// VersionEndOnce is the version from which a job cannot end twice, and wrong job counters are
+// repaired.
+const VersionEndOnce = Version5
+
+// VersionNamespaceIDs is the version from which every namespace has an ID of its own.
+const VersionNamespaceIDs = Version5
+
+// VersionReusedIDs is the version from which keys and timers that outlive a job leave a new job
+// with the same ID alone.
+const VersionReusedIDs = Version5
+
 // Version is the newest that this program knows. A state or a log that is beyond it is refused with ErrFormat.
 const Version = Version5
 

@@ -1,6 +1,9 @@
 package namespaces
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -58,6 +61,9 @@ func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 		n = t.add(c.Name)
 	}
 	if n.stage != 0 {
+		if t.Since(kernel.VersionNamespaceIDs) { // an internal error may have disabled its timer
+			t.resume(n)
+		}
 		return kernel.Answer{Existing: true}
 	}
 	n.removal = removal{stage: stageMakers}
@@ -73,14 +79,57 @@ func (t Tx) again(n *namespace) {
 
 func (n *namespace) timer() record.TaskRef { return record.TaskRef{Shard: n.id} }
 
-// FireNamespace removes the next piece of a namespace.
+// FireNamespace removes the next piece of each namespace that the timer stands for.
 func (t Tx) FireNamespace(id uint64) {
-	for _, n := range t.all() { // there is one with this id, in whatever order they come
-		if n.id == id {
+	all := t.where(func(n *namespace) bool { return n.id == id })
+	if len(all) == 1 && !t.Since(kernel.VersionNamespaceIDs) {
+		t.removePiece(all[0])
+		return
+	}
+	// Earlier releases picked one of several at random, so this needs no version.
+	begun := false
+	for _, n := range all {
+		switch {
+		case n.stage == 0 || n.dueMS > t.Now:
+		case begun && t.Spent():
+			t.again(n)
+		default:
 			t.removePiece(n)
-			return
+			begun = true
 		}
 	}
+}
+
+// ResumeDeletions restarts the deletions whose timer a namespace with the same ID has consumed.
+func (t Tx) ResumeDeletions() {
+	for _, n := range t.where(func(n *namespace) bool { return n.stage != 0 }) {
+		t.resume(n)
+	}
+}
+
+func (t Tx) resume(n *namespace) {
+	if t.Get(record.KeyTimer(n.dueMS, record.DutyNamespace, n.timer())) == nil {
+		t.again(n)
+	}
+}
+
+// where returns the namespaces that match, by name.
+func (t Tx) where(match func(*namespace) bool) (all []*namespace) {
+	for _, n := range t.all() { // Order-independent: sorted below.
+		if match(n) {
+			all = append(all, n)
+		}
+	}
+	slices.SortFunc(all, func(a, b *namespace) int { return strings.Compare(a.name, b.name) })
+	return all
+}
+
+// Describe names the namespace of a deletion timer in an incident.
+func (t Tx) Describe(id uint64) string {
+	if all := t.where(func(n *namespace) bool { return n.id == id && n.stage != 0 }); len(all) > 0 {
+		return "namespace " + all[0].name
+	}
+	return "a deleted namespace"
 }
 
 func (t Tx) removePiece(n *namespace) {
@@ -130,7 +179,9 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 			if j.Namespace != n.name {
 				continue
 			}
-			j = t.Job(j.ID)
+			if j = t.Job(j.ID); j == nil {
+				continue // purged together with an earlier job of the page
+			}
 			if !j.State.Ended() {
 				j.Reason = "its namespace is deleted"
 				t.CancelLive(j, "JOB_CANCELED")

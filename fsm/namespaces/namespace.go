@@ -15,7 +15,7 @@ type Quota struct {
 type namespace struct {
 	name string
 	Quota
-	id      uint64 // the entry that has made it
+	id      uint64 // names its timer; those created by one entry before version 5 share it
 	arrival uint64 // the theoretical time of the next submission (GCRA), in units of 1/Rate ms
 	removal        // under way, or none
 

@@ -64,6 +64,9 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 
 func (t Tx) add(name string) *namespace {
 	n := &namespace{name: name, id: t.Index}
+	if t.Since(kernel.VersionNamespaceIDs) { // one entry can create several
+		n.id = t.NextSeq()
+	}
 	t.all()[name] = n
 	return n
 }

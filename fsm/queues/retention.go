@@ -29,6 +29,9 @@ const listPage = 50
 // JobEnded takes note of a job that has ended.
 func (t Tx) JobEnded(j *kernel.Job) {
 	q := t.Home(j)
+	if q.Live.Jobs == 0 && t.Since(kernel.VersionEndOnce) {
+		t.RepairSoon()
+	}
 	q.Live.Sub(j.Bytes)
 	q.EndedTally(j.State).Add(j.Bytes)
 	t.M.Names.Total.Jobs--
@@ -103,7 +106,9 @@ func (t Tx) FireRetain(q *kernel.Queue, s record.JobState) {
 	} else {
 		due = max(due, t.retire(q, s, k))
 	}
-	if !k.Listed || k.Exceeded(q.EndedTally(s)) {
+	// A purge can end another job of the queue, which has then set the timer already.
+	armed := k.Due != 0 && t.Since(kernel.VersionEndOnce)
+	if !armed && (!k.Listed || k.Exceeded(q.EndedTally(s))) {
 		t.armRetention(q, s, k, due)
 	}
 	t.SaveControl(q)
@@ -124,6 +129,13 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 			endedMS, id := record.ParseRetained(key)
 			page = append(page, retained{endedMS, id})
 		})
+		if len(page) == 0 { // the counters or the list are wrong
+			t.Repair()
+			if k.Exceeded(q.EndedTally(s)) {
+				k.Listed, k.Cursor, k.From = false, record.JobID{}, 0
+			}
+			return 0
+		}
 		for _, r := range page {
 			if !k.Exceeded(q.EndedTally(s)) || t.Spent() {
 				return 0
@@ -133,6 +145,11 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 			}
 			j := t.Job(r.id)
 			k.From = r.endedMS
+			if j == nil || t.Since(kernel.VersionEndOnce) && (j.State != s || j.FinishedMS != r.endedMS) {
+				t.Del(record.KeyRetained(q.ID, s, r.endedMS, r.id)) // left by a job that ended twice
+				t.Retired++
+				continue
+			}
 			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: r.id})
 			t.Purge(j)
 			t.Retired++

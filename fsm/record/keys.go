@@ -58,6 +58,7 @@ import "encoding/binary"
 //	42 <hash>                              key of a signal that has come
 //	43                                     how many signals wait for somebody, and their bytes
 //	50 <version u32>                       version of tasks that unfinished jobs are bound to
+//	5f                                     internal errors: how many, and the latest
 //	2f <namespace> 00 <name>               webhook source
 //	30 <hash>                              webhook receipt: a message that has become a job
 //	31 <namespace> 00 <name>               webhook endpoint
@@ -114,6 +115,8 @@ const (
 	TagLetters   = 0x43
 
 	TagBound = 0x50
+
+	TagIncidents = 0x5f
 )
 
 // Tags of the scheduler.

@@ -168,6 +168,9 @@ func (t Tx) cancelOld(s *schedule, a *agenda) bool {
 			break
 		}
 		j := t.Job(id)
+		if j.State.Ended() && t.Since(kernel.VersionEndOnce) {
+			continue // it waited for a job that was canceled just now, and had nothing to do
+		}
 		j.Reason = fmt.Sprintf("the next tick of schedule %s is due", s.name)
 		t.CancelLive(j, "JOB_CANCELED")
 		t.End(j, record.JobCanceled)
@@ -241,6 +244,11 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 	a.running--
 	a.dirty = true
+	t.releaseWaiting(a)
+}
+
+// releaseWaiting lets the run that waits for the schedule's jobs start once none is left.
+func (t Tx) releaseWaiting(a *agenda) {
 	if a.running == 0 && a.waiting != 0 && a.release == 0 {
 		a.release = t.Now
 		t.SetTimer(a.release, record.DutyRelease, a.id.ref())

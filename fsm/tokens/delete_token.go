@@ -24,6 +24,6 @@ func (t Tx) DeleteToken(c *fsmpb.DeleteToken) kernel.Answer {
 	if len(all) == 0 {
 		t.Del(keyNodes())
 	}
-	of(t.M).Store(newSet(all, set.random))
+	t.publish(newSet(all, set.random))
 	return kernel.Answer{}
 }

@@ -28,9 +28,17 @@ func Load(m *kernel.Machine) {
 		all[t.Name] = t
 		return true
 	})
-	memory := new(atomic.Pointer[Set])
-	memory.Store(newSet(all, decodeNodes(m.Disk.Get(keyNodes()))))
-	m.Memory[kernel.MemoryTokens] = memory
+	if m.Memory[kernel.MemoryTokens] == nil { // else this is a reload, and other goroutines read it
+		m.Memory[kernel.MemoryTokens] = new(atomic.Pointer[Set])
+	}
+	of(m).Store(newSet(all, decodeNodes(m.Disk.Get(keyNodes()))))
+}
+
+// publish makes a change of the tokens visible. The entry is committed at once: a later rollback
+// would otherwise show callers the tokens of before for a moment.
+func (t Tx) publish(s *Set) {
+	of(t.M).Store(s)
+	t.EndBatch()
 }
 
 func of(m *kernel.Machine) *atomic.Pointer[Set] {

@@ -79,6 +79,6 @@ func (t Tx) keep(next *Token, old map[string]*Token, random []byte) kernel.Answe
 	}
 	all[next.Name] = next
 	t.Set(keyToken(next.Name), next.encode())
-	of(t.M).Store(newSet(all, random))
+	t.publish(newSet(all, random))
 	return kernel.Answer{}
 }

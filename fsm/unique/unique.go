@@ -100,7 +100,8 @@ func (t Tx) uniqueTaken(namespace, workflow string, u *fsmpb.Unique) (record.Key
 // HolderOf finds the job that holds a unique key of a workflow, whatever its mode.
 func (t Tx) HolderOf(namespace, workflow, key string) (id record.JobID, ok bool) {
 	for mode := fsmpb.Unique_UNIQUE; mode <= fsmpb.Unique_KEEP_LATEST; mode++ {
-		if k := t.unique(UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: mode, Key: key})); k != nil {
+		h := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: mode, Key: key})
+		if k := t.unique(h); k != nil && !t.lostItsHolder(h, k) {
 			return k.Holder, true
 		}
 	}
@@ -173,6 +174,9 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 			t.replace(k.Next, id)
 		}
 		return kernel.Answer{}, false
+	}
+	if t.lostItsHolder(h, k) {
+		return kernel.No(kernel.CodeExists, "the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
 	}
 	switch u.OnConflict {
 	case fsmpb.Unique_REJECT:

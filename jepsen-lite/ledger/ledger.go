@@ -158,6 +158,7 @@ func (l *Ledger) replay(ctx context.Context, whole map[uint64]cluster.LogRecord,
 		CheckInvariants: checkInvariants,
 		CacheBytes:      16 << 20, // little: the machine is in memory as it is
 		OnHash:          func(h fsm.HashResult) { l.Hashes[h.Index] = h.Hash },
+		OnIncident:      func(i fsm.Incident) { l.Bug = i.String() }, // the nodes go on, but the run has failed
 	})
 	if err != nil {
 		return err

@@ -56,7 +56,8 @@ func (n *coreNode) lastTerm() uint64 {
 func (n *coreNode) open() error {
 	m, err := fsm.Open(n.disk, n.dir, fsm.Options{
 		Logger: quiet, CacheBytes: 4 << 20,
-		OnHash: func(h fsm.HashResult) { n.hashes[h.Index] = h.Hash },
+		OnHash:     func(h fsm.HashResult) { n.hashes[h.Index] = h.Hash },
+		OnIncident: func(i fsm.Incident) { panic(i.String() + "\n" + i.Stack) },
 	})
 	if err != nil {
 		return fmt.Errorf("n%d does not open its state: %w", n.index+1, err)

@@ -16,6 +16,9 @@ import (
 // by the worker, and reported as "panic:" within a field: these are at the begin of a line.
 var alarms = []string{"panic:", "panic ", "fatal error:", "WARNING: DATA RACE", "unexpected fault address", "SIGSEGV", "runtime error:"}
 
+// isolated is what a node logs about a panic that it has survived.
+const isolated = "internal error in the state machine"
+
 // installed is what a node says when it has put the leader's state in the place of its own.
 const installed = "the leader's state is installed"
 
@@ -40,7 +43,7 @@ func (t *trial) readOutput() (evidence.Output, error) {
 func note(out *evidence.Output, log string, number int, line string) {
 	out.Lines++
 	for _, a := range alarms {
-		if strings.HasPrefix(line, a) {
+		if strings.HasPrefix(line, a) || strings.Contains(line, isolated) {
 			out.Alarms = append(out.Alarms, fmt.Sprintf("%s:%d: %s", filepath.Base(log), number, line))
 			return
 		}

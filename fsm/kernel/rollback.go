@@ -1,0 +1,137 @@
+package kernel
+
+import (
+	"fmt"
+	"runtime"
+	"runtime/debug"
+	"strings"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A panic leaves Tx and the machine's memory half changed, and neither can be rolled back: an undo
+// log would slow down every entry. Instead the machine keeps the entries that it has applied since
+// the last commit (the journal). After a panic it drops its memory, loads the committed state,
+// replays the journal and commits. The store then holds the state just before the faulty entry.
+//
+// From there the entry runs again, each time from a freshly loaded machine, until remedies
+// (remedy.go) get it to its end. Every replica makes these runs from the same state and with empty
+// caches, so all choose the same remedies, however they had batched and flushed their entries.
+//
+// The price is a pause of a few loads for each faulty operation.
+
+const (
+	// journalEntries and journalBytes are how large a journal is worth a commit. Entries that
+	// change little, such as rejected submissions, would otherwise pile up.
+	journalEntries = 2048
+	journalBytes   = 8 << 20
+)
+
+// failure is a panic that was caught.
+type failure struct {
+	op    operation
+	value any
+	stack string
+}
+
+// attempt applies an entry. A panic that a bug has caused is returned; the caller must then reload.
+func (m *Machine) attempt(e LogEntry) (res *Result, f *failure) {
+	defer func() {
+		v := recover()
+		if v == nil {
+			return
+		}
+		if _, fault := v.(record.Fault); fault || m.strict() || inStore() {
+			panic(v)
+		}
+		f = &failure{op: m.tx.op, value: v, stack: string(debug.Stack())}
+	}()
+	return m.applyEntry(e), nil
+}
+
+// inStore reports whether the current panic began in Pebble. Such a panic concerns this machine
+// alone, so no job may be blamed for it.
+func inStore() bool {
+	var callers [64]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
+	for {
+		frame, more := frames.Next()
+		if strings.HasPrefix(frame.Function, "github.com/cockroachdb/pebble") {
+			return true
+		}
+		if !more {
+			return false
+		}
+	}
+}
+
+// recoverEntry applies an entry whose first run has ended with first. It panics if no remedy helps.
+func (m *Machine) recoverEntry(e LogEntry, first *failure) *Result {
+	begun := m.begunByQueue()
+	m.rollBack()
+	_, decoded := decodeEntry(e)
+	r := new(recovery)
+	for {
+		m.reload()
+		m.restoreBegun(begun)
+		m.doing.apply(e.Index)
+		m.tx.recovery = r
+		res, f := m.attempt(e)
+		if f == nil {
+			m.tx.recovery = nil
+			if len(r.remedies) == 0 {
+				m.noteTransient(first)
+			}
+			return res
+		}
+		if !r.escalate(f, decoded) {
+			m.Opts.Logger.Error("internal error that cannot be isolated", "index", e.Index, "panic", f.value, "stack", f.stack)
+			panic(f.value)
+		}
+	}
+}
+
+// rollBack makes the store hold every entry before the faulty one.
+func (m *Machine) rollBack() {
+	journal := m.tx.journal
+	if len(journal) == 0 {
+		return
+	}
+	m.reload()
+	for _, e := range journal {
+		if _, f := m.attempt(e); f != nil {
+			// Clients have its results, so it must not end differently now.
+			m.doing.write()
+			panic(fmt.Sprintf("fsm: entry %d was applied, and panics when it is replayed: %v\n%s", e.Index, f.value, f.stack))
+		}
+	}
+	m.tx.incidents = nil // reported the first time
+	m.commit()
+}
+
+// reload drops everything that is not committed and begins a new Tx.
+//
+// Readers are not disturbed. They either hold the lock that Apply holds, or read the store, which
+// only moves forward. The applied index stays as it was published, and behind stays set until the
+// journal is committed, so a reader that needs those entries waits for them.
+func (m *Machine) reload() {
+	m.doing.advance()
+	m.memory = newMemory()
+	m.load()
+	m.begin()
+}
+
+// begunByQueue and restoreBegun carry a statistic that is not stored across reloads.
+func (m *Machine) begunByQueue() []uint64 {
+	begun := make([]uint64, len(m.Names.Queues))
+	for _, q := range m.Names.Queues[1:] {
+		begun[q.ID] = q.begun
+	}
+	return begun
+}
+
+func (m *Machine) restoreBegun(begun []uint64) {
+	for _, q := range m.Names.Queues[1:min(len(begun), len(m.Names.Queues))] {
+		q.begun = begun[q.ID]
+	}
+}

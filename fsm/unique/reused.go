@@ -1,0 +1,23 @@
+package unique
+
+import (
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// lostItsHolder reports whether the holder's ID now belongs to an unrelated job. Only a throttle
+// can get there, because its window outlives a job that is purged.
+func (t Tx) lostItsHolder(h record.KeyHash, k *uniqueKey) bool {
+	if k.until == 0 || !t.Since(kernel.VersionReusedIDs) {
+		return false
+	}
+	j := t.Job(k.Holder)
+	if j == nil {
+		return false
+	}
+	if j.Opts.Unique == nil {
+		return true
+	}
+	own, _ := t.uniqueTaken(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
+	return own != h && t.uniqueOf(j) != h
+}
