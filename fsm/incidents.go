@@ -19,6 +19,9 @@ type (
 // CodeInternal is the refusal of a command that ran into an internal error.
 const CodeInternal = kernel.CodeInternal
 
+// ErrUnreadableInput means that a job's records do not yield the input of one of its tasks.
+var ErrUnreadableInput = kernel.ErrUnreadableInput
+
 // TimerSubject names what a timer that belongs to no job is for.
 func (joined) TimerSubject(t *kernel.Tx, d record.Duty, ref record.TaskRef) string {
 	switch d {

@@ -77,6 +77,7 @@ func (t *Tx) crashed(j *Job, ref record.TaskRef, tk *Task, s *Session, f record.
 func (t *Tx) handBack(j *Job, ref record.TaskRef, tk *Task, s *Session, f record.Fence, l *Lease) {
 	t.M.State.Releases++
 	t.keepAttempt(ref, tk, s, f, l, EndReleased, nil)
+	t.noteRelease(j, ref, tk)
 	if t.outlived(j, ref, tk, f) {
 		return
 	}

@@ -82,7 +82,8 @@ type Machine struct {
 	features features
 	Memory   [memories]any // what they keep in memory; their Load replaces it
 
-	retried atomic.Uint64 // see ActionRetried
+	retried  atomic.Uint64 // see ActionRetried
+	releases releases
 
 	Graphs graphCache // for readers
 	hashes hashes

@@ -1,6 +1,8 @@
 package kernel
 
 import (
+	"errors"
+	"fmt"
 	"io"
 
 	"github.com/fanfold/fanfold/dag"
@@ -118,9 +120,15 @@ func (m *Machine) TaskInputBytes(ref record.TaskRef, max int) (doc []byte, large
 	}
 	defer m.Readers.Leave()
 	w := &limited{max: max}
-	err = m.TaskInput(w, m.reads, ref)
-	return w.result(err)
+	if doc, large, err = w.result(m.TaskInput(w, m.reads, ref)); err != nil && !errors.Is(err, ErrNotFound) {
+		err = fmt.Errorf("%w: %w", ErrUnreadableInput, err)
+	}
+	return doc, large, err
 }
+
+// ErrUnreadableInput means that a job's records do not yield the input of one of its tasks. Unlike
+// a fault of the store, it is the same on every node and in every attempt.
+var ErrUnreadableInput = errors.New("the task's input cannot be read")
 
 // JobResultBytes returns the result of a job from the last committed state, or large when it has more
 // than max bytes.
