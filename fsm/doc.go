@@ -25,6 +25,7 @@
 //	namespaces what a part of the users may take, and the removal of all that they have
 //	audit      what people have changed
 //	webhooks   messages that become jobs, and events that are delivered
+//	internal   model is a reference interpreter that generated histories are compared with
 //	fsmpb      the commands
 //	fsmtest    a machine for tests, and commands for it; golden pins the bytes of records
 //

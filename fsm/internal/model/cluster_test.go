@@ -1,0 +1,81 @@
+package model_test
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/entry"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
+
+// node is the real state machine on a file system in memory.
+type node struct {
+	*fsm.Machine
+	fs    vfs.FS
+	index uint64
+	now   int64
+}
+
+// applied has the kinds of commands that were in an entry.
+var applied = map[string]bool{}
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func options() kernel.Options {
+	return kernel.Options{CacheBytes: 1 << 20, Still: true, Logger: slog.New(slog.DiscardHandler)}
+}
+
+func newNode() *node {
+	n := &node{fs: vfs.NewMem(), now: epoch}
+	n.Machine = must(fsm.Open(n.fs, "state", options()))
+	n.apply(kernel.FoundCluster([16]byte{1}, kernel.Version)...)
+	return n
+}
+
+func (n *node) apply(commands ...*fsmpb.Command) *kernel.Result {
+	data := entry.AppendTimes(nil, n.now, n.now)
+	for _, c := range commands {
+		data = must(entry.AppendCommand(data, c))
+	}
+	for _, c := range commands {
+		m := c.ProtoReflect()
+		applied[string(m.WhichOneof(m.Descriptor().Oneofs().ByName("kind")).Name())] = true
+	}
+	n.index++
+	return must(n.Apply([]kernel.LogEntry{{Index: n.index, Term: 1, Data: data}}))[0]
+}
+
+// restart replaces the machine by one that has only what is stored, or what a snapshot holds.
+func (n *node) restart(fromSnapshot bool) {
+	before := must(n.Hash())
+	var snapshot bytes.Buffer
+	if fromSnapshot {
+		must(n.WriteSnapshot(&snapshot))
+	}
+	check(n.Close())
+	if fromSnapshot {
+		n.fs = vfs.NewMem()
+		var err error
+		n.Machine, _, err = fsm.Restore(n.fs, "state", &snapshot, options())
+		check(err)
+	} else {
+		n.Machine = must(fsm.Open(n.fs, "state", options()))
+	}
+	if after := must(n.Hash()); after != before {
+		panic(fmt.Errorf("the state hash changed with a restart: %s, was %s", after, before))
+	}
+}

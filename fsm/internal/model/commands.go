@@ -1,0 +1,205 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+// apply applies a command. The cluster's answer is checked where the manual prescribes it, and
+// followed elsewhere.
+func (w *world) apply(c *Command) {
+	accepted := func(must, may bool) bool {
+		if c.Accepted && !may {
+			differ(c.Verb+" %s %s is accepted, but must be rejected", c.Job, c.Step)
+		}
+		if !c.Accepted && must && may {
+			differ(c.Verb+" %s %s is rejected, but must be accepted", c.Job, c.Step)
+		}
+		return c.Accepted
+	}
+	switch c.Verb {
+	case "ok", "ok-item", "fail", "die", "timeout", "discard", "snooze", "release", "lost", "silent", "save", "note":
+		l := w.leases[c.Lease]
+		live := l.live()
+		accepted(live && c.Verb != "ok-item", live || c.Verb != "ok" && c.Verb != "save")
+		switch c.Verb {
+		case "note":
+		case "save":
+			l.task.saved = l.task.saved || c.Accepted
+		default:
+			if l.returned = c.Verb != "silent"; live {
+				w.attemptEnded(l, c)
+			}
+		}
+		return
+	case "pause-queue", "resume-queue":
+		w.pausedQueues[c.Name] = c.Verb == "pause-queue"
+		return
+	case "submit":
+		accepted(true, true)
+		w.submit(c.Submit, c.Value)
+		return
+	case "submit-signal":
+		if j := w.holder(); accepted(j == nil || !j.ended(), true) {
+			sent := &Command{Name: c.Name, Value: c.Signal}
+			if j != nil {
+				w.send(j, sent)
+			} else {
+				j = w.submit(c.Submit, c.Value)
+				w.send(j, sent)
+				j.progressed = false
+			}
+			j.entity = c
+		}
+		return
+	case "publish":
+		accepted(true, true)
+		w.send(nil, c)
+		return
+	}
+	j := w.byName[c.Job]
+	if j == nil || j.purged {
+		accepted(false, false)
+		return
+	}
+	s := j.step(c.Step)
+	switch c.Verb {
+	case "cancel":
+		if accepted(!j.ended(), true) {
+			w.end(j, "CANCELED")
+		}
+	case "retry":
+		may := j.ended() && j.state != "SUCCESS" && !j.compensating() && !j.stuck() && (j.entity == nil || w.holder() == nil)
+		for a := j; a.parent != nil && !a.parent.Options.Detached; a = a.parent.job {
+			may = may && !(a.parent.job.unwind && (a.parent.job.compensating() || a.parent.job.stuck()))
+		}
+		if accepted(j.parent == nil && (j.compensates == nil || j.compensates.parent == nil), may) {
+			w.retry(j)
+		}
+	case "fork":
+		if accepted(c.Step == "" && c.Results == nil && j.compensates == nil, true) {
+			w.fork(j, c)
+		}
+	case "purge":
+		j.purged = accepted(false, j.ended())
+	case "pause":
+		if accepted(!j.ended(), !j.ended()) {
+			w.pause(j)
+		}
+	case "hold":
+		if accepted(!j.ended() && s != nil && s.state == blocked && !s.inherited && s.Kind != dag.StepSome, !j.ended()) && !slices.Contains(j.held, c.Step) {
+			if s.state == active && w.choose(2) == 0 == !s.began { // it waits for its first worker
+				w.pause(j)
+			} else {
+				j.held = append(j.held, c.Step)
+			}
+		}
+	case "resume":
+		if !accepted(j.paused, true) {
+		} else if !j.paused {
+			j.held = nil
+		} else if j.paused = false; j.deadline != 0 {
+			j.deadline += w.now - j.pausedAt
+		}
+	case "start":
+		if accepted(!j.ended() && j.startAt != 0, true) && j.startAt != 0 {
+			if j.startAt = w.now + c.N; j.startBy != 0 {
+				j.startBy = j.startAt + j.startWithin
+			}
+			if w.startClock(j); c.N == 0 {
+				j.startAt = 0
+			}
+		}
+	case "bind":
+		if accepted(!j.ended(), true) {
+			j.bind(c.Name)
+		}
+	case "change":
+		untouched := !slices.ContainsFunc(j.steps, func(s *step) bool { return s.state != blocked || s.tasks != nil || s.decided })
+		if accepted(untouched && !j.ended() && c.Step == "" && j.compensates == nil, !j.ended()) {
+			w.changeInput(j, s, c.Value)
+		}
+	case "set-parallel":
+		if accepted(false, s != nil) {
+			s.maxParallel = uint32(c.N)
+		}
+	case "set-tolerate":
+		if accepted(false, s != nil) {
+			s.tolerate = new(int(c.N))
+		}
+	case "signal", "answer":
+		listens := !j.ended() && slices.ContainsFunc(j.steps, func(s *step) bool {
+			return s.Kind == dag.StepSignal && s.Task == c.Name && (j.graph.Again != nil || !s.done() && !s.closed())
+		})
+		if accepted(listens && c.Verb == "signal", listens || c.Key != "" || j.entity != nil) {
+			w.send(j, c)
+		}
+	default:
+		panic("model: unknown verb " + c.Verb)
+	}
+}
+
+func (w *world) submit(o *Submission, input any) *job {
+	j := w.newJob(w.unused("A"), o.Graph, input)
+	j.version, j.timeout, j.startWithin = o.Version, o.TimeoutMS, o.StartWithinMS
+	if o.StartInMS > 0 {
+		j.startAt = w.now + o.StartInMS
+	}
+	if o.StartWithinMS > 0 {
+		j.startBy = w.now + o.StartInMS + o.StartWithinMS
+	}
+	w.startClock(j)
+	return j
+}
+
+func (w *world) pause(j *job) {
+	if !j.paused {
+		j.paused, j.pausedAt = true, w.now
+	}
+}
+
+// bind pins a job, with its child jobs and its compensation, to a version.
+func (j *job) bind(version string) {
+	j.version = version
+	if j.compensation != nil {
+		j.compensation.bind(version)
+	}
+	for _, s := range j.steps {
+		for _, t := range s.tasks {
+			if t.child != nil && !s.Options.Detached {
+				t.child.bind(version)
+			}
+		}
+	}
+}
+
+func (w *world) changeInput(j *job, only *step, input any) {
+	if only != nil {
+		only.ownInput = &input
+	} else {
+		j.input = input
+	}
+	for _, s := range j.steps {
+		if s.Undo != nil && s.Kind == dag.StepTask && s.owed() != nil && !equal(s.inputOf(s.tasks[0]), s.tasks[0].input) {
+			differ("the input of %s %s is changed, but its compensation needs it", j.name, s.Name)
+		}
+		if s.Until != nil && s.state == delayed {
+			s.state, s.dueAt = blocked, 0
+		}
+		if !s.hasItems() && s.Kind != dag.StepFold || s.streamsFrom() != nil || s.tasks == nil || s.done() || s.undoes != nil {
+			continue
+		}
+		if list, _ := j.eval(s.Input).([]any); !equal(list, s.items) {
+			if s.began {
+				differ("the list of %s %s is changed, but the step has begun", j.name, s.Name)
+			}
+			s.state, s.tasks = blocked, nil
+			for _, fold := range j.dependents(s) {
+				if fold.streamsFrom() == s {
+					fold.state, fold.tasks = blocked, nil
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,396 @@
+package model_test
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/model"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/view"
+)
+
+const (
+	epoch = 1_800_000_000_000
+	// batch is how many histories share a node. Each has a span of time to itself.
+	batch = 16
+	span  = 140 * unit
+)
+
+// driver performs actions on a node, and records what workers and operators see.
+type driver struct {
+	*node
+	script     *script
+	graph      *dag.Graph // as submitted
+	history    model.History
+	ledger     ledger
+	jobs       []*job
+	byID       map[record.JobID]*job
+	leases     []*lease
+	workers    [3]uint64 // sessions; the first has the version v1
+	clock      int64     // in whole units
+	serial     int       // makes values and ids unique
+	invariants bool      // are checked after every entry
+	used       map[string]bool
+}
+
+// job is what the driver knows of a job.
+type job struct {
+	id                  record.JobID
+	name, state         string
+	workflow            *dag.Graph
+	view                *view.JobView
+	parent, compensates *job
+	detached, purged    bool
+	forked              bool
+}
+
+type lease struct {
+	model.Grant
+	grant             kernel.Grant
+	job               *job
+	step              *dag.Step // for a compensation, the step that it compensates
+	revoked, returned bool
+}
+
+func newDriver(n *node, s *script) *driver {
+	d := &driver{node: n, script: s, graph: s.link(s.Workflows[0]), byID: map[record.JobID]*job{}}
+	d.clock = epoch + int64(s.Seed%batch+1)*span
+	d.now = d.clock
+	return d
+}
+
+func (d *driver) openWorker(i int) *fsmpb.Command {
+	d.serial++
+	c := fsmtest.OpenWorker(fmt.Sprint(d.script.Seed, ".", d.serial), 500, "do", "merge", "book", "unbook")
+	o := c.GetOpenSession()
+	if o.Queues = append(o.Queues, &fsmpb.QueueSlots{Queue: "other", Slots: 500}); i == 0 {
+		o.Version = "v1"
+	}
+	return c
+}
+
+func (d *driver) begin() {
+	for i, a := range d.apply(d.openWorker(0), d.openWorker(1), d.openWorker(2)).Answers {
+		d.workers[i] = a.Session
+	}
+}
+
+func (d *driver) held() (held []*lease) {
+	for _, l := range d.leases {
+		if !l.returned {
+			held = append(held, l)
+		}
+	}
+	return held
+}
+
+func (d *driver) job(name string) *job {
+	for _, j := range slices.Backward(d.jobs) {
+		if j.name == name {
+			return j
+		}
+	}
+	return nil
+}
+
+// value is a new document for a result, an input or a signal: "v" is unique, "b" is for conditions,
+// "l" for maps and "t" for steps that wait until a date.
+func (d *driver) value(a action) map[string]any {
+	d.serial++
+	token, list := fmt.Sprint("v", d.serial), []any{}
+	for i := range a.N {
+		list = append(list, fmt.Sprint(token, ".", i))
+	}
+	v := map[string]any{"v": token, "b": a.Flag, "l": list}
+	if a.N%2 == 1 {
+		v["t"] = time.UnixMilli(d.clock + a.N/2*unit).UTC().Format(time.RFC3339)
+	}
+	return v
+}
+
+// parse decodes a document, without the texts of errors and the times and senders of signals.
+func parse(doc []byte) (v any) {
+	check(json.Unmarshal(doc, &v))
+	var strip func(v any)
+	strip = func(v any) {
+		switch v := v.(type) {
+		case []any:
+			for _, x := range v {
+				strip(x)
+			}
+		case map[string]any:
+			if _, received := v["at"]; received {
+				for _, name := range []string{"at", "by", "key", "link"} {
+					delete(v, name)
+				}
+			}
+			if v["error"] != nil {
+				v["error"] = true
+			}
+			for _, x := range v {
+				strip(x)
+			}
+		}
+	}
+	strip(v)
+	return v
+}
+
+// perform applies actions in one log entry, and then entries without commands until the node is idle.
+func (d *driver) perform(actions []action) {
+	var commands []command
+	for _, a := range actions {
+		commands = append(commands, d.translate(a)...)
+	}
+	if len(commands) == 0 && actions[0].Verb != "wait" {
+		return
+	}
+	d.history = append(d.history, model.Round{NowMS: d.clock})
+	round := &d.history[len(d.history)-1]
+	var entry []*fsmpb.Command
+	for _, c := range commands {
+		entry = append(entry, c.entry)
+	}
+	r := d.apply(entry...)
+	for i, c := range commands {
+		if r.Answers[i].Again {
+			panic(errors.New("a command did not fit into its entry"))
+		}
+		for _, m := range c.model {
+			m.Accepted = r.Answers[i].Refusal == nil
+			round.Commands = append(round.Commands, m)
+		}
+		if c.answered != nil && r.Answers[i].Refusal == nil {
+			c.answered(r.Answers[i])
+		}
+	}
+	// Compensation polls while a worker holds on to a task, so a timer that changes nothing ends the round.
+	for ticks, waited := 0, false; ; ticks++ {
+		d.observe(round, r)
+		soon := r.NextDueMS != 0 && r.NextDueMS <= d.now+300
+		if r.More || soon && r.NextDueMS <= d.now+1 {
+			d.now, waited = d.now+1, false
+		} else if soon && (!waited || len(r.Touched) > 0) {
+			d.now, waited = d.now+300, true
+		} else {
+			break
+		}
+		if ticks > 200 {
+			panic(errors.New("the node does not become idle"))
+		}
+		r = d.apply()
+	}
+	for _, c := range commands {
+		if c.idle != nil {
+			c.idle(round)
+		}
+	}
+}
+
+func (d *driver) observe(round *model.Round, r *kernel.Result) {
+	if d.invariants {
+		check(d.Check())
+	}
+	round.Grants = append(round.Grants, nil)
+	touched := r.Touched
+	for _, g := range r.Grants {
+		if !slices.Contains(touched, g.Task.Job) && d.byID[g.Task.Job] == nil {
+			touched = append(touched, g.Task.Job)
+		}
+	}
+	if len(touched) > 0 {
+		v := d.View()
+		defer v.Close()
+		var look func(id record.JobID) *job
+		look = func(id record.JobID) *job {
+			seen, err := v.Job(id)
+			j := d.byID[id]
+			if errors.Is(err, kernel.ErrNotFound) {
+				if j != nil {
+					j.purged = true
+				}
+				return j
+			}
+			check(err)
+			if j == nil {
+				j = d.discover(seen, look)
+			}
+			if j.view = seen; j.state != seen.State.String() || seen.State == record.JobSuccess {
+				j.state = seen.State.String()
+				state := model.JobState{Job: j.name, State: j.state}
+				if seen.State == record.JobSuccess {
+					var b strings.Builder
+					check(v.JobResult(&b, id))
+					state.Result = parse([]byte(b.String()))
+				}
+				if d.job(j.name) == j {
+					round.Jobs = append(round.Jobs, state)
+				}
+			}
+			return j
+		}
+		for _, id := range touched {
+			look(id)
+		}
+	}
+	for _, revoke := range r.Revokes {
+		for _, l := range d.leases {
+			if l.grant.Fence == revoke.Fence {
+				l.revoked, round.Revoked = true, append(round.Revoked, l.Lease)
+			}
+		}
+	}
+	for _, g := range kernel.EachGrant(r.Grants) {
+		round.Grants[len(round.Grants)-1] = append(round.Grants[len(round.Grants)-1], d.lease(g).Grant)
+	}
+}
+
+// discover names a job that the cluster has started by itself.
+func (d *driver) discover(seen *view.JobView, look func(record.JobID) *job) *job {
+	known := func(id record.JobID) *job {
+		if j := d.byID[id]; j != nil {
+			return j
+		}
+		return look(id)
+	}
+	if !seen.UndoOf.IsZero() {
+		of := known(seen.UndoOf)
+		j := d.add(seen.ID, of.name+"!", of.workflow)
+		j.compensates = of
+		return j
+	}
+	if seen.PartOf.IsZero() {
+		return d.add(seen.ID, d.unused("A"), d.script.Workflows[0])
+	}
+	parent := known(seen.PartOf)
+	name := parent.name + "/" + seen.PartStep
+	if seen.PartItem > 0 {
+		name += fmt.Sprintf("[%d]", seen.PartItem-1)
+	}
+	j := d.add(seen.ID, d.unused(name), d.script.workflow(seen.Workflow))
+	j.parent, j.detached, j.forked = parent, parent.step(seen.PartStep).Options.Detached, parent.forked
+	return j
+}
+
+func (d *driver) unused(name string) string {
+	for d.job(name) != nil {
+		name += "'"
+	}
+	return name
+}
+
+func (d *driver) add(id record.JobID, name string, workflow *dag.Graph) *job {
+	j := &job{id: id, name: name, workflow: workflow}
+	d.jobs, d.byID[id] = append(d.jobs, j), j
+	return j
+}
+
+func (j *job) step(name string) *dag.Step {
+	for i := range j.workflow.Steps {
+		if j.workflow.Steps[i].Name == name {
+			return &j.workflow.Steps[i]
+		}
+	}
+	return nil
+}
+
+func (d *driver) lease(g kernel.Grant) *lease {
+	j := d.byID[g.Task.Job]
+	input, _, err := d.GrantInput(&g, 1<<20)
+	check(err)
+	l := &lease{grant: g, job: j, step: j.step(g.Step), Grant: model.Grant{
+		Lease: len(d.leases), Job: j.name, Step: g.Step, Shard: g.Task.Shard, Task: g.Kind, Queue: g.Queue,
+		Input: parse(input), Saved: g.Saved, Key: fmt.Sprintf("%s/%s/%d", g.Task.Job, g.Step, g.Task.Shard),
+	}}
+	if g.Undone > 0 { // as sdk.Key has it
+		l.Key += fmt.Sprint("/", g.Undone)
+	}
+	if g.Session == d.workers[0] {
+		l.Version = "v1"
+	}
+	d.leases = append(d.leases, l)
+	d.ledger.start(d, l)
+	return l
+}
+
+// finish removes all obstacles and lets every task succeed, until all jobs have ended.
+func (d *driver) finish() {
+	for range 100 {
+		var todo []action
+		for _, l := range d.held() {
+			todo = append(todo, action{Verb: "ok", Job: l.Job, Step: l.Step, Item: l.Shard, N: 2})
+		}
+		busy := todo != nil
+		for _, j := range d.jobs {
+			if todo != nil || j.purged || d.job(j.name) != j {
+				continue
+			}
+			todo = d.obstacles(j)
+			busy = busy || todo != nil || j.state == "RUNNING"
+		}
+		switch {
+		case !busy:
+			return
+		case todo == nil && d.used["pause-queue"]:
+			d.perform([]action{{Verb: "resume-queue", Name: "default"}, {Verb: "resume-queue", Name: "other"}})
+			delete(d.used, "pause-queue")
+		case todo == nil:
+			d.perform([]action{{Verb: "wait"}})
+		default:
+			d.perform(todo)
+		}
+	}
+	panic(errors.New("a job does not end"))
+}
+
+func (d *driver) obstacles(j *job) []action {
+	switch {
+	case j.state == "PAUSED":
+		return []action{{Verb: "resume", Job: j.name}}
+	case j.state == "RUNNING" && j.view.Version == model.VersionWithoutWorkers:
+		return []action{{Verb: "bind", Job: j.name}}
+	case j.state != "RUNNING" && j.state != "SUCCESS" && j.compensates != nil && !j.compensates.purged:
+		return []action{{Verb: "retry", Job: j.name}}
+	}
+	var signals []action
+	for _, s := range j.view.Steps {
+		a := action{Verb: "signal", Job: j.name, Name: s.Task, N: 1}
+		if s.Kind == string(dag.StepSignal) && s.State == record.TaskWaiting && !d.sent(a) {
+			return append(signals, a)
+		}
+	}
+	return nil
+}
+
+// sent reports whether one of the last rounds had this signal, so that time passes in between.
+func (d *driver) sent(a action) bool {
+	for _, r := range slices.Backward(d.history) {
+		if len(r.Commands) != 1 || r.Commands[0].Verb != a.Verb {
+			return false
+		}
+		if c := r.Commands[0]; c.Job == a.Job && c.Name == a.Name {
+			return true
+		}
+	}
+	return false
+}
+
+// clear leaves the node empty for the next history.
+func (d *driver) clear() {
+	var commands []*fsmpb.Command
+	for _, session := range d.workers {
+		commands = append(commands, fsmtest.CloseWorker(session, false))
+	}
+	for _, j := range d.jobs {
+		commands = append(commands, fsmtest.Purge(j.id))
+	}
+	d.apply(append(commands, resumeQueue("default"), resumeQueue("other"))...)
+}

@@ -1,0 +1,275 @@
+// Package model is a reference interpreter of workflows: a second, naive implementation of the
+// manual that the state machine is compared with. It shares no code with the state machine and
+// uses only the plain data types of package dag.
+//
+// Check reads a History, which is what operators and workers saw of a cluster, and reports the
+// first thing that the manual does not allow: a task that may not run, a wrong input or idempotency
+// key, a task that should run and does not, or a wrong state or result of a job.
+//
+// The interpreter keeps no counters or indexes. After every event it scans all steps of all jobs
+// until nothing changes. Where the manual leaves an order open, it calls choose, and Check searches
+// for choices that explain the history.
+//
+// The tests of this package generate the histories and run them on the real state machine.
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+// History is a list of rounds. Jobs are named by their path: A/b is the child job of step b of job
+// A, A/b[2] that of its third item, A/b' the one that replaced A/b, and A! the latest compensation
+// job of A. JSON documents are decoded as by encoding/json.
+type History []Round
+
+// Round is one log entry with commands, followed by the empty entries that the cluster needs to
+// become idle.
+type Round struct {
+	NowMS    int64
+	Commands []Command
+	Grants   [][]Grant  // by entry
+	Revoked  []int      // leases
+	Jobs     []JobState // those that changed
+}
+
+// Command is something that an operator, a worker or the environment did. See world.apply for the
+// verbs and the fields that each uses.
+type Command struct {
+	Verb, Job, Step, Name string
+	Subject, Key          string // of a signal
+	Lease                 int
+	N                     int64
+	Value, Signal         any
+	Results               map[string]any
+	Submit                *Submission
+	Accepted              bool
+}
+
+// Submission is a workflow with the options of its job. Zero means none.
+type Submission struct {
+	Graph                               *dag.Graph
+	Version                             string
+	StartInMS, StartWithinMS, TimeoutMS int64
+}
+
+// Grant is an attempt that a worker received.
+type Grant struct {
+	Lease                                int
+	Job, Step, Task, Queue, Version, Key string
+	Shard                                uint64
+	Input                                any
+	Saved                                bool
+}
+
+// JobState is a job as `fanfold job show` and `job result` show it.
+type JobState struct {
+	Job, State string
+	Result     any
+}
+
+// Difference is the first point at which a history departs from the model.
+type Difference struct {
+	Round int
+	Rule  string // the format of Text: equal for differences of one kind
+	Text  string
+}
+
+func (d *Difference) Error() string { return fmt.Sprintf("round %d: %s", d.Round, d.Text) }
+
+func differ(format string, args ...any) {
+	panic(&Difference{Rule: format, Text: fmt.Sprintf(format, args...)})
+}
+
+// maxReplays limits the search for choices. Reaching it reports a difference, never a pass.
+const maxReplays = 2000
+
+// Check returns the idempotency keys of the effects that may stand at the end of h, or the
+// difference of the replay that explained the most rounds.
+func Check(h History) (standing map[string]bool, d *Difference) {
+	type candidate struct {
+		choices []int
+		reached int
+	}
+	for todo, n := []candidate{{}}, 0; len(todo) > 0 && n < maxReplays; n++ {
+		c := todo[0]
+		w := newWorld(c.choices)
+		found := w.replay(h)
+		if found == nil {
+			return w.standing, nil
+		}
+		if d == nil || found.Round > d.Round {
+			d = found
+		}
+		todo = todo[1:]
+		for i := len(w.options) - 1; i >= len(c.choices); i-- {
+			for other := 1; other < w.options[i]; other++ {
+				choices := make([]int, i+1)
+				copy(choices, c.choices)
+				choices[i] = other
+				todo = append(todo, candidate{choices, found.Round})
+			}
+		}
+		slices.SortStableFunc(todo, func(a, b candidate) int { return cmp.Compare(b.reached, a.reached) })
+		todo = todo[:min(len(todo), maxReplays-n)]
+	}
+	return nil, d
+}
+
+// choose picks one of n behaviors that the manual allows. The first is tried first.
+func (w *world) choose(n int) int {
+	if n < 2 {
+		return 0
+	}
+	w.options = append(w.options, n)
+	if i := len(w.options) - 1; i < len(w.choices) {
+		return w.choices[i]
+	}
+	return 0
+}
+
+func (w *world) replay(h History) (d *Difference) {
+	round := 0
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case *Difference:
+			d, r.Round = r, round
+		default:
+			panic(r)
+		}
+	}()
+	for ; round < len(h); round++ {
+		r := &h[round]
+		w.now = r.NowMS
+		w.settle(true)
+		w.fireTimers()
+		for i := range r.Commands {
+			w.apply(&r.Commands[i])
+			w.settle(true)
+		}
+		for entry, grants := range r.Grants {
+			if entry > 0 {
+				w.overdue = maps.Clone(w.postponed)
+				w.settle(true)
+				w.fireTimers()
+				w.overdue = nil
+			}
+			for i := range grants {
+				w.grant(&grants[i])
+			}
+		}
+		w.finishRound()
+		w.compare(r)
+	}
+	return nil
+}
+
+// grant checks that an attempt may run, with this input and key, and starts it.
+func (w *world) grant(g *Grant) {
+	s, t := w.runnable(g)
+	if t == nil {
+		w.finishRound()
+		if s, t = w.runnable(g); t == nil {
+			differ("%s %s[%d] runs, but may not", g.Job, g.Step, g.Shard)
+		}
+	}
+	j, input := s.job, s.inputOf(t)
+	switch {
+	case !equal(g.Input, input):
+		differ("%s %s[%d] has the input %s, want %s", g.Job, g.Step, g.Shard, text(g.Input), text(input))
+	case g.Task != t.name:
+		differ("%s %s[%d] runs the task %s, want %s", g.Job, g.Step, g.Shard, g.Task, t.name)
+	case g.Queue != s.queue():
+		differ("%s %s[%d] runs in the queue %s, want %s", g.Job, g.Step, g.Shard, g.Queue, s.queue())
+	case j.version != "" && g.Version != j.version:
+		differ("%s %s[%d] runs on version %q, want %q", g.Job, g.Step, g.Shard, g.Version, j.version)
+	case g.Saved != t.saved:
+		differ("%s %s[%d] has a checkpoint: %v, want %v", g.Job, g.Step, g.Shard, g.Saved, t.saved)
+	case t.key != "" && g.Key != t.key:
+		differ("%s %s[%d] has the key %s, want %s as before", g.Job, g.Step, g.Shard, g.Key, t.key)
+	case t.key == "" && w.usedKeys[g.Key]:
+		differ("%s %s[%d] has the key %s again, want a new one", g.Job, g.Step, g.Shard, g.Key)
+	}
+	w.usedKeys[g.Key] = true
+	t.key, t.input, t.state, t.queueLimit, s.began = g.Key, input, running, 0, true
+	t.firstAt = cmp.Or(t.firstAt, w.now)
+	j.startBy = 0
+	l := &lease{step: s, task: t}
+	if o := s.Options; o.HardTimeoutMS > 0 || o.TimeoutMS > 0 {
+		l.limit = w.now + cmp.Or(o.HardTimeoutMS, o.TimeoutMS+20_000)
+	}
+	t.leases = append(t.leases, l)
+	w.leases = append(w.leases, l) // leases are numbered in the order of their grants
+	if s.Undo != nil {
+		w.standing[t.key] = true
+	}
+}
+
+func (w *world) runnable(g *Grant) (*step, *task) {
+	if j := w.byName[g.Job]; j != nil {
+		if s := j.step(g.Step); s != nil && w.mayDispatch(s) {
+			for _, t := range s.tasks {
+				second := s.Options.CopySlow && len(t.leases) == 1
+				if t.shard == g.Shard && (second || t.state == ready && s.count(running) < s.parallel()) {
+					return s, t
+				}
+			}
+		}
+	}
+	return nil, nil
+}
+
+// mayDispatch reports whether the ready tasks of a step may go to a worker now.
+func (w *world) mayDispatch(s *step) bool {
+	return s.job.state == "RUNNING" && !s.job.paused && !s.job.orphaned && s.state == active && !s.hasChildren() &&
+		!w.pausedQueues[s.queue()] && s.job.version != VersionWithoutWorkers
+}
+
+// VersionWithoutWorkers is a version that jobs may be pinned to and no worker has. All other tasks
+// find a free worker at once.
+const VersionWithoutWorkers = "v0"
+
+// compare checks the idle cluster: whatever may run does, and jobs are in the right states.
+func (w *world) compare(r *Round) {
+	for _, n := range r.Revoked {
+		if w.leases[n].revoked = true; w.leases[n].live() {
+			differ("the attempt of %s %s is revoked, but is still needed", w.leases[n].step.job.name, w.leases[n].step.Name)
+		}
+	}
+	for _, l := range w.leases {
+		if !l.live() && !l.returned && !l.revoked {
+			differ("the attempt of %s %s is not revoked", l.step.job.name, l.step.Name)
+		}
+	}
+	for _, seen := range r.Jobs {
+		w.seen[seen.Job] = seen
+		if w.byName[seen.Job] == nil {
+			differ("job %s exists, but should not", seen.Job)
+		}
+	}
+	for _, j := range w.jobs {
+		if j.purged || w.byName[j.name] != j {
+			continue
+		}
+		seen, want := w.seen[j.name], j.state
+		if j.paused && want == "RUNNING" {
+			want = "PAUSED"
+		}
+		if seen.State != want {
+			differ("job %s is %s, want "+want, j.name, cmp.Or(seen.State, "missing"))
+		}
+		if want == "SUCCESS" && j.compensates == nil && !equal(seen.Result, j.result) {
+			differ("job %s has the result %s, want %s", j.name, text(seen.Result), text(j.result))
+		}
+		for _, s := range j.steps {
+			if w.mayDispatch(s) && s.count(ready) > 0 && s.count(running)+s.count(backoff) < s.parallel() {
+				differ("%s %s must run, but does not", j.name, s.Name)
+			}
+		}
+	}
+}

@@ -1,0 +1,361 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+type world struct {
+	now          int64
+	jobs         []*job
+	byName       map[string]*job
+	leases       []*lease
+	signals      []*signal // all that were accepted, in order
+	pausedQueues map[string]bool
+	usedKeys     map[string]bool
+	standing     map[string]bool // keys of tasks with a compensation that has not run
+	seen         map[string]JobState
+	sequence     int  // orders waits
+	changed      bool // by the current scan
+
+	choices, options   []int // to make, and how many there were at each point so far
+	flush              bool
+	overdue, postponed map[any]bool // see soon
+}
+
+func newWorld(choices []int) *world {
+	return &world{
+		byName: map[string]*job{}, pausedQueues: map[string]bool{}, usedKeys: map[string]bool{},
+		standing: map[string]bool{}, seen: map[string]JobState{}, choices: choices,
+		postponed: map[any]bool{},
+	}
+}
+
+type job struct {
+	name, state, version          string
+	graph                         *dag.Graph
+	steps                         []*step
+	input, result                 any
+	entity                        *Command // its latest submission with a signal
+	progressed                    bool     // it has consumed a signal, or was sent a further one
+	parent                        *step
+	compensation, compensates     *job
+	orphaned                      bool // its parent has ended without it
+	paused, purged, begun         bool
+	unwind                        bool // all its effects are to be compensated
+	held                          []string
+	startAt, startBy, startWithin int64
+	timeout, deadline, pausedAt   int64
+}
+
+type stepState int
+
+const (
+	blocked   stepState = iota
+	delayed             // waits for its time
+	active              // has tasks or child jobs, or waits for a signal
+	succeeded           // this and the following states are "done"
+	skipped             // by a condition, or for lack of an input
+	dropped             // failed or was canceled, and a race went on without it
+)
+
+type step struct {
+	*dag.Step
+	job   *job
+	needs []*step
+	races []*step // whose region it is in, innermost first
+	run
+	ownInput    *any
+	maxParallel uint32
+	tolerate    *int
+	lostTo      *step // the race that it lost
+	inherited   bool  // a fork took its result over
+	undoes      *step // in a compensation job
+}
+
+// run is what a step forgets when it starts clean.
+type run struct {
+	state                      stepState
+	decided, chosen            bool // its conditions were evaluated, and held
+	began, failed, compensated bool
+	dueAt, waitLimit           int64 // dueAt stays set after the delay has elapsed
+	interrupted                bool  // its signal returns to the buffer when the run ends
+	waitingSince               int
+	tasks                      []*task
+	items                      []any
+	result                     any
+	signal                     *signal
+	last                       *task // that died
+}
+
+type taskState int
+
+const (
+	ready taskState = iota
+	running
+	backoff
+	waiting // a node of a fold, for its values
+	ok
+	dead
+	discarded
+)
+
+// task is the one task of a plain step, an item of a map, a node of a fold, or a child job.
+type task struct {
+	state                      taskState
+	name, key                  string
+	shard                      uint64
+	input, result              any
+	attempts, crashes          uint32
+	firstAt, dueAt, queueLimit int64
+	leases                     []*lease
+	unknown                    bool // an attempt ended without a known outcome
+	saved                      bool
+	fatal                      bool // its death failed the step
+	child                      *job
+	reopen                     bool    // its child job was compensated
+	parts                      []*task // a node of a fold takes their results
+	undoes                     *task
+}
+
+type lease struct {
+	step              *step
+	task              *task
+	limit             int64
+	returned, revoked bool
+}
+
+func (l *lease) live() bool { return slices.Contains(l.task.leases, l) }
+
+func (s *step) done() bool { return s.state >= succeeded }
+
+func allDone(steps []*step) bool {
+	return !slices.ContainsFunc(steps, func(s *step) bool { return !s.done() })
+}
+
+func (s *step) hasChildren() bool {
+	return s.Kind == dag.StepJob || s.Kind == dag.StepJobs || s.Kind == dag.StepExpand || s.Kind == compensateChildren
+}
+
+func (s *step) hasItems() bool { return s.Kind == dag.StepMap || s.Kind == dag.StepJobs }
+
+func (s *step) queue() string { return cmp.Or(s.Options.Queue, "default") }
+
+func (s *step) parallel() int { return int(cmp.Or(s.maxParallel, s.Options.MaxParallel, 1000)) }
+
+func (s *step) count(state taskState) (n int) {
+	for _, t := range s.tasks {
+		if t.state == state {
+			n++
+		}
+	}
+	return n
+}
+
+// inputOf is the input of the next attempt: a plain task sees the job's current input.
+func (s *step) inputOf(t *task) any {
+	switch {
+	case s.ownInput != nil:
+		return *s.ownInput
+	case s.Kind == dag.StepTask && s.undoes == nil:
+		return s.job.eval(s.Input)
+	}
+	return t.input
+}
+
+func (j *job) step(name string) *step {
+	for _, s := range j.steps {
+		if s.Name == name {
+			return s
+		}
+	}
+	return nil
+}
+
+func (j *job) ended() bool { return j.state != "RUNNING" }
+
+func (w *world) unused(name string) string {
+	for w.byName[name] != nil {
+		name += "'"
+	}
+	return name
+}
+
+func (w *world) newJob(name string, g *dag.Graph, input any) *job {
+	j := &job{name: name, state: "RUNNING", graph: g, input: input}
+	for i := range g.Steps {
+		s := &step{Step: &g.Steps[i], job: j}
+		s.needs = j.refs(s.reads()...)
+		for _, name := range s.After {
+			s.needs = append(s.needs, j.step(name))
+		}
+		j.steps = append(j.steps, s)
+	}
+	j.findRegions()
+	w.jobs, w.byName[name], w.changed = append(w.jobs, j), j, true
+	return j
+}
+
+// settle scans all jobs until nothing changes. Within an entry, one job may notice what another did
+// a little later.
+func (w *world) settle(withinEntry bool) {
+	w.sequence++
+	w.flush = !withinEntry
+	clear(w.postponed)
+	for w.changed = true; w.changed; {
+		w.changed = false
+		for i := 0; i < len(w.jobs); i++ {
+			if j := w.jobs[i]; !j.purged {
+				w.advanceJob(j)
+			}
+		}
+	}
+}
+
+// soon reports whether something that may take another entry happens now.
+func (w *world) soon(what any, usuallyLater bool) bool {
+	if _, asked := w.postponed[what]; !asked && !w.flush {
+		w.postponed[what] = (w.choose(2) == 0) == (usuallyLater && !w.overdue[what])
+	}
+	return !w.postponed[what]
+}
+
+func (w *world) finishRound() {
+	w.settle(false)
+	for w.fireTimers() {
+		w.settle(false)
+	}
+}
+
+func (w *world) advanceJob(j *job) {
+	if j.orphaned && w.soon(&j.orphaned, true) {
+		w.end(j, "CANCELED")
+	}
+	w.compensate(j)
+	if j.ended() || j.startAt != 0 || j.compensates != nil && !j.begun && w.workerHolds(j.compensates) {
+		return
+	}
+	j.begun = true
+	for _, s := range j.steps {
+		if !j.ended() && !s.done() {
+			w.advanceStep(s)
+		}
+	}
+	if j.ended() || w.changed || w.deliverSignal(j) || !allDone(j.steps) || j.compensating() {
+		return
+	}
+	again := j.graph.Again
+	if again != nil && j.paused {
+		return
+	}
+	consumed := false
+	for _, s := range j.steps {
+		if s.interrupted {
+			s.signal.taken, s.signal, s.interrupted = false, nil, false
+		}
+		consumed = consumed || s.signal != nil
+	}
+	j.progressed = j.progressed || consumed
+	if again != nil && !w.soon(j, !consumed) {
+		return
+	}
+	if again == nil || !j.holds(again.When) || j.lacks(again.Input) {
+		j.result = j.eval(j.graph.Output)
+		w.end(j, "SUCCESS")
+	} else {
+		j.input, j.compensation, w.changed = j.eval(again.Input), nil, true
+		for _, s := range j.steps {
+			*s = step{Step: s.Step, job: j, needs: s.needs, races: s.races}
+		}
+		w.startClock(j)
+	}
+}
+
+func (w *world) startClock(j *job) {
+	if j.timeout > 0 {
+		j.deadline = max(w.now, j.startAt) + j.timeout
+	}
+}
+
+func (w *world) end(j *job, state string) {
+	if j.ended() {
+		return
+	}
+	j.state, j.unwind, j.paused, j.held, w.changed = state, state != "SUCCESS", false, nil, true
+	j.orphaned = false
+	for _, s := range j.steps {
+		w.stop(s)
+	}
+	if state == "SUCCESS" {
+		w.handOverSignals(j)
+	}
+}
+
+// stop cancels what a step has under way.
+func (w *world) stop(s *step) {
+	for _, t := range s.tasks {
+		if t.state == running || t.state == backoff {
+			t.unknown = t.unknown || len(t.leases) > 0
+			t.state, t.leases = ready, nil
+		}
+		if t.child != nil && !s.Options.Detached && s.undoes == nil {
+			t.child.orphaned = !t.child.ended()
+		}
+	}
+}
+
+// fireTimers fires what is due, in any order.
+func (w *world) fireTimers() (fired bool) {
+	for {
+		var due []func()
+		timer := func(at *int64, fire func()) {
+			if *at != 0 && *at <= w.now {
+				due = append(due, func() { *at = 0; fire() })
+			}
+		}
+		for _, j := range w.jobs {
+			if !j.ended() {
+				w.timersOf(j, timer)
+			}
+		}
+		if len(due) == 0 {
+			return fired
+		}
+		due[w.choose(len(due))]()
+		w.settle(true)
+		fired = true
+	}
+}
+
+func (w *world) timersOf(j *job, timer func(at *int64, fire func())) {
+	timer(&j.startAt, func() {})
+	timer(&j.startBy, func() { w.end(j, "CANCELED") })
+	for _, s := range j.steps {
+		if due := s.dueAt; s.state == delayed {
+			timer(&due, func() { w.activate(s) })
+		}
+		for _, t := range s.tasks {
+			for _, l := range t.leases {
+				timer(&l.limit, func() { w.attemptEnded(l, &Command{Verb: "silent"}) })
+			}
+		}
+	}
+	if j.paused {
+		return
+	}
+	for _, s := range j.steps {
+		if s.state != active || s.closed() {
+			continue
+		}
+		timer(&s.waitLimit, func() { w.signalTimedOut(s) })
+		for _, t := range s.tasks {
+			if t.state == backoff {
+				timer(&t.dueAt, func() { t.state = ready })
+			}
+			timer(&t.queueLimit, func() { w.end(j, "CANCELED") })
+		}
+	}
+	timer(&j.deadline, func() { w.end(j, "FAILURE") })
+}

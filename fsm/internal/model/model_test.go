@@ -1,0 +1,180 @@
+package model_test
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime/debug"
+	"strings"
+	"testing"
+
+	"github.com/fanfold/fanfold/fsm/internal/model"
+)
+
+var (
+	histories = flag.Uint64("histories", 2000, "how many histories TestHistories generates")
+	firstSeed = flag.Uint64("seed", 0, "the seed of the first history")
+	failures  = flag.Int("failures", 1, "how many kinds of difference TestHistories reports before it stops")
+)
+
+var off = func() map[string]bool {
+	m := map[string]bool{}
+	for _, f := range strings.Split(os.Getenv("OFF"), ",") {
+		m[f] = true
+	}
+	return m
+}()
+
+var variable = regexp.MustCompile(`[0-9A-Z]{26}|[0-9a-f]{16,}|\d+`)
+
+// run plays a history, and returns its first difference from the model. A panic of the state
+// machine, a broken invariant and a ledger that does not balance are differences too.
+func run(d *driver, play func()) *model.Difference {
+	catch := func(f func()) (found *model.Difference) {
+		defer func() {
+			switch r := recover().(type) {
+			case nil:
+			case *model.Difference:
+				found = r
+			default:
+				text := fmt.Sprint(r)
+				found = &model.Difference{Round: len(d.history) - 1, Rule: variable.ReplaceAllString(text, "N"), Text: text}
+				if os.Getenv("STACK") != "" {
+					debug.PrintStack()
+				}
+			}
+		}()
+		f()
+		return nil
+	}
+	stopped := catch(func() {
+		d.begin()
+		play()
+		d.finish()
+		check(d.Check())
+	})
+	history := d.history
+	if stopped != nil && len(history) > 0 { // its last round is incomplete
+		stopped.Round, history = len(history)-1, history[:len(history)-1]
+	}
+	standing, found := model.Check(history)
+	switch {
+	case found != nil:
+		return found
+	case stopped != nil:
+		return stopped
+	}
+	return catch(func() {
+		d.ledger.balance(d, standing)
+		d.clear()
+	})
+}
+
+// replay runs a script on a new node.
+func replay(s *script, invariants bool) (*driver, *model.Difference) {
+	d := newDriver(newNode(), s)
+	defer func() { d.Close() }()
+	d.invariants = invariants
+	return d, run(d, func() {
+		for rest := s.Actions; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n].Joined && !alone[rest[0].Verb] {
+				n++
+			}
+			d.perform(rest[:n])
+			rest = rest[n:]
+		}
+	})
+}
+
+// transcript shows the rounds of a history up to a difference.
+func transcript(h model.History, found *model.Difference) string {
+	var b strings.Builder
+	var leases []model.Grant
+	for i, r := range h {
+		if found.Round >= 0 && i > found.Round {
+			break
+		}
+		fmt.Fprintf(&b, "%3d", i)
+		if len(r.Commands) == 0 {
+			b.WriteString(" time passes;")
+		}
+		for _, c := range r.Commands {
+			if c.Job == "" && c.Name == "" && c.Submit == nil {
+				c.Job, c.Step = leases[c.Lease].Job, fmt.Sprintf("%s[%d]", leases[c.Lease].Step, leases[c.Lease].Shard)
+			}
+			fmt.Fprintf(&b, " %s", strings.Join(strings.Fields(fmt.Sprintln(c.Verb, c.Job, c.Step, c.Name)), " "))
+			if v, ok := c.Value.(map[string]any); ok {
+				fmt.Fprintf(&b, " = %v", v["v"])
+			}
+			b.WriteString(map[bool]string{true: ";", false: " (rejected);"}[c.Accepted])
+		}
+		for _, grants := range r.Grants {
+			for _, g := range grants {
+				leases = append(leases, g)
+				fmt.Fprintf(&b, " > %s %s[%d]", g.Job, g.Step, g.Shard)
+			}
+		}
+		for _, j := range r.Jobs {
+			fmt.Fprintf(&b, " | %s %s", j.Job, j.State)
+		}
+		b.WriteByte('\n')
+	}
+	return b.String() + found.Error()
+}
+
+// TestHistories compares the state machine with the model on generated histories.
+func TestHistories(t *testing.T) {
+	var n *node
+	reported, failed, rounds := map[string]bool{}, 0, 0
+	for seed := *firstSeed; seed < *firstSeed+*histories && len(reported) < *failures; seed++ {
+		if n == nil {
+			n = newNode()
+		}
+		g := newGenerator(seed)
+		d := newDriver(n, g.script)
+		d.invariants = seed%batch == 0 // they read the whole store, which is smallest then
+		found := run(d, func() { g.play(d) })
+		if rounds += len(d.history); found != nil || (seed+1)%batch == 0 {
+			n.Close()
+			n = nil
+		}
+		if found == nil {
+			continue
+		}
+		if failed++; reported[found.Rule] {
+			continue
+		}
+		reported[found.Rule] = true
+		s := g.script
+		for _, invariants := range []bool{false, true} {
+			if _, again := replay(s, invariants); again != nil {
+				s = shrink(s, again.Rule, invariants)
+				d, found = replay(s, true)
+				break
+			}
+		}
+		t.Errorf("save this script in testdata to keep it as a test:\n%s\n%s", s, transcript(d.history, found))
+	}
+	if n != nil {
+		n.Close()
+	}
+	t.Logf("%d rounds, %d histories with a difference", rounds, failed)
+}
+
+// TestScripts replays the histories that once showed a fault.
+func TestScripts(t *testing.T) {
+	for _, name := range must(filepath.Glob("testdata/*.txt")) {
+		t.Run(strings.TrimSuffix(filepath.Base(name), ".txt"), func(t *testing.T) {
+			s, err := parseScript(string(must(os.ReadFile(name))))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if d, found := replay(s, true); found != nil {
+				t.Errorf("\n%s", transcript(d.history, found))
+			}
+		})
+	}
+}

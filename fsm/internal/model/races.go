@@ -1,0 +1,203 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+// findRegions notes for each step the races that all its paths to the job's end lead through.
+func (j *job) findRegions() {
+	ends := []dag.Expr{j.graph.Output}
+	if again := j.graph.Again; again != nil {
+		ends = append(append(ends, again.Input), subjects(again.When)...)
+	}
+	var escapes func(s, race *step) bool
+	escapes = func(s, race *step) bool {
+		next := j.dependents(s)
+		return len(next) == 0 || slices.Contains(j.refs(ends...), s) ||
+			slices.ContainsFunc(next, func(d *step) bool { return d != race && escapes(d, race) })
+	}
+	for _, race := range j.steps {
+		for _, s := range j.steps {
+			if race.Kind == dag.StepSome && s != race && !escapes(s, race) {
+				s.races = append(s.races, race)
+			}
+		}
+	}
+}
+
+func (j *job) dependents(s *step) (all []*step) {
+	for _, d := range j.steps {
+		if slices.Contains(d.needs, s) {
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+func (s *step) need() int { return max(1, int(s.Options.Need)) }
+
+// possible reports whether an expression can still get a value.
+func (j *job) possible(e dag.Expr) bool {
+	switch e.Op {
+	case dag.OpStep:
+		s := j.step(e.Step)
+		if s.Kind == dag.StepSome && !s.done() {
+			return s.canWin()
+		}
+		return s.state == succeeded || !s.done() && j.allPossible(append(subjects(s.When), s.Input))
+	case dag.OpFirst:
+		return slices.ContainsFunc(e.Any, j.possible)
+	}
+	return j.allPossible(operands(e))
+}
+
+func (j *job) allPossible(exprs []dag.Expr) bool {
+	return !slices.ContainsFunc(exprs, func(e dag.Expr) bool { return !j.possible(e) })
+}
+
+func (s *step) canWin() bool {
+	n, open, room := 0, 0, s.need()
+	for i, e := range s.Input.Any {
+		guard := s.guard(i)
+		if guard != nil && guard.state == succeeded {
+			room--
+		}
+		if !s.job.possible(e) {
+			continue
+		}
+		if guard != nil && guard.state != succeeded {
+			open++
+		} else {
+			n++
+		}
+	}
+	return n+min(open, max(0, room)) >= s.need()
+}
+
+// ancestors lists the steps that expressions name, and all that come before them.
+func (j *job) ancestors(exprs ...dag.Expr) []*step {
+	all := j.refs(exprs...)
+	for i := 0; i < len(all); i++ {
+		all = append(all, all[i].needs...)
+	}
+	return all
+}
+
+// guard is the wait for a signal with which the i-th branch of a race begins, if it has no other.
+// Once enough guards have their signal, the race takes no more signals.
+func (s *step) guard(i int) (guard *step) {
+	j := s.job
+	if s.Options.LetRun || !slices.ContainsFunc(j.steps, func(d *step) bool { return d.Kind == dag.StepSignal }) {
+		return nil
+	}
+	shared := j.ancestors(slices.Concat(s.Input.Any[:i], s.Input.Any[i+1:], subjects(s.When))...)
+	private := func(d *step) bool { return slices.Contains(d.races, s) && !slices.Contains(shared, d) }
+	for _, d := range j.ancestors(s.Input.Any[i]) {
+		if private(d) && d.Kind == dag.StepSignal && d != guard {
+			if guard != nil || slices.ContainsFunc(d.needs, private) {
+				return nil
+			}
+			guard = d
+		}
+	}
+	return guard
+}
+
+// closed reports whether a step is a guard of a race that has chosen other branches.
+func (s *step) closed() bool {
+	return s.Kind == dag.StepSignal && slices.ContainsFunc(s.races, func(race *step) bool {
+		chosen, guards := 0, false
+		for i := range race.Input.Any {
+			if guard := race.guard(i); guard == s {
+				guards = true
+			} else if guard != nil && guard.state == succeeded {
+				chosen++
+			}
+		}
+		return guards && chosen >= race.need()
+	})
+}
+
+// passOver drops a failed step if a race around it has succeeded or still can.
+func (j *job) passOver(s *step) bool {
+	before := s.state
+	s.state, s.failed = dropped, true
+	if slices.ContainsFunc(s.races, func(race *step) bool { return race.done() || race.canWin() }) {
+		return true
+	}
+	s.state, s.failed = before, false
+	return false
+}
+
+func (w *world) advanceRace(s *step) {
+	j := s.job
+	var there []int
+	for i, e := range s.Input.Any {
+		if allDone(j.refs(e)) && !j.lacks(e) {
+			there = append(there, i)
+		}
+	}
+	if len(there) < s.need() && s.canWin() || !allDone(j.refs(subjects(s.When)...)) {
+		return
+	}
+	if len(there) < s.need() && (slices.ContainsFunc(s.Input.Any, j.failed) || slices.ContainsFunc(s.Input.Any, j.possible)) {
+		if w.fail(s); s.done() {
+			w.cancelLosers(s, nil)
+		}
+		return
+	}
+	if len(there) < s.need() || !s.decide() {
+		w.finish(s, skipped, nil)
+		w.cancelLosers(s, nil)
+		return
+	}
+	for len(there) > s.need() { // they came at the same moment
+		i := len(there) - 1 - w.choose(len(there))
+		there = slices.Delete(there, i, i+1)
+	}
+	var values, of []any
+	var winners []dag.Expr
+	for _, i := range there {
+		winners = append(winners, s.Input.Any[i])
+		values, of = append(values, j.eval(s.Input.Any[i])), append(of, float64(i))
+	}
+	w.finish(s, succeeded, map[string]any{"values": values, "of": of})
+	w.cancelLosers(s, winners)
+}
+
+// failed reports whether an expression cannot get a value because of a failure.
+func (j *job) failed(e dag.Expr) bool {
+	return !j.possible(e) && slices.ContainsFunc(j.refs(e), func(s *step) bool {
+		return s.failed || !s.done() && slices.ContainsFunc(s.reads(), j.failed)
+	})
+}
+
+// cancelLosers ends what only a finished race needed, and marks it for compensation.
+func (w *world) cancelLosers(s *step, winners []dag.Expr) {
+	j := s.job
+	if s.Options.LetRun && s.state == succeeded {
+		return
+	}
+	won := map[*step]bool{}
+	for todo := j.refs(winners...); len(todo) > 0; todo = todo[1:] {
+		if d := todo[0]; d.state == succeeded || !d.began {
+			won[d], todo = d.state == succeeded, append(todo, d.needs...)
+		}
+	}
+	open := j.ancestors(slices.DeleteFunc(slices.Clone(s.Input.Any), func(e dag.Expr) bool { return !j.possible(e) })...)
+	for _, d := range j.steps {
+		if d.signal != nil && slices.Contains(d.races, s) && slices.Contains(open, d) && !slices.Contains(j.ancestors(winners...), d) {
+			d.interrupted = true
+		}
+		if slices.Contains(d.races, s) && !won[d] {
+			if d.lostTo == nil {
+				d.lostTo = s
+			}
+			if !d.done() {
+				w.finish(d, dropped, nil)
+			}
+		}
+	}
+}

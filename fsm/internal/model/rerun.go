@@ -1,0 +1,120 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+// rerun applies the rule for running again. It returns the steps that come after a result that is
+// replaced, which start clean, and those that stay as they are. All others resume.
+func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
+	out := map[*step]bool{} // losers of races that are kept, and failures that others went on without
+	for _, s := range j.steps {
+		out[s] = s.lostTo != nil
+	}
+	for again := true; again; {
+		stale, kept, again = map[*step]bool{}, map[*step]bool{}, false
+		for _, s := range j.steps {
+			stale[s] = s == from || !s.inherited && slices.ContainsFunc(s.needs, func(d *step) bool {
+				return stale[d] || d.state == succeeded && d.compensated && !out[d]
+			})
+			kept[s] = !stale[s] && (out[s] || s.state == succeeded && !s.compensated)
+		}
+		for _, s := range j.steps {
+			if out[s] && !kept[s.lostTo] {
+				out[s], again = false, true
+			}
+		}
+	}
+	for _, s := range slices.Backward(j.steps) {
+		wentOn := func(d *step) bool {
+			return d.Kind != dag.StepSome && d.streamsFrom() != s && !stale[d] && !d.compensated && (d.state == succeeded || d.began && d.Kind != dag.StepTask)
+		}
+		var passed func(s *step) bool
+		passed = func(s *step) bool {
+			return slices.ContainsFunc(j.dependents(s), func(d *step) bool { return wentOn(d) || d.state == skipped && passed(d) })
+		}
+		if s.state == dropped && !stale[s] && passed(s) {
+			kept[s] = true
+		}
+	}
+	return stale, kept
+}
+
+func (w *world) retry(j *job) {
+	stale, kept := j.rerun(nil)
+	j.state, j.unwind, j.begun, j.startBy, w.changed = "RUNNING", false, false, 0, true
+	w.startClock(j)
+	clean := map[*step]bool{}
+	for _, s := range j.steps {
+		if kept[s] {
+			continue
+		}
+		for _, d := range j.steps {
+			d.interrupted = d.interrupted && d.lostTo != s
+		}
+		m := s.streamsFrom()
+		switch {
+		case stale[s]:
+			if s.signal != nil {
+				s.signal.taken = false
+			}
+			s.run, clean[s] = run{}, true
+		case s.compensated && !s.hasChildren() || clean[m]:
+			s.run, clean[s] = run{decided: s.decided, chosen: s.chosen, dueAt: s.dueAt}, true
+		}
+		for _, t := range s.tasks {
+			if t.state == dead && (t.fatal || s.Options.RunAll || s.Kind == dag.StepFold) || t.reopen && t.state == ok {
+				t.state, t.fatal = ready, false
+			}
+			if t.child != nil && t.child.orphaned {
+				t.child.orphaned = false
+			}
+			if t.state == ready && t.child == nil {
+				t.attempts, t.crashes, t.firstAt = 0, 0, 0
+			}
+		}
+		s.state, s.failed, s.compensated, s.lostTo, s.last = blocked, false, false, nil, nil
+	}
+}
+
+// fork starts a job that takes over the results that a retry from the step would keep.
+func (w *world) fork(old *job, c *Command) {
+	j := w.newJob(c.Name, old.graph, old.input)
+	j.version, j.timeout = old.version, old.timeout
+	w.startClock(j)
+	if c.Value != nil {
+		j.input = c.Value
+	}
+	stale, kept := old.rerun(old.step(c.Step))
+	for i, s := range j.steps {
+		o := old.steps[i]
+		result, given := c.Results[s.Name]
+		switch {
+		case given:
+			s.state, s.result, s.inherited = succeeded, result, true
+		case c.Step == "" && !o.inherited || stale[o]:
+		case kept[o]:
+			if o.owed() != nil && (!old.ended() || old.unwind) && o.lostTo == nil {
+				differ("the fork of %s takes over %s, which may be compensated", old.name, s.Name)
+			}
+			s.state, s.result, s.inherited = o.state, o.result, true
+			if o.compensated || o.state != succeeded {
+				s.state = dropped
+			}
+		default:
+			s.decided, s.chosen = o.decided, o.chosen
+		}
+	}
+	if from := j.step(c.Step); from != nil {
+		for _, s := range j.steps {
+			for _, on := range from.When {
+				same := func(x dag.Condition) bool { return equal(x.Of, on.Of) }
+				if !equal(j.eval(on.Of), old.eval(on.Of)) && slices.ContainsFunc(s.When, same) {
+					s.run, s.inherited = run{}, false
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package model
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+// signal is addressed to a job or, without one, to a subject.
+type signal struct {
+	job                *job
+	name, subject, key string
+	value              any
+	taken              bool
+}
+
+func (w *world) send(j *job, c *Command) {
+	sent := &signal{job: j, name: c.Name, subject: c.Subject, key: c.Key, value: c.Value}
+	if c.Key == "" || !slices.ContainsFunc(w.signals, func(x *signal) bool {
+		return x.key == c.Key && x.job == j && x.name == c.Name && x.subject == c.Subject
+	}) {
+		w.signals = append(w.signals, sent)
+		if j != nil {
+			j.progressed = true
+		}
+	}
+}
+
+// deliverSignal gives the oldest signal that a step of the job can take to the step that has waited
+// longest for it.
+func (w *world) deliverSignal(j *job) bool {
+	for _, sent := range w.signals {
+		if sent.taken || sent.job != nil && sent.job != j {
+			continue
+		}
+		var waiters []*step
+		for _, other := range w.jobs {
+			for _, s := range other.steps {
+				if !other.ended() && s.Kind == dag.StepSignal && s.state == active && s.Task == sent.name && !s.closed() &&
+					(sent.job == other || sent.job == nil && s.Options.Subject != "" &&
+						other.eval(dag.Expr{Op: dag.OpPick, Of: &s.Input, At: s.Options.Subject}) == sent.subject) {
+					waiters = append(waiters, s)
+				}
+			}
+		}
+		if waiters == nil {
+			continue
+		}
+		slices.SortFunc(waiters, func(a, b *step) int { return a.waitingSince - b.waitingSince })
+		together := slices.DeleteFunc(slices.Clone(waiters), func(s *step) bool { return s.waitingSince != waiters[0].waitingSince })
+		s := together[w.choose(len(together))]
+		sent.taken, s.signal = true, sent
+		w.finish(s, succeeded, map[string]any{"value": sent.value})
+		return true
+	}
+	return false
+}
+
+func (w *world) signalTimedOut(s *step) {
+	if s.Options.LateFails {
+		w.fail(s)
+	} else {
+		w.finish(s, succeeded, map[string]any{"timed_out": true})
+	}
+}
+
+// handOverSignals starts the next job of a unique key with the signals that its job has left.
+func (w *world) handOverSignals(j *job) {
+	var next *job
+	for _, sent := range w.signals {
+		if sent.job == j && !sent.taken && j.entity != nil && j.progressed {
+			if next == nil {
+				next = w.submit(j.entity.Submit, j.entity.Value)
+				next.entity = j.entity
+			}
+			sent.job = next
+		}
+	}
+}
+
+// holder is the job that has the history's unique key.
+func (w *world) holder() *job {
+	for _, j := range w.jobs {
+		if j.entity != nil && !j.purged && (!j.ended() || j.state != "SUCCESS" && j.compensating()) {
+			return j
+		}
+	}
+	return nil
+}

@@ -1,0 +1,335 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+func (w *world) finish(s *step, state stepState, result any) {
+	w.stop(s)
+	s.state, s.result, w.changed = state, result, true
+}
+
+func (w *world) advanceStep(s *step) {
+	j := s.job
+	if s.Kind == dag.StepSome {
+		w.advanceRace(s)
+		return
+	}
+	if s.state == blocked {
+		needs := s.needs
+		if m := s.streamsFrom(); m != nil && m.state == active {
+			needs = nil
+		}
+		if !allDone(needs) {
+			return
+		}
+		if lacking := slices.DeleteFunc(s.reads(), func(e dag.Expr) bool { return !j.lacks(e) }); len(lacking) > 0 || !s.decide() {
+			s.failed = slices.ContainsFunc(j.refs(lacking...), func(d *step) bool { return d.failed })
+			w.finish(s, skipped, nil)
+			return
+		}
+		if s.dueAt == 0 {
+			s.dueAt = w.now + s.Options.DelayMS
+			if s.Until != nil {
+				date, _ := j.eval(*s.Until).(string)
+				at, _ := time.Parse(time.RFC3339, date) // null is no date, and long ago
+				s.dueAt = max(w.now, at.UnixMilli())
+			}
+		}
+		if s.state, w.changed = delayed, true; s.dueAt <= w.now {
+			w.activate(s)
+		}
+	}
+	if s.state != active || j.ended() {
+		return
+	}
+	switch s.Kind {
+	case dag.StepSignal:
+	case dag.StepFold:
+		w.advanceFold(s)
+	default:
+		if s.Kind == dag.StepJobs && len(s.tasks) == 0 && !w.soon(s, true) {
+			return
+		}
+		if s.hasChildren() {
+			w.advanceChildren(s)
+		}
+		if s.state == active && !j.ended() {
+			w.collect(s)
+		}
+	}
+}
+
+// reads lists the expressions without whose values a step is skipped.
+func (s *step) reads() []dag.Expr {
+	exprs := append(subjects(s.When), s.Input)
+	if s.Until != nil {
+		exprs = append(exprs, *s.Until)
+	}
+	return exprs
+}
+
+// decide reports whether the step's conditions hold. A decision stays.
+func (s *step) decide() bool {
+	if !s.decided {
+		s.decided, s.chosen = true, s.job.holds(s.When)
+	}
+	return s.chosen
+}
+
+// streamsFrom is the map whose results a fold takes as they come, if there is one.
+func (s *step) streamsFrom() *step {
+	if s.Kind != dag.StepFold || s.Input.Op != dag.OpStep || len(s.needs) > 1 || len(s.When) > 0 || s.Until != nil || s.Options.DelayMS > 0 {
+		return nil
+	}
+	if m := s.needs[0]; m.Kind == dag.StepMap && m.Options.Need == 0 && m.Options.NeedMilli == 0 && !m.inherited {
+		return m
+	}
+	return nil
+}
+
+// activate begins a step, or resumes it with the tasks that it has.
+func (w *world) activate(s *step) {
+	j := s.job
+	s.state, w.changed = active, true
+	if i := slices.Index(j.held, s.Name); i >= 0 {
+		j.held = slices.Delete(j.held, i, i+1)
+		w.pause(j)
+	}
+	switch {
+	case s.Kind == dag.StepSignal:
+		s.waitingSince, s.waitLimit = w.sequence, 0
+		if s.Options.WithinMS > 0 {
+			s.waitLimit = w.now + s.Options.WithinMS
+		}
+	case s.tasks != nil:
+	case s.hasItems() || s.Kind == dag.StepFold:
+		w.makeItems(s)
+	default:
+		s.tasks = []*task{{name: s.Task}}
+	}
+	if s.Options.QueueWaitMS > 0 {
+		s.tasks[0].queueLimit = w.now + s.Options.QueueWaitMS
+	}
+}
+
+func (w *world) makeItems(s *step) {
+	v := s.job.eval(s.Input)
+	list, isList := v.([]any)
+	if !isList && v != nil {
+		w.fail(s)
+		return
+	}
+	s.items, s.tasks = list, nil
+	for i, item := range list {
+		s.tasks = append(s.tasks, &task{name: s.Task, shard: uint64(i), input: item})
+	}
+	if s.Kind != dag.StepFold {
+		return
+	}
+	level := s.tasks
+	for _, t := range level {
+		t.state, t.result = ok, t.input
+	}
+	if m := s.streamsFrom(); m != nil {
+		level = m.tasks
+	}
+	s.tasks = nil
+	for n, name := uint64(1), s.Task; n == 1 || len(level) > 1; n, name = n+1, cmp.Or(s.Merge, s.Task) {
+		var nodes []*task
+		for fanIn := int(cmp.Or(s.Options.FanIn, 16)); nodes == nil || len(level) > 0; level = level[min(fanIn, len(level)):] {
+			nodes = append(nodes, &task{state: waiting, name: name, shard: n<<48 | uint64(len(nodes)), parts: level[:min(fanIn, len(level))]})
+		}
+		s.tasks, level = append(s.tasks, nodes...), nodes
+	}
+}
+
+// results lists what tasks contribute to the list of their step.
+func results(tasks []*task, settled bool) []any {
+	list := []any{}
+	for _, t := range tasks {
+		switch {
+		case settled && t.state == ok:
+			list = append(list, map[string]any{"value": t.result})
+		case settled && t.state > ok:
+			list = append(list, map[string]any{"error": true})
+		case t.state == ok:
+			list = append(list, t.result)
+		}
+	}
+	return list
+}
+
+func (w *world) advanceFold(s *step) {
+	if s.job.lacks(s.Input) {
+		s.failed = s.needs[0].failed
+		w.finish(s, skipped, nil)
+		return
+	}
+	m := s.streamsFrom()
+	for _, t := range s.tasks {
+		leaf := m != nil && t.shard>>48 == 1
+		missing := func(p *task) bool { return p.state < ok || p.state == dead && (!leaf || p.fatal || m.Options.RunAll) }
+		if t.state == waiting && !slices.ContainsFunc(t.parts, missing) {
+			t.state, t.input, w.changed = ready, results(t.parts, leaf && m.Options.Settled), true
+		}
+	}
+	if root := s.tasks[len(s.tasks)-1]; s.count(dead) > 0 {
+		w.fail(s)
+	} else if root.state == ok {
+		w.finish(s, succeeded, root.result)
+	}
+}
+
+// collect ends a step when its tasks or child jobs decide it.
+func (w *world) collect(s *step) {
+	o, n := s.Options, len(s.tasks)
+	need := n
+	if o.Need > 0 {
+		need = min(n, int(o.Need))
+	} else if o.NeedMilli > 0 {
+		need = (n*int(o.NeedMilli) + 999) / 1000
+	}
+	mayDie := max(int(o.Tolerate), n*int(o.TolerateMilli)/1000, n-need)
+	if s.tolerate != nil {
+		mayDie = *s.tolerate
+	}
+	over := s.count(ok)+s.count(dead)+s.count(discarded) == n
+	switch {
+	case s.count(ok) < need && !o.Settled && s.count(dead) > mayDie && (over || !o.RunAll):
+		w.fail(s)
+	case s.count(ok) < need && !over:
+	case s.hasChildren() && (s.job.paused || slices.ContainsFunc(s.tasks, func(t *task) bool { return t.state == dead && t.child.compensating() })):
+	case s.hasItems() || s.undoes != nil:
+		w.finish(s, succeeded, results(s.tasks, o.Settled))
+	default:
+		w.finish(s, succeeded, results(s.tasks, o.Settled)[0])
+	}
+}
+
+// die marks the task that died last: if its step fails now, it is the cause.
+func (s *step) die(t *task) {
+	t.state = dead
+	s.last = t
+}
+
+// fail fails the job by a step, unless a race can do without the step.
+func (w *world) fail(s *step) {
+	if s.last != nil {
+		s.last.fatal = true
+	}
+	if w.stop(s); !s.job.passOver(s) {
+		w.end(s.job, "FAILURE")
+	}
+	w.changed = true
+}
+
+// advanceChildren starts the child jobs of a step and takes their results.
+func (w *world) advanceChildren(s *step) {
+	for _, t := range s.tasks {
+		c := t.child
+		switch {
+		case t.state != running:
+		case s.undoes != nil:
+			if !c.compensating() && w.soon(t, false) {
+				if t.state = ok; c.stuck() {
+					s.die(t)
+				}
+				w.changed = true
+			}
+		case !c.ended() || s.job.paused || !w.soon(t, false):
+		case c.state == "SUCCESS":
+			t.state, t.result, w.changed = ok, c.result, true
+		default:
+			s.die(t)
+			w.changed = true
+			return
+		}
+	}
+	for _, t := range s.tasks {
+		if t.state == ready && !s.job.paused && s.count(running) < s.parallel() && w.soon(s, s.Kind == dag.StepJobs) {
+			if w.startChild(s, t); w.choose(min(2, 1+s.count(ready))) == 0 {
+				return // it may end before the next one starts
+			}
+		}
+	}
+}
+
+func (w *world) startChild(s *step, t *task) {
+	j, c := s.job, t.child
+	t.state, s.began, j.startBy, w.changed = running, true, 0, true
+	switch {
+	case s.undoes != nil:
+		if c.unwind = true; c.stuck() && t.attempts > 0 {
+			w.retry(c.compensation)
+		}
+		t.attempts++
+		return
+	case c != nil && !c.purged:
+		if c.ended() && (c.state != "SUCCESS" || t.reopen) {
+			w.retry(c)
+		}
+		t.reopen, c.orphaned = false, false
+		return
+	}
+	name, graph, input := j.name+"/"+s.Name, s.Graph, t.input
+	if s.Kind == dag.StepJobs {
+		name += fmt.Sprintf("[%d]", t.shard)
+	} else if input = j.eval(s.Input); s.Kind == dag.StepExpand {
+		plan := input.(map[string]any)
+		graph, input = text(plan["graph"]), plan["input"]
+	}
+	t.child = w.newJob(w.unused(name), decode[*dag.Graph](graph), input)
+	t.child.parent, t.child.version = s, j.version
+}
+
+// attemptEnded applies the end of an attempt: a worker's report, its loss, or a timeout.
+func (w *world) attemptEnded(l *lease, c *Command) {
+	s, t, policy := l.step, l.task, l.step.Options.Retry
+	t.leases = slices.DeleteFunc(t.leases, func(x *lease) bool { return x == l })
+	t.unknown = t.unknown || c.Verb == "lost" || c.Verb == "silent" || c.Verb == "timeout" || c.Verb == "release"
+	if c.Verb == "ok" || c.Verb == "ok-item" {
+		t.state, t.result, t.leases, t.saved = ok, c.Value, nil, false
+		if t.undoes != nil {
+			delete(w.standing, t.undoes.key)
+		}
+		return
+	}
+	if len(t.leases) > 0 {
+		return // the item goes on with its other attempt
+	}
+	switch {
+	case c.Verb == "release":
+		t.state = ready
+	case c.Verb == "snooze":
+		t.state, t.dueAt = backoff, w.now+c.N
+	case c.Verb == "lost":
+		t.crashes++
+		if t.state = ready; t.crashes >= cmp.Or(policy.CrashLimit, 3) {
+			s.die(t)
+		}
+	case c.Verb == "discard" || slices.Contains(policy.DiscardOn, c.Name):
+		if t.state = discarded; s.Kind != dag.StepMap {
+			t.state = ready
+			if w.stop(s); !s.job.passOver(s) {
+				w.end(s.job, "CANCELED")
+			}
+		}
+	default:
+		delay := policy.FirstMS
+		for range t.attempts {
+			delay = delay * int64(cmp.Or(policy.FactorMilli, 2000)) / 1000
+		}
+		t.attempts++
+		t.state, t.dueAt = backoff, w.now+cmp.Or(c.N, min(delay, cmp.Or(policy.CapMS, delay)))
+		if c.Verb == "die" || slices.Contains(policy.PermanentOn, c.Name) || t.attempts >= cmp.Or(policy.MaxAttempts, 25) ||
+			policy.DeadlineMS > 0 && t.dueAt > t.firstAt+policy.DeadlineMS {
+			s.die(t)
+		}
+	}
+}
