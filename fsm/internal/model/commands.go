@@ -19,10 +19,10 @@ func (w *world) apply(c *Command) {
 		return c.Accepted
 	}
 	switch c.Verb {
-	case "ok", "ok-item", "fail", "die", "timeout", "discard", "snooze", "release", "lost", "silent", "save", "note":
+	case "ok", "fail", "die", "timeout", "discard", "snooze", "release", "lost", "silent", "save", "note":
 		l := w.leases[c.Lease]
 		live := l.live()
-		accepted(live && c.Verb != "ok-item", live || c.Verb != "ok" && c.Verb != "save")
+		accepted(live, live || c.Verb != "ok" && c.Verb != "save")
 		switch c.Verb {
 		case "note":
 		case "save":
@@ -116,7 +116,7 @@ func (w *world) apply(c *Command) {
 			j.bind(c.Name)
 		}
 	case "change":
-		untouched := !slices.ContainsFunc(j.steps, func(s *step) bool { return s.state != blocked || s.tasks != nil || s.decided })
+		untouched := !slices.ContainsFunc(j.steps, func(s *step) bool { return s.state != blocked || s.tasks != nil })
 		if accepted(untouched && !j.ended() && c.Step == "" && j.compensates == nil, !j.ended()) {
 			w.changeInput(j, s, c.Value)
 		}

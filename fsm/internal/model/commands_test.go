@@ -26,7 +26,7 @@ type command struct {
 }
 
 // alone are the verbs that do not share a log entry.
-var alone = map[string]bool{"wait": true, "restart": true, "snapshot": true, "fork": true, "redrive": true, "submit": true, "submit-signal": true, "lose": true}
+var alone = map[string]bool{"wait": true, "restart": true, "snapshot": true, "fork": true, "redrive": true, "submit": true, "submit-signal": true, "lose": true, "ok-items": true}
 
 func one(c *fsmpb.Command, m model.Command) []command {
 	return []command{{entry: c, model: []model.Command{m}}}
@@ -176,11 +176,8 @@ func (d *driver) complete(l *lease, a action) []command {
 			break
 		}
 	}
-	if c.entry = fsmtest.Complete(l.grant, docs[0]); a.Verb == "ok-items" && l.step.Kind == dag.StepMap {
+	if c.entry = fsmtest.Complete(l.grant, docs[0]); a.Verb == "ok-items" && l.step.Kind == dag.StepMap && !l.revoked {
 		c.entry = fsmtest.Together(l.grant, docs...)
-		for i := range c.model {
-			c.model[i].Verb = "ok-item"
-		}
 	}
 	return []command{c}
 }

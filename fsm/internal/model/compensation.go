@@ -16,17 +16,31 @@ func (s *step) owed() (tasks []*task) {
 	}
 	for _, t := range s.tasks {
 		if c := t.child; s.Undo != nil && (t.state == ok || t.unknown) ||
-			c != nil && !c.purged && slices.ContainsFunc(c.steps, func(d *step) bool { return d.owed() != nil }) {
+			c != nil && !c.purged && slices.ContainsFunc(c.steps, func(d *step) bool { return d.owed() != nil || d.deferred() }) {
 			tasks = append(tasks, t)
 		}
 	}
 	return tasks
 }
 
+// deferred reports whether a finally step has to run in the compensation job.
+func (s *step) deferred() bool {
+	j := s.job
+	return s.Finally && !s.done() && s.count(dead) == 0 && j.state != "SUCCESS" && (j.unwind || j.orphaned) &&
+		slices.ContainsFunc(j.steps, func(d *step) bool { return d.began || d.tasks != nil && d.Kind != dag.StepTask || d.waitingSince > 0 }) &&
+		!slices.ContainsFunc(s.needs, func(d *step) bool { return d.state != succeeded && d.state != skipped }) &&
+		!slices.ContainsFunc(s.reads(), j.lacks) && s.decide()
+}
+
 // toCompensate lists the steps whose compensation is due, last first.
 func (j *job) toCompensate() (steps []*step) {
 	for _, s := range slices.Backward(j.steps) {
 		if (j.unwind || s.lostTo != nil) && s.owed() != nil {
+			steps = append(steps, s)
+		}
+	}
+	for _, s := range j.steps {
+		if j.unwind && s.deferred() {
 			steps = append(steps, s)
 		}
 	}
@@ -53,6 +67,10 @@ func (w *world) compensate(j *job) {
 			return
 		}
 		for _, s := range c.steps {
+			if s.undoes.Finally {
+				s.undoes.state = succeeded
+				continue
+			}
 			for _, t := range s.tasks {
 				t.undoes.reopen = t.child != nil && t.undoes.state != dead
 				s.undoes.compensated = s.undoes.compensated || t.child == nil || t.undoes.reopen
@@ -71,6 +89,11 @@ func (w *world) compensate(j *job) {
 		if s.Undo != nil {
 			d.Kind, d.Task, d.Options = s.Kind, s.Undo.Task, s.Undo.Options
 		}
+		if s.Finally {
+			d.Kind, d.Task, d.Options = s.Kind, s.Task, s.Options
+			g.Steps = append(g.Steps, d)
+			continue
+		}
 		d.Options.RunAll = true
 		g.Steps, after = append(g.Steps, d), []string{s.Name}
 	}
@@ -78,6 +101,9 @@ func (w *world) compensate(j *job) {
 	c.compensates, c.version, j.compensation = j, j.version, c
 	for i, s := range c.steps {
 		s.undoes = steps[i]
+		if f := steps[i]; f.Finally {
+			s.tasks = []*task{{name: f.Task, input: f.inputOf(nil)}}
+		}
 		for n, t := range steps[i].owed() {
 			input := map[string]any{"in": t.input, "key": t.key}
 			if t.state == ok {

@@ -19,6 +19,7 @@ import (
 // notGenerated lists what histories never contain, by the reason. Everything else that package dag
 // or the log can express must occur, so a new feature needs a rule in the model or a line here.
 var notGenerated = map[string]string{
+	"only the cluster creates such steps, which it does in the histories": "StepKind.compensate",
 	"they do not act on a job that exists": `
 		hash_state note set_token delete_token set_zones set_budget drain_queue undrain_queue
 		set_webhook change_webhook report_delivery replay_delivery put_chunk`,
@@ -91,7 +92,7 @@ func noteFields(v reflect.Value, set map[string]bool) {
 			noteFields(v.Index(i), set)
 		}
 	case reflect.String:
-		set[v.Type().Name()+" "+v.String()] = true
+		set[v.Type().Name()+"."+v.String()] = true
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if !v.Field(i).IsZero() {
@@ -107,7 +108,7 @@ func constants(t *testing.T, typ string) (names []string) {
 	for _, file := range parseFiles(t, "../../../dag") {
 		ast.Inspect(file, func(n ast.Node) bool {
 			if spec, ok := n.(*ast.ValueSpec); ok && fmt.Sprint(spec.Type) == typ && len(spec.Values) == 1 {
-				names = append(names, typ+" "+must(strconv.Unquote(spec.Values[0].(*ast.BasicLit).Value)))
+				names = append(names, typ+"."+must(strconv.Unquote(spec.Values[0].(*ast.BasicLit).Value)))
 			}
 			return true
 		})

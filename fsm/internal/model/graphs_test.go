@@ -61,6 +61,11 @@ func (g *generator) workflow(depth int) *dag.Graph {
 	if s := pick(g, w.Steps...); (s.Kind == dag.StepTask || s.Kind == dag.StepSignal) && g.maybe("again", 15) {
 		w.Again = &dag.Again{When: []dag.Condition{{Of: field(&s, "/b"), Is: []dag.Raw{dag.Raw("true")}}}, Input: g.value(w.Steps)}
 	}
+	for others := slices.Clip(w.Steps); g.maybe("finally", 20); {
+		g.step(w, depth, dag.StepTask, others)
+		s := &w.Steps[len(w.Steps)-1]
+		s.Finally, s.Task, s.Undo, s.Until, s.Options.DelayMS = true, "do", nil, nil, 0
+	}
 	return w
 }
 

@@ -215,7 +215,8 @@ func (w *world) runnable(g *Grant) (*step, *task) {
 		if s := j.step(g.Step); s != nil && w.mayDispatch(s) {
 			for _, t := range s.tasks {
 				second := s.Options.CopySlow && len(t.leases) == 1
-				if t.shard == g.Shard && (second || t.state == ready && s.count(running) < s.parallel()) {
+				lowered := s.maxParallel != 0 && t.key != "" // a new limit does not hold back items that had begun
+				if t.shard == g.Shard && (second || t.state == ready && (s.count(running) < s.parallel() || lowered)) {
 					return s, t
 				}
 			}

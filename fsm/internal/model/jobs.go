@@ -35,6 +35,7 @@ func newWorld(choices []int) *world {
 
 type job struct {
 	name, state, version          string
+	decisions                     map[string]any // values of conditions, by expression
 	graph                         *dag.Graph
 	steps                         []*step
 	input, result                 any
@@ -78,7 +79,6 @@ type step struct {
 // run is what a step forgets when it starts clean.
 type run struct {
 	state                      stepState
-	decided, chosen            bool // its conditions were evaluated, and held
 	began, failed, compensated bool
 	dueAt, waitLimit           int64 // dueAt stays set after the delay has elapsed
 	interrupted                bool  // its signal returns to the buffer when the run ends
@@ -184,7 +184,7 @@ func (w *world) unused(name string) string {
 }
 
 func (w *world) newJob(name string, g *dag.Graph, input any) *job {
-	j := &job{name: name, state: "RUNNING", graph: g, input: input}
+	j := &job{name: name, state: "RUNNING", graph: g, input: input, decisions: map[string]any{}}
 	for i := range g.Steps {
 		s := &step{Step: &g.Steps[i], job: j}
 		s.needs = j.refs(s.reads()...)
@@ -261,7 +261,10 @@ func (w *world) advanceJob(j *job) {
 	if again != nil && !w.soon(j, !consumed) {
 		return
 	}
-	if again == nil || !j.holds(again.When) || j.lacks(again.Input) {
+	fails := func(c dag.Condition) bool { return j.lacks(c.Of) || !holds(c, j.eval(c.Of)) }
+	if again != nil && j.stuck() {
+		w.end(j, "FAILURE")
+	} else if again == nil || slices.ContainsFunc(again.When, fails) || j.lacks(again.Input) {
 		j.result = j.eval(j.graph.Output)
 		w.end(j, "SUCCESS")
 	} else {
@@ -269,6 +272,7 @@ func (w *world) advanceJob(j *job) {
 		for _, s := range j.steps {
 			*s = step{Step: s.Step, job: j, needs: s.needs, races: s.races}
 		}
+		clear(j.decisions)
 		w.startClock(j)
 	}
 }

@@ -142,13 +142,14 @@ func (w *world) advanceRace(s *step) {
 	if len(there) < s.need() && s.canWin() || !allDone(j.refs(subjects(s.When)...)) {
 		return
 	}
-	if len(there) < s.need() && (slices.ContainsFunc(s.Input.Any, j.failed) || slices.ContainsFunc(s.Input.Any, j.possible)) {
+	chosen := !slices.ContainsFunc(subjects(s.When), j.lacks) && s.decide()
+	if chosen && len(there) < s.need() && (slices.ContainsFunc(s.Input.Any, j.failed) || slices.ContainsFunc(s.Input.Any, j.possible)) {
 		if w.fail(s); s.done() {
 			w.cancelLosers(s, nil)
 		}
 		return
 	}
-	if len(there) < s.need() || !s.decide() {
+	if len(there) < s.need() || !chosen {
 		w.finish(s, skipped, nil)
 		w.cancelLosers(s, nil)
 		return

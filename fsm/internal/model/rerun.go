@@ -1,6 +1,7 @@
 package model
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
@@ -39,6 +40,13 @@ func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
 			kept[s] = true
 		}
 	}
+	if slices.ContainsFunc(j.steps, func(s *step) bool { return !s.Finally && !kept[s] && (stale[s] || s.state != skipped) }) {
+		for _, s := range j.steps {
+			if s.Finally && (s.state == succeeded || s.count(dead) > 0) {
+				stale[s], kept[s] = true, false
+			}
+		}
+	}
 	return stale, kept
 }
 
@@ -46,6 +54,7 @@ func (w *world) retry(j *job) {
 	stale, kept := j.rerun(nil)
 	j.state, j.unwind, j.begun, j.startBy, w.changed = "RUNNING", false, false, 0, true
 	w.startClock(j)
+	j.reopenDecisions(stale, j.decisions)
 	clean := map[*step]bool{}
 	for _, s := range j.steps {
 		if kept[s] {
@@ -62,7 +71,7 @@ func (w *world) retry(j *job) {
 			}
 			s.run, clean[s] = run{}, true
 		case s.compensated && !s.hasChildren() || clean[m]:
-			s.run, clean[s] = run{decided: s.decided, chosen: s.chosen, dueAt: s.dueAt}, true
+			s.run, clean[s] = run{dueAt: s.dueAt}, true
 		}
 		for _, t := range s.tasks {
 			if t.state == dead && (t.fatal || s.Options.RunAll || s.Kind == dag.StepFold) || t.reopen && t.state == ok {
@@ -103,17 +112,29 @@ func (w *world) fork(old *job, c *Command) {
 			if o.compensated || o.state != succeeded {
 				s.state = dropped
 			}
-		default:
-			s.decided, s.chosen = o.decided, o.chosen
 		}
 	}
-	if from := j.step(c.Step); from != nil {
-		for _, s := range j.steps {
-			for _, on := range from.When {
-				same := func(x dag.Condition) bool { return equal(x.Of, on.Of) }
-				if !equal(j.eval(on.Of), old.eval(on.Of)) && slices.ContainsFunc(s.When, same) {
-					s.run, s.inherited = run{}, false
-				}
+	if from := old.step(c.Step); from != nil {
+		j.decisions = maps.Clone(old.decisions)
+		for _, on := range from.When {
+			if !slices.ContainsFunc(old.steps, func(s *step) bool { return s.asks(on) && s.state == succeeded && kept[s] }) {
+				delete(j.decisions, string(text(on.Of)))
+			}
+		}
+		old.reopenDecisions(stale, j.decisions)
+	}
+}
+
+func (s *step) asks(on dag.Condition) bool {
+	return slices.ContainsFunc(s.When, func(c dag.Condition) bool { return equal(c.Of, on.Of) })
+}
+
+// reopenDecisions forgets the decisions on which only stale steps depend.
+func (j *job) reopenDecisions(stale map[*step]bool, decisions map[string]any) {
+	for _, s := range j.steps {
+		for _, on := range s.When {
+			if !slices.ContainsFunc(j.steps, func(d *step) bool { return d.asks(on) && !stale[d] }) {
+				delete(decisions, string(text(on.Of)))
 			}
 		}
 	}

@@ -67,6 +67,7 @@ var simplerSteps = []func(s *dag.Step){
 	func(s *dag.Step) { s.Options.DelayMS, s.Until = 0, nil },
 	func(s *dag.Step) { s.Options.MaxParallel, s.Types, s.Merge, s.MergeTypes = 0, "", "", "" },
 	func(s *dag.Step) { s.After = nil },
+	func(s *dag.Step) { s.Finally = false },
 	func(s *dag.Step) { s.When = nil },
 	func(s *dag.Step) {
 		if s.Undo != nil {

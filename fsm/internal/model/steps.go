@@ -25,7 +25,7 @@ func (w *world) advanceStep(s *step) {
 		if m := s.streamsFrom(); m != nil && m.state == active {
 			needs = nil
 		}
-		if !allDone(needs) {
+		if !allDone(needs) || s.Finally && (j.compensating() || slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.done() })) {
 			return
 		}
 		if lacking := slices.DeleteFunc(s.reads(), func(e dag.Expr) bool { return !j.lacks(e) }); len(lacking) > 0 || !s.decide() {
@@ -74,12 +74,18 @@ func (s *step) reads() []dag.Expr {
 	return exprs
 }
 
-// decide reports whether the step's conditions hold. A decision stays.
+// decide reports whether the step's conditions hold. The value that decided a branch stays.
 func (s *step) decide() bool {
-	if !s.decided {
-		s.decided, s.chosen = true, s.job.holds(s.When)
+	for _, c := range s.When {
+		key := string(text(c.Of))
+		if _, decided := s.job.decisions[key]; !decided {
+			s.job.decisions[key] = s.job.eval(c.Of)
+		}
+		if !holds(c, s.job.decisions[key]) {
+			return false
+		}
 	}
-	return s.chosen
+	return true
 }
 
 // streamsFrom is the map whose results a fold takes as they come, if there is one.
@@ -293,7 +299,7 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 	s, t, policy := l.step, l.task, l.step.Options.Retry
 	t.leases = slices.DeleteFunc(t.leases, func(x *lease) bool { return x == l })
 	t.unknown = t.unknown || c.Verb == "lost" || c.Verb == "silent" || c.Verb == "timeout" || c.Verb == "release"
-	if c.Verb == "ok" || c.Verb == "ok-item" {
+	if c.Verb == "ok" {
 		t.state, t.result, t.leases, t.saved = ok, c.Value, nil, false
 		if t.undoes != nil {
 			delete(w.standing, t.undoes.key)

@@ -112,12 +112,6 @@ func subjects(conditions []dag.Condition) (exprs []dag.Expr) {
 	return exprs
 }
 
-func (j *job) holds(conditions []dag.Condition) bool {
-	for _, c := range conditions {
-		v := j.eval(c.Of)
-		if j.lacks(c.Of) || slices.ContainsFunc(c.Is, func(is dag.Raw) bool { return equal(v, decode[any](is)) }) == c.Not {
-			return false
-		}
-	}
-	return true
+func holds(c dag.Condition, v any) bool {
+	return slices.ContainsFunc(c.Is, func(is dag.Raw) bool { return equal(v, decode[any](is)) }) != c.Not
 }
