@@ -26,7 +26,7 @@ var inner = map[string]string{
 	"fsm/batches": "ForgetMax SweepMax",
 	"fsm/dead":    "deadMessageMax reasonMax",
 	"fsm/entry":   "packMax packMin",
-	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax listCacheMax partitionInputMax pauseMaxMS " +
+	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax listCacheMax maxEpoch partitionInputMax pauseMaxMS " +
 		"planCacheMax queuesMax recentMax scansMax",
 	"fsm/queues":    "boundMax purgeKeysMax purgeStepsMax retireMax",
 	"fsm/record":    "DutyJobLimit TagLimit",

@@ -4,8 +4,8 @@ package sdk
 // for cleanup: releasing a lock, deleting temporary files. The task's result is discarded.
 //
 // As with a defer statement, the job must have got that far: the task does not run if in, or a step
-// named by [After], has no result. After a failure it runs in the job's compensation job, when all
-// compensation has finished. If it fails in a job that has otherwise succeeded, the job fails.
+// named by [After], has no result. After a failure it runs at the end of the job's compensation job,
+// and has another [Key] there. If it fails in a job that has otherwise succeeded, the job fails.
 //
 // A retry of the job runs the task again at its end, but keeps the steps that have succeeded. If a
 // retry needs what the task cleans up, also give the step that creates it a compensation

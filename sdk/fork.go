@@ -10,10 +10,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// ForkOption goes with Client.Fork.
+// ForkOption is an option of [Client.Fork].
 type ForkOption func(*Client, *apiv1.ForkJobRequest) error
 
-// WithInput gives the new job another input than the old one had.
+// WithInput replaces the input of the original job in the fork.
 func WithInput(v any) ForkOption {
 	return func(c *Client, q *apiv1.ForkJobRequest) error {
 		doc, err := c.document(v)
@@ -22,7 +22,7 @@ func WithInput(v any) ForkOption {
 	}
 }
 
-// WithStepResult has the new job begin as if a step before had returned v.
+// WithStepResult makes the fork use v as the result of an earlier step.
 func WithStepResult(step string, v any) ForkOption {
 	return func(c *Client, q *apiv1.ForkJobRequest) error {
 		doc, err := c.document(v)
@@ -43,8 +43,11 @@ func (c *Client) document(v any) ([]byte, error) {
 	return c.seal(doc)
 }
 
-// Fork begins a job that goes on from a step of another, whatever became of that, and returns its id. What had succeeded before the step is taken over;
-// the step, what comes after it, and what had not succeeded run. With from "" everything does. If the new job is undone, what it has taken over is not.
+// Fork starts a new job from a step of an existing one, in any state, and returns the new job's id.
+//
+// The fork runs the step from, every step after it, and every step that a retry would run again. It
+// reuses the results of the other steps, and does not compensate those if it fails. If from is "",
+// every step runs.
 func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) (newID string, err error) {
 	q := &apiv1.ForkJobRequest{Id: id, Namespace: c.cfg.Namespace, From: from, NewId: NewJobID()}
 	for _, o := range opts {
@@ -59,13 +62,16 @@ func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) 
 	return q.NewId, err
 }
 
-// ChangeInput gives a job that has not ended another input: what begins later gets it. A step that runs, goes over the input as a list, or may have to
-// be undone with what it had gives ErrConflict.
+// ChangeInput replaces the input of an unfinished job. Steps that start later get the new input;
+// branches that were already decided stay decided.
+//
+// It returns [ErrConflict] if a step that reads the input is running, has processed a part of it as
+// a list, or may need it for compensation.
 func (c *Client) ChangeInput(ctx context.Context, id string, v any) error {
 	return c.changeInput(ctx, id, "", v)
 }
 
-// ChangeTaskInput gives a task that waits, for its turn, for its next attempt or for other steps, an input of its own.
+// ChangeTaskInput replaces the input of one task that is queued, blocked or awaiting a retry.
 func (c *Client) ChangeTaskInput(ctx context.Context, id, step string, v any) error {
 	return c.changeInput(ctx, id, step, v)
 }

@@ -38,7 +38,7 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 	if err := jobError(id, State(r.State), r.Error); err != nil {
 		var failed *JobError
 		if errors.As(err, &failed) {
-			failed.Undo = c.awaitUndo(ctx, r.Undo)
+			failed.Undo = c.awaitUndo(ctx, id, r.Undo)
 		}
 		return nil, err
 	}
@@ -52,19 +52,24 @@ func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
 	return data, nil
 }
 
-// awaitUndo waits until a job is undone, and says how that has ended.
-func (c *Client) awaitUndo(ctx context.Context, u *apiv1.UndoStatus) string {
-	if u.GetState() != "UNDOING" {
-		return u.GetState()
+// awaitUndo waits for the compensation of a job and returns its outcome. One compensation job can
+// follow another: first for the losers of a race, then for the rest.
+func (c *Client) awaitUndo(ctx context.Context, id string, u *apiv1.UndoStatus) string {
+	for u.GetState() == "UNDOING" {
+		by, err := c.awaits.await(ctx, u.GetId())
+		if err != nil || by.Refused != nil {
+			break
+		}
+		if State(by.State) != Success {
+			return "STUCK"
+		}
+		job, err := c.Status(ctx, id)
+		if err != nil || job.GetUndo() == nil || job.GetUndo().GetId() == u.GetId() {
+			return "UNDONE"
+		}
+		u = job.GetUndo()
 	}
-	r, err := c.awaits.await(ctx, u.GetId())
-	switch {
-	case err != nil || r.Refused != nil:
-		return u.GetState()
-	case State(r.State) == Success:
-		return "UNDONE"
-	}
-	return "STUCK"
+	return u.GetState()
 }
 
 // Status is a job as it is now, by a linearizable read.

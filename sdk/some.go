@@ -6,14 +6,18 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Some is what came of waiting for some of several values.
+// Some is the result of [SomeOf].
 type Some[T any] struct {
-	Values []T   `json:"values"`
-	Of     []int `json:"of"` // where each is in the list that SomeOf was given, from 0
+	// Values are the winning values, in the order of the list given to SomeOf.
+	Values []T `json:"values"`
+	// Of holds their positions in that list, starting at 0.
+	Of []int `json:"of"`
 }
 
-// FirstOf is the first of several values that is there: of steps that run side by side, the result of the one that succeeds first. Steps that
-// nobody needs any more then are canceled, unless there is LetRun. One that fails is passed over, as long as another can still succeed.
+// FirstOf races several branches and returns the value that is available first.
+//
+// The losing branches are canceled and compensated ([WithUndo]), unless the race has [LetRun]. A
+// branch that fails is ignored as long as another can still succeed.
 func FirstOf[T any](values []Ref[T], opts ...SomeOption) Ref[T] {
 	some := addSome(caller(1), "FirstOf", 1, values, opts)
 	if some.err == nil {
@@ -22,7 +26,7 @@ func FirstOf[T any](values []Ref[T], opts ...SomeOption) Ref[T] {
 	return ref[T](some)
 }
 
-// SomeOf is FirstOf for the first n that are there, in the order in which they are given.
+// SomeOf is like [FirstOf], but waits for the first n values.
 func SomeOf[T any](n int, values []Ref[T], opts ...SomeOption) Ref[Some[T]] {
 	return ref[Some[T]](addSome(caller(1), "SomeOf", n, values, opts))
 }
@@ -37,7 +41,7 @@ func addSome[T any](at, verb string, n int, values []Ref[T], opts []SomeOption) 
 		return anchor{b: in.b, err: err}
 	}
 	if n < 1 || n > len(values) || len(values) > dag.MaxSome {
-		b.fail(at, "%s: %d of %d values is not between 1 and all of them, of %d at most", verb, n, len(values), dag.MaxSome)
+		b.fail(at, "%s cannot wait for %d of %d values: it needs at least 1 and at most all, and takes up to %d", verb, n, len(values), dag.MaxSome)
 		return b.failed()
 	}
 	var s settings
@@ -56,7 +60,7 @@ func addSome[T any](at, verb string, n int, values []Ref[T], opts []SomeOption) 
 			return b.failed()
 		}
 		if !refersToSteps(&v.at.expr) {
-			b.fail(at, "%s waits for a value that is there from the beginning", verb)
+			b.fail(at, "%s has a value that no step produces, so it would always win", verb)
 			return b.failed()
 		}
 		first.Any = append(first.Any, v.at.expr)
@@ -65,7 +69,8 @@ func addSome[T any](at, verb string, n int, values []Ref[T], opts []SomeOption) 
 	return b.addStep(at, dag.Step{Name: b.stepName(at, s.name, "some"), Kind: dag.StepSome, Input: first, Options: s.options})
 }
 
-// LetRun has steps run to their end although FirstOf or SomeOf has enough without them. The job ends after them, and does not fail by them.
+// LetRun lets the losing branches of [FirstOf] or [SomeOf] run to their end, without compensation.
+// The job finishes after them, and their failure does not fail it.
 func LetRun() SomeOnly {
 	return func(s *settings) { s.options.LetRun = true }
 }

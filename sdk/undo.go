@@ -6,11 +6,15 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Undo is what a task is given that undoes another.
+// Undo is the input of a compensation task. See [WithUndo].
 type Undo[In, Out any] struct {
-	In  In     `json:"in"`            // what that task was given
-	Out *Out   `json:"out,omitempty"` // what it returned; nil where nobody knows whether it took effect, because its worker was lost or it ran out of time
-	Key string `json:"key"`           // the Key that it had: a payment provider knows the charge by it
+	// In is the input of the compensated task.
+	In In `json:"in"`
+	// Out is its result. It is nil if the outcome is unknown, because the task was canceled, timed
+	// out or lost its worker.
+	Out *Out `json:"out,omitempty"`
+	// Key is the idempotency key ([Key]) that the task had. Use it to look up an unknown outcome.
+	Key string `json:"key"`
 }
 
 // undoing is the undo of a task, without its types.
@@ -26,14 +30,20 @@ func (u *undoing) step() *dag.Undo {
 	return &dag.Undo{Task: u.core.name, Types: u.core.types, Options: u.options}
 }
 
-// WithUndo is a copy of a task that can be undone. When a job with it fails, is canceled or runs out of time, what has succeeded, and what
-// began and nobody knows how it ended, is undone in reverse order, of an Each the items that were begun. undo is retried by its own policy;
-// where it dies, the job that runs it is among the dead, and retrying that goes on.
+// WithUndo returns a copy of the task do with a compensation, which makes a workflow a saga.
 //
-// After that a retry of the job runs again what was undone, under another Key, and leaves alone what was not.
+// When the job fails, is canceled or times out, a compensation job runs undo for every step and map
+// item that succeeded or has an unknown outcome, in reverse order. That includes the steps of child
+// jobs. The losing branches of a race ([FirstOf]) are compensated as soon as the race is decided.
+//
+// undo is retried under its own retry policy. If it fails for good, the compensation job enters the
+// dead-letter queue; retrying that job resumes the compensation.
+//
+// A later retry of the saga runs the compensated steps and all steps after them again, with new
+// idempotency keys.
 func WithUndo[In, Out, X any](do *Task[In, Out], undo *Task[Undo[In, Out], X]) *Task[In, Out] {
 	if undo.undo != nil {
-		panic(fmt.Sprintf("sdk: %s: task %s undoes another, and cannot be undone itself", caller(1), undo.core.name))
+		panic(fmt.Sprintf("sdk: %s: task %s is a compensation and cannot have one itself", caller(1), undo.core.name))
 	}
 	c := do.With()
 	c.undo = &undoing{core: undo.core, options: undo.options}

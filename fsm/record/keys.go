@@ -16,6 +16,8 @@ import "encoding/binary"
 //	11 <job> i                             input of the job, if that does not carry it
 //	11 <job> k <step u32> [<item u64>]     job that is a step of the job, or an item of one
 //	11 <job> o <step u32>                  input of a task that has another one than its graph says
+//	11 <job> o <step u32> t                settings of a map that starts clean
+//	11 <job> o ffffffff <hash>             value of a branch decision, frozen when the input changed
 //	11 <job> p                             how the job is paused, or before which steps it will be
 //	11 <job> l c <n u64>                   chunk of the job's log: lines of one task
 //	11 <job> l h                           head of the job's log
@@ -25,7 +27,9 @@ import "encoding/binary"
 //	11 <job> r <step u32> <shard u64>      result of a task, written once, if the job does not carry it
 //	11 <job> s <step u32> <shard u64> <slot u32>   what a task has saved for its next attempt
 //	11 <job> t <step u32> <shard u64>      task of a map or fold step, while it is not done
-//	11 <job> u                             how the job was undone
+//	11 <job> u                             the job's compensation
+//	11 <job> u c <job>                     child job that was purged with nothing left to compensate
+//	11 <job> u p <step u32>                progress of a step that compensates child jobs
 //	11 <job> v <name>                      what the job shows to those who follow it
 //	11 <job> w                             how often the job has started itself anew
 //	11 <job> x <blob>                      the job owns this blob

@@ -99,25 +99,32 @@ func boolByte(b bool) byte {
 
 // progress is how far a step that compensates child jobs is.
 type progress struct {
-	started, finished     uint64     // children whose compensation was requested, and is over
-	startedAt, finishedAt dag.Cursor // their positions in the step's input
-	reverted              bool       // the result of a child that had succeeded no longer stands
-	stuck, lost           uint64     // children whose compensation can be retried, and cannot
-	why                   string     // of the first of them
-	lostReported          bool       // an earlier run of the step has failed because of lost children
+	started, finished     uint64       // children whose compensation was requested, and is over
+	startedAt, finishedAt dag.Cursor   // their positions in the step's input
+	reverted              bool         // the result of a child that had succeeded no longer stands
+	stuck, lost           uint64       // children whose compensation can be retried, and cannot
+	why                   string       // of the first of them
+	awaited               record.JobID // the compensation job that the step waits for
+	lostReported          bool         // an earlier run of the step has failed because of lost children
 }
 
 func keyProgress(step record.TaskRef) []byte {
 	return record.BigEndian.AppendUint32(append(record.KeyData(step.Job, record.PartUndo), 'p'), step.Step)
 }
 
-func (t Tx) progressOf(step record.TaskRef) (p progress) {
-	if b := t.Get(keyProgress(step)); b != nil {
+type reader interface{ Get(key []byte) []byte }
+
+// AwaitedBy returns the compensation job of the child that a step waits for; zero if there is none.
+func AwaitedBy(r reader, step record.TaskRef) record.JobID { return progressOf(r, step).awaited }
+
+func progressOf(r reader, step record.TaskRef) (p progress) {
+	if b := r.Get(keyProgress(step)); b != nil {
 		d := record.NewDecoder("compensation of child jobs", bytes.Clone(b))
 		p = progress{
 			started: d.Uint(), finished: d.Uint(), startedAt: d.Uints(), finishedAt: d.Uints(),
 			reverted: d.Bool(), stuck: d.Uint(), lost: d.Uint(), why: d.Str(), lostReported: d.Bool(),
 		}
+		copy(p.awaited[:], d.Raw(len(p.awaited)))
 		d.End()
 	}
 	return p
@@ -134,15 +141,16 @@ func (t Tx) setProgress(step record.TaskRef, p progress) {
 	e.Uint(p.lost)
 	e.Str(p.why)
 	e.Bool(p.lostReported)
+	e.Raw(p.awaited[:])
 	t.Set(keyProgress(step), e)
 }
 
 // revertedChildren reports whether a finished step has compensated a child job that had succeeded.
-func (t Tx) revertedChildren(by *kernel.Job, i uint32) bool { return t.progressOf(by.Ref(i)).reverted }
+func (t Tx) revertedChildren(by *kernel.Job, i uint32) bool { return progressOf(t, by.Ref(i)).reverted }
 
 // StepWaits starts a step that compensates child jobs, or restarts it after a retry.
 func (t Tx) StepWaits(by *kernel.Job, i uint32) {
-	t.setProgress(by.Ref(i), progress{lostReported: t.progressOf(by.Ref(i)).lostReported})
+	t.setProgress(by.Ref(i), progress{lostReported: progressOf(t, by.Ref(i)).lostReported})
 	t.soon(by.Ref(i), timerChildren)
 }
 
@@ -152,7 +160,7 @@ func (t Tx) compensateChildren(by *kernel.Job, i uint32) {
 	if int(i) >= len(by.Steps) || by.Plan.Steps[i].Step.Kind != dag.StepCompensate || by.Steps[i].State != record.TaskWaiting {
 		return
 	}
-	ref, p := by.Ref(i), t.progressOf(by.Ref(i))
+	ref, p := by.Ref(i), progressOf(t, by.Ref(i))
 	for !t.Spent() {
 		if p.started-p.finished < maxParallelChildren {
 			if id, next, ok := t.childAt(by, i, p.startedAt); ok {
@@ -230,7 +238,7 @@ func (t Tx) collect(by *kernel.Job, i uint32, id record.JobID, p *progress) (ove
 	}
 	switch u := t.recordOf(child); {
 	case u.State == kernel.UndoRuns:
-		u.Waiter = by.Ref(i)
+		u.Waiter, p.awaited = by.Ref(i), u.By
 		t.save(child, u)
 		return false
 	case u.State != kernel.UndoStuck:

@@ -170,7 +170,7 @@ func TestUndo_ThatFailsIsAPersonsMatter(t *testing.T) {
 	}
 	l.run(l.Apply(fsmtest.Submit("a", fsmtest.Saga(t), `[3]`)))
 	a := l.Apply(fsmtest.Retry(job)).Answers[0]
-	if a.Refusal == nil || !strings.Contains(a.Refusal.Message, "which does it") {
+	if a.Refusal == nil || !strings.Contains(a.Refusal.Message, "retry its compensation job") {
 		t.Fatalf("%+v", a)
 	}
 	var by string

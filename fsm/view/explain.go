@@ -93,6 +93,8 @@ func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanatio
 	x.e = Explanation{JobState: j.State, Step: x.sp.Step.Name, State: j.Steps[i].State}
 	if j.State.Ended() {
 		x.jobEnded()
+	} else {
+		x.losers()
 	}
 	if j.State == record.JobPaused {
 		x.paused()
@@ -118,6 +120,9 @@ func (v View) telling(j *kernel.Job) (best uint32) {
 		s := j.Steps[i].State
 		if s == record.TaskPending && j.Steps[i].Waiting > 0 {
 			s = record.TaskBlocked
+		}
+		if s == record.TaskBlocked && j.Plan.Steps[i].Step.Finally { // it waits for all the others
+			return len(order)
 		}
 		return slices.Index(order, s)
 	}
@@ -245,13 +250,19 @@ func (x *explainer) blocked() {
 		}
 		x.add(Reason{Why: WhyBlocked, Text: text, Steps: names})
 	}
-	if !x.j.State.Ended() && !x.held() && len(names) == 0 { // putOff
+	if !x.j.State.Ended() && x.sp.Step.Finally && len(names) == 0 {
+		x.add(Reason{Why: WhyBlocked, Text: "a finally step starts when all other steps and the compensation of race losers have finished"})
+	} else if !x.j.State.Ended() && !x.held() && len(names) == 0 { // putOff
 		x.add(Reason{Why: WhyBlocked, Text: "about to start: many steps became ready at the same time"})
 	}
 }
 
 // waiting says which signal a step waits for, and how it can come.
 func (x *explainer) waiting(tk *kernel.Task) {
+	if x.sp.Step.Kind == dag.StepCompensate {
+		x.compensatingChildren(tk)
+		return
+	}
 	if m := children.ManyOf(x.v.Disk, x.j.Ref(x.step)); x.sp.Step.Kind == dag.StepJobs && m != nil {
 		x.add(x.many(m, tk))
 		return

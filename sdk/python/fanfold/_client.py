@@ -180,19 +180,26 @@ class Client:
         try:
             return self._result(job_id, result)
         except JobError as e:
-            e.undo = self._undone(result.get("undo", {}), end)
+            e.undo = self._undone(job_id, result.get("undo", {}), end)
             raise
 
-    def _undone(self, undo: dict[str, Any], end: Optional[float]) -> str:
-        """Waits until a job is undone, and says how that has ended."""
-        state = str(undo.get("state", ""))
-        if state != "UNDOING":
-            return state
-        try:
-            by = self._ended(undo["id"], end, False)
-        except Error:
-            return state
-        return "UNDONE" if by["job"]["state"] == "SUCCESS" else "STUCK"
+    def _undone(self, job_id: str, undo: dict[str, Any], end: Optional[float]) -> str:
+        """Waits for the compensation of a job and returns its outcome. One compensation job can follow another."""
+        while undo.get("state") == "UNDOING":
+            try:
+                by = self._ended(undo["id"], end, False)
+            except Error:
+                break
+            if by["job"]["state"] != "SUCCESS":
+                return "STUCK"
+            try:
+                following = self._read("GetJob", {"id": job_id})["job"].get("undo")
+            except Error:  # it was purged meanwhile
+                following = None
+            if not following or following.get("id") == undo["id"]:
+                return "UNDONE"
+            undo = following
+        return str(undo.get("state", ""))
 
     def _ended(self, job_id: str, end: Optional[float], at_once: bool) -> dict[str, Any]:
         """A job with its result, once it has ended."""
