@@ -57,6 +57,11 @@ func TestGolden_Records(t *testing.T) {
 	set, dated := upgraded, *j // after the wall clock was set
 	set.AheadMS, dated.ByWall = -300, true
 	undone := &Undoing{By: id, State: UndoStuck, Why: "w", Times: []Undone{{Step: 3, Times: 300}}}
+	nested := *undone
+	nested.Marked, nested.Partial, nested.Reverted, nested.Count, nested.Waiter = true, true, true, 2, record.TaskRef{Job: id, Step: 4}
+	retried := []Step{{Task: Task{State: record.TaskBlocked}, Waiting: 2, stepHistory: stepHistory{marks: markTaken | markCompensated, epoch: 3, delayDue: 300}}}
+	early := *g
+	early.stopped = stopped{fatal: 3, skipped: true}
 	golden.Test(t, []golden.Record{
 		{Name: "task", Encode: func() []byte { return encodeTask(tk) }, Decode: func(b []byte) any { return DecodeTask(b) }, Want: tk},
 		{Name: "job", Encode: j.encode, Decode: func(b []byte) any { return DecodeJob(id, b) }, Want: j},
@@ -90,5 +95,8 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "job (wall clock)", Encode: dated.encode, Decode: func(b []byte) any { return DecodeJob(id, b) }, Want: &dated},
 		{Name: "undoing", Encode: undone.Encode, Decode: func(b []byte) any { return DecodeUndoing(b) }, Want: undone},
 		{Name: "conf", Encode: func() []byte { return encodeConf(3, []byte("c")) }, Decode: func(b []byte) any { i, c := decodeConf(b); return fmt.Sprint(i, string(c)) }, Want: "3c"},
+		{Name: "undoing (nested)", Encode: nested.Encode, Decode: func(b []byte) any { return DecodeUndoing(b) }, Want: &nested},
+		{Name: "block (history)", Encode: func() []byte { return encodeBlock(retried) }, Decode: func(b []byte) any { x := make([]Step, 1); decodeBlock(b, x); return x }, Want: retried},
+		{Name: "group (stopped)", Encode: early.encode, Decode: func(b []byte) any { return DecodeGroup(b) }, Want: &early},
 	})
 }

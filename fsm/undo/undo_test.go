@@ -174,12 +174,12 @@ func TestUndo_ThatFailsIsAPersonsMatter(t *testing.T) {
 		t.Fatalf("%+v", a)
 	}
 	var by string
-	if _, err := fmt.Sscanf(a.Refusal.Message, "job "+job.String()+" was not undone: retry job %s first", &by); err != nil {
+	if _, err := fmt.Sscanf(a.Refusal.Message, "the compensation of job "+job.String()+" is stuck: retry its compensation job %s first", &by); err != nil {
 		t.Fatal(err)
 	}
 	id, _ := record.ParseJobID(by)
 	l.known(1, "compensation FAILED: job "+by)
-	l.forks("retry job " + by + " first")
+	l.forks("retry the compensation job " + by + " first")
 	l.ran, l.fail = nil, nil
 	l.run(l.Apply(fsmtest.Retry(id)))
 	if len(l.ran) != 1 || l.steps() != "UNDONE UNDONE SUCCESS DEAD" {
