@@ -69,7 +69,7 @@ func TestSucceed_TheEndOfTheLeaderIsNoticedByItsConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	for said := range heard {
-		if strings.HasPrefix(said, "the leader's process has ended") {
+		if strings.HasPrefix(said, "the leader's process has exited") {
 			break
 		}
 	}

@@ -24,7 +24,7 @@ func TestFinishUpgrade_WaitsForEveryNode(t *testing.T) {
 			_, err := leader.FinishUpgrade(w.ctx, e)
 			return err
 		}
-		if err := finish(); err == nil || !strings.Contains(err.Error(), "n3 runs an older program") {
+		if err := finish(); err == nil || !strings.Contains(err.Error(), "n3 runs an older version") {
 			t.Errorf("with an old program on n3: %v", err)
 		}
 		w.stop("n3")

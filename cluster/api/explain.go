@@ -36,7 +36,7 @@ func (s *server) ExplainTask(ctx context.Context, req *connect.Request[apiv1.Exp
 	}
 	stale.Stale = true
 	stale.Reasons = append([]*apiv1.Reason{{Code: "NO_QUORUM", Text: fmt.Sprintf(
-		"node %s cannot reach a leader with a quorum: no task starts or finishes until one is elected. The following "+
+		"node %s sees no leader with a quorum: no task starts or finishes until one is elected. The following "+
 			"is this node's last known state", s.h.Status().NodeID)}},
 		stale.Reasons...)
 	return connect.NewResponse(stale), nil

@@ -424,7 +424,7 @@ func TestWebhooks_AreSetByForms(t *testing.T) {
 // What destroys names the number that it hits.
 func TestActions_AskFirst(t *testing.T) {
 	_, at := serve(t)
-	if _, body := get(t, at+"dead"); !strings.Contains(body, "<summary>Delete…</summary><div><p>12 jobs are deleted") {
+	if _, body := get(t, at+"dead"); !strings.Contains(body, "<summary>Delete…</summary><div><p>12 jobs will be deleted") {
 		t.Errorf("dead jobs: %s", body)
 	}
 }
@@ -483,7 +483,7 @@ func TestActions_HaveTheirControls(t *testing.T) {
 // An act on a filter hits the jobs that were counted, and none that came later.
 func TestBulk_HitsWhatItHasNamed(t *testing.T) {
 	n, at := serve(t)
-	if _, body := get(t, at+"bulk?do=retry&state=FAILURE"); !strings.Contains(body, "1 job is run again") || !strings.Contains(body, "Run again 1</button>") {
+	if _, body := get(t, at+"bulk?do=retry&state=FAILURE"); !strings.Contains(body, "1 job will be retried") || !strings.Contains(body, "Retry 1</button>") {
 		t.Errorf("the question: %s", body)
 	}
 	if status, _ := get(t, at+"bulk?do=delete&state=RUNNING"); status != http.StatusNotFound {
@@ -519,12 +519,12 @@ func TestForms_SayWhatTheyCannotRead(t *testing.T) {
 		{"limits", "TASK mail WINDOW 1 in 1299600000", url.Values{"do": {"limit.set"}, "scope": {"TASK"}, "name": {"mail"}, "kind": {"WINDOW"}, "n": {"1"}, "period": {"2w1d1h"}}},
 		{"limits", "“a” is not a number", url.Values{"do": {"limit.set"}, "name": {"mail"}, "n": {"a"}}},
 		{"schedule?name=nightly", "nightly every 7200000 cron  graph kept", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"2h"}}},
-		{"schedule?name=nightly", "“soon” is not a time", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"soon"}}},
-		{"schedule?name=nightly", "“soon” is not a moment", url.Values{"do": {"schedule.backfill"}, "name": {"nightly"}, "from": {"soon"}}},
+		{"schedule?name=nightly", "“soon” is not a duration", url.Values{"do": {"schedule.set"}, "name": {"nightly"}, "every": {"soon"}}},
+		{"schedule?name=nightly", "“soon” is not a valid time", url.Values{"do": {"schedule.backfill"}, "name": {"nightly"}, "from": {"soon"}}},
 		{"namespaces", "eu 5 jobs 2000000 bytes 0/1000 7 slots", url.Values{"do": {"namespace.set"}, "name": {"eu"}, "jobs": {"5"}, "megabytes": {"2"}, "slots": {"7"}}},
 		{"job?id=" + id, "decided to " + id + ": [1]", url.Values{"do": {"job.signal"}, "name": {id}, "signal": {"decided"}, "input": {" [1] "}}},
 		{"job?id=" + id, "the input is not JSON", url.Values{"do": {"job.signal"}, "name": {id}, "signal": {"decided"}, "input": {"yes"}}},
-		{"queue?name=mail", "“3x” is not a time", url.Values{"do": {"queue.set"}, "name": {"mail"}, "ageing": {"3x"}}},
+		{"queue?name=mail", "“3x” is not a duration", url.Values{"do": {"queue.set"}, "name": {"mail"}, "ageing": {"3x"}}},
 	} {
 		n.done = nil
 		status, _, body := submit(t, at, c.page, c.form)

@@ -21,7 +21,7 @@ type event struct {
 
 // events tells the story of a job: its tasks by their attempts, and what people did. Items of maps have a page of their own.
 func (d *dashboard) events(ctx context.Context, j *apiv1.JobStatus, rows []bar) []event {
-	all := []event{{At: j.GetCreatedMs(), What: "made", Who: j.GetSchedule()}}
+	all := []event{{At: j.GetCreatedMs(), What: "created", Who: j.GetSchedule()}}
 	for _, r := range rows {
 		if r.Step.GetKind() != "task" {
 			if r.Began != 0 {

@@ -16,7 +16,7 @@ func TestMissing_SaysWhatIsMeant(t *testing.T) {
 	for need, want := range map[Need]string{
 		{"mail.send", "mail"}:  "",
 		{"mail.sned", "mail"}:  `did you mean "mail.send"?`,
-		{"mail.send", "mial"}:  `no connected worker takes from queue "mial": did you mean "mail"?`,
+		{"mail.send", "mial"}:  `no connected worker serves queue "mial": did you mean "mail"?`,
 		{"mail.send", "other"}: "add the queue to a worker",
 		{"report", "slow"}:     `no connected worker runs task "report": the job waits`,
 	} {

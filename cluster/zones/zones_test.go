@@ -33,7 +33,7 @@ func TestLoad_EveryZoneIsThere(t *testing.T) {
 }
 
 func TestLoad_AnUnknownNameIsNamed(t *testing.T) {
-	for name, want := range map[string]string{"europe/berlin": "write Europe/Berlin", "Mars/Base": `no time zone "Mars/Base"`, "../etc/passwd": "unknown time zone", "Europe/": "unknown time zone", "": "unknown time zone"} {
+	for name, want := range map[string]string{"europe/berlin": "use Europe/Berlin", "Mars/Base": `unknown time zone "Mars/Base"`, "../etc/passwd": "unknown time zone", "Europe/": "unknown time zone", "": "unknown time zone"} {
 		if _, err := Load(name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", name, err)
 		}

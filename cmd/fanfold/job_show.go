@@ -35,7 +35,7 @@ func jobTable(rows *output.Rows, job *apiv1.JobStatus) {
 	if job.GetStartsMs() != 0 {
 		rows.Add("starts", time.UnixMilli(job.GetStartsMs()).UTC().Format(time.RFC3339))
 	}
-	rows.Add("took", took(job))
+	rows.Add("duration", took(job))
 	if n := job.GetRuns(); n > 0 {
 		rows.Add("runs", fmt.Sprintf("continued as new %d times, last at %s", n, time.UnixMilli(job.GetRunSinceMs()).UTC().Format(time.RFC3339)))
 	}

@@ -33,7 +33,7 @@ func (a *app) namespaceList() *cobra.Command {
 				return err
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
-				rows.Add("NAMESPACE", "JOBS", "BYTES", "RATE", "SLOTS", "ENDED", "WORKERS", "STATE")
+				rows.Add("NAMESPACE", "JOBS", "BYTES", "RATE", "SLOTS", "FINISHED", "WORKERS", "STATE")
 				for _, n := range answer.GetNamespaces() {
 					rows.Add(namespaceRow(n)...)
 				}

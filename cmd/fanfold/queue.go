@@ -123,7 +123,7 @@ func queueTable(rows *output.Rows, q *apiv1.Queue) {
 	rows.Add("budget", budgetText(set.GetBudget()))
 	jobs := q.GetJobs()
 	rows.Add()
-	rows.Add("JOBS", "COUNT", "BYTES", "KEPT")
+	rows.Add("JOBS", "COUNT", "BYTES", "RETENTION")
 	rows.Add("unfinished", jobs.GetUnfinished().GetJobs(), output.Bytes(int64(jobs.GetUnfinished().GetBytes())))
 	for _, s := range []struct {
 		name string

@@ -184,7 +184,7 @@ func (a *app) members(dir string, members []authority.Member) error {
 		rows = append(rows, memberRow{m.Name, m.Role, m.Hosts, m.Expires.UTC().Truncate(time.Second), filepath.Join(dir, m.Name)})
 	}
 	return a.printer().Value(rows, func(table *output.Rows) {
-		table.Add("FOLDER", "ROLE", "NAME", "HOSTS", "EXPIRES")
+		table.Add("DIRECTORY", "ROLE", "NAME", "HOSTS", "EXPIRES")
 		for _, r := range rows {
 			table.Add(r.Folder, r.Role, r.Name, output.Dash(strings.Join(r.Hosts, ",")), r.Expires.Format(time.DateOnly))
 		}

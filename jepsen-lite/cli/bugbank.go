@@ -144,7 +144,7 @@ func concludeBank(w io.Writer, rows []bank.Row, format string, err error) error 
 	case err != nil:
 		return &Error{CodeFailed, err}
 	case bad > 0:
-		return &Error{CodeViolated, fmt.Errorf("%d of %d rows are not as they should be: a bug that was not caught, or a cell that did not hold", bad, len(rows))}
+		return &Error{CodeViolated, fmt.Errorf("%d of %d rows failed: a bug was not caught, or a control cell was violated", bad, len(rows))}
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func runCommand(prefix []string) *cobra.Command {
 			c.Note = func(text string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), text+"\n", args...) }
 			s, err := trial.Run(cmd.Context(), c)
 			if err != nil {
-				return &Error{CodeFailed, fmt.Errorf("%w\nwhat is left of the run is in %s", err, c.Dir)}
+				return &Error{CodeFailed, fmt.Errorf("%w\nthe run's artifacts are in %s", err, c.Dir)}
 			}
 			return conclude(cmd.OutOrStdout(), s, format)
 		},
@@ -147,7 +147,7 @@ func conclude(w io.Writer, s *trial.Summary, format string) error {
 	case s.Violated():
 		return &Error{CodeViolated, fmt.Errorf("an invariant was broken; the evidence is in %s", s.Dir)}
 	case len(s.Invalid) > 0:
-		return &Error{CodeInvalid, fmt.Errorf("the run proves nothing: %s", strings.Join(s.Invalid, "; "))}
+		return &Error{CodeInvalid, fmt.Errorf("the run is inconclusive: %s", strings.Join(s.Invalid, "; "))}
 	}
 	return nil
 }

@@ -59,14 +59,14 @@ does not pass.`,
 			note := cmd.ErrOrStderr()
 			within := ""
 			if c.For > 0 {
-				within = fmt.Sprintf(", begun within %v", c.For)
+				within = fmt.Sprintf(", started within %v", c.For)
 			}
 			fmt.Fprintf(note, "%d cells of %v each%s, %d at a time, seed %d, in %s\n", len(cells), c.Trial.Time, within, c.Parallel, c.Seed, c.Dir)
 			if len(left) > 0 {
-				fmt.Fprintf(note, "not in this program, and left out: %s\n", strings.Join(left, "; "))
+				fmt.Fprintf(note, "not supported by this binary, and skipped: %s\n", strings.Join(left, "; "))
 			}
 			if len(unbuilt) > 0 {
-				fmt.Fprintf(note, "LEFT OUT, since this clone lacks the commits of older programs (`git fetch --unshallow` gets them): %s\n", strings.Join(unbuilt, "; "))
+				fmt.Fprintf(note, "SKIPPED, because this clone lacks the commits of older releases (`git fetch --unshallow` gets them): %s\n", strings.Join(unbuilt, "; "))
 				left = append(left, unbuilt...)
 			}
 			ended := 0
@@ -117,11 +117,11 @@ func concludeMatrix(w io.Writer, o *matrix.Outcome, dir, format string, err erro
 	case err != nil && !errors.Is(err, context.Canceled):
 		return &Error{CodeFailed, err}
 	case err != nil:
-		return &Error{CodeFailed, errors.New("stopped before its end")}
+		return &Error{CodeFailed, errors.New("interrupted")}
 	case t.Failed > 0:
 		return &Error{CodeFailed, fmt.Errorf("%d of %d cells could not be run or judged", t.Failed, t.Cells)}
 	case t.Invalid > 0:
-		return &Error{CodeInvalid, fmt.Errorf("%d of %d cells prove nothing", t.Invalid, t.Cells)}
+		return &Error{CodeInvalid, fmt.Errorf("%d of %d cells are inconclusive", t.Invalid, t.Cells)}
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func inNamespace(ctx context.Context, names []string) (done bool, err error) {
 	case err == nil:
 		return true, nil
 	case errors.As(err, &exited):
-		return true, &Error{exited.ExitCode(), errors.New("the run in a network namespace of its own has ended so")}
+		return true, &Error{exited.ExitCode(), errors.New("the run failed in its network namespace")}
 	}
-	return true, &Error{CodeFailed, fmt.Errorf("a network namespace of the run's own needs root: %w", err)}
+	return true, &Error{CodeFailed, fmt.Errorf("creating a network namespace requires root: %w", err)}
 }

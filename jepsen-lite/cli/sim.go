@@ -106,7 +106,7 @@ func concludeSim(w io.Writer, t *sim.Totals, program, format string, err error) 
 	case t.Failed > 0:
 		return &Error{CodeViolated, fmt.Errorf("%d of %d seeds failed", t.Failed, t.Seeds)}
 	case errors.Is(err, context.Canceled):
-		return &Error{CodeFailed, errors.New("stopped before its end")}
+		return &Error{CodeFailed, errors.New("interrupted")}
 	case err != nil:
 		return &Error{CodeFailed, err}
 	}

@@ -26,11 +26,13 @@ const (
 
 // backlogCurve is whether those who wait cost those who work.
 var backlogCurve = &curve{
-	name: "backlog", title: "Tasks that wait",
-	below: "So many tasks wait in a queue, and the nodes have nothing else to do. Another 20,000 are submitted, and the first 20,000 drained; the latency is of tasks of another queue, one for each client at a time.",
-	axis:  plot.Axis{Label: "tasks waiting", Log: true},
+	name: "backlog", title: "Backlog size",
+	below: "The given number of tasks wait in a queue on otherwise idle nodes. Another 20,000 are submitted, and " +
+		"the first 20,000 are drained. Latency is measured on another queue, with one task per client at a " +
+		"time.",
+	axis: plot.Axis{Label: "tasks waiting", Log: true},
 	panels: []panel{
-		{label: "throughput (tasks/s)", keys: []string{keyDrain, keySubmit, keyRate, keyFillTasks}, names: []string{"drain", "bulk submit", "the other queue", "submission of those who wait"}},
+		{label: "throughput (tasks/s)", keys: []string{keyDrain, keySubmit, keyRate, keyFillTasks}, names: []string{"drain", "bulk submit", "the other queue", "submitting the backlog"}},
 		latencyPanel,
 		{label: memoryPanel.label, keys: memoryPanel.keys, names: memoryPanel.names, aim: deepMemory, aimName: "at most 1 GiB"},
 		logPanel,

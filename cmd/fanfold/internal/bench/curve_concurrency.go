@@ -9,8 +9,8 @@ import (
 
 // concurrencyCurve is how throughput and latency change with the number of tasks at once.
 var concurrencyCurve = &curve{
-	name: "concurrency", title: "Tasks at once",
-	below: "Each of so many clients submits one task and waits for its result, then the next; a worker has as many slots.",
+	name: "concurrency", title: "Concurrency",
+	below: "Each client submits one task, waits for its result, and repeats. The worker has one slot per client.",
 	axis:  plot.Axis{Label: "clients", Log: true}, panels: usualPanels,
 	to: 4096, bound: 3 * time.Minute, sizes: from(1, 4),
 	begin: func() func(context.Context, *machine, float64) (Values, error) {

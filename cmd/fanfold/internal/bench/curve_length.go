@@ -15,9 +15,10 @@ const keptRate = 0.9
 // lengthCurve is whether a cluster becomes slower while it works: its state grows by the jobs that have
 // ended, and are kept.
 var lengthCurve = &curve{
-	name: "length", title: "Length of a run",
-	below: "Each client submits one task and waits for its result, then the next, for all the time; each dot is a minute. Jobs that have ended stay.",
-	axis:  plot.Axis{Label: "minutes"}, panels: usualPanels,
+	name: "length", title: "Run length",
+	below: "Each client submits one task, waits for its result, and repeats. Each point is one minute. Finished " +
+		"jobs are retained.",
+	axis: plot.Axis{Label: "minutes"}, panels: usualPanels,
 	to: 30, bound: 45 * time.Minute, byName: true,
 	whole: func(ctx context.Context, m *machine, to float64, add func(Point)) error {
 		return m.lengthOf(ctx, to, add)

@@ -16,13 +16,14 @@ const sideClients = 2
 
 // mapCurve is a map and its fold, and what single tasks feel of it.
 var mapCurve = &curve{
-	name: "map", title: "Size of a map",
-	below: "A map over so many small items and its fold, again and again; 256 slots. The latency is of single tasks of another queue meanwhile, two at a time.",
-	axis:  plot.Axis{Label: "items", Log: true},
+	name: "map", title: "Map size",
+	below: "A map over small items and its fold run repeatedly on 256 slots. Latency is measured at the same time " +
+		"on another queue, with two tasks at a time.",
+	axis: plot.Axis{Label: "items", Log: true},
 	panels: []panel{
 		{label: "throughput (items/s)", keys: []string{keyRate}, names: []string{"items/s"}},
 		latencyPanel, memoryPanel,
-		{label: "log for an item (bytes)", keys: []string{keyLog}, names: []string{"bytes"}},
+		{label: "log per item (bytes)", keys: []string{keyLog}, names: []string{"bytes"}},
 		{label: "map and fold (s)", keys: []string{keyMapSeconds}, names: []string{"median"}},
 	},
 	to: 1_000_000, bound: 6 * time.Minute, sizes: from(1, 10),

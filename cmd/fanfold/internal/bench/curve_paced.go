@@ -23,11 +23,12 @@ const (
 // has a time at which it is due, whatever became of those before it, and its latency begins then.
 var pacedCurve = &curve{
 	name: "paced", title: "Latency at a steady rate",
-	below: "Single tasks come at so many a second for the time of a point. The latency goes from when a task was due to be sent to the end of its function: what is sent late counts.",
-	axis:  plot.Axis{Label: "tasks/s that come", Log: true},
+	below: "Tasks are submitted at a fixed rate. Latency runs from a task's intended send time to the end of its " +
+		"handler, so late sends count.",
+	axis: plot.Axis{Label: "offered load (tasks/s)", Log: true},
 	panels: []panel{
-		{label: "done while they came (tasks/s)", keys: []string{keyRate}, names: []string{"tasks/s"}},
-		{label: "due to handler's end (ms)", keys: []string{keyP50, keyP99, keyMax}, names: []string{"median", "99th percentile", "slowest"}},
+		{label: "completed (tasks/s)", keys: []string{keyRate}, names: []string{"tasks/s"}},
+		{label: "intended send to handler end (ms)", keys: []string{keyP50, keyP99, keyMax}, names: []string{"median", "99th percentile", "slowest"}},
 		memoryPanel, logPanel,
 	},
 	nodes: 3, to: 20_000, bound: 5 * time.Minute, sizes: from(625, 2),

@@ -11,8 +11,8 @@ const keyMiB = "payload_mib_per_s"
 
 // payloadCurve is what larger inputs cost. 256 KiB is the largest that travels in one piece.
 var payloadCurve = &curve{
-	name: "payload", title: "Size of a task's input",
-	below: "Clients submit one task each and wait for its result; the input is text that does not compress.",
+	name: "payload", title: "Input size",
+	below: "Each client submits one task and waits for its result. The input is incompressible text.",
 	axis:  plot.Axis{Label: "bytes of input", Log: true, Format: plot.Bytes},
 	panels: append(usualPanels[:4:4],
 		panel{label: "input (MiB/s)", keys: []string{keyMiB}, names: []string{"MiB/s"}}),

@@ -22,7 +22,8 @@ const (
 // queuesCurve is what many queues cost that have work in them.
 var queuesCurve = &curve{
 	name: "queues", title: "Queues",
-	below:  "Tasks are spread over so many queues; a worker with shared slots for each 250 of them. First a drain, then one task for each client at a time.",
+	below: "Tasks are spread over the queues, with one shared-slot worker per 250 queues. First a drain, then " +
+		"one task per client at a time.",
 	axis:   plot.Axis{Label: "queues", Log: true},
 	panels: drainPanels, to: 10_000, bound: 5 * time.Minute, sizes: from(1, 10),
 	begin: func() func(context.Context, *machine, float64) (Values, error) {

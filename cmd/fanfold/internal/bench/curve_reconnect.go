@@ -32,9 +32,10 @@ const (
 
 // reconnectCurve is how fast a fleet works again when the leader has been killed.
 var reconnectCurve = &curve{
-	name: "reconnect", title: "Workers served again after the leader was killed",
-	below: "A worker for each connection, one slot each, tasks of 0.5 s; the leader is killed (kill -9) three times. A worker is served when it starts a task that the new leader gave it.",
-	axis:  plot.Axis{Label: "seconds since the new leader's election"},
+	name: "reconnect", title: "Worker recovery after a leader failure",
+	below: "Each worker has its own connection and one slot; tasks take 0.5 s. The leader is killed (kill -9) " +
+		"three times. A worker counts as served when it starts a task from the new leader.",
+	axis: plot.Axis{Label: "seconds since the new leader's election"},
 	panels: []panel{
 		{label: "workers served", keys: []string{keyServed}, names: []string{""}},
 	},

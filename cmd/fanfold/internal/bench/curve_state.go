@@ -22,11 +22,12 @@ const (
 
 // stateCurve is what a large state costs those who do not touch it, and the start of a node.
 var stateCurve = &curve{
-	name: "state", title: "Size of the state",
-	below: "Tasks with inputs of 32 KiB that do not compress wait in a queue that nobody serves, until there are so many bytes. Then one small task for each client at a time.",
-	axis:  plot.Axis{Label: "bytes of inputs in the state", Log: true, Format: plot.Bytes},
+	name: "state", title: "State size",
+	below: "Tasks with incompressible 32 KiB inputs accumulate in a queue without workers until the state has the " +
+		"given size. Then each client runs one small task at a time.",
+	axis: plot.Axis{Label: "bytes of inputs in the state", Log: true, Format: plot.Bytes},
 	panels: append(usualPanels[:4:4],
-		panel{label: "from kill -9 of the leader until it has all again (s)", keys: []string{keyRestart}, names: []string{"restart"}},
+		panel{label: "leader recovery after kill -9 (s)", keys: []string{keyRestart}, names: []string{"restart"}},
 		panel{label: "data directory of a node (MiB)", keys: []string{keyDisk}, names: []string{"MiB"}}),
 	to: 5 << 30, bound: 12 * time.Minute, sizes: fromZero(64<<20, 4), together: true,
 	begin: func() func(context.Context, *machine, float64) (Values, error) {

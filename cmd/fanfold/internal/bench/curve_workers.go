@@ -11,7 +11,8 @@ import (
 // workersCurve is what many workers cost on one queue, each with a connection and a session of its own.
 var workersCurve = &curve{
 	name: "workers", title: "Workers",
-	below:  "So many workers, each with its own connection, serve one queue with 256 slots in all, or one each. First a drain, then one task for each client at a time.",
+	below: "The workers, each with its own connection, serve one queue with 256 slots in total, or at least one " +
+		"each. First a drain, then one task per client at a time.",
 	axis:   plot.Axis{Label: "workers", Log: true},
 	panels: drainPanels, to: 1000, bound: 5 * time.Minute, sizes: from(1, 3.1623),
 	begin: func() func(context.Context, *machine, float64) (Values, error) {

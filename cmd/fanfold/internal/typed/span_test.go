@@ -19,7 +19,7 @@ func TestSpan(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"": "use a form such as", "d": "use a form such as", "30": "write 30s for seconds", "1h30": "unit is missing", "1y": "the units are", "5 m": "the units are",
+		"": "use a form such as", "d": "use a form such as", "30": "use 30s for seconds", "1h30": "unit is missing", "1y": "the units are", "5 m": "the units are",
 		"1..5s": "the units are", "200000d": "292 years", "100000d100000d": "292 years", "--1d": "use a form such as",
 	} {
 		if got, err := Span(text); err == nil || !strings.Contains(err.Error(), want) {
