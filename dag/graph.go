@@ -23,6 +23,7 @@ type Graph struct {
 	deps       [][]StepID // per step, ascending, without repeats
 	dependents [][]StepID // per step, ascending, without repeats
 	races      []StepID   // per step, RaceOf; nil: there are none
+	selects    selects
 	index      map[string]StepID
 
 	compensable bool     // see Compensable

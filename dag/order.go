@@ -183,6 +183,7 @@ func (g *Graph) link() {
 	}
 	g.linkRaces()
 	g.linkCompensation()
+	g.linkSelects()
 }
 
 // idHeap is a heap with the smallest id on top.

@@ -17,7 +17,7 @@ import (
 
 // Run applies one command, and notes by whom it is.
 func (joined) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
-	a, known = run(t, c)
+	t.WithPromptTimers(func() { a, known = run(t, c) })
 	if c.By != nil && a.Refusal == nil {
 		audit.In(t).Note(c.By)
 	}

@@ -123,6 +123,7 @@ func (joined) LosersPending(t *kernel.Tx, j *kernel.Job) bool { return undo.In(t
 
 // StepCleared is called when a retry makes a step that waits start clean.
 func (joined) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
+	signals.In(t).StepCleared(j, i)
 }
 
 // StepWaits is called when a step begins to wait for something other than a worker.
@@ -148,6 +149,17 @@ func (joined) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
 		return
 	}
 	signals.In(t).WaitOver(j, i)
+}
+
+// WaitJudged is called for a signal wait in the region of a race that is being decided.
+func (joined) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrupted bool) {
+	signals.In(t).WaitJudged(j, i, race, interrupted)
+}
+
+// RunEnded is called before a job that continues as new drops the data of its run.
+func (joined) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
+	tasklog.In(t).RunEnded(j)
+	return signals.In(t).RunEnded(j)
 }
 
 // MayReopen decides whether RetryJob may make an ended job run again. It changes nothing.
@@ -203,6 +215,7 @@ func (joined) EndUndone(t *kernel.Tx, j *kernel.Job) {
 // JobPurged is called when an ended job is about to be removed, with all that it has.
 func (joined) JobPurged(t *kernel.Tx, j *kernel.Job) {
 	undo.In(t).JobPurged(j)
+	signals.In(t).JobPurged(j)
 	if j.Plan.Graph.Parental() {
 		children.In(t).JobPurged(j)
 	}

@@ -18,6 +18,10 @@ import (
 
 // Fire does what is due: the list of all that timers stand for.
 func (joined) Fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
+	t.WithPromptTimers(func() { fire(t, d, ref) })
+}
+
+func fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
 	switch d {
 	case record.DutyUnique:
 		unique.In(t).PeriodOver(record.KeyHash(ref.Job))
@@ -35,6 +39,10 @@ func (joined) Fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
 		signals.In(t).FireLate(ref)
 	case record.DutyLetter:
 		signals.In(t).FireLetter(record.KeyHash(ref.Job), ref.Shard)
+	case record.DutySignals:
+		signals.In(t).FireSignals(ref.Job)
+	case record.DutySubject:
+		signals.In(t).FireSubject(record.KeyHash(ref.Job))
 	case record.DutySignalKey:
 		signals.In(t).FireKey(record.KeyHash(ref.Job))
 	case record.DutyMany:

@@ -11,7 +11,8 @@ import (
 // A job may start itself anew when its steps are done. The naive way, a job that submits the next one, loses the signals that come between the
 // two, and whoever knows its id. So it stays the same job: with another input, and without anything of before but signals and links.
 
-// againMS is how far two beginnings of a job are apart at least: one that needs no worker would do nothing else.
+// againMS is the minimum interval between the starts of two runs, unless the first consumed a signal.
+// It keeps a loop that waits for nothing from filling the log; senders pace a loop over signals.
 const againMS = 100
 
 // Turn is how often a job has started itself anew.
@@ -39,14 +40,17 @@ func TurnOf(r reader, id record.JobID) (run Turn) {
 	return run
 }
 
-// succeed ends a job of which all steps are done. One that may start itself anew waits for the next entry: other steps of this one may still be
-// looked at.
+// succeed ends a job whose steps are all done. One that may continue as new does so by a timer,
+// because the callers may still be looking at the steps of this run.
 func (t *Tx) succeed(j *Job) {
-	if j.Plan.Graph.Again == nil {
+	switch {
+	case j.Plan.Graph.Again == nil:
 		t.End(j, record.JobSuccess)
-		return
+	case t.Since(VersionPromptAgain):
+		t.SetPromptTimer(record.DutyBegin, record.TaskRef{Job: j.ID})
+	default:
+		t.goOnLater(j)
 	}
-	t.goOnLater(j)
 }
 
 // turn starts such a job anew, or ends it.
@@ -100,13 +104,14 @@ func (t *Tx) next(j *Job) (input Value, yes bool, err error) {
 	return input, true, nil
 }
 
-// startAnew is the turn from one run to the next. It begins in a later entry: what is removed as a range can still be read in this one.
+// startAnew replaces a finished run by the next one.
 func (t *Tx) startAnew(j *Job, input Value) {
 	run := TurnOf(t, j.ID)
 	t.SpendJob(j)
 	t.M.Did.Steps += len(j.Steps)
 	t.TallyOut(j)
-	t.leaveRun(j)
+	consumed := t.Since(VersionPromptAgain) && t.M.features.RunEnded(t, j)
+	byRange := t.leaveRun(j)
 	if j.limitMS > 0 {
 		t.ClearTimer(j.limitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
 		j.limitMS = 0
@@ -116,7 +121,14 @@ func (t *Tx) startAnew(j *Job, input Value) {
 	if run.Number == 0 {
 		last = j.CreatedMS
 	}
-	j.NotBefore, j.ByWall = max(last+againMS, t.Now+1), false
+	switch j.ByWall = false; {
+	case !consumed:
+		j.NotBefore = max(last+againMS, t.Now+1)
+	case byRange: // what a range tombstone covers can still be read in this entry
+		j.NotBefore = t.Now + 1
+	default:
+		j.NotBefore = t.Now
+	}
 	run = Turn{Number: run.Number + 1, SinceMS: j.NotBefore, round: j.Round}
 	t.Set(record.KeyData(j.ID, record.PartRun), run.encode())
 
@@ -137,8 +149,9 @@ func (t *Tx) startAnew(j *Job, input Value) {
 	t.Start(j)
 }
 
-// leaveRun removes what a run has left, but for signals that no step has taken, and links.
-func (t *Tx) leaveRun(j *Job) {
+// leaveRun deletes the data of a run, and reports whether that took range tombstones. Buffered
+// signals and links stay.
+func (t *Tx) leaveRun(j *Job) (byRange bool) {
 	if j.Blobs > 0 {
 		t.Scan(record.KeyData(j.ID, record.PartBlob), func(k, _ []byte) bool {
 			t.DropBlob(record.BlobID(k[18:34]))
@@ -151,7 +164,7 @@ func (t *Tx) leaveRun(j *Job) {
 			t.dropAttempts(j.Ref(uint32(i)), &j.Steps[i].Task)
 		}
 		t.DropInput(j)
-	} else {
+	} else if byRange = !t.Since(VersionPromptAgain) || !t.dropRunKeys(j); byRange {
 		for _, part := range record.PartsOfRun {
 			t.DropPrefix(record.KeyData(j.ID, part))
 		}
@@ -163,6 +176,7 @@ func (t *Tx) leaveRun(j *Job) {
 	j.carried, j.groups, j.known = carried{}, nil, nil
 	j.Blobs, j.Logged, j.Dirty = 0, false, true
 	j.Failed, j.FailedAt = false, record.TaskRef{}
+	return byRange
 }
 
 // anew reports whether a job runs for the first time, or for the first time since it started itself anew: delays are for these alone.

@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -35,7 +36,10 @@ func (t *Tx) GiveUp(j *Job, i uint32, e *fsmpb.Error) {
 func (t *Tx) Arrived(j *Job, i uint32, doc []byte) {
 	s, ref := &j.Steps[i], j.Ref(i)
 	t.dropLate(ref, &s.Task)
-	s.Seq = 0
+	kind := j.Plan.Steps[i].Step.Kind
+	if kind != dag.StepSignal || !t.Since(VersionSignalBuffers) { // see chosen
+		s.Seq = 0
+	}
 	v, r := t.made(j, ref, doc)
 	if r != nil {
 		t.fail(j, ref, &fsmpb.Error{Type: "fanfold.TooLarge", Message: r.Message})
@@ -43,7 +47,16 @@ func (t *Tx) Arrived(j *Job, i uint32, doc []byte) {
 	}
 	t.setResult(j, ref, result{Fence: record.Fence{Index: t.Index}, Value: v, By: Run{Began: t.Now, Ended: t.Now}})
 	t.charge(j, v)
+	if kind == dag.StepSome && t.Since(VersionSignalBuffers) {
+		t.judgeWaits(j, i)
+	}
 	t.stepDone(j, i)
+}
+
+// LateFired notes that the timeout timer of a waiting step is gone.
+func (t *Tx) LateFired(j *Job, i uint32) {
+	j.Steps[i].Due = 0
+	j.touch(i)
 }
 
 func (t *Tx) dropLate(ref record.TaskRef, tk *Task) {

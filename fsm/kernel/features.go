@@ -41,6 +41,12 @@ type features interface {
 	StepWaits(t *Tx, j *Job, i uint32)
 	// WaitOver is called when such a wait ends without it.
 	WaitOver(t *Tx, j *Job, i uint32)
+	// WaitJudged is called for each signal wait that succeeded in the region of a race that is being
+	// decided. interrupted: its branch was still running, and loses.
+	WaitJudged(t *Tx, j *Job, i, race uint32, interrupted bool)
+	// RunEnded is called from VersionPromptAgain on, before a job that continues as new drops the
+	// data of its run. It reports whether the run has consumed a signal.
+	RunEnded(t *Tx, j *Job) (consumed bool)
 	// JobEnded is called when a job has reached a terminal state.
 	JobEnded(t *Tx, j *Job)
 	// JobSettled is called once for each end of a job: after JobEnded, or when the compensation

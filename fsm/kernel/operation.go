@@ -132,6 +132,8 @@ func describeTimer(d record.Duty) (name string, owner timerOwner) {
 		return "job timeout", ownerJob
 	case record.DutyMany:
 		return "child job timer", ownerJob
+	case record.DutySignals:
+		return "signal delivery timer", ownerJob
 	case record.DutyPurge:
 		return "purge timer", ownerJob
 	case record.DutyTick, record.DutyRelease:

@@ -28,7 +28,7 @@ func (j *Job) some(i uint32) (there []int, open int) {
 			open++
 		}
 	}
-	return there, open
+	return there, open - j.excessCases(dag.StepID(i), skipped)
 }
 
 // ripe reports whether a step can begin: what it needs is done, or as much of it as it takes.
@@ -178,6 +178,7 @@ func (j *Job) spares(i uint32) bool {
 				left++
 			}
 		}
+		left -= j.excessCases(r, func(d dag.StepID) bool { return lost[d] || j.Steps[d].State == record.TaskSkipped })
 		if left >= g.Step(r).Enough() {
 			return true
 		}

@@ -53,6 +53,7 @@ type Tx struct {
 	dropped   map[record.JobID]bool // whose data is, or, false, that of a run; nil: none
 	parts     []*partition          // changed in this entry
 	sessions  []*Session            // whose turns have moved in this entry
+	prompt    promptTimers
 
 	Index  uint64
 	Now    int64  // elapsed time, unix ms: see wall.go

@@ -71,6 +71,13 @@ const VersionNamespaceIDs = Version5
 // with the same ID alone.
 const VersionReusedIDs = Version5
 
+// VersionSignalBuffers is the version from which buffered signals outlive their job's end, and are
+// delivered in order of arrival across names, one to a select.
+const VersionSignalBuffers = Version5
+
+// VersionPromptAgain is the version from which a job continues as new in the entry that ends its run.
+const VersionPromptAgain = Version5
+
 // Version is the newest that this program knows. A state or a log that is beyond it is refused with ErrFormat.
 const Version = Version5
 

@@ -30,6 +30,8 @@ const (
 	DutyLate       Duty = 40 // ref: a step has waited for its signal for too long
 	DutyLetter     Duty = 41 // ref.Job is the hash of a subject, ref.Shard the place of a signal that nobody has taken
 	DutySignalKey  Duty = 42 // ref.Job is the hash of a signal's key: it may come again
+	DutySignals    Duty = 60 // ref.Job: its buffered signals go to the steps that wait for them
+	DutySubject    Duty = 61 // ref.Job is the hash of a subject: the same for its signals
 	DutyUndo       Duty = 43 // ref.Job begins to undo another, once no worker runs a part of that any more
 	DutyMany       Duty = 44 // ref: a step of which each item is a job goes on
 	DutySetBack    Duty = 30 // ref.Job is a schedule's id: those after it have to hear that the wall clock was set back

@@ -11,7 +11,7 @@ import "encoding/binary"
 //	11 <job> a <sum>                       link by which a person can answer the job, by the sum of its secret
 //	11 <job> b <block u32>                 further steps of the job, 32 to a block
 //	11 <job> f <step u32>                  step that is a job for each item: how far it is
-//	11 <job> g <seq u64>                   signal to the job that no step has taken yet
+//	11 <job> g <seq u64>                   signal that was buffered for the job before version 5
 //	11 <job> h <step u32> <shard u64> <n u32>   attempt of a task that did not succeed
 //	11 <job> i                             input of the job, if that does not carry it
 //	11 <job> k <step u32> [<item u64>]     job that is a step of the job, or an item of one
@@ -24,6 +24,9 @@ import "encoding/binary"
 //	11 <job> l t <step u32> <shard u64>    head of a task's log: which chunks are its
 //	11 <job> m <step u32>                  group: a map or fold step's cursor and counts
 //	11 <job> n <step u32> <node u64>       how many children a fold node still waits for
+//	11 <job> q h                           inbox: the job's queues of buffered signals, one per name
+//	11 <job> q r <step u32>                receipt: where the signal that a step took came from
+//	11 <job> q s                           submission from which an entity's next job would start
 //	11 <job> r <step u32> <shard u64>      result of a task, written once, if the job does not carry it
 //	11 <job> s <step u32> <shard u64> <slot u32>   what a task has saved for its next attempt
 //	11 <job> t <step u32> <shard u64>      task of a map or fold step, while it is not done
@@ -61,6 +64,9 @@ import "encoding/binary"
 //	41 <hash> <seq u64>                    signal for a subject that no step has waited for yet
 //	42 <hash>                              key of a signal that has come
 //	43                                     how many signals wait for somebody, and their bytes
+//	43 i                                   sequence number from which subjects have an index
+//	44 <queue u64> <seq u64>               signal buffered for a job, in a queue of its inbox
+//	45 <hash>                              index of a subject: first and count of its signals and waiting steps
 //	50 <version u32>                       version of tasks that unfinished jobs are bound to
 //	5f                                     internal errors: how many, and the latest
 //	2f <namespace> 00 <name>               webhook source
@@ -117,6 +123,8 @@ const (
 	TagLetter    = 0x41
 	TagSignalKey = 0x42
 	TagLetters   = 0x43
+	TagBuffered  = 0x44
+	TagSubject   = 0x45
 
 	TagBound = 0x50
 
@@ -135,10 +143,11 @@ const (
 const (
 	partBlock   = 'b'
 	PartSignal  = 'g'
+	PartInbox   = 'q'
 	PartAttempt = 'h' // 'e' was the last error of a task, in format 1
 	PartInput   = 'i'
 	PartLink    = 'a'
-	partLog     = 'l'
+	PartLog     = 'l'
 	partGroup   = 'm'
 	PartNode    = 'n'
 	PartResult  = 'r'
@@ -155,7 +164,7 @@ const (
 )
 
 // PartsOfRun are the parts that go when a job starts itself anew.
-var PartsOfRun = []byte{PartAttempt, PartInput, PartChild, PartMany, partLog, partGroup, PartNode, PartResult, PartSaved, PartTask, PartUndo, PartOther, PartBlob}
+var PartsOfRun = []byte{PartAttempt, PartInput, PartChild, PartMany, PartLog, partGroup, PartNode, PartResult, PartSaved, PartTask, PartUndo, PartOther, PartBlob}
 
 // Unique keys and batches.
 const (
@@ -225,16 +234,19 @@ func KeySaved(r TaskRef, slot uint32) []byte {
 	return BigEndian.AppendUint32(KeyTaskPart(PartSaved, r), slot)
 }
 
-func KeyJobLog(id JobID) []byte { return append(KeyData(id, partLog), 'h') }
+func KeyJobLog(id JobID) []byte { return append(KeyData(id, PartLog), 'h') }
+
+// KeyLogChunks is the prefix of the chunks of a job's log.
+func KeyLogChunks(id JobID) []byte { return append(KeyData(id, PartLog), 'c') }
 
 func KeyLogChunk(id JobID, n uint64) []byte {
-	return BigEndian.AppendUint64(append(KeyData(id, partLog), 'c'), n)
+	return BigEndian.AppendUint64(KeyLogChunks(id), n)
 }
 
 func ParseLogChunk(k []byte) (n uint64) { return BigEndian.Uint64(k[19:]) }
 
 func KeyTaskLog(r TaskRef) []byte {
-	return BigEndian.AppendUint64(BigEndian.AppendUint32(append(KeyData(r.Job, partLog), 't'), r.Step), r.Shard)
+	return BigEndian.AppendUint64(BigEndian.AppendUint32(append(KeyData(r.Job, PartLog), 't'), r.Step), r.Shard)
 }
 
 func ParseTaskLog(k []byte) TaskRef {

@@ -8,53 +8,107 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CheckJob notes by which subjects the steps of a job wait, and looks for signals that should have been taken.
+// expected is what the jobs imply about the records of signals.
+type expected struct {
+	waits    map[string]bool       // keys of waiting steps, by subject
+	buffered uint64                // signals in inboxes
+	due      map[record.JobID]bool // jobs and subjects whose delivery was left to a timer
+}
+
+func (c Checker) expected() *expected {
+	if e, ok := c.Memory[kernel.MemorySignals].(*expected); ok {
+		return e
+	}
+	e := &expected{waits: map[string]bool{}, due: map[record.JobID]bool{}}
+	c.Memory[kernel.MemorySignals] = e
+	c.M.Disk.Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
+		if _, d, ref := record.ParseTimer(k); d == record.DutySignals || d == record.DutySubject {
+			c.Timers[string(k)], e.due[ref.Job] = true, true
+		}
+		return true
+	})
+	return e
+}
+
+// CheckJob verifies a job's inbox, notes the subjects that its steps wait for, and looks for signals
+// that should have been delivered.
 func (c Checker) CheckJob(j *kernel.Job) {
 	if !j.Plan.Graph.Listens() {
 		return
 	}
-	unread := make(map[string]bool)
-	low := record.KeyData(j.ID, record.PartSignal)
-	c.M.Disk.Scan(low, record.PrefixEnd(low), func(_, v []byte) bool {
-		unread[decodeLetter(bytes.Clone(v)).name] = true
-		return true
-	})
-	if j.State.Ended() && (len(unread) > 0 || c.any(record.KeyData(j.ID, record.PartLink))) {
-		c.Bad("job %s has ended and has signals, or links to answer it", j.ID)
-	}
-	if c.Memory[kernel.MemorySignals] == nil {
-		c.Memory[kernel.MemorySignals] = make(map[string]bool)
-	}
+	e := c.expected()
+	buffered := c.checkInbox(j)
 	for i := range j.Steps {
-		sp := &j.Plan.Steps[i]
-		if sp.Step.Kind != dag.StepSignal || j.Steps[i].State != record.TaskWaiting {
+		sp, s, ref := &j.Plan.Steps[i], &j.Steps[i], j.Ref(uint32(i))
+		if sp.Step.Kind != dag.StepSignal {
 			continue
 		}
-		if unread[sp.Step.Task] {
-			c.Bad("step %s waits for a signal that is there", j.Ref(uint32(i)))
+		if c.M.Disk.Get(keyReceipt(ref)) != nil && j.ResultOf(c.M.Disk, ref) == nil {
+			c.Bad("step %s has lost the signal that it took", ref)
+		}
+		if s.State != record.TaskWaiting {
+			continue
+		}
+		overdue := listens(j, ref.Step) && !e.due[j.ID]
+		if overdue && buffered[sp.Step.Task] {
+			c.Bad("step %s waits for a signal that is there", ref)
 		}
 		if sp.Opts.Subject == "" {
 			continue
 		}
-		if subject := c.ScalarOfInput(j, uint32(i), sp.Opts.Subject); subject != "" {
+		if subject := c.ScalarOfInput(j, ref.Step, sp.Opts.Subject); subject != "" {
 			h := subjectOf(j.Namespace, sp.Step.Task, subject)
-			c.Memory[kernel.MemorySignals].(map[string]bool)[string(keyWaits(h, j.Steps[i].Seq))] = true
-			if prefix := keyLetter(h, 0)[:17]; c.any(prefix) {
-				c.Bad("step %s waits for a signal that is there for its subject", j.Ref(uint32(i)))
+			if key := keyWaits(h, s.Seq); listens(j, ref.Step) || c.M.Disk.Get(key) != nil {
+				e.waits[string(key)] = true // a closed guard is dropped when it is next found
+			}
+			if overdue && !e.due[record.JobID(h)] && c.describe(prefixLetters(h)).count > 0 {
+				c.Bad("step %s waits for a signal that is there for its subject", ref)
 			}
 		}
 	}
 }
 
-func (c Checker) any(prefix []byte) (found bool) {
-	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(_, _ []byte) bool { found = true; return false })
-	return found
+// checkInbox returns the names of a job's buffered signals.
+func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
+	names := make(map[string]bool)
+	low := record.KeyData(j.ID, record.PartSignal)
+	c.M.Disk.Scan(low, record.PrefixEnd(low), func(_, v []byte) bool {
+		names[decodeLetter(bytes.Clone(v)).name] = true
+		return true
+	})
+	b := c.M.Disk.Get(keyInbox(j.ID))
+	if len(names) > 0 && (j.State.Ended() || b != nil) {
+		c.Bad("job %s has signals outside its inbox", j.ID)
+	}
+	if j.State.Ended() && c.describe(record.KeyData(j.ID, record.PartLink)).count > 0 {
+		c.Bad("job %s has ended and has links to answer it", j.ID)
+	}
+	if b == nil {
+		return names
+	}
+	for _, q := range decodeInbox(b).queues {
+		if got := c.describe(q.prefix()); got != q.fifo || got.count == 0 {
+			c.Bad("job %s has the signals %+v named %s, and says %+v", j.ID, got, q.name, q.fifo)
+		}
+		names[q.name] = true
+		c.expected().buffered += q.count
+	}
+	return names
 }
 
-// Check compares who waits, and the signals that wait for somebody.
+// describe counts the records under a prefix.
+func (c Checker) describe(prefix []byte) (q fifo) {
+	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool { q.note(seqOf(k)); return true })
+	return q
+}
+
+// Check compares the indexes and counts of signals with their records.
 func (c Checker) Check() {
-	waits, _ := c.Memory[kernel.MemorySignals].(map[string]bool)
-	c.Index("waiting step", record.TagWaits, waits)
+	e := c.expected()
+	c.Index("waiting step", record.TagWaits, e.waits)
+	if n := c.describe([]byte{record.TagBuffered}).count; n != e.buffered {
+		c.Bad("%d signals are buffered for jobs, whose inboxes list %d", n, e.buffered)
+	}
 	var got tally
 	c.M.Disk.Scan([]byte{record.TagLetter}, []byte{record.TagLetter + 1}, func(k, v []byte) bool {
 		l := decodeLetter(bytes.Clone(v))
@@ -65,6 +119,14 @@ func (c Checker) Check() {
 	if want := decodeTally(c.M.Disk.Get(keyTally())); got != want {
 		c.Bad("%+v signals are kept, and it says %+v", got, want)
 	}
+	c.M.Disk.Scan([]byte{record.TagSubject}, []byte{record.TagSubject + 1}, func(k, v []byte) bool {
+		h := record.KeyHash(k[1:])
+		got := subjectIndex{c.describe(prefixLetters(h)), c.describe(prefixWaits(h))}
+		if want := *decodeSubjectIndex(v); got != want || got == (subjectIndex{}) {
+			c.Bad("subject %x has %+v, and its index says %+v", h, got, want)
+		}
+		return true
+	})
 	c.M.Disk.Scan([]byte{record.TagSignalKey}, []byte{record.TagSignalKey + 1}, func(k, v []byte) bool {
 		c.Timers[string(record.KeyTimer(decodeOnce(bytes.Clone(v)).until, record.DutySignalKey, record.TaskRef{Job: record.JobID(k[1:17])}))] = true
 		return true

@@ -12,19 +12,37 @@ func onceOf(namespace, name, to, key string) record.KeyHash {
 	return record.KeyHashOf(namespace, name, to, "key", key)
 }
 
-func keyWaits(h record.KeyHash, seq uint64) []byte {
-	return record.BigEndian.AppendUint64(append(record.NewKey(record.TagWaits), h[:]...), seq)
-}
+func hashKey(tag byte, h record.KeyHash) []byte { return append(record.NewKey(tag), h[:]...) }
 
-func keyLetter(h record.KeyHash, seq uint64) []byte {
-	return record.BigEndian.AppendUint64(append(record.NewKey(record.TagLetter), h[:]...), seq)
-}
+func prefixWaits(h record.KeyHash) []byte { return hashKey(record.TagWaits, h) }
 
-func keyOnce(h record.KeyHash) []byte { return append(record.NewKey(record.TagSignalKey), h[:]...) }
+func prefixLetters(h record.KeyHash) []byte { return hashKey(record.TagLetter, h) }
+
+func keyWaits(h record.KeyHash, seq uint64) []byte { return keyAt(prefixWaits(h), seq) }
+
+func keyLetter(h record.KeyHash, seq uint64) []byte { return keyAt(prefixLetters(h), seq) }
+
+func keySubject(h record.KeyHash) []byte { return hashKey(record.TagSubject, h) }
+
+func keyOnce(h record.KeyHash) []byte { return hashKey(record.TagSignalKey, h) }
 
 func keyTally() []byte { return record.NewKey(record.TagLetters) }
 
-// keyUnread is a signal that was sent to a job by its id, before a step of it waited.
+func keyIndexedFrom() []byte { return append(record.NewKey(record.TagLetters), 'i') }
+
+func prefixBuffered(queue uint64) []byte {
+	return record.BigEndian.AppendUint64(record.NewKey(record.TagBuffered), queue)
+}
+
+func keyInbox(id record.JobID) []byte { return append(record.KeyData(id, record.PartInbox), 'h') }
+
+func keySubmission(id record.JobID) []byte { return append(record.KeyData(id, record.PartInbox), 's') }
+
+func keyReceipt(ref record.TaskRef) []byte {
+	return record.BigEndian.AppendUint32(append(record.KeyData(ref.Job, record.PartInbox), 'r'), ref.Step)
+}
+
+// keyUnread is a signal that was buffered for a job before VersionSignalBuffers.
 func keyUnread(id record.JobID, seq uint64) []byte {
 	return record.BigEndian.AppendUint64(record.KeyData(id, record.PartSignal), seq)
 }

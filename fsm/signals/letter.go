@@ -17,6 +17,8 @@ type letter struct {
 	link  string // token of who has made the link that it came by
 	at    int64  // wall time
 	until int64  // of one for a subject: when it is given up, elapsed time
+	// rendered marks a signal that a step had taken and gave back. value is then that step's result.
+	rendered bool
 }
 
 func (l *letter) encode() []byte {
@@ -28,12 +30,16 @@ func (l *letter) encode() []byte {
 	e.Str(l.link)
 	e.Int(l.at)
 	e.Int(l.until)
+	if l.rendered {
+		e.Bool(true)
+	}
 	return e
 }
 
 func decodeLetter(b []byte) *letter {
 	d := record.NewDecoder("signal", b)
 	l := &letter{name: d.Str(), value: d.Bytes(), by: d.Str(), key: d.Str(), link: d.Str(), at: d.Int(), until: d.Int()}
+	l.rendered = len(d.B) > 0 && d.Bool()
 	d.End()
 	return l
 }
@@ -58,6 +64,9 @@ func (r *received) doc(atMS int64) []byte {
 }
 
 func (l *letter) doc() []byte {
+	if l.rendered {
+		return l.value
+	}
 	r := received{Value: l.value, By: l.by, Key: l.key, Link: l.link}
 	return r.doc(l.at)
 }

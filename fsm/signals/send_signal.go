@@ -55,37 +55,42 @@ func (t Tx) send(c *fsmpb.SendSignal, link string, from kernel.Origin) kernel.An
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	once := onceOf(c.Namespace, c.Name, string(j.ID[:]), c.Key)
-	if c.Key != "" && t.Get(keyOnce(once)) != nil {
+	to, sinceMS := j.ID, j.CreatedMS
+	if t.Since(kernel.VersionSignalBuffers) && j.Opts.Unique != nil {
+		to, sinceMS = t.inbox(j).chain(j) // the first copy of this signal may have been inherited
+	}
+	once := onceOf(c.Namespace, c.Name, string(to[:]), c.Key)
+	if _, yes := t.repeated(c.Key, once, sinceMS); yes {
 		return kernel.Answer{Job: j.ID, State: j.State, Existing: true}
 	}
-	return t.deliver(j, l, c.Key, once)
-}
-
-// deliver gives a signal to a job: to the step that waits for it, or for the first that will.
-func (t Tx) deliver(j *kernel.Job, l *letter, key string, once record.KeyHash) kernel.Answer {
-	if j.State.Ended() {
-		return kernel.No(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
+	if !t.Since(kernel.VersionSignalBuffers) {
+		return t.toJobV4(j, l, c.Key, once)
 	}
-	i, waits, r := t.taker(j, l.name)
-	if r != nil {
+	if r := t.accept(j, l, false); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	if waits {
-		t.remember(key, once)
-		t.take(j, i, l)
-		return kernel.Answer{Job: j.ID, State: j.State}
-	}
-	unread := 0
-	low := record.KeyData(j.ID, record.PartSignal)
-	t.Ascend(low, record.PrefixEnd(low), unreadMax, func(_, _ []byte) { unread++ })
-	t.Spend(kernel.KeyCost * unread)
-	if unread >= unreadMax {
-		return kernel.No(kernel.CodeTooLarge, "job %s has %d signals that no step has taken: let it come to the steps that wait for them", j.ID, unread)
-	}
-	t.remember(key, once)
-	t.Set(keyUnread(j.ID, t.NextSeq()), l.encode())
+	t.remember(c.Key, once)
+	t.deliverBuffered(j)
 	return kernel.Answer{Job: j.ID, State: j.State}
+}
+
+// accept adds a signal to a job's inbox. With forNext, it need not be this job that takes it.
+func (t Tx) accept(j *kernel.Job, l *letter, forNext bool) *kernel.Refusal {
+	if j.State.Ended() {
+		return kernel.Refuse(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
+	}
+	_, waits, r := t.taker(j, l.name)
+	if r != nil && !(forNext && j.Plan.Graph.Listens()) {
+		return r
+	}
+	in := t.inbox(j)
+	if n := in.count(); n >= unreadMax && (!waits || in.find(l.name) != nil) {
+		return kernel.Refuse(kernel.CodeTooLarge, "job %s has %d buffered signals, the maximum: send more when it has consumed some", j.ID, n)
+	}
+	t.buffer(in, l.name, t.NextSeq(), l.encode())
+	in.inherited = 0
+	t.saveInbox(j, in)
+	return nil
 }
 
 func (t Tx) check(c *fsmpb.SendSignal) *kernel.Refusal {
@@ -158,66 +163,24 @@ func (t Tx) taker(j *kernel.Job, name string) (i uint32, waits bool, r *kernel.R
 			if !slices.Contains(names, s.Task) {
 				names = append(names, s.Task)
 			}
-		case j.Steps[n].State == record.TaskWaiting:
+		case listens(j, uint32(n)):
 			return uint32(n), true, nil
-		case j.Steps[n].State.Ended() && j.Plan.Graph.Again == nil: // else there may be another run
+		case (j.Steps[n].State.Ended() || j.GuardClosed(j.Plan.Graph, uint32(n))) && j.Plan.Graph.Again == nil: // else there may be another run
 			had = true
 		default:
 			later = true
 		}
 	}
-	switch {
-	case later:
+	if later {
 		return 0, false, nil
+	}
+	hint := t.childHint(j, name)
+	switch {
 	case had:
-		return 0, false, kernel.Refuse(kernel.CodeConflict, "no step of job %s takes the signal %s any more", j.ID, name)
+		return 0, false, kernel.Refuse(kernel.CodeConflict, "no step of job %s takes the signal %s any more%s", j.ID, name, hint)
 	case len(names) == 0:
-		return 0, false, kernel.Refuse(kernel.CodeConflict, "job %s waits for no signal", j.ID)
+		return 0, false, kernel.Refuse(kernel.CodeConflict, "job %s waits for no signal%s", j.ID, hint)
 	}
 	const most = 10
-	return 0, false, kernel.Refuse(kernel.CodeConflict, "job %s waits for no signal %s, but for %s", j.ID, name, strings.Join(names[:min(len(names), most)], ", "))
-}
-
-// remember keeps the key of a signal, so that its repetition is known.
-func (t Tx) remember(key string, h record.KeyHash) {
-	if key == "" {
-		return
-	}
-	until := t.Now + keptMS
-	t.Set(keyOnce(h), once{until: until}.encode())
-	t.SetTimer(until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
-}
-
-// once is a signal's key that has come.
-type once struct {
-	until int64
-	job   record.JobID // that the signal went to with its submission; zero: it had none
-}
-
-func (o once) encode() []byte {
-	e := record.NewEncoder(32)
-	e.Uint(uint64(o.until))
-	if !o.job.IsZero() {
-		e.Raw(o.job[:])
-	}
-	return e
-}
-
-func decodeOnce(b []byte) (o once) {
-	d := record.NewDecoder("signal key", b)
-	o.until = int64(d.Uint())
-	if len(d.B) > 0 {
-		copy(o.job[:], d.Raw(len(o.job)))
-	}
-	d.End()
-	return o
-}
-
-// FireKey forgets a key.
-func (t Tx) FireKey(h record.KeyHash) { t.Del(keyOnce(h)) }
-
-// take gives a signal to a step that waits.
-func (t Tx) take(j *kernel.Job, i uint32, l *letter) {
-	t.WaitOver(j, i)
-	t.Arrived(j, i, l.doc())
+	return 0, false, kernel.Refuse(kernel.CodeConflict, "job %s waits for no signal %s, but for %s%s", j.ID, name, strings.Join(names[:min(len(names), most)], ", "), hint)
 }

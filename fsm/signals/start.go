@@ -1,9 +1,6 @@
 package signals
 
 import (
-	"bytes"
-
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -15,21 +12,35 @@ import (
 
 // start sends a signal to the job of a submission.
 func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Answer {
-	to, r := t.startable(c)
+	to, opts, r := t.startable(c)
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
+	var sinceMS int64
+	if to == string(c.Start.Job) && t.Since(kernel.VersionSignalBuffers) {
+		if j := t.Job(record.JobID(c.Start.Job)); j != nil {
+			sinceMS = j.CreatedMS
+		}
+	}
 	h := onceOf(c.Namespace, c.Name, to, c.Key)
-	if b := t.Get(keyOnce(h)); c.Key != "" && b != nil {
-		return kernel.Answer{Job: decodeOnce(bytes.Clone(b)).job, Existing: true}
+	if o, yes := t.repeated(c.Key, h, sinceMS); yes {
+		return kernel.Answer{Job: o.job, Existing: true}
 	}
 	a := kernel.SubmitJob(t.Tx, c.Start, from)
 	if a.Refusal != nil {
 		return a
 	}
 	j := t.Job(a.Job)
-	if b := t.deliver(j, l, c.Key, h); b.Refusal != nil {
-		return b
+	if j == nil || t.Since(kernel.VersionSignalBuffers) && j.Namespace != c.Namespace {
+		return kernel.No(kernel.CodeConflict, "job %s, which has the idempotency key %q, has ended and was purged: it takes no signals any more", a.Job, c.Start.Key)
+	}
+	if !t.Since(kernel.VersionSignalBuffers) {
+		r = t.toJobV4(j, l, c.Key, h).Refusal
+	} else if r = t.acceptWithSubmission(j, l, c.Start, opts, !a.Existing); r == nil {
+		t.remember(c.Key, h)
+	}
+	if r != nil {
+		return kernel.Answer{Refusal: r}
 	}
 	if c.Key != "" {
 		t.Set(keyOnce(h), once{until: t.Now + keptMS, job: j.ID}.encode())
@@ -39,36 +50,50 @@ func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Ans
 	return a
 }
 
+// acceptWithSubmission gives a job a signal that came with a submission. created: that made the job.
+func (t Tx) acceptWithSubmission(j *kernel.Job, l *letter, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool) *kernel.Refusal {
+	entity := opts.Unique != nil && j.Opts.Unique != nil
+	if r := t.accept(j, l, entity && !created); r != nil {
+		return r
+	}
+	if entity {
+		t.keepSubmission(j, c, opts)
+	}
+	if entity && created {
+		in := t.inbox(j)
+		in.inherited = 1
+		t.saveInbox(j, in)
+	}
+	t.deliverBuffered(j)
+	return nil
+}
+
 // startable checks the submission that comes with a signal, and names the job that it is for: by its key, or its id.
-func (t Tx) startable(c *fsmpb.SendSignal) (to string, r *kernel.Refusal) {
+func (t Tx) startable(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *kernel.Refusal) {
 	s := c.Start
 	if _, ok := record.JobIDOf(s.Job); !ok || s.Namespace != c.Namespace {
-		return to, kernel.Refuse(kernel.CodeInvalid, "a signal starts a job with an id, in its own namespace")
+		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a signal starts a job with an id, in its own namespace")
 	}
 	graph, err := t.Graph(t.M.GraphHash(s.Graph), s.Graph)
 	if err != nil {
-		return to, kernel.Refuse(kernel.CodeInvalid, "the graph cannot be used: %v", err)
+		return to, nil, kernel.Refuse(kernel.CodeInvalid, "the graph cannot be used: %v", err)
 	}
-	takes := false
-	for i := range graph.Steps {
-		takes = takes || graph.Steps[i].Kind == dag.StepSignal && graph.Steps[i].Task == c.Name
+	if !hasWait(graph, c.Name) {
+		return to, nil, kernel.Refuse(kernel.CodeConflict, "the workflow %s waits for no signal %s", graph.Name, c.Name)
 	}
-	if !takes {
-		return to, kernel.Refuse(kernel.CodeConflict, "the workflow %s waits for no signal %s", graph.Name, c.Name)
-	}
-	opts, err := kernel.ParseOptions(s.Options)
+	opts, err = kernel.ParseOptions(s.Options)
 	if err != nil {
-		return to, kernel.Refuse(kernel.CodeInvalid, "the options cannot be read: %v", err)
+		return to, nil, kernel.Refuse(kernel.CodeInvalid, "the options cannot be read: %v", err)
 	}
 	to = string(s.Job)
 	u := opts.Unique
 	switch {
 	case u != nil && (u.Mode != fsmpb.Unique_UNIQUE || u.Scope == fsmpb.Unique_UNTIL_START || u.OnConflict != fsmpb.Unique_EXISTING):
-		return to, kernel.Refuse(kernel.CodeInvalid, "a signal goes to the job that has its unique key until it is done: leave other modes, scopes and policies out")
+		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a signal goes to the job that has its unique key until it is done: leave other modes, scopes and policies out")
 	case u != nil:
 		to = "unique " + graph.Name + " " + u.Key
 	case s.Key != "":
 		to = "key " + s.Key
 	}
-	return to, nil
+	return to, opts, nil
 }

@@ -14,8 +14,13 @@ func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, err error) {
 	defer record.Catch(&err)
 	id, ok := record.JobIDOf(c.Job)
 	if c.Subject != "" {
-		prefix := keyWaits(subjectOf(c.Namespace, c.Name, c.Subject), 0)[:17]
-		v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(_, ref []byte) bool {
+		h := subjectOf(c.Namespace, c.Name, c.Subject)
+		low, high := uint64(0), unindexedBelow(v.Disk.Get)
+		if b := v.Disk.Get(keySubject(h)); b != nil {
+			low = decodeSubjectIndex(b).waits.first
+			high = low + 1
+		}
+		v.Disk.Scan(keyWaits(h, low), keyWaits(h, high), func(_, ref []byte) bool {
 			first, _ := record.ParseRef(bytes.Clone(ref))
 			id, ok = first.Job, true
 			return false
@@ -29,4 +34,16 @@ func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, err error) {
 		return nil, nil
 	}
 	return v.M.Graphs.Get(v.Disk, kernel.GraphOf(b)), nil
+}
+
+// Buffered returns how many signals a job holds that no step has taken, and the job that inherited
+// its leftovers, if any.
+func (v View) Buffered(id record.JobID) (n uint64, next record.JobID) {
+	if b := v.Disk.Get(keyInbox(id)); b != nil {
+		in := decodeInbox(b)
+		return in.count(), in.next
+	}
+	low := record.KeyData(id, record.PartSignal)
+	v.Disk.Scan(low, record.PrefixEnd(low), func(_, _ []byte) bool { n++; return true })
+	return n, next
 }

@@ -276,6 +276,10 @@ func (x *explainer) waiting(tk *kernel.Task) {
 		x.add(r)
 		return
 	}
+	if x.j.GuardClosed(x.v.M.Graphs.Get(x.v.Disk, x.j.Graph), x.step) {
+		x.add(Reason{Why: WhyWaiting, Text: "another branch of its race was chosen; it takes no signal and ends with the race"})
+		return
+	}
 	text := "waiting for signal " + x.sp.Step.Task
 	if at := x.sp.Opts.Subject; at != "" {
 		text += ", addressed by job ID" + x.about(at)

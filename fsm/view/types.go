@@ -29,6 +29,8 @@ type JobView struct {
 	UndoOf       record.JobID      // the job that this one undoes; zero: none
 	Run          uint64            // how often it has started itself anew
 	RunSinceMS   int64             // when it did last; 0: never
+	Signals      uint64            // buffered signals, which no step has taken
+	Next         record.JobID      // the job that inherited its leftover signals; zero: none
 	Halt         *HaltView         // nil: it is not paused, and will not be
 	Version      string            // of its tasks, that it is bound to; "": any
 	Attributes   map[string]string // that it is found by

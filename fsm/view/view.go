@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/signals"
 )
 
 // Job returns a job, or ErrNotFound.
@@ -90,6 +91,9 @@ func (v View) job(j *kernel.Job) *JobView {
 	view.Halt, view.Version, view.Attributes = v.halt(j, g), j.Opts.GetVersion(), j.Opts.GetAttributes()
 	if j.Failed {
 		view.Error = v.taskError(g, j.FailedAt)
+	}
+	if g.Listens() {
+		view.Signals, view.Next = signals.Of(v.View).Buffered(j.ID)
 	}
 	if g.Again != nil {
 		run := kernel.TurnOf(v.Disk, j.ID)

@@ -1,0 +1,106 @@
+package signals_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A queued signal costs the one entry that completes its handler, no time, and a number of reads
+// that does not depend on how many signals are queued or have passed.
+func TestAgain_TakesAQueuedSignalInTheEntryThatEndsTheRun(t *testing.T) {
+	const queued = 400
+	about := `"options":{"subject":"/0"}`
+	for name, c := range map[string]struct {
+		graph   *dag.Graph
+		subject bool
+	}{
+		"job":     {graph: cart(t)},
+		"subject": {graph: cart(t, about), subject: true},
+		"select": {graph: graph(t, true, "put", await("go"), await("stop", `"options":{"within_ms":5000}`),
+			race("first", "", "@go", "@stop"), task("put", winner("first")))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario(t, kernel.Version)
+			s.M.Opts.CheckInvariants = false
+			cmds := []*fsmpb.Command{fsmtest.Submit("a", c.graph, `[7]`)}
+			for i := range queued {
+				if c.subject {
+					cmds = append(cmds, sendAbout("7", "go", i))
+				} else {
+					cmds = append(cmds, send(job, "go", i))
+				}
+			}
+			s.do(cmds...)
+			for i := range queued {
+				g := s.next(fmt.Sprint(i))
+				r := s.do(fsmtest.LogLines(g, "handled"), fsmtest.Complete(g, "true"))
+				if r.Work.KeysRead > 80 {
+					t.Fatalf("signal %d read %d keys", i, r.Work.KeysRead)
+				}
+			}
+			if run := s.Job(job).Run; run != queued {
+				t.Errorf("%d runs, want %d", run, queued)
+			}
+			if err := s.M.Check(); err != nil {
+				t.Error(err)
+			}
+			s.Replay(7)
+		})
+	}
+}
+
+func TestAgain_RunWithAMapStartsClean(t *testing.T) {
+	// The last list is above the limit for deleting key by key.
+	for _, items := range []int{3, 600} {
+		s := newScenario(t, kernel.Version)
+		s.M.Opts.CheckInvariants = items < 10
+		g := graph(t, true, "last", await("go"), step("map", "each", "t", "@go", []string{`"options":{"tolerate":1}`}), task("last", "$each"))
+		list := "[0" + strings.Repeat(",0", items-1) + "]"
+		s.do(fsmtest.Submit("a", g, `0`), send(job, "go", list), send(job, "go", "[5,6]"))
+		for n := range items {
+			g := s.running[0]
+			if s.running = s.running[1:]; n == 1 {
+				s.do(fsmtest.Failure(g, "tolerated", true))
+			} else {
+				s.do(fsmtest.Complete(g, "1"))
+			}
+		}
+		s.handle("[1"+strings.Repeat(",1", items-2)+"]", "true")
+		s.wait(1)
+		s.do(fsmtest.Complete(s.next("5", "6"), "7"))
+		s.handle("6", "8")
+		s.handle("[7,8]", "false")
+		s.expect(job, record.JobSuccess, 0)
+		if err := s.M.Check(); err != nil {
+			t.Error(err)
+		}
+		s.Replay(50)
+	}
+}
+
+func TestAgain_LoopThatConsumesNoSignalIsRateLimited(t *testing.T) {
+	for name, g := range map[string]*dag.Graph{
+		"no wait": graph(t, true, "put", task("put", input)),
+		"timeout": graph(t, true, "put", await("go", `"options":{"within_ms":1}`), task("put", input, after("go"))),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario(t, kernel.Version)
+			s.do(fsmtest.Submit("a", g, `0`))
+			for range 99 {
+				if s.wait(5); len(s.running) > 0 {
+					s.handle("0", "true")
+				}
+			}
+			if run := s.Job(job).Run; run != 5 {
+				t.Errorf("%d runs in half a second, want 5", run)
+			}
+		})
+	}
+}

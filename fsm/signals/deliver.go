@@ -1,0 +1,175 @@
+package signals
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Every signal goes through a buffer, and one rule empties the buffers: the oldest signal that a
+// listening step can take is delivered first. A step that begins to wait takes nothing by itself,
+// because the other cases of its select, which begin in the same operation, may have older signals.
+
+// listens reports whether a step would take a signal now.
+func listens(j *kernel.Job, i uint32) bool {
+	return j.Steps[i].State == record.TaskWaiting && j.Plan.Steps[i].Step.Kind == dag.StepSignal &&
+		!j.GuardClosed(j.Plan.Graph, i)
+}
+
+// StepWaits is called when a signal wait begins.
+func (t Tx) StepWaits(j *kernel.Job, i uint32) {
+	if !t.Since(kernel.VersionSignalBuffers) {
+		t.stepWaitsV4(j, i)
+		return
+	}
+	if j.GuardClosed(j.Plan.Graph, i) {
+		return
+	}
+	buffered := t.inbox(j).find(j.Plan.Steps[i].Step.Task) != nil
+	if h, ok := t.subjectOfStep(j, i); ok {
+		x := t.subject(h)
+		t.push(&x.waits, prefixWaits(h), j.Steps[i].Seq, record.AppendRef(nil, j.Ref(i)))
+		t.saveSubject(h, x)
+		buffered = buffered || x.signals.count > 0
+	}
+	if buffered {
+		t.SetPromptTimer(record.DutySignals, record.TaskRef{Job: j.ID})
+	}
+}
+
+// WaitOver is called when a step stops waiting.
+func (t Tx) WaitOver(j *kernel.Job, i uint32) {
+	if t.Since(kernel.VersionSignalBuffers) {
+		t.unlisten(j, i)
+	} else if h, ok := t.subjectOfStep(j, i); ok {
+		t.Del(keyWaits(h, j.Steps[i].Seq))
+	}
+}
+
+// FireSignals delivers a job's buffered signals.
+func (t Tx) FireSignals(id record.JobID) {
+	if j := t.Job(id); j != nil && j.Plan.Graph.Listens() {
+		t.deliverBuffered(j)
+	}
+}
+
+// deliverBuffered delivers signals until no listening step has one, or the budget is spent.
+func (t Tx) deliverBuffered(j *kernel.Job) {
+	for t.deliverOldest(j, false) {
+		if t.Spent() {
+			t.SetTimerSoon(record.DutySignals, record.TaskRef{Job: j.ID})
+			return
+		}
+	}
+}
+
+// match pairs a listening step with the oldest signal that it can take.
+type match struct {
+	step    uint32
+	seq     uint64
+	subject record.KeyHash // zero: the signal is in the job's inbox
+}
+
+// oldestMatch finds the next delivery. Of several steps, the one that has waited longest gets it.
+func (t Tx) oldestMatch(j *kernel.Job, in *inbox) (best match, ok bool) {
+	consider := func(m match) {
+		older := !ok || m.seq < best.seq || m.seq == best.seq && j.Steps[m.step].Seq < j.Steps[best.step].Seq
+		if older && listens(j, m.step) {
+			best, ok = m, true
+		}
+	}
+	t.Spend(len(j.Steps) / 64)
+	for n := range j.Steps {
+		s, i := j.Plan.Steps[n].Step, uint32(n)
+		if j.Steps[n].State != record.TaskWaiting || s.Kind != dag.StepSignal {
+			continue
+		}
+		if q := in.find(s.Task); q != nil {
+			consider(match{step: i, seq: q.first})
+		}
+		if h, has := t.subjectOfStep(j, i); has {
+			if q := t.subject(h).signals; q.count > 0 {
+				consider(match{i, q.first, h})
+			}
+		}
+	}
+	return best, ok
+}
+
+// rivalDeferred reports whether a wait in a race is ready, but was left to the next entry because
+// this one's budget is spent. It may have the oldest signal.
+func rivalDeferred(j *kernel.Job) bool {
+	for n := range j.Steps {
+		s, step := &j.Steps[n], j.Plan.Steps[n].Step
+		unstarted := s.State == record.TaskBlocked || s.State == record.TaskScheduled && s.Due == 0
+		if unstarted && s.Waiting == 0 && step.Kind == dag.StepSignal && j.Plan.Graph.RaceOf(dag.StepID(n)) != dag.NoStep {
+			return true
+		}
+	}
+	return false
+}
+
+// deliverOldest makes one delivery and reports whether it did. Unless urgent, it waits for a
+// deferred rival.
+func (t Tx) deliverOldest(j *kernel.Job, urgent bool) bool {
+	if j.State.Ended() {
+		return false
+	}
+	in := t.inbox(j)
+	m, ok := t.oldestMatch(j, in)
+	if !ok {
+		return false
+	}
+	if !urgent && j.Plan.Graph.Races() && rivalDeferred(j) {
+		t.SetTimerSoon(record.DutySignals, record.TaskRef{Job: j.ID})
+		return false
+	}
+	var l *letter
+	if m.subject == (record.KeyHash{}) {
+		q := in.find(j.Plan.Steps[m.step].Step.Task)
+		_, b := t.pop(&q.fifo, q.prefix())
+		t.saveInbox(j, in)
+		l = decodeLetter(b)
+	} else {
+		_, l = t.popForSubject(m.subject)
+	}
+	t.saveReceipt(j, m.step, &receipt{seq: m.seq, subject: m.subject})
+	t.endWait(j, m.step, l.doc())
+	return true
+}
+
+// endWait gives a waiting step its result.
+func (t Tx) endWait(j *kernel.Job, i uint32, doc []byte) {
+	t.WaitOver(j, i)
+	t.Arrived(j, i, doc)
+}
+
+// FireLate ends a wait that has timed out. Invariant: the timer exists only while the step waits.
+func (t Tx) FireLate(ref record.TaskRef) {
+	j, i := t.Job(ref.Job), ref.Step
+	sp := &j.Plan.Steps[i]
+	t.LateFired(j, i)
+	if t.LateLater(j, i) {
+		return
+	}
+	if t.Since(kernel.VersionSignalBuffers) {
+		// A signal that arrived in time may be waiting for an entry with budget to spare.
+		for listens(j, i) && t.deliverOldest(j, true) {
+		}
+		if !listens(j, i) {
+			return
+		}
+	}
+	if sp.Opts.LateFails {
+		t.WaitOver(j, i)
+		within := time.Duration(sp.Opts.WithinMS) * time.Millisecond
+		t.GiveUp(j, i, &fsmpb.Error{Type: "fanfold.SignalTimeout", Message: fmt.Sprintf("no signal %s came within %v", sp.Step.Task, within)})
+		return
+	}
+	r := received{TimedOut: true}
+	t.endWait(j, i, r.doc(t.Wall))
+}

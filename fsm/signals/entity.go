@@ -1,0 +1,138 @@
+package signals
+
+import (
+	"bytes"
+	"strconv"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// An entity is a job with a unique key whose senders submit it along with their signals. A signal
+// that arrives just after its end starts the key's next job, so one that arrives just before, and
+// is left over, does the same. Other jobs never get a successor: a second "approve" must not run an
+// order twice.
+
+// keepSubmission stores the submission from which an entity's next job would start.
+func (t Tx) keepSubmission(j *kernel.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions) {
+	input, ok := t.SubmittedInput(c)
+	if !ok { // a repeated submission need not upload its input again
+		return
+	}
+	opts = proto.CloneOf(opts)
+	opts.Batch = nil // it may have completed by then
+	kept := &fsmpb.SubmitJob{Input: &fsmpb.Value{Inline: input}, NotBeforeMs: c.NotBeforeMs, RetainMs: c.RetainMs, Options: marshal(opts)}
+	if t.M.GraphHash(c.Graph) != j.Graph {
+		kept.Graph = c.Graph
+	}
+	b := marshal(kept)
+	t.Spend(kernel.KeyCost + len(b)/kernel.WritePerCost)
+	if !bytes.Equal(b, t.Get(keySubmission(j.ID))) {
+		t.Set(keySubmission(j.ID), b)
+	}
+}
+
+func marshal(m proto.Message) []byte {
+	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
+	record.Must(err)
+	return b
+}
+
+// JobEnded drops a job's links. Its buffered signals stay, unless an entity's next job takes them.
+func (t Tx) JobEnded(j *kernel.Job) {
+	if !j.Plan.Graph.Listens() {
+		return
+	}
+	if !t.Since(kernel.VersionSignalBuffers) {
+		t.dropAll(j, record.PartSignal, record.PartLink)
+		return
+	}
+	t.dropAll(j, record.PartLink)
+	if j.State == record.JobSuccess {
+		t.putBackInterrupted(j)
+	}
+	in := t.inbox(j)
+	// A job that took none of the signals it started with, and got no others, would only be
+	// followed by one that does the same.
+	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && n != in.inherited {
+		t.startNext(j, in)
+	}
+}
+
+// dropAll deletes the records in the given parts of a job's data.
+func (t Tx) dropAll(j *kernel.Job, parts ...byte) {
+	var keys [][]byte
+	for _, part := range parts {
+		low := record.KeyData(j.ID, part)
+		t.Ascend(low, record.PrefixEnd(low), max(unreadMax, linksMax), func(k, _ []byte) { keys = append(keys, bytes.Clone(k)) })
+	}
+	for _, k := range keys {
+		t.Del(k)
+	}
+	t.Spend(kernel.KeyCost * len(keys))
+}
+
+// startNext submits an entity's next job and hands it the inbox. If the submission is rejected, the
+// signals stay with the job that has ended, where its status shows them.
+func (t Tx) startNext(j *kernel.Job, in *inbox) {
+	b := t.Get(keySubmission(j.ID))
+	if b == nil {
+		return
+	}
+	kept := new(fsmpb.SubmitJob)
+	record.Must(proto.Unmarshal(b, kept))
+	id := kernel.DerivedID(t.Wall, "next", string(j.ID[:]), strconv.FormatUint(t.Index, 10))
+	c := proto.CloneOf(kept)
+	c.Job, c.Namespace = id[:], j.Namespace
+	if len(c.Graph) == 0 {
+		c.Graph = t.MustGet(record.KeyGraph(j.Graph))
+	}
+	a := t.Resubmit(c)
+	if a.Refusal != nil {
+		return
+	}
+	next := t.Job(a.Job) // an existing job, if the key's period ran out and another one took it
+	if next == nil || next.State.Ended() || !next.Plan.Graph.Listens() {
+		return
+	}
+	heir := t.inbox(next)
+	t.moveSignals(in, heir)
+	heir.inherited = 0
+	if !a.Existing {
+		kept.Graph = nil // it is the new job's own
+		t.Set(keySubmission(next.ID), marshal(kept))
+		t.Spend(len(b) / kernel.WritePerCost)
+		heir.inherited = heir.count()
+		heir.origin, heir.originMS = in.chain(j)
+	}
+	in.next = next.ID
+	t.saveInbox(j, in)
+	t.saveInbox(next, heir)
+	t.SetPromptTimer(record.DutySignals, record.TaskRef{Job: next.ID})
+}
+
+// chain returns the first job, and its creation time, of those that handed their signals on to j.
+func (in *inbox) chain(j *kernel.Job) (origin record.JobID, sinceMS int64) {
+	if in.origin.IsZero() {
+		return j.ID, j.CreatedMS
+	}
+	return in.origin, in.originMS
+}
+
+// moveSignals empties one inbox into another.
+func (t Tx) moveSignals(from, to *inbox) {
+	for _, q := range from.queues {
+		if to.find(q.name) == nil {
+			to.queues = append(to.queues, q)
+			continue
+		}
+		for q.count > 0 {
+			seq, b := t.pop(&q.fifo, q.prefix())
+			t.buffer(to, q.name, seq, b)
+		}
+	}
+	from.queues = nil
+}

@@ -1,0 +1,151 @@
+package signals
+
+import (
+	"bytes"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// receipt records where the signal that a step took came from, so that it can be put back: when a
+// retry clears the step, or when a race has interrupted the work that the signal started. The
+// signal itself is the step's result.
+//
+// An interrupted signal goes back when the run ends, not when the race is decided. Until then a
+// retry may run the race again and keep the step, and the signal would be delivered twice.
+type receipt struct {
+	seq      uint64         // the signal's place in the order of arrival
+	subject  record.KeyHash // zero: it came from the job's inbox
+	lostRace uint32         // 1 + the race that interrupted it; 0: none
+	returned bool
+}
+
+func (r *receipt) encode() []byte {
+	e := record.NewEncoder(32)
+	e.Uint(r.seq)
+	e.Raw(r.subject[:])
+	e.Uint(uint64(r.lostRace))
+	e.Bool(r.returned)
+	return e
+}
+
+func decodeReceipt(b []byte) *receipt {
+	d := record.NewDecoder("signal receipt", b)
+	r := &receipt{seq: d.Uint()}
+	copy(r.subject[:], d.Raw(len(r.subject)))
+	r.lostRace, r.returned = d.U32(), d.Bool()
+	d.End()
+	return r
+}
+
+func (t Tx) saveReceipt(j *kernel.Job, i uint32, r *receipt) { t.Set(keyReceipt(j.Ref(i)), r.encode()) }
+
+// receiptOf returns the receipt of a wait, or nil when the wait has taken no signal.
+func (t Tx) receiptOf(j *kernel.Job, i uint32) *receipt {
+	t.Spend(kernel.KeyCost)
+	if b := t.Get(keyReceipt(j.Ref(i))); b != nil {
+		return decodeReceipt(b)
+	}
+	b := j.ResultOf(t, j.Ref(i))
+	if b == nil || isTimeout(t.resultOf(j, i)) {
+		return nil
+	}
+	// Taken before VersionSignalBuffers. The log index of the delivery stands in for the arrival:
+	// it is far below all sequence numbers, which are times in units of 1/4096 ms.
+	const stepBits = 14
+	return &receipt{seq: kernel.DecodeResult(b).Fence.Index<<stepBits | uint64(i)}
+}
+
+func (t Tx) resultOf(j *kernel.Job, i uint32) []byte {
+	doc, err := t.ResultDoc(j, j.Ref(i))
+	record.Must(err)
+	return doc
+}
+
+// isTimeout reports whether a wait's result is a timeout. That of a signal ends with its time.
+func isTimeout(doc []byte) bool { return bytes.HasSuffix(doc, []byte(`"timed_out":true}`)) }
+
+// eachReceipt calls f for the stored receipts of a job.
+func (t Tx) eachReceipt(j *kernel.Job, f func(i uint32, r *receipt)) {
+	for n := range j.Steps {
+		if j.Plan.Steps[n].Step.Kind != dag.StepSignal {
+			continue
+		}
+		t.Spend(kernel.KeyCost)
+		if b := t.Get(keyReceipt(j.Ref(uint32(n)))); b != nil {
+			f(uint32(n), decodeReceipt(b))
+		}
+	}
+}
+
+func (t Tx) dropReceipts(j *kernel.Job) {
+	t.eachReceipt(j, func(i uint32, _ *receipt) { t.Del(keyReceipt(j.Ref(i))) })
+}
+
+// putBack returns the signal that a step took to its buffer. No limit applies: it was acknowledged.
+func (t Tx) putBack(j *kernel.Job, i uint32, r *receipt) {
+	if r.returned {
+		return
+	}
+	r.returned = true
+	l := &letter{name: j.Plan.Steps[i].Step.Task, value: t.resultOf(j, i), rendered: true}
+	if r.subject != (record.KeyHash{}) {
+		t.bufferForSubject(r.subject, r.seq, l)
+		t.SetPromptTimer(record.DutySubject, record.TaskRef{Job: record.JobID(r.subject)})
+		return
+	}
+	in := t.inbox(j)
+	t.buffer(in, l.name, r.seq, l.encode())
+	t.saveInbox(j, in)
+}
+
+// StepCleared is called before a retry removes the result of a stale step.
+func (t Tx) StepCleared(j *kernel.Job, i uint32) {
+	if j.Plan.Steps[i].Step.Kind != dag.StepSignal || !t.Since(kernel.VersionSignalBuffers) {
+		return
+	}
+	if r := t.receiptOf(j, i); r != nil {
+		t.putBack(j, i, r)
+		t.Del(keyReceipt(j.Ref(i)))
+	}
+}
+
+// WaitJudged records whether the decision of a race interrupts the work that a wait's signal
+// started. It replaces the verdict of an earlier decision of the same race.
+func (t Tx) WaitJudged(j *kernel.Job, i, race uint32, interrupted bool) {
+	r := t.receiptOf(j, i)
+	switch {
+	case r == nil:
+	case interrupted && r.lostRace == 0:
+		r.lostRace = race + 1
+		t.saveReceipt(j, i, r)
+	case !interrupted && r.lostRace == race+1:
+		r.lostRace = 0
+		t.saveReceipt(j, i, r)
+	}
+}
+
+// putBackInterrupted is called when a run has succeeded. It reports whether the run has consumed
+// any signal for good.
+func (t Tx) putBackInterrupted(j *kernel.Job) (consumed bool) {
+	t.eachReceipt(j, func(i uint32, r *receipt) {
+		if r.lostRace == 0 {
+			consumed = true
+			return
+		}
+		t.putBack(j, i, r)
+		t.saveReceipt(j, i, r) // a parent may reopen a child that has succeeded
+	})
+	return consumed
+}
+
+// RunEnded is called before a job continues as new. It reports whether the run consumed a signal.
+func (t Tx) RunEnded(j *kernel.Job) (consumed bool) {
+	if !j.Plan.Graph.Listens() {
+		return false
+	}
+	consumed = t.putBackInterrupted(j)
+	t.dropReceipts(j)
+	return consumed
+}

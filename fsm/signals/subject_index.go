@@ -1,0 +1,144 @@
+package signals
+
+import (
+	"math"
+
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// subjectIndex describes the buffered signals and the waiting steps of one subject. It is stored
+// while there are any. Records from before VersionSignalBuffers have no index until their subject
+// is next used; they all lie below the sequence number that keyIndexedFrom holds.
+type subjectIndex struct {
+	signals, waits fifo
+}
+
+func (x *subjectIndex) encode() []byte {
+	e := record.NewEncoder(32)
+	x.signals.encode(&e)
+	x.waits.encode(&e)
+	return e
+}
+
+func decodeSubjectIndex(b []byte) *subjectIndex {
+	d := record.NewDecoder("subject index", b)
+	x := &subjectIndex{decodeFifo(d), decodeFifo(d)}
+	d.End()
+	return x
+}
+
+// unindexedBelow is the sequence number below which records may lack an index.
+func unindexedBelow(get func(key []byte) []byte) uint64 {
+	if b := get(keyIndexedFrom()); b != nil {
+		return record.DecodeCount("first indexed signal", b)
+	}
+	return math.MaxUint64
+}
+
+// subject reads the index of a subject. The result is a copy, as that of inbox is.
+func (t Tx) subject(h record.KeyHash) *subjectIndex {
+	t.Spend(kernel.KeyCost)
+	if b := t.Get(keySubject(h)); b != nil {
+		return decodeSubjectIndex(b)
+	}
+	x, end := new(subjectIndex), unindexedBelow(t.Get)
+	t.Ascend(keyLetter(h, 0), keyLetter(h, end), 0, func(k, _ []byte) { x.signals.note(seqOf(k)) })
+	t.Ascend(keyWaits(h, 0), keyWaits(h, end), 0, func(k, _ []byte) { x.waits.note(seqOf(k)) })
+	if n := x.signals.count + x.waits.count; n > 0 {
+		t.Spend(kernel.KeyCost * int(n))
+		t.saveSubject(h, x)
+	}
+	return x
+}
+
+func (t Tx) saveSubject(h record.KeyHash, x *subjectIndex) {
+	if t.Get(keyIndexedFrom()) == nil {
+		t.Set(keyIndexedFrom(), record.EncodeCount(t.NextSeq()))
+	}
+	if x.signals.count+x.waits.count == 0 {
+		t.Del(keySubject(h))
+		return
+	}
+	t.Set(keySubject(h), x.encode())
+}
+
+// bufferForSubject keeps a signal for a week, at the place of its arrival.
+func (t Tx) bufferForSubject(h record.KeyHash, seq uint64, l *letter) {
+	l.until = t.Now + keptMS
+	b, x := l.encode(), t.subject(h)
+	t.push(&x.signals, prefixLetters(h), seq, b)
+	t.saveSubject(h, x)
+	t.countLetters(+1, len(b))
+	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
+}
+
+// popForSubject removes and returns a subject's oldest signal. Precondition: there is one.
+func (t Tx) popForSubject(h record.KeyHash) (seq uint64, l *letter) {
+	x := t.subject(h)
+	seq, b := t.pop(&x.signals, prefixLetters(h))
+	t.saveSubject(h, x)
+	t.countLetters(-1, len(b))
+	l = decodeLetter(b)
+	t.ClearTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
+	return seq, l
+}
+
+// subjectOfStep names the subject by which a step waits; ok is false when it has none.
+func (t Tx) subjectOfStep(j *kernel.Job, i uint32) (h record.KeyHash, ok bool) {
+	about := t.aboutWhat(j, i)
+	if about == "" {
+		return h, false
+	}
+	return subjectOf(j.Namespace, j.Plan.Steps[i].Step.Task, about), true
+}
+
+// unlisten removes a step from the waiters of its subject, if it is among them.
+func (t Tx) unlisten(j *kernel.Job, i uint32) {
+	h, ok := t.subjectOfStep(j, i)
+	if ok && t.Get(keyWaits(h, j.Steps[i].Seq)) != nil {
+		t.dropWaiter(h, j.Steps[i].Seq)
+	}
+}
+
+func (t Tx) dropWaiter(h record.KeyHash, seq uint64) {
+	x := t.subject(h)
+	t.remove(&x.waits, prefixWaits(h), seq)
+	t.saveSubject(h, x)
+}
+
+// firstWaiter returns the job whose step has waited longest for a subject, or nil. It drops entries
+// whose step no longer waits: a stored job id is never trusted.
+func (t Tx) firstWaiter(h record.KeyHash) *kernel.Job {
+	for {
+		waits := t.subject(h).waits
+		if waits.count == 0 {
+			return nil
+		}
+		ref, _ := record.ParseRef(t.MustGet(keyWaits(h, waits.first)))
+		if j := t.Job(ref.Job); j != nil && int(ref.Step) < len(j.Steps) &&
+			j.Steps[ref.Step].Seq == waits.first && listens(j, ref.Step) {
+			if own, _ := t.subjectOfStep(j, ref.Step); own == h {
+				return j
+			}
+		}
+		t.dropWaiter(h, waits.first)
+	}
+}
+
+// serveSubject delivers a subject's buffered signals to its waiters, oldest to oldest.
+func (t Tx) serveSubject(h record.KeyHash) {
+	for t.subject(h).signals.count > 0 {
+		j := t.firstWaiter(h)
+		if j == nil {
+			return
+		}
+		if !t.deliverOldest(j, false) || t.Spent() && t.subject(h).signals.count > 0 {
+			t.SetTimerSoon(record.DutySubject, record.TaskRef{Job: record.JobID(h)})
+			return
+		}
+	}
+}
+
+// FireSubject resumes the delivery of a subject's signals.
+func (t Tx) FireSubject(h record.KeyHash) { t.serveSubject(h) }

@@ -1,0 +1,111 @@
+package signals
+
+import (
+	"bytes"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// What log entries do before VersionSignalBuffers. Old logs are replayed with it: do not change it.
+
+// toJobV4 gives a signal to a job: to the step that waits for it, or for the first that will.
+func (t Tx) toJobV4(j *kernel.Job, l *letter, key string, once record.KeyHash) kernel.Answer {
+	if j.State.Ended() {
+		return kernel.No(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
+	}
+	i, waits, r := t.taker(j, l.name)
+	if r != nil {
+		return kernel.Answer{Refusal: r}
+	}
+	if waits {
+		t.remember(key, once)
+		t.endWait(j, i, l.doc())
+		return kernel.Answer{Job: j.ID, State: j.State}
+	}
+	unread := 0
+	low := record.KeyData(j.ID, record.PartSignal)
+	t.Ascend(low, record.PrefixEnd(low), unreadMax, func(_, _ []byte) { unread++ })
+	t.Spend(kernel.KeyCost * unread)
+	if unread >= unreadMax {
+		return kernel.No(kernel.CodeTooLarge, "job %s has %d signals that no step has taken: let it come to the steps that wait for them", j.ID, unread)
+	}
+	t.remember(key, once)
+	t.Set(keyUnread(j.ID, t.NextSeq()), l.encode())
+	return kernel.Answer{Job: j.ID, State: j.State}
+}
+
+// toSubjectV4 brings a signal to the step that has waited longest for one with this subject.
+func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *letter) kernel.Answer {
+	once := onceOf(c.Namespace, c.Name, c.Subject, c.Key)
+	if c.Key != "" && t.Get(keyOnce(once)) != nil {
+		return kernel.Answer{Existing: true}
+	}
+	h := subjectOf(c.Namespace, c.Name, c.Subject)
+	var waits []record.TaskRef
+	prefix := prefixWaits(h)
+	t.Ascend(prefix, record.PrefixEnd(prefix), 1, func(_, v []byte) {
+		ref, _ := record.ParseRef(bytes.Clone(v))
+		waits = append(waits, ref)
+	})
+	if len(waits) > 0 {
+		t.remember(c.Key, once)
+		j := t.Job(waits[0].Job)
+		t.endWait(j, waits[0].Step, l.doc())
+		return kernel.Answer{Job: j.ID, State: j.State}
+	}
+	unread := 0
+	prefix = prefixLetters(h)
+	t.Ascend(prefix, record.PrefixEnd(prefix), unreadMax, func(_, _ []byte) { unread++ })
+	t.Spend(kernel.KeyCost * unread)
+	a := decodeTally(t.Get(keyTally()))
+	if unread >= unreadMax || a.n >= lettersMax || a.bytes >= lettersBytesMax {
+		return kernel.No(kernel.CodeTooLarge, "nobody waits for the signal %s about %q, and %d such signals are kept, %d in all: start the jobs that take them", c.Name, c.Subject, unread, a.n)
+	}
+	t.remember(c.Key, once)
+	l.until = t.Now + keptMS
+	b, seq := l.encode(), t.NextSeq()
+	t.Set(keyLetter(h, seq), b)
+	t.countLetters(+1, len(b))
+	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
+	return kernel.Answer{}
+}
+
+// stepWaitsV4 is called when a step begins to wait: it takes the oldest signal that is there for it.
+func (t Tx) stepWaitsV4(j *kernel.Job, i uint32) {
+	name := j.Plan.Steps[i].Step.Task
+	low := record.KeyData(j.ID, record.PartSignal)
+	var found []byte
+	var taken *letter
+	t.Ascend(low, record.PrefixEnd(low), unreadMax, func(k, v []byte) {
+		if taken == nil {
+			if l := decodeLetter(bytes.Clone(v)); l.name == name {
+				found, taken = bytes.Clone(k), l
+			}
+		}
+	})
+	if taken != nil {
+		t.Del(found)
+		t.Arrived(j, i, taken.doc())
+		return
+	}
+	subject := t.aboutWhat(j, i)
+	if subject == "" {
+		return
+	}
+	h := subjectOf(j.Namespace, name, subject)
+	prefix := prefixLetters(h)
+	size := 0
+	t.Ascend(prefix, record.PrefixEnd(prefix), 1, func(k, v []byte) {
+		found, taken, size = bytes.Clone(k), decodeLetter(bytes.Clone(v)), len(v)
+	})
+	if taken != nil {
+		t.ClearTimer(taken.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seqOf(found)})
+		t.Del(found)
+		t.countLetters(-1, size)
+		t.Arrived(j, i, taken.doc())
+		return
+	}
+	t.Set(keyWaits(h, j.Steps[i].Seq), record.AppendRef(nil, j.Ref(i)))
+}
