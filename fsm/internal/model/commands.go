@@ -83,6 +83,11 @@ func (w *world) apply(c *Command) {
 		}
 	case "purge":
 		j.purged = accepted(false, j.ended())
+		if j.purged && (j.parent != nil || j.compensates != nil || slices.ContainsFunc(w.jobs, func(o *job) bool {
+			return o.partOf(j) && (!o.ended() || o.compensating() || o.stuck())
+		})) {
+			panic(unspecified{})
+		}
 	case "pause":
 		if accepted(!j.ended(), !j.ended()) {
 			w.pause(j)

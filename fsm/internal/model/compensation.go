@@ -9,14 +9,23 @@ import (
 // compensateChildren is the kind of a step that waits for the compensation of child jobs.
 const compensateChildren dag.StepKind = "compensate children"
 
-// owed lists the tasks and child jobs of a step that have effects to compensate.
+// compensable reports whether a job of the graph can have anything to compensate.
+func compensable(g *dag.Graph) bool {
+	return slices.ContainsFunc(g.Steps, func(s dag.Step) bool {
+		return s.Undo != nil || s.Finally ||
+			!s.Options.Detached && (s.Kind == dag.StepExpand || s.Graph != nil && compensable(decode[*dag.Graph](s.Graph)))
+	})
+}
+
+// owed lists the tasks of a step that may have had an effect, or the child jobs in which some may.
 func (s *step) owed() (tasks []*task) {
-	if s.compensated && !s.hasChildren() || s.undoes != nil || s.Options.Detached {
+	if s.compensated || s.undoes != nil || s.Options.Detached {
 		return nil
 	}
 	for _, t := range s.tasks {
-		if c := t.child; s.Undo != nil && (t.state == ok || t.unknown) ||
-			c != nil && !c.purged && slices.ContainsFunc(c.steps, func(d *step) bool { return d.owed() != nil || d.deferred() }) {
+		c := t.child
+		if s.Undo != nil && (t.state == ok || t.unknown) ||
+			c != nil && c.compensable && (s.Kind == dag.StepJobs || c.state == "SUCCESS" || !c.ended() || c.compensating() || c.stuck()) {
 			tasks = append(tasks, t)
 		}
 	}
@@ -26,7 +35,7 @@ func (s *step) owed() (tasks []*task) {
 // deferred reports whether a finally step has to run in the compensation job.
 func (s *step) deferred() bool {
 	j := s.job
-	return s.Finally && !s.done() && s.count(dead) == 0 && j.state != "SUCCESS" && (j.unwind || j.orphaned) &&
+	return s.Finally && !s.done() && s.count(dead) == 0 && j.state != "SUCCESS" &&
 		slices.ContainsFunc(j.steps, func(d *step) bool { return d.began || d.tasks != nil && d.Kind != dag.StepTask || d.waitingSince > 0 }) &&
 		!slices.ContainsFunc(s.needs, func(d *step) bool { return d.state != succeeded && d.state != skipped }) &&
 		!slices.ContainsFunc(s.reads(), j.lacks) && s.decide()
@@ -34,8 +43,11 @@ func (s *step) deferred() bool {
 
 // toCompensate lists the steps whose compensation is due, last first.
 func (j *job) toCompensate() (steps []*step) {
+	if j.unwound {
+		return nil
+	}
 	for _, s := range slices.Backward(j.steps) {
-		if (j.unwind || s.lostTo != nil) && s.owed() != nil {
+		if (j.unwind || s.lostTo != nil && !s.unwound) && s.owed() != nil {
 			steps = append(steps, s)
 		}
 	}
@@ -55,9 +67,13 @@ func (j *job) compensating() bool {
 	return j.compensation != nil && !j.compensation.ended() || !j.stuck() && j.toCompensate() != nil
 }
 
-// workerHolds reports whether a worker still runs an attempt of a job that was revoked.
+// workerHolds reports whether a worker still runs a revoked attempt of a job or of its child jobs.
 func (w *world) workerHolds(j *job) bool {
-	return slices.ContainsFunc(w.leases, func(l *lease) bool { return l.step.job == j && !l.live() && !l.returned })
+	return slices.ContainsFunc(w.leases, func(l *lease) bool { return !l.live() && !l.returned && l.step.job.partOf(j) })
+}
+
+func (j *job) partOf(other *job) bool {
+	return j == other || j.parent != nil && !j.parent.Options.Detached && j.parent.job.partOf(other)
 }
 
 // compensate notes what a compensation job has finished, and starts the next one.
@@ -67,19 +83,23 @@ func (w *world) compensate(j *job) {
 			return
 		}
 		for _, s := range c.steps {
-			if s.undoes.Finally {
+			if s.undoes.unwound = true; s.undoes.Finally {
 				s.undoes.state = succeeded
 				continue
 			}
 			for _, t := range s.tasks {
-				t.undoes.reopen = t.child != nil && t.undoes.state != dead
-				s.undoes.compensated = s.undoes.compensated || t.child == nil || t.undoes.reopen
+				t.undoes.reopen = t.child != nil && t.child.state == "SUCCESS" && t.child.reverted
+				if t.child == nil || t.undoes.reopen {
+					s.undoes.compensated, j.reverted = true, j.reverted || c.whole
+				}
 			}
 		}
+		j.unwound = c.whole
 		j.compensation, w.changed = nil, true
 	}
 	steps := j.toCompensate()
 	if steps == nil {
+		j.unwound = j.unwind
 		return
 	}
 	g := &dag.Graph{}
@@ -98,7 +118,7 @@ func (w *world) compensate(j *job) {
 		g.Steps, after = append(g.Steps, d), []string{s.Name}
 	}
 	c := w.newJob(j.name+"!", g, nil)
-	c.compensates, c.version, j.compensation = j, j.version, c
+	c.compensates, c.whole, c.version, j.compensation = j, j.unwind, j.version, c
 	for i, s := range c.steps {
 		s.undoes = steps[i]
 		if f := steps[i]; f.Finally {

@@ -38,6 +38,8 @@ type driver struct {
 	clock      int64     // in whole units
 	serial     int       // makes values and ids unique
 	invariants bool      // are checked after every entry
+	maxReplays int       // of the model
+	partly     bool      // the model did not judge all of the history
 	used       map[string]bool
 }
 
@@ -61,7 +63,7 @@ type lease struct {
 }
 
 func newDriver(n *node, s *script) *driver {
-	d := &driver{node: n, script: s, graph: s.link(s.Workflows[0]), byID: map[record.JobID]*job{}}
+	d := &driver{node: n, script: s, maxReplays: 2000, graph: s.link(s.Workflows[0]), byID: map[record.JobID]*job{}}
 	d.clock = epoch + int64(s.Seed%batch+1)*span
 	d.now = d.clock
 	return d

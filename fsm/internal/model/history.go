@@ -85,12 +85,14 @@ func differ(format string, args ...any) {
 	panic(&Difference{Rule: format, Text: fmt.Sprintf(format, args...)})
 }
 
-// maxReplays limits the search for choices. Reaching it reports a difference, never a pass.
-const maxReplays = 2000
+// unspecified ends a replay without a difference: a job was purged that others still need.
+type unspecified struct{}
 
-// Check returns the idempotency keys of the effects that may stand at the end of h, or the
-// difference of the replay that explained the most rounds.
-func Check(h History) (standing map[string]bool, d *Difference) {
+// Check returns the idempotency keys of the effects that may stand at the end of h, or else the
+// difference of the replay that explained the most rounds. It gives up the search for choices after
+// maxReplays, with a difference. Both results are nil if the model followed h only up to the purge
+// of a job that others still need.
+func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) {
 	type candidate struct {
 		choices []int
 		reached int
@@ -137,6 +139,8 @@ func (w *world) replay(h History) (d *Difference) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
+		case unspecified:
+			w.standing = nil
 		case *Difference:
 			d, r.Round = r, round
 		default:

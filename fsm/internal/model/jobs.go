@@ -45,7 +45,10 @@ type job struct {
 	compensation, compensates     *job
 	orphaned                      bool // its parent has ended without it
 	paused, purged, begun         bool
-	unwind                        bool // all its effects are to be compensated
+	compensable                   bool
+	unwind, unwound               bool // all its effects are to be compensated, and have been
+	reverted                      bool // that has changed something, so its result no longer stands
+	whole                         bool // of a compensation job: it is not just for the losers of races
 	held                          []string
 	startAt, startBy, startWithin int64
 	timeout, deadline, pausedAt   int64
@@ -71,6 +74,7 @@ type step struct {
 	ownInput    *any
 	maxParallel uint32
 	tolerate    *int
+	unwound     bool  // a compensation job has covered it
 	lostTo      *step // the race that it lost
 	inherited   bool  // a fork took its result over
 	undoes      *step // in a compensation job
@@ -193,6 +197,7 @@ func (w *world) newJob(name string, g *dag.Graph, input any) *job {
 		}
 		j.steps = append(j.steps, s)
 	}
+	j.compensable = compensable(g)
 	j.findRegions()
 	w.jobs, w.byName[name], w.changed = append(w.jobs, j), j, true
 	return j
@@ -204,8 +209,10 @@ func (w *world) settle(withinEntry bool) {
 	w.sequence++
 	w.flush = !withinEntry
 	clear(w.postponed)
-	for w.changed = true; w.changed; {
-		w.changed = false
+	for scans := 0; scans == 0 || w.changed; scans++ {
+		if w.changed = false; scans > 10_000 {
+			differ("the model does not become idle")
+		}
 		for i := 0; i < len(w.jobs); i++ {
 			if j := w.jobs[i]; !j.purged {
 				w.advanceJob(j)

@@ -59,7 +59,7 @@ func run(d *driver, play func()) *model.Difference {
 	if stopped != nil && len(history) > 0 { // its last round is incomplete
 		stopped.Round, history = len(history)-1, history[:len(history)-1]
 	}
-	standing, found := model.Check(history)
+	standing, found := model.Check(history, d.maxReplays)
 	switch {
 	case found != nil:
 		return found
@@ -67,16 +67,19 @@ func run(d *driver, play func()) *model.Difference {
 		return stopped
 	}
 	return catch(func() {
-		d.ledger.balance(d, standing)
+		if standing != nil {
+			d.ledger.balance(d, standing)
+		}
+		d.partly = standing == nil
 		d.clear()
 	})
 }
 
 // replay runs a script on a new node.
-func replay(s *script, invariants bool) (*driver, *model.Difference) {
+func replay(s *script, invariants bool, maxReplays int) (*driver, *model.Difference) {
 	d := newDriver(newNode(), s)
 	defer func() { d.Close() }()
-	d.invariants = invariants
+	d.invariants, d.maxReplays = invariants, maxReplays
 	return d, run(d, func() {
 		for rest := s.Actions; len(rest) > 0; {
 			n := 1
@@ -128,7 +131,7 @@ func transcript(h model.History, found *model.Difference) string {
 // TestHistories compares the state machine with the model on generated histories.
 func TestHistories(t *testing.T) {
 	var n *node
-	reported, failed, rounds := map[string]bool{}, 0, 0
+	reported, failed, partly, rounds := map[string]bool{}, 0, 0, 0
 	for seed := *firstSeed; seed < *firstSeed+*histories && len(reported) < *failures; seed++ {
 		if n == nil {
 			n = newNode()
@@ -141,6 +144,9 @@ func TestHistories(t *testing.T) {
 			n.Close()
 			n = nil
 		}
+		if d.partly {
+			partly++
+		}
 		if found == nil {
 			continue
 		}
@@ -150,9 +156,11 @@ func TestHistories(t *testing.T) {
 		reported[found.Rule] = true
 		s := g.script
 		for _, invariants := range []bool{false, true} {
-			if _, again := replay(s, invariants); again != nil {
-				s = shrink(s, again.Rule, invariants)
-				d, found = replay(s, true)
+			if _, again := replay(s, invariants, 30); again != nil {
+				small := shrink(s, again.Rule, invariants)
+				if sd, still := replay(small, true, d.maxReplays); still != nil {
+					s, d, found = small, sd, still
+				}
 				break
 			}
 		}
@@ -161,7 +169,7 @@ func TestHistories(t *testing.T) {
 	if n != nil {
 		n.Close()
 	}
-	t.Logf("%d rounds, %d histories with a difference", rounds, failed)
+	t.Logf("%d rounds, %d histories with a difference, %d judged only up to a purge", rounds, failed, partly)
 }
 
 // TestScripts replays the histories that once showed a fault.
@@ -172,7 +180,7 @@ func TestScripts(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if d, found := replay(s, true); found != nil {
+			if d, found := replay(s, true, 2000); found != nil {
 				t.Errorf("\n%s", transcript(d.history, found))
 			}
 		})

@@ -44,9 +44,9 @@ func (j *job) possible(e dag.Expr) bool {
 	case dag.OpStep:
 		s := j.step(e.Step)
 		if s.Kind == dag.StepSome && !s.done() {
-			return s.canWin()
+			return s.canWin(j.possible)
 		}
-		return s.state == succeeded || !s.done() && j.allPossible(append(subjects(s.When), s.Input))
+		return s.state == succeeded || !s.done() && j.allPossible(s.reads())
 	case dag.OpFirst:
 		return slices.ContainsFunc(e.Any, j.possible)
 	}
@@ -57,14 +57,14 @@ func (j *job) allPossible(exprs []dag.Expr) bool {
 	return !slices.ContainsFunc(exprs, func(e dag.Expr) bool { return !j.possible(e) })
 }
 
-func (s *step) canWin() bool {
+func (s *step) canWin(possible func(dag.Expr) bool) bool {
 	n, open, room := 0, 0, s.need()
 	for i, e := range s.Input.Any {
 		guard := s.guard(i)
 		if guard != nil && guard.state == succeeded {
 			room--
 		}
-		if !s.job.possible(e) {
+		if !possible(e) {
 			continue
 		}
 		if guard != nil && guard.state != succeeded {
@@ -120,11 +120,17 @@ func (s *step) closed() bool {
 	})
 }
 
-// passOver drops a failed step if a race around it has succeeded or still can.
-func (j *job) passOver(s *step) bool {
-	before := s.state
+func (j *job) notLacking(e dag.Expr) bool { return !j.lacks(e) }
+
+// passOver drops a failed step if a race around it has finished or can still succeed. If only steps
+// that are yet to be skipped hide that it cannot, the job may fail now or when they are.
+func (w *world) passOver(s *step) bool {
+	j, before := s.job, s.state
 	s.state, s.failed = dropped, true
-	if slices.ContainsFunc(s.races, func(race *step) bool { return race.done() || race.canWin() }) {
+	spared := func(possible func(dag.Expr) bool) bool {
+		return slices.ContainsFunc(s.races, func(race *step) bool { return race.done() || race.canWin(possible) })
+	}
+	if spared(j.possible) || spared(j.notLacking) && w.choose(2) == 1 {
 		return true
 	}
 	s.state, s.failed = before, false
@@ -139,11 +145,11 @@ func (w *world) advanceRace(s *step) {
 			there = append(there, i)
 		}
 	}
-	if len(there) < s.need() && s.canWin() || !allDone(j.refs(subjects(s.When)...)) {
+	if len(there) < s.need() && s.canWin(j.notLacking) || !allDone(j.refs(subjects(s.When)...)) {
 		return
 	}
 	chosen := !slices.ContainsFunc(subjects(s.When), j.lacks) && s.decide()
-	if chosen && len(there) < s.need() && (slices.ContainsFunc(s.Input.Any, j.failed) || slices.ContainsFunc(s.Input.Any, j.possible)) {
+	if chosen && len(there) < s.need() && (slices.ContainsFunc(j.refs(s.Input), (*step).hasFailed) || slices.ContainsFunc(s.Input.Any, j.notLacking)) {
 		if w.fail(s); s.done() {
 			w.cancelLosers(s, nil)
 		}
@@ -168,12 +174,7 @@ func (w *world) advanceRace(s *step) {
 	w.cancelLosers(s, winners)
 }
 
-// failed reports whether an expression cannot get a value because of a failure.
-func (j *job) failed(e dag.Expr) bool {
-	return !j.possible(e) && slices.ContainsFunc(j.refs(e), func(s *step) bool {
-		return s.failed || !s.done() && slices.ContainsFunc(s.reads(), j.failed)
-	})
-}
+func (s *step) hasFailed() bool { return s.failed }
 
 // cancelLosers ends what only a finished race needed, and marks it for compensation.
 func (w *world) cancelLosers(s *step, winners []dag.Expr) {

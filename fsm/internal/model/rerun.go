@@ -53,6 +53,7 @@ func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
 func (w *world) retry(j *job) {
 	stale, kept := j.rerun(nil)
 	j.state, j.unwind, j.begun, j.startBy, w.changed = "RUNNING", false, false, 0, true
+	j.unwound, j.reverted = false, false
 	w.startClock(j)
 	j.reopenDecisions(stale, j.decisions)
 	clean := map[*step]bool{}
@@ -84,7 +85,7 @@ func (w *world) retry(j *job) {
 				t.attempts, t.crashes, t.firstAt = 0, 0, 0
 			}
 		}
-		s.state, s.failed, s.compensated, s.lostTo, s.last = blocked, false, false, nil, nil
+		s.state, s.failed, s.compensated, s.unwound, s.lostTo, s.last = blocked, false, false, false, nil, nil
 	}
 }
 

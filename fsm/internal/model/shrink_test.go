@@ -18,7 +18,7 @@ func shrink(s *script, rule string, invariants bool) *script {
 		if _, err := dag.Decode(dag.Encode(c.link(c.Workflows[0]))); err != nil {
 			return false
 		}
-		if _, d := replay(c, invariants); d == nil || d.Rule != rule {
+		if _, d := replay(c, invariants, 30); d == nil || d.Rule != rule {
 			return false
 		}
 		s = c

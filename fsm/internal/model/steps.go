@@ -29,7 +29,7 @@ func (w *world) advanceStep(s *step) {
 			return
 		}
 		if lacking := slices.DeleteFunc(s.reads(), func(e dag.Expr) bool { return !j.lacks(e) }); len(lacking) > 0 || !s.decide() {
-			s.failed = slices.ContainsFunc(j.refs(lacking...), func(d *step) bool { return d.failed })
+			s.failed = slices.ContainsFunc(j.refs(lacking...), (*step).hasFailed)
 			w.finish(s, skipped, nil)
 			return
 		}
@@ -229,7 +229,7 @@ func (w *world) fail(s *step) {
 	if s.last != nil {
 		s.last.fatal = true
 	}
-	if w.stop(s); !s.job.passOver(s) {
+	if w.stop(s); !w.passOver(s) {
 		w.end(s.job, "FAILURE")
 	}
 	w.changed = true
@@ -242,7 +242,7 @@ func (w *world) advanceChildren(s *step) {
 		switch {
 		case t.state != running:
 		case s.undoes != nil:
-			if !c.compensating() && w.soon(t, false) {
+			if !c.compensating() && w.soon(t, true) {
 				if t.state = ok; c.stuck() {
 					s.die(t)
 				}
@@ -258,8 +258,8 @@ func (w *world) advanceChildren(s *step) {
 		}
 	}
 	for _, t := range s.tasks {
-		if t.state == ready && !s.job.paused && s.count(running) < s.parallel() && w.soon(s, s.Kind == dag.StepJobs) {
-			if w.startChild(s, t); w.choose(min(2, 1+s.count(ready))) == 0 {
+		if t.state == ready && !s.job.paused && s.count(running) < s.parallel() && w.soon(s, s.Kind == dag.StepJobs || s.undoes != nil) {
+			if w.startChild(s, t); s.undoes == nil && w.choose(min(2, 1+s.count(ready))) == 0 {
 				return // it may end before the next one starts
 			}
 		}
@@ -271,6 +271,7 @@ func (w *world) startChild(s *step, t *task) {
 	t.state, s.began, j.startBy, w.changed = running, true, 0, true
 	switch {
 	case s.undoes != nil:
+		w.end(c, "CANCELED")
 		if c.unwind = true; c.stuck() && t.attempts > 0 {
 			w.retry(c.compensation)
 		}
@@ -322,7 +323,7 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 	case c.Verb == "discard" || slices.Contains(policy.DiscardOn, c.Name):
 		if t.state = discarded; s.Kind != dag.StepMap {
 			t.state = ready
-			if w.stop(s); !s.job.passOver(s) {
+			if w.stop(s); !w.passOver(s) {
 				w.end(s.job, "CANCELED")
 			}
 		}
