@@ -196,6 +196,7 @@ func (t *Tx) discarded(j *Job, ref record.TaskRef, tk *Task, e *fsmpb.Error) {
 	j.Reason = Truncate("DISCARDED: "+e.Message, 1024)
 	if j.spares(ref.Step) {
 		j.Reason = ""
+		t.markStep(j, ref.Step, markPassedOver)
 		if !sp.Plain() {
 			t.callOffStep(j, ref.Step)
 			return

@@ -227,6 +227,7 @@ func (t *Tx) fail(j *Job, at record.TaskRef, e *fsmpb.Error) {
 	}
 	if j.spares(at.Step) {
 		j.Failed, j.FailedAt = false, record.TaskRef{}
+		t.markStep(j, at.Step, markPassedOver)
 		t.stepOver(j, at.Step, record.TaskSkipped)
 		return
 	}

@@ -190,7 +190,7 @@ func (j *Job) spares(i uint32) bool {
 // spared reports whether a step that was passed over had begun, and failed.
 func (j *Job) spared(i uint32) bool {
 	s := &j.Steps[i]
-	return s.State == record.TaskSkipped && s.Attempts+s.Crashes > 0
+	return s.State == record.TaskSkipped && (s.Attempts+s.Crashes > 0 || s.marked(markPassedOver))
 }
 
 // lostAll reports whether a step of the kind some has no value to come, and not because the job went another way.

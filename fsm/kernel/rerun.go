@@ -75,7 +75,7 @@ func (t *Tx) rerunStep(j *Job, i uint32, action dag.RerunAction, h dag.StepHisto
 	}
 	t.skipGroup(j, i, false)
 	delete(t.M.lists, ref)
-	s.marks &^= markCompensated | markMissedItems | markLosersHandled
+	s.marks &^= markCompensated | markMissedItems | markLosersHandled | markPassedOver
 	s.set(ref, record.TaskBlocked)
 	s.Attempts, s.Crashes, s.Seq, s.Due, s.since = 0, 0, 0, 0, 0
 }

@@ -30,6 +30,7 @@ const (
 	markLosersHandled                       // of a race: its losers were handed to compensation
 	markMissedItems                         // of a streaming fold: its map continued without it
 	markDelay                               // only in the record: delayDue follows
+	markPassedOver                          // it failed, and a race went on without it
 )
 
 // The history shares a varint with Step.Waiting, which has the low 32 bits.
