@@ -141,6 +141,9 @@ func (d *driver) report(l *lease, a action, m model.Command) []command {
 		l.returned = true
 		return one(fsmtest.Release(g), m)
 	}
+	if l.Task == "unbook" && (a.Verb == "discard" || a.Name == "Unwanted") && l.step.Kind == dag.StepMap {
+		return nil // that would declare the item compensated, and leave its effect
+	}
 	l.returned = true
 	c := fsmtest.Failure(g, "failed", a.Verb == "die")
 	f := c.GetFailTask()

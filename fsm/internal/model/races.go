@@ -149,7 +149,8 @@ func (w *world) advanceRace(s *step) {
 		return
 	}
 	chosen := !slices.ContainsFunc(subjects(s.When), j.lacks) && s.decide()
-	if chosen && len(there) < s.need() && (slices.ContainsFunc(j.refs(s.Input), (*step).hasFailed) || slices.ContainsFunc(s.Input.Any, j.notLacking)) {
+	failure := slices.ContainsFunc(j.steps, func(d *step) bool { return d.failed && d.races[0] == s })
+	if j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
 		if w.fail(s); s.done() {
 			w.cancelLosers(s, nil)
 		}
@@ -164,6 +165,7 @@ func (w *world) advanceRace(s *step) {
 		i := len(there) - 1 - w.choose(len(there))
 		there = slices.Delete(there, i, i+1)
 	}
+	w.reach(s)
 	var values, of []any
 	var winners []dag.Expr
 	for _, i := range there {
@@ -173,8 +175,6 @@ func (w *world) advanceRace(s *step) {
 	w.finish(s, succeeded, map[string]any{"values": values, "of": of})
 	w.cancelLosers(s, winners)
 }
-
-func (s *step) hasFailed() bool { return s.failed }
 
 // cancelLosers ends what only a finished race needed, and marks it for compensation.
 func (w *world) cancelLosers(s *step, winners []dag.Expr) {

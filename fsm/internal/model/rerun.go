@@ -20,7 +20,7 @@ func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
 			stale[s] = s == from || !s.inherited && slices.ContainsFunc(s.needs, func(d *step) bool {
 				return stale[d] || d.state == succeeded && d.compensated && !out[d]
 			})
-			kept[s] = !stale[s] && (out[s] || s.state == succeeded && !s.compensated)
+			kept[s] = !stale[s] && (out[s] || s.inherited || s.state == succeeded && !s.compensated)
 		}
 		for _, s := range j.steps {
 			if out[s] && !kept[s.lostTo] {
@@ -40,11 +40,10 @@ func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
 			kept[s] = true
 		}
 	}
-	if slices.ContainsFunc(j.steps, func(s *step) bool { return !s.Finally && !kept[s] && (stale[s] || s.state != skipped) }) {
-		for _, s := range j.steps {
-			if s.Finally && (s.state == succeeded || s.count(dead) > 0) {
-				stale[s], kept[s] = true, false
-			}
+	others := slices.ContainsFunc(j.steps, func(s *step) bool { return !s.Finally && !kept[s] && (stale[s] || s.state != skipped) })
+	for _, s := range j.steps {
+		if s.Finally && (s.unwound || others && (s.state == succeeded || s.count(dead) > 0)) {
+			stale[s], kept[s] = true, false
 		}
 	}
 	return stale, kept

@@ -28,8 +28,7 @@ func (w *world) advanceStep(s *step) {
 		if !allDone(needs) || s.Finally && (j.compensating() || slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.done() })) {
 			return
 		}
-		if lacking := slices.DeleteFunc(s.reads(), func(e dag.Expr) bool { return !j.lacks(e) }); len(lacking) > 0 || !s.decide() {
-			s.failed = slices.ContainsFunc(j.refs(lacking...), (*step).hasFailed)
+		if slices.ContainsFunc(s.reads(), j.lacks) || !s.decide() {
 			w.finish(s, skipped, nil)
 			return
 		}
@@ -99,14 +98,18 @@ func (s *step) streamsFrom() *step {
 	return nil
 }
 
-// activate begins a step, or resumes it with the tasks that it has.
-func (w *world) activate(s *step) {
-	j := s.job
-	s.state, w.changed = active, true
-	if i := slices.Index(j.held, s.Name); i >= 0 {
-		j.held = slices.Delete(j.held, i, i+1)
+// reach pauses a job that is held before the step.
+func (w *world) reach(s *step) {
+	if j := s.job; slices.Contains(j.held, s.Name) {
+		j.held = slices.DeleteFunc(j.held, func(name string) bool { return name == s.Name })
 		w.pause(j)
 	}
+}
+
+// activate begins a step, or resumes it with the tasks that it has.
+func (w *world) activate(s *step) {
+	s.state, w.changed = active, true
+	w.reach(s)
 	switch {
 	case s.Kind == dag.StepSignal:
 		s.waitingSince, s.waitLimit = w.sequence, 0
@@ -173,7 +176,6 @@ func results(tasks []*task, settled bool) []any {
 
 func (w *world) advanceFold(s *step) {
 	if s.job.lacks(s.Input) {
-		s.failed = s.needs[0].failed
 		w.finish(s, skipped, nil)
 		return
 	}
