@@ -101,11 +101,8 @@ func (w *world) apply(c *Command) {
 			}
 		}
 	case "resume":
-		if !accepted(j.paused, true) {
-		} else if !j.paused {
-			j.held = nil
-		} else if j.paused = false; j.deadline != 0 {
-			j.deadline += w.now - j.pausedAt
+		if accepted(j.paused, true) {
+			w.resume(j)
 		}
 	case "start":
 		if accepted(!j.ended() && j.startAt != 0, true) && j.startAt != 0 {
@@ -161,6 +158,21 @@ func (w *world) submit(o *Submission, input any) *job {
 func (w *world) pause(j *job) {
 	if !j.paused {
 		j.paused, j.pausedAt = true, w.now
+	}
+}
+
+func (w *world) resume(j *job) {
+	if !j.paused {
+		j.held = nil
+		return
+	}
+	if j.paused = false; j.deadline != 0 {
+		j.deadline += w.now - j.pausedAt
+	}
+	for _, s := range j.steps {
+		if s.Options.QueueWaitMS > 0 && s.tasks != nil && s.tasks[0].queueLimit != 0 && w.choose(2) == 0 {
+			s.tasks[0].queueLimit = w.now + s.Options.QueueWaitMS
+		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/model"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/view"
 )
 
 // command is a command of the log, and what it is to the model.
@@ -271,6 +272,12 @@ func (d *driver) redrive(j *job, m model.Command) []command {
 	return all
 }
 
+func (j *job) ran(step string) bool {
+	return slices.ContainsFunc(j.view.Steps, func(s view.StepView) bool {
+		return s.Name == step && (s.State == record.TaskSuccess || s.State == record.TaskDead)
+	})
+}
+
 // fork does what the API does: it reads the new job from the state, and submits it.
 func (d *driver) fork(j *job, a action, m model.Command) []command {
 	var input []byte
@@ -279,7 +286,7 @@ func (d *driver) fork(j *job, a action, m model.Command) []command {
 		m.Value = d.value(a)
 		input = encode(m.Value)
 	}
-	if a.Name != "" {
+	if a.Name != "" && j.ran(a.Name) {
 		result := d.value(action{N: 2})
 		m.Results, results = map[string]any{a.Name: result}, map[string][]byte{a.Name: encode(result)}
 	}

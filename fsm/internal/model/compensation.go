@@ -35,7 +35,8 @@ func (s *step) owed() (tasks []*task) {
 // deferred reports whether a finally step has to run in the compensation job.
 func (s *step) deferred() bool {
 	j := s.job
-	return s.Finally && !s.done() && s.count(dead) == 0 && j.state != "SUCCESS" &&
+	return s.Finally && !s.done() && s.count(dead)+s.count(discarded) == 0 && j.state != "SUCCESS" &&
+		slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.inherited }) &&
 		slices.ContainsFunc(j.steps, func(d *step) bool { return d.began || d.tasks != nil && d.Kind != dag.StepTask || d.waitingSince > 0 }) &&
 		!slices.ContainsFunc(s.needs, func(d *step) bool { return d.state != succeeded && d.state != skipped }) &&
 		!slices.ContainsFunc(s.reads(), j.lacks) && s.decide()

@@ -254,7 +254,7 @@ func (w *world) advanceJob(j *job) {
 		return
 	}
 	again := j.graph.Again
-	if j.paused && (again != nil || slices.ContainsFunc(j.steps, func(s *step) bool { return s.unwound })) {
+	if j.paused && (again != nil || j.stuck() || slices.ContainsFunc(j.steps, func(s *step) bool { return s.unwound })) {
 		return
 	}
 	consumed := false

@@ -20,7 +20,7 @@ func (j *job) findRegions() {
 	}
 	for _, race := range j.steps {
 		for _, s := range j.steps {
-			if race.Kind == dag.StepSome && s != race && !escapes(s, race) {
+			if race.Kind == dag.StepSome && s != race && !s.inherited && !escapes(s, race) {
 				s.races = append(s.races, race)
 			}
 		}
@@ -183,7 +183,7 @@ func (w *world) cancelLosers(s *step, winners []dag.Expr) {
 		return
 	}
 	won := map[*step]bool{}
-	for todo := j.refs(winners...); len(todo) > 0; todo = todo[1:] {
+	for todo := j.refs(append(subjects(s.When), winners...)...); len(todo) > 0; todo = todo[1:] {
 		if d := todo[0]; d.state == succeeded || !d.began {
 			won[d], todo = d.state == succeeded, append(todo, d.needs...)
 		}

@@ -74,7 +74,8 @@ func (w *world) retry(j *job) {
 			s.run, clean[s] = run{dueAt: s.dueAt}, true
 		}
 		for _, t := range s.tasks {
-			if t.state == dead && (t.fatal || s.Options.RunAll || s.Kind == dag.StepFold) || t.reopen && t.state == ok {
+			if t.state == dead && (t.fatal || s.Options.RunAll || s.Kind == dag.StepFold) ||
+				t.state == discarded && s.Kind != dag.StepMap || t.reopen && t.state == ok {
 				t.state, t.fatal = ready, false
 			}
 			if t.child != nil && t.child.orphaned {
@@ -114,6 +115,12 @@ func (w *world) fork(old *job, c *Command) {
 			}
 		}
 	}
+	for _, s := range j.steps { // the new job's workflow has only the steps that run
+		if s.races = nil; s.inherited {
+			s.needs = nil
+		}
+	}
+	j.findRegions()
 	if from := old.step(c.Step); from != nil {
 		j.decisions = maps.Clone(old.decisions)
 		for _, on := range from.When {

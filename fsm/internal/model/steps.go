@@ -182,7 +182,9 @@ func (w *world) advanceFold(s *step) {
 	m := s.streamsFrom()
 	for _, t := range s.tasks {
 		leaf := m != nil && t.shard>>48 == 1
-		missing := func(p *task) bool { return p.state < ok || p.state == dead && (!leaf || p.fatal || m.Options.RunAll) }
+		missing := func(p *task) bool {
+			return p.state < ok || p.state == discarded && !leaf || p.state == dead && (!leaf || p.fatal || m.Options.RunAll)
+		}
 		if t.state == waiting && !slices.ContainsFunc(t.parts, missing) {
 			t.state, t.input, w.changed = ready, results(t.parts, leaf && m.Options.Settled), true
 		}
@@ -309,9 +311,12 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 		}
 		return
 	}
-	if len(t.leases) > 0 {
+	permanent := c.Verb == "die" || slices.Contains(policy.PermanentOn, c.Name)
+	discard := c.Verb == "discard" || slices.Contains(policy.DiscardOn, c.Name)
+	if len(t.leases) > 0 && !permanent && !discard {
 		return // the item goes on with its other attempt
 	}
+	t.unknown, t.leases = t.unknown || len(t.leases) > 0, nil
 	switch {
 	case c.Verb == "release":
 		t.state = ready
@@ -322,9 +327,8 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 		if t.state = ready; t.crashes >= cmp.Or(policy.CrashLimit, 3) {
 			s.die(t)
 		}
-	case c.Verb == "discard" || slices.Contains(policy.DiscardOn, c.Name):
+	case discard:
 		if t.state = discarded; s.Kind != dag.StepMap {
-			t.state = ready
 			if w.stop(s); !w.passOver(s) {
 				w.end(s.job, "CANCELED")
 			}
@@ -336,7 +340,7 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 		}
 		t.attempts++
 		t.state, t.dueAt = backoff, w.now+cmp.Or(c.N, min(delay, cmp.Or(policy.CapMS, delay)))
-		if c.Verb == "die" || slices.Contains(policy.PermanentOn, c.Name) || t.attempts >= cmp.Or(policy.MaxAttempts, 25) ||
+		if permanent || t.attempts >= cmp.Or(policy.MaxAttempts, 25) ||
 			policy.DeadlineMS > 0 && t.dueAt > t.firstAt+policy.DeadlineMS {
 			s.die(t)
 		}
