@@ -19,7 +19,7 @@ func (s *documentSource) seek(c Cursor) error {
 	if size := uint64(s.window.doc.Size()); c[0] > size+1 {
 		return s.fault(fmt.Errorf("a cursor at byte %d of a document of %d bytes: it is of another value", c[0], size))
 	}
-	s.offset = c[0]
+	s.offset, s.took = c[0], 0
 	return nil
 }
 

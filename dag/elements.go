@@ -23,7 +23,7 @@ func (s *elementSource) width() int {
 }
 
 func (s *elementSource) seek(c Cursor) error {
-	s.at, s.offset, s.looked = c[0], 0, 0
+	s.at, s.offset, s.looked, s.took = c[0], 0, 0, 0
 	if s.inner.depth > 0 {
 		s.offset = c[1]
 	}
@@ -55,6 +55,9 @@ func (s *elementSource) next(dst []byte, most int) ([]byte, bool, error) {
 			}
 			continue
 		}
+		if s.offset == 0 { // not where it is opened: a List that was kept has it open already
+			s.looked++
+		}
 		present, err := s.open()
 		if err != nil {
 			return nil, false, err
@@ -82,7 +85,6 @@ func (s *elementSource) open() (present bool, err error) {
 	if s.opened == s.at+1 {
 		return true, nil
 	}
-	s.looked++
 	var doc Document
 	if large, ok := s.elements.(WindowedElements); ok {
 		doc, present, err = large.Document(s.at)

@@ -131,6 +131,7 @@ func (l *List) Pass(c Cursor, most int, chunk uint64) (item []byte, next Cursor,
 }
 
 // Taken is what it cost to take the last item: its size in bytes, and 1 KiB for each of a map's results that was looked up.
+// It depends on the cursor alone, not on what this List has read before.
 func (l *List) Taken() uint64 {
 	of := l.src
 	for s, ok := of.(*chunkSource); ok; s, ok = of.(*chunkSource) {

@@ -13,7 +13,7 @@ import (
 // TestRandomCommands drives the machine by random commands, jumps of time, restarts and restores from
 // snapshots. After every entry the invariants are recomputed (Options.CheckInvariants) and the history
 // is held against the laws; at the end the log is replayed into empty machines, grouped otherwise, and
-// every hash has to be the same.
+// every hash has to be the same. So must a replica that drops all its caches at random points.
 func TestRandomCommands(t *testing.T) { randomCommands(t) }
 
 // TestRandomCommands_SmallBudget is the same where nearly every entry leaves something to the next.
@@ -77,6 +77,7 @@ func randomCommands(t *testing.T, first ...*fsmpb.Command) {
 		for _, n := range []int{1, 7, 1000} {
 			s.H.Replay(n)
 		}
+		s.H.CheckColdReplica()
 	})
 }
 
@@ -132,6 +133,7 @@ func randomStretches(t *testing.T) {
 		for _, n := range []int{1, 7, 1000} {
 			s.H.Replay(n)
 		}
+		s.H.CheckColdReplica()
 	})
 	if joined == 0 {
 		t.Error("no two items were ever reported together")
@@ -168,5 +170,6 @@ func TestRandomCommands_SlowItems(t *testing.T) {
 		})
 		s.Settle(rt)
 		s.H.Replay(7)
+		s.H.CheckColdReplica()
 	})
 }

@@ -30,6 +30,7 @@ const (
 func (t *Tx) Spend(cost int) {
 	t.cost += cost
 	t.op.spend(cost)
+	t.M.Did.Charged += cost
 }
 
 // SpendJob counts a turn of a job that takes all of its steps.

@@ -16,7 +16,6 @@ func (t *Tx) CountItems(j *Job, i uint32) (uint64, error) {
 
 // ItemAt reads an item of it, and says where the next one is.
 func (t *Tx) ItemAt(j *Job, i uint32, at dag.Cursor) (item []byte, next dag.Cursor, ok bool, err error) {
-	t.flushGroups(j)
 	l, err := t.list(j, i)
 	if err != nil {
 		return nil, nil, false, err

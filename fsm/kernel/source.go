@@ -262,6 +262,7 @@ func (t *Tx) list(j *Job, step uint32) (*dag.List, error) {
 	if len(t.M.lists) >= listCacheMax {
 		clear(t.M.lists)
 	}
+	t.flushGroups(j) // a list of a map's results takes its length from the map's group
 	l, err := j.source(t.M, liveReader{t.M}).inputList(step)
 	if err == nil {
 		t.M.lists[key] = l

@@ -68,6 +68,11 @@ func replayOld(t *testing.T, archive string) {
 				if _, err := m.Apply([]kernel.LogEntry{e}); err != nil {
 					t.Fatalf("entry %d: %v", e.Index, err)
 				}
+				if e.Index%7 == 0 { // the outcome must not depend on caches either
+					if err := m.DropCaches(); err != nil {
+						t.Fatal(err)
+					}
+				}
 				n = number()
 				if n == 0 {
 					continue

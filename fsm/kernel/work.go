@@ -13,6 +13,9 @@ type Work struct {
 	BytesScanned int // of documents that were looked through for items or members
 	Steps        int // steps of jobs and graphs that were decoded, or visited one after another
 	Visits       int // everything else that a loop goes over: timers, queues, lanes, sessions, changes
+
+	// Charged is what the entry spent of its budget (budget.go). It alone is the same on every replica.
+	Charged int
 }
 
 // Micros is about how many microseconds of one processor the work takes, within a factor of three. An entry of

@@ -1,0 +1,96 @@
+package fsmtest
+
+import (
+	"fmt"
+	"hash/crc32"
+	"log/slog"
+	"math/rand/v2"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
+
+// CompareColdReplica applies a log to two replicas. One keeps its caches and writes behind; the
+// other drops all of its memory after one entry in every, on average, at points that the log itself
+// determines. It returns the first difference in what an entry answered, granted or charged to its
+// work budget, or in the state hashes.
+//
+// Charges are compared because a difference in them changes the state only when an entry happens to
+// exhaust its budget, which random histories almost never hit.
+func CompareColdReplica(log []kernel.LogEntry, every int) error {
+	var replicas [2]*fsm.Machine
+	for i := range replicas {
+		m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{CacheBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			return err
+		}
+		defer m.Close()
+		replicas[i] = m
+	}
+	warm, cold := replicas[0], replicas[1]
+	for i, e := range log {
+		var outcomes [2]string
+		for r, m := range replicas {
+			results, err := m.Apply(log[i : i+1])
+			if err != nil {
+				return fmt.Errorf("entry %d: %w", e.Index, err)
+			}
+			outcomes[r] = outcome(results[0])
+		}
+		if outcomes[0] != outcomes[1] {
+			return fmt.Errorf("entry %d depends on a cache:\nwarm: %s\ncold: %s", e.Index, outcomes[0], outcomes[1])
+		}
+		random := rand.New(rand.NewPCG(e.Index, uint64(crc32.ChecksumIEEE(e.Data))))
+		if random.IntN(every) == 0 {
+			if err := cold.DropCaches(); err != nil {
+				return err
+			}
+		}
+		// Hashing flushes the warm replica, so it is rare. Differences in the state mostly persist.
+		if random.IntN(16) == 0 || i == len(log)-1 {
+			if err := sameState(warm, cold); err != nil {
+				return fmt.Errorf("after entry %d: %w", e.Index, err)
+			}
+		}
+	}
+	return nil
+}
+
+// CheckColdReplica fails the test if the outcome of any entry so far depends on a cache.
+func (h *Harness) CheckColdReplica() {
+	h.T.Helper()
+	if err := CompareColdReplica(h.Log, 3); err != nil {
+		h.T.Fatal(err)
+	}
+}
+
+// outcome describes the parts of a result that must be the same on every replica.
+func outcome(r *kernel.Result) string {
+	text := fmt.Appendf(nil, "cost %d, revokes %v, closed %v", r.Work.Charged, r.Revokes, r.ClosedSessions)
+	for _, a := range r.Answers {
+		refusal := a.Refusal
+		a.Refusal = nil
+		text = fmt.Appendf(text, ", answer %v %v", a, refusal)
+	}
+	for _, g := range kernel.EachGrant(r.Grants) {
+		text = fmt.Appendf(text, ", grant %s %s to %d (attempt %d, key %d)", g.Task, g.Fence, g.Session, g.Attempt, g.Undone)
+	}
+	for _, f := range r.Finished {
+		text = fmt.Appendf(text, ", %s ends in %s", f.Job, f.State)
+	}
+	return string(text)
+}
+
+func sameState(warm, cold *fsm.Machine) error {
+	want, err := warm.Hash()
+	if err != nil {
+		return err
+	}
+	got, err := cold.Hash()
+	if err == nil && got != want {
+		err = fmt.Errorf("the state depends on a cache\n--- warm\n%s--- cold\n%s", warm.Dump(), cold.Dump())
+	}
+	return err
+}
