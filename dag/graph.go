@@ -133,6 +133,12 @@ type Options struct {
 	LateFails bool  `json:"late_fails,omitempty"`
 	// Detached has the job of a step go on when the job around it ends early. Default: it is canceled.
 	Detached bool `json:"detached,omitempty"`
+	// JobTimeoutMS is the timeout of each child job of the step, in milliseconds. Default 0: none.
+	// Requires cluster version 5.
+	JobTimeoutMS int64 `json:"job_timeout_ms,omitempty"`
+	// PlanQueue is the queue of those planned steps of an expand step that name none. Requires
+	// cluster version 5.
+	PlanQueue string `json:"plan_queue,omitempty"`
 	// Need is how many values a step of the kind some takes. Default 1. LetRun has the steps go on that nobody needs then. Default: they are
 	// canceled. A map that has Need, or NeedMilli, which is a share of its items in thousandths, is done with so many results; the other
 	// items are canceled, and missing in the list. From version 3 of the cluster.
@@ -146,11 +152,13 @@ type Options struct {
 	// MaxParallel bounds the live tasks of a map or fold. Default 10,000, which is also the limit.
 	MaxParallel uint32 `json:"max_parallel,omitempty"`
 	// Tolerate is how many items of a map may die without failing the job. Default 0.
+	// From cluster version 5 it also applies to the child jobs of a jobs step.
 	Tolerate uint64 `json:"tolerate,omitempty"`
 	// TolerateMilli is that as a share of the items, in thousandths; the greater of the two counts. From version 4 of the cluster.
 	TolerateMilli uint32 `json:"tolerate_milli,omitempty"`
 	// Settled makes a map's dead items values: every element is {"value":v} or {"error":{...}}. From version 3 of the cluster on a plain
-	// task may be settled too: when it dies the job goes on.
+	// task may be settled too: when it dies the job goes on. From version 5 so may the kinds job,
+	// expand and jobs, where the error is that of the failed child job.
 	Settled bool `json:"settled,omitempty"`
 	// RunAll makes a map run all of its items although some die, and fail then: a retry of the job runs only these again.
 	// From version 2 of the cluster (ForVersion).

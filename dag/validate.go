@@ -277,7 +277,10 @@ func (c *checker) options(s *Step) {
 		c.addf("max_parallel is for a map or fold: leave it out")
 	}
 	c.within("tolerate_milli", int64(o.TolerateMilli), 0, 1000)
-	if o.Tolerant() && s.Kind != StepMap || o.Settled && s.Kind != StepMap && s.Kind != StepTask {
+	c.childOptions(s)
+	each := s.Kind == StepMap || s.Kind == StepJobs
+	if o.Tolerant() && !each || o.Settled && !each && s.Kind != StepTask && !s.Child() {
+		// The text predates child jobs. It cannot change: a rejected plan stores it in the state.
 		c.addf("tolerate is for a map, and settled for a map or a task: leave them out")
 	}
 	if o.RunAll && (s.Kind != StepMap || o.Tolerant() || o.Settled) {

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -49,6 +50,9 @@ func (joined) Recount(t *kernel.Tx) { schedules.In(t).Recount() }
 func (joined) Upgraded(t *kernel.Tx, from uint32) {
 	if from < kernel.VersionNamespaceIDs && t.Since(kernel.VersionNamespaceIDs) {
 		namespaces.In(t).ResumeDeletions()
+	}
+	if from < kernel.VersionFamily && t.Since(kernel.VersionFamily) {
+		children.In(t).StartRecount()
 	}
 	if from < kernel.VersionEndOnce && t.Since(kernel.VersionEndOnce) && (t.CountersWrapped() || schedules.In(t).Miscounted()) {
 		t.Repair()

@@ -113,6 +113,15 @@ func (joined) JobEnded(t *kernel.Tx, j *kernel.Job) {
 
 // JobSettled is called when a job has ended and its compensation has finished or is stuck.
 func (joined) JobSettled(t *kernel.Tx, j *kernel.Job) {
+	if j.Opts.Unique != nil && t.Notifies(j, "unique key") {
+		unique.In(t).JobSettled(j)
+	}
+	if t.Notifies(j, "schedule") {
+		schedules.In(t).JobSettled(j)
+	}
+	if t.Notifies(j, "parent job") {
+		children.In(t).JobSettled(j)
+	}
 }
 
 // RaceDecided is called when a race of a running job is over.
@@ -124,6 +133,9 @@ func (joined) LosersPending(t *kernel.Tx, j *kernel.Job) bool { return undo.In(t
 // StepCleared is called when a retry makes a step that waits start clean.
 func (joined) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
 	signals.In(t).StepCleared(j, i)
+	if j.Plan.Steps[i].Step.Child() {
+		children.In(t).StepCleared(j, i)
+	}
 }
 
 // StepWaits is called when a step begins to wait for something other than a worker.
@@ -158,6 +170,9 @@ func (joined) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrupte
 
 // RunEnded is called before a job that continues as new drops the data of its run.
 func (joined) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
+	if j.Plan.Graph.Parental() {
+		children.In(t).JobPurged(j) // the links to the children go with the run
+	}
 	tasklog.In(t).RunEnded(j)
 	return signals.In(t).RunEnded(j)
 }
@@ -254,6 +269,7 @@ func (joined) Flush(t *kernel.Tx) {
 // CheckJob notes what features imply about a job, and reports whether one of them keeps it waiting.
 func (joined) CheckJob(c *kernel.Checker, j *kernel.Job) (held bool) {
 	dead.For(c).CheckJob(j)
+	children.For(c).CheckJob(j)
 	schedules.For(c).CheckJob(j)
 	tasklog.For(c).CheckJob(j)
 	signals.For(c).CheckJob(j)

@@ -47,6 +47,12 @@ func fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
 		signals.In(t).FireKey(record.KeyHash(ref.Job))
 	case record.DutyMany:
 		children.In(t).FireMany(ref)
+	case record.DutyBind:
+		t.FireBind(ref)
+	case record.DutyNeeded:
+		queues.In(t).FireNeeded(ref.Job)
+	case record.DutyRecount:
+		children.In(t).FireRecount(ref.Job)
 	case record.DutyUndo:
 		undo.In(t).Fire(ref)
 	case record.DutyStart:

@@ -207,6 +207,7 @@ func (b *builder) finish(out anchor) (*dag.Graph, []byte, error) {
 		b.errs = append(b.errs, fmt.Errorf("the returned Ref belongs to workflow %s", owner.name))
 	default:
 		b.findUnused(&out.expr)
+		b.inheritQueue()
 	}
 	b.done = true
 	if len(b.errs) > 0 {

@@ -6,41 +6,51 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// EachJobOption goes with EachJob.
+// EachJobOption is an option of EachJob and EachJobSettled: MaxParallel, Tolerate, TolerateShare,
+// Detached, JobTimeout, or an option that every step accepts.
 type EachJobOption interface{ eachJobOption(*settings) }
 
 func (o StepOnly) eachJobOption(s *settings)    { o(s) }
 func (o SpreadOnly) eachJobOption(s *settings)  { o(s) }
 func (o JobStepOnly) eachJobOption(s *settings) { o(s) }
+func (o EachOnly) eachJobOption(s *settings)    { o(s) }
+func (o JobOption) eachJobOption(s *settings)   { o.jobStepOption(s) }
 
-// EachJob runs a workflow on every item of a list, each as a job of its own, as ThenJob does for one value. The result is the list of their
-// results. At most 1,000 run side by side, or MaxParallel, and a list has at most 100,000 items. One that fails fails the job around it, and the
-// others are canceled; a retry of that goes on in those that did not succeed.
+// EachJob fans out to child workflows: it runs one child job for each item of a list, as ThenJob
+// does for one value, and returns their results in item order.
+//
+//	receipts := sdk.EachJob(orders, Buy, sdk.MaxParallel(5), sdk.Tolerate(2))
+//
+// At most 1,000 children run at a time, or fewer with MaxParallel. The list may have 100,000 items.
+//
+// If a child fails, the parent fails and the other children are canceled; a retry of the parent
+// resumes those that did not succeed. With Tolerate or TolerateShare, that many children may fail
+// or be canceled. They are left out of the result, and a retry does not run them again. Tolerating
+// children requires cluster version 5.
 func EachJob[In, Out any](in Ref[[]In], w *Workflow[In, Out], opts ...EachJobOption) Ref[[]Out] {
-	at := caller(1)
-	b, err := in.at.live(at)
-	if err != nil {
-		return ref[[]Out](anchor{b: in.at.b, err: err})
-	}
-	var s settings
-	for _, o := range opts {
-		o.eachJobOption(&s)
-	}
-	if err := checkList(reflect.TypeFor[[]In]()); err != nil {
-		s.errs = append(s.errs, err)
-	}
-	b.failAll(at, s.errs)
-	return ref[[]Out](b.addJob(at, dag.StepJobs, w.name, w.encoded, w.tasks, in.at, &s))
+	return ref[[]Out](addChild(in.at, caller(1), w, dag.StepJobs, applyEachJob[In](opts, false)))
 }
 
-// addJob adds a step that is a job of its own, or several.
-func (b *builder) addJob(at string, kind dag.StepKind, name string, graph []byte, tasks []*taskCore, in anchor, s *settings) anchor {
-	step := dag.Step{
-		Kind: kind, Name: b.stepName(at, s.name, name), Task: name, Graph: graph,
-		Input: in.expr, Options: s.options, After: b.afterNames(at, s.after), Until: b.moment(at, s),
+// EachJobSettled is EachJob that catches every child's failure, as ThenJobSettled does: each item
+// of the result holds either a Value or an Error. Requires cluster version 5.
+func EachJobSettled[In, Out any](in Ref[[]In], w *Workflow[In, Out], opts ...EachJobOption) Ref[[]Settled[Out]] {
+	return ref[[]Settled[Out]](addChild(in.at, caller(1), w, dag.StepJobs, applyEachJob[In](opts, true)))
+}
+
+func applyEachJob[In any](opts []EachJobOption, settled bool) func(*settings) {
+	return func(s *settings) {
+		for _, o := range opts {
+			o.eachJobOption(s)
+		}
+		s.options.Settled = settled
+		if err := checkList(reflect.TypeFor[[]In]()); err != nil {
+			s.errs = append(s.errs, err)
+		}
+		if settled && s.options.Tolerant() {
+			s.fail("EachJobSettled does not take Tolerate: it already returns every failure as a value")
+		}
+		if s.options.RunAll || s.options.Partial() {
+			s.fail("RunAll, Need and NeedShare apply to Each, not to child jobs")
+		}
 	}
-	for _, t := range tasks {
-		b.addTask(t)
-	}
-	return b.addStep(at, step)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Plan is steps that a task returns, and that nobody knew before it ran. Build makes it.
+// Plan is a workflow and its input, built by a task at run time. Build creates it; Expand runs it.
 type Plan[Out any] struct {
 	_     [0]func(Out)
 	graph []byte
@@ -19,10 +19,10 @@ type planDoc struct {
 	Input json.RawMessage `json:"input"`
 }
 
-// MarshalJSON writes the plan as the cluster reads it.
+// MarshalJSON encodes the plan in the form that the cluster reads.
 func (p Plan[Out]) MarshalJSON() ([]byte, error) { return json.Marshal(planDoc{p.graph, p.input}) }
 
-// UnmarshalJSON reads it.
+// UnmarshalJSON decodes a plan that MarshalJSON encoded.
 func (p *Plan[Out]) UnmarshalJSON(doc []byte) error {
 	var d planDoc
 	err := json.Unmarshal(doc, &d)
@@ -30,7 +30,7 @@ func (p *Plan[Out]) UnmarshalJSON(doc []byte) error {
 	return err
 }
 
-// Build makes a plan, as NewWorkflow makes a workflow, and gives it its input.
+// Build creates a plan with the input in. It calls graph as NewWorkflow calls its build function.
 func Build[In, Out any](name string, in In, graph func(in Ref[In]) Ref[Out]) (Plan[Out], error) {
 	var p Plan[Out]
 	w, err := buildWorkflow(name, graph, nil, caller(1))
@@ -44,22 +44,40 @@ func Build[In, Out any](name string, in In, graph func(in Ref[In]) Ref[Out]) (Pl
 	return p, nil
 }
 
-// Expand runs a task that says which steps come next, and then those, as a job of their own (ThenJob). What the steps return has the type that the
-// task has promised. Workers have to know the tasks that may be in a plan. A Codec leaves the plan open, its input too.
+// Expand runs a dynamic workflow: it runs a task that returns a Plan, and then runs the plan as a
+// child job, as ThenJob does.
+//
+//	var PlanEdit = sdk.NewTask("plan", func(_ context.Context, text string) (sdk.Plan[string], error) {
+//		return sdk.Build("edit", text, func(s sdk.Ref[string]) sdk.Ref[string] {
+//			return sdk.Then(s, Trim)
+//		})
+//	})
+//
+//	edited := sdk.Expand(text, PlanEdit, sdk.JobTimeout(time.Minute))
+//
+// The options apply to the child job. Workers must register every task that a plan may contain.
+// The cluster reads the plan, so a Codec encodes neither the plan nor its input.
 func Expand[In, Out any](in Ref[In], plan *Task[In, Plan[Out]], opts ...JobStepOption) Ref[Out] {
-	at := caller(1)
-	planned := plan.addTo(in.at, at, nil)
+	return ref[Out](addExpand(in.at, caller(1), plan, applyJobStep(opts, false)))
+}
+
+// ExpandSettled is Expand that catches the failure of the planned job, as ThenJobSettled does. The
+// parent still fails if the planning task fails or its plan is invalid. Requires cluster version 5.
+func ExpandSettled[In, Out any](in Ref[In], plan *Task[In, Plan[Out]], opts ...JobStepOption) Ref[Settled[Out]] {
+	return ref[Settled[Out]](addExpand(in.at, caller(1), plan, applyJobStep(opts, true)))
+}
+
+func addExpand[In, Out any](in anchor, at string, plan *Task[In, Plan[Out]], apply func(*settings)) anchor {
+	planned := plan.addTo(in, at, nil)
 	b, err := planned.live(at)
 	if err != nil {
-		return ref[Out](anchor{b: planned.b, err: err})
+		return anchor{b: planned.b, err: err}
 	}
 	var s settings
-	for _, o := range opts {
-		o.jobStepOption(&s)
-	}
+	apply(&s)
 	b.failAll(at, s.errs)
-	return ref[Out](b.addStep(at, dag.Step{
+	return b.addStep(at, dag.Step{
 		Kind: dag.StepExpand, Name: b.stepName(at, s.name, plan.core.name+".steps"), Input: planned.expr, Options: s.options,
 		After: b.afterNames(at, s.after), Until: b.moment(at, &s),
-	}))
+	})
 }

@@ -35,6 +35,11 @@ func inline(in anchor, at string, g *dag.Graph, tasks []*taskCore, step func(*se
 				copied.Until, copied.Options.DelayMS = until, s.options.DelayMS
 			}
 		}
+		if q := s.options.Queue; q != "" {
+			if err := moveQueue(&copied, q, queuesOf(g)); err != nil {
+				b.failAll(at, []error{err})
+			}
+		}
 		overlay(&copied.Options, b.defaults.options, s.options)
 		b.names[copied.Name] = true
 		b.addStep(at, copied)

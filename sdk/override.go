@@ -11,11 +11,11 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// submitOption is the option for all steps of the job, in place of what the graph says. The job has a graph
-// of its own then: the same graph with the same options is stored once.
+// submitOption applies the option to every step of the job, overriding the graph. The job gets a
+// rewritten graph, which the cluster stores once for each combination of graph and options.
 func (o AnyOption) submitOption(s *submitSettings) { s.override = append(s.override, o) }
 
-// overridden rewrites a graph by the options of a submission.
+// overridden returns the graph with the options of a submission applied.
 func overridden(graph []byte, opts []func(*settings)) ([]byte, error) {
 	if len(opts) == 0 {
 		return graph, nil
@@ -28,7 +28,7 @@ func overridden(graph []byte, opts []func(*settings)) ([]byte, error) {
 	if len(zero.errs) > 0 {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, errors.Join(zero.errs...))
 	}
-	// What the options do is seen by what they make of no options and of all of them.
+	// Functions cannot be compared, so the cache key is their effect on empty and on full options.
 	effect, err := json.Marshal([]dag.Options{zero.options, full.options})
 	if err != nil {
 		return nil, err
@@ -41,8 +41,14 @@ func overridden(graph []byte, opts []func(*settings)) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
+	queues := queuesOf(g)
 	for i := range g.Steps {
 		step := &g.Steps[i]
+		if q := zero.options.Queue; q != "" {
+			if err := moveQueue(step, q, queues); err != nil {
+				return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+			}
+		}
 		s := settings{options: step.Options}
 		for _, o := range opts {
 			o(&s)
@@ -60,20 +66,20 @@ func overridden(graph []byte, opts []func(*settings)) ([]byte, error) {
 	return out, nil
 }
 
-// everyOption has no field at its zero value that an option for submissions sets.
+// everyOption has a nonzero value in each field that a submit option can set.
 var everyOption = dag.Options{
 	Queue: "-", Priority: 1, PartitionBy: "/", TimeoutMS: 1, HardTimeoutMS: 1, HeartbeatMS: 1, QueueWaitMS: 1,
 	Retry: dag.Retry{MaxAttempts: 1, CrashLimit: 1, FirstMS: 1, FactorMilli: 1000, CapMS: 1, JitterPercent: 1, DeadlineMS: 1,
 		PermanentOn: []string{"-"}, DiscardOn: []string{"-"}},
 }
 
-// overrideCache keeps rewritten graphs: a program submits many jobs with few sets of options.
+// overrideCache caches rewritten graphs: an application submits many jobs with few sets of options.
 type overrideCache struct {
 	mu     sync.Mutex // guards graphs
 	graphs map[[32]byte][]byte
 }
 
-// overridesMax bounds the cache; at the bound it is emptied and fills again.
+// overridesMax is the maximum size of the cache, which is emptied when it is full.
 const overridesMax = 256
 
 var overrides overrideCache

@@ -53,8 +53,9 @@ func StartWithin(d time.Duration) SubmitOption {
 	})
 }
 
-// JobOption goes with NewTask and NewWorkflow, as the default of all jobs made of them, and with Submit. For
-// a task or workflow within another one it does nothing.
+// JobOption is an option of a whole job. NewTask and NewWorkflow take it as the default for their
+// jobs, child jobs included; Submit, ThenJob, EachJob and Expand take it for the jobs they start.
+// It has no effect where Then runs the task or workflow as part of another job.
 type JobOption func(*submitSettings)
 
 func (o JobOption) taskOption(s *settings)         { s.job = append(s.job, o) }

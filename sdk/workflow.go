@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Unit is what can be a step of a workflow by Then: a *Task or a *Workflow. It cannot be implemented
+// Unit is a *Task or a *Workflow: anything that Then can run as a step. It cannot be implemented
 // outside this package.
 type Unit[In, Out any] interface {
 	Registrable
@@ -19,19 +19,26 @@ type Unit[In, Out any] interface {
 	addTo(in anchor, at string, opts []StepOption) anchor
 }
 
-// Workflow is a typed graph of steps. It is a value: built once, immutable, safe for concurrent use. A
-// job keeps the graph that it was submitted with, whatever later versions of the program say.
+// Workflow is a typed, directed acyclic graph (DAG) of steps. It is immutable and safe for
+// concurrent use. A job keeps the graph that it was submitted with, even if a later version of the
+// application defines the workflow differently.
 type Workflow[In, Out any] struct {
 	name     string
 	graph    *dag.Graph
 	encoded  []byte
 	tasks    []*taskCore
-	defaults []SubmitOption // of all its jobs
+	defaults []SubmitOption // for every job of the workflow
 }
 
-// NewWorkflow builds a workflow. build is called once, now; it connects steps and must do nothing
-// else. NewWorkflow panics when the graph is wrong, with every mistake and where it was made; in a
-// test, Check returns them instead.
+// NewWorkflow defines a workflow. It calls build once, immediately; build must only connect steps.
+//
+//	var Welcome = sdk.NewWorkflow("welcome", func(user sdk.Ref[User]) sdk.Ref[string] {
+//		return sdk.Then(sdk.Then(user, CreateAccount), SendMail)
+//	})
+//
+// Options are defaults for all steps. Queue also applies to compensation tasks and child
+// workflows that name no queue. NewWorkflow panics if the graph is invalid, listing every error
+// with its source line. Check returns the errors instead.
 func NewWorkflow[In, Out any](name string, build func(in Ref[In]) Ref[Out], opts ...WorkflowOption) *Workflow[In, Out] {
 	w, err := buildWorkflow(name, build, opts, caller(1))
 	if err != nil {
@@ -40,7 +47,7 @@ func NewWorkflow[In, Out any](name string, build func(in Ref[In]) Ref[Out], opts
 	return w
 }
 
-// Check is NewWorkflow that returns all mistakes, joined, in place of a panic.
+// Check validates a workflow as NewWorkflow does, but returns the joined errors and does not panic.
 func Check[In, Out any](name string, build func(in Ref[In]) Ref[Out], opts ...WorkflowOption) error {
 	_, err := buildWorkflow(name, build, opts, caller(1))
 	return err
@@ -56,23 +63,25 @@ func buildWorkflow[In, Out any](name string, build func(in Ref[In]) Ref[Out], op
 	return &Workflow[In, Out]{name: name, graph: graph, encoded: encoded, tasks: b.tasks, defaults: defaultsOf(b.defaults.job)}, nil
 }
 
-// Name is the workflow's name.
+// Name returns the name of the workflow.
 func (w *Workflow[In, Out]) Name() string { return w.name }
 
-// Graph is the workflow as it is stored: the JSON of its graph.
+// Graph returns the workflow's graph as JSON, in the form that the cluster stores.
 func (w *Workflow[In, Out]) Graph() []byte { return append([]byte(nil), w.encoded...) }
 
-// Submit starts a job. When it returns without an error the job is stored by a majority of the cluster
-// and will reach an end, whoever dies. Submit draws an id first and keeps it through all its retries, so
-// a job is created once or not at all. An error that Is ErrOutcomeUnknown says that the deadline came
-// between the two: submitting again with the same JobID is safe. Without a deadline in ctx the call
-// gives up after 30 s. Concurrent calls travel in one message.
+// Submit starts a job. When it returns nil, a majority of the cluster has stored the job, which
+// then survives node and worker failures.
+//
+// Submit generates the job ID first and uses it for all its retries, so the job is created at most
+// once. An error that matches ErrOutcomeUnknown means that the deadline passed before the answer
+// arrived; submitting again with the same JobID is safe. If ctx has no deadline, Submit gives up
+// after 30 s. Concurrent calls are batched into one request.
 func (w *Workflow[In, Out]) Submit(ctx context.Context, c *Client, in In, opts ...SubmitOption) (*Job[Out], error) {
 	return submit[In, Out](ctx, c, w.encoded, in, append(w.submitDefaults(), opts...))
 }
 
-// Attach is the handle of a job that was submitted before, maybe by another program. It asks nothing:
-// an unknown id shows at the first call.
+// Attach returns a handle for an existing job, which another application may have submitted. It
+// makes no request: an unknown ID is reported by the first call on the handle.
 func (w *Workflow[In, Out]) Attach(c *Client, id string) *Job[Out] {
 	return &Job[Out]{id: id, client: c}
 }
@@ -88,27 +97,27 @@ func (w *Workflow[In, Out]) addTo(in anchor, at string, opts []StepOption) ancho
 	return inline(in, at, w.graph, w.tasks, applyStep(opts))
 }
 
-// Ref stands for a value that a job will have: the input, or what a step returns. It exists only while
-// its workflow is built.
+// Ref is a placeholder for a value that a job will have: its input or the result of a step. It is
+// valid only while its workflow is being built.
 type Ref[T any] struct {
 	_  [0]func(T) // two Refs of different types do not convert into each other
 	at anchor
 }
 
-// Anchor is any Ref, where only the place in the graph matters.
+// Anchor is a Ref of any type, for options that use only its position in the graph.
 type Anchor interface{ anchor() anchor }
 
 func (r Ref[T]) anchor() anchor { return r.at }
 
-// anchor is a Ref without its type. A bad one carries what is wrong with it along, until a verb or the
-// end of a live builder can report it.
+// anchor is an untyped Ref. An invalid one carries its error until a builder function, or the end
+// of the build, can report it.
 type anchor struct {
 	b    *builder
 	expr dag.Expr
 	err  error
 }
 
-// live returns the builder to which a step over this value belongs, or what is wrong with the value.
+// live returns the builder that a step on this value belongs to, or why the value is invalid.
 func (a anchor) live(at string) (*builder, error) {
 	switch {
 	case a.err != nil:
@@ -123,7 +132,7 @@ func (a anchor) live(at string) (*builder, error) {
 
 func ref[T any](a anchor) Ref[T] { return Ref[T]{at: a} }
 
-// encodeGraph checks a graph by reading back what was written, as the server does.
+// encodeGraph encodes a graph and validates it by decoding the result, as the server does.
 func encodeGraph(g *dag.Graph) (*dag.Graph, []byte, error) {
 	data := dag.Encode(g)
 	checked, err := dag.Decode(data)
@@ -133,13 +142,13 @@ func encodeGraph(g *dag.Graph) (*dag.Graph, []byte, error) {
 	return checked, data, nil
 }
 
-// checkList reports why values of a type cannot be gone over as a list.
+// checkList returns an error if values of a type are not encoded as JSON arrays.
 func checkList(t reflect.Type) error {
 	switch {
 	case isBytes(t):
 		return errors.New("a []byte is one JSON string and not a list; use a slice of another type")
 	case implements(t, jsonMarshaler), implements(t, textMarshaler):
-		return fmt.Errorf("%v encodes itself, so it cannot be gone over as a list", t)
+		return fmt.Errorf("%v encodes itself, so it cannot be iterated as a list", t)
 	}
 	return nil
 }

@@ -11,51 +11,45 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// KeyChild is where the id of a step's job is, or that of an item.
-func KeyChild(ref record.TaskRef) []byte {
-	k := record.BigEndian.AppendUint32(record.KeyData(ref.Job, record.PartChild), ref.Step)
-	if ref.Shard > 0 {
-		k = record.BigEndian.AppendUint64(k, ref.Shard)
-	}
-	return k
-}
+// depthMax limits how deeply child jobs nest: a plan may contain plans.
+const depthMax = 32
 
-// childOf finds the job of a step; nil: it has none, or not any more.
-func (t Tx) childOf(ref record.TaskRef) *kernel.Job {
-	if b := t.Get(KeyChild(ref)); b != nil {
-		return t.Job(record.JobID(b))
-	}
-	return nil
-}
+// KeyChild is the key of the link from a step or item to its child job.
+func KeyChild(ref record.TaskRef) []byte { return record.KeyChild(ref) }
 
-// StepWaits is called when a step begins that is a job. One that has failed before, and was retried by itself meanwhile, is taken as it is;
-// otherwise it runs again from where it stopped.
+// StepWaits starts a step that runs child jobs. After a retry the step may have a child already: it
+// is reopened if it failed or was compensated, and otherwise taken as it is.
 func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 	ref := j.Ref(i)
 	if j.Plan.Steps[i].Step.Kind == dag.StepJobs {
 		t.manyWait(j, i)
 		return
 	}
-	if c := t.childOf(ref); c != nil {
-		id := c.ID
-		if c.State.Ended() && c.State != record.JobSuccess {
-			if a := kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: id[:]}); a.Refusal != nil {
-				t.failed(j, i, a.Refusal.Message)
-			}
-			return
+	var err error
+	switch c := t.Child(ref); {
+	case WrittenOff(t, ref):
+		t.collect(j, i)
+	case c == nil:
+		err = t.submit(j, i)
+	case t.mustReopen(c):
+		if r := t.Reopen(c); r != nil {
+			t.failed(j, i, r.Message)
 		}
-		if c.State.Ended() {
-			t.deliver(c, j, i)
-		}
-		return
+	default:
+		t.collect(j, i)
 	}
-	if err := t.submit(j, i); err != nil {
+	if err != nil {
 		t.failed(j, i, err.Error())
 	}
 }
 
+// mustReopen reports whether a child has ended without a result that its parent can use.
+func (t Tx) mustReopen(c *kernel.Job) bool {
+	return c.State.Ended() && (c.State != record.JobSuccess || t.Compensated(c))
+}
+
 func (t Tx) submit(j *kernel.Job, i uint32) error {
-	ref, s := j.Ref(i), j.Plan.Steps[i].Step
+	s := j.Plan.Steps[i].Step
 	input, err := t.InputDoc(j, i, kernel.BlobMax)
 	if err != nil {
 		return fmt.Errorf("its input cannot be had: %w", err)
@@ -66,57 +60,101 @@ func (t Tx) submit(j *kernel.Job, i uint32) error {
 		if err := json.Unmarshal(input, &plan); err != nil || len(plan.Graph) == 0 || len(plan.Input) == 0 {
 			return fmt.Errorf("the plan is not {\"graph\": ..., \"input\": ...}: %.100s", input)
 		}
-		graph, input = plan.Graph, plan.Input
+		graph, input = t.withQueue(plan.Graph, s.Options.PlanQueue), plan.Input
 	}
-	id := kernel.DerivedID(t.Wall, "child", string(j.ID[:]), strconv.Itoa(int(i)), strconv.Itoa(int(j.Round)))
-	t.Set(KeyChild(ref), id[:]) // first: the job may end as it begins
-	return t.derive(j, id, graph, input, ref)
+	return t.derive(j, j.Ref(i), graph, input)
 }
 
-// derive submits the job of a step, or of an item. Its id is stored.
-func (t Tx) derive(j *kernel.Job, id record.JobID, graph, input []byte, at record.TaskRef) error {
-	depth := j.Opts.Depth + 1
+// withQueue gives a queue to the steps of a plan that name none. It returns an invalid plan
+// unchanged, for the submission to reject.
+func (t Tx) withQueue(plan []byte, queue string) []byte {
+	if queue == "" {
+		return plan
+	}
+	t.Spend(len(plan) / planBytesPerCost)
+	s := dag.Step{Kind: dag.StepJob, Graph: plan}
+	if s.InheritQueue(queue) != nil {
+		return plan
+	}
+	return s.Graph
+}
+
+// planBytesPerCost is how many bytes of a plan are decoded and encoded per unit of entry budget.
+const planBytesPerCost = 20
+
+// derive creates the child job of a step or item.
+func (t Tx) derive(j *kernel.Job, at record.TaskRef, graph, input []byte) error {
+	id, depth := t.newID(j, at), j.Opts.Depth+1
+	t.Set(record.KeyChild(at), id[:]) // first, because the child may end as it starts
 	err := fmt.Errorf("jobs lie %d deep in each other, and at most that deep: have fewer of them plan others", depthMax)
 	if depth <= depthMax {
-		err = t.Derive(j, id, graph, input, &fsmpb.JobOptions{Parent: j.ID[:], ParentStep: at.Step, ParentItem: at.Shard, Depth: depth})
+		err = t.Derive(j, id, graph, input, &fsmpb.JobOptions{
+			Parent: j.ID[:], ParentStep: at.Step, ParentItem: at.Shard, Depth: depth,
+			TimeoutMs: j.Plan.Steps[at.Step].Opts.JobTimeoutMS,
+		})
 	}
 	if err != nil {
-		t.Del(KeyChild(at))
+		t.Del(record.KeyChild(at))
 	}
 	return err
 }
 
-// depthMax bounds how deep jobs lie in each other that are steps: a plan may have plans.
-const depthMax = 32
-
-// failed ends the job around a step whose own job has come to nothing.
-func (t Tx) failed(j *kernel.Job, i uint32, why string) {
-	t.manyOver(j, i)
-	t.GiveUp(j, i, &fsmpb.Error{Type: "fanfold.JobFailed", Message: kernel.Truncate(why, 4<<10)})
+// newID returns the ID for a new child.
+func (t Tx) newID(j *kernel.Job, at record.TaskRef) record.JobID {
+	cause := []string{"child", string(j.ID[:]), strconv.Itoa(int(at.Step)), strconv.Itoa(int(j.Round))}
+	if at.Shard > 0 {
+		cause = append(cause, strconv.FormatUint(at.Shard, 10))
+	}
+	if t.Since(kernel.VersionFamily) { // the parent's ID may be reused within a millisecond
+		cause = append(cause, strconv.FormatUint(t.M.State.JobsSubmitted, 10))
+	}
+	return kernel.DerivedID(t.Wall, cause...)
 }
 
-// JobEnded gives the result of a job to the one of which it is a step.
+// waits reports whether a step is waiting for its children.
+func waits(j *kernel.Job, i uint32) bool {
+	return !j.State.Ended() && j.Steps[i].State == record.TaskWaiting && j.Steps[i].Seq != 0
+}
+
+// paused reports whether a job must neither start children nor act on their ends. Resuming it calls
+// FireMany for each step that waits.
+func (t Tx) paused(j *kernel.Job) bool {
+	return j.State == record.JobPaused && t.Since(kernel.VersionFamily)
+}
+
+// JobEnded reports the end of a child job to its parent.
 func (t Tx) JobEnded(c *kernel.Job) {
-	if len(c.Opts.Parent) == 0 {
-		return
-	}
-	j, i := t.Job(record.JobID(c.Opts.Parent)), c.Opts.ParentStep
-	if j == nil || j.State.Ended() || j.Steps[i].State != record.TaskWaiting || j.Steps[i].Seq == 0 {
-		return
-	}
-	at := record.TaskRef{Job: j.ID, Step: i, Shard: c.Opts.ParentItem}
-	if t.childOf(at) != c {
-		return
-	}
-	if at.Shard > 0 {
+	switch j, at := t.Parent(c); {
+	case j == nil || !waits(j, at.Step):
+	case at.Shard > 0:
 		t.itemEnded(c, j, at)
+	default:
+		t.collect(j, at.Step)
+	}
+}
+
+// collect ends a waiting step that has one child, if that child is finished.
+func (t Tx) collect(j *kernel.Job, i uint32) {
+	if t.paused(j) {
 		return
 	}
-	if c.State == record.JobSuccess {
+	ref := j.Ref(i)
+	switch c := t.Child(ref); {
+	case WrittenOff(t, ref):
+		if c == nil || !kernel.Unsettled(t, c.ID) {
+			t.Caught(j, i, caughtError(t, ref))
+		}
+	case c == nil:
+		t.failed(j, i, "its child job was purged")
+	case !c.State.Ended():
+	case c.State == record.JobSuccess:
 		t.deliver(c, j, i)
-		return
+	case j.Plan.Steps[i].Opts.Settled:
+		t.writeOff(c, ref)
+		t.collect(j, i)
+	default:
+		t.failed(j, i, fmt.Sprintf("job %s %s", c.ID, t.howEnded(c)))
 	}
-	t.failed(j, i, fmt.Sprintf("job %s ended as %s%s", c.ID, c.State, kernel.Because(c.EndReason(c.Plan.Graph))))
 }
 
 func (t Tx) deliver(c, j *kernel.Job, i uint32) {
@@ -126,25 +164,4 @@ func (t Tx) deliver(c, j *kernel.Job, i uint32) {
 		return
 	}
 	t.Arrived(j, i, doc)
-}
-
-// WaitOver cancels the job of a step that is not wanted any more, unless it goes on by itself.
-func (t Tx) WaitOver(j *kernel.Job, i uint32) {
-	j.Steps[i].Seq = 0 // the end of that job is no news
-	if j.Plan.Steps[i].Step.Kind == dag.StepJobs {
-		t.manyOver(j, i)
-	} else if !j.Plan.Steps[i].Opts.Detached {
-		t.cancel(j, j.Ref(i))
-	}
-}
-
-// cancel cancels the job of a step, or of an item, if it runs.
-func (t Tx) cancel(j *kernel.Job, at record.TaskRef) (ran bool) {
-	c := t.childOf(at)
-	if c == nil || c.State.Ended() {
-		return false
-	}
-	id := c.ID
-	kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: "job " + j.ID.String() + ", of which it is a step, has ended"})
-	return true
 }

@@ -1,78 +1,27 @@
 package children
 
 import (
-	"bytes"
+	"errors"
 	"fmt"
-	"strconv"
+	"slices"
 
-	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A step may be a job for each item of a list. Their results are kept under the step, and become one list in the end. Whatever goes over many of
-// them is done in pieces, by a timer: the budget of an entry ends each.
+// A step may run a child job for each item of a list. The results are stored under the step and
+// become one list at the end. Work on many items is driven by a timer, in pieces that the budget of
+// an entry ends.
 
 const (
-	// itemsMax bounds the items of which each is a job.
+	// itemsMax limits the length of the list.
 	itemsMax = 100_000
-	// parallelMax bounds how many of them run side by side.
+	// parallelMax limits how many children of a step run at a time.
 	parallelMax = 1_000
 )
 
-// Many is how far such a step is.
-type Many struct {
-	Total uint64
-	Next  uint64 // the first item that was not begun
-	Live  uint64 // jobs that run
-	Over  bool   // the step waits no more: those that run are canceled
-	swept uint64 // of them, how many were looked at
-	at    []uint64
-}
-
-func (m *Many) encode() []byte {
-	e := record.NewEncoder(32)
-	e.Uint(m.Total)
-	e.Uint(m.Next)
-	e.Uint(m.Live)
-	e.Bool(m.Over)
-	e.Uint(m.swept)
-	e.Uints(m.at)
-	return e
-}
-
-type reader interface{ Get(key []byte) []byte }
-
-// ManyOf reads it; nil: the step has not begun.
-func ManyOf(r reader, ref record.TaskRef) *Many {
-	b := r.Get(keyMany(ref))
-	if b == nil {
-		return nil
-	}
-	d := record.NewDecoder("jobs of a step", bytes.Clone(b))
-	m := &Many{Total: d.Uint(), Next: d.Uint(), Live: d.Uint(), Over: d.Bool(), swept: d.Uint(), at: d.Uints()}
-	d.End()
-	return m
-}
-
-func keyMany(ref record.TaskRef) []byte {
-	return record.BigEndian.AppendUint32(record.KeyData(ref.Job, record.PartMany), ref.Step)
-}
-
-// item is where an item's job and its result are: the step itself has shard 0.
-func item(ref record.TaskRef, n uint64) record.TaskRef {
-	ref.Shard = n + 1
-	return ref
-}
-
-// later goes on with a step in the next entry.
-func (t Tx) later(ref record.TaskRef) {
-	if due := t.Now + 1; t.Get(record.KeyTimer(due, record.DutyMany, ref)) == nil {
-		t.SetTimer(due, record.DutyMany, ref)
-	}
-}
-
-// manyWait begins with a step, or goes on with it after a retry: then the items are looked at again.
+// manyWait starts a step, or restarts it at its first item after a retry.
 func (t Tx) manyWait(j *kernel.Job, i uint32) {
 	total, err := t.CountItems(j, i)
 	if err == nil && total > itemsMax {
@@ -82,82 +31,182 @@ func (t Tx) manyWait(j *kernel.Job, i uint32) {
 		t.failed(j, i, err.Error())
 		return
 	}
-	m := Many{Total: total}
-	t.Set(keyMany(j.Ref(i)), m.encode())
-	t.later(j.Ref(i))
+	t.restart(j.Ref(i), total)
 }
 
-// FireMany goes on with a step.
+// restart makes a step look at all of its items again, and so recount the live ones.
+func (t Tx) restart(ref record.TaskRef, total uint64) {
+	m := &Many{Total: total}
+	if old := ManyOf(t, ref); old != nil {
+		m.Dead = old.Dead
+	}
+	t.setMany(ref, m)
+	t.AdvanceChildren(ref)
+}
+
+// FireMany advances a step that has child jobs.
 func (t Tx) FireMany(ref record.TaskRef) {
 	j, m := t.Job(ref.Job), ManyOf(t, ref)
 	switch {
-	case j == nil || m == nil:
-		return
-	case m.Over:
+	case j == nil || int(ref.Step) >= len(j.Steps): // the ID may belong to another job by now
+	case m != nil && m.Over:
 		t.sweep(j, ref, m)
-		return
-	case j.Steps[ref.Step].State != record.TaskWaiting:
-		return
-	}
-	most := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
-	for m.Next < m.Total && m.Live < most {
-		if t.Spent() {
-			t.later(ref)
-			return
-		}
-		doc, next, ok, err := t.ItemAt(j, ref.Step, m.at)
-		if err != nil || !ok {
-			t.failed(j, ref.Step, fmt.Sprintf("item %d cannot be read: %v", m.Next, err))
-			return
-		}
-		at := item(ref, m.Next)
-		m.at, m.Next, m.Live = next, m.Next+1, m.Live+1
-		t.Set(keyMany(ref), m.encode()) // first: the job may end as it begins
-		if err := t.begin(j, at, doc); err != nil {
-			t.failed(j, ref.Step, fmt.Sprintf("item %d: %v", m.Next-1, err))
-			return
-		}
-		if m = ManyOf(t, ref); m.Over {
-			return
+	case j.Steps[ref.Step].State != record.TaskWaiting || t.paused(j):
+	case m != nil:
+		t.advance(j, ref, m)
+	case t.Since(kernel.VersionFamily):
+		if kind := j.Plan.Steps[ref.Step].Step.Kind; kind == dag.StepJob || kind == dag.StepExpand {
+			t.collect(j, ref.Step)
 		}
 	}
-	if m.Next < m.Total || m.Live > 0 {
-		return
-	}
-	doc, err := t.TakeItems(j, ref.Step, m.Total)
-	if err != nil {
-		t.failed(j, ref.Step, "the results make no list: "+err.Error())
-		return
-	}
-	t.Del(keyMany(ref))
-	t.Arrived(j, ref.Step, doc)
 }
 
-// begin has the job of an item run, if that has no result.
-func (t Tx) begin(j *kernel.Job, at record.TaskRef, doc []byte) error {
-	if t.HasItem(at) {
-		t.itemOver(at)
-		return nil
+// advance handles the deferred items, starts as many others as may run, and ends the step when no
+// item is left.
+func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
+	most := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
+	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < most {
+		if t.Spent() {
+			t.AdvanceChildren(ref)
+			return
+		}
+		var err error
+		if len(m.deferred) > 0 {
+			at := item(ref, m.deferred[0]-1)
+			m.deferred = m.deferred[1:]
+			t.setMany(ref, m)
+			err = t.collectItem(j, at)
+		} else {
+			err = t.beginNext(j, ref, m)
+		}
+		if err != nil {
+			t.failed(j, ref.Step, err.Error())
+			return
+		}
+		if m = ManyOf(t, ref); m == nil || m.Over || t.Since(kernel.VersionFamily) && !waits(j, ref.Step) {
+			return
+		}
 	}
-	c := t.childOf(at)
+	if m.Next == m.Total && m.Live == 0 {
+		t.finish(j, ref, m)
+	}
+}
+
+func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
+	doc, err := t.TakeItems(j, ref.Step, m.Total)
 	switch {
-	case c == nil:
-		id := kernel.DerivedID(t.Wall, "child", string(j.ID[:]), strconv.Itoa(int(at.Step)), strconv.Itoa(int(j.Round)), strconv.FormatUint(at.Shard, 10))
-		t.Set(KeyChild(at), id[:])
-		return t.derive(j, id, j.Plan.Steps[at.Step].Step.Graph, doc, at)
-	case !c.State.Ended():
-		return nil
-	case c.State == record.JobSuccess:
-		return t.keep(c, j, at)
+	case errors.Is(err, kernel.ErrItemMissing): // before version 5 Live could be too low
+		t.restart(ref, m.Total)
+	case err != nil:
+		t.failed(j, ref.Step, "the results make no list: "+err.Error())
+	default:
+		if m.Dead == 0 { // otherwise a retry after compensation needs the count
+			t.Del(keyMany(ref))
+		}
+		t.Arrived(j, ref.Step, doc)
 	}
-	id := c.ID
-	if a := kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: id[:]}); a.Refusal != nil {
-		return a.Refusal
+}
+
+// beginNext counts the next item as live and begins it.
+func (t Tx) beginNext(j *kernel.Job, ref record.TaskRef, m *Many) error {
+	n := m.Next
+	doc, next, ok, err := t.ItemAt(j, ref.Step, m.at)
+	if err != nil || !ok {
+		return fmt.Errorf("item %d cannot be read: %v", n, err)
+	}
+	m.at, m.Next, m.Live = next, n+1, m.Live+1
+	t.setMany(ref, m) // first, because the child may end as it starts
+	if err := t.begin(j, item(ref, n), doc); err != nil {
+		return fmt.Errorf("item %d: %w", n, err)
 	}
 	return nil
 }
 
-// keep stores the result of an item's job.
+// begin makes the child of an item run, unless the item is done.
+func (t Tx) begin(j *kernel.Job, at record.TaskRef, doc []byte) error {
+	if WrittenOff(t, at) {
+		return t.collectItem(j, at)
+	}
+	c := t.Child(at)
+	if c != nil && t.Since(kernel.VersionFamily) {
+		t.SpendJob(c)
+	}
+	if t.HasItem(at) {
+		if c == nil || !t.Compensated(c) {
+			t.itemOver(at)
+			return nil
+		}
+		t.DropItem(j, at)
+	}
+	switch {
+	case c == nil:
+		return t.derive(j, at, j.Plan.Steps[at.Step].Step.Graph, doc)
+	case !t.mustReopen(c):
+		return t.collectItem(j, at)
+	}
+	if r := t.Reopen(c); r != nil {
+		return r
+	}
+	return nil
+}
+
+// itemEnded handles the end of an item's child.
+func (t Tx) itemEnded(c, j *kernel.Job, at record.TaskRef) {
+	m := ManyOf(t, at)
+	if t.Since(kernel.VersionFamily) {
+		// An item from Next on has run since before a retry; begin will find it ended. An item that
+		// is done had its child retried directly.
+		if at.Shard > m.Next || t.HasItem(at) || WrittenOff(t, at) || slices.Contains(m.deferred, at.Shard) {
+			return
+		}
+	}
+	if t.paused(j) {
+		if c.State != record.JobSuccess || t.keep(c, j, at) != nil {
+			m.deferred = append(m.deferred, at.Shard)
+			t.setMany(at, m)
+		}
+		return
+	}
+	if err := t.collectItem(j, at); err != nil {
+		t.failed(j, at.Step, err.Error())
+	}
+}
+
+// collectItem finishes a live item if its child is finished. An error fails the step.
+func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
+	c, m, opts := t.Child(at), ManyOf(t, at), &j.Plan.Steps[at.Step].Opts
+	switch {
+	case WrittenOff(t, at):
+		if opts.Settled && !t.HasItem(at) {
+			t.KeepItemError(j, at, caughtError(t, at))
+		}
+		if c != nil && kernel.Unsettled(t, c.ID) {
+			m.compensating = append(m.compensating, at.Shard)
+			t.setMany(at, m)
+		} else {
+			t.itemOver(at)
+		}
+		return nil
+	case c == nil:
+		return fmt.Errorf("the child job of item %d was purged", at.Shard-1)
+	case !c.State.Ended():
+		return nil
+	case c.State == record.JobSuccess:
+		return t.keep(c, j, at)
+	case opts.Settled || m.Dead < opts.TolerateOf(m.Total):
+		m.Dead++
+		t.setMany(at, m)
+		t.writeOff(c, at)
+		return t.collectItem(j, at)
+	}
+	if t.Since(kernel.VersionFamily) {
+		m.failedBy = at.Shard
+		t.setMany(at, m)
+	}
+	return fmt.Errorf("job %s, of item %d, %s", c.ID, at.Shard-1, t.howEnded(c))
+}
+
+// keep stores the result of an item's child.
 func (t Tx) keep(c, j *kernel.Job, at record.TaskRef) error {
 	doc, err := t.OutputDoc(c)
 	if err != nil {
@@ -170,63 +219,11 @@ func (t Tx) keep(c, j *kernel.Job, at record.TaskRef) error {
 	return nil
 }
 
-// itemOver counts an item that is done.
+// itemOver frees the place of an item that is done.
 func (t Tx) itemOver(at record.TaskRef) {
 	at.Shard = 0
 	m := ManyOf(t, at)
 	m.Live--
-	t.Set(keyMany(at), m.encode())
-	t.later(at)
-}
-
-// itemEnded is told of the end of an item's job.
-func (t Tx) itemEnded(c, j *kernel.Job, at record.TaskRef) {
-	err := fmt.Errorf("job %s, of item %d, ended as %s%s", c.ID, at.Shard-1, c.State, kernel.Because(c.EndReason(c.Plan.Graph)))
-	if c.State == record.JobSuccess {
-		err = t.keep(c, j, at)
-	}
-	if err != nil {
-		t.failed(j, at.Step, err.Error())
-	}
-}
-
-// manyOver has the jobs canceled that still run for a step.
-func (t Tx) manyOver(j *kernel.Job, i uint32) {
-	m := ManyOf(t, j.Ref(i))
-	if m == nil || m.Over || j.Plan.Steps[i].Opts.Detached {
-		return
-	}
-	m.Over = true
-	t.Set(keyMany(j.Ref(i)), m.encode())
-	t.later(j.Ref(i))
-}
-
-func (t Tx) sweep(j *kernel.Job, ref record.TaskRef, m *Many) {
-	for ; m.swept < m.Next; m.swept++ {
-		if t.Spent() {
-			t.later(ref)
-			break
-		}
-		t.Spend(kernel.KeyCost)
-		t.cancel(j, item(ref, m.swept))
-	}
-	t.Set(keyMany(ref), m.encode())
-}
-
-// JobPurged cancels what still runs for a job that is removed: nothing could find it afterwards. Those that run are the last that began, as
-// a rule, and few.
-func (t Tx) JobPurged(j *kernel.Job) {
-	for i := range j.Steps {
-		ref := j.Ref(uint32(i))
-		m := ManyOf(t, ref)
-		if m == nil || !m.Over {
-			continue
-		}
-		for n := m.Next; n > m.swept && m.Live > 0; n-- {
-			t.Spend(kernel.KeyCost)
-			if t.cancel(j, item(ref, n-1)) {
-				m.Live--
-			}
-		}
-	}
+	t.setMany(at, m)
+	t.AdvanceChildren(at)
 }

@@ -91,9 +91,7 @@ func TestJobs_AreCanceledWithTheJobAroundThem(t *testing.T) {
 	h.Apply(fsmtest.Submit("a", crowd(t), `[0,1,2,3,4]`))
 	h.Now++
 	h.Apply()
-	h.Apply(fsmtest.Cancel(job))
-	h.Now++
-	if r := h.Apply(); len(r.Revokes) != 2 || len(r.Finished) != 2 {
+	if r := h.Apply(fsmtest.Cancel(job)); len(r.Revokes) != 2 || len(r.Finished) != 3 {
 		t.Errorf("%d leases and %d jobs have ended", len(r.Revokes), len(r.Finished))
 	}
 	h.Replay(100)

@@ -183,10 +183,11 @@ func (n *names) flushBounds(t *Tx) {
 	n.dirtyBound = n.dirtyBound[:0]
 }
 
-// BindJob binds a job to a version of its tasks, or to none. What runs ends where it is; what waits, and what comes, goes to workers of
-// that version. Proposed for Client.Bind and Client.Roll.
+// BindJob pins a job, its children and its compensation to a version of their tasks, or to none.
+// Running tasks finish where they are; all others go to workers of that version. Proposed for
+// Client.Bind and Client.Roll.
 //
-// Refusals: NOT_FOUND, CONFLICT (it has ended), INVALID, TOO_LARGE (versions).
+// Refusals: NOT_FOUND, CONFLICT (it has ended and awaits no compensation), INVALID, TOO_LARGE (versions).
 // Again: answers the job's state and changes nothing.
 func BindJob(t *Tx, c *fsmpb.BindJob) Answer {
 	j := t.Lookup(c.Job)
@@ -195,26 +196,39 @@ func BindJob(t *Tx, c *fsmpb.BindJob) Answer {
 		return No(CodeInvalid, "jobs can be bound from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", VersionSteer)
 	case j == nil:
 		return UnknownJob(c.Job)
-	case j.State.Ended():
+	case j.State.Ended() && !(t.Since(VersionFamily) && AwaitsCompensation(t, j.ID)):
 		return No(CodeConflict, "job %s has ended as %s: no worker gets anything of it", j.ID, j.State)
-	case j.Opts.GetVersion() == c.Version:
-		return Answer{Job: j.ID, State: j.State}
 	}
 	if r := t.mayBind(j.Namespace, c.Version); r != nil {
 		return Answer{Refusal: r}
+	}
+	t.rebind(j, c.Version)
+	if t.Since(VersionFamily) {
+		t.bindFamily(j, j.Ref(0))
+	}
+	return Answer{Job: j.ID, State: j.State}
+}
+
+// rebind changes the version of one job. Precondition: mayBind allows it.
+func (t *Tx) rebind(j *Job, version string) {
+	if j.Opts.GetVersion() == version {
+		return
+	}
+	t.Saw(j)
+	if j.State.Ended() {
+		j.setOption(optionVersion, version)
+		return
 	}
 	waits := j.State != record.JobPaused // else it is in no lane
 	if waits {
 		t.offLanes(j)
 	}
 	t.unbind(j)
-	j.setOption(optionVersion, c.Version)
+	j.setOption(optionVersion, version)
 	t.bind(j)
 	if waits {
 		t.ontoLanes(j)
 	}
-	t.Saw(j)
-	return Answer{Job: j.ID, State: j.State}
 }
 
 // Fields of JobOptions that change while a job lives.

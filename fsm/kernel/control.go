@@ -3,6 +3,7 @@ package kernel
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/fsm/record"
@@ -29,7 +30,12 @@ type FsmBudget struct{ Jobs, Bytes uint64 }
 func (k *Keep) Bounded() bool { return k.Count > 0 || k.Bytes > 0 }
 
 func (k *Keep) Exceeded(n *Tally) bool {
-	return k.Count > 0 && n.Jobs > k.Count || k.Bytes > 0 && n.Bytes > k.Bytes
+	return k.over(n, 0, 0)
+}
+
+// over reports whether the jobs that are not set aside exceed a limit by more than a margin.
+func (k *Keep) over(n *Tally, jobs, bytes uint64) bool {
+	return k.Count > 0 && n.Jobs > k.Count+k.Aside.Jobs+jobs || k.Bytes > 0 && n.Bytes > k.Bytes+k.Aside.Bytes+bytes
 }
 
 func (c *Control) Encode() []byte {
@@ -50,6 +56,12 @@ func (c *Control) Encode() []byte {
 	e.Bytes(c.PurgeCursor)
 	e.Int(c.PurgeDue)
 	e.Uint(c.Purged)
+	if slices.ContainsFunc(c.Keep[:], func(k Keep) bool { return k.Aside.Jobs > 0 }) {
+		for i := range c.Keep {
+			e.Uint(c.Keep[i].Aside.Jobs)
+			e.Uint(c.Keep[i].Aside.Bytes)
+		}
+	}
 	return e
 }
 
@@ -69,6 +81,11 @@ func DecodeControl(b []byte) *Control {
 	c.PurgeCursor = d.Bytes()
 	c.PurgeDue = d.Int()
 	c.Purged = d.Uint()
+	if len(d.B) > 0 {
+		for i := range c.Keep {
+			c.Keep[i].Aside = Tally{Jobs: d.Uint(), Bytes: d.Uint()}
+		}
+	}
 	d.End()
 	return c
 }
@@ -131,7 +148,7 @@ var SparedJobs uint64 = 100_000 // a variable for tests
 
 // Overfull reports whether there is so much above a bound that not even the grace keeps it.
 func (k *Keep) Overfull(n *Tally) bool {
-	return k.Count > 0 && n.Jobs > k.Count+SparedJobs || k.Bytes > 0 && n.Bytes > k.Bytes+sparedBytes
+	return k.over(n, SparedJobs, sparedBytes)
 }
 
 // Keep bounds the ended jobs of one state.
@@ -142,6 +159,7 @@ type Keep struct {
 	Due    int64 // when the timer fires that lists or purges, unix ms; 0: nothing to do
 	Listed bool  // all ended jobs are in the index; until then the walk is at cursor
 	Cursor record.JobID
+	Aside  Tally // jobs that do not count toward the limits because they are still needed
 
 	From int64 // derived: the oldest job in the index ended no earlier
 }

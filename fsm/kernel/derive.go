@@ -20,7 +20,8 @@ func DerivedID(wallMS int64, cause ...string) (id record.JobID) {
 	return id
 }
 
-// Derive submits a job that another one needs, in its place: with its partition, priority and headers. o says what else it has.
+// Derive submits a child or compensation job of another job. The new job has the options o, and
+// inherits version, partition, priority, headers and, unless it is detached, retention.
 func (t *Tx) Derive(of *Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
 	value := &fsmpb.Value{Inline: input}
 	if len(input) > InlineMax {
@@ -33,8 +34,11 @@ func (t *Tx) Derive(of *Job, id record.JobID, graph, input []byte, o *fsmpb.JobO
 	o.Partition, o.Priority, o.Headers = of.Opts.GetPartition(), of.Opts.GetPriority(), of.Opts.GetHeaders()
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
 	record.Must(err)
-	a := SubmitJob(t, &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: value, Options: options}, OfCluster)
-	if a.Refusal != nil {
+	c := &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: value, Options: options}
+	if detached := len(o.Parent) > 0 && of.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(VersionFamily) {
+		c.RetainMs = of.RetainMS
+	}
+	if a := SubmitJob(t, c, OfCluster); a.Refusal != nil {
 		return a.Refusal
 	}
 	return nil

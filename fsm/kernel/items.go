@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"errors"
 	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
@@ -56,21 +57,42 @@ func (t *Tx) made(j *Job, ref record.TaskRef, doc []byte) (Value, *Refusal) {
 	return v, nil
 }
 
-// TakeItems makes one list of all results, and removes them.
+// ErrItemMissing is returned by TakeItems if an item has no result and none may be left out.
+var ErrItemMissing = errors.New("an item has no result")
+
+// TakeItems joins the results of all items into one list, and removes them.
 func (t *Tx) TakeItems(j *Job, i uint32, total uint64) ([]byte, error) {
 	w := &limited{max: BlobMax}
 	if err := writeList(w, j.source(t.M, t).results(i, 1, total)); err != nil {
 		return nil, err
 	}
 	t.Spend(len(w.buf) / ReadPerCost)
+	var keys [][]byte
 	freed := uint64(0)
 	for n := range total {
 		key := record.KeyResult(record.TaskRef{Job: j.ID, Step: i, Shard: n + 1})
-		freed += DecodeResult(t.MustGet(key)).Value.Size()
+		if b := t.Get(key); b != nil {
+			keys, freed = append(keys, key), freed+DecodeResult(b).Value.Size()
+		} else if !j.Plan.Steps[i].Opts.Tolerant() {
+			return nil, ErrItemMissing
+		}
+	}
+	for _, key := range keys {
 		t.Del(key)
 	}
-	t.TallyOut(j)
-	j.Bytes -= freed
-	t.TallyIn(j)
+	t.uncharge(j, freed)
 	return w.buf, nil
+}
+
+// DropItem removes the result of an item that has to run again.
+func (t *Tx) DropItem(j *Job, ref record.TaskRef) {
+	key := record.KeyResult(ref)
+	t.uncharge(j, DecodeResult(t.MustGet(key)).Value.Size())
+	t.Del(key)
+}
+
+func (t *Tx) uncharge(j *Job, bytes uint64) {
+	t.TallyOut(j)
+	j.Bytes, j.Dirty = j.Bytes-bytes, true
+	t.TallyIn(j)
 }

@@ -130,7 +130,7 @@ func describeTimer(d record.Duty) (name string, owner timerOwner) {
 		return "start timer", ownerJob
 	case record.DutyStartBy, record.DutyJobLimit:
 		return "job timeout", ownerJob
-	case record.DutyMany:
+	case record.DutyMany, record.DutyBind:
 		return "child job timer", ownerJob
 	case record.DutySignals:
 		return "signal delivery timer", ownerJob
@@ -138,7 +138,7 @@ func describeTimer(d record.Duty) (name string, owner timerOwner) {
 		return "purge timer", ownerJob
 	case record.DutyTick, record.DutyRelease:
 		return "schedule timer", ownerOther
-	case record.DutyRetain:
+	case record.DutyRetain, record.DutyNeeded:
 		return "retention timer", ownerOther
 	case record.DutyPurgeQueue:
 		return "queue purge timer", ownerOther

@@ -185,8 +185,19 @@ func (t *Tx) resume(j *Job) {
 			t.SetTimer(s.Due, record.DutyLate, j.Ref(i))
 		}
 	}
+	if j.Plan.Graph.Parental() && t.Since(VersionFamily) { // children may have ended meanwhile
+		for i := range j.Steps {
+			if j.Steps[i].State == record.TaskWaiting && j.Plan.Steps[i].Step.Child() {
+				t.AdvanceChildren(j.Ref(uint32(i)))
+			}
+		}
+	}
 	for _, i := range h.begin {
 		if s := j.Steps[i].State; !j.State.Ended() && (s == record.TaskBlocked || s == record.TaskScheduled) {
+			if t.Since(VersionFamily) && j.needless(i) { // it has lost a race meanwhile
+				t.skip(j, i)
+				continue
+			}
 			t.activate(j, i)
 		}
 	}

@@ -11,7 +11,7 @@ const purgeSmall = 8
 // PurgeJob removes an ended job with its results and blobs. Proposed for Client.Purge; a timer does
 // the same when the job's retention is over.
 //
-// Refusals: NOT_FOUND, NOT_ENDED.
+// Refusals: NOT_FOUND, NOT_ENDED, CONFLICT (it is a child that its parent may still compensate).
 func PurgeJob(t *Tx, c *fsmpb.PurgeJob) Answer {
 	j := t.Lookup(c.Job)
 	switch {
@@ -19,6 +19,9 @@ func PurgeJob(t *Tx, c *fsmpb.PurgeJob) Answer {
 		return UnknownJob(c.Job)
 	case !j.State.Ended():
 		return No(CodeNotEnded, "job %s is running: cancel it before it can be purged", j.ID)
+	}
+	if r := t.mayPurge(j); r != nil {
+		return Answer{Refusal: r}
 	}
 	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
 	t.Purge(j)

@@ -31,7 +31,11 @@ func (t *Tx) mayRetryAlone(j *Job) *Refusal {
 	for child, p := j, t.attachedParent(j); p != nil; child, p = p, t.attachedParent(p) {
 		i := child.Opts.ParentStep
 		name := p.Plan.Steps[i].Step.Name
-		if !bytes.Equal(t.Get(record.KeyChild(record.TaskRef{Job: p.ID, Step: i, Shard: child.Opts.ParentItem})), child.ID[:]) {
+		link := t.Get(record.KeyChild(record.TaskRef{Job: p.ID, Step: i, Shard: child.Opts.ParentItem}))
+		if len(link) > len(child.ID) && bytes.HasPrefix(link, child.ID[:]) {
+			return Refuse(CodeConflict, "job %s is part of step %s of job %s, which has tolerated its failure: submit a new job instead", j.ID, name, p.ID)
+		}
+		if !bytes.Equal(link, child.ID[:]) {
 			if p.Plan.Graph.Again != nil {
 				return nil // it may be from an earlier run, which is over
 			}

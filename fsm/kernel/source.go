@@ -75,7 +75,8 @@ func (s source) Document(e *dag.Expr) (dag.Document, error) {
 		return nil, fmt.Errorf("step %q has no result (yet)", s.graph.Step(e.StepID()).Name)
 	}
 	r := DecodeResult(b)
-	if s.graph.Step(e.StepID()).Options.Settled && !r.Dead {
+	// The result of a jobs step is a list whose items are wrapped already.
+	if st := s.graph.Step(e.StepID()); st.Options.Settled && st.Kind != dag.StepJobs && !r.Dead {
 		doc, err := readAll(s.value(r.Value))
 		return dag.Bytes(append(append([]byte(`{"value":`), doc...), '}')), err
 	}

@@ -31,6 +31,9 @@ func (c *Checker) tally(j *Job, home uint32) {
 	k := c.M.Names.Queues[home].Keep(j.State)
 	if k.Bounded() {
 		key := string(record.KeyRetained(home, j.State, j.FinishedMS, j.ID))
+		if aside := record.KeySetAside(home, j.State, j.ID); c.M.Disk.Get(aside) != nil {
+			key = string(aside)
+		}
 		if k.Listed || c.M.Disk.Get([]byte(key)) != nil { // during the walk a job may be in the index or not yet
 			c.ended[key] = true
 		}

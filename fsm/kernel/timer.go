@@ -113,13 +113,3 @@ func (t *Tx) FireTask(ref record.TaskRef) {
 	tk.Seq = 0 // a plain task waits behind those that came meanwhile
 	t.runnable(j, ref, tk)
 }
-
-// FirePurge removes a job whose retention is over. A job that was ended twice has left a second
-// timer, which may meet the job too early, or another job with its ID.
-func (t *Tx) FirePurge(id record.JobID) {
-	j := t.Job(id)
-	if j == nil || t.Since(VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now) {
-		return
-	}
-	t.Purge(j)
-}

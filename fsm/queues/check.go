@@ -41,6 +41,7 @@ func (c Checker) Check() {
 func (c Checker) control(q *kernel.Queue) {
 	for i := range q.Control.Keep {
 		k, s := &q.Control.Keep[i], kernel.EndedStates[i]
+		c.aside(q, s)
 		if k.Due != 0 {
 			c.Timers[string(record.KeyTimer(k.Due, record.DutyRetain, retainTimer(q, s)))] = true
 		} else if k.Bounded() && (!k.Listed || k.Exceeded(q.EndedTally(s))) {

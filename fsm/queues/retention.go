@@ -49,6 +49,7 @@ func (t Tx) EndUndone(j *kernel.Job) {
 	t.TallyOut(j)
 	if q.Keep(j.State).Bounded() {
 		t.Del(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID))
+		t.dropAside(q, j)
 	}
 }
 
@@ -90,7 +91,7 @@ func (t Tx) setRetention(q *kernel.Queue, s record.JobState, to kernel.Keep) {
 			t.ClearTimer(k.Due, record.DutyRetain, retainTimer(q, s))
 		}
 		t.DropPrefix(record.KeyRetainedAll(q.ID, s))
-		k.Due, k.Listed, k.Cursor = 0, false, record.JobID{}
+		k.Due, k.Listed, k.Cursor, k.Aside = 0, false, record.JobID{}, kernel.Tally{}
 	case was:
 		t.checkRetention(q, s)
 	}
@@ -125,7 +126,7 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 	for k.Exceeded(q.EndedTally(s)) && t.Retired < retireMax && !t.Spent() {
 		low := record.BigEndian.AppendUint64(record.KeyRetainedAll(q.ID, s), uint64(k.From))
 		var page []retained
-		t.Ascend(low, record.PrefixEnd(record.KeyRetainedAll(q.ID, s)), min(100, retireMax-t.Retired), func(key, _ []byte) {
+		t.Ascend(low, record.KeySetAside(q.ID, s, record.JobID{}), min(100, retireMax-t.Retired), func(key, _ []byte) {
 			endedMS, id := record.ParseRetained(key)
 			page = append(page, retained{endedMS, id})
 		})
@@ -150,9 +151,13 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 				t.Retired++
 				continue
 			}
+			t.Retired++
+			if t.Needed(j) {
+				t.setAside(q, k, j)
+				continue
+			}
 			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: r.id})
 			t.Purge(j)
-			t.Retired++
 		}
 	}
 	return 0

@@ -34,6 +34,9 @@ const (
 	DutySubject    Duty = 61 // ref.Job is the hash of a subject: the same for its signals
 	DutyUndo       Duty = 43 // ref.Job begins to undo another, once no worker runs a part of that any more
 	DutyMany       Duty = 44 // ref: a step of which each item is a job goes on
+	DutyBind       Duty = 45 // ref: the children of ref.Job, from this step and item on, take its version
+	DutyNeeded     Duty = 46 // ref.Job was set aside by its queue's retention and may be free by now
+	DutyRecount    Duty = 47 // the jobs after ref.Job recount their live children, once, at version 5
 	DutySetBack    Duty = 30 // ref.Job is a schedule's id: those after it have to hear that the wall clock was set back
 	DutyDeed       Duty = 33 // ref.Job begins with a deed's place: it is forgotten
 	DutyNamespace  Duty = 34 // ref.Shard is a namespace's id: the next piece of it is removed
@@ -43,5 +46,5 @@ const (
 
 // OfNoRecord reports whether a timer is of no single record, or of none that says so.
 func OfNoRecord(key []byte) bool {
-	return (key[0] == TagTimer || key[0] == TagWall) && slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany}, Duty(key[9]))
+	return (key[0] == TagTimer || key[0] == TagWall) && slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyRecount}, Duty(key[9]))
 }

@@ -52,9 +52,10 @@ import "encoding/binary"
 //	21 <limit u32>                         limit
 //	24 <queue u32>                         what is set for a queue: drain, purge, budgets; queue 0 is the cluster
 //	25 <queue u32> <state u8> <ended u64> <job>   ended jobs of a queue that has a bound for them, oldest first
+//	25 <queue u32> <state u8> ff..ff <job>        such a job that is still needed, and so is set aside
 //	26 <namespace> 00 <name>               schedule: what the user has said
 //	27 <schedule>                          schedule: how far it is
-//	28 <schedule> <job>                    a job of the schedule that has not ended
+//	28 <schedule> <job>                    a job of the schedule that has not ended, or is being compensated
 //	34 <zone>                              time zone that a schedule has: its rules
 //	35 <name>                              token: its sum, and what its holder may do
 //	36 <index u64> <n u32>                 deed: what somebody has changed
@@ -352,6 +353,9 @@ func KeyControl(queue uint32) []byte { return BigEndian.AppendUint32(NewKey(TagC
 func KeyRetained(queue uint32, s JobState, endedMS int64, id JobID) []byte {
 	return append(BigEndian.AppendUint64(KeyRetainedAll(queue, s), uint64(endedMS)), id[:]...)
 }
+
+// KeySetAside replaces the KeyRetained of a job that is still needed. It sorts after all of those.
+func KeySetAside(queue uint32, s JobState, id JobID) []byte { return KeyRetained(queue, s, -1, id) }
 
 func KeyRetainedAll(queue uint32, s JobState) []byte {
 	return append(BigEndian.AppendUint32(NewKey(TagEnded), queue), byte(s))

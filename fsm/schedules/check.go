@@ -8,10 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CheckJob notes a job of a schedule that has not ended.
+// CheckJob notes a job that its schedule counts as running.
 func (c Checker) CheckJob(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
-	if len(id) != 16 || j.State.Ended() {
+	if len(id) != 16 || j.State.Ended() && !kernel.Unsettled(c.M.Disk, j.ID) {
 		return
 	}
 	if c.Memory[kernel.MemorySchedules] == nil {

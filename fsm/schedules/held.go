@@ -31,7 +31,11 @@ func (t Tx) whoHeld(a *agenda) string {
 	if !t.Since(kernel.Version2) || a.running == 0 {
 		return ""
 	}
-	return "job " + t.runningJob(a.id).String() + " had not ended"
+	id := t.runningJob(a.id)
+	if t.Since(versionSettled) && t.Job(id).State.Ended() {
+		return "job " + id.String() + " was being compensated"
+	}
+	return "job " + id.String() + " had not ended"
 }
 
 // holding finds the job that the next tick would not start beside; nil: there is none.
@@ -50,7 +54,9 @@ func (v View) holding(s *schedule, a *agenda) *HoldingJob {
 		return nil
 	}
 	h.SinceMS = v.State.Shown(j.CreatedMS)
-	if e, err := view.Of(v.View).Explain(h.Job, "", nil); err == nil {
+	if j.State.Ended() {
+		h.State, h.Text = record.TaskWaiting, "it has ended and is being compensated"
+	} else if e, err := view.Of(v.View).Explain(h.Job, "", nil); err == nil {
 		h.State, h.Text, h.UntilMS = e.State, e.Reasons[0].Text, e.Reasons[0].UntilMS
 	}
 	return h

@@ -91,7 +91,7 @@ type agenda struct {
 	next            int64 // the tick after it; 0 = none, or paused
 	due             int64
 	until           int64 // ticks up to it are being caught up with, one after another
-	waiting         int64 // QUEUE_ONE: the tick that waits for the running jobs
+	waiting         int64 // QUEUE_ONE, CANCEL_OLD: the tick that waits for the running jobs
 	release         int64
 	running         uint64
 	fired, skipped  uint64

@@ -62,7 +62,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 		return kernel.Answer{}
 	}
 	a := t.agenda(s.id)
-	if s.overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && a.waiting != 0 {
+	if s.overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && s.overlap != old.overlap && a.waiting != 0 {
 		t.dropWaiting(a) // by the new policy none waits
 	}
 	if !s.sameTimes(old) {

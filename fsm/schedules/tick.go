@@ -72,6 +72,11 @@ func (t Tx) FireTick(id ScheduleID) {
 		t.missedTicks(a, at, 1)
 	case !t.overlaps(a), s.overlap == fsmpb.Overlap_OVERLAP_ALLOW:
 		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(versionSettled):
+		if !t.replaceRunning(s, a, at) {
+			t.armAt(s, a, now+1)
+			return
+		}
 	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD:
 		if !t.cancelOld(s, a) {
 			t.armAt(s, a, now+1) // the same tick again, when more of them are canceled
@@ -167,13 +172,7 @@ func (t Tx) cancelOld(s *schedule, a *agenda) bool {
 		if n > 0 && t.Spent() {
 			break
 		}
-		j := t.Job(id)
-		if j.State.Ended() && t.Since(kernel.VersionEndOnce) {
-			continue // it waited for a job that was canceled just now, and had nothing to do
-		}
-		j.Reason = fmt.Sprintf("the next tick of schedule %s is due", s.name)
-		t.CancelLive(j, "JOB_CANCELED")
-		t.End(j, record.JobCanceled)
+		t.cancelForNext(s, t.Job(id))
 	}
 	return a.running == 0
 }
@@ -230,9 +229,9 @@ func (t Tx) JobRuns(j *kernel.Job) {
 	}
 }
 
-// JobEnded notes the end of a job of a schedule. The tick that waited for it makes its job in the next
-// entry: here the entry is in the middle of another job's end.
-func (t Tx) JobEnded(j *kernel.Job) {
+// jobOver stops counting a job as running. A scheduled run that waited for it starts by a timer,
+// because this entry is in the middle of ending a job.
+func (t Tx) jobOver(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 {
 		return

@@ -84,7 +84,7 @@ func (t Tx) rememberPurgedChild(child *kernel.Job, u *kernel.Undoing) {
 	clean := u.State == 0 && child.State != record.JobSuccess || u.State == kernel.UndoDone
 	if p := t.ParentOf(child); clean && p != nil {
 		key := record.KeyChild(record.TaskRef{Job: p.ID, Step: child.Opts.ParentStep, Shard: child.Opts.ParentItem})
-		if bytes.Equal(t.Get(key), child.ID[:]) {
+		if bytes.HasPrefix(t.Get(key), child.ID[:]) {
 			t.Set(keyPurgedChild(p.ID, child.ID), []byte{boolByte(child.State == record.JobSuccess && u.Reverted)})
 		}
 	}

@@ -9,17 +9,28 @@ import (
 // CheckJob notes a living job under its key, and reports whether the key alone keeps it waiting.
 func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	u := j.Opts.Unique
-	if u == nil || j.State.Ended() {
+	if u == nil {
 		return false
 	}
 	h := UniqueHash(j.Namespace, j.Plan.Graph.Name, u)
+	k := c.key(h)
+	if j.State.Ended() && !(k.Holder == j.ID && kernel.Unsettled(c.M.Disk, j.ID)) {
+		return false
+	}
 	if c.Memory[kernel.MemoryUnique] == nil {
 		c.Memory[kernel.MemoryUnique] = make(map[record.KeyHash][]*kernel.Job)
 	}
 	living := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
 	living[h] = append(living[h], j)
-	b := c.M.Disk.Get(KeyUnique(h))
-	return b != nil && DecodeUniqueKey(b).Next == j.ID
+	return k.Next == j.ID
+}
+
+// key reads the record of a key; that of a free key is empty.
+func (c Checker) key(h record.KeyHash) *uniqueKey {
+	if b := c.M.Disk.Get(KeyUnique(h)); b != nil {
+		return DecodeUniqueKey(b)
+	}
+	return new(uniqueKey)
 }
 
 // Check holds law 9 against the jobs, and the keys' records against both.
@@ -31,7 +42,11 @@ func (c Checker) Check() {
 		for _, j := range jobs {
 			bounded = bounded && j.Opts.Unique.PeriodMs == 0 && j.Opts.Unique.Scope != fsmpb.Unique_UNTIL_START
 		}
-		if bounded && len(jobs) > 1 || u.Mode == fsmpb.Unique_KEEP_LATEST && len(jobs) > 2 {
+		most := 1
+		if len(jobs) == 2 && !c.key(h).Next.IsZero() && (jobs[0].State.Ended() || jobs[1].State.Ended()) {
+			most = 2 // one waits for the compensation of the other
+		}
+		if bounded && len(jobs) > most || u.Mode == fsmpb.Unique_KEEP_LATEST && len(jobs) > 2 {
 			c.Bad("%d jobs live with the unique key %q (law 9)", len(jobs), u.Key)
 		}
 		if c.M.Disk.Get(KeyUnique(h)) == nil && (bounded || u.Mode == fsmpb.Unique_KEEP_LATEST) {

@@ -23,11 +23,11 @@ const mergedMax = 32
 
 // uniqueKey is the record of a key in use.
 //
-// Invariant: holder lives, but for a throttle's, whose window may outlive it; until is not 0 exactly while
-// the key has a timer.
+// Invariant: Holder is unfinished or being compensated, except that a throttle's window may outlive
+// it; until is not 0 exactly while the key has a timer.
 type uniqueKey struct {
 	Holder  record.JobID
-	Next    record.JobID // KEEP_LATEST: waits for the holder's end
+	Next    record.JobID // waits for the holder to release the key; see mayWait
 	started bool         // KEEP_LATEST: a task of the holder was leased
 	until   int64        // unix ms: the key is free then
 	since   int64        // DEBOUNCE: unix ms of the first submission
@@ -168,7 +168,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 	case fsmpb.Unique_DEBOUNCE:
 		return t.debounce(id, c, u, h, k)
 	case fsmpb.Unique_KEEP_LATEST:
-		if !k.started {
+		if !k.started && !t.Job(k.Holder).State.Ended() {
 			t.replace(k.Holder, id)
 		} else if !k.Next.IsZero() {
 			t.replace(k.Next, id)
@@ -182,6 +182,9 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 	case fsmpb.Unique_REJECT:
 		return kernel.No(kernel.CodeExists, "job %s has the unique key %q: wait for its end, or cancel it", k.Holder, u.Key), true
 	case fsmpb.Unique_REPLACE:
+		if !k.Next.IsZero() {
+			t.replace(k.Next, id)
+		}
 		t.replace(k.Holder, id)
 		if u.ByValue != "" { // one may hold the key of the bytes, and another that of the value
 			if _, k := t.uniqueTaken(c.Namespace, g.Name, u); k != nil {
@@ -203,6 +206,9 @@ func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.J
 // replace cancels a job in favour of a later one.
 func (t Tx) replace(old, by record.JobID) {
 	j := t.Job(old)
+	if j.State.Ended() && t.Since(versionSettled) { // it is being compensated
+		return
+	}
 	t.M.State.Replaced++
 	j.Reason = "replaced by job " + by.String()
 	t.CancelLive(j, "JOB_CANCELED")
@@ -258,7 +264,7 @@ func (t Tx) JobCreated(j *kernel.Job) {
 	u := j.Opts.Unique
 	h := t.uniqueOf(j)
 	k := t.unique(h)
-	if k != nil && u.Mode == fsmpb.Unique_KEEP_LATEST {
+	if k != nil && t.mayWait(u) {
 		k.Next = j.ID
 		t.setUnique(h, k)
 		return
@@ -288,7 +294,7 @@ func (t Tx) bound(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 // JobDue is asked when a job's time has come. held: it has to wait for the holder of its key.
 func (t Tx) JobDue(j *kernel.Job) (held bool) {
 	u := j.Opts.Unique
-	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && u.Mode != fsmpb.Unique_KEEP_LATEST {
+	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !t.mayWait(u) {
 		return false
 	}
 	h := t.uniqueOf(j)
@@ -299,12 +305,12 @@ func (t Tx) JobDue(j *kernel.Job) (held bool) {
 	if u.Mode == fsmpb.Unique_DEBOUNCE && k.Holder == j.ID {
 		t.dropUnique(h, k)
 	}
-	return u.Mode == fsmpb.Unique_KEEP_LATEST && k.Next == j.ID
+	return k.Next == j.ID
 }
 
 // JobHeld reports whether a job waits for the end of the one that has its key.
 func (t Tx) JobHeld(j *kernel.Job) bool {
-	if u := j.Opts.Unique; u != nil && u.Mode == fsmpb.Unique_KEEP_LATEST {
+	if u := j.Opts.Unique; u != nil && t.mayWait(u) {
 		k := t.unique(t.uniqueOf(j))
 		return k != nil && k.Next == j.ID
 	}
@@ -334,37 +340,14 @@ func (t Tx) JobGranted(j *kernel.Job) {
 	}
 }
 
-// JobEnded frees the key of a job that has ended, or hands it on to the one that waits.
-func (t Tx) JobEnded(j *kernel.Job) {
-	u := j.Opts.Unique
-	h := t.uniqueOf(j)
-	k := t.unique(h)
-	switch {
-	case k == nil || u.Mode == fsmpb.Unique_THROTTLE:
-	case k.Next == j.ID:
-		k.Next = record.JobID{}
-		t.setUnique(h, k)
-	case k.Holder != j.ID:
-	case k.Next.IsZero():
-		t.dropUnique(h, k)
-	default:
-		k.Holder, k.Next, k.started = k.Next, record.JobID{}, false
-		t.setUnique(h, k)
-		next := t.Job(k.Holder)
-		t.LimitTime(next) // its wait was the other job's time
-		if t.MayStart(next) {
-			t.Start(next)
-		}
-	}
-}
-
 // MayReopen refuses to run a job again while another holds its key.
 func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal {
 	u := j.Opts.Unique
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return nil
 	}
-	if _, k := t.uniqueTaken(j.Namespace, j.Plan.Graph.Name, u); k != nil {
+	// A job that holds the key itself is being compensated, and is rejected for that reason.
+	if _, k := t.uniqueTaken(j.Namespace, j.Plan.Graph.Name, u); k != nil && k.Holder != j.ID {
 		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.Holder, u.Key)
 	}
 	return nil
@@ -382,6 +365,3 @@ func (t Tx) JobReopened(j *kernel.Job) {
 	t.bound(h, k, u)
 	t.setUnique(h, k)
 }
-
-// PeriodOver frees a key whose period is over; the job goes on without it.
-func (t Tx) PeriodOver(h record.KeyHash) { t.Del(KeyUnique(h)) }

@@ -303,7 +303,7 @@ func (x *explainer) many(m *children.Many, tk *kernel.Task) Reason {
 	for n := range m.Next {
 		at := x.j.Ref(x.step)
 		at.Shard = n + 1
-		if b := x.v.Disk.Get(children.KeyChild(at)); b != nil && x.v.Disk.Get(record.KeyResult(at)) == nil {
+		if b := x.v.Disk.Get(children.KeyChild(at)); b != nil && x.v.Disk.Get(record.KeyResult(at)) == nil && !children.WrittenOff(x.v.Disk, at) {
 			r.Job = record.JobID(b)
 			r.Text += fmt.Sprintf("; the first running child is job %s (item %d)", r.Job, n)
 			break

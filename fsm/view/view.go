@@ -133,7 +133,8 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 		Attempts: s.Attempts, Crashes: s.Crashes, DueMS: v.due(j, gs, &s.Task), Total: 1,
 	}
 	if m := v.many(j, gs, i); m != nil {
-		view.Total, view.Succeeded, view.Started = m.Total, m.Next-m.Live, m.Live
+		done := m.Next - m.Live
+		view.Total, view.Succeeded, view.Started, view.Dead = m.Total, done-min(done, m.Dead), m.Live, m.Dead
 	}
 	for _, d := range g.Dependencies(dag.StepID(i)) {
 		view.After = append(view.After, g.Step(d).Name)

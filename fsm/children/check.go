@@ -1,0 +1,45 @@
+package children
+
+import (
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Checker is the kernel's check, with the invariants of child jobs.
+type Checker struct{ *kernel.Checker }
+
+// For returns c with these invariants.
+func For(c *kernel.Checker) Checker { return Checker{c} }
+
+// CheckJob compares the count of live items with the items.
+func (c Checker) CheckJob(j *kernel.Job) {
+	if !j.Plan.Graph.Parental() || c.M.Version() < kernel.VersionFamily {
+		return
+	}
+	for i := range j.Steps {
+		ref := j.Ref(uint32(i))
+		m := ManyOf(c.M.Disk, ref)
+		if m == nil || !waits(j, ref.Step) {
+			continue
+		}
+		live := uint64(len(m.compensating))
+		for n := range m.Next {
+			if at := item(ref, n); c.M.Disk.Get(record.KeyResult(at)) == nil && !WrittenOff(c.M.Disk, at) {
+				live++
+			}
+		}
+		if live != m.Live && !c.recounting() {
+			c.Bad("step %s has %d live items and says %d", ref, live, m.Live)
+		}
+	}
+}
+
+// recounting reports whether the counts from before version 5 are still being repaired.
+func (c Checker) recounting() (yes bool) {
+	c.M.Disk.Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
+		_, kind, _ := record.ParseTimer(k)
+		yes = kind == record.DutyRecount
+		return !yes
+	})
+	return yes
+}

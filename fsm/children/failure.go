@@ -1,0 +1,96 @@
+package children
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A parent that tolerates or catches the failure of a child writes the child off: it appends the
+// error to its link to the child. The link outlives the step's results and the child itself, so no
+// retry runs that child again. The parent continues when the child's compensation has finished.
+
+const (
+	errorJobFailed   = "fanfold.JobFailed"
+	errorJobCanceled = "fanfold.JobCanceled"
+	maxErrorBytes    = 4 << 10
+)
+
+// WrittenOff reports whether the child of a step or item failed and its parent tolerates that.
+func WrittenOff(r reader, at record.TaskRef) bool {
+	return len(r.Get(record.KeyChild(at))) > len(record.JobID{})
+}
+
+func (t Tx) writeOff(c *kernel.Job, at record.TaskRef) {
+	cause := t.rootCause(c)
+	e := record.NewEncoder(8 + len(cause.Type) + len(cause.Message))
+	e.Str(cause.Type)
+	e.Str(cause.Message)
+	t.Set(record.KeyChild(at), slices.Concat(c.ID[:], e))
+}
+
+// caughtError returns the error of a child that was written off.
+func caughtError(r reader, at record.TaskRef) *fsmpb.Error {
+	d := record.NewDecoder("link to a child job", r.Get(record.KeyChild(at))[len(record.JobID{}):])
+	e := &fsmpb.Error{Type: d.Str(), Message: d.Str()}
+	d.End()
+	return e
+}
+
+// rootCause returns the error of the task that failed a job, at whatever depth it ran.
+func (t Tx) rootCause(c *kernel.Job) *fsmpb.Error {
+	if c.State == record.JobCanceled {
+		return &fsmpb.Error{Type: errorJobCanceled, Message: fmt.Sprintf("job %s was canceled%s", c.ID, kernel.Because(c.Reason))}
+	}
+	e := t.JobError(c)
+	if e.GetType() == errorJobFailed {
+		at := c.Ref(c.FailedAt.Step)
+		if m := ManyOf(t, at); m != nil {
+			at.Shard = m.failedBy
+		}
+		if inner := t.Child(at); inner != nil && inner.State.Ended() && inner.State != record.JobSuccess {
+			return t.rootCause(inner)
+		}
+	}
+	return &fsmpb.Error{Type: e.GetType(), Message: e.GetMessage()}
+}
+
+// howEnded describes the end of a child that did not succeed, for the error of its parent.
+func (t Tx) howEnded(c *kernel.Job) string {
+	text := fmt.Sprintf("ended as %s%s", c.State, kernel.Because(c.EndReason(c.Plan.Graph)))
+	if t.Since(kernel.VersionFamily) && c.State == record.JobFailure && c.Reason == "" {
+		cause := t.rootCause(c)
+		text += kernel.Because(cmp.Or(cause.Message, cause.Type))
+	}
+	return text
+}
+
+// failed fails a step because of its child.
+func (t Tx) failed(j *kernel.Job, i uint32, why string) {
+	j.Steps[i].Seq = 0 // the step ignores the ends that follow
+	t.manyOver(j, i)
+	t.GiveUp(j, i, &fsmpb.Error{Type: errorJobFailed, Message: kernel.Truncate(why, maxErrorBytes)})
+}
+
+// JobSettled lets a parent continue that was waiting for the compensation of a child it wrote off.
+func (t Tx) JobSettled(c *kernel.Job) {
+	j, at := t.Parent(c)
+	if j == nil || !waits(j, at.Step) || !WrittenOff(t, at) {
+		return
+	}
+	step := j.Ref(at.Step)
+	if at.Shard == 0 {
+		t.AdvanceChildren(step)
+		return
+	}
+	m := ManyOf(t, step)
+	if n := slices.Index(m.compensating, at.Shard); n >= 0 {
+		m.compensating = slices.Delete(m.compensating, n, n+1)
+		t.setMany(step, m)
+		t.itemOver(at)
+	}
+}

@@ -1,0 +1,78 @@
+package schedules
+
+import (
+	"fmt"
+
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// versionSettled is the version from which a job counts as running, for the overlap policy, until
+// its compensation has finished or is stuck.
+const versionSettled = kernel.Version5
+
+// JobEnded stops counting a job as running, unless it may need compensation first.
+func (t Tx) JobEnded(j *kernel.Job) {
+	if !t.Since(versionSettled) {
+		t.jobOver(j)
+	}
+}
+
+// JobSettled stops counting an ended job whose compensation is over, if it is still counted.
+func (t Tx) JobSettled(j *kernel.Job) {
+	id := j.Opts.GetScheduleId()
+	if len(id) == 16 && t.Since(versionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
+		t.jobOver(j)
+	}
+}
+
+// replaceRunning is the policy CANCEL_OLD: it cancels the running jobs and starts the scheduled run,
+// or has the run wait for their compensation. It returns false if there are more jobs to cancel.
+func (t Tx) replaceRunning(s *schedule, a *agenda, at int64) bool {
+	t.dropWaiting(a) // the newest run wins
+	if !t.cancelRunning(s, a) {
+		return false
+	}
+	if a.running == 0 {
+		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+		return true
+	}
+	a.waiting = at
+	a.remember(tick{tick: at, at: t.Now, outcome: TickWaiting})
+	return true
+}
+
+// cancelRunning cancels a schedule's unfinished jobs, oldest first, and reports whether none is left.
+func (t Tx) cancelRunning(s *schedule, a *agenda) bool {
+	low := keyRunning(a.id, record.JobID{})[:17]
+	high := record.PrefixEnd(low)
+	for canceled := 0; ; {
+		var page []record.JobID
+		t.Ascend(low, high, cancelMax, func(k, _ []byte) {
+			_, id := parseRunning(k)
+			page = append(page, id)
+		})
+		for _, id := range page {
+			t.Spend(kernel.KeyCost)
+			j := t.Job(id)
+			if j == nil || j.State.Ended() {
+				continue
+			}
+			if canceled == cancelMax || canceled > 0 && t.Spent() {
+				return false
+			}
+			t.cancelForNext(s, j)
+			canceled++
+		}
+		if len(page) < cancelMax {
+			return true
+		}
+		low = append(keyRunning(a.id, page[cancelMax-1]), 0)
+	}
+}
+
+func (t Tx) cancelForNext(s *schedule, j *kernel.Job) {
+	j.Reason = fmt.Sprintf("the next tick of schedule %s is due", s.name)
+	t.CancelLive(j, "JOB_CANCELED")
+	t.End(j, record.JobCanceled)
+}

@@ -1,0 +1,67 @@
+package unique
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// versionSettled is the version from which a job holds its key until its compensation has finished
+// or is stuck. A job that replaces it waits as the key's Next, as with keep-latest.
+const versionSettled = kernel.Version5
+
+// mayWait reports whether a job with this key can be the key's Next.
+func (t Tx) mayWait(u *fsmpb.Unique) bool {
+	return u.Mode == fsmpb.Unique_KEEP_LATEST ||
+		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(versionSettled)
+}
+
+// JobEnded releases the key of a job that has ended, unless it may need compensation first.
+func (t Tx) JobEnded(j *kernel.Job) {
+	u := j.Opts.Unique
+	h := t.uniqueOf(j)
+	switch k := t.unique(h); {
+	case k == nil || u.Mode == fsmpb.Unique_THROTTLE:
+	case k.Next == j.ID:
+		k.Next = record.JobID{}
+		t.setUnique(h, k)
+	case k.Holder != j.ID:
+	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(versionSettled):
+		t.release(h, k)
+	}
+}
+
+// JobSettled releases the key of an ended job whose compensation is over, if it still holds it.
+func (t Tx) JobSettled(j *kernel.Job) {
+	if !t.Since(versionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
+		return
+	}
+	h := t.uniqueOf(j)
+	if k := t.unique(h); k != nil && k.Holder == j.ID {
+		t.release(h, k)
+	}
+}
+
+// release frees a key, or passes it to the job that waits for it.
+func (t Tx) release(h record.KeyHash, k *uniqueKey) {
+	t.dropUnique(h, k)
+	if k.Next.IsZero() {
+		return
+	}
+	next := t.Job(k.Next)
+	k = &uniqueKey{Holder: next.ID}
+	t.bound(h, k, next.Opts.Unique)
+	t.setUnique(h, k)
+	t.LimitTime(next) // the wait does not count toward its timeout
+	if t.MayStart(next) {
+		t.Start(next)
+	}
+}
+
+// PeriodOver releases a key whose period has ended. Its holder continues without it.
+func (t Tx) PeriodOver(h record.KeyHash) {
+	if k := t.unique(h); k != nil {
+		k.until = 0 // this is that timer
+		t.release(h, k)
+	}
+}
