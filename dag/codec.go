@@ -43,10 +43,11 @@ func (g *Graph) Equal(h *Graph) bool {
 // Decode reads an encoded graph and checks it as Build does, with all problems in one error. It is
 // strict: unknown, repeated or wrongly cased fields, another version, and steps out of order are
 // refused. It sorts nothing, because the bytes are stored and compared as they came.
-func Decode(data []byte) (*Graph, error) { return decode(data, 0) }
+func Decode(data []byte) (*Graph, error) { return decode(data, 0, false) }
 
-// decode reads a graph that is so deep in others, as the job of a step.
-func decode(data []byte, depth int) (*Graph, error) {
+// decode reads a graph that is so deep in others, as the job of a step. version4 makes it reject
+// what release 0.2 rejects.
+func decode(data []byte, depth int, version4 bool) (*Graph, error) {
 	if len(data) > MaxEncoded {
 		return nil, fmt.Errorf("dag: the encoded graph has %d bytes, the limit is %d: pass large constants as the job's input", len(data), MaxEncoded)
 	}
@@ -66,15 +67,19 @@ func decode(data []byte, depth int) (*Graph, error) {
 	env := envelope{Graph: new(Graph)}
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
-	if err := dec.Decode(&env); err != nil {
+	err := dec.Decode(&env)
+	if err == nil && version4 {
+		err = rejectLaterField(json.NewDecoder(bytes.NewReader(data)))
+	}
+	if err != nil {
 		return nil, fmt.Errorf("dag: the encoded graph: %w", err)
 	}
-	return env.Graph.finish(depth)
+	return env.Graph.finish(depth, version4)
 }
 
 // finish checks and links a decoded graph.
-func (g *Graph) finish(depth int) (*Graph, error) {
-	var p problems
+func (g *Graph) finish(depth int, version4 bool) (*Graph, error) {
+	p := problems{version4: version4}
 	for i := range g.Steps {
 		s := &g.Steps[i]
 		s.Input, s.When = copyExpr(s.Input, &p, s), copyConditions(s.When, &p, s)

@@ -9,6 +9,8 @@ import (
 type problems struct {
 	errs []error
 	more int
+
+	version4 bool // also report what release 0.2 rejects; see Version4Error
 }
 
 // output stands for the graph's output where a step is expected.

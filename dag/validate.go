@@ -129,7 +129,7 @@ func (c *checker) job(s *Step) {
 		c.addf("is a job in a job, %d deep, and at most that is allowed: submit the inner ones from tasks", c.depth)
 		return
 	}
-	child, err := decode(s.Graph, c.depth+1)
+	child, err := decode(s.Graph, c.depth+1, c.version4)
 	if err != nil {
 		c.addf("is a job whose graph is wrong: %v", err)
 		return
@@ -278,8 +278,9 @@ func (c *checker) options(s *Step) {
 	}
 	c.within("tolerate_milli", int64(o.TolerateMilli), 0, 1000)
 	c.childOptions(s)
-	each := s.Kind == StepMap || s.Kind == StepJobs
-	if o.Tolerant() && !each || o.Settled && !each && s.Kind != StepTask && !s.Child() {
+	child := s.Child() && !c.version4
+	each := s.Kind == StepMap || child && s.Kind == StepJobs
+	if o.Tolerant() && !each || o.Settled && !each && !child && s.Kind != StepTask {
 		// The text predates child jobs. It cannot change: a rejected plan stores it in the state.
 		c.addf("tolerate is for a map, and settled for a map or a task: leave them out")
 	}

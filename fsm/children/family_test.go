@@ -253,3 +253,22 @@ func TestChildOptions_NeedVersion5(t *testing.T) {
 		}
 	}
 }
+
+// The expected texts are those of release 0.2.
+func TestExpand_BelowVersion5RejectsANewPlanInTheOldWords(t *testing.T) {
+	const unknown = `dag: the encoded graph: json: unknown field "job_timeout_ms"`
+	timed := parent(t, dag.StepJob, plain(t), dag.Options{JobTimeoutMS: 1}, false)
+	for want, plan := range map[string]*dag.Graph{
+		unknown: timed,
+		`dag: step "child": is a job whose graph is wrong: ` + unknown:                              parent(t, dag.StepJob, timed, dag.Options{}, false),
+		`dag: step "child": tolerate is for a map, and settled for a map or a task: leave them out`: parent(t, dag.StepJob, plain(t), dag.Options{Settled: true}, false),
+	} {
+		d := newDriver(t, kernel.Version4)
+		d.do(fsmtest.Submit("a", fsmtest.Build(t, "planning", func(b *dag.Builder) {
+			b.Output(b.Expand("steps", dag.Step{Input: dag.Input()}))
+		}), fmt.Sprintf(`{"graph":%s,"input":1}`, dag.Encode(plan))))
+		if got := d.Job(job).Error.Err.Message; got != "fsm: the graph cannot be used: "+want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

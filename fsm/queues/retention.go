@@ -179,7 +179,7 @@ func (t Tx) listEnded(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
 			if j.State != s {
 				continue
 			}
-			if p := t.M.PlanOf(t.Tx, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID {
+			if p := t.M.PlanOf(t.Tx, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID && t.aside(q, j) == nil {
 				t.Set(record.KeyRetained(q.ID, s, j.FinishedMS, j.ID), nil)
 			}
 		}
