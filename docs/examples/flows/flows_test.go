@@ -266,6 +266,21 @@ func TestOrders_AreJobsOfTheirOwn(t *testing.T) {
 	}
 }
 
+func TestTryOrders_ReturnsTheErrorOfAFailedOrder(t *testing.T) {
+	carrier := Carrier
+	defer func() { Carrier = carrier }()
+	Carrier = func(_ context.Context, _ string, o Order) (string, error) {
+		if o.ID == 1 {
+			return "", sdk.Permanent(errors.New("no such address"))
+		}
+		return "parcel", nil
+	}
+	got := sdktest.Run(t, TryOrders, []Order{{ID: 1}, {ID: 2}})
+	if len(got) != 2 || got[0].Error == nil || got[0].Error.Message != "no such address" || got[1].Value != "parcel" {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestEdited_RunsWhatATaskHasPlanned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := sdktest.NewCluster(t, 1)

@@ -12,6 +12,11 @@ var Orders = sdk.NewWorkflow("orders", func(all sdk.Ref[[]Order]) sdk.Ref[[]stri
 	return sdk.EachJob(all, Buy, sdk.MaxParallel(5))
 })
 
+// TryOrders runs every order, and returns either a result or an error for each.
+var TryOrders = sdk.NewWorkflow("try-orders", func(all sdk.Ref[[]Order]) sdk.Ref[[]sdk.Settled[string]] {
+	return sdk.EachJobSettled(all, Buy)
+})
+
 // Trim and Shout are the tasks that a plan may use.
 var (
 	Trim  = sdk.NewTask("text.trim", func(_ context.Context, s string) (string, error) { return strings.TrimSpace(s), nil })
