@@ -134,6 +134,7 @@ func (joined) LosersPending(t *kernel.Tx, j *kernel.Job) bool { return undo.In(t
 func (joined) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
 	signals.In(t).StepCleared(j, i)
 	if j.Plan.Steps[i].Step.Child() {
+		undo.In(t).StepCleared(j, i) // first: it reads the links to the child jobs
 		children.In(t).StepCleared(j, i)
 	}
 }

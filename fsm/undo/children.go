@@ -209,15 +209,36 @@ func (t Tx) request(by *kernel.Job, id record.JobID) {
 	if !child.State.Ended() {
 		kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: "its parent job " + record.JobID(by.Opts.UndoOf).String() + " is being compensated"})
 	}
+	if u := t.revert(child); u.State == kernel.UndoStuck && by.Round > 0 && !u.By.IsZero() {
+		kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: u.By[:]}) // if that is rejected, collect finds it stuck
+	}
+}
+
+// revert starts the compensation of a child job that has succeeded, and returns the child's record.
+func (t Tx) revert(child *kernel.Job) *kernel.Undoing {
 	u := t.recordOf(child)
 	if child.State == record.JobSuccess && !u.Requested {
 		u.Requested = true
 		t.save(child, u)
 		t.advance(child, u)
 	}
-	if u.State == kernel.UndoStuck && by.Round > 0 && !u.By.IsZero() {
-		kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: u.By[:]}) // if that is rejected, collect finds it stuck
+	return u
+}
+
+// StepCleared compensates the child jobs that a retry is about to replace, if their parent was
+// compensated below VersionNestedSagas, which left them out. Their effects would otherwise stand
+// beside those of their successors.
+func (t Tx) StepCleared(j *kernel.Job, i uint32) {
+	if !j.Plan.Steps[i].Step.Compensable() || t.recordOf(j).Count > 0 {
+		return
 	}
+	t.Scan(record.KeyChild(j.Ref(i)), func(_, value []byte) bool {
+		t.Spend(kernel.KeyCost)
+		if child := t.child(j.ID, record.JobID(value)); child != nil && child.Plan.Graph.Compensable() {
+			t.revert(child)
+		}
+		return true
+	})
 }
 
 // collect counts the outcome of a child's compensation. If there is none yet, it reports false and

@@ -194,3 +194,11 @@ func TestCompensate_CannotBeSubmitted(t *testing.T) {
 		b.Output(b.Compensate("other", dag.Step{Task: "other", Input: in}))
 	}), "reserved for compensation jobs")
 }
+
+func TestNested_AChildThatVersion4LeftIsCompensatedWhenARetryReplacesIt(t *testing.T) {
+	s := newScenario(t, kernel.Version4)
+	s.dies = set("dns")
+	s.do("net(0) name(net1) vm(name1) boot(vm1) dns(boot1) -net(net1)", s.submit("0", provision(t, dag.Result("net"), dag.Options{})))
+	s.dies = nil
+	s.do("-vm(vm1) net'(0) name(net2) vm(name2) boot(vm2) dns'(boot2)", kernel.FinishUpgrade(kernel.Version), retry)
+}

@@ -227,3 +227,11 @@ func TestRetry_KeepsWhatWasSetForAMapThatStartsClean(t *testing.T) {
 	s.do("charge'(0) take'(a) take'(b) ship(0)", fsmtest.SetMap(job, "take", 1, 1), retry)
 	s.is(job, "SUCCESS [take2]")
 }
+
+func TestFork_AGivenResultDoesNotReplaceTheStepsBeforeIt(t *testing.T) {
+	s := newScenario(t, kernel.Version)
+	s.dies = set("charge")
+	s.do("charge(0)", s.submit("0", invoiced))
+	s.dies = nil
+	s.do("charge(0) ship(given)", s.fork("b", "ship", "", map[string][]byte{"invoice": []byte(`"given"`)}))
+}

@@ -28,6 +28,7 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 	}
 	p := &forkPlan{graph: g, history: j.History(v.Disk, g), pinned: make(map[record.KeyHash][]byte)}
 	decisions := j.Decisions(v.Disk, g, p.history)
+	unchanged := g.Rerun(p.history)
 	later := make([]bool, g.Len())
 	for i := range later {
 		p.history[i].Forced = from == "" || dag.StepID(i) == start
@@ -51,6 +52,8 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 	for i := range p.actions {
 		if _, given := results[g.Steps[i].Name]; given {
 			p.actions[i] = dag.RerunKeep
+		} else if p.actions[i] == dag.RerunOmit && unchanged[i].Runs() {
+			p.actions[i] = unchanged[i] // a given result does not mean that its ancestors were passed over
 		}
 	}
 	for _, d := range decisions {
