@@ -41,7 +41,7 @@ func (w *world) apply(c *Command) {
 		w.submit(c.Submit, c.Value)
 		return
 	case "submit-signal":
-		if j := w.holder(); accepted(j == nil || !j.ended(), true) {
+		if j := w.holder(); accepted((j == nil || !j.ended()) && waitsFor(c.Submit.Graph, c.Name), true) {
 			sent := &Command{Name: c.Name, Value: c.Signal}
 			if j != nil {
 				w.send(j, sent)

@@ -207,8 +207,11 @@ func (d *driver) manage(j *job, a action, m model.Command) []command {
 	case "cancel":
 		return one(fsmtest.Cancel(id), m)
 	case "retry":
-		return one(fsmtest.Retry(id), m)
+		all := one(fsmtest.Retry(id), m)
+		all[0].answered = func(kernel.Answer) { j.retriedAlone = true }
+		return all
 	case "redrive":
+		j.retriedAlone = true
 		return d.redrive(j, m)
 	case "fork":
 		return d.fork(j, a, m)

@@ -48,7 +48,7 @@ func (j *job) toCompensate() (steps []*step) {
 		return nil
 	}
 	for _, s := range slices.Backward(j.steps) {
-		if (j.unwind || s.lostTo != nil && !s.unwound) && s.owed() != nil {
+		if (j.unwind || s.lostTo != nil && !s.examined) && s.owed() != nil {
 			steps = append(steps, s)
 		}
 	}
@@ -98,7 +98,17 @@ func (w *world) compensate(j *job) {
 		j.unwound = c.whole
 		j.compensation, w.changed = nil, true
 	}
+	if j.unwound {
+		return
+	}
 	steps := j.toCompensate()
+	losers := slices.ContainsFunc(j.steps, func(s *step) bool { return s.lostTo != nil && !s.examined })
+	if !j.unwind && (!losers || !w.soon(&j.compensation, true)) {
+		return
+	}
+	for _, s := range j.steps {
+		s.examined = s.lostTo != nil
+	}
 	if steps == nil {
 		j.unwound = j.unwind
 		return

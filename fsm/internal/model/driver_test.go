@@ -51,6 +51,7 @@ type job struct {
 	view                *view.JobView
 	parent, compensates *job
 	detached, purged    bool
+	retriedAlone        bool // a child job, and not through its parent
 	forked              bool
 }
 

@@ -75,6 +75,7 @@ type step struct {
 	maxParallel uint32
 	tolerate    *int
 	unwound     bool  // a compensation job has covered it
+	examined    bool  // as a loser, for compensation
 	lostTo      *step // the race that it lost
 	inherited   bool  // a fork took its result over
 	undoes      *step // in a compensation job

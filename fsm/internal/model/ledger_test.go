@@ -56,10 +56,10 @@ func (b *ledger) sourcesOf(v any) (all []*effect) {
 }
 
 // scope lists the jobs whose failure compensates an effect: its own job and that job's ancestors,
-// as far as they are attached and still in the same run.
+// as far as they are attached, still in the same run, and were not left behind by an operator.
 func (e *effect) scope() (jobs []*job) {
 	for j := e.job; j != nil && !j.purged && j.view.Run == e.runs[len(jobs)]; j = j.parent {
-		if jobs = append(jobs, j); j.detached {
+		if jobs = append(jobs, j); j.detached || j.retriedAlone {
 			break
 		}
 	}

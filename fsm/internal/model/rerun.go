@@ -85,7 +85,7 @@ func (w *world) retry(j *job) {
 				t.attempts, t.crashes, t.firstAt = 0, 0, 0
 			}
 		}
-		s.state, s.failed, s.compensated, s.unwound, s.lostTo, s.last = blocked, false, false, false, nil, nil
+		s.state, s.failed, s.compensated, s.unwound, s.examined, s.lostTo, s.last = blocked, false, false, false, false, nil, nil
 	}
 }
 
@@ -106,7 +106,7 @@ func (w *world) fork(old *job, c *Command) {
 			s.state, s.result, s.inherited = succeeded, result, true
 		case c.Step == "" && !o.inherited || stale[o]:
 		case kept[o]:
-			if o.owed() != nil && (!old.ended() || old.unwind) && o.lostTo == nil {
+			if o.owed() != nil && (!old.ended() || old.compensating() || old.stuck()) && o.lostTo == nil {
 				differ("the fork of %s takes over %s, which may be compensated", old.name, s.Name)
 			}
 			s.state, s.result, s.inherited = o.state, o.result, true
@@ -124,7 +124,7 @@ func (w *world) fork(old *job, c *Command) {
 	if from := old.step(c.Step); from != nil {
 		j.decisions = maps.Clone(old.decisions)
 		for _, on := range from.When {
-			if !slices.ContainsFunc(old.steps, func(s *step) bool { return s.asks(on) && s.state == succeeded && kept[s] }) {
+			if !slices.ContainsFunc(old.steps, func(s *step) bool { return s.asks(on) && s.state == succeeded && kept[s] && !s.inherited }) {
 				delete(j.decisions, string(text(on.Of)))
 			}
 		}
@@ -140,7 +140,7 @@ func (s *step) asks(on dag.Condition) bool {
 func (j *job) reopenDecisions(stale map[*step]bool, decisions map[string]any) {
 	for _, s := range j.steps {
 		for _, on := range s.When {
-			if !slices.ContainsFunc(j.steps, func(d *step) bool { return d.asks(on) && !stale[d] }) {
+			if !slices.ContainsFunc(j.steps, func(d *step) bool { return d.asks(on) && !stale[d] && !(d.inherited && d.state == succeeded) }) {
 				delete(decisions, string(text(on.Of)))
 			}
 		}

@@ -78,6 +78,10 @@ func (w *world) handOverSignals(j *job) {
 	}
 }
 
+func waitsFor(g *dag.Graph, name string) bool {
+	return slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Kind == dag.StepSignal && s.Task == name })
+}
+
 // holder is the job that has the history's unique key.
 func (w *world) holder() *job {
 	for _, j := range w.jobs {
