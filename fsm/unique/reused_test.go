@@ -1,0 +1,35 @@
+package unique_test
+
+import (
+	"testing"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
+
+// A key that outlives its job must not answer with another job that has taken the ID.
+func TestReusedID_IsNotTheJobOfAnOlderKey(t *testing.T) {
+	for name, c := range map[string]struct {
+		with func(*fsmpb.Command) *fsmpb.Command
+		code kernel.Code
+	}{
+		"idempotency key": {func(c *fsmpb.Command) *fsmpb.Command { c.GetSubmitJob().Key = "k"; return c }, kernel.CodeConflict},
+		"throttle": {func(c *fsmpb.Command) *fsmpb.Command {
+			return fsmtest.Unique(c, &fsmpb.Unique{Mode: fsmpb.Unique_THROTTLE, Key: "k", PeriodMs: 60_000})
+		}, kernel.CodeExists},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := fsmtest.NewHarness(t)
+			h.Apply(kernel.FinishUpgrade(kernel.Version))
+			submit := func(job string) *fsmpb.Command { return c.with(fsmtest.Submit(job, fsmtest.Chain(t, 1), `1`)) }
+			h.Created(submit("x"))
+			h.Existing(submit("while it runs"), "x")
+			h.Accepted(h.Apply(fsmtest.Cancel(fsmtest.JobID("x")), fsmtest.Purge(fsmtest.JobID("x"))))
+			h.Existing(submit("after the purge"), "x")
+			h.Now++
+			h.Created(fsmtest.Submit("x", fsmtest.Chain(t, 2), `2`))
+			h.Refused(submit("after the reuse"), c.code)
+		})
+	}
+}
