@@ -90,8 +90,8 @@ func releaseCommand(session uint64, f fsm.Fence, t fsm.TaskRef) *fsmpb.Command {
 		ReleaseTask: &fsmpb.ReleaseTask{Session: session, Fence: f.Proto(), Task: t.Proto()}}}
 }
 
-// Release hands an attempt back that cannot be given to the worker, for instance because its input
-// cannot be read. Nobody waits for the answer.
+// Release hands an attempt back that cannot be given to the worker, for instance because the node
+// is closing its state. Nobody waits for the answer.
 func (s *Stream) Release(g fsm.Grant) {
 	s.e.enqueue(s.namespace(), releaseCommand(g.Session, g.Fence, g.Task))
 }

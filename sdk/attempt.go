@@ -93,7 +93,12 @@ func (a *attempt) do() (result []byte, err error) {
 	if a.msg.Large {
 		what := &apiv1.ReadValueRequest{Id: a.msg.Job, What: &apiv1.ReadValueRequest_Task{Task: a.msg.Task}}
 		if input, err = a.session.worker.client.readAll(a.ctx, what); err != nil {
-			return nil, &transferError{fmt.Errorf("read the input: %w", err)}
+			err = fmt.Errorf("read the input: %w", err)
+			// If the cluster itself cannot read it, a released task would come back without end.
+			if api := (*APIError)(nil); errors.As(err, &api) && api.Code == "INTERNAL" {
+				return nil, err
+			}
+			return nil, &transferError{err}
 		}
 	}
 	a.msg.Input = nil // the memory belongs to the function now

@@ -203,10 +203,9 @@ func (w *working) sendAll(stream *workStream, o *engine.Outgoing, beat bool) err
 	size := 0
 	for i := range grants {
 		g := &grants[i]
-		input, large, err := machine.GrantInput(g, inlineMax)
+		input, large, err := w.grantInput(machine, g)
 		if err != nil {
-			w.s.logger.Error("cannot read the input of a dispatched task; requeuing it", "task", g.Task, "fence", g.Fence, "error", err)
-			w.out.Release(*g)
+			w.undeliverable(g, err)
 			continue
 		}
 		msg.Assignments = append(msg.Assignments, slab[i].fill(g, input, large))

@@ -440,7 +440,12 @@ class Worker:
         task = self._tasks.get(a.message.get("kind", ""))
         if task is None or task.run is None:
             return RELEASE
-        doc = self._input(a)
+        try:
+            doc = self._input(a)
+        except Error as e:
+            if e.code != "INTERNAL":
+                raise
+            return failure(e)  # the cluster itself cannot read it, so a released task would come back without end
         try:
             value = value_of(doc)
         except Invalid as e:
