@@ -74,6 +74,7 @@ func (s *server) ClusterStatus(ctx context.Context, req *connect.Request[apiv1.C
 	if a := actorOf(ctx); !req.Msg.GetBrief() && (a == nil || len(a.bound.Namespaces) == 0) { // they count the jobs of all namespaces
 		v := s.h.Machine().View()
 		res.Counters = counters(v.Counters())
+		addIncidents(res, s.h.Machine(), v)
 		v.Close()
 	}
 	for _, n := range st.Nodes {

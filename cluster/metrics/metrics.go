@@ -24,7 +24,7 @@ type Node interface {
 func New(n Node) http.Handler {
 	r := prometheus.NewRegistry()
 	c := &current{Node: n}
-	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), node{n}, totals{c}, queues{c}, &undone{current: c})
+	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), node{n}, totals{c}, incidents{c}, queues{c}, &undone{current: c})
 	// At most a few at once: who scrapes too often waits, and not the node.
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
 }

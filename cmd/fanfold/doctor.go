@@ -98,7 +98,7 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 	if newest == nil {
 		return all
 	}
-	return append(all, examineStatus(newest)...)
+	return slices.Concat(all, examineStatus(newest), examineIncidents(newest))
 }
 
 // withMembers adds to the addresses that were given those of the other members that run.

@@ -4048,8 +4048,11 @@ type ClusterStatusResponse struct {
 	VerifiedIndex uint64 `protobuf:"varint,40,opt,name=verified_index,json=verifiedIndex,proto3" json:"verified_index,omitempty"` // the latest at which it agreed with a majority
 	DivergedIndex uint64 `protobuf:"varint,41,opt,name=diverged_index,json=divergedIndex,proto3" json:"diverged_index,omitempty"` // where it differed from an agreeing majority: the node must be replaced
 	DisputedIndex uint64 `protobuf:"varint,42,opt,name=disputed_index,json=disputedIndex,proto3" json:"disputed_index,omitempty"` // where it differed from another voter, and no majority agreed
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Oldest first. Left out with brief, and for callers that are limited to namespaces.
+	InternalErrors []*InternalError `protobuf:"bytes,50,rep,name=internal_errors,json=internalErrors,proto3" json:"internal_errors,omitempty"` // the latest 20 of the cluster
+	ReleasedTasks  []*ReleasedTask  `protobuf:"bytes,51,rep,name=released_tasks,json=releasedTasks,proto3" json:"released_tasks,omitempty"`    // the latest 5 that the answering node has seen
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ClusterStatusResponse) Reset() {
@@ -4271,6 +4274,158 @@ func (x *ClusterStatusResponse) GetDisputedIndex() uint64 {
 	return 0
 }
 
+func (x *ClusterStatusResponse) GetInternalErrors() []*InternalError {
+	if x != nil {
+		return x.InternalErrors
+	}
+	return nil
+}
+
+func (x *ClusterStatusResponse) GetReleasedTasks() []*ReleasedTask {
+	if x != nil {
+		return x.ReleasedTasks
+	}
+	return nil
+}
+
+// InternalError is a bug that the state machine has isolated.
+type InternalError struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry
+	AtMs          int64                  `protobuf:"varint,2,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	Action        string                 `protobuf:"bytes,3,opt,name=action,proto3" json:"action,omitempty"`       // quarantined, rejected, dropped, disabled, paused or recounted
+	Operation     string                 `protobuf:"bytes,4,opt,name=operation,proto3" json:"operation,omitempty"` // a command's name, a kind of timer, or dispatch
+	Subject       string                 `protobuf:"bytes,5,opt,name=subject,proto3" json:"subject,omitempty"`     // for people, such as "job 01J..."; may be empty
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InternalError) Reset() {
+	*x = InternalError{}
+	mi := &file_v1_fanfold_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InternalError) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InternalError) ProtoMessage() {}
+
+func (x *InternalError) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
+func (*InternalError) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *InternalError) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *InternalError) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+func (x *InternalError) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *InternalError) GetOperation() string {
+	if x != nil {
+		return x.Operation
+	}
+	return ""
+}
+
+func (x *InternalError) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+// ReleasedTask is a task that was released ten times in a row, most recently at at_ms.
+type ReleasedTask struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Step          string                 `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	AtMs          int64                  `protobuf:"varint,3,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleasedTask) Reset() {
+	*x = ReleasedTask{}
+	mi := &file_v1_fanfold_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleasedTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleasedTask) ProtoMessage() {}
+
+func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
+func (*ReleasedTask) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *ReleasedTask) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *ReleasedTask) GetStep() string {
+	if x != nil {
+		return x.Step
+	}
+	return ""
+}
+
+func (x *ReleasedTask) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
 // Node is a member, as the answering node reaches it: applied_index is what it said a moment ago, 0 when it has not answered lately;
 // behind is how many entries it had yet to apply then that another node had applied.
 type Node struct {
@@ -4291,7 +4446,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4303,7 +4458,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4316,7 +4471,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Node) GetId() string {
@@ -4434,7 +4589,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4446,7 +4601,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4459,7 +4614,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -4726,7 +4881,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4738,7 +4893,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4751,7 +4906,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -4791,7 +4946,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4803,7 +4958,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4816,7 +4971,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -4835,7 +4990,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4847,7 +5002,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4860,7 +5015,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -4878,7 +5033,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4890,7 +5045,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4903,7 +5058,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 type TransferLeadershipRequest struct {
@@ -4915,7 +5070,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4927,7 +5082,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4940,7 +5095,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -4958,7 +5113,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4970,7 +5125,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4983,7 +5138,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 type FinishUpgradeRequest struct {
@@ -4994,7 +5149,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5006,7 +5161,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5019,7 +5174,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 type FinishUpgradeResponse struct {
@@ -5031,7 +5186,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5043,7 +5198,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5056,7 +5211,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -5074,7 +5229,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5086,7 +5241,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5099,7 +5254,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 type HashStateResponse struct {
@@ -5112,7 +5267,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5124,7 +5279,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5137,7 +5292,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -5164,7 +5319,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5176,7 +5331,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5189,7 +5344,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -5218,7 +5373,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5230,7 +5385,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5243,7 +5398,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -5632,7 +5787,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\",\n" +
 	"\x14ClusterStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x9f\a\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xa4\b\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -5665,7 +5820,19 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tdisk_full\x18\x1d \x01(\bR\bdiskFull\x12%\n" +
 	"\x0everified_index\x18( \x01(\x04R\rverifiedIndex\x12%\n" +
 	"\x0ediverged_index\x18) \x01(\x04R\rdivergedIndex\x12%\n" +
-	"\x0edisputed_index\x18* \x01(\x04R\rdisputedIndex\"\xb0\x02\n" +
+	"\x0edisputed_index\x18* \x01(\x04R\rdisputedIndex\x12B\n" +
+	"\x0finternal_errors\x182 \x03(\v2\x19.fanfold.v1.InternalErrorR\x0einternalErrors\x12?\n" +
+	"\x0ereleased_tasks\x183 \x03(\v2\x18.fanfold.v1.ReleasedTaskR\rreleasedTasks\"\x8a\x01\n" +
+	"\rInternalError\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x13\n" +
+	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x12\x16\n" +
+	"\x06action\x18\x03 \x01(\tR\x06action\x12\x1c\n" +
+	"\toperation\x18\x04 \x01(\tR\toperation\x12\x18\n" +
+	"\asubject\x18\x05 \x01(\tR\asubject\"I\n" +
+	"\fReleasedTask\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x12\n" +
+	"\x04step\x18\x02 \x01(\tR\x04step\x12\x13\n" +
+	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\"\xb0\x02\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fraft_address\x18\x02 \x01(\tR\vraftAddress\x12\x1f\n" +
@@ -5872,7 +6039,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -5925,422 +6092,426 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*ListQueuesResponse)(nil),         // 48: fanfold.v1.ListQueuesResponse
 	(*ClusterStatusRequest)(nil),       // 49: fanfold.v1.ClusterStatusRequest
 	(*ClusterStatusResponse)(nil),      // 50: fanfold.v1.ClusterStatusResponse
-	(*Node)(nil),                       // 51: fanfold.v1.Node
-	(*Counters)(nil),                   // 52: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 53: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 54: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 55: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 56: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 57: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 58: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 59: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 60: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 61: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 62: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 63: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 64: fanfold.v1.NodeHashResponse
-	nil,                                // 65: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 66: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 67: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 68: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 69: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 70: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 71: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 72: fanfold.v1.ErrorInfo
-	(Consistency)(0),                   // 73: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 74: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 75: fanfold.v1.PauseStatus
-	(*Progress)(nil),                   // 76: fanfold.v1.Progress
-	(*Fence)(nil),                      // 77: fanfold.v1.Fence
-	(*LogLine)(nil),                    // 78: fanfold.v1.LogLine
-	(*Value)(nil),                      // 79: fanfold.v1.Value
-	(*Queue)(nil),                      // 80: fanfold.v1.Queue
-	(*PauseJobRequest)(nil),            // 81: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 82: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 83: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 84: fanfold.v1.ForkJobRequest
-	(*BindJobRequest)(nil),             // 85: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 86: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 87: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 88: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 89: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 90: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 91: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 92: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 93: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 94: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 95: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 96: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 97: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 98: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 99: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 100: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 101: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 102: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 103: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 104: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 105: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 106: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 107: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 108: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 109: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 110: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 111: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 112: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 113: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 114: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 115: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 116: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 117: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 118: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 119: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 120: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 121: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 122: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 123: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 124: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 125: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 126: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 127: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 128: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 129: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 130: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 131: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 132: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 133: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 134: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 135: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 136: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 137: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 138: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 139: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 140: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 141: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 142: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 143: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 144: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 145: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 146: fanfold.v1.DeleteNamespaceRequest
-	(*PauseJobResponse)(nil),           // 147: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 148: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 149: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 150: fanfold.v1.ForkJobResponse
-	(*BindJobResponse)(nil),            // 151: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 152: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 153: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 154: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 155: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 156: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 157: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 158: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 159: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 160: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 161: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 162: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 163: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 164: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 165: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 166: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 167: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 168: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 169: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 170: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 171: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 172: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 173: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 174: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 175: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 176: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 177: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 178: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 179: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 180: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 181: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 182: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 183: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 184: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 185: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 186: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 187: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 188: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 189: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 190: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 191: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 192: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 193: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 194: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 195: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 196: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 197: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 198: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 199: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 200: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 201: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 202: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 203: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 204: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 205: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 206: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 207: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 208: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 209: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 210: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 211: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 212: fanfold.v1.DeleteNamespaceResponse
+	(*InternalError)(nil),              // 51: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 52: fanfold.v1.ReleasedTask
+	(*Node)(nil),                       // 53: fanfold.v1.Node
+	(*Counters)(nil),                   // 54: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 55: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 56: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 57: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 58: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 59: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 60: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 61: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 62: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 63: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 64: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 65: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 66: fanfold.v1.NodeHashResponse
+	nil,                                // 67: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 68: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 69: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 70: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 71: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 72: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 73: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 74: fanfold.v1.ErrorInfo
+	(Consistency)(0),                   // 75: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 76: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 77: fanfold.v1.PauseStatus
+	(*Progress)(nil),                   // 78: fanfold.v1.Progress
+	(*Fence)(nil),                      // 79: fanfold.v1.Fence
+	(*LogLine)(nil),                    // 80: fanfold.v1.LogLine
+	(*Value)(nil),                      // 81: fanfold.v1.Value
+	(*Queue)(nil),                      // 82: fanfold.v1.Queue
+	(*PauseJobRequest)(nil),            // 83: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 84: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 85: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 86: fanfold.v1.ForkJobRequest
+	(*BindJobRequest)(nil),             // 87: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 88: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 89: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 90: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 91: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 92: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 93: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 94: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 95: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 96: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 97: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 98: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 99: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 100: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 101: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 102: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 103: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 104: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 105: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 106: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 107: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 108: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 109: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 110: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 111: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 112: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 113: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 114: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 115: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 116: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 117: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 118: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 119: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 120: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 121: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 122: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 123: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 124: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 125: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 126: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 127: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 128: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 129: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 130: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 131: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 132: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 133: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 134: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 135: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 136: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 137: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 138: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 139: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 140: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 141: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 142: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 143: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 144: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 145: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 146: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 147: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 148: fanfold.v1.DeleteNamespaceRequest
+	(*PauseJobResponse)(nil),           // 149: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 150: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 151: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 152: fanfold.v1.ForkJobResponse
+	(*BindJobResponse)(nil),            // 153: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 154: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 155: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 156: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 157: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 158: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 159: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 160: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 161: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 162: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 163: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 164: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 165: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 166: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 167: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 168: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 169: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 170: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 171: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 172: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 173: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 174: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 175: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 176: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 177: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 178: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 179: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 180: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 181: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 182: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 183: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 184: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 185: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 186: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 187: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 188: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 189: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 190: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 191: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 192: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 193: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 194: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 195: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 196: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 197: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 198: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 199: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 200: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 201: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 202: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 203: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 204: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 205: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 206: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 207: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 208: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 209: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 210: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 211: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 212: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 213: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 214: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	71,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	73,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	72,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	74,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	5,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
 	6,   // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	10,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	72,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	73,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	74,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	75,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	9,   // 8: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	5,   // 9: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	74,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	76,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
 	6,   // 11: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	11,  // 12: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	65,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	67,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	10,  // 14: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	75,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	66,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	77,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	68,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
 	6,   // 17: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	76,  // 18: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	77,  // 19: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	73,  // 20: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	67,  // 21: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	78,  // 18: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	79,  // 19: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	75,  // 20: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	69,  // 21: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
 	9,   // 22: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	73,  // 23: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	75,  // 23: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	16,  // 24: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
 	6,   // 25: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	76,  // 26: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	77,  // 27: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	78,  // 26: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	79,  // 27: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	9,   // 28: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
 	31,  // 29: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	73,  // 30: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	75,  // 30: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
 	34,  // 31: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
 	37,  // 32: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	76,  // 33: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	78,  // 33: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
 	35,  // 34: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
 	33,  // 35: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	77,  // 36: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	79,  // 36: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
 	31,  // 37: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	78,  // 38: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	77,  // 39: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	80,  // 38: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	79,  // 39: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
 	35,  // 40: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
 	36,  // 41: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	68,  // 42: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	77,  // 43: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	70,  // 42: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	79,  // 43: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
 	31,  // 44: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	79,  // 45: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	81,  // 45: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
 	38,  // 46: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
 	6,   // 47: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
 	40,  // 48: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
 	41,  // 49: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
 	42,  // 50: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
 	43,  // 51: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	77,  // 52: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	77,  // 53: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	79,  // 52: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	79,  // 53: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
 	31,  // 54: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	69,  // 55: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	77,  // 56: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	77,  // 57: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	73,  // 58: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	71,  // 55: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	79,  // 56: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	79,  // 57: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	75,  // 58: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
 	46,  // 59: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
 	35,  // 60: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
 	35,  // 61: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
 	36,  // 62: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	70,  // 63: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	72,  // 63: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
 	35,  // 64: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	73,  // 65: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	80,  // 66: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	51,  // 67: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	52,  // 68: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	0,   // 69: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 70: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 71: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	7,   // 72: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	12,  // 73: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	14,  // 74: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	17,  // 75: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	19,  // 76: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	21,  // 77: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	23,  // 78: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	81,  // 79: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	82,  // 80: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	83,  // 81: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	84,  // 82: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	85,  // 83: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	86,  // 84: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	87,  // 85: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	88,  // 86: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	89,  // 87: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	90,  // 88: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	25,  // 89: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	27,  // 90: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	29,  // 91: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	32,  // 92: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	44,  // 93: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	47,  // 94: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	49,  // 95: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	53,  // 96: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	55,  // 97: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	57,  // 98: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	59,  // 99: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	61,  // 100: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	63,  // 101: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	91,  // 102: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	92,  // 103: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	93,  // 104: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	94,  // 105: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	95,  // 106: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	96,  // 107: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	97,  // 108: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	98,  // 109: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	99,  // 110: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	100, // 111: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	101, // 112: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	102, // 113: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	103, // 114: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	104, // 115: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	105, // 116: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	106, // 117: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	107, // 118: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	108, // 119: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	109, // 120: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	110, // 121: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	111, // 122: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	112, // 123: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	113, // 124: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	114, // 125: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	115, // 126: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	116, // 127: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	117, // 128: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	118, // 129: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	119, // 130: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	120, // 131: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	121, // 132: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	122, // 133: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	123, // 134: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	124, // 135: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	125, // 136: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	126, // 137: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	127, // 138: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	128, // 139: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	129, // 140: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	130, // 141: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	131, // 142: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	132, // 143: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	133, // 144: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	134, // 145: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	135, // 146: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	136, // 147: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	137, // 148: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	138, // 149: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	139, // 150: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	140, // 151: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	141, // 152: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	142, // 153: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	143, // 154: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	144, // 155: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	145, // 156: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	146, // 157: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 158: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 159: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	4,   // 160: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	8,   // 161: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	13,  // 162: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	15,  // 163: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	18,  // 164: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	20,  // 165: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	22,  // 166: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	24,  // 167: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	147, // 168: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	148, // 169: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	149, // 170: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	150, // 171: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	151, // 172: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	152, // 173: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	153, // 174: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	154, // 175: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	155, // 176: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	156, // 177: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	26,  // 178: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	28,  // 179: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	30,  // 180: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	39,  // 181: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 182: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	48,  // 183: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	50,  // 184: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	54,  // 185: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	56,  // 186: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	58,  // 187: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	60,  // 188: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	62,  // 189: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	64,  // 190: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	157, // 191: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	158, // 192: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	159, // 193: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	160, // 194: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	161, // 195: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	162, // 196: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	163, // 197: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	164, // 198: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	165, // 199: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	166, // 200: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	167, // 201: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	168, // 202: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	169, // 203: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	170, // 204: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	171, // 205: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	172, // 206: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	173, // 207: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	174, // 208: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	175, // 209: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	176, // 210: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	177, // 211: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	178, // 212: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	179, // 213: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	180, // 214: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	181, // 215: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	182, // 216: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	183, // 217: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	184, // 218: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	185, // 219: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	186, // 220: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	187, // 221: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	188, // 222: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	189, // 223: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	190, // 224: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	191, // 225: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	192, // 226: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	193, // 227: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	194, // 228: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	195, // 229: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	196, // 230: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	197, // 231: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	198, // 232: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	199, // 233: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	200, // 234: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	201, // 235: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	202, // 236: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	203, // 237: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	204, // 238: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	205, // 239: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	206, // 240: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	207, // 241: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	208, // 242: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	209, // 243: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	210, // 244: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	211, // 245: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	212, // 246: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	158, // [158:247] is the sub-list for method output_type
-	69,  // [69:158] is the sub-list for method input_type
-	69,  // [69:69] is the sub-list for extension type_name
-	69,  // [69:69] is the sub-list for extension extendee
-	0,   // [0:69] is the sub-list for field type_name
+	75,  // 65: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	82,  // 66: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	53,  // 67: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	54,  // 68: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	51,  // 69: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	52,  // 70: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	0,   // 71: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 72: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 73: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	7,   // 74: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	12,  // 75: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	14,  // 76: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	17,  // 77: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	19,  // 78: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	21,  // 79: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	23,  // 80: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	83,  // 81: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	84,  // 82: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	85,  // 83: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	86,  // 84: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	87,  // 85: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	88,  // 86: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	89,  // 87: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	90,  // 88: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	91,  // 89: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	92,  // 90: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	25,  // 91: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	27,  // 92: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	29,  // 93: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	32,  // 94: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	44,  // 95: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	47,  // 96: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	49,  // 97: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	55,  // 98: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	57,  // 99: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	59,  // 100: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	61,  // 101: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	63,  // 102: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	65,  // 103: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	93,  // 104: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	94,  // 105: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	95,  // 106: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	96,  // 107: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	97,  // 108: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	98,  // 109: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	99,  // 110: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	100, // 111: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	101, // 112: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	102, // 113: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	103, // 114: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	104, // 115: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	105, // 116: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	106, // 117: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	107, // 118: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	108, // 119: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	109, // 120: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	110, // 121: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	111, // 122: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	112, // 123: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	113, // 124: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	114, // 125: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	115, // 126: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	116, // 127: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	117, // 128: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	118, // 129: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	119, // 130: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	120, // 131: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	121, // 132: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	122, // 133: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	123, // 134: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	124, // 135: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	125, // 136: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	126, // 137: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	127, // 138: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	128, // 139: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	129, // 140: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	130, // 141: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	131, // 142: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	132, // 143: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	133, // 144: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	134, // 145: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	135, // 146: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	136, // 147: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	137, // 148: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	138, // 149: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	139, // 150: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	140, // 151: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	141, // 152: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	142, // 153: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	143, // 154: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	144, // 155: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	145, // 156: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	146, // 157: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	147, // 158: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	148, // 159: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 160: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 161: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	4,   // 162: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	8,   // 163: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	13,  // 164: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	15,  // 165: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	18,  // 166: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	20,  // 167: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	22,  // 168: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	24,  // 169: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	149, // 170: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	150, // 171: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	151, // 172: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	152, // 173: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	153, // 174: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	154, // 175: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	155, // 176: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	156, // 177: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	157, // 178: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	158, // 179: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	26,  // 180: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	28,  // 181: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	30,  // 182: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	39,  // 183: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 184: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	48,  // 185: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	50,  // 186: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	56,  // 187: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	58,  // 188: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	60,  // 189: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	62,  // 190: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	64,  // 191: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	66,  // 192: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	159, // 193: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	160, // 194: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	161, // 195: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	162, // 196: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	163, // 197: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	164, // 198: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	165, // 199: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	166, // 200: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	167, // 201: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	168, // 202: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	169, // 203: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	170, // 204: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	171, // 205: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	172, // 206: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	173, // 207: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	174, // 208: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	175, // 209: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	176, // 210: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	177, // 211: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	178, // 212: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	179, // 213: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	180, // 214: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	181, // 215: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	182, // 216: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	183, // 217: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	184, // 218: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	185, // 219: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	186, // 220: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	187, // 221: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	188, // 222: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	189, // 223: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	190, // 224: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	191, // 225: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	192, // 226: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	193, // 227: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	194, // 228: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	195, // 229: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	196, // 230: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	197, // 231: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	198, // 232: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	199, // 233: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	200, // 234: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	201, // 235: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	202, // 236: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	203, // 237: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	204, // 238: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	205, // 239: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	206, // 240: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	207, // 241: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	208, // 242: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	209, // 243: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	210, // 244: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	211, // 245: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	212, // 246: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	213, // 247: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	214, // 248: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	160, // [160:249] is the sub-list for method output_type
+	71,  // [71:160] is the sub-list for method input_type
+	71,  // [71:71] is the sub-list for extension type_name
+	71,  // [71:71] is the sub-list for extension extendee
+	0,   // [0:71] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -6379,7 +6550,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   71,
+			NumMessages:   73,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
