@@ -41,8 +41,8 @@ func surroundings(cmd *cobra.Command) func(context.Context, *cluster.Config, own
 }
 
 // faultCommands are the commands that only binaries with the faults have.
-func faultCommands() []*cobra.Command {
-	return []*cobra.Command{{
+func faultCommands(prefix []string) []*cobra.Command {
+	return []*cobra.Command{panicsCommand(prefix), {
 		Use: inside.ProbeCommand, Hidden: true, Args: cobra.NoArgs, Short: "Succeed: the faults are built in",
 		Run: func(*cobra.Command, []string) {},
 	}}

@@ -59,7 +59,7 @@ committed log.`,
 		SilenceErrors: true, SilenceUsage: true,
 	}
 	root.AddCommand(runCommand(prefix), matrixCommand(prefix), bugbankCommand(), digestCommand(), listCommand(), simCommand(prefix), simServeCommand(), nodeCommand(), workerCommand())
-	root.AddCommand(faultCommands()...)
+	root.AddCommand(faultCommands(prefix)...)
 	return root
 }
 

@@ -16,4 +16,4 @@ func surroundings(*cobra.Command) func(context.Context, *cluster.Config, ownLogs
 }
 
 // faultCommands are the commands that only binaries with the faults have.
-func faultCommands() []*cobra.Command { return nil }
+func faultCommands([]string) []*cobra.Command { return nil }

@@ -50,6 +50,9 @@ func (f *Faults) Install(c *cluster.Config, ownLogs func(vfs.FS) func(dir string
 		c.OpenLogs = f.Logs(c.OpenLogs)
 	}
 	c.Now = f.Clock(c.Now)
+	if o, _, _ := f.current(); o.PlantPanics {
+		c.AfterOperation = plantedPanic
+	}
 	return nil
 }
 

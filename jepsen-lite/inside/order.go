@@ -26,6 +26,9 @@ type Order struct {
 	// SleptFile is a file of 8 bytes that says for how many nanoseconds the process was stopped. Its monotonic clock goes by it from
 	// then on: it stands still meanwhile, as in a machine that sleeps. Only on Linux on amd64.
 	SleptFile string `json:"slept_file,omitempty"`
+	// PlantPanics makes the state machine panic for the workflows that inject.PlantedPanics names.
+	// Only the first order counts, and all nodes must have it.
+	PlantPanics bool `json:"plant_panics,omitempty"`
 }
 
 // Behaviour is what a disk does to those who write to it. Reading works in all of them: the pages are

@@ -14,6 +14,7 @@ import (
 var marks = []string{
 	"jepsen-lite/inject.(*Faults)", "jepsen-lite/inject.(*logStore)", "jepsen-lite/inject.(*conn)",
 	"chaos: the disk failed on order", "chaos: the disk is full on order",
+	"chaos: a planted panic",
 	"where to take orders for faults; none: no faults",
 }
 
