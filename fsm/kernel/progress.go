@@ -271,6 +271,11 @@ func (t *Tx) End(j *Job, s record.JobState) {
 	retain = min(retain, dag.MaxDurationMS) // the sum must not overflow
 	t.SetTimer(j.FinishedMS+retain, record.DutyPurge, record.TaskRef{Job: j.ID})
 	j.PurgeMS = j.FinishedMS + retain
+	t.announceEnd(j)
+}
+
+// announceEnd tells clients and features that a job has ended.
+func (t *Tx) announceEnd(j *Job) {
 	t.Saw(j)
 	t.Result.Finished = append(t.Result.Finished, j.finished())
 	t.M.features.JobEnded(t, j)

@@ -44,7 +44,7 @@ func RefuseDamaged(j *Job) *Refusal {
 	if j.State != record.JobFailure || !strings.HasPrefix(j.Reason, reasonDamaged) {
 		return nil
 	}
-	return Refuse(CodeConflict, "job %s was quarantined with damaged records and cannot be retried: submit it again", j.ID)
+	return Refuse(CodeConflict, "job %s was quarantined with damaged records and cannot be retried or forked from a step: submit it again", j.ID)
 }
 
 // Notifies reports whether a feature is told that j has ended. It always is, unless j is being
@@ -120,9 +120,7 @@ func (t *Tx) forceEnd(j *Job) {
 	j.State, j.FinishedMS, j.PurgeMS = record.JobFailure, t.Now, t.Now+retainFailureMS
 	t.M.State.JobsFailed++
 	t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-	t.Saw(j)
-	t.Result.Finished = append(t.Result.Finished, j.finished())
-	t.M.features.JobEnded(t, j)
+	t.announceEnd(j)
 }
 
 // outlivesQuarantine reports whether a timer is one that the records of a quarantined job did not

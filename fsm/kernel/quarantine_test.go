@@ -348,6 +348,11 @@ func TestQuarantine_DamagedRecordsAreTornDown(t *testing.T) {
 					t.Error(err)
 				}
 				wantRefusal(t, b.Apply(fsmtest.Retry(fsmtest.JobID("bad"))).Answers[0], kernel.CodeConflict)
+				v := b.M.View()
+				_, err := v.Fork(fsmtest.JobID("bad"), "s1", nil, nil)
+				if err := errors.Join(err, v.Close()); err == nil || !strings.Contains(err.Error(), "damaged records") {
+					t.Errorf("a fork from its second step: %v", err)
+				}
 				if a := b.Apply(fsmtest.Purge(fsmtest.JobID("bad"))).Answers[0]; a.Refusal != nil {
 					t.Error(a.Refusal)
 				}

@@ -29,7 +29,7 @@ func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer {
 	return Answer{Job: j.ID, State: j.State}
 }
 
-// MayRetry rejects the retry of a job that has not failed and was not canceled.
+// MayRetry rejects the retry of a job that has not failed and was not canceled, or is damaged.
 func (j *Job) MayRetry() *Refusal {
 	switch {
 	case !j.State.Ended():
@@ -37,7 +37,7 @@ func (j *Job) MayRetry() *Refusal {
 	case j.State == record.JobSuccess:
 		return Refuse(CodeConflict, "job %s has succeeded: submit a new job to run it again", j.ID)
 	}
-	return nil
+	return RefuseDamaged(j)
 }
 
 // Reopen runs an ended job again. A parent calls it for a child job, which may have succeeded if

@@ -36,6 +36,9 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	if j == nil {
 		return nil, kernel.ErrNotFound
 	}
+	if r := kernel.RefuseDamaged(j); r != nil && from != "" {
+		return nil, r
+	}
 	p, err := v.planFork(j, from, input != nil, results)
 	if err != nil {
 		return nil, err
