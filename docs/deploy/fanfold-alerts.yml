@@ -44,6 +44,12 @@ groups:
         annotations:
           summary: 'The state of {{ $labels.instance }} differs from that of another node.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldstatemismatch
+      - alert: FanfoldInternalError
+        expr: max by (job, action) (increase(fanfold_internal_errors_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.job }} isolated an internal error (action: {{ $labels.action }}). Run fanfold doctor.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldinternalerror
       - alert: FanfoldDiskFills
         expr: fanfold_node_disk_free_bytes < 2 * 1024^3 or predict_linear(fanfold_node_disk_free_bytes[1h], 4 * 3600) < 0
         for: 15m

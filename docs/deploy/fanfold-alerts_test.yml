@@ -133,6 +133,24 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldNotUndone"}', value: 1}
+  - name: a job is quarantined; an older internal error is no news
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x120}
+      - {series: 'fanfold_internal_errors_total{job="f", instance="n1", action="rejected"}', values: 4x120}
+      - {series: 'fanfold_internal_errors_total{job="f", instance="n1", action="quarantined"}', values: 0x29 1x90}
+      - {series: 'fanfold_internal_errors_total{job="f", instance="n2", action="quarantined"}', values: 0x29 1x90}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 29m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="FanfoldInternalError"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples: []
   - name: workers crash
     interval: 1m
     input_series:
