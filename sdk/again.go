@@ -4,30 +4,37 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Again has a job start itself anew when its steps are done and cond is true, with next as its input: a subscription of years, or a cart that
-// changes until it is bought. in is the workflow's input. It stays one job, with its id, its keys and the signals that no step has taken yet,
-// and nothing else of before is kept. Its result is that of the last run, its time limit is for each.
+// Again is continue-as-new: when all steps have finished and cond is true, the job restarts with next
+// as its input. Use it for loops and long-lived entities. in must be the workflow's input.
 //
-// Tasks have other Keys in each run. Runs begin 100 ms apart at least.
+//	next := sdk.Then(sdk.Zip(cart, sdk.AwaitSignal(cart, Changed)), Apply)
+//	sdk.Again(cart, sdk.Pick(next, func(c *Cart) *bool { return &c.Open }), next)
+//
+// The job keeps its ID, its keys and its unconsumed signals. Everything else from the previous run is
+// deleted. The job's result is that of its last run, its timeout applies to each run, and tasks get a
+// new idempotency [Key] in each.
+//
+// A run that consumed a signal is followed by the next one immediately. Other runs start at least
+// 100 ms apart.
 func Again[In any](in Ref[In], cond Ref[bool], next Ref[In]) {
 	at := caller(1)
 	b, err := in.at.live(at)
 	if err != nil {
-		return // whoever goes on with in says so
+		return // the next use of in reports the error
 	}
 	for _, r := range []anchor{cond.at, next.at} {
 		if owner, err := r.live(at); err != nil || owner != b {
-			b.fail(at, "Again: a Ref is none of this workflow")
+			b.fail(at, "Again: a Ref belongs to another workflow")
 			return
 		}
 	}
 	switch {
 	case in.at.expr.Op != dag.OpInput:
-		b.fail(at, "Again: the first value is not the workflow's input")
+		b.fail(at, "Again: the first argument is not the workflow's input")
 	case b.again != nil:
-		b.fail(at, "Again is there twice: bring the conditions together in a task")
+		b.fail(at, "Again is called twice: combine the conditions in a task")
 	case len(b.when) > 0:
-		b.fail(at, "Again is in a branch")
+		b.fail(at, "Again cannot be used inside a branch")
 	}
 	b.again = &dag.Again{When: []dag.Condition{isTrue(cond)}, Input: next.at.expr}
 }

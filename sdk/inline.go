@@ -2,38 +2,47 @@ package sdk
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 )
 
-// inline puts a copy of a finished workflow's steps into the builder of in, so that a nested workflow
-// costs nothing at run time: no job of its own, no hand-over, and one place to look at. Its steps get
-// the prefix "name/"; its input becomes the value in.
+// inline copies a finished workflow's steps into the builder of in, so that a nested workflow costs
+// nothing at run time. Its steps get the prefix "name/", its input becomes the value in, and none
+// of its steps starts before that value is ready.
 func inline(in anchor, at string, g *dag.Graph, tasks []*taskCore, step func(*settings)) anchor {
 	b, err := in.live(at)
 	if err != nil {
 		return anchor{b: in.b, err: err}
 	}
 	if g.Again != nil {
-		b.fail(at, "workflow %s starts itself anew, which only a job of its own can: use ThenJob", g.Name)
+		b.fail(at, "workflow %s uses Again (continue-as-new), so it must run as a child job: use ThenJob", g.Name)
 		return b.failed()
 	}
 	var s settings
 	step(&s)
 	b.failAll(at, s.errs)
 	after := b.afterNames(at, s.after)
+	afterInput := slices.Clone(after)
+	walkSteps(&in.expr, func(name string) { afterInput = append(afterInput, name) })
+	slices.Sort(afterInput)
+	afterInput = slices.Compact(afterInput)
 	until := b.moment(at, &s)
 	c := copier{prefix: b.prefix(at, s.name, g.Name), input: in.expr}
 	for i := range g.Steps {
 		copied := c.step(&g.Steps[i])
-		if len(copied.After) == 0 && !refersToSteps(&g.Steps[i].Input) {
-			copied.After = after // a first step of the nested workflow: the others wait for it
-			if until != nil || s.options.DelayMS > 0 {
-				if copied.Until != nil || copied.Options.DelayMS > 0 {
-					b.fail(at, "workflow %s begins with a delay of its own: leave one of them out", g.Name)
-				}
-				copied.Until, copied.Options.DelayMS = until, s.options.DelayMS
+		readsInput, follows := dependencies(&g.Steps[i])
+		switch {
+		case !follows && !readsInput: // a wait: nothing else ties it to the place of the workflow
+			copied.After = afterInput
+		case len(copied.After) == 0 && !refersToSteps(&g.Steps[i].Input):
+			copied.After = after
+		}
+		if !follows && (until != nil || s.options.DelayMS > 0) { // the other steps wait for these
+			if copied.Until != nil || copied.Options.DelayMS > 0 {
+				b.fail(at, "workflow %s already begins with a delay: remove one of the two", g.Name)
 			}
+			copied.Until, copied.Options.DelayMS = until, s.options.DelayMS
 		}
 		if q := s.options.Queue; q != "" {
 			if err := moveQueue(&copied, q, queuesOf(g)); err != nil {
@@ -48,6 +57,25 @@ func inline(in anchor, at string, g *dag.Graph, tasks []*taskCore, step func(*se
 		b.addTask(t)
 	}
 	return anchor{b: b, expr: c.expr(&g.Output)}
+}
+
+// dependencies reports whether a step of a nested workflow reads that workflow's input, and whether
+// it follows another of its steps.
+func dependencies(s *dag.Step) (readsInput, follows bool) {
+	exprs := []*dag.Expr{&s.Input}
+	for c := range s.When {
+		exprs = append(exprs, &s.When[c].Of)
+	}
+	if s.Until != nil {
+		exprs = append(exprs, s.Until)
+	}
+	return slices.ContainsFunc(exprs, refersToInput), len(s.After) > 0 || slices.ContainsFunc(exprs, refersToSteps)
+}
+
+func refersToInput(e *dag.Expr) bool {
+	return e.Op == dag.OpInput || e.Of != nil && refersToInput(e.Of) ||
+		slices.ContainsFunc(e.Any, func(x dag.Expr) bool { return refersToInput(&x) }) ||
+		slices.ContainsFunc(e.Fields, func(f dag.Field) bool { return refersToInput(&f.Of) })
 }
 
 // prefix makes the unique prefix of a nested workflow's steps.
@@ -115,8 +143,8 @@ func (c copier) expr(e *dag.Expr) dag.Expr {
 	return copied
 }
 
-// overlay fills what the nested step leaves open from the outer workflow's defaults, and replaces what
-// the options at the nested workflow's place say. Only options that are allowed there matter.
+// overlay fills a nested step's unset options from the outer workflow's defaults, and then applies
+// the options given where the workflow is nested.
 func overlay(o *dag.Options, defaults, given dag.Options) {
 	pick(&o.Queue, defaults.Queue, given.Queue)
 	pick(&o.Priority, defaults.Priority, given.Priority)

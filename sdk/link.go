@@ -13,25 +13,33 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// Link is a question to one person, on a page with a button for each answer.
+// Link describes an approval link: a web page that asks one person a question, with a button for
+// each answer.
 type Link[T any] struct {
-	For     string      // who answers: the signal is by them
-	Asks    string      // as text, which the cluster can read. Default: the signal's name
+	For     string      // the person who answers; becomes Received.By
+	Asks    string      // the question; no Codec encodes it. Default: the signal's name
 	Answers []Answer[T] // 1 to 20
-	// Within is how long the link is good for. It ends with the job in any case. Default: a week.
+	// Within is how long the link is valid. It also expires when the job finishes. Default: a week.
 	Within time.Duration
-	// At is how people reach a node, or a proxy before the cluster, as https://jobs.example.org. Default: the first address of the client.
+	// At is the public base URL of a node or proxy, such as https://jobs.example.org.
+	// Default: the client's first address.
 	At string
 }
 
-// Answer is a button, and what the signal brings when it is pressed.
+// Answer is a button of a [Link], and the signal value that it sends.
 type Answer[T any] struct {
 	Label string
 	Value T
 }
 
-// Link makes an address by which one person can send the signal to a job, once, without a token or a program. Whoever knows it can answer. To
-// open it changes nothing, so it may go by mail.
+// Link creates an approval link: a URL with which one person can send the signal to a job, once,
+// without a token. Anyone who has the URL can answer. Opening it changes nothing, so it is safe to
+// send by email.
+//
+//	url, err := Approved.Link(ctx, client, job.ID(), sdk.Link[bool]{
+//		For:     "ann",
+//		Answers: []sdk.Answer[bool]{{Label: "Approve", Value: true}, {Label: "Reject"}},
+//	})
 func (s *Signal[T]) Link(ctx context.Context, c *Client, job string, l Link[T]) (address string, err error) {
 	wrong := func(err error) (string, error) { return "", fmt.Errorf("sdk: link for signal %s: %w", s.name, err) }
 	path, sum := wire.NewAnswer(job)

@@ -13,11 +13,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Signal is a kind of message from outside that workflows wait for: a person's yes, the payment that a webhook reports. Its name is what
-// senders and workflows have in common, whatever program they are.
+// Signal is a typed message that a running workflow receives from outside, such as a human approval
+// or a payment confirmation. Senders and workflows are matched by its name, so they may be different
+// programs. Wait for one with [AwaitSignal], and send it with [Signal.Send].
 type Signal[T any] struct{ name string }
 
-// NewSignal declares a signal. It panics when the name is wrong.
+// NewSignal declares a signal. It panics if the name is invalid.
 func NewSignal[T any](name string) *Signal[T] {
 	if !validName(name) {
 		panic(fmt.Sprintf("sdk: %s: signal name %q: %s", caller(1), name, nameRule))
@@ -25,21 +26,29 @@ func NewSignal[T any](name string) *Signal[T] {
 	return &Signal[T]{name: name}
 }
 
-// Name is the signal's name.
+// Name returns the signal's name.
 func (s *Signal[T]) Name() string { return s.name }
 
-// Received is what came of waiting for a signal.
+// Received is the result of [AwaitSignal]: a signal, or a timeout.
 type Received[T any] struct {
 	Value    T         `json:"value,omitzero"`
-	By       string    `json:"by,omitempty"`        // who sent it: their name, or that of the token, where the cluster knows it
-	Key      string    `json:"key,omitempty"`       // that of SignalKey
-	Link     string    `json:"link,omitempty"`      // it came by a Link: who has made that, likewise
-	At       time.Time `json:"at"`                  // when it was sent, or was given up
-	TimedOut bool      `json:"timed_out,omitempty"` // nothing came within the time given: Value is zero
+	By       string    `json:"by,omitempty"`        // the sender: an authenticated user or token, or SignalBy
+	Key      string    `json:"key,omitempty"`       // the sender's SignalKey
+	Link     string    `json:"link,omitempty"`      // who created the Link that the signal came through
+	At       time.Time `json:"at"`                  // when the signal was sent, or the wait timed out
+	TimedOut bool      `json:"timed_out,omitempty"` // no signal arrived in time; Value is zero
 }
 
-// AwaitSignal waits for a signal, once after is there. It holds no worker and no memory worth naming, for years if need be, and survives
-// whatever the cluster survives. Signals that come before are kept, and taken in their order, each by one step.
+// AwaitSignal adds a step that waits for a signal, starting when after is ready. The wait occupies
+// no worker, survives restarts and can last for years.
+//
+//	approval := sdk.AwaitSignal(asked, Approved, sdk.Within(24*time.Hour))
+//
+// Each signal is consumed by one step, in order of arrival. Signals that arrive early are buffered,
+// and stay with a failed or canceled job for its retry.
+//
+// To wait for one of several signals (a select), give [FirstOf] branches that each begin with one
+// AwaitSignal. The oldest signal chooses its branch, and the other branches consume nothing.
 func AwaitSignal[T any](after Anchor, s *Signal[T], opts ...WaitOption) Ref[Received[T]] {
 	at := caller(1)
 	in := after.anchor()
@@ -59,7 +68,7 @@ func AwaitSignal[T any](after Anchor, s *Signal[T], opts ...WaitOption) Ref[Rece
 	if set.about != nil {
 		owner, err := set.about.live(at)
 		if err != nil || owner != b {
-			b.fail(at, "About: the Ref is none of this workflow")
+			b.fail(at, "About: the Ref belongs to another workflow")
 			return ref[Received[T]](b.failed())
 		}
 		step.Input, step.Options.Subject = dag.Object(dag.Field{Name: "about", Of: set.about.expr}), "/about"
@@ -67,7 +76,8 @@ func AwaitSignal[T any](after Anchor, s *Signal[T], opts ...WaitOption) Ref[Rece
 	return ref[Received[T]](b.addStep(at, step))
 }
 
-// Within bounds how long a signal is waited for. After that the workflow goes on, and Received.TimedOut says so. Default: for ever.
+// Within sets the timeout of a wait. When it expires, the workflow continues with
+// [Received.TimedOut] set. By default a step waits forever.
 func Within(d time.Duration) WaitOnly {
 	return func(s *settings) {
 		if d <= 0 || milliseconds(d) > dag.MaxDurationMS {
@@ -78,7 +88,7 @@ func Within(d time.Duration) WaitOnly {
 	}
 }
 
-// OrFail bounds it too, and has the job fail then.
+// OrFail is like [Within], but the step fails when the timeout expires.
 func OrFail(d time.Duration) WaitOnly {
 	within := Within(d)
 	return func(s *settings) {
@@ -87,49 +97,53 @@ func OrFail(d time.Duration) WaitOnly {
 	}
 }
 
-// About says what the signal is about, such as the number of an order, a string or a whole number: senders who know that and not the job
-// use ToSubject. Where several jobs wait, the one that has waited longest gets it. A Codec hides the value from the cluster, and then only
-// the job's id leads to it.
+// About gives a wait a subject (a correlation key), such as an order number: a string or an integer.
+// Senders that know the subject but not the job use [ToSubject]. If several jobs wait for the same
+// subject, the one that has waited longest receives the signal. A [Codec] hides the subject from the
+// cluster, so with a codec senders must address the job.
 func About[K comparable](v Ref[K]) WaitOnly {
 	return func(s *settings) { s.about = &v.at }
 }
 
-// Recipient says who gets a signal.
+// Recipient is the address of a signal.
 type Recipient func(*apiv1.SendSignalRequest)
 
-// ToJob is the job with an id.
+// ToJob addresses a job by its ID. A child job has its own ID, and does not get its parent's signals.
 func ToJob(id string) Recipient { return func(q *apiv1.SendSignalRequest) { q.Id = id } }
 
-// ToJobKey is the job that was submitted with a JobKey.
+// ToJobKey addresses the job that was submitted with the given [JobKey].
 func ToJobKey(key string) Recipient { return func(q *apiv1.SendSignalRequest) { q.JobKey = key } }
 
-// ToUnique is the job of a workflow that has a Unique key.
+// ToUnique addresses the job of a workflow that holds the given [Unique] key.
 func ToUnique(workflow, key string) Recipient {
 	return func(q *apiv1.SendSignalRequest) { q.Workflow, q.Unique = workflow, key }
 }
 
-// ToSubject is whoever waits for the signal About a string or a number. If nobody does yet, it is kept for a week.
+// ToSubject addresses the step that waits [About] a subject. If none is waiting, the signal is
+// buffered for a week.
 func ToSubject[K comparable](subject K) Recipient {
 	return func(q *apiv1.SendSignalRequest) { q.Subject = fmt.Sprint(subject) }
 }
 
-// SignalOption goes with Signal.Send.
+// SignalOption configures [Signal.Send] or [WithSignal].
 type SignalOption func(*apiv1.SendSignalRequest)
 
-// SignalKey names the signal: a second one with the same key, to the same recipient, changes nothing for a week. A call repeats itself
-// safely without it.
+// SignalKey sets an idempotency key: for a week, further signals with the same name, recipient and
+// key are ignored. The SDK's own retries are deduplicated without it.
 func SignalKey(key string) SignalOption { return func(q *apiv1.SendSignalRequest) { q.Key = key } }
 
-// SignalBy says who sends it, for people. Where the cluster knows that itself, by a token or a certificate, it counts for nothing.
+// SignalBy names the sender, for [Received.By]. It is ignored when the cluster identifies the
+// sender by a token or certificate.
 func SignalBy(name string) SignalOption { return func(q *apiv1.SendSignalRequest) { q.By = name } }
 
-// Send sends the signal, and returns when the cluster has it. A job that has ended, or waits for no such signal, gives ErrConflict.
+// Send sends the signal and returns once the cluster has committed it. It returns [ErrConflict] if
+// the job has finished or has no step left that waits for this signal.
 func (s *Signal[T]) Send(ctx context.Context, c *Client, to Recipient, v T, opts ...SignalOption) error {
 	doc, err := s.document(c, v)
 	if err != nil {
 		return fmt.Errorf("sdk: signal %s: %w", s.name, err)
 	}
-	q := &apiv1.SendSignalRequest{Name: s.name, Namespace: c.cfg.Namespace, Value: doc, Key: "~" + rand.Text()} // for this call alone
+	q := &apiv1.SendSignalRequest{Name: s.name, Namespace: c.cfg.Namespace, Value: doc, Key: "~" + rand.Text()} // deduplicates retries
 	to(q)
 	for _, o := range opts {
 		o(q)
@@ -140,7 +154,7 @@ func (s *Signal[T]) Send(ctx context.Context, c *Client, to Recipient, v T, opts
 	}, nil)
 }
 
-// document is a value as the cluster gets it.
+// document encodes a value for the cluster.
 func (s *Signal[T]) document(c *Client, v T) ([]byte, error) {
 	doc, err := encoder[T]()(v)
 	if err != nil {
@@ -149,8 +163,15 @@ func (s *Signal[T]) document(c *Client, v T) ([]byte, error) {
 	return c.seal(doc)
 }
 
-// WithSignal sends a signal to a job along with its submission. With Unique, and a job that has the key, that one gets it, and no other is made: who
-// changes a cart need not know whether its workflow runs.
+// WithSignal is signal-with-start: it sends a signal atomically with a submission. With [Unique], a
+// running job that holds the key receives the signal, and no new job is created.
+//
+//	job, err := Shopping.Submit(ctx, client, Cart{},
+//		sdk.Unique(sdk.UniqueConfig{Key: customer}), sdk.WithSignal(Changed, change))
+//
+// If that job succeeds without consuming the signal, the key's next job starts from the latest such
+// submission and inherits the remaining signals. The returned job is then not the one that handles
+// the signal.
 func WithSignal[T any](signal *Signal[T], v T, opts ...SignalOption) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		doc, err := encoder[T]()(v)

@@ -1,0 +1,74 @@
+package sdk_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// A workflow waits for an approval.
+func ExampleAwaitSignal() {
+	ctx := context.Background()
+	approved := sdk.NewSignal[bool]("approved")
+	approval := sdk.NewWorkflow("approval", func(request sdk.Ref[string]) sdk.Ref[sdk.Received[bool]] {
+		return sdk.AwaitSignal(request, approved, sdk.Within(24*time.Hour))
+	})
+	job, err := approval.Submit(ctx, dialed(), "a new laptop")
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := approved.Send(ctx, dialed(), sdk.ToJob(job.ID()), true, sdk.SignalBy("ann")); err != nil {
+		log.Fatal(err)
+	}
+	answer, err := job.Await(ctx)
+	fmt.Println(answer.Value, answer.By, err)
+	// Output: true ann <nil>
+}
+
+// A loop doubles a number until it exceeds 10.
+func ExampleAgain() {
+	small := sdk.NewTask("small", func(_ context.Context, n int) (bool, error) { return n <= 10, nil })
+	loop := sdk.NewWorkflow("loop", func(n sdk.Ref[int]) sdk.Ref[int] {
+		next := sdk.Then(n, double)
+		sdk.Again(n, sdk.Then(next, small), next)
+		return next
+	})
+	fmt.Println(run(loop, 3))
+	// Output: 12 <nil>
+}
+
+// The first change starts the cart's workflow, and later changes reach the same job.
+func ExampleWithSignal() {
+	type Cart struct {
+		Items []string
+		Open  bool
+	}
+	changed := sdk.NewSignal[string]("cart.changed")
+	apply := sdk.NewTask("cart.apply", func(_ context.Context, in sdk.Pair[Cart, sdk.Received[string]]) (Cart, error) {
+		if in.Second.Value == "checkout" {
+			return Cart{Items: in.First.Items}, nil
+		}
+		return Cart{Items: append(in.First.Items, in.Second.Value), Open: true}, nil
+	})
+	shopping := sdk.NewWorkflow("shopping", func(cart sdk.Ref[Cart]) sdk.Ref[Cart] {
+		next := sdk.Then(sdk.Zip(cart, sdk.AwaitSignal(cart, changed)), apply)
+		sdk.Again(cart, sdk.Pick(next, func(c *Cart) *bool { return &c.Open }), next)
+		return next
+	})
+	defer work(shopping)()
+	var job *sdk.Job[Cart]
+	for _, change := range []string{"hat", "shoes", "checkout"} {
+		var err error
+		job, err = shopping.Submit(context.Background(), dialed(), Cart{},
+			sdk.Unique(sdk.UniqueConfig{Key: "customer-7"}), sdk.WithSignal(changed, change))
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
+	cart, err := job.Await(context.Background())
+	fmt.Println(cart.Items, err)
+	// Output: [hat shoes] <nil>
+}
