@@ -9,6 +9,7 @@
 //	latency  one task at a time from submit to result, 500 times; then 200 tasks a second for 12 s
 //	chain    200 chains of 10 steps at once; then one chain alone, 20 times
 //	map      a map of 1,000 and its fold, 5 times (the median); then one of 10,000
+//	signals  one job that continues as new for each signal: 1,000 queued, then 3,000 sent meanwhile
 //	features drains with limits, priorities and partitions on, each compared with a plain one of the same run
 //	neighbours one namespace alone, and beside another that floods the cluster in four ways
 //	failover 500 tasks a second while the leader is stopped, killed and frozen, five times each
@@ -92,7 +93,7 @@ type workload struct {
 }
 
 var workloads = []workload{
-	{"submit", submit}, {"drain", drain}, {"latency", latency}, {"chain", chain}, {"map", mapReduce}, {"features", features}, {"neighbours", neighbours}, {"failover", leaderLost}, {"backlog", backlog},
+	{"submit", submit}, {"drain", drain}, {"latency", latency}, {"chain", chain}, {"map", mapReduce}, {"signals", signals}, {"features", features}, {"neighbours", neighbours}, {"failover", leaderLost}, {"backlog", backlog},
 }
 
 // Workloads are the names, in the order in which "all" runs them. neighbours, failover and backlog are not among "all": they

@@ -65,12 +65,13 @@ func (m *machine) newClient(namespace string) (*sdk.Client, error) {
 	return sdk.NewClient(sdk.ClientConfig{Addresses: m.cluster.Addresses(), Namespace: namespace, Certificates: m.certs})
 }
 
-// work starts the worker.
-func (m *machine) work(ctx context.Context) {
+// work starts the worker, with the common tasks and any more.
+func (m *machine) work(ctx context.Context, more ...sdk.Registrable) {
 	ctx, m.drain = context.WithCancel(ctx)
 	m.drained = make(chan error, 1)
 	worker := sdk.NewWorker(m.client, sdk.WorkerConfig{Queues: map[string]int{"default": m.Clients}, DrainTimeout: 5 * time.Second})
 	worker.Register(m.pace.tasks()...)
+	worker.Register(more...)
 	go func() { m.drained <- worker.Run(ctx) }()
 }
 
