@@ -44,6 +44,7 @@ func (c Cell) String() string {
 var smoke = []Cell{
 	cell("submit", "kill-leader", "kill-worker"),
 	secure(cell("map-reduce", "kill-leader", "kill-worker")),
+	cell("sagas", "kill-leader", "kill-worker"),
 	cell("lease", "pause-worker"),
 	cell("submit", "partition-half", "one-way-in"),
 	cell("register", "pause-leader"),
