@@ -45,9 +45,9 @@ func TestCronHint_OffersWhatIsTaken(t *testing.T) {
 
 func TestCronNote(t *testing.T) {
 	for expr, want := range map[string]string{
-		"*/45 * * * *": "*/45 of the minutes begins anew each hour (:00, :45); --every 45m keeps the distance",
-		"0 */5 * * *":  "*/5 of the hours begins anew each day (00:00, 05:00, 10:00, 15:00, ...); --every 5h keeps the distance",
-		"0 0 */2 * *":  "*/2 of the days begins anew each month (1, 3, 5, 7, ...); --every 2d keeps the distance",
+		"*/45 * * * *": "*/45 of the minutes restarts each hour (:00, :45); use --every 45m for a constant interval",
+		"0 */5 * * *":  "*/5 of the hours restarts each day (00:00, 05:00, 10:00, 15:00, ...); use --every 5h for a constant interval",
+		"0 0 */2 * *":  "*/2 of the days restarts each month (1, 3, 5, 7, ...); use --every 2d for a constant interval",
 		"*/15 * * * *": "", "0 */6 * * mon": "", "@daily": "", "": "", "1 2 3 4 5": "",
 	} {
 		if got := cronNote(expr); got != want {
