@@ -93,7 +93,7 @@ func ExampleClient_Explain() {
 	for _, r := range e.Reasons {
 		fmt.Printf("%s: %s\n", r.Code, r.Text)
 	}
-	// Output: NO_WORKER: no live worker offers task nobody in queue default
+	// Output: NO_WORKER: no connected worker runs task nobody in queue default
 }
 
 // A codec that encrypts. Give it to every client, those of workers too.
