@@ -149,7 +149,7 @@ func TestRun_ACopiedDataDirectoryIsRefused(t *testing.T) {
 		first := w.start(id)
 		err = <-first.run
 		first.run = nil
-		if err == nil || !strings.Contains(err.Error(), "runs at copy:2") {
+		if err == nil || !strings.Contains(err.Error(), "is running at copy:2") {
 			t.Errorf("error %v", err)
 		}
 	})

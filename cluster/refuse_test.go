@@ -48,8 +48,8 @@ func TestOpen_RefusesWhatDoesNotBelongTogether(t *testing.T) {
 		change func(*world, *testNode, *Config)
 		want   string
 	}{
-		{"another node's directory", func(w *world, n *testNode, c *Config) { c.NodeID = "n2" }, `belongs to node "n1", not to "n2"`},
-		{"no identity", func(w *world, n *testNode, c *Config) { n.disk.Remove("/data/node.json") }, "node.json is gone"},
+		{"another node's directory", func(w *world, n *testNode, c *Config) { c.NodeID = "n2" }, `belongs to node "n1", not "n2"`},
+		{"no identity", func(w *world, n *testNode, c *Config) { n.disk.Remove("/data/node.json") }, "node.json is missing"},
 		{"damaged identity", func(w *world, n *testNode, c *Config) { writeFile(n.disk, "/data", identityFile, []byte("{")) }, "is corrupt"},
 		{"a newer version's directory", func(w *world, n *testNode, c *Config) {
 			writeFile(n.disk, "/data", identityFile, []byte(`{"format":2,"node":"n1"}`))

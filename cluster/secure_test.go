@@ -62,7 +62,7 @@ func TestStreamLayer_OnlyItsNodesSpeakRaft(t *testing.T) {
 		{name: "a member", as: ours + "/n2", expect: "n1"},
 		{name: "a client", as: ours + "/alice", expect: "n1", refused: "it is client alice, and no node"},
 		{name: "a node of another CA", as: theirs + "/n2", hangs: "node n1 is from a CA that is not in ca.crt here"},
-		{name: "a node that was removed", as: ours + "/n1", expect: "n1", refused: "n1 is not a member"},
+		{name: "a node that was removed", as: ours + "/n1", expect: "n1", refused: "n1 is no member"},
 		{name: "an address where another node is", as: ours + "/n2", expect: "n3", hangs: "it is node n1, and not node n3"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
