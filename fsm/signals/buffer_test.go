@@ -168,6 +168,14 @@ func TestEntity_ThatTakesNoSignalHasNoEndlessSuccessors(t *testing.T) {
 	s.next()
 }
 
+func TestSignal_ThatCreatesItsJobIsAcceptedEvenIfTheWaitIsSkipped(t *testing.T) {
+	s := newScenario(t, kernel.Version)
+	g := graph(t, false, "last", await("go", `"when":[{"of":`+input+`,"is":[1]}]`), task("last", input, after("go")))
+	s.do(withSignal(fsmtest.Submit("a", g, `0`), "7", 1))
+	s.handle("0", "0")
+	s.expect(job, record.JobSuccess, 1)
+}
+
 func TestEntity_ThatFailsKeepsItsSignalsForTheRetry(t *testing.T) {
 	s := newScenario(t, kernel.Version)
 	s.do(withSignal(fsmtest.Submit("a", cart(t), `0`), "7", 1), withSignal(fsmtest.Submit("b", cart(t), `0`), "7", 2))

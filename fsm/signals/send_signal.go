@@ -74,13 +74,14 @@ func (t Tx) send(c *fsmpb.SendSignal, link string, from kernel.Origin) kernel.An
 	return kernel.Answer{Job: j.ID, State: j.State}
 }
 
-// accept adds a signal to a job's inbox. With forNext, it need not be this job that takes it.
-func (t Tx) accept(j *kernel.Job, l *letter, forNext bool) *kernel.Refusal {
+// accept adds a signal to a job's inbox. With force, no step needs to be left for it: an entity's
+// next job may take it, and a submission that has created its job cannot be rejected any more.
+func (t Tx) accept(j *kernel.Job, l *letter, force bool) *kernel.Refusal {
 	if j.State.Ended() {
 		return kernel.Refuse(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
 	}
 	_, waits, r := t.taker(j, l.name)
-	if r != nil && !(forNext && j.Plan.Graph.Listens()) {
+	if r != nil && !(force && j.Plan.Graph.Listens()) {
 		return r
 	}
 	in := t.inbox(j)

@@ -53,7 +53,7 @@ func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Ans
 // acceptWithSubmission gives a job a signal that came with a submission. created: that made the job.
 func (t Tx) acceptWithSubmission(j *kernel.Job, l *letter, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool) *kernel.Refusal {
 	entity := opts.Unique != nil && j.Opts.Unique != nil
-	if r := t.accept(j, l, entity && !created); r != nil {
+	if r := t.accept(j, l, entity || created); r != nil {
 		return r
 	}
 	if entity {
