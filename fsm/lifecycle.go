@@ -184,12 +184,12 @@ func (joined) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
 		return r
 	}
 	if j.Opts.Unique != nil {
-		if r := unique.In(t).MayReopen(j); r != nil {
+		if r := unique.MayReopen(t, j, j.Plan.Graph.Name); r != nil {
 			return r
 		}
 	}
 	if len(j.Opts.Batch) > 0 {
-		if r := batches.In(t).MayReopen(j); r != nil {
+		if r := batches.MayReopen(t, j); r != nil {
 			return r
 		}
 	}

@@ -129,6 +129,10 @@ type (
 	// Role is what the holder of a token may do.
 	Role = tokens.Role
 
+	// RerunStep says what a retry or a fork would do with a step.
+	RerunStep = view.RerunStep
+	// Fork is a new job that continues from a step of another.
+	Fork = view.Fork
 	// Why says what a task waits for, or what became of it.
 	Why = view.Why
 	// Reason is one answer to why a task is not done.

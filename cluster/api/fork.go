@@ -30,36 +30,8 @@ func (s *server) forkJob(ctx context.Context, eng *engine.Engine, q *apiv1.ForkJ
 			return nil, err
 		}
 	}
-	var input []byte
-	if q.GetInput() != nil {
-		value, err := valueOf("the input", q.GetInput())
-		if err != nil {
-			return nil, err
-		}
-		if value.GetBlob() != nil {
-			return nil, tooLarge("the input of a forked job is limited to %d bytes: pass a reference to large data", inlineMax)
-		}
-		input = value.GetInline()
-	}
-	for name, result := range q.GetResults() {
-		if !validJSON(result) {
-			return nil, invalid("the result of step %.64q is not valid JSON", name)
-		}
-	}
-	if _, err := eng.ReadIndex(ctx); err != nil {
-		return nil, err
-	}
-	v := s.h.Machine().View()
-	defer v.Close()
-	namespace, _, err := v.JobHead(old)
+	f, namespace, _, err := s.prepareFork(ctx, eng, old, q)
 	if err != nil {
-		return nil, err
-	}
-	f, err := v.Fork(old, q.GetFrom(), input, q.GetResults())
-	if err != nil {
-		return nil, err
-	}
-	if err := s.mayAdd(actorOf(ctx), &apiv1.Job{Namespace: namespace, Graph: f.Graph}); err != nil {
 		return nil, err
 	}
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(f.Options)
@@ -78,4 +50,48 @@ func (s *server) forkJob(ctx context.Context, eng *engine.Engine, q *apiv1.ForkJ
 		return nil, no
 	}
 	return &apiv1.ForkJobResponse{Id: answers[0].Job.String(), Index: index}, nil
+}
+
+// forkOptions are the fields that a fork and its dry run have in common.
+type forkOptions interface {
+	GetFrom() string
+	GetInput() *apiv1.Value
+	GetResults() map[string][]byte
+}
+
+// prepareFork checks a fork and builds the new job from the state at index. It changes nothing.
+func (s *server) prepareFork(ctx context.Context, eng *engine.Engine, old fsm.JobID, q forkOptions) (f *fsm.Fork, namespace string, index uint64, err error) {
+	var input []byte
+	if q.GetInput() != nil {
+		value, err := valueOf("the input", q.GetInput())
+		if err != nil {
+			return nil, "", 0, err
+		}
+		if value.GetBlob() != nil {
+			return nil, "", 0, tooLarge("the input of a forked job is limited to %d bytes: pass a reference to large data", inlineMax)
+		}
+		input = value.GetInline()
+	}
+	for name, result := range q.GetResults() {
+		if !validJSON(result) {
+			return nil, "", 0, invalid("the result of step %.64q is not valid JSON", name)
+		}
+	}
+	if _, err := eng.ReadIndex(ctx); err != nil {
+		return nil, "", 0, err
+	}
+	v := s.h.Machine().View()
+	defer v.Close()
+	namespace, _, err = v.JobHead(old)
+	if err != nil {
+		return nil, "", 0, err
+	}
+	f, err = v.Fork(old, q.GetFrom(), input, q.GetResults())
+	if err != nil {
+		return nil, "", 0, err
+	}
+	if err := s.mayAdd(actorOf(ctx), &apiv1.Job{Namespace: namespace, Graph: f.Graph}); err != nil {
+		return nil, "", 0, err
+	}
+	return f, namespace, v.Index(), nil
 }

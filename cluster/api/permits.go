@@ -71,6 +71,7 @@ var permits = map[string]permit{
 	apiv1connect.FanfoldResumeJobProcedure:          {operate, ofNamespace, noted},
 	apiv1connect.FanfoldChangeInputProcedure:        {operate, ofNamespace, noted},
 	apiv1connect.FanfoldForkJobProcedure:            {operate, ofNamespace, noted},
+	apiv1connect.FanfoldPreviewRerunProcedure:       {operate, ofNamespace, quiet},
 	apiv1connect.FanfoldBindJobProcedure:            {operate, ofNamespace, noted},
 	apiv1connect.FanfoldRollJobsProcedure:           {operate, ofNamespace, noted},
 	apiv1connect.FanfoldListVersionsProcedure:       {see, ofNamespace, quiet},

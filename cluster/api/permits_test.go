@@ -45,6 +45,7 @@ var calls = map[string]struct{ roles, elsewhere string }{
 	"ResumeJob":          {"operate", codeNotFound},
 	"ChangeInput":        {"operate", codeNotFound},
 	"ForkJob":            {"operate", codeNotFound},
+	"PreviewRerun":       {"operate", codeNotFound},
 	"BindJob":            {"operate", codeNotFound},
 	"RollJobs":           {"operate", codeForbidden},
 	"ListVersions":       {"read submit operate", codeForbidden},

@@ -97,6 +97,8 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		{"map", page{"Map", d.items, false}},
 		{"bulk", page{"Bulk action", d.bulk, false}},
 		{"start", page{"Start a job", d.start, false}},
+		{"retry", page{"Retry job", d.retry, false}},
+		{"fork", page{"Fork job", d.fork, false}},
 		{"dead", page{"Dead jobs", d.dead, true}},
 		{"deadjobs", page{"Dead jobs", d.deadJobs, false}},
 		{"queues", page{"Queues", d.queues, true}},

@@ -116,7 +116,7 @@ var examples = map[string][]string{
 	"fanfold job bind":     {"fanfold job bind 01M84AC5 --to v2"},
 	"fanfold job cancel":   {"fanfold job cancel 01M84AC5 --reason 'duplicate order'"},
 	"fanfold job change":   {`fanfold job change 01M84AC5 -i '{"order":42}'`},
-	"fanfold job fork":     {"fanfold job fork 01M84AC5 --from ship"},
+	"fanfold job fork":     {"fanfold job fork 01M84AC5 --from ship --dry-run", "fanfold job fork 01M84AC5 --from ship"},
 	"fanfold job hold":     {"fanfold job hold 01M84AC5 --before ship"},
 	"fanfold job list": {
 		"fanfold job list --state FAILURE --workflow order",
@@ -127,7 +127,7 @@ var examples = map[string][]string{
 	"fanfold job purge":  {"fanfold job purge 01M84AC5"},
 	"fanfold job result": {"fanfold job result 01M84AC5 --wait --timeout 1m"},
 	"fanfold job resume": {"fanfold job resume 01M84AC5"},
-	"fanfold job retry":  {"fanfold job retry 01M84AC5"},
+	"fanfold job retry":  {"fanfold job retry 01M84AC5 --dry-run", "fanfold job retry 01M84AC5"},
 	"fanfold job saved":  {"fanfold job saved 01M84AC5 --step import"},
 	"fanfold job set":    {"fanfold job set 01M84AC5 --step resize --max-parallel 50"},
 	"fanfold job show":   {"fanfold job show 01M84AC5"},

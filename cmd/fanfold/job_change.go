@@ -22,14 +22,6 @@ func (a *app) jobCancel() *cobra.Command {
 	return cmd
 }
 
-func (a *app) jobRetry() *cobra.Command {
-	return a.onJob("retry ID", "Retry the failed and canceled steps of a finished job", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
-			&apiv1.RetryJobRequest{Id: id, Namespace: f.namespace})
-		return a.done(err, "job %s is %s", id, answer.GetState())
-	})
-}
-
 func (a *app) jobPurge() *cobra.Command {
 	return a.onJob("purge ID", "Delete a finished job and its results", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeJob,

@@ -19,6 +19,7 @@ func (a *app) jobFork() *cobra.Command {
 	var request apiv1.ForkJobRequest
 	var input string
 	var results []string
+	var dryRun bool
 	cmd := a.onJob("fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace, request.NewId = id, f.namespace, ulid.Make().String()
 		if cmd.Flags().Changed("input") {
@@ -39,18 +40,27 @@ func (a *app) jobFork() *cobra.Command {
 			}
 			request.Results[step] = doc
 		}
+		if dryRun {
+			fork := &apiv1.ForkPreview{From: request.From, Input: request.Input, Results: request.Results}
+			return a.previewRerun(cmd.Context(), client, &apiv1.PreviewRerunRequest{Id: id, Namespace: f.namespace, Fork: fork})
+		}
 		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, &request)
 		if err != nil {
 			return err
 		}
 		return a.printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
 	})
-	cmd.Long = `Starts a new job from a step of an existing job and prints the new ID. Results of steps that
-succeeded before that step are reused. The step, everything after it, and all steps that had not
-succeeded run again. Without --from, every step runs again.`
+	cmd.Long = `Starts a new job from a step of an existing job and prints the new ID. The original job is
+not changed. Without --from, every step runs again.
+
+The fork reuses the result of every step that succeeded, except the given step, compensated
+steps, and the steps that come after either. All other steps run from their start. A branch that
+was decided stays decided, unless the fork starts at or before the decision. --dry-run lists
+each step as KEEP, SKIP or RUN.`
 	cmd.Flags().StringVar(&request.From, "from", "", "first step to run again")
 	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin (default: the original job's input)")
 	cmd.Flags().StringArrayVar(&results, "result", nil, "override the result of an earlier step, as STEP=JSON (repeatable)")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd
 }
 

@@ -101,8 +101,13 @@ func decodeBatch(id record.BatchID, raw []byte) *batch {
 
 // batch reads a batch, or returns nil. Every caller that changes it puts it back with setBatch before it
 // does anything that can end a job.
-func (t Tx) batch(id record.BatchID) *batch {
-	if raw := t.Get(keyBatch(id)); raw != nil {
+func (t Tx) batch(id record.BatchID) *batch { return readBatch(t.Tx, id) }
+
+// reader is the state within an entry, or a view of it.
+type reader interface{ Get(key []byte) []byte }
+
+func readBatch(r reader, id record.BatchID) *batch {
+	if raw := r.Get(keyBatch(id)); raw != nil {
 		if b := decodeBatch(id, raw); !b.gone {
 			return b
 		}

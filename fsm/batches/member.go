@@ -78,8 +78,8 @@ func (t Tx) JobEnded(j *kernel.Job) {
 }
 
 // MayReopen refuses to run a job again whose batch is being canceled.
-func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal {
-	if b := t.batch(record.BatchID(j.Opts.Batch)); b != nil && b.ending != 0 && !b.state.Ended() {
+func MayReopen(r reader, j *kernel.Job) *kernel.Refusal {
+	if b := readBatch(r, record.BatchID(j.Opts.Batch)); b != nil && b.ending != 0 && !b.state.Ended() {
 		return kernel.Refuse(kernel.CodeConflict, "batch %s of job %s is being canceled: try again when that is done", b.id, j.ID)
 	}
 	return nil

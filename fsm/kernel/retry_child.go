@@ -10,7 +10,11 @@ import (
 // ParentOf returns the job that submitted a child job, or nil if there is none any more. Job ids
 // can be reused after a purge; a job that is younger than the child is not its parent.
 func (t *Tx) ParentOf(child *Job) *Job {
-	p := t.Lookup(child.Opts.Parent)
+	return ifParent(t.Lookup(child.Opts.Parent), child)
+}
+
+// ifParent returns p, which has the id of the child's parent, if it is that parent.
+func ifParent(p, child *Job) *Job {
 	if i := child.Opts.ParentStep; p == nil || p.CreatedMS > child.CreatedMS || int(i) >= len(p.Steps) || !p.Plan.Steps[i].Step.Child() {
 		return nil
 	}
@@ -18,8 +22,10 @@ func (t *Tx) ParentOf(child *Job) *Job {
 }
 
 // attachedParent is ParentOf for a child job that is not detached.
-func (t *Tx) attachedParent(child *Job) *Job {
-	if p := t.ParentOf(child); p != nil && !p.Plan.Steps[child.Opts.ParentStep].Opts.Detached {
+func (t *Tx) attachedParent(child *Job) *Job { return ifAttached(t.ParentOf(child), child) }
+
+func ifAttached(p, child *Job) *Job {
+	if p != nil && !p.Plan.Steps[child.Opts.ParentStep].Opts.Detached {
 		return p
 	}
 	return nil
@@ -27,7 +33,7 @@ func (t *Tx) attachedParent(child *Job) *Job {
 
 // mayRetryAlone rejects the direct retry of a child job whose effects would no longer be part of
 // its parent: they would build on compensated steps, or nothing would ever compensate them.
-func (t *Tx) mayRetryAlone(j *Job) *Refusal {
+func mayRetryAlone(t ancestry, j *Job) *Refusal {
 	for child, p := j, t.attachedParent(j); p != nil; child, p = p, t.attachedParent(p) {
 		i := child.Opts.ParentStep
 		name := p.Plan.Steps[i].Step.Name

@@ -18,7 +18,7 @@ func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer {
 	}
 	r := j.MayRetry()
 	if r == nil && t.Since(VersionRerun) {
-		r = t.mayRetryAlone(j)
+		r = mayRetryAlone(t, j)
 	}
 	if r == nil {
 		r = t.Reopen(j)

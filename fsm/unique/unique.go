@@ -87,14 +87,21 @@ func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
 // input's bytes, and is looked for first: two such jobs may live whose inputs are equal now. Nobody takes such a key any more:
 // a new job either gives way to its holder or ends it.
 func (t Tx) uniqueTaken(namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
+	return readTaken(t.Tx, namespace, workflow, u)
+}
+
+// reader is the state within an entry, or a view of it.
+type reader interface{ Get(key []byte) []byte }
+
+func readTaken(r reader, namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
 	if u.ByValue != "" && u.ByValue != u.Key && (u.Mode == fsmpb.Unique_UNIQUE || u.Mode == fsmpb.Unique_THROTTLE) {
 		old := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: u.Mode, Derived: u.Derived, Key: u.Key})
-		if k := t.unique(old); k != nil {
+		if k := readUnique(r, old); k != nil {
 			return old, k
 		}
 	}
 	h := UniqueHash(namespace, workflow, u)
-	return h, t.unique(h)
+	return h, readUnique(r, h)
 }
 
 // HolderOf finds the job that holds a unique key of a workflow, whatever its mode.
@@ -113,8 +120,10 @@ func (t Tx) uniqueOf(j *kernel.Job) record.KeyHash {
 	return UniqueHash(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
 }
 
-func (t Tx) unique(h record.KeyHash) *uniqueKey {
-	if b := t.Get(KeyUnique(h)); b != nil {
+func (t Tx) unique(h record.KeyHash) *uniqueKey { return readUnique(t.Tx, h) }
+
+func readUnique(r reader, h record.KeyHash) *uniqueKey {
+	if b := r.Get(KeyUnique(h)); b != nil {
 		return DecodeUniqueKey(b)
 	}
 	return nil
@@ -341,13 +350,13 @@ func (t Tx) JobGranted(j *kernel.Job) {
 }
 
 // MayReopen refuses to run a job again while another holds its key.
-func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal {
+func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 	u := j.Opts.Unique
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return nil
 	}
 	// A job that holds the key itself is being compensated, and is rejected for that reason.
-	if _, k := t.uniqueTaken(j.Namespace, j.Plan.Graph.Name, u); k != nil && k.Holder != j.ID {
+	if _, k := readTaken(r, j.Namespace, workflow, u); k != nil && k.Holder != j.ID {
 		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.Holder, u.Key)
 	}
 	return nil

@@ -2,8 +2,10 @@ package view
 
 import (
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/unique"
 )
 
 // RerunStep says what a retry or a fork would do with a step.
@@ -11,40 +13,113 @@ type RerunStep struct {
 	Name   string
 	Action dag.RerunAction
 	Why    string // for people
+	// Resumes reports that the step continues work that it had begun. Other steps that run start
+	// from their beginning.
+	Resumes bool
 	// ItemsKept is how many items of a map that resumes have succeeded, out of Items.
 	ItemsKept, Items uint64
+	// Child is the child job that the step resumes, and Steps are that job's steps.
+	Child record.JobID
+	Steps []RerunStep
 }
 
-// RetryPlan lists what a retry of a job would keep and what it would run again. It returns the
-// retry's own refusal if the job has succeeded, is running or is being compensated.
-func (v View) RetryPlan(id record.JobID) (plan []RerunStep, err error) {
+// maxChildSteps limits how many steps of child jobs a plan lists.
+const maxChildSteps = 1000
+
+// RetryPlan lists what a retry of a job would keep and what it would run again. partial reports
+// that child jobs were left out because of maxChildSteps. It returns the retry's own refusals,
+// except those that depend on the task types and worker versions in use, which only Apply knows.
+func (v View) RetryPlan(id record.JobID) (plan []RerunStep, partial bool, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
 	if j == nil {
-		return nil, kernel.ErrNotFound
+		return nil, false, kernel.UnknownJob(id[:]).Refusal
 	}
-	if r := j.MayRetry(); r != nil {
-		return nil, r
-	}
-	if r := kernel.UndoingOf(v.Disk, id).MayRetry(id); r != nil {
-		return nil, r
+	if r := v.mayRetry(j); r != nil {
+		return nil, false, r
 	}
 	if v.M.Version() < kernel.VersionRerun {
-		return nil, kernel.Refuse(kernel.CodeConflict, "a retry can be previewed from cluster version %d: run `fanfold cluster upgrade finish` when all nodes are upgraded", kernel.VersionRerun)
+		return nil, false, kernel.Refuse(kernel.CodeConflict, "a retry can be previewed from cluster version %d: run `fanfold cluster upgrade finish` when all nodes are upgraded", kernel.VersionRerun)
 	}
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
-	history := j.History(v.Disk, g)
-	plan = rerunPlan(g, history, g.Rerun(history))
+	p := retryPlanner{v: v, left: maxChildSteps}
+	plan = p.plan(j)
+	return plan, p.partial, nil
+}
+
+// mayRetry makes the checks of kernel.RetryJob, in their order.
+func (v View) mayRetry(j *kernel.Job) *kernel.Refusal {
+	r := j.MayRetry()
+	if r == nil && v.M.Version() >= kernel.VersionRerun {
+		r = v.M.MayRetryAlone(v.Disk, j)
+	}
+	if r == nil && j.Opts.Unique != nil {
+		r = unique.MayReopen(v.Disk, j, v.M.Graphs.Get(v.Disk, j.Graph).Name)
+	}
+	if r == nil && len(j.Opts.Batch) > 0 {
+		r = batches.MayReopen(v.Disk, j)
+	}
+	if r == nil {
+		r = kernel.UndoingOf(v.Disk, j.ID).MayRetry(j.ID)
+	}
+	return r
+}
+
+// retryPlanner follows a retry into the child jobs that it resumes.
+type retryPlanner struct {
+	v       View
+	left    int // steps of child jobs that may still be listed
+	partial bool
+}
+
+func (p *retryPlanner) plan(j *kernel.Job) []RerunStep {
+	disk := p.v.Disk
+	g := p.v.M.Graphs.Get(disk, j.Graph)
+	history := j.History(disk, g)
+	plan := rerunPlan(g, history, g.Rerun(history))
 	for i := range plan {
-		if plan[i].Action != dag.RerunResume || g.Step(dag.StepID(i)).Kind != dag.StepMap {
+		step := &plan[i]
+		step.Resumes = step.Action == dag.RerunResume && history[i].Began
+		if !step.Resumes {
 			continue
 		}
-		if b := v.Disk.Get(record.KeyGroup(id, uint32(i))); b != nil {
-			group := kernel.DecodeGroup(b)
-			plan[i].ItemsKept, plan[i].Items = group.Ok, group.Total
+		if history[i].Compensated {
+			step.Why = "its child jobs were compensated; they keep their other steps"
+		}
+		switch g.Steps[i].Kind {
+		case dag.StepMap:
+			if b := disk.Get(record.KeyGroup(j.ID, uint32(i))); b != nil {
+				group := kernel.DecodeGroup(b)
+				step.ItemsKept, step.Items = group.Ok, group.Total
+			}
+		case dag.StepJob, dag.StepExpand:
+			p.follow(step, disk.Get(record.KeyChild(j.Ref(uint32(i)))))
 		}
 	}
-	return plan, nil
+	return plan
+}
+
+// follow adds the steps of the child job that link names. A link that is longer than an id belongs
+// to a child whose failure the parent has accepted; it does not run again.
+func (p *retryPlanner) follow(step *RerunStep, link []byte) {
+	id, ok := record.JobIDOf(link)
+	if !ok {
+		return
+	}
+	child := kernel.ReadJob(p.v.Disk, id)
+	if child == nil {
+		step.Resumes, step.Why = false, "its child job was deleted"
+		return
+	}
+	step.Child = id
+	switch {
+	case !child.State.Ended():
+		step.Why = "its child job is still running"
+	case len(child.Steps) > p.left:
+		p.left, p.partial = 0, true
+	default:
+		p.left -= len(child.Steps)
+		step.Steps = p.plan(child)
+	}
 }
 
 func rerunPlan(g *dag.Graph, history []dag.StepHistory, actions []dag.RerunAction) []RerunStep {
@@ -61,16 +136,14 @@ func whyRerun(g *dag.Graph, i dag.StepID, history []dag.StepHistory, actions []d
 	switch action := actions[i]; {
 	case action == dag.RerunKeep:
 		return "it succeeded"
-	case action == dag.RerunOmit && h.Began:
-		return "the job continued without it"
-	case action == dag.RerunOmit:
+	case action == dag.RerunOmit && h.NotTaken:
 		return "its branch was not taken"
+	case action == dag.RerunOmit:
+		return "the job continued without it"
 	case h.Forced:
 		return "the fork starts at or before it"
 	case s.Finally:
 		return "it is a finally step"
-	case h.Compensated && s.Child() && action == dag.RerunResume:
-		return "its child jobs were compensated; they keep their other steps"
 	case h.Compensated:
 		return "it was compensated"
 	case !h.Began:

@@ -23,17 +23,20 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Unique says what a job's key means. The key belongs to the job's namespace and workflow (or task).
+// Unique configures deduplication. A key is scoped to the job's namespace and workflow (or task).
 type Unique struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Mode          string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`                               // unique (also ""), throttle, debounce, keep-latest
-	Key           string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`                                 // "" = derived from the input
-	Derived       bool                   `protobuf:"varint,3,opt,name=derived,proto3" json:"derived,omitempty"`                        // the caller has derived the key from the input himself
-	Scope         string                 `protobuf:"bytes,4,opt,name=scope,proto3" json:"scope,omitempty"`                             // unique: until-done (also ""), until-success, until-start
-	OnConflict    string                 `protobuf:"bytes,5,opt,name=on_conflict,json=onConflict,proto3" json:"on_conflict,omitempty"` // existing (also ""), replace, reject; throttle has no replace
-	PeriodMs      int64                  `protobuf:"varint,6,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`      // unique: free after it at the latest; throttle: the window; debounce: the delay
-	MaxMs         int64                  `protobuf:"varint,7,opt,name=max_ms,json=maxMs,proto3" json:"max_ms,omitempty"`               // debounce: start this long after the first submission at the latest
-	ByValue       string                 `protobuf:"bytes,8,opt,name=by_value,json=byValue,proto3" json:"by_value,omitempty"`          // of a derived key: what was derived from the input's value; "" lets the server do it, unless the input is a blob
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Mode       string                 `protobuf:"bytes,1,opt,name=mode,proto3" json:"mode,omitempty"`                               // unique (also ""), throttle, debounce, keep-latest
+	Key        string                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`                                 // "" = derived from the input
+	Derived    bool                   `protobuf:"varint,3,opt,name=derived,proto3" json:"derived,omitempty"`                        // the caller has derived the key from the input
+	Scope      string                 `protobuf:"bytes,4,opt,name=scope,proto3" json:"scope,omitempty"`                             // unique: until-done (also ""), until-success, until-start
+	OnConflict string                 `protobuf:"bytes,5,opt,name=on_conflict,json=onConflict,proto3" json:"on_conflict,omitempty"` // existing (also ""), replace, reject; throttle has no replace
+	// unique: the longest that the key is held; throttle: the window; debounce: the delay
+	PeriodMs int64 `protobuf:"varint,6,opt,name=period_ms,json=periodMs,proto3" json:"period_ms,omitempty"`
+	MaxMs    int64 `protobuf:"varint,7,opt,name=max_ms,json=maxMs,proto3" json:"max_ms,omitempty"` // debounce: the longest delay after the first submission
+	// For a derived key, the key derived from the input's canonical value. If it is "", the server
+	// derives it, unless the input is a blob.
+	ByValue       string `protobuf:"bytes,8,opt,name=by_value,json=byValue,proto3" json:"by_value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -124,12 +127,12 @@ func (x *Unique) GetByValue() string {
 	return ""
 }
 
-// UniqueStatus is a job's key as it stands.
+// UniqueStatus is the current state of a job's unique key.
 type UniqueStatus struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Unique        *Unique                `protobuf:"bytes,1,opt,name=unique,proto3" json:"unique,omitempty"`
-	Holds         bool                   `protobuf:"varint,2,opt,name=holds,proto3" json:"holds,omitempty"`                      // the key is the job's now
-	WaitsFor      string                 `protobuf:"bytes,3,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // keep-latest: the job that has to end first
+	Holds         bool                   `protobuf:"varint,2,opt,name=holds,proto3" json:"holds,omitempty"`                      // the job currently holds the key
+	WaitsFor      string                 `protobuf:"bytes,3,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // keep-latest: the job that must finish first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -186,10 +189,12 @@ func (x *UniqueStatus) GetWaitsFor() string {
 }
 
 type BatchCallback struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Graph         []byte                 `protobuf:"bytes,1,opt,name=graph,proto3" json:"graph,omitempty"` // JSON of dag.Graph
-	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`   // JSON, up to 64 KiB: what is added to the input, {"event", "batch", "name", "total", "succeeded", "failed", "canceled", "data"}
-	RetainMs      int64                  `protobuf:"varint,3,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Graph []byte                 `protobuf:"bytes,1,opt,name=graph,proto3" json:"graph,omitempty"` // JSON of dag.Graph
+	// JSON of up to 64 KiB. The callback's input is {"event", "batch", "name", "total", "succeeded",
+	// "failed", "canceled", "data"}.
+	Data          []byte `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	RetainMs      int64  `protobuf:"varint,3,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -247,14 +252,14 @@ func (x *BatchCallback) GetRetainMs() int64 {
 
 type CreateBatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ULID; "" lets the server choose (then a retry is not safe)
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // ULID; if "", the server chooses one and the call is not safe to retry
 	Namespace     string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	OnSuccess     *BatchCallback         `protobuf:"bytes,4,opt,name=on_success,json=onSuccess,proto3" json:"on_success,omitempty"`    // all jobs have succeeded
-	OnComplete    *BatchCallback         `protobuf:"bytes,5,opt,name=on_complete,json=onComplete,proto3" json:"on_complete,omitempty"` // all jobs have ended
+	OnComplete    *BatchCallback         `protobuf:"bytes,5,opt,name=on_complete,json=onComplete,proto3" json:"on_complete,omitempty"` // all jobs have finished
 	OnDeath       *BatchCallback         `protobuf:"bytes,6,opt,name=on_death,json=onDeath,proto3" json:"on_death,omitempty"`          // the first job has failed
-	ExpiresMs     int64                  `protobuf:"varint,7,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // unix ms: what has not ended by then is canceled; 0 = never
-	RetainMs      int64                  `protobuf:"varint,8,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"`      // how long after its end the batch is kept; 0 = 7 days
+	ExpiresMs     int64                  `protobuf:"varint,7,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // unix ms: unfinished jobs are canceled at this time; 0 = never
+	RetainMs      int64                  `protobuf:"varint,8,opt,name=retain_ms,json=retainMs,proto3" json:"retain_ms,omitempty"`      // retention after the batch finishes; 0 = 7 days
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1213,6 +1218,8 @@ func (x *ListBatchJobsResponse) GetIndex() uint64 {
 	return 0
 }
 
+// BatchJob is a member of a batch. Its state is RUNNING until it finishes, and remains available
+// after the job is purged.
 type BatchJob struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1280,10 +1287,10 @@ type Batch struct {
 	ExpiresMs     int64                  `protobuf:"varint,11,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
 	FinishedMs    int64                  `protobuf:"varint,12,opt,name=finished_ms,json=finishedMs,proto3" json:"finished_ms,omitempty"`
 	CancelReason  string                 `protobuf:"bytes,13,opt,name=cancel_reason,json=cancelReason,proto3" json:"cancel_reason,omitempty"`
-	SuccessJob    string                 `protobuf:"bytes,14,opt,name=success_job,json=successJob,proto3" json:"success_job,omitempty"` // the callbacks that were made
+	SuccessJob    string                 `protobuf:"bytes,14,opt,name=success_job,json=successJob,proto3" json:"success_job,omitempty"` // this and the next two: IDs of the callback jobs
 	CompleteJob   string                 `protobuf:"bytes,15,opt,name=complete_job,json=completeJob,proto3" json:"complete_job,omitempty"`
 	DeathJob      string                 `protobuf:"bytes,16,opt,name=death_job,json=deathJob,proto3" json:"death_job,omitempty"`
-	CallbackError string                 `protobuf:"bytes,17,opt,name=callback_error,json=callbackError,proto3" json:"callback_error,omitempty"` // why a callback could not be made; it is tried again
+	CallbackError string                 `protobuf:"bytes,17,opt,name=callback_error,json=callbackError,proto3" json:"callback_error,omitempty"` // why a callback job could not be created; creation is retried
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -1,0 +1,117 @@
+package dashboard
+
+import (
+	"context"
+	"errors"
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// rerunNode answers dry runs with a plan that shows what it was asked.
+type rerunNode struct {
+	*node
+	refusal error
+}
+
+func (n *rerunNode) PreviewRerun(_ context.Context, r *connect.Request[apiv1.PreviewRerunRequest]) (*connect.Response[apiv1.PreviewRerunResponse], error) {
+	if n.refusal != nil {
+		return nil, n.refusal
+	}
+	steps := []*apiv1.RerunStep{{Name: "pay", Action: "KEEP", Reason: "it succeeded"}}
+	switch fork := r.Msg.GetFork(); {
+	case fork == nil:
+		steps = append(steps, &apiv1.RerunStep{Name: "ship", Action: "RESUME", Reason: evil, Steps: []*apiv1.RerunStep{
+			{Name: "pack", Action: "RESUME", Reason: "it did not finish", Items: 4, ItemsKept: 3},
+		}})
+	case fork.GetInput() != nil:
+		steps = append(steps, &apiv1.RerunStep{Name: fork.GetFrom(), Action: "RUN", Reason: "new input"})
+	default:
+		steps = append(steps, &apiv1.RerunStep{Name: fork.GetFrom(), Action: "RUN", Reason: "same input"})
+	}
+	return answer(&apiv1.PreviewRerunResponse{Steps: steps})
+}
+
+func (n *rerunNode) ForkJob(_ context.Context, r *connect.Request[apiv1.ForkJobRequest]) (*connect.Response[apiv1.ForkJobResponse], error) {
+	n.done = append(n.done, "fork "+r.Msg.GetId()+" "+r.Msg.GetFrom()+" "+string(r.Msg.GetInput().GetInline()))
+	return answer(&apiv1.ForkJobResponse{Id: "NEW"})
+}
+
+func serveRerun(t *testing.T) (*rerunNode, string) {
+	n := &rerunNode{node: &node{leader: "n1"}}
+	s := httptest.NewServer(New(n))
+	t.Cleanup(s.Close)
+	return n, s.URL + Path
+}
+
+var (
+	planRow     = regexp.MustCompile(`<tr><td>([^<]*)<td><span[^>]*>(\w+)</span><td class="wide">([^<]*)</tr>`)
+	hiddenField = regexp.MustCompile(`(?:type="hidden"|<button) name="(\w+)" value="([^"]*)"`)
+)
+
+// confirmation checks the plan on a page, and returns the form that its button sends.
+func confirmation(t *testing.T, address string, want ...string) url.Values {
+	t.Helper()
+	status, body := get(t, address)
+	var rows []string
+	for _, m := range planRow.FindAllStringSubmatch(body, -1) {
+		rows = append(rows, html.UnescapeString(strings.Join(m[1:], "|")))
+	}
+	if status != http.StatusOK || !slices.Equal(rows, want) || strings.Contains(body, "<script") {
+		t.Fatalf("status %d, plan %q, want %q\n%s", status, rows, want, body)
+	}
+	form := url.Values{}
+	for _, m := range hiddenField.FindAllStringSubmatch(body, -1) {
+		form.Set(m[1], html.UnescapeString(m[2]))
+	}
+	return form
+}
+
+func TestRetry_ShowsThePlanBeforeItActs(t *testing.T) {
+	n, at := serveRerun(t)
+	page := "retry?id=" + id
+	form := confirmation(t, at+page,
+		"pay|KEEP|it succeeded", "ship|RESUME|"+evil, "ship > pack|RESUME|it did not finish; keeps 3 of 4 items")
+	if len(n.done) > 0 {
+		t.Fatalf("the confirmation page did %q", n.done)
+	}
+	_, to, _ := submit(t, at, page, form)
+	if to != "job?id="+id || !slices.Equal(n.done, []string{"retry " + id}) {
+		t.Errorf("did %q and went to %q", n.done, to)
+	}
+}
+
+func TestFork_ShowsThePlanOfTheChosenStep(t *testing.T) {
+	n, at := serveRerun(t)
+	if _, body := get(t, at+"job?id="+id); !strings.Contains(body, `<form action="fork">`) || strings.Contains(body, `"job.fork"`) {
+		t.Errorf("the job's page does not lead to the confirmation:\n%s", body)
+	}
+	confirmation(t, at+"fork?from=ship&id="+id, "pay|KEEP|it succeeded", "ship|RUN|same input")
+	page := "fork?new_input=on&id=" + id + "&from=" + url.QueryEscape(evil)
+	form := confirmation(t, at+page, "pay|KEEP|it succeeded", evil+"|RUN|new input")
+	form.Set("input", "7")
+	_, to, _ := submit(t, at, page, form)
+	if to != "job?id=NEW" || !slices.Equal(n.done, []string{"fork " + id + " " + evil + " 7"}) {
+		t.Errorf("did %q and went to %q", n.done, to)
+	}
+}
+
+func TestRetry_RemainsPossibleWithoutADryRun(t *testing.T) {
+	n, at := serveRerun(t)
+	n.refusal = connect.NewError(connect.CodeFailedPrecondition, errors.New("finish the upgrade"))
+	if form := confirmation(t, at+"retry?id="+id); form.Get("do") != "job.retry" {
+		t.Errorf("the form is %v", form)
+	}
+	if _, body := get(t, at+"retry?id="+id); !strings.Contains(body, "The dry run failed: finish the upgrade") {
+		t.Errorf("the page does not give the reason:\n%s", body)
+	}
+}
