@@ -32,15 +32,17 @@ type aesKey struct {
 	nonce []byte // HMAC key
 }
 
-// NewAESGCM is a codec that encrypts with AES-GCM. keys are the secrets by their ids, each of 16, 24 or 32
-// random bytes; active is the id of the one that encrypts, and all of them decrypt. To change the key: give all
-// programs the new one, then make it active, and take the old one out when nothing encoded with it is
-// left (jobs are gone after their retention). Ids have 1 to 64 characters of A-Z a-z 0-9 . _ -, and are
-// stored beside each value, in the clear and protected against change.
+// NewAESGCM returns a [Codec] for end-to-end payload encryption with AES-GCM. keys maps key IDs to
+// secrets of 16, 24 or 32 random bytes. The active key encrypts; all keys decrypt. An ID has 1 to
+// 64 characters from A-Z a-z 0-9 . _ - and is stored with each value, authenticated but not
+// encrypted.
 //
-// What is encrypted can be neither read nor changed without the key; but a value can be put in another
-// one's place by somebody who can write to the cluster, and equal documents look equal. Do not encrypt
-// more than 2^32 values under one key.
+// To rotate keys, deploy the new key to all applications, then make it active. Remove the old key
+// when the retention of the last job that used it has expired.
+//
+// Without the key, a value can be neither read nor modified. However, anyone with write access to
+// the cluster can substitute one encrypted value for another, and equal documents have equal
+// ciphertexts. Do not encrypt more than 2^32 values with one key.
 func NewAESGCM(active string, keys map[string][]byte) (Codec, error) {
 	c := &aesgcm{active: active, keys: map[string]aesKey{}}
 	var errs []error

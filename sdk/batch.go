@@ -14,45 +14,46 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// States of a batch beside Success and Canceled.
+// States of a batch, in addition to [Success] and [Canceled].
 const (
-	BatchOpen     State = "OPEN"     // takes jobs; not decided while it is open
-	BatchClosed   State = "CLOSED"   // decided when its last job has ended
-	BatchComplete State = "COMPLETE" // all jobs have ended, not all with success
-	BatchExpired  State = "EXPIRED"  // what had not ended at its time was canceled
+	BatchOpen     State = "OPEN"     // accepts jobs, and cannot complete yet
+	BatchClosed   State = "CLOSED"   // completes when its last job finishes
+	BatchComplete State = "COMPLETE" // all jobs finished, but not all succeeded
+	BatchExpired  State = "EXPIRED"  // unfinished jobs were canceled at the expiry time
 )
 
-// BatchStatus is what the API says about a batch.
+// BatchStatus is the status of a batch, as the API reports it.
 type BatchStatus = apiv1.Batch
 
-// BatchConfig is a batch that is to be made. The zero value of each field means its default.
+// BatchConfig configures a new batch. The zero value of each field selects its default.
 type BatchConfig struct {
-	// ID is a ULID (NewJobID). Creating a batch again under the same id, by the same configuration, is the
-	// same batch. Default: a new one.
+	// ID is a ULID (see [NewJobID]). Creating a batch again with the same ID and configuration
+	// returns the same batch. Default: a new ID.
 	ID string
-	// Name is for people.
+	// Name is a display name.
 	Name string
-	// OnSuccess is made when the batch is closed and all of its jobs have succeeded; also later, when those that
-	// had failed were run again.
+	// OnSuccess runs when the batch is closed and all its jobs have succeeded, even if some
+	// succeeded only after a later retry.
 	OnSuccess *BatchCallback
-	// OnComplete is made when the batch is closed and all of its jobs have ended, in whatever way: a job that was
-	// canceled or has expired is complete, and no success.
+	// OnComplete runs when the batch is closed and all its jobs have finished in any state. A
+	// canceled or expired job counts as complete, but not as successful.
 	OnComplete *BatchCallback
-	// OnDeath is made when the first job has failed for good.
+	// OnDeath runs when the first job fails permanently.
 	OnDeath *BatchCallback
-	// Expires is the time at which jobs that have not ended are canceled. Zero: never.
+	// Expires is when unfinished jobs are canceled. Zero means never.
 	Expires time.Time
-	// Retain is how long the batch is kept after its end. Default 7 days.
+	// Retain is how long the batch is kept after it finishes. Default 7 days.
 	Retain time.Duration
 }
 
-// BatchCallback is a job that a batch makes, exactly once, in the log entry that decides it.
+// BatchCallback is a job that a batch starts exactly once, atomically with the event that triggers
+// it. Create one with [Callback].
 type BatchCallback struct {
 	graph, data []byte
 	err         error
 }
 
-// BatchOutcome is the input of a callback: how the batch stands, and the data that Callback was given.
+// BatchOutcome is the input of a callback: the batch's counts, and the data passed to [Callback].
 type BatchOutcome[T any] struct {
 	Event     string `json:"event"` // "success", "complete" or "death"
 	Batch     string `json:"batch"`
@@ -62,11 +63,12 @@ type BatchOutcome[T any] struct {
 	Succeeded uint64 `json:"succeeded"`
 	Failed    uint64 `json:"failed"`
 	Canceled  uint64 `json:"canceled"`
-	Job       string `json:"job,omitempty"` // death: the job that has failed
+	Job       string `json:"job,omitempty"` // death: the job that failed
 	Data      T      `json:"data"`
 }
 
-// Callback is a task or workflow that a batch calls, with data of the caller's: at most 64 KiB of JSON.
+// Callback returns a batch callback that runs a task or workflow with data, which may have at most
+// 64 KiB of JSON.
 func Callback[T, Out any](u Submittable[BatchOutcome[T], Out], data T) *BatchCallback {
 	graph, err := u.encodedGraph()
 	doc, dataErr := json.Marshal(data)
@@ -80,14 +82,15 @@ func (b *BatchCallback) message() *apiv1.BatchCallback {
 	return &apiv1.BatchCallback{Graph: b.graph, Data: b.data}
 }
 
-// Batch is the handle of a group of jobs. It holds no state but the id and is safe for concurrent use.
+// Batch is a handle to a group of jobs with completion callbacks. It holds only the ID and is safe
+// for concurrent use.
 type Batch struct {
 	id     string
 	client *Client
 }
 
-// NewBatch makes an open batch. Jobs join it by the submit option InBatch; Close says that no more come from
-// outside.
+// NewBatch creates an open batch: a group of jobs with completion callbacks, like a Sidekiq batch
+// or a Celery chord. Add jobs with the [InBatch] option, then call [Batch.Close].
 func (c *Client) NewBatch(ctx context.Context, cfg BatchConfig) (*Batch, error) {
 	req := &apiv1.CreateBatchRequest{
 		Id: cfg.ID, Namespace: c.cfg.Namespace, Name: cfg.Name, RetainMs: milliseconds(cfg.Retain),
@@ -114,14 +117,16 @@ func (c *Client) NewBatch(ctx context.Context, cfg BatchConfig) (*Batch, error) 
 	return c.Batch(req.Id), nil
 }
 
-// Batch is the handle of a batch that was made before, maybe by another program. It asks nothing.
+// Batch returns a handle to an existing batch, which another process may have created. It does not
+// contact the cluster.
 func (c *Client) Batch(id string) *Batch { return &Batch{id: id, client: c} }
 
-// ID is the batch's id, a ULID.
+// ID returns the batch's ID, a ULID.
 func (b *Batch) ID() string { return b.id }
 
-// Close says that no more jobs come from outside: the batch is decided when its last job has ended, at once when none
-// lives. Its own jobs may still add some, for while they run it is not decided. Again: nothing changes.
+// Close declares that clients will add no more jobs. The batch completes when its last job
+// finishes, or immediately if none is unfinished. Its own running jobs may still add more. Close is
+// idempotent.
 func (b *Batch) Close(ctx context.Context) error {
 	return b.client.change(ctx, "close batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CloseBatch(ctx, connect.NewRequest(&apiv1.CloseBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
@@ -129,7 +134,7 @@ func (b *Batch) Close(ctx context.Context) error {
 	}, nil)
 }
 
-// Reopen takes Close back while a job of the batch lives. Afterwards it gives ErrConflict.
+// Reopen reverts Close. It returns [ErrConflict] if the batch has no unfinished job left.
 func (b *Batch) Reopen(ctx context.Context) error {
 	return b.client.change(ctx, "reopen batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ReopenBatch(ctx, connect.NewRequest(&apiv1.ReopenBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
@@ -137,8 +142,8 @@ func (b *Batch) Reopen(ctx context.Context) error {
 	}, nil)
 }
 
-// Cancel cancels the jobs of the batch that live, at most 100 of them in a log entry, and takes no more. The batch
-// has ended, complete and without success, when all of them have.
+// Cancel cancels the batch's unfinished jobs, at most 100 per log entry, and rejects new ones. When
+// all have finished, the batch is complete but not successful.
 func (b *Batch) Cancel(ctx context.Context, reason string) error {
 	return b.client.change(ctx, "cancel batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CancelBatch(ctx, connect.NewRequest(&apiv1.CancelBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace, Reason: reason}))
@@ -146,7 +151,8 @@ func (b *Batch) Cancel(ctx context.Context, reason string) error {
 	}, nil)
 }
 
-// Purge removes a batch that has ended; its jobs stay. One that has not gives ErrNotEnded.
+// Purge deletes a finished batch, but not its jobs. It returns [ErrNotEnded] for an unfinished
+// batch.
 func (b *Batch) Purge(ctx context.Context) error {
 	return b.client.change(ctx, "purge batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PurgeBatch(ctx, connect.NewRequest(&apiv1.PurgeBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
@@ -154,7 +160,7 @@ func (b *Batch) Purge(ctx context.Context) error {
 	}, ErrNotFound)
 }
 
-// Status is the batch as it is now, by a linearizable read.
+// Status returns the batch's current status. The read is linearizable.
 func (b *Batch) Status(ctx context.Context) (status *BatchStatus, err error) {
 	err = b.client.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetBatch(ctx, connect.NewRequest(&apiv1.GetBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
@@ -172,8 +178,8 @@ func (b *Batch) Status(ctx context.Context) (status *BatchStatus, err error) {
 // batchPause bounds the pause between two looks of Await.
 const batchPause = time.Second
 
-// Await looks at the batch, at least once a second, until it has ended: COMPLETE, SUCCESS, CANCELED or
-// EXPIRED. A batch that is COMPLETE may still succeed, when its failed jobs are run again.
+// Await polls the batch at least once a second until it is COMPLETE, SUCCESS, CANCELED or EXPIRED.
+// A COMPLETE batch can still succeed later if its failed jobs are retried.
 func (b *Batch) Await(ctx context.Context) (*BatchStatus, error) {
 	for pause := 20 * time.Millisecond; ; pause = min(2*pause, batchPause) {
 		status, err := b.Status(ctx)
@@ -194,8 +200,8 @@ func (b *Batch) Await(ctx context.Context) (*BatchStatus, error) {
 	}
 }
 
-// Jobs yields the batch's jobs by id, oldest first, with the state in which each ended (RUNNING before), also of
-// those that were purged. state "" is all.
+// Jobs yields the batch's jobs in ID order, oldest first, including purged ones. Each has its final
+// state, or RUNNING. An empty state selects all jobs.
 func (b *Batch) Jobs(ctx context.Context, state State) iter.Seq2[*apiv1.BatchJob, error] {
 	return pages(ctx, b.client, "jobs of batch "+b.id,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*apiv1.BatchJob, string, error) {
@@ -207,7 +213,7 @@ func (b *Batch) Jobs(ctx context.Context, state State) iter.Seq2[*apiv1.BatchJob
 		})
 }
 
-// Batches yields the batches of the client's namespace, newest first. state "" is all.
+// Batches yields the batches of the client's namespace, newest first. An empty state selects all.
 func (c *Client) Batches(ctx context.Context, state State) iter.Seq2[*BatchStatus, error] {
 	return pages(ctx, c, "list batches",
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*BatchStatus, string, error) {

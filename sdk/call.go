@@ -21,14 +21,14 @@ import (
 // The change may still happen there; that is why every call can be repeated.
 const tryTimeout = 5 * time.Second
 
-// Call runs f against the leader, or a node that passes the call on, and again after errors that pass,
-// within ctx's deadline (30 s when it has none). f may run several times and must be safe to repeat. It
-// is how the methods of this client work, and open to programs that need the API itself.
+// Call gives access to the raw API, with the routing and retries that the client's own methods use.
+// It calls f with the leader, or with a node that forwards to it, and retries transient errors
+// until ctx's deadline (30 s if there is none). f must be idempotent.
 func (c *Client) Call(ctx context.Context, f func(context.Context, apiv1connect.FanfoldClient) error) error {
 	return c.retry(ctx, plan{bound: tryTimeout, changes: true}, f)
 }
 
-// At is the API of one node, without any retries, for programs that ask each node about itself.
+// At returns the raw API of one node, without retries. Use it to ask a node about itself.
 func (c *Client) At(address string) (apiv1connect.FanfoldClient, error) {
 	baseURL := wire.BaseURL
 	if c.route.secure {

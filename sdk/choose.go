@@ -7,7 +7,8 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Pick is a part of a value: a field of a struct, or of one in it. No task, no copy. field returns the address of the field, as in Into:
+// Pick selects a field of a struct value, which may be nested. It runs no task and copies no data.
+// field returns the field's address, as in [Into]:
 //
 //	sdk.Pick(order, func(o *Order) *string { return &o.Customer })
 func Pick[T, F any](v Ref[T], field func(*T) *F) Ref[F] {
@@ -29,8 +30,11 @@ func isTrue(v Ref[bool]) dag.Condition {
 	return dag.Condition{Of: v.at.expr, Is: []dag.Raw{dag.Raw("true")}}
 }
 
-// If runs one of two units on a value: yes where cond is true, no where it is not. The steps of the other are SKIPPED, and the result is
-// that of the one that ran. The cluster decides, so cond is never encoded by a Codec: take it from a task that returns a bool, or by Pick.
+// If is a conditional branch. It runs yes on in if cond is true, and no otherwise, and returns the
+// result of the branch that ran. The steps of the other branch are SKIPPED.
+//
+// The cluster evaluates cond, so a [Codec] never encodes it. Take it from a task that returns a
+// bool, or select it with [Pick].
 func If[In, Out any](cond Ref[bool], in Ref[In], yes, no Unit[In, Out]) Ref[Out] {
 	at := caller(1)
 	is, not := isTrue(cond), isTrue(cond)
@@ -38,13 +42,14 @@ func If[In, Out any](cond Ref[bool], in Ref[In], yes, no Unit[In, Out]) Ref[Out]
 	return ref[Out](choose(at, "If", cond.at, in.at, []branch{{when: is, add: yes.addTo}, {when: not, add: no.addTo}}))
 }
 
-// When runs a unit on a value where cond is true. Where it is not, the unit's steps are SKIPPED, and the result is nil.
+// When runs u on in if cond is true. Otherwise u's steps are SKIPPED and the result is nil.
 func When[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out]) Ref[*Out] {
 	at := caller(1)
 	return ref[*Out](choose(at, "When", cond.at, in.at, []branch{{when: isTrue(cond), add: u.addTo}, {value: dag.Const([]byte("null"))}}))
 }
 
-// WhenOr runs a unit on a value where cond is true. Where it is not, the unit's steps are SKIPPED, and the result is or, which is there already.
+// WhenOr runs u on in if cond is true. Otherwise u's steps are SKIPPED and the result is the
+// fallback value or, which must come from the input or an earlier step.
 func WhenOr[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out], or Ref[Out]) Ref[Out] {
 	at := caller(1)
 	if owner, err := or.at.live(at); err != nil || owner != in.at.b {
@@ -56,19 +61,19 @@ func WhenOr[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out], or Ref[Out
 	return ref[Out](choose(at, "WhenOr", cond.at, in.at, []branch{{when: isTrue(cond), add: u.addTo}, {value: or.at.expr}}))
 }
 
-// Case is what Switch runs for one or more values.
+// Case is one branch of a [Switch].
 type Case[K, In, Out any] struct {
 	keys []K
 	unit Unit[In, Out]
 }
 
-// On is a case of Switch.
+// On returns the case of a [Switch] that runs u for key.
 func On[K, In, Out any](key K, u Unit[In, Out]) Case[K, In, Out] {
 	return Case[K, In, Out]{[]K{key}, u}
 }
 
-// Switch runs one of several units on a value: that of the case whose key the value of on is, and otherwise where there is none. Keys are
-// strings, whole numbers or bools. For the rest see If.
+// Switch is a multi-way branch. It runs the case whose key equals on, or otherwise if no case
+// matches. Keys are strings, integers or bools. The rules of [If] apply.
 func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In, Out], cases ...Case[K, In, Out]) Ref[Out] {
 	at := caller(1)
 	b, err := on.at.live(at)

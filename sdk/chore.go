@@ -7,17 +7,20 @@ import (
 	"time"
 )
 
-// Chore is what each worker that has some task does beside its tasks, when it starts and then now and then: sdk/data removes the files of jobs
-// that are gone by one. The cluster knows nothing of it; what has to happen once is for a Schedule.
+// Chore is periodic maintenance that every worker of some task performs, at startup and then at an
+// interval. Package data uses one to delete the files of purged jobs. The cluster does not
+// coordinate chores; use a [Schedule] for work that must happen once.
 type Chore struct {
-	Name  string        // for the log
-	Every time.Duration // from an end to the next beginning; at least a second
-	// Do gets the worker's client, and a context that ends with the worker's. Its error is a warning in the worker's log.
+	Name  string        // appears in the log
+	Every time.Duration // the pause between runs; at least a second
+	// Do receives the worker's client, and a context that is canceled when the worker stops. An
+	// error is logged as a warning.
 	Do func(ctx context.Context, c *Client) error
 }
 
-// WithChore is a copy of the task, to be used in its place, whose workers do the chore. One that several tasks have is done once. It panics on a
-// chore that is incomplete.
+// WithChore returns a copy of the task whose workers also perform the chore. Use the copy instead
+// of the original. A worker runs a chore once even if several tasks have it. WithChore panics if
+// the chore is incomplete.
 func (t *Task[In, Out]) WithChore(chore *Chore) *Task[In, Out] {
 	if chore == nil || chore.Do == nil || chore.Every < time.Second {
 		panic(fmt.Sprintf("sdk: %s: task %s: a chore needs Do, and Every of a second or more", caller(1), t.core.name))

@@ -17,33 +17,38 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// ClientConfig configures a Client. The zero value of each field means its default.
+// ClientConfig configures a [Client]. The zero value of each field selects its default.
 type ClientConfig struct {
-	// Addresses of one or more nodes, as host:port or http://host:port. One is enough to find the
-	// leader; all are better when that one is down. Default 127.0.0.1:7400.
+	// Addresses lists one or more nodes as host:port or http://host:port. One is enough to find the
+	// leader; list all of them to tolerate its failure. Default 127.0.0.1:7400.
 	Addresses []string
-	// Namespace of all jobs and workers of this client. Default "default".
+	// Namespace is the namespace of this client's jobs and workers. Default "default".
 	Namespace string
-	// Certificates is a folder with ca.crt (the CA of the nodes), tls.crt and tls.key (of this program), as `fanfold tls init` makes them; either
-	// may be missing. All addresses are https:// then, with or without it. The files are read again when they change.
+	// Certificates enables TLS or mutual TLS. It is a directory as created by `fanfold tls init`,
+	// with the nodes' CA (ca.crt), the client's certificate (tls.crt and tls.key), or both. All
+	// addresses then use HTTPS, whether or not they begin with https://. The files are reloaded
+	// when they change.
 	Certificates string
-	// Token says to a cluster that asks for one who this program is. `fanfold token create` makes it.
+	// Token is the API token, for clusters that require authentication. Create one with `fanfold
+	// token create`.
 	Token string
-	// Dialer opens connections, each within 3 s. Default net.Dialer. Tests give one that needs no ports.
+	// Dialer opens connections, with a timeout of 3 s each. Default: a net.Dialer. Tests use it to
+	// run without ports.
 	Dialer func(ctx context.Context, network, address string) (net.Conn, error)
-	// HTTPClient takes the place of the client's own, which speaks HTTP/1.1 for submissions and streams and HTTP/2 for all else; then Dialer,
-	// Certificates and Token are not used. It must speak HTTP/2 to the addresses, without encryption for http://.
+	// HTTPClient replaces the built-in client, which uses HTTP/1.1 for submissions and streams and
+	// HTTP/2 for other calls. Dialer, Certificates and Token are then ignored. It must speak
+	// HTTP/2, unencrypted for http:// addresses.
 	HTTPClient *http.Client
-	// Codec encodes inputs, results and checkpoints on their way to the cluster, and decodes them. All
-	// programs that share jobs need the same. Default: none, values are stored as JSON.
+	// Codec encodes and decodes inputs, results and checkpoints, for example to encrypt them. All
+	// applications that share jobs need the same codec. Default: none; values are stored as JSON.
 	Codec Codec
-	// OnSubmit wraps every submission of this client, the first one outermost.
+	// OnSubmit is middleware for every submission. The first interceptor is the outermost.
 	OnSubmit []SubmitInterceptor
-	// Interceptors wrap every call and stream to a node, the first one outermost: for credentials, traces
-	// and metrics. A call that is tried again passes them again.
+	// Interceptors wrap every call and stream to a node, for example to add credentials, traces or
+	// metrics. The first is the outermost. Each retry of a call passes through them again.
 	Interceptors []connect.Interceptor
-	// Logger gets reconnects and retries at debug, and what needs a person at warn. Default: slog.Default, from
-	// warn up.
+	// Logger receives reconnects and retries at level debug, and problems that need attention at
+	// level warn. Default: slog.Default, for warnings and errors only.
 	Logger *slog.Logger
 
 	source  string // where Addresses are from; "" = the program
@@ -53,11 +58,13 @@ type ClientConfig struct {
 // defaultTimeout bounds a call whose context has no deadline.
 const defaultTimeout = 30 * time.Second
 
-// Client talks to a cluster. It finds the leader from any address and follows it, retries within the
-// caller's deadline (30 s when there is none) and never for ever, and sends what is asked concurrently
-// in common messages. As long as no node has ever answered it, a call without a deadline fails after 2.5 s,
-// and one with a deadline has a line of the Logger say so then. All methods are safe for concurrent use. One
-// client per process is enough.
+// Client is a connection to a cluster. It is safe for concurrent use, and one client per process is
+// enough.
+//
+// A client finds the leader from any address, follows failovers, and batches concurrent requests.
+// It retries until the caller's deadline, or for 30 s if there is none. If no node has ever
+// responded, a call without a deadline fails after 2.5 s, and a call with a deadline logs a warning
+// at that point.
 type Client struct {
 	cfg     ClientConfig
 	http    *http.Client
@@ -73,7 +80,8 @@ type Client struct {
 	end     context.CancelCauseFunc
 }
 
-// NewClient checks the configuration. It opens no connection and starts nothing; the first call does.
+// NewClient validates the configuration and returns a client. It does not connect or start
+// goroutines until the first call.
 func NewClient(cfg ClientConfig) (*Client, error) {
 	if len(cfg.Addresses) == 0 {
 		cfg.Addresses = []string{"127.0.0.1:7400"}
@@ -136,7 +144,8 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	return c, nil
 }
 
-// Close ends all calls in flight with ErrClosed and closes the connections. Jobs are not affected.
+// Close closes the client's connections. Calls in progress fail with [ErrClosed]. Jobs are not
+// affected.
 func (c *Client) Close() error {
 	c.end(ErrClosed)
 	if c.own {

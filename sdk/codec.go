@@ -11,38 +11,38 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Codec encodes payloads before they leave the process: inputs, results, checkpoints. The cluster stores
-// what it returns and cannot read it. NewAESGCM makes one that encrypts. Errors, logs, progress and
-// headers are not encoded: without them nobody could find out what failed.
+// Codec encodes inputs, results and checkpoints before they leave the process, so that the cluster
+// stores them without being able to read them. [NewAESGCM] returns a codec for encryption. Errors,
+// logs, progress and headers are not encoded, so that failures can still be diagnosed.
 //
-// A list stays a list whose items are encoded one by one, at every depth: the engine goes over lists
-// (Each, Fold, Chunk, Flatten) and needs no more of them than where an item ends. So their lengths can be
-// seen; give a list a struct around it where it is to be one secret.
+// Lists are encoded item by item, at every depth, because the cluster iterates over them ([Each],
+// [Fold], [Chunk], [Flatten]). Their lengths are therefore visible. Wrap a list in a struct to
+// encode it as one value.
 //
-// A value that is not encoded is passed as it is: constants of a graph, inputs of schedules and webhooks,
-// and what was stored before there was a codec. Limits by a field of the input (PartitionBy) cannot see into an encoded one.
+// Unencoded values pass through unchanged: graph constants, inputs of schedules and webhooks, and
+// values stored before the codec was configured. [PartitionBy] cannot read an encoded input.
 //
-// Encode must give the same for the same plain bytes and salt, as long as its key does not change:
-// submitting again under the same JobID or JobKey is recognised by equal bytes.
+// Encode must be deterministic for a given plaintext, salt and key, because a repeated submission
+// with the same [JobID] or [JobKey] is recognized by comparing bytes.
 type Codec interface {
-	// Encode encodes a JSON document. salt tells equal items of a list apart; it is nil for a document
-	// that is no list. An Encoded without a Codec has the value passed as it is.
+	// Encode encodes a JSON document. salt distinguishes equal items of a list, and is nil outside
+	// lists. Returning an Encoded with an empty Codec leaves the value unencoded.
 	Encode(plain, salt []byte) (Encoded, error)
-	// Decode is the reverse. It gets whatever Encode returned, also of other keys.
+	// Decode reverses Encode. It may receive values that were encoded with other keys.
 	Decode(Encoded) (plain []byte, err error)
 }
 
-// Encoded is a value as it is stored.
+// Encoded is the stored form of an encoded value.
 type Encoded struct {
 	Codec string `json:"$encoded"`      // the codec's name, such as "aes-gcm"; not empty
-	Key   string `json:"key,omitempty"` // which key, for people and for Decode
+	Key   string `json:"key,omitempty"` // identifies the key, for display and for Decode
 	Data  []byte `json:"data"`
 }
 
 // encodedMark is how an encoded value begins. encoding/json writes no space.
 var encodedMark = []byte(dag.EncodedMark)
 
-// ErrSealed: a value is encoded and this program has no codec, or not its key.
+// ErrSealed means that a value is encoded and the client lacks the codec or its key.
 var ErrSealed = errors.New("value is encoded")
 
 // seal encodes a document for its way to the cluster. One that is encoded already stays as it is.

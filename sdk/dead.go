@@ -13,17 +13,18 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Attempt is what the API says about an attempt of a task.
+// Attempt is one attempt of a task, as the API reports it.
 type Attempt = apiv1.Attempt
 
-// AttemptFilter selects attempts of one job. Empty fields select all.
+// AttemptFilter selects attempts of one job. An empty field matches everything.
 type AttemptFilter struct {
 	Step  string
-	Shard *uint64 // of the step: one item of an Each, one node of a Fold
+	Shard *uint64 // within Step: one item of an Each or one node of a Fold
 }
 
-// Attempts yields the attempts of a job's tasks in the order of steps, shards and time. Of each task the first
-// attempt and the last 31 that did not succeed are kept, and the one that did; the one that runs has no end.
+// Attempts yields a job's attempt history, ordered by step, shard and time. For each task the
+// cluster keeps the first attempt, the last 31 unsuccessful ones and the successful one. A running
+// attempt has no end time.
 func (c *Client) Attempts(ctx context.Context, id string, f AttemptFilter) iter.Seq2[*Attempt, error] {
 	return pages(ctx, c, "attempts of job "+id,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*Attempt, string, error) {
@@ -36,20 +37,21 @@ func (c *Client) Attempts(ctx context.Context, id string, f AttemptFilter) iter.
 		})
 }
 
-// DeadJob is what the API says about a dead job: one in FAILURE.
+// DeadJob is an entry of the dead-letter queue: a job in state FAILURE.
 type DeadJob = apiv1.DeadJob
 
-// DeadGroup is the dead jobs whose errors have one fingerprint: they differ only in numbers, ids and quoted words.
+// DeadGroup is a group of dead jobs with the same error fingerprint. Their errors differ only in
+// numbers, IDs and quoted words.
 type DeadGroup = apiv1.DeadGroup
 
-// DeadFilter selects dead jobs. Empty fields select all.
+// DeadFilter selects dead jobs. An empty field matches everything.
 type DeadFilter struct {
 	Workflow    string
-	Queue       string // of the step that died
+	Queue       string // the queue of the step that failed
 	ErrorType   string
 	Fingerprint string    // as in DeadJob
-	Since       time.Time // died at or after
-	Until       time.Time // died before
+	Since       time.Time // failed at or after
+	Until       time.Time // failed before
 }
 
 func (f DeadFilter) proto() *apiv1.DeadFilter {
@@ -63,7 +65,8 @@ func (f DeadFilter) proto() *apiv1.DeadFilter {
 	return out
 }
 
-// Dead yields the dead jobs, the newest first.
+// Dead yields the jobs in the dead-letter queue, newest first. Replay them with [Client.Retry] or
+// [Client.StartRedrive].
 func (c *Client) Dead(ctx context.Context, f DeadFilter) iter.Seq2[*DeadJob, error] {
 	return pages(ctx, c, "dead jobs",
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*DeadJob, string, error) {
@@ -75,8 +78,8 @@ func (c *Client) Dead(ctx context.Context, f DeadFilter) iter.Seq2[*DeadJob, err
 		})
 }
 
-// DeadGroups groups the dead jobs by their errors, the largest group first. partial: there are more than
-// 100,000 dead jobs or 1,000 groups, and only the newest jobs and the largest groups were taken.
+// DeadGroups groups the dead-letter queue by error, largest group first. partial reports that the
+// result is limited to the newest 100,000 jobs or the largest 1,000 groups.
 func (c *Client) DeadGroups(ctx context.Context, f DeadFilter) (groups []*DeadGroup, partial bool, err error) {
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListDeadGroups(ctx, connect.NewRequest(&apiv1.ListDeadGroupsRequest{Namespace: c.cfg.Namespace, Filter: f.proto()}))
@@ -91,24 +94,26 @@ func (c *Client) DeadGroups(ctx context.Context, f DeadFilter) (groups []*DeadGr
 	return groups, partial, nil
 }
 
-// Redrive is what the API says about a redrive.
+// Redrive is the status of a redrive, as the API reports it.
 type Redrive = apiv1.Redrive
 
-// RedriveConfig says which dead jobs are retried or discarded, and how fast.
+// RedriveConfig selects the dead jobs to retry or discard, and the rate.
 type RedriveConfig struct {
 	Filter DeadFilter
-	// Jobs in each Period, 1 to 1,000 in 100 ms or more. Default 100 in a second.
+	// Jobs is the number of jobs per Period: 1 to 1,000, in a period of at least 100 ms. Default
+	// 100 per second.
 	Jobs   int
 	Period time.Duration
-	// Discard removes the jobs for good in place of running them again. It needs a Reason.
+	// Discard permanently deletes the jobs instead of retrying them. It requires a Reason.
 	Discard bool
-	// Reason is for people, at most 1,024 bytes.
+	// Reason is free text of at most 1,024 bytes.
 	Reason string
 }
 
-// StartRedrive retries (or discards) the dead jobs that a filter selects, the oldest first, at a rate. It goes
-// on in the cluster, through failovers, until all that were dead at its start have been looked at, or StopRedrive.
-// A job that dies again is not retried again by it.
+// StartRedrive replays the dead-letter queue: it retries or discards the selected jobs, oldest
+// first, at a limited rate. The redrive runs in the cluster and survives failovers. It ends when it
+// has processed the jobs that were dead when it started, or on [Client.StopRedrive]. It does not
+// retry a job twice.
 func (c *Client) StartRedrive(ctx context.Context, cfg RedriveConfig) (id string, err error) {
 	id = NewJobID()
 	if cfg.Jobs < 0 || cfg.Period < 0 {
@@ -125,7 +130,7 @@ func (c *Client) StartRedrive(ctx context.Context, cfg RedriveConfig) (id string
 	return id, nil
 }
 
-// StopRedrive ends a redrive where it is. One that has ended already stays as it is.
+// StopRedrive stops a redrive. It has no effect on one that has finished.
 func (c *Client) StopRedrive(ctx context.Context, id string) error {
 	err := c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.StopRedrive(ctx, connect.NewRequest(&apiv1.StopRedriveRequest{Id: id, Namespace: c.cfg.Namespace}))
@@ -137,7 +142,7 @@ func (c *Client) StopRedrive(ctx context.Context, id string) error {
 	return nil
 }
 
-// Redrives lists the redrives, the oldest first: those that run, and the last hundred that have ended.
+// Redrives lists the running redrives and the last 100 finished ones, oldest first.
 func (c *Client) Redrives(ctx context.Context) (all []*Redrive, err error) {
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListRedrives(ctx, connect.NewRequest(&apiv1.ListRedrivesRequest{Namespace: c.cfg.Namespace}))
@@ -152,7 +157,8 @@ func (c *Client) Redrives(ctx context.Context) (all []*Redrive, err error) {
 	return all, nil
 }
 
-// DiscardJob removes a dead job for good; reason says why, for the log. A job that is not dead gives ErrConflict.
+// DiscardJob permanently deletes a dead job and logs the reason. It returns [ErrConflict] if the
+// job is not dead.
 func (c *Client) DiscardJob(ctx context.Context, id, reason string) error {
 	return c.change(ctx, "discard job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.DiscardJob(ctx, connect.NewRequest(&apiv1.DiscardJobRequest{Id: id, Namespace: c.cfg.Namespace, Reason: reason}))
@@ -166,9 +172,10 @@ type discardError struct{ err error }
 func (e *discardError) Error() string { return e.err.Error() }
 func (e *discardError) Unwrap() error { return e.err }
 
-// Discard ends a task that is not wanted any more, quietly: its job is CANCELED with err as the reason, not
-// dead, and nothing is retried. An item of an Each is missing in the results, without a charge to Tolerate.
-// Discard(nil) is nil.
+// Discard wraps a handler's error to say that the task is no longer needed. The task is not
+// retried, and its job is CANCELED with err as the reason instead of going to the dead-letter
+// queue. A discarded item of an [Each] is left out of the results and does not count against
+// [Tolerate]. Discard(nil) returns nil.
 func Discard(err error) error {
 	if err == nil {
 		return nil

@@ -11,11 +11,13 @@ import (
 // decodeMax bounds a value that a decoder is asked for: the dashboard shows no larger ones.
 const decodeMax = 1 << 20
 
-// NewDecoder answers a browser that shows the dashboard with what values are that the codec has encoded, so that people read them and
-// nodes never do. pages are the origins of the dashboard, as http://127.0.0.1:7400: browsers let no other website ask. Everybody else
-// who reaches the handler is told too: serve it where only those are who may read the values, or ask for a password around it.
+// NewDecoder returns a codec server: an HTTP handler that decodes values for a browser that shows
+// the dashboard, so that users can read encrypted payloads and nodes cannot. A request POSTs a JSON
+// document as stored, and the response is that document decoded.
 //
-// A request is a POST of a JSON document as it is stored, its answer the document with what is encoded in it decoded.
+// pages lists the dashboard's origins, such as http://127.0.0.1:7400; browsers block requests from
+// other sites. The handler does not authenticate callers. Expose it only to users who may read the
+// values, or wrap it in authentication.
 func NewDecoder(codec Codec, pages ...string) http.Handler {
 	client := &Client{cfg: ClientConfig{Codec: codec}}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -12,11 +12,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Delivery is an event on its way to an endpoint, or one that has ended. See the API.
+// Delivery is a pending or finished delivery of an event to a webhook endpoint.
 type Delivery = apiv1.Delivery
 
-// Deliveries yields an endpoint's deliveries, newest first: those that are PENDING, and of those that ended (DELIVERED,
-// FAILED) the last 1,000. state filters; "" is all.
+// Deliveries yields an endpoint's deliveries, newest first: all that are PENDING, and the last
+// 1,000 that are DELIVERED or FAILED. An empty state selects all.
 func (c *Client) Deliveries(ctx context.Context, endpoint, state string) iter.Seq2[*Delivery, error] {
 	return pages(ctx, c, "deliveries of "+endpoint,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*Delivery, string, error) {
@@ -28,7 +28,7 @@ func (c *Client) Deliveries(ctx context.Context, endpoint, state string) iter.Se
 		})
 }
 
-// Delivery is one delivery by its id, with its body.
+// Delivery returns one delivery, including its body.
 func (c *Client) Delivery(ctx context.Context, id string) (*Delivery, error) {
 	page, err := c.deliveryPage(ctx, &apiv1.ListDeliveriesRequest{Namespace: c.cfg.Namespace, Id: id})
 	if err != nil {
@@ -48,14 +48,14 @@ func (c *Client) deliveryPage(ctx context.Context, q *apiv1.ListDeliveriesReques
 	return page, err
 }
 
-// ReplayDelivery delivers one again, whatever its state, under its id.
+// ReplayDelivery repeats a delivery in any state, with the same ID.
 func (c *Client) ReplayDelivery(ctx context.Context, id string) error {
 	_, err := c.replay(ctx, &apiv1.ReplayDeliveryRequest{Namespace: c.cfg.Namespace, Id: id})
 	return err
 }
 
-// ReplayDeliveries delivers again what has failed of an endpoint and was made at since or later (zero: all that is
-// kept), and says how many those are.
+// ReplayDeliveries repeats an endpoint's failed deliveries that were created at or after since, and
+// returns their number. The zero time selects all that are retained.
 func (c *Client) ReplayDeliveries(ctx context.Context, endpoint string, since time.Time) (int, error) {
 	q := &apiv1.ReplayDeliveryRequest{Namespace: c.cfg.Namespace, Endpoint: endpoint}
 	if !since.IsZero() {

@@ -1,10 +1,11 @@
-// Package sdk is Fanfold for Go programs: tasks, workflows, the client that submits them and the worker
-// that runs them.
+// Package sdk is the Go client of Fanfold, a durable workflow engine and job queue. Use it to
+// declare tasks and workflows, submit jobs and run workers.
 //
-// A task is a named Go function. A workflow is a typed graph of tasks, built once and stored with every job
-// as data: no replay, no rules of determinism, and a wrong connection does not compile. The cluster
-// keeps every job and its results on a majority of its nodes; a job that Submit has acknowledged reaches
-// an end, whichever machines die.
+// A task is a named Go function. A workflow is a typed graph (DAG) of tasks that is built once and
+// stored with each job. There is no replay and there are no determinism rules, and connecting steps
+// of different types is a compile error. A job is one run of a task or workflow. The cluster stores
+// jobs and results on a majority of its nodes, so an acknowledged job survives the failure of any
+// worker and of a minority of nodes.
 //
 //	var (
 //		Plan  = sdk.NewTask("wc.plan", plan)   // func(context.Context, string) ([]Split, error)
@@ -37,20 +38,69 @@
 //		fmt.Println(counts, err)
 //	}
 //
-// # What is guaranteed
+// # Guarantees
 //
-// A task's function runs at least once, and exactly one of its results is accepted. Between an effect on
-// the outside world and its report a worker can die, and then the function runs again: give Key to the
-// outside as the idempotency key, or Fence where old writers can be refused. A worker that was paused
-// for longer than its lease finds its context cancelled with ErrLeaseLost, and its result refused.
+// A handler runs at least once, and exactly one of its results is accepted. A worker can die after
+// a side effect and before reporting it, and the handler then runs again. Pass [Key] to external
+// systems as an idempotency key, or [Fence] as a fencing token. If a worker stalls for longer than
+// its lease, its context is canceled with [ErrLeaseLost] and its result is rejected.
 //
-// Values are JSON, up to 64 MiB each. Over 256 KiB they are uploaded and read in pieces by themselves.
+// Inputs and results are JSON, up to 64 MiB each. Values over 256 KiB are transferred in chunks
+// automatically.
 //
-// # Where things are
+// # Clients and workers
 //
-// Verbs that build: Then, Each, EachSettled, Fold, FoldTo, Join and Into, Zip, Chunk, Flatten, Const.
-// Inside a task: Info, Key, Fence, Progress, Log. Errors of tasks: Permanent, RetryAfter, Snooze. Errors of
-// calls: ErrNotFound and its neighbours, for errors.Is. Tests without a cluster: package sdktest.
+//   - Connecting: [NewClient], [FromEnv], [ClientConfig].
+//   - Workers, concurrency and graceful shutdown: [NewWorker], [WorkerConfig], [Worker.Run].
+//   - Middleware and metrics: [Interceptor], [SubmitInterceptor], [Header], [Worker.Metrics].
+//   - Authentication, RBAC and payload encryption: [Client.CreateToken], [NewAESGCM], [NewDecoder].
+//   - Versioning: [OnVersion], [Client.Bind], [Client.Roll].
 //
-// The package does not read the environment, but for FromEnv, opens nothing on import, and imports no part of the server.
+// # Tasks
+//
+//   - Declaring: [NewTask], [Declare], [Task.Bind].
+//   - Retries and backoff: [Retry], [Permanent], [RetryAfter], [Snooze], [Discard].
+//   - Timeouts and heartbeats: [Timeout], [HeartbeatTimeout], [JobTimeout], [StartBy].
+//   - Inside a handler: [Info], [Key], [Fence], [Progress], [Log].
+//   - Checkpoints and durable sub-steps: [Save], [Once].
+//
+// # Submitting jobs
+//
+//   - Enqueuing and results: [Task.Submit], [Workflow.Submit], [SubmitBatch], [Job.Await].
+//   - Delayed and cron jobs: [RunIn], [StartAt], [Workflow.Schedule].
+//   - Idempotency and unique jobs: [JobKey], [Unique], [Throttle], [Debounce], [KeepLatest].
+//   - Batches with callbacks: [Client.NewBatch].
+//   - Queues, priorities and fairness: [Queue], [Priority], [Partition], [Client.SetQueue].
+//   - Rate limits, concurrency limits and backpressure: [Client.SetLimit], [RateLimited], [Budget].
+//   - Webhooks: [SetWebhookSource] (inbound), [Client.SetWebhookEndpoint] (outbound).
+//
+// # Workflows
+//
+//   - Chains: [NewWorkflow], [Then], [After].
+//   - Fan-out and fan-in: [Each], [Fold], [Join], [Zip].
+//   - Reshaping values: [Pick], [Const], [Chunk], [Flatten].
+//   - Branches and races: [If], [When], [Switch], [FirstOf], [SomeOf].
+//   - Error handling: [ThenSettled], [EachSettled], [Tolerate], [RunAll].
+//   - Sagas (compensation) and cleanup: [WithUndo], [Finally].
+//   - Child workflows and dynamic graphs: [ThenJob], [EachJob], [Expand].
+//   - Durable timers: [Delay], [DelayUntil].
+//   - Signals and human approval: [AwaitSignal], [Signal.Send], [WithSignal], [Signal.Link].
+//   - Continue-as-new and loops: [Again].
+//
+// # Managing jobs
+//
+//   - Status and search: [Client.Status], [Client.Watch], [Client.List], [Attributes], [NewView].
+//   - Diagnosis: [Client.Explain], [Client.Logs], [Client.Attempts].
+//   - Control: [Client.Cancel], [Client.Pause], [Client.Retry], [Client.Fork],
+//     [Client.ChangeInput].
+//   - Dead-letter queue: [Client.Dead], [Client.StartRedrive].
+//   - Errors: [JobError], [APIError], and sentinels such as [ErrNotFound] for errors.Is.
+//
+// # Related packages
+//
+// Package sdk/data runs map-reduce over files, sdk/sdktest tests workflows without a cluster, and
+// sdk/otel adds OpenTelemetry tracing.
+//
+// This package reads the environment only in [FromEnv], has no side effects on import, and does not
+// import the server.
 package sdk

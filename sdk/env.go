@@ -16,12 +16,15 @@ const (
 	tokenVariable        = "FANFOLD_TOKEN"
 )
 
-// FromEnv is a configuration that finds the cluster by the environment: FANFOLD_ADDR holds the addresses of one or
-// more nodes, with commas between, as for the command line, FANFOLD_TLS the folder of this program's certificates,
-// and FANFOLD_TOKEN its token.
-// Where there is no FANFOLD_ADDR, FANFOLD_CONTEXT names one of the clusters that `fanfold context set` has kept.
-// Without any of them the client stays on this machine, at 127.0.0.1:7400. All other fields are the caller's to set.
-// A client reads no environment by itself: a program that does not ask for it goes where its own configuration says.
+// FromEnv returns a client configuration from the environment variables that the command line uses:
+//
+//   - FANFOLD_ADDR: comma-separated node addresses.
+//   - FANFOLD_TLS: the directory with the client's certificates.
+//   - FANFOLD_TOKEN: the API token.
+//   - FANFOLD_CONTEXT: a cluster saved with `fanfold context set`, used if FANFOLD_ADDR is not set.
+//
+// If none is set, the client connects to 127.0.0.1:7400. The caller may set the other fields. A
+// client never reads the environment by itself.
 //
 //	client, err := sdk.NewClient(sdk.FromEnv())
 func FromEnv() ClientConfig {

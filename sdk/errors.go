@@ -13,60 +13,71 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// What calls return. Test with errors.Is: the errors carry texts that say what to do next.
+// Errors returned by calls. Test for them with errors.Is; the returned errors add details and what
+// to do next.
 var (
-	// ErrNotFound: there is no such job, or it was purged.
+	// ErrNotFound means that the job or other object does not exist, or was purged.
 	ErrNotFound = errors.New("not found")
-	// ErrInvalid: the request is wrong as it is; nothing of it was stored.
+	// ErrInvalid means that the request is malformed. Nothing was stored.
 	ErrInvalid = errors.New("invalid")
-	// ErrConflict: the id exists with another graph or input, or the state does not allow the call.
+	// ErrConflict means that the ID exists with another graph or input, or that the current state
+	// does not allow the call.
 	ErrConflict = errors.New("conflict")
-	// ErrExists: another job has the unique key, and the submission wants to be refused then.
+	// ErrExists means that another job holds the unique key, and the conflict policy is [Reject].
 	ErrExists = errors.New("exists")
-	// ErrTooLarge: a payload is over 64 MiB, or a graph over its limits.
+	// ErrTooLarge means that a payload exceeds 64 MiB, or a graph exceeds its limits.
 	ErrTooLarge = errors.New("too large")
-	// ErrTypeMismatch: a task is in use with other types. Only clusters at version 1 say so.
+	// ErrTypeMismatch means that a task name is in use with other types. Only clusters at version 1
+	// return it.
 	ErrTypeMismatch = errors.New("type mismatch")
-	// ErrNotEnded: the job is still running.
+	// ErrNotEnded means that the job has not finished.
 	ErrNotEnded = errors.New("not ended")
-	// ErrOverloaded: the cluster refused to queue more, until the deadline.
+	// ErrOverloaded means that the cluster applied backpressure until the deadline.
 	ErrOverloaded = errors.New("overloaded")
-	// ErrNoLeader: no node with a leader was reached until the deadline. Nothing was done.
+	// ErrNoLeader means that no leader was reachable before the deadline. The call had no effect.
 	ErrNoLeader = errors.New("no leader")
-	// ErrOutcomeUnknown: the deadline came while a change was on its way; it may have happened or not. With
-	// another error beside it (ErrNotEnded, ErrNotFound ...): a try broke, and the next was refused, perhaps
-	// because of what the first had done.
+	// ErrOutcomeUnknown means that the deadline passed while a change was in flight, so it may or
+	// may not have taken effect. If it wraps another error, such as ErrNotEnded or ErrNotFound, one
+	// try was interrupted and the next was rejected, possibly because the first had succeeded.
 	ErrOutcomeUnknown = errors.New("outcome unknown")
-	// ErrDenied: the cluster does not know who calls. See ClientConfig.Certificates.
+	// ErrDenied means that authentication or authorization failed. See ClientConfig.Token and
+	// ClientConfig.Certificates.
 	ErrDenied = errors.New("denied")
-	// ErrClosed: the client was closed.
+	// ErrClosed means that the client was closed.
 	ErrClosed = errors.New("client closed")
 
-	// ErrJobFailed: the job ended in FAILURE. errors.As a *JobError says where.
+	// ErrJobFailed means that the job ended in FAILURE. Use errors.As with a [*JobError] for
+	// details.
 	ErrJobFailed = errors.New("job failed")
-	// ErrJobCanceled: the job was canceled. Also the cause of a canceled task's context.
+	// ErrJobCanceled means that the job was canceled. It is also the context cause of the job's
+	// running tasks.
 	ErrJobCanceled = errors.New("job canceled")
 )
 
-// Causes of a task's context (context.Cause), beside ErrJobCanceled, ErrJobFailed (another step has
-// failed) and context.DeadlineExceeded (Timeout).
+// Reasons for which a task's context is canceled, as returned by context.Cause. The others are
+// [ErrJobCanceled], [ErrJobFailed] (another step failed) and context.DeadlineExceeded ([Timeout]).
 var (
-	// ErrLeaseLost: the worker may no longer hold the task: another may be running it.
+	// ErrLeaseLost means that the worker may have lost the task's lease, so another worker may be
+	// running it.
 	ErrLeaseLost = errors.New("lease lost")
-	// ErrDraining: the worker is shutting down. An error that a task returns now hands it back, and is not counted.
+	// ErrDraining means that the worker is shutting down. If the handler now returns an error, the
+	// task is released and the attempt does not count.
 	ErrDraining = errors.New("worker draining")
 )
 
-// JobError is how a job ended without a result. errors.Is knows it as ErrJobFailed or ErrJobCanceled.
+// JobError describes a failed or canceled job. It matches [ErrJobFailed] or [ErrJobCanceled] in
+// errors.Is.
 type JobError struct {
-	Job     string // id
+	Job     string // the job's ID
 	State   State  // Failure or Canceled
 	Step    string
 	Shard   uint64 // item of an Each
 	Type    string // Go type of the error
 	Message string
 	Stack   string // of a panic
-	Undo    string // what became of the effects of steps that can be undone: UNDONE, STUCK, or UNDOING if the wait for that was over; "": there were none
+	// Undo is the state of the job's compensation: UNDONE, STUCK, or UNDOING if the wait ended
+	// first. It is empty if there was nothing to compensate.
+	Undo string
 }
 
 func (e *JobError) Error() string {
@@ -97,7 +108,7 @@ func (e *JobError) Error() string {
 	return b.String()
 }
 
-// Is makes errors.Is(err, ErrJobFailed) and errors.Is(err, ErrJobCanceled) work.
+// Is reports whether target is the error for the job's state, [ErrJobFailed] or [ErrJobCanceled].
 func (e *JobError) Is(target error) bool {
 	return target == ErrJobFailed && e.State == Failure || target == ErrJobCanceled && e.State == Canceled
 }
@@ -113,11 +124,11 @@ func jobError(id string, state State, e *apiv1.TaskError) error {
 	}
 }
 
-// APIError is an error that a node has answered. Unwrap gives the sentinel of its code.
+// APIError is an error response from a node. Unwrap returns the sentinel error for its code.
 type APIError struct {
 	Code       string // see ErrorInfo in the API: NOT_FOUND, CONFLICT, ...
 	Message    string
-	Leader     string        // NOT_LEADER: where to go
+	Leader     string        // NOT_LEADER: the leader's address
 	RetryAfter time.Duration // OVERLOADED, OVER_BUDGET, NO_LEADER
 	kind       error
 }
@@ -190,7 +201,8 @@ type permanentError struct{ err error }
 func (e *permanentError) Error() string { return e.err.Error() }
 func (e *permanentError) Unwrap() error { return e.err }
 
-// Permanent says that no other attempt would do better: the task is dead at once. Permanent(nil) is nil.
+// Permanent marks an error as non-retryable: the task fails without further attempts.
+// Permanent(nil) returns nil.
 func Permanent(err error) error {
 	if err == nil {
 		return nil
@@ -214,8 +226,8 @@ func (e *delayError) Error() string {
 
 func (e *delayError) Unwrap() error { return e.err }
 
-// RetryAfter is a failure with its own delay before the next attempt, in place of the policy's. The
-// attempt counts. RetryAfter(nil, d) is nil.
+// RetryAfter wraps an error with the delay before the next attempt, overriding the retry policy's
+// backoff. The attempt counts. RetryAfter(nil, d) returns nil.
 func RetryAfter(err error, d time.Duration) error {
 	if err == nil {
 		return nil
@@ -223,7 +235,8 @@ func RetryAfter(err error, d time.Duration) error {
 	return &delayError{err: err, delay: max(d, time.Millisecond)}
 }
 
-// Snooze ends the attempt without a failure: the task runs again after d, and nothing is counted.
+// Snooze returns an error that postpones the task by d. It is not a failure and does not count as
+// an attempt.
 func Snooze(d time.Duration) error { return &delayError{delay: max(d, time.Millisecond)} }
 
 // errInFlight stands for a try that was not answered.

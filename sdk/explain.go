@@ -10,25 +10,27 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Explanation says why a task is not done.
+// Explanation says why a task has not finished.
 type Explanation = apiv1.ExplainTaskResponse
 
-// ExplainOption says what Explain is about. Without one it is the step of the job that says most.
+// ExplainOption selects what [Client.Explain] describes. The default is the job's most relevant
+// step.
 type ExplainOption func(*apiv1.ExplainTaskRequest)
 
-// OfStep explains this step; of an Each or a Fold, as a whole.
+// OfStep selects a step. An Each or a Fold is explained as a whole.
 func OfStep(name string) ExplainOption {
 	return func(q *apiv1.ExplainTaskRequest) { q.Step = name }
 }
 
-// OfItem explains one item of an Each.
+// OfItem selects one item of an Each.
 func OfItem(step string, shard uint64) ExplainOption {
 	return func(q *apiv1.ExplainTaskRequest) { q.Step, q.Shard = step, &shard }
 }
 
-// Explain says why a task is not done: paused, due at, held by its unique key, blocked by, behind a limit and at which place, without
-// a worker that offers it, without a free slot, running where and since when. A cluster without a leader
-// answers too: from one node's state, with Stale set and NO_QUORUM as the first reason.
+// Explain diagnoses a stuck job. It reports what a task is waiting for: a pause, a due time, a
+// unique key, a dependency, a limit (with its position), a worker or a free slot; or where and
+// since when it is running. If the cluster has no leader, one node responds from its own state,
+// with Stale set and NO_QUORUM as the first reason.
 func (c *Client) Explain(ctx context.Context, id string, opts ...ExplainOption) (*Explanation, error) {
 	q := &apiv1.ExplainTaskRequest{Id: id, Namespace: c.cfg.Namespace}
 	for _, o := range opts {

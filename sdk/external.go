@@ -9,12 +9,14 @@ import (
 	"sync"
 )
 
-// External is a value that stands for something outside the cluster, which has to stay for as long as a job has the value: a table of sdk/data is
-// one. It is looked for in what Submit and SubmitBatch are given, and in what tasks get and return, also within structs, lists, maps and pointers;
-// not within an interface, or a type that writes its own JSON.
+// External is implemented by values that refer to a resource outside the cluster, such as a table
+// of package data, which must be kept as long as a job holds the value. The SDK finds such values
+// in submitted inputs and in the inputs and results of tasks. It looks inside structs, slices, maps
+// and pointers, but not inside interfaces or types with custom JSON marshaling.
 type External interface {
-	// KeepFor is told of a job of the client's namespace that has the value, maybe more than once. Its error is a warning in the log: a program
-	// may pass on what it cannot reach.
+	// KeepFor is called, possibly more than once, with a job in the client's namespace that holds
+	// the value. An error is only logged as a warning, because an application may pass on a
+	// resource that it cannot reach.
 	KeepFor(ctx context.Context, c *Client, job string) error
 }
 

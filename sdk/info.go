@@ -8,21 +8,21 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// TaskInfo says which attempt of which task a context belongs to.
+// TaskInfo identifies the running attempt of a task.
 type TaskInfo struct {
-	Job      string // id
+	Job      string // the job's ID
 	Workflow string
 	Step     string // the step's name in the workflow
 	Task     string // the task's name
-	// Shard is the item's position for a task of Each, and the node of the tree for one of Fold.
+	// Shard is the item's position in an Each, or the node of a Fold's tree.
 	Shard    uint64
 	Attempt  int // from 1
-	Crashes  int // how many workers have been lost with this task
+	Crashes  int // how many times a worker was lost while running this task
 	Queue    string
 	Worker   string    // name of this worker
-	Deadline time.Time // of the attempt, by Timeout; zero: none
-	Schedule string    // that made the job; "": it was submitted
-	Tick     time.Time // of Schedule, for which the job is; zero: it was submitted
+	Deadline time.Time // when the attempt's Timeout expires; zero: none
+	Schedule string    // the schedule that created the job; "": none
+	Tick     time.Time // the scheduled time of the job's run; zero: none
 }
 
 type attemptKey struct{}
@@ -36,7 +36,7 @@ func attemptOf(ctx context.Context, what string) *attempt {
 	return a
 }
 
-// Info says which task is running. Outside a task it panics.
+// Info describes the running task. It panics outside a task.
 func Info(ctx context.Context) TaskInfo {
 	a := attemptOf(ctx, "Info")
 	deadline, _ := ctx.Deadline()
@@ -53,17 +53,19 @@ func Info(ctx context.Context) TaskInfo {
 	}
 }
 
-// ClientOf is the client of the worker that runs the task. Outside a task it panics.
+// ClientOf returns the client of the worker that is running the task. It panics outside a task.
 func ClientOf(ctx context.Context) *Client { return attemptOf(ctx, "ClientOf").session.worker.client }
 
-// Headers are those of the job, by sdk.Header or an interceptor of its submitter. Read only. Outside a task
-// it panics.
+// Headers returns the job's headers, as set by [Header] or a [SubmitInterceptor]. Do not modify the
+// map. It panics outside a task.
 func Headers(ctx context.Context) map[string]string { return attemptOf(ctx, "Headers").msg.Headers }
 
-// Key is the task's name in the world: job/step/shard, the same in all its attempts, on whatever worker.
-// Give it to outside systems as the idempotency key, so that an effect that was made by an attempt that
-// did not live to report it is not made twice. A task that was undone has another key when it runs again: the old one stands for an
-// effect that is gone. Outside a task it panics.
+// Key returns the task's idempotency key, job/step/shard, which is the same in every attempt on
+// every worker. Pass it to external systems so that a side effect is not repeated when a worker
+// dies before reporting it.
+//
+// The key changes when a retry of the job runs the task from scratch: after the task was
+// compensated, or because a step that it depends on runs again. Key panics outside a task.
 func Key(ctx context.Context) string {
 	m := attemptOf(ctx, "Key").msg
 	key := m.Job + "/" + m.Step + "/" + strconv.FormatUint(m.Task.GetShard(), 10)
@@ -73,9 +75,9 @@ func Key(ctx context.Context) string {
 	return key
 }
 
-// Fence is a number that grows with every lease of the task. Give it to stores that can refuse writes
-// under an older one, against a worker that was paused, has lost its lease and does not know it yet.
-// Outside a task it panics.
+// Fence returns the attempt's fencing token, a number that increases with every lease of the task.
+// Pass it to stores that can reject writes with an older token, to guard against a paused worker
+// that has lost its lease without noticing. It panics outside a task.
 func Fence(ctx context.Context) uint64 {
 	f := attemptOf(ctx, "Fence").fence
 	return f.index<<fencePosBits | uint64(f.pos)
@@ -84,8 +86,8 @@ func Fence(ctx context.Context) uint64 {
 // fencePosBits has room for the leases that one log entry can grant; 44 bits remain for the entries.
 const fencePosBits = 20
 
-// Progress tells people how far the task is. It travels with the worker's next message, within a second, and only the
-// last word counts, so it may be called as often as one likes. Outside a task it panics.
+// Progress reports a task's progress for display. It may be called at any rate: the worker sends
+// the latest report within a second. It panics outside a task.
 func Progress(ctx context.Context, done, total int64, note string) {
 	a := attemptOf(ctx, "Progress")
 	a.session.progressed(a, &apiv1.Progress{

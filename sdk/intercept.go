@@ -5,15 +5,17 @@ import (
 	"fmt"
 )
 
-// Handler runs one attempt of a task: JSON in, JSON out. Info, Log, Headers and the other functions for handlers
-// work in its context.
+// Handler runs one attempt of a task, with JSON input and result. Its context works with [Info],
+// [Log], [Headers] and the other functions for handlers.
 type Handler func(ctx context.Context, input []byte) (result []byte, err error)
 
-// Interceptor wraps the attempts of a worker's tasks: for traces, metrics, tenancy, what is set up and
-// torn down around each. It calls next once, with a context made of its own and the input, changed or
-// not, and returns what that returned, changed or not; or does not call next, and its error is the
-// attempt's, under the task's policy. A panic of the function passes through it. Values are plain here:
-// decoded by the codec before, encoded after.
+// Interceptor is worker middleware. It wraps every attempt, for example for tracing, metrics,
+// tenancy, or setup and teardown.
+//
+// An interceptor calls next once, with a context derived from its own, and may change the input and
+// the result. If it returns an error without calling next, that error is the attempt's, and the
+// task's retry policy applies. A handler's panic propagates through it. It sees plain values: the
+// codec decodes before it and encodes after it.
 type Interceptor func(ctx context.Context, input []byte, next Handler) (result []byte, err error)
 
 // intercept puts the worker's interceptors around a task's function, the first one outermost.
@@ -25,12 +27,13 @@ func (w *Worker) intercept(run Handler) Handler {
 	return run
 }
 
-// Submission is a job on its way out, for SubmitInterceptors to look at and change.
+// Submission is a job that is about to be submitted. A [SubmitInterceptor] may inspect and change
+// it.
 type Submission struct {
-	Job     RawJob            // Input is plain: it is encoded after the interceptors
-	ID      string            // of the job, drawn already; read only
+	Job     RawJob            // Input is encoded after the interceptors have run
+	ID      string            // the job's ID; read only
 	Key     string            // JobKey; read only
-	Headers map[string]string // of the job; nil when there are none. The handlers read them by Headers
+	Headers map[string]string // nil if there are none; handlers read them with Headers
 }
 
 // Header adds a header.
@@ -41,8 +44,9 @@ func (s *Submission) Header(name, value string) {
 	s.Headers[name] = value
 }
 
-// SubmitInterceptor sees every job that a client submits, each once, before it is sent: to add headers
-// (a trace's id), to check, to count. An error of it is the submission's, and nothing is sent.
+// SubmitInterceptor is client middleware. It is called once for every job before the job is sent,
+// for example to add a trace header, to validate or to count. If it returns an error, the
+// submission fails and nothing is sent.
 type SubmitInterceptor func(ctx context.Context, s *Submission) error
 
 // intercepted runs the interceptors over a job.
@@ -62,8 +66,8 @@ func (c *Client) intercepted(ctx context.Context, job RawJob, s *submitSettings)
 	return sub.Job, nil
 }
 
-// Header sends a header with the job: a name and a value that every handler of the job reads by Headers. For
-// ids of traces and tenants; at most 32, with 8 KiB in all.
+// Header attaches metadata, such as a trace or tenant ID, to a job. All its handlers can read it
+// with [Headers]. A job may have 32 headers and 8 KiB of them in total.
 func Header(name, value string) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		o := s.options()

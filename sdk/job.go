@@ -9,7 +9,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// State of a job or task, under the name that people see everywhere.
+// State is the state of a job or task, as the API, command line and dashboard name it.
 type State string
 
 // States of a job. Success, Failure and Canceled are final.
@@ -24,28 +24,29 @@ const (
 // Ended reports whether a job's state is final.
 func (s State) Ended() bool { return s == Success || s == Failure || s == Canceled }
 
-// JobStatus is what the API says about a job.
+// JobStatus is the status of a job, as the API reports it.
 type JobStatus = apiv1.JobStatus
 
-// StepStatus is what the API says about a step of a job.
+// StepStatus is the status of one step of a job.
 type StepStatus = apiv1.StepStatus
 
-// Job is the handle of a submitted job with the type of its result. It holds no state but the id, costs
-// nothing to make again (Attach), and is safe for concurrent use.
+// Job is a typed handle to a submitted job. It holds only the ID and is safe for concurrent use.
+// [Task.Attach] and [Workflow.Attach] recreate it from the ID.
 type Job[Out any] struct {
 	id       string
 	client   *Client
 	existing bool
 }
 
-// ID is the job's id, a ULID.
+// ID returns the job's ID, a ULID.
 func (j *Job[Out]) ID() string { return j.id }
 
-// Existing reports whether Submit found the job there before, by a JobID that was used again.
+// Existing reports whether Submit returned an existing job instead of creating one, because of
+// [JobID], [JobKey], [Unique], [Throttle] or [Debounce].
 func (j *Job[Out]) Existing() bool { return j.existing }
 
-// Await waits for the job's end, through failovers, until ctx ends; without a deadline in ctx, as long
-// as it takes. A job that failed or was canceled gives a *JobError.
+// Await waits until the job finishes or ctx is done, and returns the job's result. It survives
+// failovers and has no default timeout. A failed or canceled job returns a [*JobError].
 func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 	var out Out
 	data, err := j.client.awaitStored(ctx, j.id)
@@ -61,21 +62,21 @@ func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 	return out, nil
 }
 
-// Status is the job as it is now, by a linearizable read.
+// Status returns the job's current status. The read is linearizable.
 func (j *Job[Out]) Status(ctx context.Context) (*JobStatus, error) { return j.client.Status(ctx, j.id) }
 
-// Watch follows the job. See Client.Watch.
+// Watch yields the job's status as it changes. See [Client.Watch].
 func (j *Job[Out]) Watch(ctx context.Context) iter.Seq2[*JobStatus, error] {
 	return j.client.Watch(ctx, j.id)
 }
 
-// Cancel ends the job. See Client.Cancel.
+// Cancel cancels the job. See [Client.Cancel].
 func (j *Job[Out]) Cancel(ctx context.Context, reason string) error {
 	return j.client.Cancel(ctx, j.id, reason)
 }
 
-// Retry runs what failed again. See Client.Retry.
+// Retry resumes a failed or canceled job. See [Client.Retry].
 func (j *Job[Out]) Retry(ctx context.Context) error { return j.client.Retry(ctx, j.id) }
 
-// Purge removes the job. See Client.Purge.
+// Purge deletes the job. See [Client.Purge].
 func (j *Job[Out]) Purge(ctx context.Context) error { return j.client.Purge(ctx, j.id) }

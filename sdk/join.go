@@ -8,18 +8,18 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Pair is what Zip makes.
+// Pair is the result of [Zip].
 type Pair[A, B any] struct {
 	First  A `json:"first"`
 	Second B `json:"second"`
 }
 
-// Zip brings two values together: a fan-in of two. No task, no copy.
+// Zip is a fan-in of two values. It runs no task and copies no data.
 func Zip[A, B any](a Ref[A], b Ref[B]) Ref[Pair[A, B]] {
 	return ref[Pair[A, B]](object(caller(1), []part{{name: "first", of: a.at}, {name: "second", of: b.at}}))
 }
 
-// Field is one value of a Join, with its place in the struct T.
+// Field assigns one value of a [Join] to a field of the struct T.
 type Field[T any] struct {
 	_    [0]func(T)
 	part part
@@ -32,8 +32,8 @@ type part struct {
 	err  error
 }
 
-// Join brings any number of values together in a struct: the fan-in of a diamond. Fields of T that no
-// Into names keep their zero values. No task, no copy.
+// Join is a fan-in: it combines the results of parallel steps into a struct. Fields of T that no
+// [Into] names keep their zero values. It runs no task and copies no data.
 func Join[T any](fields ...Field[T]) Ref[T] {
 	parts := make([]part, len(fields))
 	for i, f := range fields {
@@ -42,8 +42,8 @@ func Join[T any](fields ...Field[T]) Ref[T] {
 	return ref[T](object(caller(1), parts))
 }
 
-// Into names the field of T that a value goes into. field returns the address of that field in the
-// struct that it is given, and so the compiler checks the name and the type:
+// Into assigns a value to a field of T. field returns the address of that field in its argument,
+// which lets the compiler check the name and type:
 //
 //	sdk.Into(words, func(r *Report) *Counts { return &r.Words })
 func Into[T, F any](r Ref[F], field func(*T) *F) Field[T] {
@@ -162,8 +162,8 @@ func commonBuilder(at string, parts []part) (*builder, error) {
 	return nil, err
 }
 
-// Const is a value known when the workflow is built, such as a list of inputs. at is any Ref of the
-// workflow; nothing is read from it.
+// Const returns a constant: a value that is known when the workflow is built, such as a list of
+// inputs. at may be any Ref of the workflow, and does not become a dependency.
 func Const[T any](at Anchor, v T) Ref[T] {
 	where := caller(1)
 	b, err := at.anchor().live(where)

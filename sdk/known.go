@@ -11,11 +11,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// KnownJobs is which of some jobs there are, and in which namespace of which cluster.
+// KnownJobs lists the jobs that exist, with their namespace and cluster.
 type KnownJobs = apiv1.KnownJobsResponse
 
-// KnownJobs says which of up to 1,000 jobs the client's namespace has, ended or not, by a linearizable read. The token of a worker may ask it. An
-// error that Is errors.ErrUnsupported comes from nodes that are older than this call.
+// KnownJobs reports which of up to 1,000 jobs exist in the client's namespace, finished or not. The
+// read is linearizable, and a worker's token permits it. Nodes that predate this call cause an
+// error that matches errors.ErrUnsupported.
 func (c *Client) KnownJobs(ctx context.Context, ids ...string) (known *KnownJobs, err error) {
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.KnownJobs(ctx, connect.NewRequest(&apiv1.KnownJobsRequest{Namespace: c.cfg.Namespace, Ids: ids}))

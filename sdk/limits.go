@@ -12,44 +12,47 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// LimitScope says what a limit is on.
+// LimitScope says what a limit applies to.
 type LimitScope string
 
 // Scopes.
 const (
 	LimitQueue LimitScope = "QUEUE" // all tasks of a queue
-	LimitTask  LimitScope = "TASK"  // all tasks of a name, in whichever queue
+	LimitTask  LimitScope = "TASK"  // all tasks with a name, in any queue
 )
 
-// LimitKind says how a limit counts.
+// LimitKind selects a limit's algorithm.
 type LimitKind string
 
 // Kinds.
 const (
-	LimitRate        LimitKind = "RATE"        // N attempts in a Period, evenly spaced, with a Burst (GCRA)
-	LimitWindow      LimitKind = "WINDOW"      // at most N attempts begin in any window of the length of Period
+	// N attempts per Period, evenly spaced, with a Burst (GCRA)
+	LimitRate LimitKind = "RATE"
+	// sliding window: at most N attempts start in any Period
+	LimitWindow      LimitKind = "WINDOW"
 	LimitConcurrency LimitKind = "CONCURRENCY" // at most N attempts at a time
 )
 
-// Limit bounds how many attempts begin, or run, in the whole cluster. It is part of the replicated state:
-// no leader change and no restart lets one attempt more through. A task that has to wait for it keeps its
-// place and takes no slot. Several limits on the same task all hold.
+// Limit is a cluster-wide rate limit or concurrency limit. Its counts are replicated, so a failover
+// or restart never lets an extra attempt through. A throttled task keeps its position in the queue
+// and occupies no slot. If several limits apply to a task, it must satisfy all of them.
 type Limit struct {
 	Scope LimitScope // LimitQueue or LimitTask
 	Name  string     // of the queue or the task
-	// PerPartition gives each partition its own N.
+	// PerPartition applies N to each [Partition] separately, for example per tenant.
 	PerPartition bool
 	Kind         LimitKind
-	N            int           // 1 to 1,000,000; of a window up to 10,000
+	N            int           // 1 to 1,000,000; for LimitWindow, 1 to 10,000
 	Period       time.Duration // LimitRate, LimitWindow: 1 ms to 30 days
-	Burst        int           // LimitRate: how many may begin at once after a pause. Default 1
+	Burst        int           // LimitRate: how many may start at once after idle time. Default 1
 }
 
-// LimitStatus is what the API says about a limit: what is set, and what it counts now.
+// LimitStatus is a limit's settings and current usage.
 type LimitStatus = apiv1.LimitStatus
 
-// SetLimit makes a limit, or changes N, Period and Burst of the one with the same Scope, Name, PerPartition
-// and Kind, at once, also for what waits already.
+// SetLimit creates a rate limit or concurrency limit. If one with the same Scope, Name,
+// PerPartition and Kind exists, SetLimit updates its N, Period and Burst. The change applies
+// immediately, also to waiting tasks.
 func (c *Client) SetLimit(ctx context.Context, l Limit) error {
 	return c.onLimit(ctx, "set", l, func(ctx context.Context, api apiv1connect.FanfoldClient, m *apiv1.Limit) error {
 		_, err := api.SetLimit(ctx, connect.NewRequest(&apiv1.SetLimitRequest{Limit: m}))
@@ -57,8 +60,8 @@ func (c *Client) SetLimit(ctx context.Context, l Limit) error {
 	}, nil)
 }
 
-// DeleteLimit removes a limit; N, Period and Burst do not matter. What waited for it alone begins at once.
-// One that is not there gives ErrNotFound.
+// DeleteLimit deletes a limit; N, Period and Burst are ignored. Tasks that only this limit blocked
+// can start immediately. It returns [ErrNotFound] if there is no such limit.
 func (c *Client) DeleteLimit(ctx context.Context, l Limit) error {
 	return c.onLimit(ctx, "delete", l, func(ctx context.Context, api apiv1connect.FanfoldClient, m *apiv1.Limit) error {
 		_, err := api.DeleteLimit(ctx, connect.NewRequest(&apiv1.DeleteLimitRequest{Limit: m}))
@@ -66,7 +69,7 @@ func (c *Client) DeleteLimit(ctx context.Context, l Limit) error {
 	}, ErrNotFound)
 }
 
-// Limits lists the limits of the namespace in the order in which they were made.
+// Limits lists the namespace's limits in order of creation.
 func (c *Client) Limits(ctx context.Context) (all []*LimitStatus, err error) {
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListLimits(ctx, connect.NewRequest(&apiv1.ListLimitsRequest{Namespace: c.cfg.Namespace}))
@@ -90,23 +93,25 @@ func (c *Client) onLimit(ctx context.Context, verb string, l Limit, f func(conte
 	return c.change(ctx, verb+" limit on "+l.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error { return f(ctx, api, m) }, done)
 }
 
-// Partition puts the tasks of a job into a partition: queues are fair between partitions, by their weights,
-// and limits may be per partition. A tenant's id is a good one. Default "", a partition like any other. At
-// most 255 bytes.
+// Partition sets a job's fairness key, typically a tenant ID, of at most 255 bytes. A queue shares
+// its workers fairly between partitions, by weight, and limits can apply per partition. The
+// default, "", is an ordinary partition.
 func Partition(name string) SubmitOption {
 	return submitFunc(func(s *submitSettings) { s.options().Partition = name })
 }
 
-// PlainOption makes sense for a task, and for a step of one task (Then).
+// PlainOption is an option of a task, or of a step that runs one task ([Then]).
 type PlainOption func(*settings)
 
 func (o PlainOption) taskOption(s *settings) { o(s) }
 func (o PlainOption) stepOption(s *settings) { o(s) }
 
-// PartitionBy reads the partition of a task out of its input: pointer is a JSON pointer (RFC 6901) to a
-// string, number or boolean in it, such as "/customer/id". Where there is none the partition is "". It is
-// for tasks by themselves and in Then; a task with it in an Each or Fold does not build: there all items
-// have the job's partition. Inputs over 256 KiB have the partition "".
+// PartitionBy takes a task's fairness key from its input. pointer is a JSON pointer (RFC 6901) to a
+// string, number or boolean, such as "/customer/id". The partition is "" if that value is missing
+// or the input exceeds 256 KiB.
+//
+// It applies to standalone tasks and to [Then]. Using such a task in an Each or a Fold is a build
+// error, because all items have the job's partition.
 func PartitionBy(pointer string) PlainOption {
 	return func(s *settings) {
 		if !dag.ValidPointer(pointer) {
@@ -117,8 +122,9 @@ func PartitionBy(pointer string) PlainOption {
 	}
 }
 
-// RateLimited says that an outside system asked to slow down: no attempt is counted, the task keeps its
-// place, and no task of its name begins in its partition for d (at most a day). RateLimited(nil, d) is nil.
+// RateLimited wraps an error to say that an external system asked the caller to slow down, as with
+// HTTP 429. The attempt does not count, the task keeps its position, and no task with its name
+// starts in its partition for d, at most a day. RateLimited(nil, d) returns nil.
 func RateLimited(err error, d time.Duration) error {
 	if err == nil {
 		return nil

@@ -11,14 +11,16 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// NoTaskLog, as WorkerConfig.TaskLog, sends no lines of tasks to the cluster.
+// NoTaskLog is the value of WorkerConfig.TaskLog that sends no task logs to the cluster.
 const NoTaskLog = slog.Level(math.MaxInt32)
 
-// Log is a logger for the task that is running. Its lines go to the worker's logger with the ids of the
-// task, and, from the level WorkerConfig.TaskLog up, to the cluster, where they are kept with the job:
-// `fanfold job logs`, Client.Logs. There a line has at most 4 KiB, a task its last 64 KiB and a job its
-// last 4 MiB of lines. They travel together, within a second, and before the task's end. A line can be
-// lost when the leader dies in the moment that it is on its way. Outside a task it panics.
+// Log returns the running task's logger. It writes to the worker's logger, adding the task's IDs.
+// Lines at or above WorkerConfig.TaskLog are also stored with the job, for `fanfold job logs` and
+// [Client.Logs].
+//
+// The cluster keeps 4 KiB of a line, the last 64 KiB of a task's lines and the last 4 MiB of a
+// job's. Lines are sent in batches, within a second and before the task finishes. Lines in flight
+// can be lost if the leader fails. Log panics outside a task.
 func Log(ctx context.Context) *slog.Logger {
 	a := attemptOf(ctx, "Log")
 	m := a.msg

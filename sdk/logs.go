@@ -15,10 +15,10 @@ import (
 
 // LogFilter selects lines of a job's log. The zero value selects all.
 type LogFilter struct {
-	Step   string       // only this step's
-	Shard  *uint64      // only this item's of an Each
-	Level  slog.Leveler // from this level up
-	Follow bool         // go on until the job has ended
+	Step   string       // only this step
+	Shard  *uint64      // only this item of an Each
+	Level  slog.Leveler // the minimum level
+	Follow bool         // keep reading until the job has finished
 }
 
 // LogEntry is a line of a job's log with its task and attempt.
@@ -27,8 +27,8 @@ type LogEntry = apiv1.TaskLogEntry
 // logWait is how long one call of a follower stays on the server.
 const logWait = 20 * time.Second
 
-// Logs yields what the job's tasks have logged (Log), in the order in which it was stored. It survives
-// failovers; an error ends it, and so does ctx, with its error.
+// Logs yields the lines that a job's tasks wrote with [Log], in the order stored. It survives
+// failovers. It stops after yielding an error, including that of ctx.
 func (c *Client) Logs(ctx context.Context, id string, f LogFilter) iter.Seq2[*LogEntry, error] {
 	return func(yield func(*LogEntry, error) bool) {
 		ctx, cancel := c.alive(ctx)

@@ -12,12 +12,13 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Metrics answers a scrape by Prometheus with this worker's own numbers: whether it is connected, its slots, and for each task what
-// runs, how attempts ended and how long they took. Give it a path of its own beside the program's other metrics:
+// Metrics returns a Prometheus handler for the worker's metrics: its connection state and slots,
+// and for each task the running attempts, outcomes and durations. Serve it on its own path:
 //
 //	http.Handle("GET /metrics/worker", worker.Metrics())
 //
-// docs/metrics.md explains the names. The numbers begin with Run, and stay after its end.
+// docs/metrics.md lists the metrics. They are collected from the start of Run and remain available
+// after it returns.
 func (w *Worker) Metrics() http.Handler {
 	return http.HandlerFunc(func(to http.ResponseWriter, _ *http.Request) {
 		to.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")

@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// CodecError says that a value does not fit its Go type: the task's types have changed under jobs that
-// were alive, or a graph was written by hand. A member that is new or gone is no error, nor is a wider number.
+// CodecError reports that a value cannot be decoded into its Go type, usually because a task's
+// types changed while jobs were unfinished or a graph was written by hand. Adding or removing a
+// field, or widening a number, does not cause it.
 type CodecError struct {
 	What string // "input", "result" or "checkpoint"
 	Type string

@@ -13,22 +13,22 @@ import (
 // an error of the compiler, not of the night. Where an option is given twice, the nearest to the step
 // wins: step, then task, then workflow. A submission's options are for all steps, and win over all.
 
-// TaskOption goes with NewTask, Declare and With.
+// TaskOption is an option of [NewTask], [Declare] and [Task.With].
 type TaskOption interface{ taskOption(*settings) }
 
-// WorkflowOption goes with NewWorkflow, and is the default of all its steps.
+// WorkflowOption is an option of [NewWorkflow]. It sets the default for all steps.
 type WorkflowOption interface{ workflowOption(*settings) }
 
-// StepOption goes with Then.
+// StepOption is an option of [Then].
 type StepOption interface{ stepOption(*settings) }
 
-// EachOption goes with Each and EachSettled.
+// EachOption is an option of [Each] and [EachSettled].
 type EachOption interface{ eachOption(*settings) }
 
-// FoldOption goes with Fold and FoldTo.
+// FoldOption is an option of [Fold] and [FoldTo].
 type FoldOption interface{ foldOption(*settings) }
 
-// AnyOption makes sense for a task, a workflow, every kind of step, and a submission.
+// AnyOption is an option of a task, a workflow, any step or a submission.
 type AnyOption func(*settings)
 
 func (o AnyOption) taskOption(s *settings)     { o(s) }
@@ -37,59 +37,59 @@ func (o AnyOption) stepOption(s *settings)     { o(s) }
 func (o AnyOption) eachOption(s *settings)     { o(s) }
 func (o AnyOption) foldOption(s *settings)     { o(s) }
 
-// StepOnly makes sense for every kind of step, and not for a task by itself.
+// StepOnly is an option of any step, but not of a task.
 type StepOnly func(*settings)
 
 func (o StepOnly) stepOption(s *settings) { o(s) }
 func (o StepOnly) eachOption(s *settings) { o(s) }
 func (o StepOnly) foldOption(s *settings) { o(s) }
 
-// JobStepOption goes with ThenJob.
+// JobStepOption is an option of [ThenJob] and [Expand].
 type JobStepOption interface{ jobStepOption(*settings) }
 
 func (o StepOnly) jobStepOption(s *settings) { o(s) }
 
-// JobStepOnly makes sense for ThenJob.
+// JobStepOnly is an option that applies only to child jobs.
 type JobStepOnly func(*settings)
 
 func (o JobStepOnly) jobStepOption(s *settings) { o(s) }
 
-// WaitOption goes with AwaitSignal.
+// WaitOption is an option of [AwaitSignal].
 type WaitOption interface{ waitOption(*settings) }
 
 func (o StepOnly) waitOption(s *settings) { o(s) }
 
-// WaitOnly makes sense for AwaitSignal.
+// WaitOnly is an option that applies only to [AwaitSignal].
 type WaitOnly func(*settings)
 
 func (o WaitOnly) waitOption(s *settings) { o(s) }
 
-// SomeOption goes with FirstOf and SomeOf.
+// SomeOption is an option of [FirstOf] and [SomeOf].
 type SomeOption interface{ someOption(*settings) }
 
-// SomeOnly makes sense for FirstOf and SomeOf.
+// SomeOnly is an option that applies only to [FirstOf] and [SomeOf].
 type SomeOnly func(*settings)
 
 func (o SomeOnly) someOption(s *settings) { o(s) }
 
-// SpreadOnly makes sense for the steps that have many tasks.
+// SpreadOnly is an option of the steps that fan out.
 type SpreadOnly func(*settings)
 
 func (o SpreadOnly) eachOption(s *settings) { o(s) }
 func (o SpreadOnly) foldOption(s *settings) { o(s) }
 
-// EachOnly makes sense for Each and EachSettled.
+// EachOnly is an option that applies only to steps with one result per item, such as [Each].
 type EachOnly func(*settings)
 
 func (o EachOnly) eachOption(s *settings) { o(s) }
 
-// MapOption makes sense for Each and EachSettled, and for a workflow, where it is for all of these.
+// MapOption is an option of [Each] and [EachSettled]. On a workflow it applies to all such steps.
 type MapOption func(*settings)
 
 func (o MapOption) eachOption(s *settings)     { o(s) }
 func (o MapOption) workflowOption(s *settings) { o(s) }
 
-// FoldOnly makes sense for Fold and FoldTo.
+// FoldOnly is an option that applies only to [Fold] and [FoldTo].
 type FoldOnly func(*settings)
 
 func (o FoldOnly) foldOption(s *settings) { o(s) }
@@ -109,38 +109,40 @@ func (s *settings) fail(format string, args ...any) {
 	s.errs = append(s.errs, fmt.Errorf(format, args...))
 }
 
-// RetryPolicy says what happens after an attempt has returned an error. The zero value of each field
-// means its default. A worker that is lost is not a failed attempt: it counts towards CrashLimit.
+// RetryPolicy configures retries and backoff after a handler returns an error. The zero value of
+// each field selects its default. Losing a worker counts against CrashLimit, not MaxAttempts.
 type RetryPolicy struct {
-	// MaxAttempts counts the first try. Default 25, limit 10,000.
+	// MaxAttempts includes the first attempt. Default 25, maximum 10,000.
 	MaxAttempts int
-	// First is the delay after the first failure. Default 0: the curve n^4 + 15 s.
+	// First is the delay after the first failure, for exponential backoff. The default, 0, selects
+	// polynomial backoff of n^4 + 15 seconds instead.
 	First time.Duration
-	// Factor multiplies the delay with each failure. Default 2.
+	// Factor multiplies the delay after each failure. Default 2.
 	Factor float64
-	// Cap bounds one delay. Default 24 h.
+	// Cap is the maximum delay. Default 24 h.
 	Cap time.Duration
-	// Jitter takes a random part of up to this fraction from each delay, 0 to 1. Default 0.1; a negative
-	// value turns it off.
+	// Jitter shortens each delay by a random fraction of up to this much, 0 to 1. Default 0.1; a
+	// negative value disables it.
 	Jitter float64
-	// CrashLimit is how many times a task may lose its worker. Default 3.
+	// CrashLimit is how many times a task may lose its worker, which contains poison pills. Default
+	// 3.
 	CrashLimit int
-	// Deadline ends the series: no attempt begins later than this after the first one began. Default 0: no
-	// bound.
+	// Deadline limits the total time spent retrying: no attempt starts later than this after the
+	// first one started. Default: unlimited.
 	Deadline time.Duration
-	// PermanentOn are types of errors after which no further attempt is made, as people see them in the
-	// errors of attempts: "*fs.PathError". At most 100.
+	// PermanentOn lists up to 100 non-retryable error types, named as in the attempt history, such
+	// as "*fs.PathError".
 	PermanentOn []string
-	// DiscardOn are types of errors that do what Discard does. At most 100.
+	// DiscardOn lists up to 100 error types that are treated like [Discard].
 	DiscardOn []string
 }
 
-// Retry sets the retry policy as a whole: fields that are zero in p mean their defaults.
+// Retry replaces the whole retry policy. Zero fields of p select their defaults.
 func Retry(p RetryPolicy) AnyOption {
 	return func(s *settings) { s.options.Retry = p.convert(s) }
 }
 
-// NoRetry makes the first failure final. The crash limit keeps its default.
+// NoRetry disables retries after an error. The crash limit keeps its default.
 func NoRetry() AnyOption { return Retry(RetryPolicy{MaxAttempts: 1}) }
 
 func (p RetryPolicy) convert(s *settings) dag.Retry {
@@ -186,9 +188,10 @@ func milliseconds(d time.Duration) int64 {
 	return int64((d + time.Millisecond - 1) / time.Millisecond)
 }
 
-// Timeout bounds one attempt: then its context ends with context.DeadlineExceeded. A function that returns a
-// result within 10 s of that is forgiven, and the result counts; one that has not returned by then is given up:
-// the attempt has failed, while the function runs on. Default 0: no bound. Resolution 1 ms.
+// Timeout limits the duration of one attempt. When it expires, the handler's context is canceled
+// with context.DeadlineExceeded. A result returned within the next 10 s still counts. After that
+// the attempt fails, and the handler's goroutine is abandoned. Default: none. The resolution is 1
+// ms.
 func Timeout(d time.Duration) AnyOption {
 	return func(s *settings) {
 		if d < 0 {
@@ -199,7 +202,7 @@ func Timeout(d time.Duration) AnyOption {
 	}
 }
 
-// Queue names the lane that the tasks wait in. Default "default".
+// Queue routes tasks to a named queue. Default "default".
 func Queue(name string) AnyOption {
 	return func(s *settings) {
 		if !validName(name) {
@@ -210,7 +213,7 @@ func Queue(name string) AnyOption {
 	}
 }
 
-// Priority orders the tasks of a queue: 0 goes first, 9 last. Default 5.
+// Priority orders tasks within a queue, from 0 (first) to 9 (last). Default 5.
 func Priority(n int) AnyOption {
 	return func(s *settings) {
 		if n < 0 || n > 9 {
@@ -221,9 +224,9 @@ func Priority(n int) AnyOption {
 	}
 }
 
-// StepName names the step where people see it: in progress, errors, metrics. Unique in the workflow.
-// Default: the task's name, with -2, -3 ... for its second and later uses. For a nested workflow it
-// is the prefix of its steps.
+// StepName sets the name under which a step appears in progress, errors and metrics. It must be
+// unique in the workflow. The default is the task's name, with -2, -3 and so on for repeated uses.
+// For a nested workflow it is the prefix of the steps' names.
 func StepName(name string) StepOnly {
 	return func(s *settings) {
 		if !validName(name) {
@@ -234,7 +237,8 @@ func StepName(name string) StepOnly {
 	}
 }
 
-// After makes a step wait for the steps behind refs although no value of theirs goes into it.
+// After adds dependencies: the step waits for the steps that produce refs, without using their
+// values.
 func After(refs ...Anchor) StepOnly {
 	return func(s *settings) {
 		for _, r := range refs {
@@ -243,8 +247,10 @@ func After(refs ...Anchor) StepOnly {
 	}
 }
 
-// Delay has a step begin that long after what it needs is done: a reminder in three days. The cluster counts it, whatever becomes
-// of nodes, workers and clocks, and nothing is held meanwhile. A retry of the job does not wait again. Resolution 1 ms.
+// Delay is a durable timer: the step starts d after its dependencies have finished. The timer
+// survives the failure of nodes and workers, is unaffected by clock changes, and occupies no
+// worker. A retry of the job keeps the due time, unless an earlier step runs again and restarts the
+// delay. The resolution is 1 ms.
 func Delay(d time.Duration) StepOnly {
 	return func(s *settings) {
 		if d < 0 || milliseconds(d) > dag.MaxDurationMS {
@@ -255,14 +261,15 @@ func Delay(d time.Duration) StepOnly {
 	}
 }
 
-// DelayUntil has a step begin at a date, once what it needs is done: a reminder a day before the trip. The date is in the job's input or in a
-// result, and is read by the wall clock. One that is past, or zero, holds nothing up.
+// DelayUntil is a durable timer for a date: the step starts at that wall-clock time, or when its
+// dependencies have finished if that is later. The date comes from the job's input or a step's
+// result. A past or zero date causes no delay.
 func DelayUntil(at Ref[time.Time]) StepOnly {
 	return func(s *settings) { s.until = &at.at }
 }
 
-// MaxParallel bounds how many tasks of the step are leased or waiting for a retry at once. Default
-// and limit 10,000.
+// MaxParallel limits the concurrency of a step: the number of its tasks that are running or waiting
+// for a retry. The default and maximum is 10,000.
 func MaxParallel(n int) SpreadOnly {
 	return func(s *settings) {
 		if n < 1 || n > 10_000 {
@@ -273,8 +280,8 @@ func MaxParallel(n int) SpreadOnly {
 	}
 }
 
-// Tolerate lets up to n items of an Each die without failing the job; they are missing in the list
-// of results. Default 0.
+// Tolerate allows up to n items of an [Each] to fail permanently without failing the job. They are
+// left out of the results. Default 0.
 func Tolerate(n int) EachOnly {
 	return func(s *settings) {
 		if n < 0 {
@@ -285,15 +292,16 @@ func Tolerate(n int) EachOnly {
 	}
 }
 
-// RunAll has all items of an Each run although some die. The job fails when the others are done, and a retry of it
-// (Client.Retry, `fanfold job retry`, `fanfold dead retry`) runs only those again that died: the results of the good ones are
-// kept, and the list that goes on is whole.
+// RunAll disables fail-fast for an [Each]: all items run even if some fail permanently, and the job
+// fails afterward. A retry of the job ([Client.Retry], `fanfold job retry` or `fanfold dead retry`)
+// runs only the failed items, so later steps get the complete list.
 func RunAll() EachOnly {
 	return func(s *settings) { s.options.RunAll = true }
 }
 
-// Need has an Each end with its first n results: what runs then is canceled, and what has not begun never does. The list has the results
-// that are there, in the order of the items. As many items may die as it can do without. A list of fewer than n items needs all of them.
+// Need finishes an [Each] as soon as it has n results (a quorum). Running items are canceled and
+// the rest never start. The result holds the available values in item order. Items may fail as long
+// as n can still succeed. A list of fewer than n items needs all of them.
 func Need(n int) EachOnly {
 	return func(s *settings) {
 		if n < 1 || n > math.MaxUint32 {
@@ -304,13 +312,14 @@ func Need(n int) EachOnly {
 	}
 }
 
-// NeedShare is Need for a share of the items, such as 0.95, in steps of a thousandth.
+// NeedShare is [Need] for a fraction of the items, such as 0.95, with a resolution of 0.001.
 func NeedShare(share float64) EachOnly {
 	return func(s *settings) { s.options.NeedMilli = s.milli("NeedShare", share) }
 }
 
-// TolerateShare is Tolerate for a share of the items, such as 0.01, in steps of a thousandth; the number of items is rounded down. Beside Tolerate the greater
-// budget counts, so that short lists can have one too.
+// TolerateShare is [Tolerate] for a fraction of the items, such as 0.01, with a resolution of
+// 0.001. The resulting count is rounded down. If Tolerate is also given, the larger count applies,
+// which helps with short lists.
 func TolerateShare(share float64) EachOnly {
 	return func(s *settings) { s.options.TolerateMilli = s.milli("TolerateShare", share) }
 }
@@ -324,14 +333,18 @@ func (s *settings) milli(option string, share float64) uint32 {
 	return uint32(milli)
 }
 
-// CopySlow has the last items of an Each that take more than twice as long as the others, and at least a second, run a second time, on
-// another worker if there is one. The first result counts, and the context of the other attempt ends. Copies take only slots that nothing
-// else needs. The function has to bear that two attempts of an item run at once; an item that calls Save or Once has one at a time.
+// CopySlow enables speculative execution of stragglers. One of the last items of an [Each] gets a
+// second attempt, on another worker if possible, when it has run for at least a second and more
+// than twice as long as the other items. The first result counts, and the other attempt's context
+// is canceled.
+//
+// Speculative attempts use only idle slots. The handler must tolerate two concurrent attempts of
+// one item. An item that calls [Save] or [Once] has one attempt at a time.
 func CopySlow() MapOption {
 	return func(s *settings) { s.options.CopySlow = true }
 }
 
-// FanIn is how many values one task of a fold takes. Default 16, from 2 to 1,000.
+// FanIn is the number of values that one task of a fold combines, from 2 to 1,000. Default 16.
 func FanIn(k int) FoldOnly {
 	return func(s *settings) {
 		if k < 2 || k > 1000 {

@@ -14,7 +14,7 @@ import (
 // number to the user.
 
 const (
-	// NoPrefetch is for WorkerConfig.Prefetch.
+	// NoPrefetch is the value of WorkerConfig.Prefetch that disables prefetching.
 	NoPrefetch = -1
 
 	prefetchDefault = 2048                  // of a queue: more gains nothing (docs/decisions/0039-streams-and-prefetch.md)

@@ -12,46 +12,51 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// QueueStatus is what the API says about a queue: what waits, what runs, its settings, its jobs.
+// QueueStatus is a queue's backlog, running tasks, settings and job counts.
 type QueueStatus = apiv1.Queue
 
-// QueueSettings change a queue (SetQueue). What is zero stays as it is.
+// QueueSettings are the changes that [Client.SetQueue] makes. A zero field is left unchanged.
 type QueueSettings struct {
-	// Ageing is how long a task waits to gain one level of priority. Negative: never. The default of a queue
-	// is a minute. Resolution 1 ms.
+	// Ageing is the waiting time that raises a task by one priority level, which prevents
+	// starvation. A negative value disables it. A queue's default is one minute. The resolution is
+	// 1 ms.
 	Ageing time.Duration
-	// Weights of partitions, 1 to 1,000; they are merged into those that are set, and 0 means back to 1, the
-	// default. At most 1,000 partitions of a queue have one.
+	// Weights sets the weights of partitions, from 1 to 1,000. They are merged into the existing
+	// weights; 0 restores the default of 1. A queue can have weights for 1,000 partitions.
 	Weights map[string]int
-	// Success, Failure and Canceled bound the ended jobs of each state. Failure is the dead set.
+	// Success, Failure and Canceled set the retention of finished jobs by state. Failure is the
+	// dead-letter queue.
 	Success, Failure, Canceled *Retention
-	// Budget bounds the unfinished jobs; a Submit above it gives ErrOverBudget.
+	// Budget limits the queue's unfinished jobs. Submissions beyond it fail with [ErrOverBudget].
 	Budget *Budget
 }
 
-// Retention bounds the ended jobs of a queue in one state: those above it are purged, oldest first, also
-// before their own Retain is over. Zero fields mean the default age (a day for Success, else a week), and no
-// bound of count and bytes.
+// Retention limits the finished jobs that a queue keeps in one state. Jobs beyond the limit are
+// purged, oldest first, even if their [Retain] period has not expired. Zero fields mean the default
+// age (a day for Success, otherwise a week) and no limit on count or bytes.
 type Retention struct {
-	Age   time.Duration // of jobs that end from now on and have no Retain of their own
+	Age   time.Duration // applies to jobs that finish from now on and have no Retain option
 	Count int
 	Bytes int64 // of inputs and results
 }
 
-// Budget bounds what is taken in; 0 is no bound.
+// Budget is an admission limit, for backpressure. Zero means unlimited.
 type Budget struct {
-	Jobs  int   // unfinished
-	Bytes int64 // of inputs and results: of a queue's unfinished jobs; of all jobs that the cluster holds
+	Jobs int // unfinished jobs
+	// Bytes limits the size of inputs and results: for a queue, of its unfinished jobs; for the
+	// cluster, of all stored jobs.
+	Bytes int64
 }
 
-// ErrOverBudget: the queue or the cluster holds as many jobs or bytes as its budget allows. It is answered at
-// once; the *APIError says in RetryAfter when trying again makes sense.
+// ErrOverBudget means that the queue or cluster has reached its [Budget]. The client does not
+// retry; RetryAfter in the [*APIError] suggests when to.
 var ErrOverBudget = errors.New("over budget")
 
-// ErrQueueDraining: the queue takes no new jobs (DrainQueue).
+// ErrQueueDraining means that the queue rejects new jobs. See [Client.DrainQueue].
 var ErrQueueDraining = errors.New("queue draining")
 
-// Queue is a queue as it is now, by a linearizable read. One that no job and no worker has named gives ErrNotFound.
+// Queue returns a queue's current status. The read is linearizable. It returns [ErrNotFound] if no
+// job or worker has used the name.
 func (c *Client) Queue(ctx context.Context, name string) (q *QueueStatus, err error) {
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetQueue(ctx, connect.NewRequest(&apiv1.GetQueueRequest{Name: c.queueName(name)}))
@@ -78,7 +83,7 @@ func (c *Client) Queues(ctx context.Context) (all []*QueueStatus, err error) {
 	return all, nil
 }
 
-// SetQueue changes settings of a queue, which is made when it is not there.
+// SetQueue changes a queue's settings, creating the queue if necessary.
 func (c *Client) SetQueue(ctx context.Context, name string, s QueueSettings) error {
 	set := &apiv1.QueueSettings{Success: s.Success.message(), Failure: s.Failure.message(), Canceled: s.Canceled.message(), Budget: s.Budget.message()}
 	if s.Ageing != 0 {
@@ -103,7 +108,8 @@ func (c *Client) SetQueue(ctx context.Context, name string, s QueueSettings) err
 	})
 }
 
-// PauseQueue stops the grants of a queue: what runs goes on, what waits keeps its place.
+// PauseQueue stops dispatching a queue's tasks. Running tasks continue, and waiting tasks keep
+// their positions.
 func (c *Client) PauseQueue(ctx context.Context, name string) error {
 	return c.onQueue(ctx, "pause", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PauseQueue(ctx, connect.NewRequest(&apiv1.PauseQueueRequest{Name: c.queueName(name)}))
@@ -111,7 +117,7 @@ func (c *Client) PauseQueue(ctx context.Context, name string) error {
 	})
 }
 
-// ResumeQueue lets a queue grant again.
+// ResumeQueue resumes dispatching from a paused queue.
 func (c *Client) ResumeQueue(ctx context.Context, name string) error {
 	return c.onQueue(ctx, "resume", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ResumeQueue(ctx, connect.NewRequest(&apiv1.ResumeQueueRequest{Name: c.queueName(name)}))
@@ -119,8 +125,8 @@ func (c *Client) ResumeQueue(ctx context.Context, name string) error {
 	})
 }
 
-// DrainQueue makes a queue refuse new jobs (ErrQueueDraining); what waits runs out, and so does what running
-// jobs still send to it.
+// DrainQueue makes a queue reject new jobs with [ErrQueueDraining]. Waiting tasks still run, as do
+// tasks that unfinished jobs add later.
 func (c *Client) DrainQueue(ctx context.Context, name string) error {
 	return c.onQueue(ctx, "drain", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.DrainQueue(ctx, connect.NewRequest(&apiv1.DrainQueueRequest{Name: c.queueName(name)}))
@@ -128,7 +134,7 @@ func (c *Client) DrainQueue(ctx context.Context, name string) error {
 	})
 }
 
-// UndrainQueue lets a queue take new jobs again.
+// UndrainQueue makes a queue accept new jobs again.
 func (c *Client) UndrainQueue(ctx context.Context, name string) error {
 	return c.onQueue(ctx, "undrain", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.UndrainQueue(ctx, connect.NewRequest(&apiv1.UndrainQueueRequest{Name: c.queueName(name)}))
@@ -136,9 +142,9 @@ func (c *Client) UndrainQueue(ctx context.Context, name string) error {
 	})
 }
 
-// PurgeQueue cancels the jobs that only wait in a queue now, with the reason QUEUE_PURGED, and returns how
-// many: nothing of them runs, and whatever of them may run is in this queue. It waits until the purge is
-// done; if ctx ends before, the purge goes on.
+// PurgeQueue clears a queue. It cancels, with the reason QUEUE_PURGED, every job that has no
+// running task and whose runnable tasks are all in this queue. It waits for the purge and returns
+// the number of jobs. If ctx is done first, the purge continues in the cluster.
 func (c *Client) PurgeQueue(ctx context.Context, name string) (jobs int, err error) {
 	err = c.onQueue(ctx, "purge", name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PurgeQueue(ctx, connect.NewRequest(&apiv1.PurgeQueueRequest{Name: c.queueName(name)}))
@@ -160,7 +166,7 @@ func (c *Client) PurgeQueue(ctx context.Context, name string) (jobs int, err err
 
 const purgePoll = 50 * time.Millisecond
 
-// SetBudget bounds what the whole cluster takes in. Default: nothing does.
+// SetBudget sets the cluster-wide admission limit. By default there is none.
 func (c *Client) SetBudget(ctx context.Context, b Budget) error {
 	err := c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.SetBudget(ctx, connect.NewRequest(&apiv1.SetBudgetRequest{Budget: b.message()}))
@@ -172,7 +178,7 @@ func (c *Client) SetBudget(ctx context.Context, b Budget) error {
 	return nil
 }
 
-// Budget is what bounds the whole cluster, and what is used of it.
+// Budget returns the cluster-wide admission limit and its current usage.
 func (c *Client) Budget(ctx context.Context) (bound, used Budget, err error) {
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetBudget(ctx, connect.NewRequest(&apiv1.GetBudgetRequest{}))

@@ -13,13 +13,15 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Save keeps a checkpoint of the task, in place of the one before. When it has returned, a majority of the
-// cluster has it, and the next attempt finds it by Saved, whichever worker or node dies. It is dropped
-// when the task succeeds, and kept when it is dead or canceled, for Retry. At most 256 KiB of JSON
-// (ErrTooLarge); all that one task saves, with its sub-steps (Once), may have 1 MiB.
+// Save stores a checkpoint of the running task, replacing the previous one. When it returns, a
+// majority of nodes has the checkpoint, and the next attempt can read it with [Saved] whichever
+// worker or node fails. It is deleted when the task succeeds, and kept for a retry if the task
+// fails or is canceled.
 //
-// It costs a round trip and a log entry, so save what took seconds and not each item. ErrLeaseLost and
-// ErrJobCanceled say that this attempt is over. Outside a task it panics.
+// A checkpoint may have 256 KiB of JSON ([ErrTooLarge]), and a task may save 1 MiB in total,
+// including the results of [Once]. Each call costs a round trip and a log entry, so save after
+// seconds of work rather than after each item. [ErrLeaseLost] and [ErrJobCanceled] mean that the
+// attempt is over. Save panics outside a task.
 func Save[T any](ctx context.Context, v T) error {
 	a := attemptOf(ctx, "Save")
 	doc, err := a.encode(v)
@@ -32,8 +34,8 @@ func Save[T any](ctx context.Context, v T) error {
 	return nil
 }
 
-// Saved reads the last checkpoint of the task, of this attempt or an earlier one, into v. false: there is
-// none, and v is as it was. Outside a task it panics.
+// Saved reads the task's latest checkpoint, from this attempt or an earlier one, into v. If there
+// is none, it returns false and leaves v unchanged. It panics outside a task.
 func Saved[T any](ctx context.Context, v *T) (bool, error) {
 	a := attemptOf(ctx, "Saved")
 	doc, err := a.lastSaved(ctx)
@@ -46,13 +48,14 @@ func Saved[T any](ctx context.Context, v *T) (bool, error) {
 	return doc != nil, nil
 }
 
-// Once runs fn the first time that any attempt of the task comes here, and returns what it returned then
-// ever after: a sub-step whose result survives the worker. The name tells the task's sub-steps apart, and
-// must be the same in every attempt: 1 to 255 bytes, at most 1,000 names in a task. Its result has the
-// bounds of Save. An error of fn is not kept. fn may run twice when the worker dies between its end and
-// the record, so what it does outside should know Key and the name.
+// Once is a durable sub-step: it runs fn and records the result, and later attempts of the task get
+// that result without running fn. An error is not recorded. fn can run twice if the worker dies
+// before the result is recorded, so its side effects should use [Key] and name as an idempotency
+// key.
 //
-// Sub-steps with different names may run at once. Outside a task it panics.
+// name identifies the sub-step and must be the same in every attempt. It has 1 to 255 bytes, and a
+// task may use 1,000 names. The size limits of [Save] apply. Sub-steps with different names may run
+// concurrently. Once panics outside a task.
 func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
 	a := attemptOf(ctx, "Once")
 	var out T
@@ -241,11 +244,12 @@ func (a *attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 
 const maxSaved = 256 << 10
 
-// SavedEntry is what a task has saved: the checkpoint in slot 0, sub-steps with their names in the ones after it.
+// SavedEntry is one saved value of a task. Slot 0 is the checkpoint; later slots are named
+// sub-steps.
 type SavedEntry = apiv1.Saved
 
-// Saved lists what a task that is not done has saved. step "" is the only step of a job of one; shard is
-// the item of an Each. Encoded values (ClientConfig.Codec) are decoded.
+// Saved lists the checkpoint and sub-steps of an unfinished task, decoded by the client's [Codec].
+// step may be empty if the job has one step. shard is the item of an Each.
 func (c *Client) Saved(ctx context.Context, id, step string, shard uint64) ([]*SavedEntry, error) {
 	all, err := c.listSaved(ctx, id, step, shard)
 	for _, s := range all {

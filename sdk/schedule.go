@@ -12,61 +12,67 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Schedule says when the cluster makes jobs by itself. Each tick makes one job, whoever leads the cluster and
-// how often that changes. Exactly one of Cron and Every is given; the zero value of the rest is its default.
+// Schedule defines periodic (cron) jobs. Each scheduled run, which the API calls a tick, creates
+// one job, regardless of failovers. Set exactly one of Cron and Every. The zero value of the other
+// fields selects their defaults.
 type Schedule struct {
-	// Name of the schedule in the client's namespace. Setting it again changes it.
+	// Name identifies the schedule in the client's namespace. Setting the same name again updates
+	// it.
 	Name string
-	// Cron is minute, hour, day of month, month, day of week; with six fields the second comes first; or
-	// @hourly, @daily, @weekly, @monthly, @yearly.
+	// Cron has the fields minute, hour, day of month, month and day of week, optionally preceded by
+	// seconds; or it is @hourly, @daily, @weekly, @monthly or @yearly.
 	Cron string
-	// Every is an interval, at least 1 s: at Start, or else when the schedule was made, and every so often after.
+	// Every is a fixed interval of at least 1 s, counted from Start or else from the schedule's
+	// creation.
 	Every time.Duration
-	// Zone is the time zone of Cron, such as Europe/Berlin. Default UTC. A fixed hour ticks once for each
-	// date, also when the clocks change; a wildcard hour goes by real time.
+	// Zone is the time zone of Cron, such as Europe/Berlin. Default UTC. Across daylight saving
+	// changes, a fixed hour runs once per date and a wildcard hour follows elapsed time.
 	Zone string
-	// Missed says what becomes of ticks that could not be fired in time. Default MissedFireOnce.
+	// Missed is the catch-up policy for runs that could not start in time. Default MissedFireOnce.
 	Missed MissedPolicy
-	// MissedMax bounds what MissedFireAll catches up with, the newest ticks. Default 100, limit 1,000.
+	// MissedMax is how many of the newest missed runs MissedFireAll starts. Default 100, maximum
+	// 1,000.
 	MissedMax int
-	// Overlap says what becomes of a tick while a job of the schedule runs. Default OverlapSkip.
+	// Overlap is the policy for a run that is due while a previous job is running or being
+	// compensated. Default OverlapSkip.
 	Overlap OverlapPolicy
-	// Start and End bound the ticks: none before Start, none at End or after. Default: no bounds.
+	// Start and End restrict runs to the interval [Start, End). Default: unrestricted.
 	Start, End time.Time
-	// Jitter fires a tick up to so much later, by a hash of the tick, and always before the next one.
-	// Default 0, limit 7 days.
+	// Jitter delays each run by up to this much, determined by a hash, but never past the next run.
+	// Default 0, maximum 7 days.
 	Jitter time.Duration
-	// MaxLateness makes a tick that could not be fired for so long a missed one that is left out. Default: no
-	// bound; with MissedSkip 1 min.
+	// MaxLateness is how late a run may start before it is dropped as missed. Default: unlimited,
+	// or 1 min with MissedSkip.
 	MaxLateness time.Duration
-	// Paused makes a new schedule begin paused. One that exists stays as it is.
+	// Paused creates the schedule paused. It has no effect on an existing schedule.
 	Paused bool
 }
 
-// MissedPolicy says what becomes of ticks that were not fired in time: the cluster had no majority.
+// MissedPolicy says what happens to runs that did not start in time, for example because the
+// cluster had no quorum.
 type MissedPolicy string
 
 const (
-	MissedFireOnce MissedPolicy = "FIRE_ONCE" // one job for all of them, for the newest
-	MissedFireAll  MissedPolicy = "FIRE_ALL"  // a job for each, up to MissedMax
-	MissedSkip     MissedPolicy = "SKIP"      // none, but for one that is less than MaxLateness late
+	MissedFireOnce MissedPolicy = "FIRE_ONCE" // one job, for the newest missed run
+	MissedFireAll  MissedPolicy = "FIRE_ALL"  // one job per missed run, up to MissedMax
+	MissedSkip     MissedPolicy = "SKIP"      // no job, unless a run is less than MaxLateness late
 )
 
-// OverlapPolicy says what becomes of a tick while a job of the schedule runs.
+// OverlapPolicy says what happens to a run that is due while a job of the schedule is running.
 type OverlapPolicy string
 
 const (
-	OverlapSkip      OverlapPolicy = "SKIP"       // it is left out
-	OverlapAllow     OverlapPolicy = "ALLOW"      // it makes its job
-	OverlapQueueOne  OverlapPolicy = "QUEUE_ONE"  // it waits for the running jobs; while one waits, others are left out
-	OverlapCancelOld OverlapPolicy = "CANCEL_OLD" // the running jobs are canceled
+	OverlapSkip      OverlapPolicy = "SKIP"       // skip the run
+	OverlapAllow     OverlapPolicy = "ALLOW"      // run concurrently
+	OverlapQueueOne  OverlapPolicy = "QUEUE_ONE"  // one run waits; further runs are skipped
+	OverlapCancelOld OverlapPolicy = "CANCEL_OLD" // cancel the running jobs
 )
 
-// ScheduleStatus is a schedule as it is now.
+// ScheduleStatus is a schedule's settings and recent runs.
 type ScheduleStatus = apiv1.ScheduleStatus
 
-// Schedule makes a schedule of jobs of this task, or changes the one of that name. Each job has the same
-// input; Info says for which tick it is. See Workflow.Schedule.
+// Schedule creates or updates a schedule that runs this task periodically (a cron job). Every job
+// gets the same input; [Info] has its scheduled time. See [Workflow.Schedule].
 func (t *Task[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Schedule, opts ...SubmitOption) error {
 	graph, err := t.encodedGraph()
 	if err != nil {
@@ -75,10 +81,13 @@ func (t *Task[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Schedu
 	return schedule(ctx, c, graph, in, s, append(t.submitDefaults(), opts...))
 }
 
-// Schedule makes a schedule of jobs of this workflow, or changes the one of that name. It is safe to call
-// at each start of a program: the same schedule again changes nothing, other times begin from now, and a
-// pause stays. The options are those of each job, after the workflow's own (JobTimeout); JobID, JobKey, StartAt,
-// RunIn and StartBy make no sense there (ErrInvalid), StartWithin counts from the tick. The input is at most 256 KiB.
+// Schedule creates or updates a schedule that runs this workflow periodically (a cron job). It is
+// safe to call at every startup: an identical schedule changes nothing, changed times apply from
+// now on, and a paused schedule stays paused.
+//
+// opts apply to each job and override the workflow's own, such as [JobTimeout]. [StartWithin]
+// counts from the scheduled time. [JobID], [JobKey], [StartAt], [RunIn], [StartBy] and [WithSignal]
+// cause [ErrInvalid]. The input may have at most 256 KiB.
 func (w *Workflow[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Schedule, opts ...SubmitOption) error {
 	return schedule(ctx, c, w.encoded, in, s, append(w.submitDefaults(), opts...))
 }
@@ -91,7 +100,7 @@ func schedule[In any](ctx context.Context, c *Client, graph []byte, in In, s Sch
 	return c.SetSchedule(ctx, s, RawJob{Graph: graph, Input: input}, opts...)
 }
 
-// SetSchedule is Schedule without types.
+// SetSchedule is the untyped form of [Workflow.Schedule].
 func (c *Client) SetSchedule(ctx context.Context, s Schedule, job RawJob, opts ...SubmitOption) error {
 	message, err := s.message(c.cfg.Namespace)
 	if err == nil {
@@ -149,7 +158,7 @@ func (c *Client) scheduled(ctx context.Context, m *apiv1.Schedule, job RawJob, o
 	return nil
 }
 
-// DeleteSchedule removes a schedule. Its jobs go on.
+// DeleteSchedule deletes a schedule. Its running jobs continue.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	return c.change(ctx, "delete schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.DeleteSchedule(ctx, connect.NewRequest(&apiv1.DeleteScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))
@@ -157,8 +166,8 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	}, ErrNotFound)
 }
 
-// PauseSchedule stops the ticks of a schedule until ResumeSchedule. What would have ticked meanwhile is not
-// missed: it never was due. The note is for people.
+// PauseSchedule suspends a schedule until [Client.ResumeSchedule]. Runs that fall into the pause do
+// not count as missed. note is free text.
 func (c *Client) PauseSchedule(ctx context.Context, name, note string) error {
 	return c.change(ctx, "pause schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PauseSchedule(ctx, connect.NewRequest(&apiv1.PauseScheduleRequest{Namespace: c.cfg.Namespace, Name: name, Note: note}))
@@ -166,7 +175,7 @@ func (c *Client) PauseSchedule(ctx context.Context, name, note string) error {
 	}, nil)
 }
 
-// ResumeSchedule lets the ticks of a paused schedule go on from now.
+// ResumeSchedule resumes a paused schedule from the current time.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 	return c.change(ctx, "resume schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ResumeSchedule(ctx, connect.NewRequest(&apiv1.ResumeScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))
@@ -174,8 +183,8 @@ func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
 	}, nil)
 }
 
-// TriggerSchedule makes a job of a schedule at once, whatever its times, pause and overlap policy say, and
-// returns its id. tick is what the job is told as its tick; the zero time is now.
+// TriggerSchedule starts a schedule's job now, regardless of its times, pause and overlap policy,
+// and returns the job's ID. tick is the scheduled time that the job sees; zero means now.
 func (c *Client) TriggerSchedule(ctx context.Context, name string, tick time.Time) (id string, err error) {
 	q := &apiv1.TriggerScheduleRequest{Namespace: c.cfg.Namespace, Name: name, Id: NewJobID()}
 	if !tick.IsZero() {
@@ -188,15 +197,15 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string, tick time.Tim
 	return q.Id, err
 }
 
-// Backfill counts what BackfillSchedule did.
+// Backfill is the result of [Client.BackfillSchedule].
 type Backfill struct {
-	Created  int // jobs made
-	Existing int // ticks whose job was there already
+	Created  int // jobs created
+	Existing int // runs whose job already existed
 }
 
-// BackfillSchedule makes the jobs of all ticks from a time up to, and without, another, which is not in the
-// future. A tick whose job is there, because it was fired or backfilled before, is left alone, so that a
-// call that was broken off can be repeated. Overlap policy and pause do not matter.
+// BackfillSchedule creates the jobs of all runs in [from, to), regardless of pause and overlap
+// policy. to must not be in the future. Runs that already have a job are skipped, so an interrupted
+// call can be repeated.
 func (c *Client) BackfillSchedule(ctx context.Context, name string, from, to time.Time) (done Backfill, err error) {
 	q := &apiv1.BackfillScheduleRequest{Namespace: c.cfg.Namespace, Name: name, FromMs: from.UnixMilli(), ToMs: to.UnixMilli()}
 	for {
@@ -220,14 +229,14 @@ func (c *Client) BackfillSchedule(ctx context.Context, name string, from, to tim
 	}
 }
 
-// PreviewTick is a tick that will be.
+// PreviewTick is a future run of a schedule.
 type PreviewTick struct {
 	Tick  time.Time // in the schedule's zone
-	Fired time.Time // with its jitter
+	Fired time.Time // including jitter
 }
 
-// PreviewSchedule lists the next n ticks (up to 1,000) from a time on, the zero time being now. With neither
-// Cron nor Every in s it asks for the stored schedule of that name.
+// PreviewSchedule lists the next n runs, at most 1,000, starting at from; zero means now. If s has
+// neither Cron nor Every, it previews the stored schedule with that name.
 func (c *Client) PreviewSchedule(ctx context.Context, s Schedule, from time.Time, n int) (ticks []PreviewTick, err error) {
 	q := &apiv1.PreviewScheduleRequest{Namespace: c.cfg.Namespace, Count: uint32(max(n, 1)), What: &apiv1.PreviewScheduleRequest_Name{Name: s.Name}}
 	if !from.IsZero() {
@@ -258,7 +267,7 @@ func (c *Client) PreviewSchedule(ctx context.Context, s Schedule, from time.Time
 	return ticks, err
 }
 
-// GetSchedule is a schedule as it is now, by a linearizable read.
+// GetSchedule returns a schedule's current status. The read is linearizable.
 func (c *Client) GetSchedule(ctx context.Context, name string) (status *ScheduleStatus, err error) {
 	err = c.change(ctx, "get schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetSchedule(ctx, connect.NewRequest(&apiv1.GetScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))

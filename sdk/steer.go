@@ -11,12 +11,14 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Pause has nothing of a job begin any more; what runs ends, and its State is Paused. Its time limits stand still. reason is for people.
+// Pause pauses a job: no new tasks start, running tasks finish, and its timeouts are suspended. Its
+// state becomes [Paused]. reason is free text.
 func (c *Client) Pause(ctx context.Context, id, reason string) error {
 	return c.pause(ctx, "pause job "+id, &apiv1.PauseJobRequest{Id: id, Reason: reason})
 }
 
-// PauseBefore pauses a job when one of its steps is about to begin. A step that has begun gives ErrConflict.
+// PauseBefore sets a breakpoint: the job pauses just before step starts. It returns [ErrConflict]
+// if the step has already started.
 func (c *Client) PauseBefore(ctx context.Context, id, step, reason string) error {
 	return c.pause(ctx, "hold job "+id+" before step "+step, &apiv1.PauseJobRequest{Id: id, Before: step, Reason: reason})
 }
@@ -29,14 +31,16 @@ func (c *Client) pause(ctx context.Context, what string, req *apiv1.PauseJobRequ
 	}, nil)
 }
 
-// MapSettings are what of a map can be changed while it runs; nil: it stays.
+// MapSettings are the settings of a map that can change while it runs. A nil field is left
+// unchanged.
 type MapSettings struct {
 	MaxParallel *int // see MaxParallel
-	Tolerate    *int // see Tolerate; those that are dead already count
+	Tolerate    *int // see Tolerate; items that are already dead count
 }
 
-// SetMap changes a map, by its job and the name of its step. What runs goes on. It has to have begun, and not to be done: else the error Is
-// ErrConflict. One that has failed can be changed, too, before a Retry of its job.
+// SetMap changes the settings of a job's map step. Running items continue. It returns [ErrConflict]
+// unless the map has started and is not done. A failed map can be changed before the job is
+// retried.
 func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) error {
 	req := &apiv1.SetMapRequest{Id: id, Namespace: c.cfg.Namespace, Step: step}
 	if s.MaxParallel != nil {
@@ -54,7 +58,7 @@ func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) err
 	}, nil)
 }
 
-// Resume lets a paused job go on. One that is not paused forgets before which steps it was to be.
+// Resume resumes a paused job. If the job is not paused, it clears its breakpoints.
 func (c *Client) Resume(ctx context.Context, id string) error {
 	return c.change(ctx, "resume job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ResumeJob(ctx, connect.NewRequest(&apiv1.ResumeJobRequest{Id: id, Namespace: c.cfg.Namespace}))

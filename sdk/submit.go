@@ -19,7 +19,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// SubmitOption goes with Submit.
+// SubmitOption is an option of [Task.Submit], [Workflow.Submit] and [SubmitBatch].
 type SubmitOption interface{ submitOption(*submitSettings) }
 
 // submitFunc makes sense for a submission only.
@@ -51,9 +51,9 @@ func (s *submitSettings) fail(format string, args ...any) {
 	s.errs = append(s.errs, fmt.Errorf(format, args...))
 }
 
-// JobID gives the job's id, a ULID (see NewJobID), in place of one that Submit draws: a program that
-// notes the id first can repeat a Submit after its own crash. An id that exists with the same graph and
-// input is that job; with others, Submit fails with ErrConflict.
+// JobID sets the job's ID, a ULID (see [NewJobID]), instead of generating one. An application that
+// records the ID first can safely repeat the submission after a crash. If the ID exists with the
+// same graph and input, Submit returns that job; otherwise it fails with [ErrConflict].
 func JobID(id string) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if _, err := ulid.ParseStrict(id); err != nil {
@@ -63,20 +63,20 @@ func JobID(id string) SubmitOption {
 	})
 }
 
-// NewJobID draws a job id.
+// NewJobID returns a new job ID.
 func NewJobID() string { return ulid.MustNew(ulid.Now(), drawn).String() }
 
 // drawn makes the ids of one program ascend, also within a millisecond: the nodes put the jobs of a bulk next to each other then.
 var drawn = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand.Reader, 0)}
 
-// JobKey is an idempotency key: within 24 h of the submission, and for as long as the job runs, a submission
-// with the same key, graph and input is that job, also when it was purged meanwhile; with others it fails with
-// ErrConflict. It is kept with the job, where people see it.
+// JobKey sets an idempotency key for the submission. For 24 h, and for as long as the job runs, a
+// submission with the same key, graph and input returns the same job, even if it was purged. One
+// with a different graph or input fails with [ErrConflict]. The key is shown with the job.
 func JobKey(key string) SubmitOption {
 	return submitFunc(func(s *submitSettings) { s.job.Key = key })
 }
 
-// StartAt makes the job wait until a time. Resolution 1 ms.
+// StartAt schedules the job to start at t. The resolution is 1 ms.
 func StartAt(t time.Time) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		s.job.NotBeforeMs = t.UnixMilli()
@@ -86,7 +86,8 @@ func StartAt(t time.Time) SubmitOption {
 	})
 }
 
-// RunIn makes the job wait for a time, which the cluster counts from the submission: no clock that is wrong or set moves it.
+// RunIn delays the job by d. The cluster measures elapsed time from the submission, so wrong or
+// adjusted clocks do not affect it.
 func RunIn(d time.Duration) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if d < 0 {
@@ -97,7 +98,7 @@ func RunIn(d time.Duration) SubmitOption {
 	})
 }
 
-// Retain says how long a job is kept after its end.
+// Retain sets the job's retention: how long it is kept after it finishes.
 func Retain(d time.Duration) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if d <= 0 {
@@ -123,13 +124,13 @@ func submit[In, Out any](ctx context.Context, c *Client, graph []byte, in In, op
 	return &Job[Out]{id: id, client: c, existing: existing}, nil
 }
 
-// RawJob is a job as it travels: for tools, and for jobs whose types this program does not know.
+// RawJob is an untyped job, for tools and for jobs whose Go types are not available.
 type RawJob struct {
-	Graph []byte // JSON of the graph, as Workflow.Graph gives it
+	Graph []byte // JSON, as returned by Workflow.Graph
 	Input []byte // a JSON document
 }
 
-// SubmitRaw is Submit without types. existing: the id was there before.
+// SubmitRaw is the untyped form of Submit. existing reports that the job already existed.
 func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption) (id string, existing bool, err error) {
 	p, err := c.prepare(ctx, job, opts)
 	if err != nil {
@@ -204,9 +205,12 @@ func (s *submitSettings) writable() error {
 	return nil
 }
 
-// SubmitBatch submits one job for each input, in few messages; the first leaves while later inputs are still encoded. Each job is
-// stored whole or not at all; the batch is not one transaction. The jobs come in the order of the inputs; where a job was not
-// stored there is nil, and the error joins the reasons. Without a deadline it gives up when no job was answered for 30 s.
+// SubmitBatch is bulk enqueue: it submits one job per input in few requests, and starts sending
+// while later inputs are still being encoded. Each job is stored atomically, but the call as a
+// whole is not a transaction. For completion callbacks, see [Client.NewBatch].
+//
+// The jobs are returned in the order of the inputs. A job that was not stored is nil, and the error
+// joins the reasons. If ctx has no deadline, the call fails after 30 s without progress.
 func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, Out], inputs []In, opts ...SubmitOption) ([]*Job[Out], error) {
 	graph, err := u.encodedGraph()
 	if err != nil {
@@ -234,7 +238,7 @@ func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, 
 	return jobs, err
 }
 
-// Submittable is what a job can be made of: a *Task or a *Workflow.
+// Submittable is a [*Task] or a [*Workflow].
 type Submittable[In, Out any] interface {
 	Unit[In, Out]
 	// Submit starts a job.
@@ -243,7 +247,8 @@ type Submittable[In, Out any] interface {
 	submitDefaults() []SubmitOption
 }
 
-// SubmitRawBatch is SubmitBatch without types: ids in the order of jobs, "" where one was not stored.
+// SubmitRawBatch is the untyped form of [SubmitBatch]. ids is in the order of jobs, with "" for a
+// job that was not stored.
 func (c *Client) SubmitRawBatch(ctx context.Context, jobs []RawJob, opts ...SubmitOption) (ids []string, err error) {
 	return c.submitAll(ctx, len(jobs), opts, func(i int) (RawJob, error) { return jobs[i], nil })
 }

@@ -12,13 +12,14 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Func is what a task does. It may run more than once for one task: a worker can die after the effect
-// and before the report. Key gives outside systems what they need to tell a second try from a second
-// wish. Any error is retried by the task's policy; Permanent, RetryAfter and Snooze say otherwise.
+// Func is a task's handler. It runs at least once: a worker can die after a side effect and before
+// reporting it, so pass [Key] to external systems as an idempotency key. Errors are retried
+// according to the task's [RetryPolicy], unless [Permanent], [RetryAfter] or [Snooze] says
+// otherwise.
 type Func[In, Out any] func(ctx context.Context, in In) (Out, error)
 
-// Task is a named function with the types of its input and output. It is immutable and safe for
-// concurrent use. Tasks are declared once, usually as package variables.
+// Task is a named handler with typed input and output. It is immutable and safe for concurrent use.
+// Declare each task once, usually as a package variable.
 type Task[In, Out any] struct {
 	core     *taskCore
 	fn       Func[In, Out]
@@ -43,9 +44,10 @@ type taskCore struct {
 	chore *Chore // of its workers; nil: none
 }
 
-// NewTask declares a task and its function. The name is the contract between programs, stored with
-// every job: it must not change while jobs are alive. NewTask panics on a bad name, on a bad option,
-// and on types that JSON cannot carry, because each is a mistake in the program's text.
+// NewTask declares a task (a background job, or an activity of a workflow) and its handler. The
+// name is stored with every job and identifies the task across applications, so it must not change
+// while jobs are unfinished. NewTask panics on an invalid name or option, and on types that JSON
+// cannot represent.
 func NewTask[In, Out any](name string, fn Func[In, Out], opts ...TaskOption) *Task[In, Out] {
 	if fn == nil {
 		panic(fmt.Sprintf("sdk: %s: task %s has no function; use Declare for a contract alone", caller(1), name))
@@ -53,8 +55,8 @@ func NewTask[In, Out any](name string, fn Func[In, Out], opts ...TaskOption) *Ta
 	return newTask(name, fn, opts, caller(1))
 }
 
-// Declare is a task without its function: for a program that submits and does not run it, for a
-// function in another language, or to be bound later. Mistakes panic as in NewTask.
+// Declare declares a task without a handler. Use it in an application that only submits the task,
+// for a handler in another language, or with [Task.Bind]. It panics like [NewTask].
 func Declare[In, Out any](name string, opts ...TaskOption) *Task[In, Out] {
 	return newTask[In, Out](name, nil, opts, caller(1))
 }
@@ -83,15 +85,15 @@ func newTask[In, Out any](name string, fn Func[In, Out], opts []TaskOption, at s
 	return t
 }
 
-// Bind gives a declared task its function, for a worker's Register. The function may be a closure over
-// what it needs. A task that has a function already gets this one in its place, for that worker.
+// Bind pairs the task with a handler, for [Worker.Register]. The handler may be a closure over its
+// dependencies. If the task already has a handler, fn replaces it on that worker.
 func (t *Task[In, Out]) Bind(fn Func[In, Out]) Registrable {
 	core := *t.core
 	core.run, core.bound = runner(fn), true
 	return bound{&core}
 }
 
-// With is a copy of the task with further options: same name, same function.
+// With returns a copy of the task with additional options, and the same name and handler.
 func (t *Task[In, Out]) With(opts ...TaskOption) *Task[In, Out] {
 	all := append(append([]TaskOption(nil), t.opts...), opts...)
 	c := &Task[In, Out]{core: t.core, fn: t.fn, opts: all, undo: t.undo}
@@ -101,13 +103,13 @@ func (t *Task[In, Out]) With(opts ...TaskOption) *Task[In, Out] {
 	return c
 }
 
-// Name is the task's name.
+// Name returns the task's name.
 func (t *Task[In, Out]) Name() string { return t.core.name }
 
-// Func is the task's function, nil if it is only declared. A unit test may call it without a cluster.
+// Func returns the task's handler, or nil if it has none. Unit tests can call it without a cluster.
 func (t *Task[In, Out]) Func() Func[In, Out] { return t.fn }
 
-// Submit runs the task by itself: a job of one step. See Workflow.Submit for what it guarantees.
+// Submit enqueues the task as a job with one step. See [Workflow.Submit] for the guarantees.
 func (t *Task[In, Out]) Submit(ctx context.Context, c *Client, in In, opts ...SubmitOption) (*Job[Out], error) {
 	graph, err := t.encodedGraph()
 	if err != nil {
@@ -116,8 +118,8 @@ func (t *Task[In, Out]) Submit(ctx context.Context, c *Client, in In, opts ...Su
 	return submit[In, Out](ctx, c, graph, in, append(t.submitDefaults(), opts...))
 }
 
-// Attach is the handle of a job of this task that was submitted before, maybe by another program. It
-// asks nothing: an unknown id shows at the first call.
+// Attach returns a handle to an existing job of this task, which another process may have
+// submitted. It does not contact the cluster, so an unknown ID is reported by the first call.
 func (t *Task[In, Out]) Attach(c *Client, id string) *Job[Out] { return &Job[Out]{id: id, client: c} }
 
 // encodedGraph is the graph of the job of one step.
@@ -165,7 +167,7 @@ func (t *Task[In, Out]) addTo(in anchor, at string, opts []StepOption) anchor {
 	return addStep(in, at, stepSpec{kind: dag.StepTask, core: t.core, undo: t.undo, task: applyTask(t.opts), step: applyStep(opts)})
 }
 
-// Registrable is what a worker can run: a task, a bound task, or a workflow, which stands for its tasks.
+// Registrable is what a worker can run: a task, a bound task, or all tasks of a workflow.
 type Registrable interface{ cores() []*taskCore }
 
 type bound struct{ core *taskCore }
@@ -199,7 +201,7 @@ func runner[In, Out any](fn Func[In, Out]) func(context.Context, []byte) ([]byte
 	}
 }
 
-// PanicError is a panic of a task's function. It is retried like any error.
+// PanicError is a panic recovered from a handler. It is retried like any other error.
 type PanicError struct {
 	Value any
 	Stack []byte

@@ -13,14 +13,15 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// Attributes are what a job is found by: JobFilter.Where, `fanfold job list --where`. At most 32, 4 KiB in all; no codec encodes them.
+// Attributes sets a job's search attributes, for JobFilter.Where and `fanfold job list --where`. A
+// job may have 32 attributes and 4 KiB of them in total. A [Codec] does not encode them.
 func Attributes(all map[string]string) SubmitOption {
 	all = maps.Clone(all)
 	return submitFunc(func(s *submitSettings) { s.options().Attributes = all })
 }
 
-// SetAttributes sets attributes of the job that the task is a part of, beside those that it has. An empty value removes one. When it has
-// returned, the job is found by them. Outside a task it panics.
+// SetAttributes merges search attributes into those of the running task's job. An empty value
+// removes an attribute. Searches see the change when the call returns. It panics outside a task.
 func SetAttributes(ctx context.Context, all map[string]string) error {
 	a := attemptOf(ctx, "SetAttributes")
 	if err := a.tell(ctx, &apiv1.TellJobRequest{Attributes: all}); err != nil {
@@ -29,11 +30,11 @@ func SetAttributes(ctx context.Context, all map[string]string) error {
 	return nil
 }
 
-// View is something that a job shows to those who follow it: where an order is, how far a report has come. Its name is what the job and its
-// readers have in common, whatever program they are.
+// View is queryable state that a job publishes, such as the status of an order. Publishers and
+// readers share only its name, and may be different applications.
 type View[T any] struct{ name string }
 
-// NewView declares a view. It panics when the name is wrong.
+// NewView declares a view: queryable state of a job. It panics on an invalid name.
 func NewView[T any](name string) *View[T] {
 	if !validName(name) {
 		panic(fmt.Sprintf("sdk: %s: view name %q: %s", caller(1), name, nameRule))
@@ -41,8 +42,9 @@ func NewView[T any](name string) *View[T] {
 	return &View[T]{name: name}
 }
 
-// Publish shows v in place of what the job has shown before. It is kept with the job, whatever becomes of the task. At most 64 KiB of JSON, and
-// 16 views in a job. Outside a task it panics.
+// Publish replaces the view's value in the running task's job. The value is kept with the job
+// whatever the task's outcome. It may have 64 KiB of JSON, and a job may have 16 views. Publish
+// panics outside a task.
 func (w *View[T]) Publish(ctx context.Context, v T) error {
 	a := attemptOf(ctx, "Publish")
 	doc, err := a.encode(v)
@@ -68,13 +70,13 @@ func (a *attempt) tell(ctx context.Context, q *apiv1.TellJobRequest) error {
 	})
 }
 
-// Seen is a view as a job shows it.
+// Seen is a published value of a view.
 type Seen[T any] struct {
 	Value T
-	At    time.Time // when it was published; zero: it never was, and Value is zero too
+	At    time.Time // when it was published; zero: never, and Value is zero too
 }
 
-// Read reads what a job shows.
+// Read returns the view's current value in a job.
 func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T], err error) {
 	var all []*apiv1.Shown
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
@@ -97,8 +99,8 @@ func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T],
 	return seen, nil
 }
 
-// Follow yields what a job shows now and whenever it has published something new, until the job has ended. It may pass over what was shown for
-// less than a moment. An error ends it.
+// Follow yields the view's current value and then each new one, until the job finishes or an error
+// occurs. It may skip values that were replaced quickly.
 //
 //	for seen, err := range OrderStatus.Follow(ctx, client, id) {
 func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Seen[T], error] {

@@ -7,15 +7,16 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// HardTimeout ends an attempt's lease in the cluster, whatever the worker does: the attempt is charged, the
-// next one may begin, and a late result is refused. It counts from the lease. Default: Timeout and 20 s; no
-// bound without a Timeout. It must not be shorter than Timeout.
+// HardTimeout is an attempt timeout that the cluster enforces, even if the worker hangs. It counts
+// from the start of the lease. When it expires, the attempt fails, the next one may start, and a
+// late result is rejected. It must not be shorter than [Timeout]. The default is Timeout plus 20 s,
+// or none without a Timeout.
 func HardTimeout(d time.Duration) AnyOption {
 	return func(s *settings) { s.duration("HardTimeout", d, &s.options.HardTimeoutMS) }
 }
 
-// HeartbeatTimeout ends an attempt, as HardTimeout does, whose function has called neither Heartbeat nor
-// Progress for d. Default 0: it need not. Below a second it makes no sense.
+// HeartbeatTimeout fails an attempt, like [HardTimeout], if its handler calls neither [Heartbeat]
+// nor [Progress] for d. Use at least a second, because workers batch heartbeats. Default: none.
 func HeartbeatTimeout(d time.Duration) AnyOption {
 	return func(s *settings) { s.duration("HeartbeatTimeout", d, &s.options.HeartbeatMS) }
 }
@@ -31,19 +32,21 @@ func (s *settings) duration(name string, d time.Duration, field *int64) {
 // submitOption is the option for all steps of the job that have one task.
 func (o PlainOption) submitOption(s *submitSettings) { s.override = append(s.override, o) }
 
-// QueueWait limits how long a task may wait in its queue for its first attempt. Then it is EXPIRED, and its
-// job CANCELED. Default 0: no bound. For tasks of Each and Fold it is refused; StartBy limits a whole job.
+// QueueWait is a schedule-to-start timeout: how long a task may wait in its queue for its first
+// attempt. After that the task is EXPIRED and its job CANCELED. Default: none. It is rejected for
+// tasks of an Each or a Fold; [StartBy] applies to a whole job.
 func QueueWait(d time.Duration) PlainOption {
 	return func(s *settings) { s.duration("QueueWait", d, &s.options.QueueWaitMS) }
 }
 
-// StartBy drops a job of which nothing has started by a time: it is CANCELED, with a reason that begins with
-// EXPIRED. A time that is over already is refused (ErrInvalid).
+// StartBy sets a job's expiry. If no task has started by t, the job is CANCELED with a reason that
+// begins with EXPIRED. A time in the past causes [ErrInvalid].
 func StartBy(t time.Time) SubmitOption {
 	return submitFunc(func(s *submitSettings) { s.options().StartByMs = t.UnixMilli() })
 }
 
-// StartWithin is StartBy, counted by the cluster's clock from the submission, or from StartAt when that is later.
+// StartWithin is [StartBy] as a duration, measured by the cluster from the submission, or from
+// [StartAt] if that is later.
 func StartWithin(d time.Duration) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if d <= 0 {
@@ -62,8 +65,9 @@ func (o JobOption) taskOption(s *settings)         { s.job = append(s.job, o) }
 func (o JobOption) workflowOption(s *settings)     { s.job = append(s.job, o) }
 func (o JobOption) submitOption(s *submitSettings) { o(s) }
 
-// JobTimeout limits a whole job, retries included, from its submission or StartAt on: then it ends in FAILURE
-// with the error type fanfold.Timeout. Default: no bound.
+// JobTimeout limits the duration of a whole job, including retries, from its submission or
+// [StartAt]. When it expires, the job ends in FAILURE with the error type fanfold.Timeout. Default:
+// none.
 func JobTimeout(d time.Duration) JobOption {
 	return func(s *submitSettings) {
 		if d <= 0 {
@@ -73,8 +77,8 @@ func JobTimeout(d time.Duration) JobOption {
 	}
 }
 
-// Heartbeat is a sign of life for HeartbeatTimeout, without news. Progress is one too. It may be called as
-// often as one likes. Outside a task it panics.
+// Heartbeat reports that the handler is alive, for [HeartbeatTimeout]. [Progress] does so too. It
+// may be called at any rate. It panics outside a task.
 func Heartbeat(ctx context.Context) {
 	a := attemptOf(ctx, "Heartbeat")
 	a.session.alive(a)

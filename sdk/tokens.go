@@ -12,36 +12,37 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// Role is what the holder of a token may do.
+// Role is the set of permissions of a token (RBAC).
 type Role string
 
 // Roles.
 const (
-	RoleRead    Role = "read"    // see everything
-	RoleSubmit  Role = "submit"  // that, and submit, start and cancel jobs, and make batches
+	RoleRead    Role = "read"    // read everything
+	RoleSubmit  Role = "submit"  // read; submit, start and cancel jobs; create batches
 	RoleWork    Role = "work"    // run tasks
-	RoleOperate Role = "operate" // all that is about jobs, queues, limits, schedules and webhooks
-	RoleBackup  Role = "backup"  // take backups, and run tasks: those of a schedule that takes them
-	RoleJoin    Role = "join"    // start a node that joins, which then has all that the others have
-	RoleAdmin   Role = "admin"   // everything: nodes and tokens too
+	RoleOperate Role = "operate" // manage jobs, queues, limits, schedules and webhooks
+	RoleBackup  Role = "backup"  // take backups, and run tasks, such as scheduled backups
+	RoleJoin    Role = "join"    // join a node, which then receives all cluster data
+	RoleAdmin   Role = "admin"   // everything, including nodes and tokens
 )
 
-// Token says what a token is good for (CreateToken).
+// Token describes an API token for [Client.CreateToken].
 type Token struct {
 	Name string
 	Role Role
-	// Namespaces that it sees and changes. None: all.
+	// Namespaces limits the token to these namespaces. Empty means all.
 	Namespaces []string
-	// Queues that its workers may serve, into which its jobs may go, and whose settings it may change. None: all.
+	// Queues limits the queues that the token may serve, submit to and configure. Empty means all.
 	Queues  []string
 	Expires time.Time // zero: never
 }
 
-// TokenStatus is what the API says about a token; its secret is with who has made it.
+// TokenStatus describes an existing token. It does not contain the secret.
 type TokenStatus = apiv1.Token
 
-// CreateToken makes a token and returns its secret, this once. From the first one on, which is one of an admin that does not expire, the cluster
-// asks every caller for a token: see ClientConfig.Token.
+// CreateToken creates an API token and returns its secret, which cannot be retrieved later. The
+// first token turns on authentication for the whole cluster, and must be an admin token that does
+// not expire. See ClientConfig.Token.
 func (c *Client) CreateToken(ctx context.Context, t Token) (secret string, err error) {
 	secret, sum := wire.NewSecret()
 	q := &apiv1.CreateTokenRequest{Name: t.Name, Sha256: sum, Role: string(t.Role), Namespaces: t.Namespaces, Queues: t.Queues}
@@ -73,7 +74,8 @@ func (c *Client) Tokens(ctx context.Context) (all []*TokenStatus, err error) {
 	return all, nil
 }
 
-// RevokeToken makes a token worth nothing, within seconds. One that is not there gives ErrNotFound.
+// RevokeToken revokes a token, taking effect within seconds. It returns [ErrNotFound] if there is
+// no such token.
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
 	return c.change(ctx, "revoke token "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.DeleteToken(ctx, connect.NewRequest(&apiv1.DeleteTokenRequest{Name: name}))

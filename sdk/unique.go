@@ -10,69 +10,70 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// UniqueScope says until when a job holds its unique key. An ended job never holds one, however it has
-// ended, and frees it in the log entry that ends it.
+// UniqueScope says how long a job holds its unique key. At the latest, the key is released when the
+// job has finished in any state and its compensation, if any, is over.
 type UniqueScope string
 
 const (
-	// UntilDone: until the job has ended. The default.
+	// UntilDone holds the key until the job finishes. It is the default.
 	UntilDone UniqueScope = "until-done"
-	// UntilSuccess is the same moment: a job that has failed for good, or was canceled, holds nothing.
+	// UntilSuccess is equivalent to UntilDone: a failed or canceled job releases its key too.
 	UntilSuccess UniqueScope = "until-success"
-	// UntilStart: until the first task of the job starts for the first time.
+	// UntilStart holds the key until the job's first task starts.
 	UntilStart UniqueScope = "until-start"
 )
 
-// OnConflict says what becomes of a submission whose unique key another job holds.
+// OnConflict says what happens to a submission whose unique key another job holds.
 type OnConflict string
 
 const (
-	// ReturnExisting answers with the job that holds the key: Job.Existing. The default.
+	// ReturnExisting returns the job that holds the key; see [Job.Existing]. It is the default.
 	ReturnExisting OnConflict = "existing"
-	// Replace cancels the holder, whether it runs or waits, and takes its place in the same log entry.
+	// Replace atomically cancels the job that holds the key, running or not, and replaces it.
 	Replace OnConflict = "replace"
-	// Reject refuses the submission: ErrExists.
+	// Reject fails the submission with [ErrExists].
 	Reject OnConflict = "reject"
 )
 
-// UniqueConfig makes a job unique. The zero value of each field means its default.
+// UniqueConfig configures [Unique]. The zero value of each field selects its default.
 type UniqueConfig struct {
-	// Key belongs to the namespace and the task or workflow that is submitted. At most 255 bytes. Default:
-	// derived from the input, so that equal inputs are one job, however their JSON is spelled.
+	// Key has at most 255 bytes, and is scoped to the namespace and the submitted task or workflow.
+	// By default it is derived from the input, so equal inputs are duplicates however their JSON is
+	// formatted.
 	Key string
-	// Scope is until when the job holds the key. Default UntilDone.
+	// Scope is how long the job holds the key. Default UntilDone.
 	Scope UniqueScope
-	// TTL frees the key after this time at the latest, though the job goes on. Default: never.
+	// TTL releases the key after this time even if the job is still running. Default: never.
 	TTL time.Duration
 	// OnConflict is what happens while another job holds the key. Default ReturnExisting.
 	OnConflict OnConflict
 }
 
-// Unique lets at most one living job hold a key. RetryJob of a job that has ended takes the key again, or is
-// refused with ErrExists while another holds it.
+// Unique deduplicates jobs: at most one unfinished job holds a key. Retrying a finished job takes
+// the key again, or fails with [ErrExists] if another job holds it.
 func Unique(cfg UniqueConfig) SubmitOption {
 	return uniqueOption(&apiv1.Unique{
 		Mode: "unique", Key: cfg.Key, Scope: string(cfg.Scope), OnConflict: string(cfg.OnConflict), PeriodMs: milliseconds(cfg.TTL),
 	}, cfg.TTL < 0)
 }
 
-// Throttle makes at most one job in any period d that begins with a submission, whatever becomes of the job. A
-// submission within the period answers with the job that began it: Job.Existing. The key "" is derived from the
-// input.
+// Throttle creates at most one job per key in a window of length d, whatever the job's outcome. The
+// window starts with the submission that creates the job, and later submissions within it return
+// that job; see [Job.Existing]. An empty key is derived from the input.
 func Throttle(key string, d time.Duration) SubmitOption {
 	return uniqueOption(&apiv1.Unique{Mode: "throttle", Key: key, PeriodMs: milliseconds(d)}, d <= 0)
 }
 
-// Debounce makes one job of submissions that follow each other within d. It starts d after the last of them,
-// with the last one's input, and not later than most after the first (0: no such bound). All of them answer
-// with the same job. From its start on, a submission begins the next wait.
+// Debounce merges submissions that are less than d apart into one job, which all of them return.
+// The job starts d after the last submission, with that submission's input, but at most most after
+// the first; 0 means no maximum. A submission after the job has started begins a new wait.
 func Debounce(key string, d, most time.Duration) SubmitOption {
 	bad := d <= 0 || most < 0 || key == ""
 	return uniqueOption(&apiv1.Unique{Mode: "debounce", Key: key, PeriodMs: milliseconds(d), MaxMs: milliseconds(most)}, bad)
 }
 
-// KeepLatest runs one job of a key at a time and lets one more wait for its end: the latest. A later
-// submission cancels the one that waits, and takes its place.
+// KeepLatest runs one job per key at a time, and keeps only the latest submission waiting behind
+// it. A new submission cancels and replaces the waiting job.
 func KeepLatest(key string) SubmitOption {
 	return uniqueOption(&apiv1.Unique{Mode: "keep-latest", Key: key}, key == "")
 }
@@ -99,8 +100,8 @@ func (s *submitSettings) deriveUnique(input []byte) {
 	}
 }
 
-// InBatch makes the job one of a batch (Client.NewBatch, Client.Batch). A submission that a unique key answers with another
-// job adds nothing to the batch.
+// InBatch adds the job to a batch; see [Client.NewBatch]. A submission that a unique key resolves
+// to an existing job adds nothing.
 func InBatch(b *Batch) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if b == nil || b.id == "" {

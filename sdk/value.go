@@ -124,30 +124,31 @@ func (c *Client) readPlain(ctx context.Context, what *apiv1.ReadValueRequest, w 
 	return err
 }
 
-// ReadInput writes a job's input to w, as JSON. A client without a codec gets encoded values as they are
-// stored, here and below.
+// ReadInput writes a job's input to w as JSON. This and the other Read methods write encoded values
+// as stored if the client has no [Codec].
 func (c *Client) ReadInput(ctx context.Context, id string, w io.Writer) error {
 	return c.readPlain(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Input{Input: true}}, w)
 }
 
-// ReadResult writes a job's result to w, as JSON, however large it is. A job that has not ended gives ErrNotEnded.
+// ReadResult streams a job's result to w as JSON, whatever its size. It returns [ErrNotEnded] for
+// an unfinished job.
 func (c *Client) ReadResult(ctx context.Context, id string, w io.Writer) error {
 	return c.readPlain(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Result{Result: true}}, w)
 }
 
-// ReadStepResult writes one step's result to w, as JSON; of an Each, the list.
+// ReadStepResult writes one step's result to w as JSON. For an Each this is the list.
 func (c *Client) ReadStepResult(ctx context.Context, id, step string, w io.Writer) error {
 	return c.readPlain(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Step{Step: step}}, w)
 }
 
-// ReadPartial writes the results of an Each that are there, as a list in the order of the items, whether it is done, still runs, or has failed.
+// ReadPartial writes the available results of an Each to w, as a list in item order. The step may
+// be running, done or failed.
 func (c *Client) ReadPartial(ctx context.Context, id, step string, w io.Writer) error {
 	return c.readPlain(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Step{Step: step}, Partial: true}, w)
 }
 
-// Result is the result of a job that has ended, as JSON, for those who do not know its type. It does not
-// wait: a job that runs gives ErrNotEnded, one that ended without a result a *JobError, an id that nobody
-// has submitted ErrNotFound.
+// Result returns a finished job's result as JSON, without waiting. It returns [ErrNotEnded] for an
+// unfinished job, a [*JobError] for a failed or canceled one, and [ErrNotFound] for an unknown ID.
 func (c *Client) Result(ctx context.Context, id string) ([]byte, error) {
 	var res *apiv1.GetJobResponse
 	err := c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {

@@ -7,32 +7,33 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Then runs a task, or a nested workflow, on one value. A nested workflow's steps become steps of this
-// workflow, named "nested/step".
+// Then adds a sequential step (a chain): it runs a task or a nested workflow on one value. A nested
+// workflow is inlined, with steps named "nested/step". To run it as a child job, use [ThenJob].
 func Then[In, Out any](in Ref[In], u Unit[In, Out], opts ...StepOption) Ref[Out] {
 	return ref[Out](u.addTo(in.at, caller(1), opts))
 }
 
-// ThenSettled is Then for a task whose death is a value and not the end of the job: the result has either its Value or its Error, and If can
-// decide by it.
+// ThenSettled is [Then] with error handling, like try/catch: a permanent failure of the task
+// becomes a value instead of failing the job. The result has either Value or Error set, and [If]
+// can branch on it.
 func ThenSettled[In, Out any](in Ref[In], task *Task[In, Out], opts ...StepOption) Ref[Settled[Out]] {
 	settled := StepOnly(func(s *settings) { s.options.Settled = true })
 	return ref[Settled[Out]](task.addTo(in.at, caller(1), append([]StepOption{settled}, opts...)))
 }
 
-// Each runs a task on every item of a list, side by side; the result is the list of results in the
-// order of the items. How many items there are may be known only at run time: a million cost one log
-// entry. An item that dies fails the job at once; RunAll has the others run first, and Tolerate lets it go missing.
-// Need has it end early, with as many results as are enough.
+// Each is a fan-out (parallel map): it runs a task on every item of a list and returns the results
+// in item order. The list's length may be known only at run time, and starting a million items
+// costs one log entry.
 //
-// Each takes a task and not a workflow: a nested workflow per item is not supported yet, and the
-// parameter's type says so to the compiler.
+// An item that fails permanently fails the job immediately. [RunAll] lets the other items finish
+// first, [Tolerate] leaves failed items out, and [Need] finishes as soon as there are enough
+// results. To run a workflow per item, use [EachJob].
 func Each[In, Out any](in Ref[[]In], task *Task[In, Out], opts ...EachOption) Ref[[]Out] {
 	return ref[[]Out](addEach(in.at, caller(1), task.core, task.undo, task.opts, reflect.TypeFor[[]In](), opts, false))
 }
 
-// EachSettled is Each where dead items are values and not the end of the job: every item of the result
-// has either its Value or its Error.
+// EachSettled is [Each] with error handling: items that fail permanently do not fail the job. Every
+// element of the result has either Value or Error set.
 func EachSettled[In, Out any](in Ref[[]In], task *Task[In, Out], opts ...EachOption) Ref[[]Settled[Out]] {
 	return ref[[]Settled[Out]](addEach(in.at, caller(1), task.core, task.undo, task.opts, reflect.TypeFor[[]In](), opts, true))
 }
@@ -58,13 +59,13 @@ func addEach(in anchor, at string, core *taskCore, undo *undoing, task []TaskOpt
 	})
 }
 
-// Settled is the outcome of one item of EachSettled.
+// Settled is the value or the error of a step or item whose failure is caught.
 type Settled[T any] struct {
 	Value T             `json:"value,omitzero"`
 	Error *SettledError `json:"error,omitempty"`
 }
 
-// Get returns the value, or the error of an item that died.
+// Get returns the value, or the error if the step or item failed.
 func (s Settled[T]) Get() (T, error) {
 	if s.Error != nil {
 		return s.Value, s.Error
@@ -72,7 +73,7 @@ func (s Settled[T]) Get() (T, error) {
 	return s.Value, nil
 }
 
-// SettledError is why an item died: its last failure.
+// SettledError is the last error of a step or item that failed permanently.
 type SettledError struct {
 	Type    string `json:"type,omitempty"` // Go type of the error
 	Message string `json:"message,omitempty"`
@@ -86,16 +87,18 @@ func (e *SettledError) Error() string {
 	return e.Message
 }
 
-// Fold reduces a list to one value by a tree of tasks: each takes up to FanIn values, in order, and
-// returns one. The function must be associative and take an empty list, which is what an empty input
-// gives it. Directly over an Each, the fold runs while the map still does. A list of one item goes
-// through the task once, too.
+// Fold is a parallel reduce (fan-in): it reduces a list to one value with a tree of tasks, each of
+// which combines up to [FanIn] values in order. A fold directly after an [Each] runs while the map
+// is still running.
+//
+// The handler must be associative. It is called with an empty list if the input is empty, and once
+// if the input has one item.
 func Fold[T any](in Ref[[]T], task *Task[[]T, T], opts ...FoldOption) Ref[T] {
 	return ref[T](addFold(in.at, caller(1), task.core, nil, task.opts, reflect.TypeFor[[]T](), opts))
 }
 
-// FoldTo is Fold into another type: leaf takes the list's items, merge what leaf and merge return. The
-// step has one set of options for both: those of leaf, and the ones given here.
+// FoldTo is [Fold] into another type. leaf combines items of the list, and merge combines the
+// results of leaf and merge. Both use leaf's options, overridden by opts.
 func FoldTo[T, A any](in Ref[[]T], leaf *Task[[]T, A], merge *Task[[]A, A], opts ...FoldOption) Ref[A] {
 	return ref[A](addFold(in.at, caller(1), leaf.core, merge.core, leaf.opts, reflect.TypeFor[[]T](), opts))
 }
@@ -111,8 +114,8 @@ func addFold(in anchor, at string, leaf, merge *taskCore, task []TaskOption, lis
 	})
 }
 
-// Chunk cuts a list into lists of n items, the last one shorter. The engine does it while it reads:
-// no task, no copy.
+// Chunk splits a list into lists of n items; the last may be shorter. It runs no task and copies no
+// data.
 func Chunk[T any](in Ref[[]T], n int) Ref[[][]T] {
 	at := caller(1)
 	if b, err := in.at.live(at); err == nil {
@@ -124,7 +127,7 @@ func Chunk[T any](in Ref[[]T], n int) Ref[[][]T] {
 	return ref[[][]T](listExpr(in.at, at, checkList(reflect.TypeFor[[]T]()), dag.Expr{Op: dag.OpChunk, N: uint32(n)}))
 }
 
-// Flatten makes one list of a list of lists. The engine does it while it reads: no task, no copy.
+// Flatten concatenates a list of lists. It runs no task and copies no data.
 func Flatten[T any](in Ref[[][]T]) Ref[[]T] {
 	check := errors.Join(checkList(reflect.TypeFor[[][]T]()), checkList(reflect.TypeFor[[]T]()))
 	return ref[[]T](listExpr(in.at, caller(1), check, dag.Expr{Op: dag.OpFlatten}))

@@ -10,10 +10,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// VersionStatus is a workflow as unfinished jobs have it, and the version of its tasks that they are bound to.
+// VersionStatus is a workflow version that unfinished jobs use, with the worker version that they
+// are pinned to.
 type VersionStatus = apiv1.VersionStatus
 
-// OnVersion has only workers of one version (WorkerConfig.Version) get the tasks of the job, and of the jobs in it.
+// OnVersion pins a job and its child jobs to a worker version: only workers with that
+// WorkerConfig.Version run their tasks.
 func OnVersion(version string) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if !validName(version) {
@@ -23,7 +25,8 @@ func OnVersion(version string) SubmitOption {
 	})
 }
 
-// Bind has only workers of one version get the tasks of a job from now on, or any worker (""). What runs ends where it is.
+// Bind pins an existing job to a worker version, or unpins it if version is empty. Running tasks
+// finish where they are.
 func (c *Client) Bind(ctx context.Context, id, version string) error {
 	return c.change(ctx, "bind job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.BindJob(ctx, connect.NewRequest(&apiv1.BindJobRequest{Id: id, Namespace: c.cfg.Namespace, Version: version}))
@@ -31,8 +34,9 @@ func (c *Client) Bind(ctx context.Context, id, version string) error {
 	}, nil)
 }
 
-// Roll binds all unfinished jobs of a workflow ("": of all) that are bound to one version to another, and returns how many there were. The
-// version "" is none: such jobs go to any worker.
+// Roll moves all unfinished jobs of a workflow from one worker version to another, and returns
+// their number. An empty workflow selects all workflows. An empty version means unpinned: any
+// worker may run the job.
 func (c *Client) Roll(ctx context.Context, workflow, from, to string) (jobs int, err error) {
 	q := &apiv1.RollJobsRequest{Namespace: c.cfg.Namespace, Workflow: workflow, From: from, To: to}
 	for more := true; more && err == nil; more = q.PageToken != "" {
@@ -47,8 +51,9 @@ func (c *Client) Roll(ctx context.Context, workflow, from, to string) (jobs int,
 	return jobs, err
 }
 
-// Versions lists which versions of a workflow ("": of all) unfinished jobs have, and who runs their tasks. Of the versions of workers to which
-// no job is bound, Workflow is "".
+// Versions lists the versions of a workflow that unfinished jobs use, and the workers that serve
+// them. An empty workflow selects all. A worker version that no job is pinned to is listed with an
+// empty Workflow.
 func (c *Client) Versions(ctx context.Context, workflow string) (all []*VersionStatus, err error) {
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListVersions(ctx, connect.NewRequest(&apiv1.ListVersionsRequest{Namespace: c.cfg.Namespace, Workflow: workflow}))

@@ -10,13 +10,13 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// WebhookSourceStatus is a webhook source as it is. See the API.
+// WebhookSourceStatus is a webhook source's settings and counters.
 type WebhookSourceStatus = apiv1.WebhookSourceStatus
 
-// WebhookEndpointStatus is a webhook endpoint as it is. See the API.
+// WebhookEndpointStatus is a webhook endpoint's settings and counters.
 type WebhookEndpointStatus = apiv1.WebhookEndpointStatus
 
-// Webhooks are the webhook sources and endpoints of the client's namespace, by name.
+// Webhooks lists the webhook sources and endpoints of the client's namespace, by name.
 func (c *Client) Webhooks(ctx context.Context) (sources []*WebhookSourceStatus, endpoints []*WebhookEndpointStatus, err error) {
 	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		r, err := api.ListWebhooks(ctx, connect.NewRequest(&apiv1.ListWebhooksRequest{Namespace: c.cfg.Namespace}))

@@ -13,30 +13,32 @@ import (
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
-// WebhookEndpoint says where events are delivered to, and which.
+// WebhookEndpoint configures an outbound webhook: a URL that receives job events.
 type WebhookEndpoint struct {
-	// Name of the endpoint in the client's namespace; required.
+	// Name identifies the endpoint in the client's namespace. Required.
 	Name string
-	// URL that is posted to, http or https; required. Its address has to be public, unless the nodes allow it.
+	// URL is the http or https URL to POST to. Required. It must resolve to a public address,
+	// unless the nodes allow others with --webhook-allow.
 	URL string
-	// Secrets that deliveries are signed by, one or two, each "whsec_" and base64. They are stored in the cluster's
-	// state and never shown again. None: a new endpoint is given one, another one keeps what it has.
+	// Secrets are one or two signing secrets, each "whsec_" followed by base64. The cluster stores
+	// them and never returns them. If empty, a new endpoint gets a generated secret and an existing
+	// one keeps its secrets.
 	Secrets []string
-	// Rotate puts a new secret first, the one given or one that is made, and keeps the one that was first as the
-	// second: deliveries are signed by both.
+	// Rotate makes the given or a generated secret the primary one, and keeps the old primary as
+	// the second. Deliveries are signed with both.
 	Rotate bool
-	// Events that are delivered: job.success, job.failure, job.canceled, task.dead. Default all.
+	// Events selects from job.success, job.failure, job.canceled and task.dead. Default: all.
 	Events []string
-	// Workflows whose events are delivered, by name; a task by itself counts as a workflow. Default all.
+	// Workflows limits events to these workflows or standalone tasks. Default: all.
 	Workflows []string
-	// Parallel is how many deliveries may be under way at once. Default 4, at most 64.
+	// Parallel is the number of concurrent deliveries. Default 4, maximum 64.
 	Parallel int
-	// Timeout of one attempt. Default 15 s, 100 ms to 60 s.
+	// Timeout limits one attempt, from 100 ms to 60 s. Default 15 s.
 	Timeout time.Duration
 }
 
-// SetWebhookEndpoint makes a webhook endpoint, or changes the one of its name. It returns the secret that it has made
-// for the receiver, "" if it made none; nobody can ask for it again.
+// SetWebhookEndpoint creates or updates an outbound webhook. If it generates a signing secret, it
+// returns it; the secret cannot be retrieved later.
 func (c *Client) SetWebhookEndpoint(ctx context.Context, p WebhookEndpoint) (secret string, err error) {
 	fail := func(err error) (string, error) { return "", fmt.Errorf("sdk: webhook endpoint %s: %w", p.Name, err) }
 	if p.Parallel < 0 || p.Parallel > 1<<20 {
@@ -67,22 +69,23 @@ func (c *Client) SetWebhookEndpoint(ctx context.Context, p WebhookEndpoint) (sec
 	return secret, nil
 }
 
-// PauseWebhookEndpoint holds an endpoint's deliveries. New ones are written and wait, up to 100,000.
+// PauseWebhookEndpoint suspends an endpoint's deliveries. Up to 100,000 are queued meanwhile.
 func (c *Client) PauseWebhookEndpoint(ctx context.Context, name string) error {
 	return c.changeWebhook(ctx, c.endpointName(name), "pause", name)
 }
 
-// ResumeWebhookEndpoint lets deliveries go again, also to an endpoint that had answered 410.
+// ResumeWebhookEndpoint resumes deliveries to an endpoint that was paused, or disabled by a 410
+// response.
 func (c *Client) ResumeWebhookEndpoint(ctx context.Context, name string) error {
 	return c.changeWebhook(ctx, c.endpointName(name), "resume", name)
 }
 
-// DeleteWebhookEndpoint removes an endpoint, and its deliveries with it.
+// DeleteWebhookEndpoint deletes an endpoint and its deliveries.
 func (c *Client) DeleteWebhookEndpoint(ctx context.Context, name string) error {
 	return c.changeWebhook(ctx, c.endpointName(name), "delete", name)
 }
 
-// TestWebhookEndpoint delivers an event of type webhook.test, and returns the delivery's id.
+// TestWebhookEndpoint sends a webhook.test event and returns the delivery's ID.
 func (c *Client) TestWebhookEndpoint(ctx context.Context, name string) (id string, err error) {
 	err = c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		r, err := api.ChangeWebhook(ctx, connect.NewRequest(&apiv1.ChangeWebhookRequest{Name: c.endpointName(name), Change: "test"}))
@@ -97,8 +100,9 @@ func (c *Client) TestWebhookEndpoint(ctx context.Context, name string) (id strin
 	return id, nil
 }
 
-// VerifyWebhook checks a delivery in a receiver: it was signed by one of the secrets (as SetWebhookEndpoint took or
-// returned them), and is not older than 5 minutes. id is the same in every attempt: note it to do the work once.
+// VerifyWebhook verifies a delivery in a receiver. It must be signed with one of secrets, in the
+// form that [Client.SetWebhookEndpoint] uses, and be at most 5 minutes old. id is the same in every
+// attempt; use it to deduplicate.
 func VerifyWebhook(h http.Header, body []byte, secrets ...string) (id string, err error) {
 	var keys [][]byte
 	for _, s := range secrets {

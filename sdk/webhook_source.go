@@ -11,44 +11,48 @@ import (
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
-// Schemes by which senders of webhooks sign.
+// Signature schemes of inbound webhooks.
 const (
 	WebhookStandard = webhook.Standard // Standard Webhooks (standardwebhooks.com)
 	WebhookGitHub   = webhook.GitHub
 	WebhookStripe   = webhook.Stripe
 )
 
-// WebhookEvent is the input of a task or workflow that a webhook source starts: what a sender has posted.
+// WebhookEvent is an inbound webhook message, as the input of the job that it starts.
 type WebhookEvent[T any] struct {
-	ID         string `json:"id"`          // the sender's: the same message is one job, for 7 days
+	ID         string `json:"id"`          // the sender's ID; deduplicated for 7 days
 	Source     string `json:"source"`      // name of the source
 	Event      string `json:"event"`       // the message's type; "" = it has none
-	ReceivedMS int64  `json:"received_ms"` // when a node took it, unix milliseconds
+	ReceivedMS int64  `json:"received_ms"` // when a node received it, unix ms
 	Payload    T      `json:"payload"`     // the body
 }
 
-// WebhookSource says which messages become jobs. Senders post them to http://NODE/hooks/NAMESPACE/NAME.
+// WebhookSource configures an inbound webhook. Senders POST to http://NODE/hooks/NAMESPACE/NAME.
 type WebhookSource struct {
-	// Name of the source in the client's namespace; required.
+	// Name identifies the source in the client's namespace. Required.
 	Name string
-	// Scheme by which the sender signs. Default WebhookStandard.
+	// Scheme is the sender's signature scheme. Default WebhookStandard.
 	Scheme string
-	// Secrets that the sender may sign by, one or two; of WebhookStandard "whsec_" and base64. They are stored in
-	// the cluster's state and never shown again. Required for a new source; none leaves those that there are.
+	// Secrets are one or two secrets that the sender may sign with; for WebhookStandard, "whsec_"
+	// followed by base64. The cluster stores them and never returns them. Required for a new
+	// source; if empty, an existing source keeps its secrets.
 	Secrets []string
-	// Rotate puts the one secret given first, and keeps the one that was first as the second.
+	// Rotate makes the one given secret the primary one, and keeps the old primary as the second.
 	Rotate bool
-	// Tolerance is how far the sender's time may be off. Default 5 min, at most 24 h. GitHub sends no time.
+	// Tolerance is the allowed skew of the sender's timestamp. Default 5 min, maximum 24 h. GitHub
+	// sends no timestamp.
 	Tolerance time.Duration
-	// MaxBytes of a body. Default 1 MiB, at most 25 MiB.
+	// MaxBytes is the maximum body size. Default 1 MiB, at most 25 MiB.
 	MaxBytes int
-	// Events that become jobs; others are answered and dropped. Default: all, but GitHub's ping.
+	// Events lists the event types that start jobs. Others are acknowledged and dropped. Default:
+	// all except GitHub's ping.
 	Events []string
-	// Options of the jobs, as Submit takes them; not those that are of one job only: JobID, JobKey, StartAt.
+	// Options apply to each job. Options for a single job (JobID, JobKey, StartAt, StartBy and
+	// WithSignal) are rejected.
 	Options []SubmitOption
 }
 
-// SetWebhookSource makes a webhook source, or changes the one of its name, which runs u for every message.
+// SetWebhookSource creates or updates an inbound webhook that starts a job of u for every message.
 func SetWebhookSource[T, Out any](ctx context.Context, c *Client, s WebhookSource, u Submittable[WebhookEvent[T], Out]) error {
 	graph, err := u.encodedGraph()
 	if err != nil {
@@ -58,13 +62,14 @@ func SetWebhookSource[T, Out any](ctx context.Context, c *Client, s WebhookSourc
 	return c.SetRawWebhookSource(ctx, s, graph)
 }
 
-// SetRawWebhookSource is SetWebhookSource without types: the graph's input is a WebhookEvent.
+// SetRawWebhookSource is the untyped form of [SetWebhookSource]. The graph's input is a
+// [WebhookEvent].
 func (c *Client) SetRawWebhookSource(ctx context.Context, s WebhookSource, graph []byte) error {
 	return c.setJobSource(ctx, s, graph, new(apiv1.WebhookSource))
 }
 
-// SetSignalSource is Signal.SetWebhookSource for a signal that starts the job it is for: u, with the message's body as its input, if no job of u
-// has what the message is about as its Unique key.
+// SetSignalSource is [Signal.SetWebhookSource] with signal-with-start. If no job of u has the
+// message's subject as its [Unique] key, it starts one with the message's body as input.
 func SetSignalSource[T, Out any](ctx context.Context, c *Client, source WebhookSource, s *Signal[T], about string, u Submittable[T, Out]) error {
 	graph, err := u.encodedGraph()
 	if err != nil {
@@ -94,9 +99,10 @@ func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte
 	return c.setSource(ctx, s, what)
 }
 
-// SetWebhookSource makes a webhook source, or changes the one of its name, whose messages are this signal, in place of making jobs. about says
-// where in a message is what it is about, as /data/order: the workflow that waits for the signal About the same gets it, with the message's body as the
-// value, of at most 256 KiB, and its id as the key.
+// SetWebhookSource creates or updates an inbound webhook whose messages become this signal instead
+// of jobs. about is a JSON pointer to the subject in a message, such as /data/order; the job that
+// waits for the signal [About] that subject receives it. The signal's value is the body, of at most
+// 256 KiB, and its idempotency key is the message's ID.
 func (s *Signal[T]) SetWebhookSource(ctx context.Context, c *Client, source WebhookSource, about string) error {
 	if len(source.Options) > 0 {
 		return fmt.Errorf("sdk: webhook source %s: %w: Options are of jobs, and it makes signals", source.Name, ErrInvalid)
@@ -116,17 +122,17 @@ func (c *Client) setSource(ctx context.Context, s WebhookSource, what *apiv1.Web
 	return nil
 }
 
-// PauseWebhookSource makes a source answer its senders that they come again later.
+// PauseWebhookSource makes a source tell its senders to retry later.
 func (c *Client) PauseWebhookSource(ctx context.Context, name string) error {
 	return c.changeWebhook(ctx, c.sourceName(name), "pause", name)
 }
 
-// ResumeWebhookSource undoes PauseWebhookSource.
+// ResumeWebhookSource makes a paused source accept messages again.
 func (c *Client) ResumeWebhookSource(ctx context.Context, name string) error {
 	return c.changeWebhook(ctx, c.sourceName(name), "resume", name)
 }
 
-// DeleteWebhookSource removes a source. Its jobs go on.
+// DeleteWebhookSource deletes a source. Its running jobs continue.
 func (c *Client) DeleteWebhookSource(ctx context.Context, name string) error {
 	return c.changeWebhook(ctx, c.sourceName(name), "delete", name)
 }

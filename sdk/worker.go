@@ -14,47 +14,50 @@ import (
 	"unicode/utf8"
 )
 
-// WorkerConfig configures a Worker. The zero value of each field means its default.
+// WorkerConfig configures a [Worker]. The zero value of each field selects its default.
 type WorkerConfig struct {
-	// Name for people. Default: host name and process id.
+	// Name is a display name. Default: the host name and process ID.
 	Name string
-	// Queues and the number of tasks that this worker runs at once from each. Default {"default": 8}.
-	// With Slots set, the numbers are weights.
+	// Queues maps each queue to serve to its concurrency: the number of its tasks that this worker
+	// runs at once. If Slots is set, the numbers are weights. Default {"default": 8}.
 	Queues map[string]int
-	// Slots is how many tasks this worker runs at once in all, from whichever of its Queues: those that have
-	// waiting tasks share them by their weights. Default 0: each queue has slots of its own. At most 10,000.
+	// Slots is the worker's total concurrency, at most 10,000. Queues with waiting tasks share it
+	// by weight. By default each queue has its own slots.
 	Slots int
-	// Strict gives, with Slots, the queue of the highest weight that has a waiting task every slot that
-	// becomes free; the others wait. Default false: they share.
+	// Strict selects strict queue priority and requires Slots: every free slot goes to the
+	// non-empty queue with the highest weight. By default queues share the slots.
 	Strict bool
-	// Prefetch is the most tasks of a queue that this worker holds beyond its slots there, waiting for one: only
-	// while it measures that tasks take less than 5 ms, as many as it does in about 10 ms, and each for 50 ms at
-	// most, then it is handed back (no attempt is counted). Default 2,048; NoPrefetch for none, and none with Slots set.
+	// Prefetch is the maximum number of tasks per queue that the worker holds beyond its slots. The
+	// worker prefetches only while its tasks take less than 5 ms, and only about 10 ms of work. A
+	// task that has waited for 50 ms is released, which does not count as an attempt. Default
+	// 2,048. NoPrefetch, or setting Slots, disables it.
 	Prefetch int
-	// LeaseTTL is how long after a worker's last sign of life its tasks are given to others. Default
-	// 15 s, from 1 s to 10 min. Short finds dead machines fast; long forgives pauses. When its connection ends, as
-	// that of a killed process does, a worker has a second to be back.
+	// LeaseTTL is how long after a worker's last heartbeat its tasks are reassigned, from 1 s to 10
+	// min. Default 15 s. A short TTL detects dead machines sooner; a long one tolerates pauses. If
+	// the connection closes, as when the process is killed, the worker has one second to reconnect.
 	LeaseTTL time.Duration
-	// DrainTimeout is how long running tasks have when Run's context ends: at half of it their contexts
-	// are cancelled, at its end they are handed back. Default 25 s.
+	// DrainTimeout is the grace period for running tasks at shutdown. Halfway through it their
+	// contexts are canceled, and at its end they are released. Default 25 s.
 	DrainTimeout time.Duration
-	// Version of this worker's tasks, such as a release or a commit: jobs that are bound to it (OnVersion) run here. Others run on any worker.
+	// Version identifies the worker's code, such as a release or commit. Jobs pinned with
+	// [OnVersion] run only on workers of their version; other jobs run on any worker.
 	Version string
-	// Labels for people and dashboards.
+	// Labels are shown in the dashboard and on the command line.
 	Labels map[string]string
-	// Logger gets the worker's state changes, and is what Log gives to tasks. Default: what the worker says at warn
-	// or above goes to slog.Default, and tasks' lines only to the cluster.
+	// Logger receives the worker's state changes and the lines that tasks write with [Log]. By
+	// default the worker's warnings and errors go to slog.Default, and task logs go only to the
+	// cluster.
 	Logger *slog.Logger
-	// TaskLog is the level from which lines of tasks (Log) are sent to the cluster, where they are kept
-	// with the job. Default slog.LevelInfo; NoTaskLog sends none.
+	// TaskLog is the minimum level of task logs that are stored with the job. Default
+	// slog.LevelInfo; NoTaskLog stores none.
 	TaskLog slog.Leveler
-	// Interceptors wrap every attempt, the first one outermost.
+	// Interceptors are middleware around every attempt. The first is the outermost.
 	Interceptors []Interceptor
 }
 
-// Worker runs tasks. It keeps one stream to the leader, on which tasks, results and signs of life travel
-// in common messages. When the stream or the leader is lost, running tasks run on, and a new stream takes
-// the session up again.
+// Worker runs tasks. It keeps one stream to the leader, which carries batches of tasks, results and
+// heartbeats. If the stream or the leader fails, running tasks continue and the worker resumes its
+// session on a new stream.
 type Worker struct {
 	client *Client
 	cfg    WorkerConfig
@@ -66,8 +69,7 @@ type Worker struct {
 	session  atomic.Pointer[session] // since Run
 }
 
-// NewWorker makes a worker. Mistakes in the configuration are reported by Run, together with those of
-// Register.
+// NewWorker returns a worker. [Worker.Run] reports errors in the configuration and in registration.
 func NewWorker(client *Client, cfg WorkerConfig) *Worker {
 	w := &Worker{client: client, tasks: map[string]*taskCore{}, declared: map[string]string{}}
 	w.local = cfg.Logger
@@ -142,8 +144,8 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 	return cfg, errs
 }
 
-// Register adds what the worker can run: tasks, bound tasks, or workflows, which stand for those of their
-// tasks that have functions. Call it before Run. The leader gives a worker only tasks that it has.
+// Register adds tasks to the worker. A workflow stands for those of its tasks that have handlers.
+// Call it before Run. A worker receives only tasks that it has registered.
 func (w *Worker) Register(units ...Registrable) {
 	at := caller(1)
 	for _, u := range units {
@@ -167,10 +169,13 @@ func (w *Worker) Register(units ...Registrable) {
 	}
 }
 
-// Run works until ctx ends, and then drains: it takes no more tasks, lets the running ones finish, at
-// half of DrainTimeout cancels their contexts with cause ErrDraining, at its end hands back what is left
-// (no attempt is counted) and returns nil. While no leader can be reached it goes on trying. An error means
-// that it cannot work at all: a wrong configuration, or a cluster that refuses it. Run may be called once.
+// Run runs tasks until ctx is done, then shuts down gracefully. It stops taking tasks and waits for
+// the running ones. After half of DrainTimeout it cancels their contexts with cause [ErrDraining].
+// At the end of DrainTimeout it releases the remaining tasks, without counting an attempt, and
+// returns nil.
+//
+// Run keeps reconnecting while no leader is reachable. It returns an error only if the
+// configuration is invalid or the cluster rejects the worker. It may be called once.
 func (w *Worker) Run(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(w.declared)) {
 		if w.tasks[name] == nil {

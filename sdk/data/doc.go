@@ -1,5 +1,5 @@
-// Package data is map-reduce over files: a typed program for which the workers read the input, sort and merge, while
-// the cluster keeps only the plan, the places of files, their sizes and their checks.
+// Package data runs typed map-reduce jobs over files. Workers read the input, shuffle and merge.
+// The cluster stores only the plan and the locations, sizes and checksums of files.
 //
 //	var Words = data.MapReduce("words",
 //		func(_ context.Context, line string, emit func(string, int)) error {
@@ -19,7 +19,32 @@
 //	counts, err := job.Await(ctx)
 //	for row, err := range counts.All(ctx) { ... } // in key order
 //
-// A MapReduce is an ordinary workflow of ordinary tasks, so everything that holds for jobs holds for it: retries, lost
-// workers, queues, progress, cancel. What its tasks hand to each other lies in a store that all workers reach: see
-// Address.
+// A MapReduce is an ordinary workflow, so retries, recovery from lost workers, queues, progress and
+// cancellation work as for any job. Intermediate files are kept in a store that all workers must be
+// able to reach; see [Address].
+//
+// # Jobs
+//
+//   - Map-reduce and distributed sort: [MapReduce], [Sort].
+//   - Combiners and tuning: [Reduction.Combine], [Reduction.Partitions], [Reduction.MapWith].
+//   - Incremental runs (caching): [Reduction.Reuse], [OpenShelf].
+//   - One job per new file: [Watch].
+//
+// # Input
+//
+//   - Files: [Lines], [CSV], [JSONLines], [Files]. Package data/parquet reads Parquet.
+//   - Values and earlier results: [List], [Table.Source].
+//   - Unions and joins: [Source.And], [Both].
+//   - Custom formats: [RegisterFormat], [Formatted].
+//
+// # Output
+//
+//   - Reading results: [Table.All], [Table.Top], [Reduction.Partial].
+//   - Writing files: [Table.Write], [Reduction.Written], [Layout].
+//
+// # Storage
+//
+//   - Stores: [Address], [Open], [Store], [Register]. Package data/s3 adds S3.
+//   - Offloading large payloads (claim check): [LargeValues].
+//   - Garbage collection: [Sweep], [Stored.KeepFor], [Table.Remove], [Forget].
 package data

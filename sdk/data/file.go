@@ -22,7 +22,7 @@ import (
 // How many bytes and rows each bucket has is in the file's description, which the cluster keeps. So a file that was cut
 // short is found out too.
 
-// Part describes such a file.
+// Part describes one file of sorted records in the store, which is divided into buckets.
 type Part struct {
 	Format int     `json:"format"` // 1
 	Name   string  `json:"name"`

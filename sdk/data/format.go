@@ -12,15 +12,15 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Format opens a file of a kind that this package does not know. It yields the rows whose place in the file, where they or the group
-// that has them begin, is from from up to end, so that several tasks can share a file.
+// Format opens a file in a custom input format. It returns the rows that start, or whose row group
+// starts, in the byte range [from, end), so that several tasks can share one file.
 type Format func(file io.ReaderAt, size, from, end int64) (Rows, error)
 
-// Rows are rows of a file.
+// Rows iterates over the rows of a file.
 type Rows interface {
-	// Next goes to the next row; false is the end.
+	// Next advances to the next row. It returns false at the end.
 	Next() (bool, error)
-	// Read reads the row into what v points to: the type of a Source.
+	// Read decodes the current row into v, a pointer to the Source's record type.
 	Read(v any) error
 	Close() error
 }
@@ -30,15 +30,15 @@ var (
 	formats   = map[string]Format{}
 )
 
-// RegisterFormat makes a format known by its name. The package of the format calls it when it is imported, which workers have to do,
-// too.
+// RegisterFormat registers an input format under a name. A format's package calls it on import, so
+// workers must import that package too.
 func RegisterFormat(name string, open Format) {
 	formatsMu.Lock()
 	defer formatsMu.Unlock()
 	formats[name] = open
 }
 
-// Formatted yields the rows of files of a registered format.
+// Formatted returns a source of the rows of files in a registered format.
 func Formatted[T any](format, pattern string) Source[T] { return source[T](format, pattern) }
 
 func formatOf(name string) Format {

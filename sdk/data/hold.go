@@ -113,9 +113,10 @@ func (w work) hold(ctx context.Context, store Store) error {
 	return err
 }
 
-// KeepFor keeps the table for as long as the cluster has another job too, which is one of the client's namespace. It implements sdk.External, so it
-// is done for a job that is submitted with the table, and for one whose task gets or returns it. Call it for a job that came by the table in
-// another way, as by a signal, and will wait before it reads it.
+// KeepFor keeps the table for as long as the given job, in the client's namespace, exists. It
+// implements [sdk.External], so the SDK calls it for a job that is submitted with the table, or
+// whose tasks receive or return it. Call it yourself if a job gets the table another way, such as
+// in a signal, and waits before reading it.
 func (t Stored) KeepFor(ctx context.Context, c *sdk.Client, job string) error {
 	owner, _ := ownerOf(t.Dir)
 	if owner == "" || owner == job || len(t.Parts) == 0 {

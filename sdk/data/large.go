@@ -16,15 +16,20 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// LargeValues is a codec (sdk.ClientConfig.Codec) by which large inputs and results of tasks, also those of each item of an Each and of each
-// part of a Fold, go to the store and not through the cluster's log. All programs that share jobs need it. Lists stay where they are, item by
-// item; give one a struct around it where it is to go as a whole. The zero value of each field means its default. It is safe for concurrent use.
+// LargeValues is an [sdk.Codec] that offloads large inputs and results to the store instead of
+// sending them through the cluster's log (the claim-check pattern). This includes the items of an
+// Each and the partial results of a Fold. Lists are handled item by item; wrap a list in a struct
+// to offload it as a whole.
+//
+// All applications that share jobs need the codec. The zero value of each field selects its
+// default. It is safe for concurrent use.
 type LargeValues struct {
-	// Above is from how many bytes of JSON on a value is large. Default 64 KiB.
+	// Above is the size in bytes of JSON from which a value is offloaded. Default 64 KiB.
 	Above int
-	// Keep is how long a value stays after it was last written, in whole days. A job that needs it later fails. Default 30 days.
+	// Keep is how long a value is kept after it was last written, in whole days. A job that needs
+	// it later fails. Default 30 days.
 	Keep time.Duration
-	// Codec encodes all values, also those that go to the store. nil: none does.
+	// Codec optionally encodes all values, including offloaded ones.
 	Codec sdk.Codec
 
 	mu    sync.Mutex
@@ -43,8 +48,8 @@ const (
 	larges = "large/"
 )
 
-// Encode implements sdk.Codec. The cluster has the address of the store, as the key, and the name of the file. Equal values have one file, so that
-// equal submissions stay equal.
+// Encode implements [sdk.Codec]. The cluster stores the store's address, as the key, and the file's
+// name. Equal values share one file, so equal submissions remain equal.
 func (l *LargeValues) Encode(plain, salt []byte) (e sdk.Encoded, err error) {
 	doc := plain
 	if l.Codec != nil {

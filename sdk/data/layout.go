@@ -14,15 +14,19 @@ import (
 	"strings"
 )
 
-// Layout is how rows are written for other programs, and the extension of their files.
+// Layout is an output file format. Its value is the file extension.
 type Layout string
 
-// The columns of a row are its key and its value or, where that is a struct, each of its fields. Strings and bytes are written as they are, nil as
-// nothing, lists and the like as JSON.
+// Output formats. A row's columns are its key and its value, or the value's fields if it is a
+// struct. Strings and bytes are written verbatim, nil as an empty column, and lists and other
+// composite values as JSON.
 const (
-	AsLines     Layout = "txt"   // the columns with tabs between them; a line end in one is an error
-	AsCSV       Layout = "csv"   // each file with a header: key, and value or the JSON names of the fields
-	AsJSONLines Layout = "jsonl" // {"key":...,"value":...}, in which bytes of a string that are not UTF-8 are replaced
+	AsLines Layout = "txt" // tab-separated; a line break in a column is an error
+	// AsCSV writes a header in each file: key, then value or the fields' JSON names.
+	AsCSV Layout = "csv"
+	// AsJSONLines writes {"key":...,"value":...} on each line. Invalid UTF-8 in strings is
+	// replaced.
+	AsJSONLines Layout = "jsonl"
 )
 
 func (l Layout) check() error {

@@ -12,21 +12,24 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Reduction is a MapReduce: a workflow from a Source to a Table. So Submit, Await, Then and a worker's Register take it. It
-// is immutable and safe for concurrent use.
+// Reduction is a map-reduce workflow from a [Source] to a [Table]. Like any workflow it can be
+// submitted, nested with sdk.Then and registered with a worker. It is immutable and safe for
+// concurrent use.
 type Reduction[In any, K cmp.Ordered, V, Out any] struct {
 	*sdk.Workflow[Source[In], Table[K, Out]]
 	program *program[In, K, V, Out]
 	options []sdk.WorkflowOption
 }
 
-// MapReduce declares one. each gets every record of the input and emits keys with values; reduce gets each key once, with all
-// its values, in the order of the input, and returns what the table has for it. values can be gone over once; where it breaks
-// off because a file is damaged, the result is thrown away and made again.
+// MapReduce declares a map-reduce workflow. The mapper, each, is called for every input record and
+// emits key-value pairs. The reducer, reduce, is called once per key with its values in input
+// order, and returns the key's value in the result. values can be iterated once. If a damaged file
+// cuts the iteration short, the result is discarded and recomputed.
 //
-// emit is for the goroutine that each runs in, until each returns. Both functions may run more than once for a record or key,
-// and each must emit the same for the same record. Their errors are retried by the policy in opts, by default ten attempts, the
-// first a second later. Mistakes panic as in sdk.NewWorkflow.
+// Call emit only from the goroutine that runs each, and only until each returns. Both functions may
+// run more than once for a record or key, and each must be deterministic. Errors are retried
+// according to opts; the default is ten attempts with a first delay of one second. MapReduce panics
+// on invalid arguments, like sdk.NewWorkflow.
 func MapReduce[In any, K cmp.Ordered, V, Out any](name string,
 	each func(ctx context.Context, in In, emit func(K, V)) error,
 	reduce func(ctx context.Context, key K, values iter.Seq[V]) (Out, error),
@@ -40,9 +43,9 @@ func MapReduce[In any, K cmp.Ordered, V, Out any](name string,
 	return p.declare(opts)
 }
 
-// Sort declares a MapReduce without a reducer: the table has every record that each emits, in key order, those of equal keys
-// in the order of the input. Its parts follow each other: their bounds are chosen by a sample of the records, for which each
-// is called too.
+// Sort declares a distributed sort: a [MapReduce] without a reducer. The result has every emitted
+// record in key order, and records with equal keys stay in input order. The result is
+// range-partitioned by sampling the input, which calls each for the sampled records too.
 func Sort[In any, K cmp.Ordered, V any](name string,
 	each func(ctx context.Context, in In, emit func(K, V)) error, opts ...sdk.WorkflowOption,
 ) *Reduction[In, K, V, V] {
@@ -54,8 +57,9 @@ func Sort[In any, K cmp.Ordered, V any](name string,
 	return p.declare(opts)
 }
 
-// Combine is the MapReduce with a function that makes one value of two of the same key, before anything is written: for sums
-// and the like it saves most of the work. It must be associative, and reduce must give the same for what it makes.
+// Combine returns a copy with a combiner, which merges two values of one key before they are
+// written. For sums and similar aggregates this saves most of the work. combine must be
+// associative, and must not change the reducer's result.
 func (r *Reduction[In, K, V, Out]) Combine(combine func(a, b V) V) *Reduction[In, K, V, Out] {
 	if r.program.reduce == nil {
 		panic("data: Sort " + r.program.name + " keeps every record, so it combines none: use MapReduce")
@@ -65,18 +69,19 @@ func (r *Reduction[In, K, V, Out]) Combine(combine func(a, b V) V) *Reduction[In
 	return p.declare(r.options)
 }
 
-// Reuse is the MapReduce that does not map again what an earlier job has mapped: a part of the input with the same content, mapped by
-// the same version of the code. So a job over files of which few have changed reads all of them, and maps the few. What the code
-// takes from elsewhere than its input is not known here: give it a part in the version.
+// Reuse returns a copy that runs incrementally: it reuses the map output of earlier jobs for splits
+// with the same content and code version. A job still reads all files, but maps only the changed
+// splits. If the mapper depends on anything besides its input, include that in Reuse.Version.
 func (r *Reduction[In, K, V, Out]) Reuse(reuse Reuse) *Reduction[In, K, V, Out] {
 	p := *r.program
 	p.reuse = &reuse
 	return p.declare(r.options)
 }
 
-// Partitions is the MapReduce with n reduce tasks, from 1 to 256, each of which makes one part of the table, and so one file of Write; a part without
-// rows is left out. By default there is one for small data, up to 8 from 2 MiB of mapped data on, and one for each 32 MiB, up to 64. The number of the
-// workers' declaration counts.
+// Partitions returns a copy with n reduce tasks, from 1 to 256. Each produces one partition of the
+// table and one file of [Table.Write]; empty partitions are omitted. The default is 1 for small
+// data, up to 8 from 2 MiB of map output, and then one per 32 MiB, up to 64. The workers'
+// declaration decides, not the submitter's.
 func (r *Reduction[In, K, V, Out]) Partitions(n int) *Reduction[In, K, V, Out] {
 	if n < 1 || n > partitionsMax {
 		panic(fmt.Sprintf("data: %s: Partitions(%d) is not between 1 and %d", r.program.name, n, partitionsMax))
@@ -86,8 +91,9 @@ func (r *Reduction[In, K, V, Out]) Partitions(n int) *Reduction[In, K, V, Out] {
 	return p.declare(r.options)
 }
 
-// MapWith is the MapReduce whose step "map" has the options of an sdk.Each, such as RunAll and MaxParallel. Its items are the splits of the input:
-// with Tolerate or Need, the table is made of those that have succeeded.
+// MapWith returns a copy whose "map" step has options of sdk.Each, such as RunAll and MaxParallel.
+// The step's items are the input splits. With Tolerate or Need, the table is built from the splits
+// that succeeded.
 func (r *Reduction[In, K, V, Out]) MapWith(opts ...sdk.EachOption) *Reduction[In, K, V, Out] {
 	p := *r.program
 	p.mapping = slices.Concat(p.mapping, opts)

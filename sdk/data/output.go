@@ -15,10 +15,14 @@ import (
 // complete is the empty file that says that all others are there. It has the name that Hadoop and Spark give it.
 const complete = "_SUCCESS"
 
-// Write writes a file for each partition of the table into a folder, or below s3://bucket/folder: part-00000.csv and so on, each in key order, and
-// those of a Sort following each other. A table without rows is one file without rows. Each file appears whole, and _SUCCESS when all are there.
-// They replace the partition files of this layout that the folder had, so a second attempt leaves what one would; two tables at the same time need
-// two folders. The files are the caller's, and stay when the job goes. Reduction.Written has the workers do this, side by side.
+// Write exports the table to a directory or to s3://bucket/prefix, as one file per partition:
+// part-00000.csv and so on. Each file is in key order, and the files of a [Sort] are in order too.
+// An empty table produces one file without rows. [Reduction.Written] does the same on the workers,
+// in parallel.
+//
+// Each file appears atomically, and _SUCCESS appears last. The files replace the directory's
+// existing partition files of this layout, so Write is idempotent, but concurrent writes of
+// different tables need different directories. The files belong to the caller and outlive the job.
 func (t Table[K, V]) Write(ctx context.Context, folder string, layout Layout) ([]File, error) {
 	o := output[K, V]{layout}
 	parts, err := o.begin(ctx, sdk.Pair[Table[K, V], string]{First: t, Second: absolute(folder)})
@@ -34,18 +38,20 @@ func (t Table[K, V]) Write(ctx context.Context, folder string, layout Layout) ([
 	return o.end(ctx, sdk.Pair[[]File, string]{First: files, Second: parts[0].Folder})
 }
 
-// Route is a Source, and where the files go that are made of it.
+// Route is a [Source] with an output directory.
 type Route[In any] struct {
 	From Source[In] `json:"from"`
 	To   string     `json:"to"`
 }
 
-// To is the input of what Reduction.Written makes. The folder is relative to where the program runs that submits, and all workers must reach it
-// under the same path; or it is s3://bucket/folder.
+// To returns the input for a workflow from [Reduction.Written]. folder is s3://bucket/prefix, or a
+// directory that is resolved relative to the submitter's working directory and that all workers can
+// reach under the same path.
 func (s Source[In]) To(folder string) Route[In] { return Route[In]{s, absolute(folder)} }
 
-// Written declares a workflow that runs the MapReduce and then does what Table.Write does, with a task for each partition. Its name is that of the
-// MapReduce with the layout, as words.csv. Mistakes panic as in sdk.NewWorkflow.
+// Written declares a workflow that runs the MapReduce and exports the result like [Table.Write],
+// with one task per partition. Its name is the MapReduce's name plus the layout, such as words.csv.
+// It panics on invalid arguments, like sdk.NewWorkflow.
 func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In], []File] {
 	if err := layout.check(); err != nil {
 		panic("data: " + r.Name() + ": " + err.Error())

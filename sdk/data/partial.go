@@ -8,8 +8,9 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Partial is the table of the partitions that a job of this MapReduce has finished, while it runs or after it has failed. Each row is final, and the
-// keys of the other partitions are missing. Until the map is done it has no rows: no key has all its values before.
+// Partial returns the partitions that a running or failed job has finished so far. Each row is
+// final; the keys of unfinished partitions are absent. The table is empty until the map phase is
+// done.
 func (r *Reduction[In, K, V, Out]) Partial(ctx context.Context, c *sdk.Client, job string) (Table[K, Out], error) {
 	var doc bytes.Buffer
 	var made []reduced

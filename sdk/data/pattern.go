@@ -16,7 +16,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Find lists the files that a pattern names, in the order of their paths, as a Source does. None is an error.
+// Find lists the files that match a glob pattern, sorted by path, as a [Source] would. It is an
+// error if none matches.
 func Find(ctx context.Context, pattern string) ([]Entry, error) {
 	found, err := findAny(ctx, pattern)
 	switch {

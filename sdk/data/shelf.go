@@ -19,16 +19,15 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Reuse says which results of earlier work may be taken again, and how long they are kept for it. The zero value of each field
-// means its default.
+// Reuse configures the cache of earlier results. The zero value of each field selects its default.
 type Reuse struct {
-	// Version is that of the code: results of another one are not taken. Default: a hash of the program's own file, so that every
-	// other build begins anew.
+	// Version identifies the code; results of other versions are not reused. The default is a hash
+	// of the executable, so every different build starts with an empty cache.
 	Version string `json:"-"`
-	// Age is how long a result stays after it was last taken. Default 30 days.
+	// Age is how long a result is kept after its last use. Default 30 days.
 	Age time.Duration `json:"age"`
-	// Bytes is how much all results of one name may take. Those go first that were not taken for the longest time; what was taken
-	// within the last hour stays. Default 10 GiB.
+	// Bytes limits the total size of the results under one name. The least recently used are
+	// evicted first, but never one used in the last hour. Default 10 GiB.
 	Bytes int64 `json:"bytes"`
 }
 
@@ -39,8 +38,9 @@ const (
 	inUse = time.Hour
 )
 
-// Shelf keeps results of work in a store, each under a key that says what it was made of, so that the same need not be made again.
-// Whoever opens a shelf of the same name in the same store shares it. It is safe for concurrent use.
+// Shelf is a cache of results in a store. A result's key should identify the inputs that produced
+// it. All processes that open the same name in the same store share the cache. It is safe for
+// concurrent use.
 type Shelf struct {
 	store Store
 	dir   string
@@ -52,7 +52,7 @@ const (
 	settings = "settings" // of a shelf, for whoever sweeps it
 )
 
-// OpenShelf opens a shelf, and removes from all shelves of the store what is too old or too much.
+// OpenShelf opens a cache, and evicts expired and excess results from all caches in the store.
 func OpenShelf(ctx context.Context, store Store, name string, reuse Reuse) (*Shelf, error) {
 	s := newShelf(store, name, reuse)
 	doc, err := json.Marshal(s.reuse)
@@ -100,7 +100,8 @@ func (s *Shelf) place(key string) string {
 	return s.dir + hex.EncodeToString(sum[:16])
 }
 
-// File names a file of the store that a result may have besides its note. Write it before Put; it goes when the result goes.
+// File returns the name of a file in the store that may accompany a result. Write it before calling
+// Put. It is evicted with the result.
 func (s *Shelf) File(key string) string { return s.place(key) + "-" + strings.ToLower(sdk.NewJobID()) }
 
 // noted is a note as it is stored.
@@ -109,7 +110,7 @@ type noted struct {
 	Note  json.RawMessage `json:"note"`
 }
 
-// Put keeps a result: note is a JSON value, and mostly says which File has the rest.
+// Put stores a result. note is encoded as JSON, and usually describes the result's File.
 func (s *Shelf) Put(ctx context.Context, key string, note any) error {
 	doc, err := json.Marshal(note)
 	if err != nil {
@@ -126,7 +127,7 @@ func (s *Shelf) put(ctx context.Context, place string, note []byte) error {
 	return write(ctx, s.store, place, doc, false)
 }
 
-// Get reads the note of a result into what note points to; false: there is none.
+// Get decodes a result's note into the pointer note. It returns false on a cache miss.
 func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
 	place := s.place(key)
 	file, err := s.store.Read(ctx, place, 0, -1)

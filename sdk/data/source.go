@@ -12,22 +12,24 @@ import (
 	"unicode/utf8"
 )
 
-// Source is the input of a MapReduce: which records there are, without the records. In is what a mapper gets of each.
+// Source describes the input of a [MapReduce] without containing its files' records. In is the
+// record type that the mapper receives.
 //
-// A pattern names files as a shell does: * and ? stand for what has no slash, [a-z] for one character, and ** for any
-// number of folders; a name that begins with a dot wants a pattern that does. A folder stands for all files in and
-// below it. A pattern is relative to where the program runs that submits; the workers must find the files under the same
-// path. s3://bucket/books/*.txt takes them from a bucket, when sdk/data/s3 is imported.
+// Patterns are globs: * and ? match within a path element, [a-z] matches one character, and **
+// matches any number of directories. A name that begins with a dot matches only a pattern that
+// does. A directory stands for all files below it. A pattern is relative to the submitter's working
+// directory, and workers must find the files under the same path. If sdk/data/s3 is imported, a
+// pattern such as s3://bucket/books/*.txt reads from a bucket.
 //
-// Files that end in .gz or .zst are unpacked. One of them is one piece of work, however large it is.
+// Files that end in .gz or .zst are decompressed. Such a file cannot be split, whatever its size.
 type Source[In any] struct {
 	Inputs []Input `json:"inputs"`
-	// SplitBytes is how much of the input one map task reads. Default 0: from 1 to 32 MiB, more where there would be more
-	// than 256 tasks.
+	// SplitBytes is the amount of input that one map task reads. By default it is between 1 and 32
+	// MiB, or more if there would be over 256 tasks.
 	SplitBytes int64 `json:"split_bytes,omitempty"`
 }
 
-// Input is one part of a Source, as it is stored with the job.
+// Input is one component of a [Source], as stored with the job.
 type Input struct {
 	Format  string  `json:"format"`            // lines, csv, jsonl, files, list, table, or a registered one
 	Pattern string  `json:"pattern,omitempty"` // of files
@@ -36,22 +38,22 @@ type Input struct {
 	Table   *Stored `json:"table,omitempty"`
 }
 
-// Lines yields the lines of files, without their ends.
+// Lines returns a source of the lines of text files, without line endings.
 func Lines(pattern string) Source[string] { return source[string]("lines", pattern) }
 
-// CSV yields the rows of files in which columns have names in the first line. T is a struct, whose fields are found by
-// their JSON names, or without one by their own, whatever the case; or a map[string]string. Columns that T does not
-// have are passed over; a column that a field wants and the file has not is an error. Text in quotes may have
-// line ends.
+// CSV returns a source of the rows of CSV files with a header line. T is a map[string]string or a
+// struct. Columns are matched to fields by JSON name, or else by field name, ignoring case. Extra
+// columns are ignored, and a missing column is an error. Quoted fields may contain line breaks.
 func CSV[T any](pattern string) Source[T] { return source[T]("csv", pattern) }
 
-// JSONLines yields the JSON documents of files that have one in each line. Empty lines are passed over.
+// JSONLines returns a source of the documents in JSON Lines (NDJSON) files. Empty lines are
+// skipped.
 func JSONLines[T any](pattern string) Source[T] { return source[T]("jsonl", pattern) }
 
-// Files yields whole files. The mapper opens them.
+// Files returns a source of whole files, which the mapper opens.
 func Files(pattern string) Source[File] { return source[File]("files", pattern) }
 
-// List yields the given items, which are stored with the job.
+// List returns a source of the given items, which are stored with the job.
 func List[T any](items ...T) Source[T] {
 	return Source[T]{Inputs: []Input{{Format: "list", Items: Items{of: items}}}}
 }
@@ -70,20 +72,20 @@ func absolute(path string) string {
 	return path
 }
 
-// And yields the records of both.
+// And returns the union of two sources.
 func (s Source[In]) And(more Source[In]) Source[In] {
 	s.Inputs = append(s.Inputs[:len(s.Inputs):len(s.Inputs)], more.Inputs...)
 	s.SplitBytes = cmp.Or(s.SplitBytes, more.SplitBytes)
 	return s
 }
 
-// Either is a record of one of two sources: the other field is nil.
+// Either is a record from one of two sources. The other field is nil.
 type Either[A, B any] struct {
 	A *A `json:"a,omitempty"`
 	B *B `json:"b,omitempty"`
 }
 
-// Both yields the records of two sources of different types, as a join wants them.
+// Both returns the union of two sources of different types, for a reduce-side join.
 func Both[A, B any](a Source[A], b Source[B]) Source[Either[A, B]] {
 	both := Source[Either[A, B]]{SplitBytes: cmp.Or(a.SplitBytes, b.SplitBytes)}
 	for side, inputs := range [][]Input{a.Inputs, b.Inputs} {
@@ -119,10 +121,10 @@ type Items struct {
 	doc []json.RawMessage
 }
 
-// IsZero leaves them out of the JSON of other sources.
+// IsZero reports whether there are no items, which omits them from the JSON of other sources.
 func (i Items) IsZero() bool { return i.of == nil && i.doc == nil }
 
-// MarshalJSON writes a list.
+// MarshalJSON encodes the items as a JSON array.
 func (i Items) MarshalJSON() ([]byte, error) {
 	if i.of == nil {
 		return json.Marshal(i.doc)
@@ -130,17 +132,18 @@ func (i Items) MarshalJSON() ([]byte, error) {
 	return json.Marshal(i.of)
 }
 
-// UnmarshalJSON reads a list and leaves its items as they are.
+// UnmarshalJSON reads a JSON array without decoding its elements.
 func (i *Items) UnmarshalJSON(doc []byte) error {
 	i.of = nil
 	return json.Unmarshal(doc, &i.doc)
 }
 
-// File is a record of Files, and what a job of Watch is about.
+// File is a record of [Files], and the file passed to the callback of [Watch].
 type File struct {
 	Path string `json:"path"`
 	Size int64  `json:"size"`
-	// Raw is the path of a file whose name is not UTF-8, which JSON cannot carry. Open and Bytes go by it.
+	// Raw holds the path if it is not valid UTF-8, which JSON cannot represent. Open and Bytes use
+	// it.
 	Raw []byte `json:"raw,omitempty"`
 }
 
@@ -161,7 +164,7 @@ func (f File) name() string {
 	return f.Path
 }
 
-// Open opens the file. One that ends in .gz or .zst is unpacked.
+// Open opens the file, and decompresses it if its name ends in .gz or .zst.
 func (f File) Open(ctx context.Context) (io.ReadCloser, error) { return openInput(ctx, f.name()) }
 
 // Bytes reads the whole file.

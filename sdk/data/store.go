@@ -13,29 +13,31 @@ import (
 	"time"
 )
 
-// AddressVariable is the environment variable that says where the store is.
+// AddressVariable is the environment variable that holds the store's address.
 const AddressVariable = "FANFOLD_DATA"
 
-// Store keeps whole files under names with slashes. All workers of a job, and who reads its result, must reach the same
-// one. It is safe for concurrent use.
+// Store is a blob store with slash-separated file names. All workers of a job and all readers of
+// its result must reach the same store. It is safe for concurrent use.
 type Store interface {
-	// Create begins a file. Nobody sees it before Commit.
+	// Create starts writing a file, which is invisible until Commit.
 	Create(ctx context.Context, name string) (Writer, error)
-	// Read streams n bytes of a file from an offset, or all that follows where n is negative. An error that Is
-	// fs.ErrNotExist says that there is no such file.
+	// Read streams n bytes of a file from an offset, or the rest if n is negative. The error for a
+	// missing file matches fs.ErrNotExist.
 	Read(ctx context.Context, name string, from, n int64) (io.ReadCloser, error)
-	// List yields the files whose names begin with prefix, in the order of their names.
+	// List yields the files whose names begin with prefix, sorted by name.
 	List(ctx context.Context, prefix string) iter.Seq2[Entry, error]
-	// Remove removes a file, or all files below a name that ends in a slash. None is no error.
+	// Remove deletes a file, or all files below a name that ends in a slash. A missing file is not
+	// an error.
 	Remove(ctx context.Context, name string) error
 }
 
 // Writer is a file that is being written.
 type Writer interface {
 	io.Writer
-	// Commit makes the file visible, whole, in place of one of the same name. With durable it outlives a power cut.
+	// Commit publishes the file atomically, replacing any file with the same name. If durable is
+	// set, the file survives a power failure.
 	Commit(durable bool) error
-	// Abort drops the file. After Commit it does nothing.
+	// Abort discards the file. It has no effect after Commit.
 	Abort()
 }
 
@@ -46,9 +48,10 @@ type Entry struct {
 	Changed time.Time
 }
 
-// Address is where the data of jobs goes that begin on this machine: what FANFOLD_DATA says, or else the folder
-// fanfold-data in the user's folder for caches, which does as long as all workers are on one machine. A folder must have
-// the same path on all machines. The job keeps the address, so only the worker that plans it reads this.
+// Address returns the address of the store for jobs planned on this machine: FANFOLD_DATA, or else
+// fanfold-data in the user's cache directory. The default works only if all workers are on one
+// machine. A shared directory must have the same path on every machine. The address is recorded in
+// the job, so only the planning worker's setting matters.
 func Address() (string, error) {
 	if address := os.Getenv(AddressVariable); address != "" {
 		if strings.Contains(address, "://") {
@@ -68,14 +71,16 @@ var (
 	schemes   = map[string]func(address string) (Store, error){}
 )
 
-// Register makes addresses that begin with scheme:// known. A package of a store calls it when it is imported.
+// Register registers a store implementation for addresses that begin with scheme://. A store's
+// package calls it on import.
 func Register(scheme string, open func(address string) (Store, error)) {
 	schemesMu.Lock()
 	defer schemesMu.Unlock()
 	schemes[scheme] = open
 }
 
-// Open opens the store at an address: a folder, or what a registered package knows, as s3://bucket/folder.
+// Open opens the store at an address: a directory, or a URL with a registered scheme such as
+// s3://bucket/prefix.
 func Open(address string) (Store, error) { return openStore(address) }
 
 func openStore(address string) (Store, error) {

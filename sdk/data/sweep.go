@@ -21,14 +21,15 @@ const (
 	askedMax = 500
 )
 
-// Sweeping is the chore by which workers that have a MapReduce do what Sweep does, when they start and every five minutes. They leave the files of
-// a job alone for ten minutes after the last was written.
+// Sweeping is the chore that runs [Sweep] on every worker with a MapReduce, at startup and every
+// five minutes. It spares a job's files until ten minutes after the last was written.
 var Sweeping = &sdk.Chore{Name: "sweep the store", Every: 5 * time.Minute, Do: func(ctx context.Context, c *sdk.Client) error {
 	return sweep(ctx, c, freshKeep)
 }}
 
-// Sweep removes from the store at Address the files of jobs that the client's namespace had and has no more, unless another job holds them (see
-// Stored.KeepFor). What other namespaces and clusters hold stays. Workers see to this by themselves, some minutes later.
+// Sweep collects garbage in the store at [Address]. It deletes the files of jobs that were purged
+// from the client's namespace, unless another job holds them (see [Stored.KeepFor]). Files that
+// other namespaces or clusters hold are kept. Workers do this automatically within minutes.
 func Sweep(ctx context.Context, c *sdk.Client) error { return sweep(ctx, c, 0) }
 
 func sweep(ctx context.Context, c *sdk.Client, fresh time.Duration) error {
@@ -46,8 +47,9 @@ func sweep(ctx context.Context, c *sdk.Client, fresh time.Duration) error {
 	return nil
 }
 
-// Forget says that a cluster, named by its id, is gone for good: its jobs hold no files in the store at Address any more. What no other job holds
-// is swept a week after it was written. After a restore, call it when the workers of all namespaces have started.
+// Forget declares that the cluster with the given ID is permanently gone, so its jobs no longer
+// hold files in the store at [Address]. Files that no other job holds are deleted a week after they
+// were written. After a restore, call it once the workers of all namespaces have started.
 func Forget(ctx context.Context, cluster string) error {
 	address, err := Address()
 	if err != nil {

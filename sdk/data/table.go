@@ -13,16 +13,17 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Table is the result of a MapReduce: rows of keys and values in files of the store. The value itself is small, and can be
-// passed on, stored and read again by any program that reaches the store, for as long as the cluster has its job.
+// Table is the result of a [MapReduce]: key-value rows in files of the store. The value itself is a
+// small reference. It can be passed on, saved, and read by any process that can reach the store,
+// for as long as the cluster retains its job.
 type Table[K cmp.Ordered, V any] struct{ Stored }
 
-// Stored says where the rows of a table are.
+// Stored holds the location of a table's files.
 type Stored struct {
 	Store string `json:"store,omitempty"`
 	Dir   string `json:"dir,omitempty"`
-	// Ordered: the parts follow each other in key order, as those of a Sort do. Else keys are spread by their hash, and
-	// only each bucket is in order.
+	// Ordered reports that the parts are range-partitioned, as after a Sort. Otherwise keys are
+	// hash-partitioned, and only each bucket is sorted.
 	Ordered bool   `json:"ordered,omitempty"`
 	Rows    int64  `json:"rows"`
 	Bytes   int64  `json:"bytes"` // as stored
@@ -35,8 +36,8 @@ type Row[K cmp.Ordered, V any] struct {
 	Value V `json:"value"`
 }
 
-// All yields the rows in key order. A file that is lost or damaged is an error, and never a shorter table: a loop that has
-// not seen one has seen all rows.
+// All yields the rows in key order. A lost or damaged file yields an error, so a loop that sees no
+// error has seen every row.
 func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) {
 		keys, values := keyCodec[K](), valueCodec[V]()
@@ -59,12 +60,13 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 	}
 }
 
-// Source yields the rows of the table to another MapReduce.
+// Source returns the table as the input of another MapReduce.
 func (t Table[K, V]) Source() Source[Row[K, V]] {
 	return Source[Row[K, V]]{Inputs: []Input{{Format: "table", Table: &t.Stored}}}
 }
 
-// Remove removes the table's files, whoever needs them. Without it they go with the last job that has the table.
+// Remove deletes the table's files now, even if a job still needs them. Otherwise they are deleted
+// after the last job that holds the table is purged.
 func (t Table[K, V]) Remove(ctx context.Context) error {
 	if t.Dir == "" {
 		return nil

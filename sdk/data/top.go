@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// Top is the n rows with the greatest values by compare, such as cmp.Compare: the greatest first, equal ones in key order. It reads the table once,
-// and holds no more than 2n rows. A task that returns them makes a value of a table.
+// Top returns the n rows with the greatest values according to compare, such as cmp.Compare. They
+// are in descending order, with ties in key order. It reads the table once and holds at most 2n
+// rows in memory. A task can use it to turn a table into a small result.
 func (t Table[K, V]) Top(ctx context.Context, n int, compare func(a, b V) int) ([]Row[K, V], error) {
 	top := []Row[K, V]{}
 	if n <= 0 {

@@ -20,28 +20,29 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Watched is what a look for new files has found.
+// Watched is the result of one scan for new files.
 type Watched struct {
-	Files   int `json:"files"`   // that match
-	New     int `json:"new"`     // of them have got a job now
-	Writing int `json:"writing"` // are still being written, and wait for a later look
+	Files   int `json:"files"`   // matching files
+	New     int `json:"new"`     // files for which this scan started a job
+	Writing int `json:"writing"` // incomplete files, left for a later scan
 }
 
-// WatchConfig is how new files are told. The zero value of each field means its default.
+// WatchConfig configures [Watch]. The zero value of each field selects its default.
 type WatchConfig struct {
-	// Quiet is for how long a file must not have changed to be complete. Default 5 s. On Linux it must not be open for writing on the
-	// worker's machine, either. Objects of a bucket are always complete.
+	// Quiet is how long a file must be unchanged to count as complete. Default 5 s. On Linux it
+	// must also not be open for writing on the worker's machine. Objects in a bucket are always
+	// complete.
 	Quiet time.Duration
-	// Remember is how long the cluster knows that a file has had its job, in some 150 bytes of its state. Default ten years, the most
-	// that is possible. Less will do where files are moved away when they are done.
+	// Remember is how long the cluster remembers that a file was processed, at about 150 bytes per
+	// file. The default and maximum is ten years. Less is enough if processed files are moved away.
 	Remember time.Duration
-	// Task are options of the task that looks.
+	// Task holds options for the scanning task.
 	Task []sdk.TaskOption
 }
 
-// Started is what a submission answers with: a *sdk.Job.
+// Started is the result of a submission, such as a *sdk.Job.
 type Started interface {
-	// Existing: the job was there before.
+	// Existing reports whether the job already existed.
 	Existing() bool
 }
 
@@ -52,8 +53,8 @@ const (
 	submitters = 256
 )
 
-// Watch declares a task that looks for new files once, and has start submit a job for each. Give it a schedule, and the cluster
-// keeps looking, whatever dies:
+// Watch declares a file watcher: a task that scans once for new files and calls start to submit a
+// job for each. Run it on a schedule to keep watching through any failure:
 //
 //	inbox := data.Watch("inbox", func(ctx context.Context, f data.File, once sdk.SubmitOption) (data.Started, error) {
 //		return Thumbnail.Submit(ctx, client, f, once)
@@ -61,11 +62,12 @@ const (
 //	worker.Register(inbox, Thumbnail)
 //	err := inbox.Schedule(ctx, client, data.Files("scans/*.png"), sdk.Schedule{Name: "inbox", Every: 10 * time.Second})
 //
-// Every file that matches has exactly one job, those too that are there when it begins: once makes sure of it, by a key in the
-// cluster. A file is another one when its path, its size or its time of change is another. A file that start returns an error for is new
-// at the next look, too.
+// Pass once to Submit. It is an idempotency key that gives every matching file exactly one job,
+// including files that existed before the first scan. A file counts as new if its path, size or
+// modification time has changed, or if start returned an error for it.
 //
-// The task must run where the files are. What it cannot list, such as a folder that is not mounted, is tried again each minute.
+// The task must run on a worker that can see the files. If it cannot list them, for example because
+// a directory is not mounted, it retries every minute.
 func Watch(name string, start func(ctx context.Context, f File, once sdk.SubmitOption) (Started, error), cfg WatchConfig) *sdk.Task[Source[File], Watched] {
 	if start == nil {
 		panic("data: Watch " + name + " needs a function")

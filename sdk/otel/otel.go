@@ -1,13 +1,16 @@
-// Package otel makes one OpenTelemetry trace of a job: from the span in which it was submitted to every attempt of its tasks, on whatever
-// worker and whenever they run.
+// Package otel adds OpenTelemetry distributed tracing to Fanfold. One trace covers a job's
+// submission and every attempt of its tasks, wherever and whenever they run.
 //
-//	tracer := otel.New(provider, otel.Config{}) // the program's trace.TracerProvider
+// Create a [Tracer] with [New], and install [Tracer.Submit] on clients and [Tracer.Run] on workers:
+//
+//	tracer := otel.New(provider, otel.Config{}) // the application's trace.TracerProvider
 //	client, err := sdk.NewClient(sdk.ClientConfig{OnSubmit: []sdk.SubmitInterceptor{tracer.Submit}})
 //	worker := sdk.NewWorker(client, sdk.WorkerConfig{Interceptors: []sdk.Interceptor{tracer.Run}})
 //
-// The caller's context travels in the job's headers, as W3C Trace Context has it, so that programs in other languages go on with it. The
-// package needs OpenTelemetry's API alone: which traces are kept, and where they go, is the program's own TracerProvider's business.
-// A program that does not import it has none of it.
+// The trace context is propagated in the job's headers in W3C Trace Context format, so workers in
+// other languages can continue it. The package depends only on the OpenTelemetry API; the
+// application's TracerProvider controls sampling and export. Binaries that do not import it do not
+// link OpenTelemetry.
 package otel
 
 import (
@@ -23,23 +26,25 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Config of a Tracer. The zero value is ready.
+// Config configures a [Tracer]. The zero value selects the defaults.
 type Config struct {
-	// Propagator writes the context into headers and reads it. Default: W3C Trace Context, traceparent and tracestate.
+	// Propagator injects the trace context into headers and extracts it. Default: W3C Trace Context
+	// (traceparent and tracestate).
 	Propagator propagation.TextMapPropagator
-	// Items of each map that have spans: the first ones. Of the others only attempts that fail have one: a trace of a million spans
-	// shows nothing. Default 20; negative: only those that fail.
+	// Items is how many of a map's first items get spans, which keeps traces of large maps
+	// readable. Later items get spans only for failed attempts. Default 20; a negative value traces
+	// only failures.
 	Items int
 }
 
-// Tracer makes spans of submissions and attempts.
+// Tracer creates spans for submissions and attempts.
 type Tracer struct {
 	tracer  trace.Tracer
 	carrier propagation.TextMapPropagator
 	items   uint64
 }
 
-// New returns a tracer for clients and workers, whose spans are the provider's.
+// New returns a tracer for clients and workers that creates its spans with provider.
 func New(provider trace.TracerProvider, cfg Config) *Tracer {
 	if cfg.Propagator == nil {
 		cfg.Propagator = propagation.TraceContext{}
@@ -50,7 +55,8 @@ func New(provider trace.TracerProvider, cfg Config) *Tracer {
 	return &Tracer{tracer: provider.Tracer("github.com/fanfold/fanfold/sdk/otel"), carrier: cfg.Propagator, items: uint64(max(cfg.Items, 0))}
 }
 
-// Submit is for sdk.ClientConfig.OnSubmit: the job belongs to the trace of the context that it is submitted in, or begins one.
+// Submit is the interceptor for sdk.ClientConfig.OnSubmit. It adds the job to the submitting
+// context's trace, or starts a new trace.
 func (t *Tracer) Submit(ctx context.Context, s *sdk.Submission) error {
 	ctx, span := t.tracer.Start(ctx, "submit", trace.WithSpanKind(trace.SpanKindProducer), trace.WithAttributes(attribute.String("fanfold.job", s.ID)))
 	defer span.End()
@@ -68,7 +74,8 @@ func (t *Tracer) Submit(ctx context.Context, s *sdk.Submission) error {
 	return nil
 }
 
-// Run is for sdk.WorkerConfig.Interceptors: each attempt is a span of its job's trace, and the context of the function is that span's.
+// Run is the interceptor for sdk.WorkerConfig.Interceptors. It runs each attempt in a span of the
+// job's trace, and passes the span's context to the handler.
 func (t *Tracer) Run(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 	ctx = t.carrier.Extract(ctx, propagation.MapCarrier(sdk.Headers(ctx)))
 	info := sdk.Info(ctx)

@@ -23,9 +23,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
-// Cluster is a cluster of real nodes in this process: their Raft, engine and state machine, over a network
-// and disks in memory. Nodes are named node1, node2, ... and clients and workers have hosts of their own
-// on the network, so that any link can be cut. All methods are safe for concurrent use.
+// Cluster is an in-process cluster of real nodes, with an in-memory network and disks. Nodes are
+// named node1, node2 and so on. Clients and workers have their own hosts on the network, so any
+// link can be cut. All methods are safe for concurrent use.
 type Cluster struct {
 	net     *pipenet.Network
 	log     *slog.Logger
@@ -45,14 +45,14 @@ type Cluster struct {
 	first     *sdk.Client
 }
 
-// NewCluster starts a cluster inside a bubble of testing/synctest, waits for its leader, and takes it down
-// with the test:
+// NewCluster starts a cluster for fault-injection tests, waits for a leader, and stops the cluster
+// when the test ends. Call it inside a testing/synctest bubble:
 //
 //	synctest.Test(t, func(t *testing.T) {
 //		c := sdktest.NewCluster(t, 3)
 //
-// Time is the bubble's: failovers, leases and retries cost nothing. Tests with clusters must not run in
-// parallel (t.Parallel).
+// Time is virtual, so failovers, lease expiry and retries take no real time. Tests that use a
+// cluster must not call t.Parallel.
 func NewCluster(t testing.TB, nodes int) *Cluster {
 	t.Helper()
 	c, err := start(nodes, 500*time.Millisecond, true)
@@ -77,9 +77,9 @@ func emptyPools() {
 	runtime.GC()
 }
 
-// Start starts a cluster of one node in real time, outside of a bubble and without a test: for examples,
-// benchmarks and programs that want to show something without a server. It is ready in a few
-// hundredths of a second. Close it.
+// Start starts a single in-process node that runs in real time, without a test or a synctest
+// bubble. Use it for examples, benchmarks and demos. It is ready in tens of milliseconds. The
+// caller must close it.
 func Start() (*Cluster, error) {
 	c, err := start(1, 20*time.Millisecond, false)
 	if err != nil {
@@ -155,7 +155,7 @@ func (c *Cluster) all() []*node {
 	return all
 }
 
-// Nodes are the names of all nodes.
+// Nodes returns the names of all nodes.
 func (c *Cluster) Nodes() (names []string) {
 	for _, n := range c.all() {
 		names = append(names, n.peer.ID)
@@ -163,7 +163,7 @@ func (c *Cluster) Nodes() (names []string) {
 	return names
 }
 
-// Client returns a client of all nodes, the same for every call.
+// Client returns the cluster's shared client, which knows all nodes.
 func (c *Cluster) Client() *sdk.Client {
 	c.mu.Lock()
 	client := c.first
@@ -178,15 +178,15 @@ func (c *Cluster) Client() *sdk.Client {
 	return client
 }
 
-// ConfigureClients lets change work on the configuration of every client made from now on, those of
-// workers too: to give them a codec or interceptors.
+// ConfigureClients applies change to the configuration of every client created from now on,
+// including those of workers. Use it to set a codec or interceptors.
 func (c *Cluster) ConfigureClients(change func(*sdk.ClientConfig)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.configure = append(c.configure, change)
 }
 
-// NewClient returns a client on a host of its own, under a name that Cut knows.
+// NewClient returns a client on its own host, whose name can be passed to [Cluster.Cut].
 func (c *Cluster) NewClient(host string) *sdk.Client {
 	var addresses []string
 	for _, n := range c.all() {
@@ -216,7 +216,7 @@ func (c *Cluster) newHost(kind string) string {
 // patience is how long a cluster may take to have a leader.
 const patience = 60 * time.Second
 
-// Leader waits for a leader that is ready and returns its name; "" after a minute without one.
+// Leader waits for a ready leader and returns its name, or "" after a minute without one.
 func (c *Cluster) Leader() string {
 	for begin := time.Now(); time.Since(begin) < patience; time.Sleep(5 * time.Millisecond) {
 		for _, n := range c.all() {
@@ -228,7 +228,8 @@ func (c *Cluster) Leader() string {
 	return ""
 }
 
-// StateHashes returns every living node's hash of its state at one log index. They must be equal.
+// StateHashes returns the state hash of every running node at the same log index. They must be
+// equal.
 func (c *Cluster) StateHashes(ctx context.Context) (map[string]string, error) {
 	n := c.node(c.Leader())
 	if n == nil {
@@ -255,7 +256,8 @@ func (c *Cluster) StateHashes(ctx context.Context) (map[string]string, error) {
 	return hashes, nil
 }
 
-// Counters are the cluster's own counts: attempts, results, reports that were refused. They are exact.
+// Counters returns the cluster's exact counts of attempts, results, rejected reports and other
+// events.
 func (c *Cluster) Counters(ctx context.Context) (*apiv1.Counters, error) {
 	var counters *apiv1.Counters
 	err := c.Client().Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {

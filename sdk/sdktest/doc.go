@@ -1,15 +1,24 @@
-// Package sdktest runs workflows in tests, on the real engine: the nodes' Raft, scheduler and state are
-// those of production, over disks and a network in memory, and, in a bubble of testing/synctest, under
-// virtual time. No ports, no waiting: a retry after an hour takes no time, and three days without work less than
-// a second.
+// Package sdktest tests workflows without a server. It runs the production Raft, scheduler and
+// state machine in process, with in-memory disks and network. Time is virtual (testing/synctest),
+// so a retry after an hour is instant and three idle days take less than a second.
 //
 //	func TestWordCount(t *testing.T) {
 //		got := sdktest.Run(t, WordCount, "testdata", sdktest.FailFirst(Count, 2, io.ErrUnexpectedEOF))
 //
-// Run is for a workflow and its answer, with Fake, FailFirst and LoseLease for what may happen to its tasks.
-// NewCluster is for what may happen to the cluster: KillLeader, Partition, Heal. StateHashes compares the
-// replicas. Start is a node in real time, for examples.
+// # Testing a workflow
 //
-// Functions under test must not block on what is outside of the bubble, such as real sockets: then virtual
-// time stands still. Fake them.
+//   - Running it: [Run], [Try], [Workers].
+//   - Mocking a task: [Fake].
+//   - Injecting task failures: [FailFirst], [LoseLease].
+//
+// # Testing against a cluster
+//
+//   - Starting one: [NewCluster] in virtual time, [Start] in real time.
+//   - Clients and workers: [Cluster.Client], [Cluster.StartWorker].
+//   - Crashes and failover: [Cluster.KillLeader], [Cluster.Kill], [Cluster.Restart].
+//   - Network partitions: [Cluster.Partition], [Cluster.Cut], [Worker.Isolate], [Cluster.Heal].
+//   - Assertions: [Cluster.StateHashes], [Cluster.Counters].
+//
+// Virtual time does not advance while a handler blocks on something outside the synctest bubble,
+// such as a real socket. Replace such handlers with [Fake].
 package sdktest

@@ -11,9 +11,11 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// Run runs a task or workflow on the real engine, under virtual time, and returns its result. A job that
-// fails fails the test; Try returns the error instead. It opens a bubble of testing/synctest of its own,
-// so it must not be called inside of one; there, use NewCluster. Not for parallel tests.
+// Run runs a task or workflow on the real engine in virtual time, and returns its result. If the
+// job fails, so does the test; [Try] returns the error instead.
+//
+// Run creates its own testing/synctest bubble, so inside a bubble use [NewCluster] instead. The
+// test must not call t.Parallel.
 func Run[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts ...Option) Out {
 	t.Helper()
 	out, err := Try(t, unit, in, opts...)
@@ -23,7 +25,7 @@ func Run[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts .
 	return out
 }
 
-// Try is Run that returns a failed job's error.
+// Try is like [Run], but returns the error of a failed job.
 func Try[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, opts ...Option) (out Out, err error) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -51,7 +53,7 @@ func stopAll(workers []*Worker) {
 	}
 }
 
-// Option changes how Run goes.
+// Option configures [Run] and [Try].
 type Option func(*script)
 
 // script is what the options of a Run ask for.
@@ -70,15 +72,15 @@ type stage struct {
 	host    string
 }
 
-// Workers runs n workers of 8 slots. Default 1, or 2 with LoseLease.
+// Workers runs n workers with 8 slots each. The default is 1, or 2 with [LoseLease].
 func Workers(n int) Option { return func(s *script) { s.workers = n } }
 
-// Fake runs fn in place of the task's function.
+// Fake mocks a task: fn replaces its handler.
 func Fake[In, Out any](task *sdk.Task[In, Out], fn sdk.Func[In, Out]) Option {
 	return change(task, func(*stage, sdk.Func[In, Out]) sdk.Func[In, Out] { return fn })
 }
 
-// FailFirst makes the first n attempts of the task, over all its items, fail with err.
+// FailFirst makes the task's first n attempts, counted across all items, fail with err.
 func FailFirst[In, Out any](task *sdk.Task[In, Out], n int, err error) Option {
 	var mu sync.Mutex
 	return change(task, func(_ *stage, next sdk.Func[In, Out]) sdk.Func[In, Out] {
@@ -95,9 +97,9 @@ func FailFirst[In, Out any](task *sdk.Task[In, Out], n int, err error) Option {
 	})
 }
 
-// LoseLease cuts the worker that runs the nth attempt of the task (from 1, over all its items) off from
-// the cluster, until another worker has had the time to take the task over. The function's result then
-// comes under a lease that is over, and must be refused. Whatever else the worker runs is lost with it.
+// LoseLease disconnects the worker that runs the task's nth attempt (from 1, across all items) for
+// long enough that another worker takes the task over. The first result then arrives with an
+// expired lease, and the cluster must reject it. The worker's other tasks lose their leases too.
 func LoseLease[In, Out any](task *sdk.Task[In, Out], nth int) Option {
 	var mu sync.Mutex
 	hook := change(task, func(at *stage, next sdk.Func[In, Out]) sdk.Func[In, Out] {

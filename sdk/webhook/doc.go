@@ -1,7 +1,13 @@
-// Package webhook signs, verifies and sends webhooks: Standard Webhooks in both directions, and the schemes of
-// GitHub and Stripe for what comes in. It is also what a receiver written in Go needs: see Verify.
+// Package webhook signs, verifies and sends webhooks. It implements Standard Webhooks in both
+// directions, and the GitHub and Stripe schemes for inbound messages.
 //
-// The code is our own and not the official library's, because that one reads the wall clock, and because two of
-// the three schemes are not in it; the signatures are checked against the specification's example.
-// https://www.standardwebhooks.com, https://docs.github.com/webhooks, https://docs.stripe.com/webhooks/signatures
+//   - Receiving: [Verify], [ParseSecret].
+//   - Signing: [Sign], [NewSecret].
+//   - Sending, with protection against SSRF: [NewSender], [Guard].
+//   - Addressing a Fanfold webhook source: [Path].
+//
+// The package does not use the official Standard Webhooks library, which reads the wall clock and
+// lacks the other two schemes. Its signatures are tested against the specification's example. See
+// https://www.standardwebhooks.com, https://docs.github.com/webhooks and
+// https://docs.stripe.com/webhooks/signatures.
 package webhook

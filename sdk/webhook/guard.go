@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// ErrForbidden: the name of the receiver leads to an address that deliveries must not go to.
+// ErrForbidden means that a receiver's host resolves to an address that deliveries may not go to.
 var ErrForbidden = errors.New("webhook: forbidden address")
 
 // forbidden are the networks that nobody outside may make a node talk to: its own machine, its neighbours, the
@@ -37,14 +37,14 @@ func prefixes(all ...string) (out []netip.Prefix) {
 	return out
 }
 
-// Guard dials receivers, and no address but public ones. It looks at the address that the name has led to and dials
-// that very address: a name that is resolved a second time could lead elsewhere (DNS rebinding).
+// Guard is a dialer that connects only to public addresses, to prevent server-side request forgery
+// (SSRF). It dials the exact address that it has checked, which defeats DNS rebinding.
 type Guard struct {
-	// Allow are networks that may be dialled although they are not public. Default none.
+	// Allow lists non-public networks that may be dialed. Default: none.
 	Allow []netip.Prefix
-	// Resolve finds a name's addresses. Default: the system's resolver.
+	// Resolve looks up a host's addresses. Default: the system resolver.
 	Resolve func(ctx context.Context, host string) ([]netip.Addr, error)
-	// Dial connects to an address of the form ip:port. Default: TCP, 5 s.
+	// Dial connects to an ip:port address. Default: TCP with a 5 s timeout.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
@@ -71,8 +71,7 @@ func (g *Guard) Allowed(a netip.Addr) bool {
 	return a.Is4() || public6.Contains(a)
 }
 
-// DialContext is for http.Transport. All addresses of the name have to be allowed: one that is not is a reason to
-// trust none of them.
+// DialContext is for http.Transport. It fails unless all addresses of the host are allowed.
 func (g *Guard) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

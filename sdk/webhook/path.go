@@ -2,8 +2,8 @@ package webhook
 
 import "net/url"
 
-// Path is where a node takes the messages for a source. A name may have slashes, and the path says them so that it comes
-// back: "acme/eu" is one name and not two.
+// Path returns the URL path at which a node receives a source's messages. Slashes in names are
+// escaped, so "acme/eu" remains one name.
 func Path(namespace, source string) string {
 	if special(namespace) || special(source) {
 		return "/hooks/?" + url.Values{"namespace": {namespace}, "source": {source}}.Encode()

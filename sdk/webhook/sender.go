@@ -11,13 +11,14 @@ import (
 	"time"
 )
 
-// Sender posts messages to receivers. It follows no redirect, uses no proxy, and dials by its guard alone.
+// Sender posts messages to receivers. It does not follow redirects or use a proxy, and dials only
+// through its [Guard].
 type Sender struct {
 	http *http.Client
 	now  func() time.Time
 }
 
-// NewSender makes a sender. now is the clock of the signatures.
+// NewSender returns a sender. now supplies the timestamps of signatures.
 func NewSender(g *Guard, now func() time.Time) *Sender {
 	return &Sender{now: now, http: &http.Client{
 		Transport: &http.Transport{
@@ -29,21 +30,22 @@ func NewSender(g *Guard, now func() time.Time) *Sender {
 	}}
 }
 
-// Close drops idle connections.
+// Close closes idle connections.
 func (s *Sender) Close() { s.http.CloseIdleConnections() }
 
-// Outcome is how an attempt ended.
+// Outcome is the result of one delivery attempt.
 type Outcome struct {
-	Status     int           // HTTP; 0 = no answer
-	Error      string        // why there was none, or why the answer does not count; "" for 2xx
-	RetryAfter time.Duration // what the receiver asks for; 0 = nothing
+	Status     int           // HTTP status; 0: no response
+	Error      string        // why the attempt failed; "" for 2xx
+	RetryAfter time.Duration // the delay that the receiver asked for; 0: none
 }
 
 // answerMax is how much of an answer is read, so that its connection can be used again.
 const answerMax = 64 << 10
 
-// Send makes one attempt: it posts the body, signed, and waits up to the timeout for an answer. Nothing of the
-// answer but its status and Retry-After is kept: a receiver must not be a way to read what it can reach.
+// Send makes one delivery attempt: it signs and posts body, and waits up to timeout for a response.
+// It keeps only the status and Retry-After, so that a webhook cannot be used to read other
+// services.
 func (s *Sender) Send(ctx context.Context, url string, secrets [][]byte, id string, body []byte, timeout time.Duration) Outcome {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -32,15 +32,16 @@ const (
 	secretBytes  = 32 // of a secret that is made here
 )
 
-// NewSecret makes a secret of 32 random bytes and its text.
+// NewSecret generates a secret of 32 random bytes, and returns the key and its text form.
 func NewSecret() (key []byte, text string) {
 	key = make([]byte, secretBytes)
 	_, _ = rand.Read(key) // never fails
 	return key, secretPrefix + base64.StdEncoding.EncodeToString(key)
 }
 
-// ParseSecret returns the key of a secret's text. Of Standard Webhooks that is base64, with "whsec_" in front or
-// without; GitHub and Stripe use the text itself, Stripe's own "whsec_" included.
+// ParseSecret returns the key for a secret's text form. For Standard Webhooks that is base64 with
+// an optional "whsec_" prefix. GitHub and Stripe use the text itself as the key, including Stripe's
+// "whsec_" prefix.
 func ParseSecret(scheme, text string) ([]byte, error) {
 	if text == "" {
 		return nil, errors.New("webhook: the secret is empty")
@@ -55,8 +56,8 @@ func ParseSecret(scheme, text string) ([]byte, error) {
 	return key, nil
 }
 
-// Sign sets the three headers of Standard Webhooks for a message. Each secret makes a signature: while a secret is
-// being changed the receiver may know the old one or the new one.
+// Sign sets the three Standard Webhooks headers for a message. It adds one signature per secret, so
+// that during a rotation the receiver can use the old secret or the new one.
 func Sign(h http.Header, secrets [][]byte, id string, at time.Time, body []byte) {
 	stamp := strconv.FormatInt(at.Unix(), 10)
 	var all []string

@@ -14,26 +14,28 @@ import (
 	"time"
 )
 
-// Why a message is refused.
+// Errors returned by [Verify].
 var (
-	// ErrIncomplete: a header or field is missing or has the wrong form.
+	// ErrIncomplete means that a header or field is missing or malformed.
 	ErrIncomplete = errors.New("webhook: incomplete")
-	// ErrSignature: no signature is by a secret that is known.
+	// ErrSignature means that no signature matches a known secret.
 	ErrSignature = errors.New("webhook: wrong signature")
-	// ErrTime: the message is older, or further in the future, than the tolerance allows.
+	// ErrTime means that the timestamp is further in the past or future than the tolerance allows.
 	ErrTime = errors.New("webhook: outside the tolerance of time")
 )
 
-// Message is what a verified message says about itself.
+// Message is the metadata of a verified message.
 type Message struct {
-	// ID is the sender's name of the message: the same when it is sent again.
+	// ID is the sender's ID for the message. It is the same when the message is resent.
 	ID string
-	// Event is its type: of GitHub a header, otherwise the field "type" of the body; "" = none.
+	// Event is the event type, or "" if there is none. GitHub sends it in a header; the other
+	// schemes use the body's "type" field.
 	Event string
 }
 
-// Verify checks a message: that it was signed by one of the secrets, and within the tolerance of now. The time is
-// part of what is signed, but for GitHub, which sends none: its messages can be replayed by whoever has seen one.
+// Verify checks that a message is signed with one of secrets and that its signed timestamp is
+// within tolerance of now. GitHub sends no timestamp, so anyone who has seen one of its messages
+// can replay it.
 func Verify(scheme string, h http.Header, body []byte, secrets [][]byte, now time.Time, tolerance time.Duration) (Message, error) {
 	switch scheme {
 	case Standard:

@@ -1,8 +1,9 @@
-// Package parquet lets sdk/data read Parquet files:
+// Package parquet adds Parquet input to sdk/data. [Rows] returns the source:
 //
 //	orders := parquet.Rows[Order]("orders/*.parquet")
 //
-// Workers must import it, too. Programs that do not import it do not carry it.
+// Workers must import this package too. Binaries that do not import it do not link the Parquet
+// library.
 package parquet
 
 import (
@@ -21,11 +22,13 @@ const name = "parquet"
 
 func init() { data.RegisterFormat(name, open) }
 
-// Rows yields the rows of Parquet files. T is a struct, whose fields are found as those of data.CSV: by their JSON names, or without one by
-// their own, whatever the case. Only their columns are read. A column that a field wants and the file has not is an error, unless the field
-// is omitempty; null is the zero value. A field with a tag of github.com/parquet-go/parquet-go goes by that.
+// Rows returns a source of the rows of Parquet files. A file can be split across as many tasks as
+// it has row groups.
 //
-// A file is shared by as many tasks as it has row groups.
+// T is a struct. As in data.CSV, columns are matched to fields by JSON name, or else by field name,
+// ignoring case. A struct tag of github.com/parquet-go/parquet-go takes precedence. Only matched
+// columns are read. A missing column is an error unless the field is omitempty, and null becomes
+// the zero value.
 func Rows[T any](pattern string) data.Source[T] { return data.Formatted[T](name, pattern) }
 
 // batch is how many rows are unpacked at once.

@@ -1,17 +1,18 @@
-// Package s3 lets sdk/data keep its files in a bucket, and read inputs from one: by S3's protocol, from AWS or any other server
-// that speaks it. Import it for its effect:
+// Package s3 adds object storage to sdk/data, for inputs, intermediate files and outputs. It works
+// with Amazon S3 and compatible servers. Import it for its side effect:
 //
 //	import _ "github.com/fanfold/fanfold/sdk/data/s3"
 //
-// Then FANFOLD_DATA may be s3://bucket/folder, and patterns of sources may begin with s3://bucket/. These variables of the
-// environment say who asks and where, as for AWS's own tools:
+// FANFOLD_DATA may then be s3://bucket/prefix, and source patterns may begin with s3://bucket/.
+// Credentials and the endpoint come from the standard environment variables:
 //
-//	AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY   must be set; AWS_SESSION_TOKEN goes with keys that end
+//	AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY   required
+//	AWS_SESSION_TOKEN                          for temporary credentials
 //	AWS_REGION                                 default us-east-1
-//	AWS_ENDPOINT_URL_S3, or AWS_ENDPOINT_URL   another server than AWS's, as http://127.0.0.1:9000
+//	AWS_ENDPOINT_URL_S3, or AWS_ENDPOINT_URL   a compatible server, such as http://127.0.0.1:9000
 //
-// Uploads that a killed worker has left unfinished are not to be seen, and cost room: give the bucket a rule that ends them after
-// some days.
+// A killed worker can leave incomplete multipart uploads, which are invisible but use storage. Add
+// a lifecycle rule to the bucket that aborts them after a few days.
 package s3
 
 import (

@@ -1,0 +1,124 @@
+package sdk_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// reply is a task that ignores its input and returns text.
+func reply[In any](name, text string) *sdk.Task[In, string] {
+	return sdk.NewTask(name, func(context.Context, In) (string, error) { return text, nil })
+}
+
+func ExampleIf() {
+	type Order struct {
+		Express bool `json:"express"`
+	}
+	byAir, byRoad := reply[Order]("if.air", "by air"), reply[Order]("if.road", "by road")
+	ship := sdk.NewWorkflow("if", func(order sdk.Ref[Order]) sdk.Ref[string] {
+		express := sdk.Pick(order, func(o *Order) *bool { return &o.Express })
+		return sdk.If(express, order, byAir, byRoad)
+	})
+	fmt.Println(run(ship, Order{Express: true}))
+	fmt.Println(run(ship, Order{}))
+	// Output:
+	// by air <nil>
+	// by road <nil>
+}
+
+func ExampleSwitch() {
+	greet := sdk.NewWorkflow("switch", func(language sdk.Ref[string]) sdk.Ref[string] {
+		return sdk.Switch(language, language, reply[string]("switch.en", "hello"),
+			sdk.On("de", reply[string]("switch.de", "hallo")),
+			sdk.On("fr", reply[string]("switch.fr", "bonjour")))
+	})
+	fmt.Println(run(greet, "fr"))
+	fmt.Println(run(greet, "sv"))
+	// Output:
+	// bonjour <nil>
+	// hello <nil>
+}
+
+// Two suppliers race. The first quote wins, and the other task is canceled.
+func ExampleFirstOf() {
+	slow := sdk.NewTask("race.slow", func(ctx context.Context, _ string) (string, error) {
+		<-ctx.Done()
+		return "", ctx.Err()
+	})
+	fast := reply[string]("race.fast", "12 EUR")
+	quote := sdk.NewWorkflow("race", func(item sdk.Ref[string]) sdk.Ref[string] {
+		return sdk.FirstOf([]sdk.Ref[string]{sdk.Then(item, slow), sdk.Then(item, fast)})
+	})
+	fmt.Println(run(quote, "lamp"))
+	// Output: 12 EUR <nil>
+}
+
+// The failure of a task becomes a value, and the job succeeds.
+func ExampleThenSettled() {
+	lookUp := sdk.NewTask("catch.look-up", func(context.Context, string) (int, error) {
+		return 0, sdk.Permanent(errors.New("unknown customer"))
+	})
+	flow := sdk.NewWorkflow("catch", func(name sdk.Ref[string]) sdk.Ref[sdk.Settled[int]] {
+		return sdk.ThenSettled(name, lookUp)
+	})
+	outcome, err := run(flow, "Ada")
+	fmt.Println(outcome.Error.Message, err)
+	// Output: unknown customer <nil>
+}
+
+// A durable timer between two steps. It may just as well be three days long.
+func ExampleDelay() {
+	welcome := reply[string]("timer.welcome", "welcomed")
+	remind := reply[string]("timer.remind", "reminded")
+	onboard := sdk.NewWorkflow("timer", func(user sdk.Ref[string]) sdk.Ref[string] {
+		return sdk.Then(sdk.Then(user, welcome), remind, sdk.Delay(10*time.Millisecond))
+	})
+	fmt.Println(run(onboard, "Ada"))
+	// Output: reminded <nil>
+}
+
+// A saga: shipping fails, so the payment is compensated before Await returns.
+func ExampleWithUndo() {
+	refunds := make(chan string, 1)
+	charge := sdk.WithUndo(reply[int]("saga.charge", "receipt 7"),
+		sdk.NewTask("saga.refund", func(_ context.Context, u sdk.Undo[int, string]) (bool, error) {
+			refunds <- fmt.Sprintf("refunded %d EUR", u.In)
+			return true, nil
+		}))
+	ship := sdk.NewTask("saga.ship", func(context.Context, string) (string, error) {
+		return "", sdk.Permanent(errors.New("no such address"))
+	})
+	order := sdk.NewWorkflow("saga", func(amount sdk.Ref[int]) sdk.Ref[string] {
+		return sdk.Then(sdk.Then(amount, charge), ship)
+	})
+	if _, err := run(order, 30); errors.Is(err, sdk.ErrJobFailed) {
+		fmt.Println(<-refunds)
+	}
+	// Output: refunded 30 EUR
+}
+
+// The lock is released although the job fails.
+func ExampleFinally() {
+	released := make(chan string, 1)
+	lock := reply[string]("finally.lock", "lock 1")
+	migrate := sdk.NewTask("finally.migrate", func(context.Context, string) (int, error) {
+		return 0, sdk.Permanent(errors.New("syntax error"))
+	})
+	unlock := sdk.NewTask("finally.unlock", func(_ context.Context, lock string) (bool, error) {
+		released <- lock
+		return true, nil
+	})
+	flow := sdk.NewWorkflow("finally", func(database sdk.Ref[string]) sdk.Ref[int] {
+		held := sdk.Then(database, lock)
+		sdk.Finally(held, unlock)
+		return sdk.Then(held, migrate)
+	})
+	if _, err := run(flow, "orders"); errors.Is(err, sdk.ErrJobFailed) {
+		fmt.Println("released", <-released)
+	}
+	// Output: released lock 1
+}
