@@ -60,10 +60,10 @@ func TestStreamLayer_OnlyItsNodesSpeakRaft(t *testing.T) {
 		hangs    string // up, whoever dials, because of this
 	}{
 		{name: "a member", as: ours + "/n2", expect: "n1"},
-		{name: "a client", as: ours + "/alice", expect: "n1", refused: "it is client alice, and no node"},
-		{name: "a node of another CA", as: theirs + "/n2", hangs: "node n1 is from a CA that is not in ca.crt here"},
+		{name: "a client", as: ours + "/alice", expect: "n1", refused: "the peer is client alice, not a node"},
+		{name: "a node of another CA", as: theirs + "/n2", hangs: "node n1 was issued by a CA that is not in the local ca.crt"},
 		{name: "a node that was removed", as: ours + "/n1", expect: "n1", refused: "n1 is no member"},
-		{name: "an address where another node is", as: ours + "/n2", expect: "n3", hangs: "it is node n1, and not node n3"},
+		{name: "an address where another node is", as: ours + "/n2", expect: "n3", hangs: "the peer is node n1, not node n3"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			server := listen(t, "")
@@ -210,8 +210,8 @@ func TestDoor_SaysWhatIsMissing(t *testing.T) {
 		{"a probe", ours, "https://" + address + "/livez", "200 served"},
 		{"an expired certificate", expired, "https://" + address + "/metrics", "client late has expired"},
 		{"without TLS", "", "http://" + address + "/metrics", "401 this port requires TLS"},
-		{"another CA", theirs + "/alice", "https://" + address + "/metrics", "is from a CA that is not in ca.crt here"},
-		{"another name", ours + "/alice", "https://" + elsewhere + "/metrics", "is for n2.example.com, and not for 127.0.0.1"},
+		{"another CA", theirs + "/alice", "https://" + address + "/metrics", "was issued by a CA that is not in the local ca.crt"},
+		{"another name", ours + "/alice", "https://" + elsewhere + "/metrics", "is for n2.example.com, not for 127.0.0.1"},
 		{"TLS to a plain port", ours + "/alice", "https://" + plain.Addr().String(), "does not speak TLS"},
 	} {
 		if got := get(browser(t, test.dir), test.url); !strings.Contains(got, test.want) {

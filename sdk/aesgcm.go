@@ -54,7 +54,7 @@ func NewAESGCM(active string, keys map[string][]byte) (Codec, error) {
 		c.keys[id] = k
 	}
 	if _, ok := keys[active]; !ok {
-		errs = append(errs, fmt.Errorf("the active key %q is not among the keys", active))
+		errs = append(errs, fmt.Errorf("active key %q is not in keys", active))
 	}
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("sdk: aes-gcm: %w", errors.Join(errs...))
@@ -64,11 +64,11 @@ func NewAESGCM(active string, keys map[string][]byte) (Codec, error) {
 
 func newAESKey(id string, secret []byte) (k aesKey, err error) {
 	if len(id) == 0 || len(id) > 64 || strings.Contains(id, "/") || !validName(id) {
-		return k, errors.New("an id has 1 to 64 characters of A-Z a-z 0-9 . _ -")
+		return k, errors.New("the ID must have 1 to 64 characters from A-Z a-z 0-9 . _ -")
 	}
 	block, err := aes.NewCipher(secret)
 	if err != nil {
-		return k, errors.New("a key has 16, 24 or 32 random bytes")
+		return k, errors.New("the key must have 16, 24 or 32 random bytes")
 	}
 	if k.aead, err = cipher.NewGCM(block); err != nil {
 		return k, err

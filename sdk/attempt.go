@@ -121,7 +121,7 @@ func (e *transferError) Unwrap() error { return e.err }
 
 // abandon reports the failure of a function that does not heed its timeout. It runs on in its goroutine.
 func (a *attempt) abandon() {
-	a.session.log.Warn("task ignores its timeout and is given up; its goroutine runs on",
+	a.session.log.Warn("task ignored its timeout and was abandoned; its goroutine is still running",
 		"job", a.msg.Job, "step", a.msg.Step, "task", a.msg.Kind, "timeout_ms", a.msg.TimeoutMs)
 	a.handOver(a.outcome(nil, context.DeadlineExceeded), time.Duration(a.msg.TimeoutMs)*time.Millisecond)
 }

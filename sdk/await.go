@@ -42,7 +42,7 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 		return nil, context.Cause(ctx)
 	}
 	if !utf8.ValidString(id) { // it would break the stream for all others
-		return nil, fmt.Errorf("%w: the job id %q is no ULID", ErrInvalid, id)
+		return nil, fmt.Errorf("%w: job ID %q is not a ULID", ErrInvalid, id)
 	}
 	id = strings.ToUpper(id) // as the answer has it
 	w := &waiter{done: make(chan struct{})}
@@ -112,7 +112,7 @@ func (a *awaiter) run() {
 			pause.reset()
 		}
 		v := c.judge(base, err)
-		c.log.Debug("the stream of awaited jobs is opened again", "node", base, "error", err)
+		c.log.Debug("reopening the stream of awaited jobs", "node", base, "error", err)
 		pause.wait(c.life, v)
 	}
 }

@@ -121,11 +121,11 @@ func (b *builder) moment(at string, s *settings) *dag.Expr {
 		return nil
 	}
 	if owner, err := s.until.live(at); err != nil || owner != b {
-		b.fail(at, "DelayUntil: the Ref is none of this workflow")
+		b.fail(at, "DelayUntil: the Ref does not belong to this workflow")
 		return nil
 	}
 	if s.options.DelayMS > 0 {
-		b.fail(at, "a step has Delay or DelayUntil, and not both")
+		b.fail(at, "a step cannot have both Delay and DelayUntil")
 	}
 	return &s.until.expr
 }
@@ -244,7 +244,7 @@ func (b *builder) findUnused(out *dag.Expr) {
 	}
 	for i, s := range b.steps {
 		if !used[s.Name] {
-			b.fail(b.where[i], "step %s is not used: return its value, pass it on, or order a later step by After", s.Name)
+			b.fail(b.where[i], "step %s is not used: return its value, pass it to another step, or make a later step wait for it with After", s.Name)
 		}
 	}
 }

@@ -115,7 +115,7 @@ func (c *Client) retry(ctx context.Context, p plan, f func(context.Context, apiv
 		last = v.err
 		unknown = unknown || v.unknown
 		p.watch.set(last, unknown, false)
-		c.log.Debug("call is tried again", "node", base, "error", err)
+		c.log.Debug("retrying call", "node", base, "error", err)
 		pause.wait(ctx, v)
 	}
 	return deadlineError(ctx, last, unknown && p.changes)
@@ -129,7 +129,7 @@ func ownEffect(err error, mayHaveHappened bool) error {
 	}
 	for _, kind := range []error{ErrNotEnded, ErrNotFound, ErrConflict, ErrExists} {
 		if errors.Is(err, kind) {
-			return fmt.Errorf("%w: an earlier try may have done it, and this be why the last was refused: %w", ErrOutcomeUnknown, err)
+			return fmt.Errorf("%w: an earlier try may have succeeded, which would explain why the last one was rejected: %w", ErrOutcomeUnknown, err)
 		}
 	}
 	return err
@@ -213,7 +213,7 @@ func (c *Client) judge(base string, err error) verdict {
 	}
 	switch connect.CodeOf(err) {
 	case connect.CodeUnimplemented:
-		return verdict{err: fmt.Errorf("%s runs an older program, which does not know this call, or is no node: upgrade the nodes first (%w)", base, err), final: true}
+		return verdict{err: fmt.Errorf("%s runs an older version that does not support this call, or is not a Fanfold node: upgrade the nodes first (%w)", base, err), final: true}
 	case connect.CodePermissionDenied, connect.CodeUnauthenticated:
 		return verdict{err: err, final: true}
 	}

@@ -54,7 +54,7 @@ func WhenOr[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out], or Ref[Out
 	at := caller(1)
 	if owner, err := or.at.live(at); err != nil || owner != in.at.b {
 		if b, err := in.at.live(at); err == nil {
-			b.fail(at, "WhenOr: the value in place of the unit's is none of this workflow")
+			b.fail(at, "WhenOr: the fallback value does not belong to this workflow")
 			return ref[Out](b.failed())
 		}
 	}
@@ -88,7 +88,7 @@ func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In,
 		for _, key := range c.keys {
 			doc, err := json.Marshal(key)
 			if err != nil || !decides(reflect.TypeOf(key)) {
-				b.fail(at, "Switch: %v is no string, whole number or bool", key)
+				b.fail(at, "Switch: %v is not a string, integer or bool", key)
 				return ref[Out](b.failed())
 			}
 			if seen[key] {
@@ -100,7 +100,7 @@ func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In,
 		branches = append(branches, branch{when: is, add: c.unit.addTo})
 	}
 	if len(cases) == 0 {
-		b.fail(at, "Switch has no cases: add one by On")
+		b.fail(at, "Switch has no cases: add one with On")
 		return ref[Out](b.failed())
 	}
 	return ref[Out](choose(at, "Switch", on.at, in.at, append(branches, branch{when: other, add: otherwise.addTo})))
@@ -136,7 +136,7 @@ func choose(at, verb string, on, in anchor, branches []branch) anchor {
 		return anchor{b: in.b, err: err}
 	}
 	if owner != b {
-		b.fail(at, "%s decides by a Ref of workflow %s", verb, owner.name)
+		b.fail(at, "%s: the condition is a Ref of workflow %s", verb, owner.name)
 		return b.failed()
 	}
 	first := dag.Expr{Op: dag.OpFirst}
@@ -158,7 +158,7 @@ func choose(at, verb string, on, in anchor, branches []branch) anchor {
 			mine[b.steps[began+i].Name] = true
 		}
 		if !lacks(&out.expr, mine) {
-			b.fail(at, "%s: a branch returns a value that no step of it makes: let a task return it", verb)
+			b.fail(at, "%s: a branch returns a value that none of its steps produces: return it from a task", verb)
 			return b.failed()
 		}
 		first.Any = append(first.Any, out.expr)

@@ -23,7 +23,7 @@ type Chore struct {
 // the chore is incomplete.
 func (t *Task[In, Out]) WithChore(chore *Chore) *Task[In, Out] {
 	if chore == nil || chore.Do == nil || chore.Every < time.Second {
-		panic(fmt.Sprintf("sdk: %s: task %s: a chore needs Do, and Every of a second or more", caller(1), t.core.name))
+		panic(fmt.Sprintf("sdk: %s: task %s: a chore needs Do, and Every must be at least a second", caller(1), t.core.name))
 	}
 	with, core := t.With(), *t.core
 	with.core, core.chore = &core, chore
@@ -50,7 +50,7 @@ func (w *Worker) startChores(ctx context.Context) (stop func()) {
 func (w *Worker) repeat(ctx context.Context, chore *Chore) {
 	for ctx.Err() == nil {
 		if err := chore.Do(ctx, w.client); err != nil && ctx.Err() == nil {
-			w.cfg.Logger.Warn("a chore has failed, and is done again later", "chore", chore.Name, "error", err.Error())
+			w.cfg.Logger.Warn("chore failed and will be retried", "chore", chore.Name, "error", err.Error())
 		}
 		select {
 		case <-ctx.Done():

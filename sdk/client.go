@@ -136,7 +136,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c.calls = &wire.Heeding{By: c.http}
 	c.route.secure = folder != nil
 	c.route.barred = func(leader string) {
-		c.log.Warn("the leader is not behind the https:// addresses of this client: waiting for jobs and workers need it; have the proxy pass calls to all nodes, or give an address of each",
+		c.log.Warn("the leader is not reachable through this client's https:// addresses, but workers and Await need it; configure the proxy to forward to all nodes, or list an address for each node",
 			"leader", leader, "addresses", urls)
 	}
 	c.submits = &submitter{client: c, streams: submitStreams{life: c.life, idle: map[apiv1connect.FanfoldClient][]*submitStream{}}}

@@ -23,7 +23,7 @@ func NewDecoder(codec Codec, pages ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		origin := r.Header.Get("Origin")
 		if origin != "" && !slices.Contains(pages, origin) {
-			http.Error(w, "this decoder is not for pages of "+origin+": name it where sdk.NewDecoder is called", http.StatusForbidden)
+			http.Error(w, "this decoder does not allow the origin "+origin+": pass it to sdk.NewDecoder", http.StatusForbidden)
 			return
 		}
 		h := w.Header()
@@ -38,16 +38,16 @@ func NewDecoder(codec Codec, pages ...string) http.Handler {
 			return
 		case http.MethodPost:
 		default:
-			http.Error(w, "POST a value as it is stored", http.StatusMethodNotAllowed)
+			http.Error(w, "POST the stored value to decode", http.StatusMethodNotAllowed)
 			return
 		}
 		doc, err := io.ReadAll(http.MaxBytesReader(w, r.Body, decodeMax))
 		if err != nil {
-			http.Error(w, "the value cannot be read: "+err.Error(), http.StatusBadRequest)
+			http.Error(w, "cannot read the value: "+err.Error(), http.StatusBadRequest)
 			return
 		}
 		if !json.Valid(doc) {
-			err = errors.New("this is not a JSON document")
+			err = errors.New("the body is not a JSON document")
 		} else {
 			doc, err = client.unseal(doc)
 		}

@@ -16,7 +16,7 @@ const (
 	lookRarely = time.Second
 )
 
-var errReplaced = errors.New("sdk: the node does not answer, and another one leads")
+var errReplaced = errors.New("sdk: the node is not responding, and another node is the leader")
 
 // doubt calls leave when ctx has lasted for a while, and another node than base leads. stop is for who has an answer.
 func (r *route) doubt(ctx context.Context, base string, after time.Duration, leave func()) (stop func() bool) {

@@ -27,7 +27,7 @@ const (
 	silentFor   = 3 * time.Second        // it did not answer that
 )
 
-var errSilent = errors.New("sdk: the node is silent")
+var errSilent = errors.New("sdk: the node stopped responding")
 
 // duplex opens a stream, and watches it if it may be silent for long. Its response may come late: with the first message.
 func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*http.Response, error) {

@@ -101,9 +101,9 @@ func (e *JobError) Error() string {
 	}
 	switch e.Undo {
 	case "UNDONE":
-		b.WriteString("; what it had done was undone")
+		b.WriteString("; its steps were compensated")
 	case "STUCK":
-		b.WriteString("; what it had done could NOT be undone")
+		b.WriteString("; its compensation FAILED")
 	}
 	return b.String()
 }
@@ -240,7 +240,7 @@ func RetryAfter(err error, d time.Duration) error {
 func Snooze(d time.Duration) error { return &delayError{delay: max(d, time.Millisecond)} }
 
 // errInFlight stands for a try that was not answered.
-var errInFlight = errors.New("no answer came")
+var errInFlight = errors.New("no response")
 
 // deadlineError is the end of patience: the context's error and what the calls had failed with, both for errors.Is.
 func deadlineError(ctx context.Context, last error, mayHaveHappened bool) error {

@@ -24,7 +24,7 @@ type External interface {
 func keepExternals(ctx context.Context, c *Client, log *slog.Logger, job string, v any) {
 	eachExternal(reflect.ValueOf(v), func(e External) {
 		if err := e.KeepFor(ctx, c, job); err != nil {
-			log.Warn("what a value of this job stands for may be removed before the job is", "job", job, "error", err.Error())
+			log.Warn("cannot retain an external value; it may be deleted before its job", "job", job, "error", err.Error())
 		}
 	})
 }

@@ -31,7 +31,7 @@ type attemptKey struct{}
 func attemptOf(ctx context.Context, what string) *attempt {
 	a, ok := ctx.Value(attemptKey{}).(*attempt)
 	if !ok {
-		panic("sdk: " + what + " needs the context of a task; this one does not come from a worker")
+		panic("sdk: " + what + " needs the context of a task; this context does not come from a worker")
 	}
 	return a
 }

@@ -65,7 +65,7 @@ func fieldName[T, F any](field func(*T) *F) (name string, err error) {
 			return f.name, nil
 		}
 	}
-	return "", fmt.Errorf("the function must return the address of a field of %v that JSON carries", reflect.TypeFor[T]())
+	return "", fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON", reflect.TypeFor[T]())
 }
 
 // fieldPointer finds the JSON pointer to the field whose address the function returns, which may lie in a struct in a struct.
@@ -76,7 +76,7 @@ func fieldPointer[T, F any](field func(*T) *F) (pointer string, err error) {
 	}
 	pointer, ok := pointerTo(reflect.TypeFor[T](), offset, reflect.TypeFor[F]())
 	if !ok {
-		return "", fmt.Errorf("the function must return the address of a field of %v that JSON carries", reflect.TypeFor[T]())
+		return "", fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON", reflect.TypeFor[T]())
 	}
 	return pointer, nil
 }

@@ -115,7 +115,7 @@ func (o PlainOption) stepOption(s *settings) { o(s) }
 func PartitionBy(pointer string) PlainOption {
 	return func(s *settings) {
 		if !dag.ValidPointer(pointer) {
-			s.fail("PartitionBy(%q): a JSON pointer has a slash before each name, for instance /customer/id", pointer)
+			s.fail("PartitionBy(%q): not a JSON pointer: put a slash before each name, as in /customer/id", pointer)
 			return
 		}
 		s.options.PartitionBy = pointer

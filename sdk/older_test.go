@@ -69,13 +69,13 @@ func TestClient_SaysWhatAnOlderNodeLacks(t *testing.T) {
 		})
 	}
 	for what, err := range map[string]error{
-		"attributes":          submit(Attributes(map[string]string{"a": "b"})),
-		"jobs that are bound": submit(OnVersion("v2")),
-		"all of this graph":   submit(JobKey("k")),
-		"lists of jobs":       list("a text"),
-		"this call":           list(""),
+		"attributes":           submit(Attributes(map[string]string{"a": "b"})),
+		"jobs that are pinned": submit(OnVersion("v2")),
+		"all of this graph":    submit(JobKey("k")),
+		"lists of jobs":        list("a text"),
+		"this call":            list(""),
 	} {
-		if err == nil || !strings.Contains(err.Error(), "older program, which does not know "+what) {
+		if err == nil || !strings.Contains(err.Error(), "older version that does not support "+what) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -153,7 +153,7 @@ func (p RetryPolicy) convert(s *settings) dag.Retry {
 		s.fail("Retry: CrashLimit %d is not between 1 and 10,000 (0: default 3)", p.CrashLimit)
 	}
 	if p.First < 0 || p.Cap < 0 || p.Deadline < 0 {
-		s.fail("Retry: a time is negative: First %v, Cap %v, Deadline %v", p.First, p.Cap, p.Deadline)
+		s.fail("Retry: a duration is negative: First %v, Cap %v, Deadline %v", p.First, p.Cap, p.Deadline)
 	}
 	if p.Factor != 0 && (!(p.Factor >= 1) || p.Factor > 1000) {
 		s.fail("Retry: Factor %v is not between 1 and 1,000 (0: default 2)", p.Factor)
@@ -355,7 +355,7 @@ func FanIn(k int) FoldOnly {
 	}
 }
 
-const nameRule = "a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -"
+const nameRule = "a name must have 1 to 255 characters from A-Z a-z 0-9 . _ / -"
 
 func validName(s string) bool {
 	if len(s) == 0 || len(s) > 255 {

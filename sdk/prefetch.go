@@ -184,7 +184,7 @@ func (s *session) overdue(l *lane) {
 		l.timer.Reset(left)
 		return
 	}
-	s.log.Debug("tasks that wait in this worker are handed back: those before them take long", "queue", l.queue, "tasks", len(l.waiting))
+	s.log.Debug("releasing prefetched tasks because the running tasks are slow", "queue", l.queue, "tasks", len(l.waiting))
 	s.giveBack(l)
 	l.slower()
 	s.checkQuiet()

@@ -67,8 +67,8 @@ func (e *unreachable) Error() string {
 	if e.last != nil {
 		why = plainText(e.last)
 	}
-	return fmt.Sprintf("no node answers at %s (%s): start one with `fanfold dev`, or say where yours are: ClientConfig.Addresses, "+
-		"or sdk.FromEnv and %s", strings.Join(e.nodes, ", "), why, addressVariable)
+	return fmt.Sprintf("no node responds at %s (%s): start one with `fanfold dev`, or set ClientConfig.Addresses, "+
+		"or use sdk.FromEnv with %s", strings.Join(e.nodes, ", "), why, addressVariable)
 }
 
 func (e *unreachable) Unwrap() []error { return []error{ErrNoLeader, context.DeadlineExceeded} }
@@ -108,7 +108,7 @@ func (c *Client) sayAlone() {
 	c.reach.late.Do(func() {
 		time.AfterFunc(firstTimeout, func() {
 			if err := c.reach.nobody(); err != nil && c.life.Err() == nil {
-				c.log.Warn("calls go on trying until their deadlines", "error", err)
+				c.log.Warn("calls are retried until their deadlines", "error", err)
 			}
 		})
 	})

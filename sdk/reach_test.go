@@ -83,7 +83,7 @@ func TestCall_WithADeadlineHasAllOfItsTimeAndALineSaysWhyItWaits(t *testing.T) {
 		}
 		defer c.Close()
 		time.AfterFunc(soon, func() {
-			if !said.has("level=WARN") || !said.has("no node answers at a:1") {
+			if !said.has("level=WARN") || !said.has("no node responds at a:1") {
 				t.Error("nothing was said")
 			}
 		})
@@ -109,7 +109,7 @@ func TestWorker_ThatReachesNobodySaysSoSoon(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- w.Run(ctx) }()
 		time.Sleep(soon)
-		if !said.has("level=WARN") || !said.has("worker=lonely") || !said.has("no node answers at a:1") {
+		if !said.has("level=WARN") || !said.has("worker=lonely") || !said.has("no node responds at a:1") {
 			t.Error("nothing was said")
 		}
 		welcomed := make(chan bool)
@@ -123,7 +123,7 @@ func TestWorker_ThatReachesNobodySaysSoSoon(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		if said.has("worker is connected") || said.has("worker has stopped") {
+		if said.has("worker is connected") || said.has("worker stopped") {
 			t.Error("what nobody asked for is in the program's log")
 		}
 	})

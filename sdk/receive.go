@@ -45,14 +45,14 @@ func (s *session) acknowledge(ack *apiv1.Ack) {
 	case ack.Accepted:
 	case ack.Code == "STALE":
 		s.stale++
-		s.log.Warn("a report was refused: its lease was over", "fence", f.String(), "step", r.Task.GetStep(),
+		s.log.Warn("report rejected: the lease had expired", "fence", f.String(), "step", r.Task.GetStep(),
 			"shard", r.Task.GetShard(), "message", ack.Message, "refused", s.stale)
 	case ack.Code == "CANCELED":
-		s.log.Debug("a report came after its job's end", "fence", f.String(), "message", ack.Message)
+		s.log.Debug("report rejected: the job had already finished", "fence", f.String(), "message", ack.Message)
 	case r.Items != nil:
 		s.apart(r)
 	default:
-		s.log.Warn("a report was refused", "fence", f.String(), "code", ack.Code, "message", ack.Message)
+		s.log.Warn("report rejected", "fence", f.String(), "code", ack.Code, "message", ack.Message)
 		s.replace(r, ack)
 	}
 }

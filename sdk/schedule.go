@@ -118,7 +118,7 @@ func (c *Client) SetSchedule(ctx context.Context, s Schedule, job RawJob, opts .
 // message checks what the API would read otherwise than it was meant.
 func (s *Schedule) message(namespace string) (*apiv1.Schedule, error) {
 	if s.Every < 0 || s.Jitter < 0 || s.MaxLateness < 0 || s.MissedMax < 0 {
-		return nil, fmt.Errorf("%w: a negative Every, Jitter, MaxLateness or MissedMax", ErrInvalid)
+		return nil, fmt.Errorf("%w: Every, Jitter, MaxLateness and MissedMax must not be negative", ErrInvalid)
 	}
 	m := &apiv1.Schedule{
 		Namespace: namespace, Name: s.Name, Cron: s.Cron, EveryMs: milliseconds(s.Every), Zone: s.Zone,
@@ -141,9 +141,9 @@ func (c *Client) scheduled(ctx context.Context, m *apiv1.Schedule, job RawJob, o
 		o.submitOption(&own)
 	}
 	if own.ofOne() {
-		return fmt.Errorf("%w: JobID, JobKey, StartAt, RunIn, StartBy and WithSignal are for a single job", ErrInvalid)
+		return fmt.Errorf("%w: JobID, JobKey, StartAt, RunIn, StartBy and WithSignal apply only to a single job", ErrInvalid)
 	}
-	large := fmt.Errorf("%w: the input of a schedule has at most %d bytes, because each tick has it anew: let a step of the job read the rest", ErrTooLarge, maxInline)
+	large := fmt.Errorf("%w: a schedule's input is limited to %d bytes, because every run copies it: load larger data in a step of the job", ErrTooLarge, maxInline)
 	if len(job.Input) > maxInline {
 		return large
 	}

@@ -129,7 +129,7 @@ func (s *session) drain(failed <-chan error) error {
 		case <-half.C:
 			s.cancelAll(ErrDraining)
 		case <-full.C:
-			s.log.Warn("worker hands back tasks that did not finish", "tasks", s.releaseAll())
+			s.log.Warn("releasing unfinished tasks", "tasks", s.releaseAll())
 			waiting = false
 		case err := <-failed:
 			return err
@@ -142,7 +142,7 @@ func (s *session) drain(failed <-chan error) error {
 	case <-failed: // the stream has ended in good order
 	case <-bye.C:
 	}
-	s.log.Info("worker has stopped")
+	s.log.Info("worker stopped")
 	return nil
 }
 
@@ -367,7 +367,7 @@ func (s *session) expire() {
 		return
 	}
 	if all := s.attempts(); len(all) > 0 {
-		s.log.Warn("no answer from the cluster for the time of a lease: running tasks are cancelled", "tasks", len(all))
+		s.log.Warn("no response from the cluster within the lease TTL: canceling running tasks", "tasks", len(all))
 		for _, a := range all {
 			a.cancel(ErrLeaseLost)
 		}

@@ -20,7 +20,7 @@ func (c *Client) Pause(ctx context.Context, id, reason string) error {
 // PauseBefore sets a breakpoint: the job pauses just before step starts. It returns [ErrConflict]
 // if the step has already started.
 func (c *Client) PauseBefore(ctx context.Context, id, step, reason string) error {
-	return c.pause(ctx, "hold job "+id+" before step "+step, &apiv1.PauseJobRequest{Id: id, Before: step, Reason: reason})
+	return c.pause(ctx, "pause job "+id+" before step "+step, &apiv1.PauseJobRequest{Id: id, Before: step, Reason: reason})
 }
 
 func (c *Client) pause(ctx context.Context, what string, req *apiv1.PauseJobRequest) error {

@@ -42,9 +42,9 @@ func (s *session) keepConnected(ctx context.Context) error {
 		}
 		if welcomed {
 			pause.reset()
-			s.log.Info("worker has lost its stream", "node", base, "error", err)
+			s.log.Info("worker lost its stream", "node", base, "error", err)
 		} else {
-			s.log.Debug("worker finds no leader", "node", base, "error", err)
+			s.log.Debug("worker found no leader", "node", base, "error", err)
 		}
 		pause.wait(ctx, v)
 	}
@@ -59,7 +59,7 @@ func (s *session) sayAlone(last error) {
 	if nobody := s.worker.client.reach.nobody(); nobody != nil {
 		last = nobody
 	}
-	s.log.Warn("worker reaches no leader, and goes on trying", "error", last)
+	s.log.Warn("worker cannot reach a leader; still retrying", "error", last)
 }
 
 func (s *session) isGone() bool {

@@ -264,7 +264,7 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 		o.submitOption(&common)
 	}
 	if common.job.Id != "" && n > 1 {
-		common.fail("JobID is for a single job: %w", ErrInvalid)
+		common.fail("JobID applies only to a single job: %w", ErrInvalid)
 	}
 	if len(common.errs) > 0 { // of all of them: said once
 		return nil, fmt.Errorf("sdk: submit: %w", errors.Join(common.errs...))
@@ -326,7 +326,7 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *outlook, p
 			return err
 		}
 		if len(res.Results) != len(left) {
-			return &APIError{Code: "INTERNAL", Message: fmt.Sprintf("%d jobs were answered with %d results", len(left), len(res.Results))}
+			return &APIError{Code: "INTERNAL", Message: fmt.Sprintf("submitted %d jobs but received %d results", len(left), len(res.Results))}
 		}
 		newer.Explain(ctx, api, res.Results)
 		if left, err = deliver(left, res.Results); err != nil {

@@ -50,7 +50,7 @@ type taskCore struct {
 // cannot represent.
 func NewTask[In, Out any](name string, fn Func[In, Out], opts ...TaskOption) *Task[In, Out] {
 	if fn == nil {
-		panic(fmt.Sprintf("sdk: %s: task %s has no function; use Declare for a contract alone", caller(1), name))
+		panic(fmt.Sprintf("sdk: %s: task %s has no function; use Declare for a task without one", caller(1), name))
 	}
 	return newTask(name, fn, opts, caller(1))
 }
@@ -69,7 +69,7 @@ func newTask[In, Out any](name string, fn Func[In, Out], opts []TaskOption, at s
 	}
 	for _, t := range []reflect.Type{in, out} {
 		if strings.Contains(shapeOf(t), "invalid:") {
-			bad = append(bad, fmt.Sprintf("type %v holds a channel, function or complex number, which JSON cannot carry", t))
+			bad = append(bad, fmt.Sprintf("type %v contains a channel, function or complex number, which JSON cannot represent", t))
 		}
 	}
 	t := &Task[In, Out]{core: &taskCore{name: name, types: fingerprint(in, out)}, opts: opts}

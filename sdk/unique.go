@@ -82,11 +82,11 @@ func uniqueOption(u *apiv1.Unique, bad bool) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		switch {
 		case s.job.Options.GetUnique() != nil:
-			s.fail("Unique, Throttle, Debounce, KeepLatest: %w: give one of them, once", ErrInvalid)
+			s.fail("Unique, Throttle, Debounce, KeepLatest: %w: use only one of them, once", ErrInvalid)
 		case bad:
-			s.fail("%s key %q: %w: a period must be positive, and this mode may need a key of its own", u.Mode, u.Key, ErrInvalid)
+			s.fail("%s key %q: %w: the period must be positive, and this mode may require an explicit key", u.Mode, u.Key, ErrInvalid)
 		case len(u.Key) > 255:
-			s.fail("%s key: %w: it has %d bytes, and at most 255: use a hash of it", u.Mode, ErrInvalid, len(u.Key))
+			s.fail("%s key: %w: it has %d bytes, and the limit is 255: use a hash of it", u.Mode, ErrInvalid, len(u.Key))
 		}
 		s.options().Unique = proto.CloneOf(u) // an option may be used for many jobs
 	})
@@ -105,7 +105,7 @@ func (s *submitSettings) deriveUnique(input []byte) {
 func InBatch(b *Batch) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if b == nil || b.id == "" {
-			s.errs = append(s.errs, fmt.Errorf("InBatch: %w: no batch", ErrInvalid))
+			s.errs = append(s.errs, fmt.Errorf("InBatch: %w: the batch is nil", ErrInvalid))
 			return
 		}
 		s.options().Batch = b.id

@@ -47,13 +47,13 @@ func addEach(in anchor, at string, core *taskCore, undo *undoing, task []TaskOpt
 			}
 			s.options.Settled = settled
 			if settled && s.options.Tolerant() {
-				s.fail("EachSettled has no use for Tolerate: all dead items are values")
+				s.fail("EachSettled does not accept Tolerate: it already returns every failed item as a value")
 			}
 			if partial := s.options.Partial(); partial && (s.options.Tolerant() || s.options.Need > 0 && s.options.NeedMilli > 0) {
-				s.fail("Need, NeedShare and Tolerate each say how many items may be missing: give one of them")
+				s.fail("Need, NeedShare and Tolerate all set how many items may be missing: use only one of them")
 			}
 			if s.options.RunAll && (settled || s.options.Tolerant()) {
-				s.fail("RunAll is for an Each without Tolerate: where dead items may pass, all run anyway")
+				s.fail("RunAll applies only to an Each that tolerates no failures: otherwise all items run anyway")
 			}
 		},
 	})

@@ -86,7 +86,7 @@ func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte
 		option.submitOption(&o)
 	}
 	if o.ofOne() {
-		o.fail("%w: JobID, JobKey, StartAt, StartBy and WithSignal are of one job, and a source makes many", ErrInvalid)
+		o.fail("%w: JobID, JobKey, StartAt, StartBy and WithSignal apply only to a single job", ErrInvalid)
 	}
 	if len(o.errs) > 0 {
 		return fmt.Errorf("sdk: webhook source %s: %w", s.Name, errors.Join(o.errs...))
@@ -105,7 +105,7 @@ func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte
 // 256 KiB, and its idempotency key is the message's ID.
 func (s *Signal[T]) SetWebhookSource(ctx context.Context, c *Client, source WebhookSource, about string) error {
 	if len(source.Options) > 0 {
-		return fmt.Errorf("sdk: webhook source %s: %w: Options are of jobs, and it makes signals", source.Name, ErrInvalid)
+		return fmt.Errorf("sdk: webhook source %s: %w: Options apply to jobs, but this source sends signals", source.Name, ErrInvalid)
 	}
 	return c.setSource(ctx, source, &apiv1.WebhookSource{Signal: s.name, About: about})
 }

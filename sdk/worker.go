@@ -115,13 +115,13 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 		errs = append(errs, fmt.Errorf("Slots %d is not between 0 and 10,000", cfg.Slots))
 	}
 	if cfg.Strict && cfg.Slots == 0 {
-		errs = append(errs, errors.New("Strict goes with Slots: the queues have slots of their own"))
+		errs = append(errs, errors.New("Strict requires Slots: without it each queue has its own slots"))
 	}
 	if cfg.Prefetch == 0 {
 		cfg.Prefetch = prefetchDefault
 	}
 	if cfg.Prefetch < NoPrefetch || cfg.Prefetch > slotsMax {
-		errs = append(errs, fmt.Errorf("Prefetch %d is not between 1 and 10,000, nor NoPrefetch", cfg.Prefetch))
+		errs = append(errs, fmt.Errorf("Prefetch %d is neither NoPrefetch nor between 1 and 10,000", cfg.Prefetch))
 	}
 	if cfg.LeaseTTL == 0 {
 		cfg.LeaseTTL = 15 * time.Second
@@ -179,7 +179,7 @@ func (w *Worker) Register(units ...Registrable) {
 func (w *Worker) Run(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(w.declared)) {
 		if w.tasks[name] == nil {
-			w.errs = append(w.errs, fmt.Errorf("%s: task %s is declared without a function: register what its Bind returns", w.declared[name], name))
+			w.errs = append(w.errs, fmt.Errorf("%s: task %s is declared without a function: register the result of its Bind method", w.declared[name], name))
 		}
 	}
 	if len(w.tasks) == 0 && len(w.errs) == 0 {

@@ -244,7 +244,7 @@ func TestWorker_ReportsEveryKindOfEnd(t *testing.T) {
 			}
 			start = time.Now()
 		}
-		if !l.logs.has("ignores its timeout") {
+		if !l.logs.has("ignored its timeout") {
 			t.Error("the log does not mention the function that was given up")
 		}
 		stop()
@@ -308,7 +308,7 @@ func TestWorker_UnacknowledgedReportsAreSentAgain(t *testing.T) {
 		if got := describe(s.reports(1)[0]); got != "3: released" {
 			t.Errorf("report %s", got)
 		}
-		if !l.logs.has("a report was refused: its lease was over") {
+		if !l.logs.has("report rejected: the lease had expired") {
 			t.Error("the log does not mention the stale report")
 		}
 		stop()

@@ -170,20 +170,20 @@ func TestCheck_AllMistakesWithTheirLines(t *testing.T) {
 	}
 	got := regexp.MustCompile(`_test\.go:\d+`).ReplaceAllString(err.Error(), "_test.go:N")
 	want := `sdk: workflow bad name:
-sdk/workflow_test.go:N: workflow name "bad name": a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -
+sdk/workflow_test.go:N: workflow name "bad name": a name must have 1 to 255 characters from A-Z a-z 0-9 . _ / -
 sdk/workflow_test.go:N: Priority(11) is not between 0 and 9
-sdk/workflow_test.go:N: Queue("a b"): a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -
+sdk/workflow_test.go:N: Queue("a b"): a name must have 1 to 255 characters from A-Z a-z 0-9 . _ / -
 sdk/workflow_test.go:N: step name twice is taken
 sdk/workflow_test.go:N: a []byte is one JSON string and not a list; use a slice of another type
 sdk/workflow_test.go:N: Chunk: 0 items is not between 1 and 1,048,576
-sdk/workflow_test.go:N: Into: the function must return the address of a field of sdk_test.report that JSON carries
-sdk/workflow_test.go:N: Into: the function must return the address of a field of sdk_test.report that JSON carries
+sdk/workflow_test.go:N: Into: the function must return the address of a field of sdk_test.report that is encoded as JSON
+sdk/workflow_test.go:N: Into: the function must return the address of a field of sdk_test.report that is encoded as JSON
 sdk/workflow_test.go:N: field bytes is given twice
 sdk/workflow_test.go:N: the Ref belongs to workflow other, which is finished; pass values between workflows by Then
 sdk/workflow_test.go:N: the Ref is a zero value: it belongs to no workflow
-sdk/workflow_test.go:N: step twice is not used: return its value, pass it on, or order a later step by After
-sdk/workflow_test.go:N: step twice is not used: return its value, pass it on, or order a later step by After
-sdk/workflow_test.go:N: step echo is not used: return its value, pass it on, or order a later step by After`
+sdk/workflow_test.go:N: step twice is not used: return its value, pass it to another step, or make a later step wait for it with After
+sdk/workflow_test.go:N: step twice is not used: return its value, pass it to another step, or make a later step wait for it with After
+sdk/workflow_test.go:N: step echo is not used: return its value, pass it to another step, or make a later step wait for it with After`
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("errors (-want +got):\n%s", diff)
 	}

@@ -32,7 +32,7 @@ func keyCodec[K any]() codec[K] {
 		return fixed(func(v *K) uint64 { return orderedBits(float(v, t.Size())) },
 			func(u uint64, v *K) { setFloat(v, t.Size(), fromOrderedBits(u)) })
 	}
-	panic(fmt.Sprintf("data: %v is no key", t)) // cmp.Ordered has no other kinds
+	panic(fmt.Sprintf("data: %v is not a valid key type", t)) // cmp.Ordered has no other kinds
 }
 
 // valueCodec writes values. Their order does not matter, so that small numbers are short.

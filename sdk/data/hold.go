@@ -107,7 +107,7 @@ func (w work) hold(ctx context.Context, store Store) error {
 	owner, _ := ownerOf(w.Dir)
 	err := holdFor(ctx, sdk.ClientOf(ctx), store, owner, sdk.Info(ctx).Job)
 	if errors.Is(err, errors.ErrUnsupported) {
-		sdk.Log(ctx).Warn("the files of this job are not bound to it yet", "error", err.Error())
+		sdk.Log(ctx).Warn("the job's files are not yet registered with it", "error", err.Error())
 		return nil
 	}
 	return err

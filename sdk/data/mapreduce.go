@@ -62,7 +62,7 @@ func Sort[In any, K cmp.Ordered, V any](name string,
 // associative, and must not change the reducer's result.
 func (r *Reduction[In, K, V, Out]) Combine(combine func(a, b V) V) *Reduction[In, K, V, Out] {
 	if r.program.reduce == nil {
-		panic("data: Sort " + r.program.name + " keeps every record, so it combines none: use MapReduce")
+		panic("data: Sort " + r.program.name + " keeps every record, so it cannot have a combiner: use MapReduce")
 	}
 	p := *r.program
 	p.combine, p.tables = combine, new(sync.Pool)

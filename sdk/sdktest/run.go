@@ -148,7 +148,7 @@ func original[In, Out any](task *sdk.Task[In, Out]) sdk.Func[In, Out] {
 		return fn
 	}
 	return func(context.Context, In) (out Out, err error) {
-		return out, sdk.Permanent(fmt.Errorf("sdktest: task %s is declared without a function: give it one by Fake", task.Name()))
+		return out, sdk.Permanent(fmt.Errorf("sdktest: task %s is declared without a function: give it one with Fake", task.Name()))
 	}
 }
 

@@ -96,7 +96,7 @@ func TestTry_FailedJob(t *testing.T) {
 
 func TestRun_DeclaredTaskNeedsAFake(t *testing.T) {
 	far := sdk.Declare[int, string]("far")
-	if _, err := sdktest.Try(t, far, 1, sdktest.FailFirst(far, 1, errors.New("flaky"))); err == nil || !strings.Contains(err.Error(), "give it one by Fake") {
+	if _, err := sdktest.Try(t, far, 1, sdktest.FailFirst(far, 1, errors.New("flaky"))); err == nil || !strings.Contains(err.Error(), "give it one with Fake") {
 		t.Errorf("error %v", err)
 	}
 	got := sdktest.Run(t, far, 1, sdktest.Workers(2),

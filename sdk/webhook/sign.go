@@ -51,7 +51,7 @@ func ParseSecret(scheme, text string) ([]byte, error) {
 	}
 	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(text, secretPrefix))
 	if err != nil {
-		return nil, fmt.Errorf("webhook: the secret is not whsec_ and base64, as Standard Webhooks has it: %w", err)
+		return nil, fmt.Errorf("webhook: a Standard Webhooks secret must be whsec_ followed by base64: %w", err)
 	}
 	return key, nil
 }

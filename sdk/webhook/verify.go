@@ -54,7 +54,7 @@ func verifyStandard(h http.Header, body []byte, secrets [][]byte, now time.Time,
 		id, stamp, signatures = h.Get("Svix-Id"), h.Get("Svix-Timestamp"), h.Get("Svix-Signature")
 	}
 	if id == "" || stamp == "" || signatures == "" {
-		return Message{}, fmt.Errorf("%w: the headers webhook-id, webhook-timestamp and webhook-signature are needed (or svix-id, and so on)", ErrIncomplete)
+		return Message{}, fmt.Errorf("%w: the headers webhook-id, webhook-timestamp and webhook-signature (or their svix- equivalents) are required", ErrIncomplete)
 	}
 	var sums [][]byte
 	for s := range strings.SplitSeq(signatures, " ") {
@@ -78,7 +78,7 @@ func verifyGitHub(h http.Header, body []byte, secrets [][]byte) (Message, error)
 	m := Message{ID: h.Get("X-GitHub-Delivery"), Event: h.Get("X-GitHub-Event")}
 	text, ok := strings.CutPrefix(h.Get("X-Hub-Signature-256"), "sha256=")
 	if m.ID == "" || !ok {
-		return Message{}, fmt.Errorf("%w: the headers X-GitHub-Delivery and X-Hub-Signature-256 are needed: give the webhook a secret", ErrIncomplete)
+		return Message{}, fmt.Errorf("%w: the headers X-GitHub-Delivery and X-Hub-Signature-256 are required: configure a secret for the webhook", ErrIncomplete)
 	}
 	b, _ := hex.DecodeString(text)
 	if !signed(secrets, [][]byte{b}, func(s []byte) []byte { return sum(s, body) }) {
@@ -102,7 +102,7 @@ func verifyStripe(h http.Header, body []byte, secrets [][]byte, now time.Time, t
 		}
 	}
 	if stamp == "" || len(sums) == 0 {
-		return Message{}, fmt.Errorf("%w: the header Stripe-Signature is needed, with t and v1", ErrIncomplete)
+		return Message{}, fmt.Errorf("%w: the header Stripe-Signature, with t and v1, is required", ErrIncomplete)
 	}
 	if !signed(secrets, sums, func(s []byte) []byte { return sum(s, []byte(stamp+"."), body) }) {
 		return Message{}, ErrSignature
@@ -133,10 +133,10 @@ func signed(secrets, sums [][]byte, want func(secret []byte) []byte) bool {
 func inTime(stamp string, now time.Time, tolerance time.Duration) error {
 	seconds, err := strconv.ParseInt(stamp, 10, 64)
 	if err != nil || seconds < 0 || seconds > 1<<40 {
-		return fmt.Errorf("%w: the timestamp is no number of seconds", ErrIncomplete)
+		return fmt.Errorf("%w: the timestamp is not a number of seconds", ErrIncomplete)
 	}
 	if off := now.Sub(time.Unix(seconds, 0)); off > tolerance || off < -tolerance {
-		return fmt.Errorf("%w: it is %v off, and %v are allowed: is the sender's clock right?", ErrTime, off.Round(time.Second), tolerance)
+		return fmt.Errorf("%w: the timestamp is off by %v, and the tolerance is %v: check the sender's clock", ErrTime, off.Round(time.Second), tolerance)
 	}
 	return nil
 }

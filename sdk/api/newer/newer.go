@@ -37,7 +37,7 @@ func CheckJob(ctx context.Context, api apiv1connect.FanfoldClient, job *apiv1.Jo
 	case job.GetSignal() != nil:
 		return n.need(ctx, true, "signals")
 	case job.GetOptions().GetVersion() != "":
-		return n.need(ctx, true, "jobs that are bound to a version")
+		return n.need(ctx, true, "jobs that are pinned to a version")
 	}
 	return n.need(ctx, len(job.GetOptions().GetAttributes()) > 0, "attributes of jobs")
 }
@@ -54,7 +54,7 @@ func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*api
 		if older = older || connect.CodeOf(n.need(ctx, true, "")) == connect.CodeFailedPrecondition; !older {
 			return
 		}
-		r.Error.Message = "the node runs an older program, which does not know all of this graph (" + why + "): upgrade the nodes first"
+		r.Error.Message = "the node runs an older version that does not support all of this graph (" + why + "): upgrade the nodes first"
 	}
 }
 
@@ -68,7 +68,7 @@ func (n *node) need(ctx context.Context, used bool, what string) error {
 	case err != nil:
 		return err
 	case status.Msg.GetNewestVersion() < since:
-		text := "node " + status.Msg.GetNodeId() + " runs an older program, which does not know " + what + ": upgrade the nodes first"
+		text := "node " + status.Msg.GetNodeId() + " runs an older version that does not support " + what + ": upgrade the nodes first"
 		refusal := connect.NewError(connect.CodeFailedPrecondition, errors.New(text))
 		if detail, err := connect.NewErrorDetail(&apiv1.ErrorInfo{Code: "CONFLICT", Message: text}); err == nil {
 			refusal.AddDetail(detail)
@@ -120,7 +120,7 @@ func (n *node) ListJobs(ctx context.Context, r *connect.Request[apiv1.ListJobsRe
 }
 
 func (n *node) ReadValue(ctx context.Context, r *connect.Request[apiv1.ReadValueRequest]) (*connect.ServerStreamForClient[apiv1.ReadValueResponse], error) {
-	if err := n.need(ctx, r.Msg.GetPartial() || r.Msg.GetGraph(), "how to give partial results, or the graph of a job"); err != nil {
+	if err := n.need(ctx, r.Msg.GetPartial() || r.Msg.GetGraph(), "reading partial results or a job's graph"); err != nil {
 		return nil, err
 	}
 	return n.FanfoldClient.ReadValue(ctx, r)

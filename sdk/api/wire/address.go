@@ -30,7 +30,7 @@ func SecureURL(address string) (string, error) {
 	}
 	base, err := BaseURL(address)
 	if err == nil && !encrypted(base) {
-		return "", fmt.Errorf("address %q is without TLS, and certificates are given: write https://, or leave them out", address)
+		return "", fmt.Errorf("address %q does not use TLS, but certificates are set: use https://, or omit the certificates", address)
 	}
 	return base, err
 }

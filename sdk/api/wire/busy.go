@@ -21,7 +21,7 @@ type Busy struct {
 }
 
 func (e *Busy) Error() string {
-	return fmt.Sprintf("what stands before the nodes answered %s, and asks for a pause of %v", e.Status, e.After.Round(time.Millisecond))
+	return fmt.Sprintf("a proxy in front of the nodes responded with %s and asked for a pause of %v", e.Status, e.After.Round(time.Millisecond))
 }
 
 // BusyOf is the Busy in an error, or nil.

@@ -40,7 +40,7 @@ func (Codec) MarshalAppend(b []byte, message any) ([]byte, error) {
 	}
 	m, ok := message.(proto.Message)
 	if !ok {
-		return nil, fmt.Errorf("%T is no message of the protobuf library", message)
+		return nil, fmt.Errorf("%T is not a protobuf message", message)
 	}
 	return proto.MarshalOptions{}.MarshalAppend(b, m)
 }
@@ -49,7 +49,7 @@ func (Codec) MarshalAppend(b []byte, message any) ([]byte, error) {
 func (Codec) Unmarshal(data []byte, message any) error {
 	m, ok := message.(proto.Message)
 	if !ok {
-		return fmt.Errorf("%T is no message of the protobuf library", message)
+		return fmt.Errorf("%T is not a protobuf message", message)
 	}
 	if g, ok := message.(generated); ok {
 		proto.Reset(m)

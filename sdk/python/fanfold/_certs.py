@@ -37,7 +37,7 @@ def _context(name: str) -> dict[str, Any]:
         with open(path, encoding="utf-8") as f:
             kept = json.load(f)["contexts"][name]
     except (OSError, ValueError, KeyError, TypeError) as e:
-        raise Invalid(f"FANFOLD_CONTEXT: there is no context {name!r} in {path}: `fanfold context list` shows them") from e
+        raise Invalid(f"FANFOLD_CONTEXT: there is no context {name!r} in {path}: list them with `fanfold context list`") from e
     return dict(kept)
 
 
@@ -65,7 +65,7 @@ class Folder:
             if stamps == self._read:
                 return self._context
             if stamps[0] == stamps[1] == (0, 0):
-                raise Invalid(f"certificates: {self._path!r} has neither {_CA} nor {_CERT}; `fanfold tls init` makes such a folder")
+                raise Invalid(f"certificates: {self._path!r} has neither {_CA} nor {_CERT}; create the directory with `fanfold tls init`")
             try:
                 ca = os.path.join(self._path, _CA)
                 made = ssl.create_default_context(cafile=ca if stamps[0] != (0, 0) else None)

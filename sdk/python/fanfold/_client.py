@@ -151,7 +151,7 @@ class Client:
         """Submits a job for each value, many in a message. Each is all or nothing; the first refusal is raised, and those before it are there."""
         for one in ("id", "key"):
             if one in options:
-                raise Invalid(f"{one} is of one job: submit each by itself")
+                raise Invalid(f"{one} applies only to a single job: submit each job separately")
         graph = graph_of(unit)
         done: list[Job[Any]] = []
         some: list[dict[str, Any]] = []
@@ -211,9 +211,9 @@ class Client:
             if answer["job"].get("state") in _ENDED:
                 return answer
             if at_once:
-                raise NotEnded(f"job {job_id} has not ended")
+                raise NotEnded(f"job {job_id} has not finished")
             if end is not None and time.monotonic() >= end:
-                raise WaitOver(f"job {job_id} has not ended in the time given; it goes on")
+                raise WaitOver(f"job {job_id} did not finish within the timeout; it is still running")
 
     def cancel(self, job_id: str, reason: str = "") -> None:
         """Ends a job: nothing of it starts any more, and what runs is told."""
@@ -302,7 +302,7 @@ class Client:
             text(given.get(option) or "", option)
         headers = given.get("headers") or {}
         if not isinstance(headers, Mapping):
-            raise Invalid(f"headers {headers!r} are no dict of texts")
+            raise Invalid(f"headers {headers!r} must be a dict of strings")
         for header, said in headers.items():
             text(header, "the name of a header"), text(said, f"header {header}")
         job: dict[str, Any] = {"id": given.pop("id", "") or new_id(), "namespace": self.namespace, "graph": base(graph)}
@@ -331,7 +331,7 @@ class Client:
                 options[option] = given[option]
             given.pop(option, None)
         if given:
-            raise Invalid(f"submit has no option {', '.join(sorted(given))}; those of a task are given to Task or @task")
+            raise Invalid(f"submit has no option {', '.join(sorted(given))}; pass task options to Task or @task")
         if options:
             job["options"] = options
         for option in ("signal", "attributes", "version"):
@@ -352,7 +352,7 @@ class Client:
                 raise
             self._recent = True  # not for this token: the job may be
         if not self._recent:
-            raise refusal("CONFLICT", f"the node runs an older program, which does not know {option}=: upgrade the nodes first")
+            raise refusal("CONFLICT", f"the node runs an older version that does not support {option}=: upgrade the nodes first")
 
     def _send(self, jobs: list[dict[str, Any]]) -> list[Job[Any]]:
         results = self.call("SubmitJobs", {"jobs": jobs})["results"]

@@ -110,7 +110,7 @@ def current() -> Context:
     try:
         return _running.get()
     except LookupError:
-        raise Error("no task runs in this thread") from None
+        raise Error("no task is running in this thread") from None
 
 
 class LogHandler(logging.Handler):

@@ -37,7 +37,7 @@ class Retry:
             o["first_ms"] = max(1, millis(self.first, "first"))
         if self.factor is not None:
             if not 1 <= self.factor <= 1000:
-                raise Invalid(f"factor {self.factor!r} is not from 1 to 1,000")
+                raise Invalid(f"factor {self.factor!r} is not between 1 and 1,000")
             o["factor_milli"] = round(self.factor * 1000)
         if self.cap is not None:
             o["cap_ms"] = max(1, millis(self.cap, "cap"))
@@ -45,7 +45,7 @@ class Retry:
             o["deadline_ms"] = max(1, millis(self.deadline, "deadline"))
         for key, types in (("permanent_on", self.permanent_on), ("discard_on", self.discard_on)):
             if isinstance(types, str) or len(types) > 100:
-                raise Invalid(f"{key} is a list of at most 100 names of types")
+                raise Invalid(f"{key} must be a list of at most 100 type names")
             if types:
                 o[key] = [str(t) for t in types]
         return o
@@ -64,7 +64,7 @@ class Task(Generic[In, Out]):
 
     def __call__(self, value: In) -> Out:
         if self.run is None:
-            raise Invalid(f"task {self.name} has no function here")
+            raise Invalid(f"task {self.name} is declared without a function")
         return self.run(value)
 
 
@@ -95,7 +95,7 @@ def task(
 
     def make(function: Callable[[In], Out]) -> Task[In, Out]:
         if inspect.iscoroutinefunction(function):
-            raise Invalid(f"{function.__name__} is a coroutine: a task is a plain function, which may call asyncio.run")
+            raise Invalid(f"{function.__name__} is a coroutine: a task must be a plain function, which may call asyncio.run")
         made = Task(name(named or function.__name__, "task"), function, queue, priority, timeout, retry)
         _options(made)  # says now what is wrong with them
         return made
@@ -124,7 +124,7 @@ class Step:
         return Step({"op": "pick", "of": of, "at": at + "/" + str(key).replace("~", "~0").replace("/", "~1")})
 
     def __iter__(self) -> Any:
-        raise Invalid("what a step returns is not there yet: map goes over its items")
+        raise Invalid("a step's result is not available while the workflow is built: use map to process its items")
 
     def is_(self, *values: Scalar) -> Condition:
         """Holds if this value is one of these: texts, numbers, True, False or None. For `when`."""
@@ -146,7 +146,7 @@ class Condition:
 
 def _scalars(values: Sequence[Any]) -> list[Any]:
     if not values or not all(v is None or isinstance(v, (str, int, float)) for v in values):
-        raise Invalid("a condition compares with one or more texts, numbers, True, False or None")
+        raise Invalid("a condition must compare with one or more strings, numbers, True, False or None")
     return list(values)
 
 
@@ -157,7 +157,7 @@ def _expr(value: Any) -> dict[str, Any]:
     if isinstance(value, dict) and _has_step(value):
         return {"op": "object", "fields": [{"name": str(k), "of": _expr(v)} for k, v in value.items()]}
     if _has_step(value):
-        raise Invalid("a list cannot hold what a step returns: use a dict")
+        raise Invalid("a list cannot contain a step's result: use a dict")
     return {"op": "const", "value": json.loads(document(value, "a constant"))}
 
 
@@ -171,7 +171,7 @@ def _has_step(value: Any) -> bool:
 
 def _after(made: dict[str, Any], after: Sequence[Step]) -> dict[str, Any]:
     if any(s._expr["op"] != "step" for s in after):
-        raise Invalid("after takes what steps have returned")
+        raise Invalid("after takes the results of steps")
     return {**made, "after": [s._expr["step"] for s in after]} if after else made
 
 
@@ -339,7 +339,7 @@ class Workflow:
             n += 1
             step = f"{usual}-{n}"
         if step in taken:
-            raise Invalid(f"workflow {self.name} has two steps {step}")
+            raise Invalid(f"workflow {self.name} has two steps named {step}")
         if not made.get("options"):
             made.pop("options", None)
         self._steps.append({"name": step, **made})
@@ -354,7 +354,7 @@ class Workflow:
             whole["again"] = self._again
         graph = document(whole, "the graph")
         if len(graph) > _GRAPH_MAX:
-            raise TooLarge(f"the graph of {self.name} has {len(graph)} bytes, the limit is {_GRAPH_MAX}: map over items in place of steps")
+            raise TooLarge(f"the graph of {self.name} has {len(graph)} bytes, the limit is {_GRAPH_MAX}: use a map instead of one step per item")
         return graph
 
 

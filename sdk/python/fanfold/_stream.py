@@ -68,7 +68,7 @@ class _Both(io.RawIOBase):
         with selectors.DefaultSelector() as selector:
             selector.register(self._sock, event)
             if not selector.select(max(0.0, end - time.monotonic())):
-                raise TimeoutError("the node is silent")
+                raise TimeoutError("the node stopped responding")
 
     def hang_up(self) -> None:
         """Ends both directions; a read that waits returns."""
@@ -110,7 +110,7 @@ class Stream:
             pass
 
     def receive(self) -> dict[str, Any]:
-        """The next message. Refused: the node has ended the stream, and says why. Lost: it has ended otherwise."""
+        """The next message. Refused: the node closed the stream, and says why. Lost: it has ended otherwise."""
         try:
             if self._answer is None:  # it comes with the first message
                 answer = http.client.HTTPResponse(cast(socket.socket, self._io), method="POST")
@@ -127,7 +127,7 @@ class Stream:
         if flags & 2:
             if "error" in message:
                 raise refused_by(message["error"])
-            raise Lost(EOFError("the node has ended the stream"), True)
+            raise Lost(EOFError("the node closed the stream"), True)
         return message
 
     def _exactly(self, size: int) -> bytes:
@@ -135,7 +135,7 @@ class Stream:
         while len(data) < size:
             more = self._answer.read(size - len(data))
             if not more:
-                raise OSError("the connection has ended")
+                raise OSError("the connection was closed")
             data += more
         return data
 

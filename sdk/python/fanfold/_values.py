@@ -24,13 +24,13 @@ _ULID = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 
 def name(text: str, what: str) -> str:
     if not isinstance(text, str) or not _NAME.fullmatch(text):
-        raise Invalid(f"{what} {text!r}: a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -")
+        raise Invalid(f"{what} {text!r}: a name must have 1 to 255 characters from A-Z a-z 0-9 . _ / -")
     return text
 
 
 def text(given: str, what: str) -> str:
     if not isinstance(given, str):
-        raise Invalid(f"{what} {given!r} is no text")
+        raise Invalid(f"{what} {given!r} is not a string")
     return given
 
 
@@ -38,19 +38,19 @@ def millis(span: Span, what: str) -> int:
     """Milliseconds of a span of time, rounded up, so that a short one is not none."""
     seconds = span.total_seconds() if isinstance(span, timedelta) else span
     if isinstance(seconds, bool) or not isinstance(seconds, (int, float)) or not 0 <= seconds <= _SPAN_MAX:
-        raise Invalid(f"{what} {span!r} is no span of time: give seconds from 0 up, or a timedelta")
+        raise Invalid(f"{what} {span!r} is not a duration: pass a non-negative number of seconds or a timedelta")
     return math.ceil(seconds * 1000)
 
 
 def instant(at: datetime, what: str) -> int:
     if at.tzinfo is None:
-        raise Invalid(f"{what} {at} has no time zone: datetime.now().astimezone() has one")
+        raise Invalid(f"{what} {at} has no time zone: use an aware datetime, such as datetime.now().astimezone()")
     return int(at.timestamp() * 1000)
 
 
 def count(n: int, low: int, high: int, what: str) -> int:
     if isinstance(n, bool) or not isinstance(n, int) or not low <= n <= high:
-        raise Invalid(f"{what} {n!r} is not a whole number from {low} to {high}")
+        raise Invalid(f"{what} {n!r} is not an integer from {low} to {high}")
     return n
 
 

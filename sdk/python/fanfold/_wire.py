@@ -73,7 +73,7 @@ class Nodes:
         addresses, folder, token = target(addresses, certificates, token)
         token = token.strip()  # as it is read from a file
         if not (token.isascii() and token.isprintable()):  # http.client would refuse it, and print it
-            raise Invalid("the token has characters that none has: give it as `fanfold token create` has printed it")
+            raise Invalid("the token contains invalid characters: pass it exactly as `fanfold token create` printed it")
         self.shown = {"Authorization": f"Bearer {token}"} if token else {}
         self._folder = Folder(folder) if folder and tls is None else None
         scheme = "https" if self._folder else "http"
@@ -81,9 +81,9 @@ class Nodes:
             addresses = [a for a in addresses.replace(",", " ").split() if a]
         self._given = [base_url(a, scheme) for a in addresses]
         if self._folder and any(not g.startswith("https://") for g in self._given):
-            raise Invalid("an address begins with http://, and certificates are given: write https://, or leave them out")
+            raise Invalid("an address begins with http://, but certificates are set: use https://, or omit the certificates")
         if not self._given:
-            raise Invalid("no address is given: host:port of one node is enough")
+            raise Invalid("no address given: pass the host:port of at least one node")
         self.tls = tls
         self._lock = threading.Lock()
         self._next = random.randrange(len(self._given))
@@ -135,7 +135,7 @@ class Nodes:
         try:
             conn.connect()
         except ssl.SSLCertVerificationError as e:
-            raise Error(f"{node}: {e}; certificates= takes a folder with its CA, and tls= a context that trusts it", "TLS") from e
+            raise Error(f"{node}: {e}; pass certificates= a directory with its CA, or tls= a context that trusts it", "TLS") from e
         except OSError as e:
             if getattr(e, "reason", "") == "WRONG_VERSION_NUMBER":
                 raise Error(f"{node} does not speak TLS: start that node with --tls, or call it without certificates", "TLS") from e
@@ -180,7 +180,7 @@ class Nodes:
             raise Lost(e, True) from e
         if len(answer) > _ANSWER_MAX:
             conn.close()
-            raise Refused(Error(f"the answer to {method} has more than {_ANSWER_MAX} bytes: ask for less"))
+            raise Refused(Error(f"the response to {method} exceeds {_ANSWER_MAX} bytes: request less data"))
         self._keep(node, conn)
         if res.status != 200:
             raise refused(res.status, res.getheader("Retry-After") or "", answer)
@@ -212,8 +212,8 @@ class Nodes:
             left = end - time.monotonic()
             if left <= 0:
                 if unknown and changes:
-                    raise OutcomeUnknown(f"{method}: no answer came in {timeout:g} s: {last}") from last
-                raise last or Unavailable(f"{method}: there was no time for it")
+                    raise OutcomeUnknown(f"{method}: no response within {timeout:g} s: {last}") from last
+                raise last or Unavailable(f"{method}: the timeout expired before the call was sent")
             node = self.pick()
             pause = 0.0
             try:
@@ -252,7 +252,7 @@ def refused(status: int, after: str, body: bytes) -> Refused:
     if isinstance(error, dict) and "code" in error:
         return refused_by(error)
     if status == 404:
-        return Refused(refusal("HTTP", "HTTP 404: the node runs an older program, which does not know this call, or this is no node: upgrade the nodes first"))
+        return Refused(refusal("HTTP", "HTTP 404: the node runs an older version that does not support this call, or this is not a Fanfold node: upgrade the nodes first"))
     pause = float(after) if after.isdecimal() else 0.0
     code = "OVERLOADED" if status in (429, 502, 503, 504) else "HTTP"
     return Refused(refusal(code, f"HTTP {status}, which is no answer of a node: {body[:200]!r}", min(pause, 60.0)))
@@ -320,4 +320,4 @@ def messages(stream: bytes) -> Iterator[dict[str, Any]]:
                 raise refused_by(message["error"])
             return
         yield message
-    raise Lost(EOFError("the stream broke off"), True)
+    raise Lost(EOFError("the stream ended unexpectedly"), True)

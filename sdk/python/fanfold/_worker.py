@@ -68,9 +68,9 @@ class Worker:
             if t.run is None:
                 raise Invalid(f"task {t.name} has no function: a worker cannot run it")
             if self._tasks.setdefault(name(t.name, "task"), t) is not t:
-                raise Invalid(f"there are two tasks {t.name}")
+                raise Invalid(f"two tasks are named {t.name}")
         if not self._tasks:
-            raise Invalid("a worker needs a task")
+            raise Invalid("a worker needs at least one task")
         self._slots = {name(q, "queue"): count(n, 1, 10_000, f"slots of {q}") for q, n in (slots or {"default": 8}).items()}
         self._name = worker_name or f"{socket.gethostname()}-{os.getpid()}"
         document(self._name, "worker_name")
@@ -203,11 +203,11 @@ class Worker:
 
     def _say_alone(self, why: Exception) -> None:
         """Is for people: the worker is there, and works for nobody."""
-        _log.debug("worker %s has lost its stream, or found none: %r", self._name, why)
+        _log.debug("worker %s lost its stream or could not open one: %r", self._name, why)
         if self._alone_since is None:
             self._alone_since = time.monotonic()
         elif time.monotonic() - self._alone_since > _ALONE and not self._gone:
-            _log.warning("worker %s reaches no leader, and goes on trying: %s", self._name, why)
+            _log.warning("worker %s cannot reach a leader; still retrying: %s", self._name, why)
             self._alone_since = float("inf")  # once
 
     def _connect(self, node: str) -> None:
@@ -366,7 +366,7 @@ class Worker:
         del self._reports[f]
         if ack.get("accepted") or code in ("STALE", "CANCELED"):
             return
-        _log.warning("a report was refused: %s: %s", code, ack.get("message"))
+        _log.warning("report rejected: %s: %s", code, ack.get("message"))
         instead = {k: r.report[k] for k in ("fence", "task")}
         if "result" in r.report and code != "NOT_FOUND":
             refused = Permanent(f"the result was refused: {code}: {ack.get('message')}")

@@ -231,7 +231,7 @@ class WorkerTest(unittest.TestCase):
                     worker.stop()
                     thread.join(20)
                 self.assertFalse(thread.is_alive())
-                self.assertIn("reaches no leader", said.output[0])
+                self.assertIn("cannot reach a leader", said.output[0])
 
     def test_a_refused_worker_raises(self):
         with Client(namespace="n") as client:

@@ -58,9 +58,9 @@ func (s *Set) VerifyNode(shown []*x509.Certificate, id string) error {
 	}
 	if who := Of(shown[0]); who.Role != Node || id != "" && who.Name != id {
 		if id == "" {
-			return fmt.Errorf("it is %s, and no node", who)
+			return fmt.Errorf("the peer is %s, not a node", who)
 		}
-		return fmt.Errorf("it is %s, and not node %s", who, id)
+		return fmt.Errorf("the peer is %s, not node %s", who, id)
 	}
 	return nil
 }
@@ -103,5 +103,5 @@ func refused(address string, err error) error {
 	case errors.As(err, &bad) && len(bad.UnverifiedCertificates) > 0:
 		return fmt.Errorf("%s: %w", address, inWords(bad.Err, bad.UnverifiedCertificates[0]))
 	}
-	return fmt.Errorf("%s: no connection by TLS: %w", address, err)
+	return fmt.Errorf("%s: TLS connection failed: %w", address, err)
 }

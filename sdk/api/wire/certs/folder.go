@@ -65,10 +65,10 @@ func OpenNode(dir, id string) (*Folder, error) {
 	}
 	set := f.Current()
 	if set.Cert == nil || set.Roots == nil {
-		return nil, fmt.Errorf("%s: a node needs %s, %s and %s; `fanfold tls init` makes them", dir, CAFile, CertFile, KeyFile)
+		return nil, fmt.Errorf("%s: a node needs %s, %s and %s; create them with `fanfold tls init`", dir, CAFile, CertFile, KeyFile)
 	}
 	if who := Of(set.Cert.Leaf); who != (Identity{Node, id}) {
-		return nil, fmt.Errorf("%s is the certificate of %s, and not of node %s: it needs the URI %s among its names; `fanfold tls add` makes one",
+		return nil, fmt.Errorf("%s is the certificate of %s, not of node %s: it needs the URI %s among its names; create one with `fanfold tls add`",
 			filepath.Join(dir, CertFile), who, id, Identity{Node, id}.URL())
 	}
 	if err := set.Verify([]*x509.Certificate{set.Cert.Leaf}, set.between()); err != nil {
@@ -129,20 +129,20 @@ func read(dir string) (*Set, [sha256.Size]byte, error) {
 	}
 	sum := [sha256.Size]byte(hash.Sum(nil))
 	if !found {
-		return nil, sum, fmt.Errorf("%s has neither %s nor %s: give a folder of certificates, as `fanfold tls init` makes them", dir, CAFile, CertFile)
+		return nil, sum, fmt.Errorf("%s has neither %s nor %s: specify a certificate directory created by `fanfold tls init`", dir, CAFile, CertFile)
 	}
 	set := &Set{}
 	if files[0] != nil {
 		set.Roots = x509.NewCertPool()
 		if !set.Roots.AppendCertsFromPEM(files[0]) {
-			return nil, sum, fmt.Errorf("%s holds no certificate in PEM", filepath.Join(dir, CAFile))
+			return nil, sum, fmt.Errorf("%s contains no PEM certificate", filepath.Join(dir, CAFile))
 		}
 	}
 	if files[1] == nil && files[2] == nil {
 		return set, sum, nil
 	}
 	if files[1] == nil || files[2] == nil {
-		return nil, sum, fmt.Errorf("%s has one of %s and %s: both are needed", dir, CertFile, KeyFile)
+		return nil, sum, fmt.Errorf("%s has only one of %s and %s: both are required", dir, CertFile, KeyFile)
 	}
 	pair, err := tls.X509KeyPair(files[1], files[2])
 	if err != nil {
@@ -165,7 +165,7 @@ func readFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("certificates: %w", err)
 	}
 	if !info.Mode().IsRegular() || info.Size() > fileMax {
-		return nil, fmt.Errorf("%s is no file of up to %d bytes", path, fileMax)
+		return nil, fmt.Errorf("%s is not a file of at most %d bytes", path, fileMax)
 	}
 	content, err := os.ReadFile(path)
 	if err != nil {

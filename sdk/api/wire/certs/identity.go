@@ -52,7 +52,7 @@ func Of(cert *x509.Certificate) (who Identity) {
 // Verify says whether a certificate leads to a CA of the set, and is valid now. between are those that came with it.
 func (s *Set) Verify(chain []*x509.Certificate, between []*x509.Certificate) error {
 	if len(chain) == 0 {
-		return errors.New("no certificate was shown")
+		return errors.New("no certificate was presented")
 	}
 	pool := x509.NewCertPool()
 	for _, c := range append(between, chain[1:]...) {
@@ -69,13 +69,13 @@ func inWords(err error, cert *x509.Certificate) error {
 	var name x509.HostnameError
 	switch {
 	case errors.As(err, &unknown):
-		return fmt.Errorf("the certificate of %s is from a CA that is not in %s here", named(cert), CAFile)
+		return fmt.Errorf("the certificate of %s was issued by a CA that is not in the local %s", named(cert), CAFile)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && time.Now().Before(cert.NotBefore):
-		return fmt.Errorf("the certificate of %s is valid from %s on: a clock may be wrong", named(cert), cert.NotBefore.Format(time.RFC3339))
+		return fmt.Errorf("the certificate of %s is not valid before %s: check the clocks", named(cert), cert.NotBefore.Format(time.RFC3339))
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return fmt.Errorf("the certificate of %s has expired on %s; `fanfold tls renew` makes a new one", named(cert), cert.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("the certificate of %s expired on %s; renew it with `fanfold tls renew`", named(cert), cert.NotAfter.Format(time.RFC3339))
 	case errors.As(err, &name):
-		return fmt.Errorf("the certificate of %s is for %s, and not for %s; call it by one of these, or give it that name by `fanfold tls add`",
+		return fmt.Errorf("the certificate of %s is for %s, not for %s; connect with one of those names, or add this one with `fanfold tls add`",
 			named(cert), hosts(cert), name.Host)
 	}
 	return err

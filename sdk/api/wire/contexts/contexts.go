@@ -42,7 +42,7 @@ func Path() (string, error) {
 	}
 	dir, err := os.UserConfigDir()
 	if err != nil {
-		return "", fmt.Errorf("no place for the file of contexts: %w; %s names one", err, Variable)
+		return "", fmt.Errorf("cannot locate the contexts file: %w; set %s to its path", err, Variable)
 	}
 	return filepath.Join(dir, "fanfold", "contexts.json"), nil
 }
@@ -64,10 +64,10 @@ func Read() (File, error) {
 	decoder := json.NewDecoder(bytes.NewReader(content))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&f); err != nil {
-		return f, fmt.Errorf("%s: %w: mend it, or remove it and set the contexts again", path, err)
+		return f, fmt.Errorf("%s: %w: fix the file, or delete it and set the contexts again", path, err)
 	}
 	if f.Format != format {
-		return f, fmt.Errorf("%s has format %d, and this program reads %d", path, f.Format, format)
+		return f, fmt.Errorf("%s has format %d, but this version reads format %d", path, f.Format, format)
 	}
 	if f.Contexts == nil {
 		f.Contexts = map[string]Context{}
@@ -110,7 +110,7 @@ func (f File) Get(name string) (Context, error) {
 	}
 	names := slices.Sorted(maps.Keys(f.Contexts))
 	if len(names) == 0 {
-		return c, fmt.Errorf("there is no context %q, and no other: `fanfold context set %s --address host:port` makes it", name, name)
+		return c, fmt.Errorf("there is no context %q, and none is defined: create it with `fanfold context set %s --address host:port`", name, name)
 	}
-	return c, fmt.Errorf("there is no context %q; there are %s", name, strings.Join(names, ", "))
+	return c, fmt.Errorf("there is no context %q; the defined contexts are %s", name, strings.Join(names, ", "))
 }
