@@ -116,6 +116,9 @@ func (t *Tx) startAnew(j *Job, input Value) {
 		t.ClearTimer(j.limitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
 		j.limitMS = 0
 	}
+	if t.Since(VersionPromptAgain) {
+		t.clearStartBy(j) // it is for the first run only
+	}
 	j.Round++
 	last := run.SinceMS
 	if run.Number == 0 {

@@ -47,7 +47,7 @@ func mayRetryAlone(t ancestry, j *Job) *Refusal {
 			}
 			return Refuse(CodeConflict, "job %s is no longer part of job %s: a retry has restarted step %s with a new child job", j.ID, p.ID, name)
 		}
-		if p.needless(i) && !p.State.Ended() {
+		if (p.needless(i) || p.spared(i)) && (!p.State.Ended() || p.State == record.JobSuccess) {
 			return Refuse(CodeConflict, "job %s is part of step %s of job %s, which lost a race: its result is no longer needed", j.ID, name, p.ID)
 		}
 		if !p.State.Ended() || !p.Plan.Graph.Compensable() && !p.Plan.Graph.Races() {

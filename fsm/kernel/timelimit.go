@@ -145,6 +145,16 @@ func (t *Tx) expireJob(j *Job, reason string) {
 	t.End(j, record.JobCanceled)
 }
 
+// clearStartBy removes the timer that expires a job which has not started.
+func (t *Tx) clearStartBy(j *Job) {
+	at := record.TaskRef{Job: j.ID}
+	if by, byWall := j.startBy(); byWall { // one that is due may not have fired yet
+		t.ClearWallTimer(by, record.DutyStartBy, at)
+	} else if by > 0 {
+		t.ClearTimer(by, record.DutyStartBy, at)
+	}
+}
+
 // startBy is when a job must have started, in unix milliseconds; 0 = it may start at any time. It is a wall time when a
 // person has said it as a date. A job that is retried by hand is wanted whatever its age.
 func (j *Job) startBy() (ms int64, byWall bool) {
@@ -205,11 +215,7 @@ func (t *Tx) LimitTime(j *Job) {
 // UnwatchTime removes them when the job ends, or is put off.
 func (t *Tx) UnwatchTime(j *Job) {
 	at := record.TaskRef{Job: j.ID}
-	if by, byWall := j.startBy(); byWall { // one that is due may not have fired yet
-		t.ClearWallTimer(by, record.DutyStartBy, at)
-	} else if by > 0 {
-		t.ClearTimer(by, record.DutyStartBy, at)
-	}
+	t.clearStartBy(j)
 	if j.limitMS > 0 {
 		t.ClearTimer(j.limitMS, record.DutyJobLimit, at)
 	}
@@ -222,13 +228,16 @@ func (t *Tx) FireStartBy(id record.JobID) {
 	}
 }
 
-// started reports whether any task of a job was ever leased.
+// started reports whether any task of a job was ever leased, or a step with child jobs has begun.
 func (t *Tx) started(j *Job) bool {
 	t.M.Did.Steps += len(j.Steps)
 	if j.Plan.Graph.Again != nil && TurnOf(t, j.ID).Number > 0 {
 		return true
 	}
 	for i := range j.Steps {
+		if j.Plan.Steps[i].Step.Child() && j.Steps[i].marked(markBegan) { // marks are from VersionRerun on
+			return true
+		}
 		if j.Plan.Steps[i].Plain() {
 			if j.Steps[i].Fence != (record.Fence{}) {
 				return true
