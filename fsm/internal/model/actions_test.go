@@ -104,7 +104,7 @@ func (g *generator) command(d *driver, j *job) action {
 	case "wait":
 		a.Job = ""
 	case "maintain":
-		return action{Verb: pick(g, "restart", "snapshot", "wait", "wait", "wait", "wait")}
+		return action{Verb: pick(g, "restart", "snapshot", "drop-caches", "drop-caches", "wait", "wait")}
 	case "pause-queue", "resume-queue":
 		a.Job, a.Name = "", pick(g, "default", "other")
 	case "signal", "publish", "answer", "submit-signal":

@@ -17,6 +17,7 @@ import (
 type node struct {
 	*fsm.Machine
 	fs    vfs.FS
+	log   []kernel.LogEntry
 	index uint64
 	now   int64
 }
@@ -56,7 +57,8 @@ func (n *node) apply(commands ...*fsmpb.Command) *kernel.Result {
 		applied[string(m.WhichOneof(m.Descriptor().Oneofs().ByName("kind")).Name())] = true
 	}
 	n.index++
-	return must(n.Apply([]kernel.LogEntry{{Index: n.index, Term: 1, Data: data}}))[0]
+	n.log = append(n.log, kernel.LogEntry{Index: n.index, Term: 1, Data: data})
+	return must(n.Apply(n.log[len(n.log)-1:]))[0]
 }
 
 // restart replaces the machine by one that has only what is stored, or what a snapshot holds.

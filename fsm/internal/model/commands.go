@@ -41,15 +41,16 @@ func (w *world) apply(c *Command) {
 		w.submit(c.Submit, c.Value)
 		return
 	case "submit-signal":
-		if j := w.holder(); accepted((j == nil || !j.ended()) && waitsFor(c.Submit.Graph, c.Name), true) {
-			sent := &Command{Name: c.Name, Value: c.Signal}
-			if j != nil {
-				w.send(j, sent)
-			} else {
-				j = w.submit(c.Submit, c.Value)
-				w.send(j, sent)
-				j.progressed = false
-			}
+		j, valid := w.holder(), waitsFor(c.Submit.Graph, c.Name)
+		isNew := j == nil && valid
+		if isNew {
+			j = w.submit(c.Submit, c.Value)
+			w.settle(true) // it may end before it gets the signal
+		}
+		if accepted(j != nil && !j.ended() && valid && (!isNew || j.listens(c.Name)), j != nil) {
+			w.send(j, &Command{Name: c.Name, Value: c.Signal})
+			j.entity, j.progressed = c, !isNew
+		} else if isNew {
 			j.entity = c
 		}
 		return
@@ -71,8 +72,10 @@ func (w *world) apply(c *Command) {
 		}
 	case "retry":
 		may := j.ended() && j.state != "SUCCESS" && !j.compensating() && !j.stuck() && (j.entity == nil || w.holder() == nil)
-		for a := j; a.parent != nil && !a.parent.Options.Detached; a = a.parent.job {
-			may = may && !(a.parent.job.unwind && (a.parent.job.compensating() || a.parent.job.stuck()))
+		for a := j; a.parent != nil && !a.parent.Options.Detached && !a.parent.job.purged; a = a.parent.job {
+			if p := a.parent.job; p.graph.Again == nil {
+				may = may && !(p.unwind && (p.compensating() || p.stuck())) && (p.unwind || a.parent.state != dropped)
+			}
 		}
 		if accepted(j.parent == nil && (j.compensates == nil || j.compensates.parent == nil), may) {
 			w.retry(j)
@@ -105,7 +108,7 @@ func (w *world) apply(c *Command) {
 			w.resume(j)
 		}
 	case "start":
-		if accepted(!j.ended() && j.startAt != 0, true) && j.startAt != 0 {
+		if accepted(!j.ended() && j.startAt != 0, true) && !j.ended() && j.startAt != 0 {
 			if j.startAt = w.now + c.N; j.startBy != 0 {
 				j.startBy = j.startAt + j.startWithin
 			}
@@ -131,10 +134,7 @@ func (w *world) apply(c *Command) {
 			s.tolerate = new(int(c.N))
 		}
 	case "signal", "answer":
-		listens := !j.ended() && slices.ContainsFunc(j.steps, func(s *step) bool {
-			return s.Kind == dag.StepSignal && s.Task == c.Name && (j.graph.Again != nil || !s.done() && !s.closed())
-		})
-		if accepted(listens && c.Verb == "signal", listens || c.Key != "" || j.entity != nil) {
+		if accepted(j.listens(c.Name) && c.Verb == "signal", !j.ended() && waitsFor(j.graph, c.Name) || c.Key != "") {
 			w.send(j, c)
 		}
 	default:
@@ -184,7 +184,7 @@ func (j *job) bind(version string) {
 	}
 	for _, s := range j.steps {
 		for _, t := range s.tasks {
-			if t.child != nil && !s.Options.Detached {
+			if t.child != nil && s.undoes == nil {
 				t.child.bind(version)
 			}
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/model"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/view"
 )
 
 // command is a command of the log, and what it is to the model.
@@ -27,7 +26,7 @@ type command struct {
 }
 
 // alone are the verbs that do not share a log entry.
-var alone = map[string]bool{"wait": true, "restart": true, "snapshot": true, "fork": true, "redrive": true, "submit": true, "submit-signal": true, "lose": true, "ok-items": true}
+var alone = map[string]bool{"wait": true, "restart": true, "drop-caches": true, "snapshot": true, "fork": true, "redrive": true, "submit": true, "submit-signal": true, "lose": true, "ok-items": true}
 
 func one(c *fsmpb.Command, m model.Command) []command {
 	return []command{{entry: c, model: []model.Command{m}}}
@@ -57,6 +56,9 @@ func (d *driver) translate(a action) []command {
 	switch a.Verb {
 	case "wait":
 		d.clock, d.now = d.clock+unit, d.now+unit
+		return nil
+	case "drop-caches":
+		check(d.DropCaches())
 		return nil
 	case "restart", "snapshot":
 		d.restart(a.Verb == "snapshot")
@@ -275,12 +277,6 @@ func (d *driver) redrive(j *job, m model.Command) []command {
 	return all
 }
 
-func (j *job) ran(step string) bool {
-	return slices.ContainsFunc(j.view.Steps, func(s view.StepView) bool {
-		return s.Name == step && (s.State == record.TaskSuccess || s.State == record.TaskDead)
-	})
-}
-
 // fork does what the API does: it reads the new job from the state, and submits it.
 func (d *driver) fork(j *job, a action, m model.Command) []command {
 	var input []byte
@@ -289,7 +285,7 @@ func (d *driver) fork(j *job, a action, m model.Command) []command {
 		m.Value = d.value(a)
 		input = encode(m.Value)
 	}
-	if a.Name != "" && j.ran(a.Name) {
+	if a.Name != "" {
 		result := d.value(action{N: 2})
 		m.Results, results = map[string]any{a.Name: result}, map[string][]byte{a.Name: encode(result)}
 	}

@@ -37,7 +37,9 @@ func (s *step) deferred() bool {
 	j := s.job
 	return s.Finally && !s.done() && s.count(dead)+s.count(discarded) == 0 && j.state != "SUCCESS" &&
 		slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.inherited }) &&
-		slices.ContainsFunc(j.steps, func(d *step) bool { return d.began || d.tasks != nil && d.Kind != dag.StepTask || d.waitingSince > 0 }) &&
+		slices.ContainsFunc(j.steps, func(d *step) bool {
+			return d.began || d.state == succeeded && !d.inherited || d.tasks != nil && d.Kind != dag.StepTask || d.waitingSince > 0
+		}) &&
 		!slices.ContainsFunc(s.needs, func(d *step) bool { return d.state != succeeded && d.state != skipped }) &&
 		!slices.ContainsFunc(s.reads(), j.lacks) && s.decide()
 }
@@ -129,7 +131,7 @@ func (w *world) compensate(j *job) {
 		g.Steps, after = append(g.Steps, d), []string{s.Name}
 	}
 	c := w.newJob(j.name+"!", g, nil)
-	c.compensates, c.whole, c.version, j.compensation = j, j.unwind, j.version, c
+	c.compensates, c.whole, c.version, c.queue, j.compensation = j, j.unwind, j.version, j.queue, c
 	for i, s := range c.steps {
 		s.undoes = steps[i]
 		if f := steps[i]; f.Finally {

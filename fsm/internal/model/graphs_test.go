@@ -30,7 +30,7 @@ func newGenerator(seed uint64) *generator {
 func (g *generator) uses(feature string) bool {
 	on, drawn := g.on[feature]
 	if !drawn {
-		on = g.IntN(3) > 0 && !off[feature]
+		on = g.IntN(3) > 0
 		g.on[feature] = on
 	}
 	return on
@@ -221,6 +221,15 @@ func (g *generator) step(w *dag.Graph, depth int, kind dag.StepKind, from []dag.
 		}
 	default:
 		s.Task, o.Detached = g.workflow(depth+1).Name, g.maybe("detached", 15)
+		if o.Settled = g.maybe("settled", 15); !o.Settled && kind == dag.StepJobs && g.maybe("tolerate", 25) {
+			o.Tolerate, o.TolerateMilli = g.Uint64N(2), 400
+		}
+		if g.maybe("job timeout", 12) {
+			o.JobTimeoutMS = g.duration()
+		}
+		if kind == dag.StepExpand && g.maybe("queue", 30) {
+			o.PlanQueue = "other"
+		}
 	}
 	if !s.Waits() {
 		s.Types = pick(g, "", "", "", "types")

@@ -231,7 +231,7 @@ func (w *world) runnable(g *Grant) (*step, *task) {
 
 // mayDispatch reports whether the ready tasks of a step may go to a worker now.
 func (w *world) mayDispatch(s *step) bool {
-	return s.job.state == "RUNNING" && !s.job.paused && !s.job.orphaned && s.state == active && !s.hasChildren() &&
+	return s.job.state == "RUNNING" && !s.job.paused && s.state == active && !s.hasChildren() &&
 		!w.pausedQueues[s.queue()] && s.job.version != VersionWithoutWorkers
 }
 

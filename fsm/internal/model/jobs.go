@@ -34,7 +34,7 @@ func newWorld(choices []int) *world {
 }
 
 type job struct {
-	name, state, version          string
+	name, state, version, queue   string
 	decisions                     map[string]any // values of conditions, by expression
 	graph                         *dag.Graph
 	steps                         []*step
@@ -43,7 +43,6 @@ type job struct {
 	progressed                    bool     // it has consumed a signal, or was sent a further one
 	parent                        *step
 	compensation, compensates     *job
-	orphaned                      bool // its parent has ended without it
 	paused, purged, begun         bool
 	compensable                   bool
 	unwind, unwound               bool // all its effects are to be compensated, and have been
@@ -146,7 +145,7 @@ func (s *step) hasChildren() bool {
 
 func (s *step) hasItems() bool { return s.Kind == dag.StepMap || s.Kind == dag.StepJobs }
 
-func (s *step) queue() string { return cmp.Or(s.Options.Queue, "default") }
+func (s *step) queue() string { return cmp.Or(s.Options.Queue, s.job.queue, "default") }
 
 func (s *step) parallel() int { return int(cmp.Or(s.maxParallel, s.Options.MaxParallel, 1000)) }
 
@@ -238,9 +237,6 @@ func (w *world) finishRound() {
 }
 
 func (w *world) advanceJob(j *job) {
-	if j.orphaned && w.soon(&j.orphaned, true) {
-		w.end(j, "CANCELED")
-	}
 	w.compensate(j)
 	if j.ended() || j.startAt != 0 || j.compensates != nil && !j.begun && w.workerHolds(j.compensates) {
 		return
@@ -296,7 +292,6 @@ func (w *world) end(j *job, state string) {
 		return
 	}
 	j.state, j.unwind, j.paused, j.held, w.changed = state, state != "SUCCESS", false, nil, true
-	j.orphaned = false
 	for _, s := range j.steps {
 		w.stop(s)
 	}
@@ -308,12 +303,12 @@ func (w *world) end(j *job, state string) {
 // stop cancels what a step has under way.
 func (w *world) stop(s *step) {
 	for _, t := range s.tasks {
+		if t.state == running && t.child != nil && !s.Options.Detached && s.undoes == nil {
+			w.end(t.child, "CANCELED")
+		}
 		if t.state == running || t.state == backoff {
 			t.unknown = t.unknown || len(t.leases) > 0
 			t.state, t.leases = ready, nil
-		}
-		if t.child != nil && !s.Options.Detached && s.undoes == nil {
-			t.child.orphaned = !t.child.ended()
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/internal/model"
 )
 
@@ -18,14 +19,6 @@ var (
 	firstSeed = flag.Uint64("seed", 0, "the seed of the first history")
 	failures  = flag.Int("failures", 1, "how many kinds of difference TestHistories reports before it stops")
 )
-
-var off = func() map[string]bool {
-	m := map[string]bool{}
-	for _, f := range strings.Split(os.Getenv("OFF"), ",") {
-		m[f] = true
-	}
-	return m
-}()
 
 var variable = regexp.MustCompile(`[0-9A-Z]{26}|[0-9a-f]{16,}|\d+`)
 
@@ -41,9 +34,6 @@ func run(d *driver, play func()) *model.Difference {
 			default:
 				text := fmt.Sprint(r)
 				found = &model.Difference{Round: len(d.history) - 1, Rule: variable.ReplaceAllString(text, "N"), Text: text}
-				if os.Getenv("STACK") != "" {
-					debug.PrintStack()
-				}
 			}
 		}()
 		f()
@@ -54,6 +44,9 @@ func run(d *driver, play func()) *model.Difference {
 		play()
 		d.finish()
 		check(d.Check())
+		if d.invariants && d.script.Seed%(4*batch) == 0 {
+			check(fsmtest.CompareColdReplica(d.log, 3))
+		}
 	})
 	history := d.history
 	if stopped != nil && len(history) > 0 { // its last round is incomplete
@@ -128,8 +121,11 @@ func transcript(h model.History, found *model.Difference) string {
 	return b.String() + found.Error()
 }
 
+const saveScript = "save this script in testdata to keep it as a test:"
+
 // TestHistories compares the state machine with the model on generated histories.
 func TestHistories(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small
 	var n *node
 	reported, failed, partly, rounds := map[string]bool{}, 0, 0, 0
 	for seed := *firstSeed; seed < *firstSeed+*histories && len(reported) < *failures; seed++ {
@@ -164,7 +160,7 @@ func TestHistories(t *testing.T) {
 				break
 			}
 		}
-		t.Errorf("save this script in testdata to keep it as a test:\n%s\n%s", s, transcript(d.history, found))
+		t.Errorf("%s\n%s\n%s", saveScript, s, transcript(d.history, found))
 	}
 	if n != nil {
 		n.Close()

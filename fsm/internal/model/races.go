@@ -150,7 +150,8 @@ func (w *world) advanceRace(s *step) {
 	}
 	chosen := !slices.ContainsFunc(subjects(s.When), j.lacks) && s.decide()
 	failure := slices.ContainsFunc(j.steps, func(d *step) bool { return d.failed && d.races[0] == s })
-	if j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
+	gradually := chosen && s.need() > 1 && !failure && j.lacks(s.Input) && w.choose(2) == 0 // too few values came before none
+	if gradually || j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
 		if w.fail(s); s.done() {
 			w.cancelLosers(s, nil)
 		}
@@ -190,7 +191,7 @@ func (w *world) cancelLosers(s *step, winners []dag.Expr) {
 	}
 	open := j.ancestors(slices.DeleteFunc(slices.Clone(s.Input.Any), func(e dag.Expr) bool { return !j.possible(e) })...)
 	for _, d := range j.steps {
-		if d.signal != nil && slices.Contains(d.races, s) && slices.Contains(open, d) && !slices.Contains(j.ancestors(winners...), d) {
+		if d.signal != nil && s.state == succeeded && slices.Contains(d.races, s) && slices.Contains(open, d) && !slices.Contains(j.ancestors(winners...), d) {
 			d.interrupted = true
 		}
 		if slices.Contains(d.races, s) && !won[d] {

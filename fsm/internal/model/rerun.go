@@ -78,9 +78,6 @@ func (w *world) retry(j *job) {
 				t.state == discarded && s.Kind != dag.StepMap || t.reopen && t.state == ok {
 				t.state, t.fatal = ready, false
 			}
-			if t.child != nil && t.child.orphaned {
-				t.child.orphaned = false
-			}
 			if t.state == ready && t.child == nil {
 				t.attempts, t.crashes, t.firstAt = 0, 0, 0
 			}
@@ -92,7 +89,7 @@ func (w *world) retry(j *job) {
 // fork starts a job that takes over the results that a retry from the step would keep.
 func (w *world) fork(old *job, c *Command) {
 	j := w.newJob(c.Name, old.graph, old.input)
-	j.version, j.timeout = old.version, old.timeout
+	j.version, j.queue, j.timeout = old.version, old.queue, old.timeout
 	w.startClock(j)
 	if c.Value != nil {
 		j.input = c.Value
@@ -116,6 +113,13 @@ func (w *world) fork(old *job, c *Command) {
 		}
 	}
 	for _, s := range j.steps { // the new job's workflow has only the steps that run
+		for _, d := range s.needs {
+			if _, given := c.Results[d.Name]; given {
+				s.needs = append(s.needs, d.needs...) // what comes before a given result still comes first
+			}
+		}
+	}
+	for _, s := range j.steps {
 		if s.races = nil; s.inherited {
 			s.needs = nil
 		}

@@ -6,9 +6,15 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
+const maxShrinkTries = 250
+
 // shrink returns a smaller script that fails by the same rule.
 func shrink(s *script, rule string, invariants bool) *script {
+	tries := 0
 	try := func(edit func(c *script)) bool {
+		if tries > maxShrinkTries {
+			return false
+		}
 		c := must(parseScript(s.String()))
 		edit(c)
 		c.dropUnusedWorkflows()
@@ -18,6 +24,7 @@ func shrink(s *script, rule string, invariants bool) *script {
 		if _, err := dag.Decode(dag.Encode(c.link(c.Workflows[0]))); err != nil {
 			return false
 		}
+		tries++
 		if _, d := replay(c, invariants, 30); d == nil || d.Rule != rule {
 			return false
 		}

@@ -82,6 +82,13 @@ func waitsFor(g *dag.Graph, name string) bool {
 	return slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Kind == dag.StepSignal && s.Task == name })
 }
 
+// listens reports whether a step of the job can still take a signal.
+func (j *job) listens(name string) bool {
+	return !j.ended() && slices.ContainsFunc(j.steps, func(s *step) bool {
+		return s.Kind == dag.StepSignal && s.Task == name && (j.graph.Again != nil || !s.done() && !s.closed())
+	})
+}
+
 // holder is the job that has the history's unique key.
 func (w *world) holder() *job {
 	for _, j := range w.jobs {

@@ -109,7 +109,9 @@ func (w *world) reach(s *step) {
 // activate begins a step, or resumes it with the tasks that it has.
 func (w *world) activate(s *step) {
 	s.state, w.changed = active, true
-	w.reach(s)
+	if w.reach(s); s.hasChildren() {
+		s.job.startBy = 0
+	}
 	switch {
 	case s.Kind == dag.StepSignal:
 		s.waitingSince, s.waitLimit = w.sequence, 0
@@ -272,7 +274,7 @@ func (w *world) advanceChildren(s *step) {
 
 func (w *world) startChild(s *step, t *task) {
 	j, c := s.job, t.child
-	t.state, s.began, j.startBy, w.changed = running, true, 0, true
+	t.state, s.began, w.changed = running, true, true
 	switch {
 	case s.undoes != nil:
 		w.end(c, "CANCELED")
@@ -281,11 +283,14 @@ func (w *world) startChild(s *step, t *task) {
 		}
 		t.attempts++
 		return
+	case c != nil && c.unwind && (c.compensating() || c.stuck()): // after it was retried alone
+		s.die(t)
+		return
 	case c != nil && !c.purged:
 		if c.ended() && (c.state != "SUCCESS" || t.reopen) {
 			w.retry(c)
 		}
-		t.reopen, c.orphaned = false, false
+		t.reopen = false
 		return
 	}
 	name, graph, input := j.name+"/"+s.Name, s.Graph, t.input
@@ -296,7 +301,10 @@ func (w *world) startChild(s *step, t *task) {
 		graph, input = text(plan["graph"]), plan["input"]
 	}
 	t.child = w.newJob(w.unused(name), decode[*dag.Graph](graph), input)
-	t.child.parent, t.child.version = s, j.version
+	c = t.child
+	c.parent, c.version, c.queue, c.timeout = s, j.version, cmp.Or(s.Options.PlanQueue, j.queue), s.Options.JobTimeoutMS
+	w.startClock(c)
+	w.advanceJob(c)
 }
 
 // attemptEnded applies the end of an attempt: a worker's report, its loss, or a timeout.
