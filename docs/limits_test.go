@@ -27,7 +27,7 @@ var inner = map[string]string{
 	"fsm/dead":    "deadMessageMax reasonMax",
 	"fsm/entry":   "packMax packMin",
 	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax listCacheMax maxEpoch partitionInputMax pauseMaxMS " +
-		"maxRunKeys planCacheMax queuesMax recentMax scansMax",
+		"maxRunKeys minRecheckMS planCacheMax queuesMax recentMax scansMax",
 	"fsm/queues":    "boundMax purgeKeysMax purgeStepsMax retireMax",
 	"fsm/record":    "DutyJobLimit TagLimit",
 	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax scheduleCacheMax timeMaxMS zoneDataMax zonesMax",
