@@ -25,7 +25,7 @@ var incidentTexts = map[string]string{
 	"recounted":   "the jobs of %s were recounted",
 }
 
-// examineIncidents reports recent internal errors, and tasks that loop through dispatch and release.
+// examineIncidents reports recent internal errors, and tasks that are released again and again.
 func examineIncidents(s *apiv1.ClusterStatusResponse) (all []finding) {
 	now := time.UnixMilli(cmp.Or(s.GetWallMs(), s.GetNowMs()))
 	for _, e := range s.GetInternalErrors() {

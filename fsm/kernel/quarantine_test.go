@@ -263,7 +263,7 @@ func TestQuarantine_ATimerOfNoJobIsDisabled(t *testing.T) {
 func TestQuarantine_AFinishedJobKeepsItsOutcome(t *testing.T) {
 	b := newBuggy(t, func(m *kernel.Machine, op string, job record.JobID) {
 		if op == "CompleteTask" {
-			m.Current().SetTimer(m.Current().Now+5, record.DutyStep, record.TaskRef{Job: job})
+			m.Current().SetTimer(m.Current().Now+5, record.DutyTask, record.TaskRef{Job: job})
 		}
 	})
 	b.M.Opts.CheckInvariants = false
@@ -275,7 +275,7 @@ func TestQuarantine_AFinishedJobKeepsItsOutcome(t *testing.T) {
 	if err := b.M.Check(); err != nil {
 		t.Error(err)
 	}
-	b.finish(about("delay timer", "dropped", "done"))
+	b.finish(about("retry timer", "dropped", "done"))
 }
 
 // damages is a bug that changes the first step of jobs when their next command is a LogTask.
