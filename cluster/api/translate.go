@@ -19,6 +19,10 @@ func jobStatus(j *fsm.JobView) *apiv1.JobStatus {
 	}
 	out.Undo, out.Pause = undoStatus(j.Undo), pauseStatus(j.Halt)
 	out.Runs, out.RunSinceMs = j.Run, j.RunSinceMS
+	out.BufferedSignals = j.Signals
+	if !j.Next.IsZero() {
+		out.NextJob = j.Next.String()
+	}
 	out.Version, out.Attributes = j.Version, j.Attributes
 	if !j.ForkOf.IsZero() {
 		out.ForkOf, out.ForkStep = j.ForkOf.String(), j.ForkStep

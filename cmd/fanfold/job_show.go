@@ -39,6 +39,12 @@ func jobTable(rows *output.Rows, job *apiv1.JobStatus) {
 	if n := job.GetRuns(); n > 0 {
 		rows.Add("runs", fmt.Sprintf("continued as new %d times, last at %s", n, time.UnixMilli(job.GetRunSinceMs()).UTC().Format(time.RFC3339)))
 	}
+	if n := job.GetBufferedSignals(); n > 0 {
+		rows.Add("signals", fmt.Sprintf("%d buffered, not consumed", n))
+	}
+	if next := job.GetNextJob(); next != "" {
+		rows.Add("next job", next+" (inherited the remaining signals)")
+	}
 	pauseRows(rows, job.GetPause())
 	if v := job.GetVersion(); v != "" {
 		rows.Add("version", v+" (pinned)")

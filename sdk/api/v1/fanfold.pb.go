@@ -613,21 +613,23 @@ type JobStatus struct {
 	Headers      map[string]string      `protobuf:"bytes,50,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // as submitted
 	// The start time, while the job waits for it. Its state is RUNNING then; the command line and the
 	// dashboard show SCHEDULED.
-	StartsMs      int64             `protobuf:"varint,60,opt,name=starts_ms,json=startsMs,proto3" json:"starts_ms,omitempty"`
-	Undo          *UndoStatus       `protobuf:"bytes,70,opt,name=undo,proto3" json:"undo,omitempty"`                                                                                        // the job's compensation, if there is one
-	UndoOf        string            `protobuf:"bytes,71,opt,name=undo_of,json=undoOf,proto3" json:"undo_of,omitempty"`                                                                      // the job that this one compensates
-	Runs          uint64            `protobuf:"varint,72,opt,name=runs,proto3" json:"runs,omitempty"`                                                                                       // how many times the job has continued as new
-	RunSinceMs    int64             `protobuf:"varint,73,opt,name=run_since_ms,json=runSinceMs,proto3" json:"run_since_ms,omitempty"`                                                       // when it last did
-	Pause         *PauseStatus      `protobuf:"bytes,90,opt,name=pause,proto3" json:"pause,omitempty"`                                                                                      // absent if the job is not paused and has no breakpoints
-	Version       string            `protobuf:"bytes,100,opt,name=version,proto3" json:"version,omitempty"`                                                                                 // the worker version that the job is pinned to; "": none
-	Attributes    map[string]string `protobuf:"bytes,101,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // search attributes
-	ForkOf        string            `protobuf:"bytes,102,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`                                                                     // the job that this one was forked from
-	ForkStep      string            `protobuf:"bytes,103,opt,name=fork_step,json=forkStep,proto3" json:"fork_step,omitempty"`                                                               // the step that it was forked from; "": the beginning
-	PartOf        string            `protobuf:"bytes,104,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                                                                     // the parent job
-	PartStep      string            `protobuf:"bytes,105,opt,name=part_step,json=partStep,proto3" json:"part_step,omitempty"`                                                               // the parent's step
-	PartItem      uint64            `protobuf:"varint,106,opt,name=part_item,json=partItem,proto3" json:"part_item,omitempty"`                                                              // the item, from 1, if that step starts one child job per item
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StartsMs        int64             `protobuf:"varint,60,opt,name=starts_ms,json=startsMs,proto3" json:"starts_ms,omitempty"`
+	Undo            *UndoStatus       `protobuf:"bytes,70,opt,name=undo,proto3" json:"undo,omitempty"`                                                                                        // the job's compensation, if there is one
+	UndoOf          string            `protobuf:"bytes,71,opt,name=undo_of,json=undoOf,proto3" json:"undo_of,omitempty"`                                                                      // the job that this one compensates
+	Runs            uint64            `protobuf:"varint,72,opt,name=runs,proto3" json:"runs,omitempty"`                                                                                       // how many times the job has continued as new
+	RunSinceMs      int64             `protobuf:"varint,73,opt,name=run_since_ms,json=runSinceMs,proto3" json:"run_since_ms,omitempty"`                                                       // when it last did
+	BufferedSignals uint64            `protobuf:"varint,74,opt,name=buffered_signals,json=bufferedSignals,proto3" json:"buffered_signals,omitempty"`                                          // signals that the job has accepted and no step has consumed
+	NextJob         string            `protobuf:"bytes,75,opt,name=next_job,json=nextJob,proto3" json:"next_job,omitempty"`                                                                   // the job of the same unique key that inherited its leftover signals
+	Pause           *PauseStatus      `protobuf:"bytes,90,opt,name=pause,proto3" json:"pause,omitempty"`                                                                                      // absent if the job is not paused and has no breakpoints
+	Version         string            `protobuf:"bytes,100,opt,name=version,proto3" json:"version,omitempty"`                                                                                 // the worker version that the job is pinned to; "": none
+	Attributes      map[string]string `protobuf:"bytes,101,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // search attributes
+	ForkOf          string            `protobuf:"bytes,102,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`                                                                     // the job that this one was forked from
+	ForkStep        string            `protobuf:"bytes,103,opt,name=fork_step,json=forkStep,proto3" json:"fork_step,omitempty"`                                                               // the step that it was forked from; "": the beginning
+	PartOf          string            `protobuf:"bytes,104,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                                                                     // the parent job
+	PartStep        string            `protobuf:"bytes,105,opt,name=part_step,json=partStep,proto3" json:"part_step,omitempty"`                                                               // the parent's step
+	PartItem        uint64            `protobuf:"varint,106,opt,name=part_item,json=partItem,proto3" json:"part_item,omitempty"`                                                              // the item, from 1, if that step starts one child job per item
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobStatus) Reset() {
@@ -798,6 +800,20 @@ func (x *JobStatus) GetRunSinceMs() int64 {
 		return x.RunSinceMs
 	}
 	return 0
+}
+
+func (x *JobStatus) GetBufferedSignals() uint64 {
+	if x != nil {
+		return x.BufferedSignals
+	}
+	return 0
+}
+
+func (x *JobStatus) GetNextJob() string {
+	if x != nil {
+		return x.NextJob
+	}
+	return ""
 }
 
 func (x *JobStatus) GetPause() *PauseStatus {
@@ -5513,7 +5529,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eGetJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12-\n" +
-	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xa4\b\n" +
+	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xea\b\n" +
 	"\tJobStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1a\n" +
@@ -5538,7 +5554,9 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\aundo_of\x18G \x01(\tR\x06undoOf\x12\x12\n" +
 	"\x04runs\x18H \x01(\x04R\x04runs\x12 \n" +
 	"\frun_since_ms\x18I \x01(\x03R\n" +
-	"runSinceMs\x12-\n" +
+	"runSinceMs\x12)\n" +
+	"\x10buffered_signals\x18J \x01(\x04R\x0fbufferedSignals\x12\x19\n" +
+	"\bnext_job\x18K \x01(\tR\anextJob\x12-\n" +
 	"\x05pause\x18Z \x01(\v2\x17.fanfold.v1.PauseStatusR\x05pause\x12\x18\n" +
 	"\aversion\x18d \x01(\tR\aversion\x12E\n" +
 	"\n" +
