@@ -80,7 +80,7 @@ func judgeHashes(index uint64, hashes []*apiv1.NodeHashResponse, missing []error
 		if !h.GetKnown() {
 			missing = append(missing, fmt.Errorf("node %s has no state hash for index %d", h.GetNodeId(), index))
 		} else if h.GetHash() != hashes[0].GetHash() {
-			return exit.With(exit.Divergence, "stop the cluster, keep all data directories, and report this as a bug",
+			return exit.With(exit.Divergence, "run `fanfold doctor` to see which node to replace; keep its data directory, and report this as a bug",
 				fmt.Errorf("the states of %s and %s differ at index %d", hashes[0].GetNodeId(), h.GetNodeId(), index))
 		}
 	}
