@@ -149,7 +149,7 @@ func TestAESGCM_ChangesAreFound(t *testing.T) {
 
 func TestNewAESGCM_MistakesAreReportedTogether(t *testing.T) {
 	_, err := NewAESGCM("none", map[string][]byte{"short": []byte("x"), "a/b": bytes.Repeat([]byte("k"), 32)})
-	for _, want := range []string{`"short": a key has`, `"a/b": an id has`, `active key "none"`} {
+	for _, want := range []string{`"short": the key must have`, `"a/b": the ID must have`, `active key "none"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v does not say %s", err, want)
 		}
