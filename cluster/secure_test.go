@@ -208,7 +208,7 @@ func TestDoor_SaysWhatIsMissing(t *testing.T) {
 		{"nobody", ours, "https://" + address + "/metrics", "401 client certificate required"},
 		{"nobody, where anybody may call", ours, "https://" + open + "/metrics", "200 served"},
 		{"a probe", ours, "https://" + address + "/livez", "200 served"},
-		{"an expired certificate", expired, "https://" + address + "/metrics", "client late has expired"},
+		{"an expired certificate", expired, "https://" + address + "/metrics", "client late expired on"},
 		{"without TLS", "", "http://" + address + "/metrics", "401 this port requires TLS"},
 		{"another CA", theirs + "/alice", "https://" + address + "/metrics", "was issued by a CA that is not in the local ca.crt"},
 		{"another name", ours + "/alice", "https://" + elsewhere + "/metrics", "is for n2.example.com, not for 127.0.0.1"},
