@@ -23,7 +23,7 @@ func (t Tx) lookupBatch(raw []byte) *batch {
 
 func unknownBatch(raw []byte) kernel.Answer {
 	if id, ok := record.JobIDOf(raw); ok {
-		return kernel.No(kernel.CodeNotFound, "there is no batch %s: it was never created, or was removed when its retention ended", id)
+		return kernel.No(kernel.CodeNotFound, "there is no batch %s: it was never created, or its retention has expired", id)
 	}
 	return kernel.No(kernel.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
 }
@@ -131,7 +131,7 @@ func (t Tx) PurgeBatch(c *fsmpb.PurgeBatch) kernel.Answer {
 	case b == nil:
 		return unknownBatch(c.Batch)
 	case !b.state.Ended():
-		return kernel.No(kernel.CodeNotEnded, "batch %s is %s: cancel it before it can be removed", b.id, b.state)
+		return kernel.No(kernel.CodeNotEnded, "batch %s is %s: cancel it before deleting it", b.id, b.state)
 	}
 	t.forgetBatch(b)
 	return kernel.Answer{Job: b.id, Batch: b.state}

@@ -31,7 +31,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	case !kernel.ValidName(c.Namespace):
 		return kernel.No(kernel.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
 	case c.Name != "" && !kernel.ValidName(c.Name):
-		return kernel.No(kernel.CodeInvalid, "the name of a batch is at most 255 bytes without control characters")
+		return kernel.No(kernel.CodeInvalid, "a batch name must be at most 255 bytes, without control characters")
 	case c.ExpiresMs < 0 || c.RetainMs < 0:
 		return kernel.No(kernel.CodeInvalid, "a batch cannot expire or be removed before 1970")
 	}
@@ -39,7 +39,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	static := encodeCallbacks(c, all)
 	if raw := t.Get(keyBatch(id)); raw != nil {
 		if !bytes.Equal(t.MustGet(keyBatchCallbacks(id)), static) || decodeBatch(id, raw).gone {
-			return kernel.No(kernel.CodeConflict, "batch %s exists and differs: choose a new id", id)
+			return kernel.No(kernel.CodeConflict, "batch %s already exists with different settings: choose a new id", id)
 		}
 		return kernel.Answer{Job: id, Existing: true, Batch: t.batch(id).state}
 	}
@@ -49,7 +49,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 		}
 	}
 	if c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall {
-		return kernel.No(kernel.CodeInvalid, "the batch would have expired before it begins: the time now is %d", t.Wall)
+		return kernel.No(kernel.CodeInvalid, "the batch's expiry time is in the past: the time now is %d", t.Wall)
 	}
 	b := &batch{
 		id: id, namespace: c.Namespace, name: c.Name, state: record.BatchOpen, createdMS: t.Now, expiresMS: t.M.State.Elapsed(c.ExpiresMs),
@@ -76,9 +76,9 @@ func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *kernel.Ref
 	case err != nil:
 		return kernel.Refuse(kernel.CodeInvalid, "the graph of a callback cannot be used: %v", err)
 	case len(cb.Data) > callbackDataMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "the data of a callback has %d bytes, and at most %d: keep it elsewhere and pass its name", len(cb.Data), callbackDataMax)
+		return kernel.Refuse(kernel.CodeTooLarge, "the callback data has %d bytes, the limit is %d: store it elsewhere and pass a reference", len(cb.Data), callbackDataMax)
 	case !json.Valid(cb.Data):
-		return kernel.Refuse(kernel.CodeInvalid, "the data of a callback is not JSON: null for nothing")
+		return kernel.Refuse(kernel.CodeInvalid, "the callback data is not valid JSON: use null for no data")
 	case cb.RetainMs < 0:
 		return kernel.Refuse(kernel.CodeInvalid, "the retention of a callback is negative")
 	}

@@ -24,7 +24,9 @@ func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *kernel.Refusal {
 	case b.state.Ended() || b.ending != 0:
 		return kernel.Refuse(kernel.CodeConflict, "batch %s has ended or is being canceled: create a new one", id)
 	case b.total >= batchJobsMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "batch %s has %d jobs: begin another", id, b.total)
+		return kernel.Refuse(kernel.CodeTooLarge, t.StoredText(
+			"batch %s has %d jobs, the maximum: create another batch",
+			"batch %s has %d jobs: begin another"), id, b.total)
 	}
 	return nil
 }

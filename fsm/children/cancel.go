@@ -24,7 +24,7 @@ func (t Tx) cancel(j *kernel.Job, at record.TaskRef) (ran bool) {
 		return false
 	}
 	id := c.ID
-	kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: "job " + j.ID.String() + ", of which it is a step, has ended"})
+	kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: "job " + j.ID.String() + t.StoredText(", its parent, has ended", ", of which it is a step, has ended")})
 	return true
 }
 

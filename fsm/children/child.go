@@ -52,7 +52,9 @@ func (t Tx) submit(j *kernel.Job, i uint32) error {
 	s := j.Plan.Steps[i].Step
 	input, err := t.InputDoc(j, i, kernel.BlobMax)
 	if err != nil {
-		return fmt.Errorf("its input cannot be had: %w", err)
+		return fmt.Errorf(t.StoredText(
+			"cannot read its input: %w",
+			"its input cannot be had: %w"), err)
 	}
 	graph := []byte(s.Graph)
 	if s.Kind == dag.StepExpand {
@@ -86,7 +88,9 @@ const planBytesPerCost = 20
 func (t Tx) derive(j *kernel.Job, at record.TaskRef, graph, input []byte) error {
 	id, depth := t.newID(j, at), j.Opts.Depth+1
 	t.Set(record.KeyChild(at), id[:]) // first, because the child may end as it starts
-	err := fmt.Errorf("jobs lie %d deep in each other, and at most that deep: have fewer of them plan others", depthMax)
+	err := fmt.Errorf(t.StoredText(
+		"child jobs are nested %d deep, the maximum: make the plans less recursive",
+		"jobs lie %d deep in each other, and at most that deep: have fewer of them plan others"), depthMax)
 	if depth <= depthMax {
 		err = t.Derive(j, id, graph, input, &fsmpb.JobOptions{
 			Parent: j.ID[:], ParentStep: at.Step, ParentItem: at.Shard, Depth: depth,
@@ -160,7 +164,9 @@ func (t Tx) collect(j *kernel.Job, i uint32) {
 func (t Tx) deliver(c, j *kernel.Job, i uint32) {
 	doc, err := t.OutputDoc(c)
 	if err != nil {
-		t.failed(j, i, fmt.Sprintf("the result of job %s cannot be had: %v", c.ID, err))
+		t.failed(j, i, fmt.Sprintf(t.StoredText(
+			"cannot read the result of job %s: %v",
+			"the result of job %s cannot be had: %v"), c.ID, err))
 		return
 	}
 	t.Arrived(j, i, doc)

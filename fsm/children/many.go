@@ -25,7 +25,9 @@ const (
 func (t Tx) manyWait(j *kernel.Job, i uint32) {
 	total, err := t.CountItems(j, i)
 	if err == nil && total > itemsMax {
-		err = fmt.Errorf("the list has %d items, and at most %d can be jobs of their own: use Each, or lists of items", total, itemsMax)
+		err = fmt.Errorf(t.StoredText(
+			"the list has %d items, and at most %d can be child jobs: use Each, or give each child several items",
+			"the list has %d items, and at most %d can be jobs of their own: use Each, or lists of items"), total, itemsMax)
 	}
 	if err != nil {
 		t.failed(j, i, err.Error())
@@ -98,7 +100,7 @@ func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
 	case errors.Is(err, kernel.ErrItemMissing): // before version 5 Live could be too low
 		t.restart(ref, m.Total)
 	case err != nil:
-		t.failed(j, ref.Step, "the results make no list: "+err.Error())
+		t.failed(j, ref.Step, t.StoredText("cannot combine the results into a list: ", "the results make no list: ")+err.Error())
 	default:
 		if m.Dead == 0 { // otherwise a retry after compensation needs the count
 			t.Del(keyMany(ref))
@@ -210,7 +212,9 @@ func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
 func (t Tx) keep(c, j *kernel.Job, at record.TaskRef) error {
 	doc, err := t.OutputDoc(c)
 	if err != nil {
-		return fmt.Errorf("the result of job %s cannot be had: %w", c.ID, err)
+		return fmt.Errorf(t.StoredText(
+			"cannot read the result of job %s: %w",
+			"the result of job %s cannot be had: %w"), c.ID, err)
 	}
 	if r := t.KeepItem(j, at, doc); r != nil {
 		return r

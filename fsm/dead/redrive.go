@@ -115,7 +115,7 @@ func (t Tx) StartRedrive(c *fsmpb.StartRedrive) kernel.Answer {
 	record.Must(err)
 	if b := t.Get(keyRedrive(id)); b != nil {
 		if old := decodeRedrive(id, b); !bytes.Equal(old.raw, raw) {
-			return kernel.No(kernel.CodeConflict, "redrive %s exists and does something else: choose a new id", record.JobID(id))
+			return kernel.No(kernel.CodeConflict, "redrive %s already exists with different settings: choose a new id", record.JobID(id))
 		}
 		return kernel.Answer{Job: record.JobID(id), Existing: true}
 	}
@@ -135,9 +135,9 @@ func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *kernel.Refusal) {
 	case !kernel.ValidName(c.Namespace):
 		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
 	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > redriveJobsMax || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS || c.PeriodMs > 0 && c.PeriodMs < redriveTurnMS:
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the rate is 1 to %d jobs in a period of %d ms or more, for instance 100 in 1000", redriveJobsMax, redriveTurnMS)
+		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the rate must be 1 to %d jobs per period of at least %d ms, for example 100 per 1000", redriveJobsMax, redriveTurnMS)
 	case c.Discard && c.Reason == "" || len(c.Reason) > reasonMax:
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a discard needs a reason, and a reason has at most %d bytes", reasonMax)
+		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a discard needs a reason of at most %d bytes", reasonMax)
 	}
 	for _, s := range []string{c.GetFilter().GetWorkflow(), c.GetFilter().GetQueue(), c.GetFilter().GetErrorType()} {
 		if len(s) > 255 {
@@ -161,7 +161,7 @@ func (t Tx) roomForRedrive() *kernel.Refusal {
 		return true
 	})
 	if running >= redrivesRunning {
-		return kernel.Refuse(kernel.CodeTooLarge, "%d redrives run already: stop one, or wait for its end", running)
+		return kernel.Refuse(kernel.CodeTooLarge, "%d redrives are already running: stop one, or wait for one to finish", running)
 	}
 	for len(ended) >= redrivesKept {
 		t.Del(ended[0])

@@ -58,7 +58,7 @@ func (t *Tx) turn(j *Job) {
 	input, yes, err := t.next(j)
 	switch {
 	case err != nil:
-		t.fail(j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.BadAgain", Message: "the job cannot start itself anew: " + err.Error()})
+		t.fail(j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.BadAgain", Message: t.StoredText("the job cannot continue as new: ", "the job cannot start itself anew: ") + err.Error()})
 	case yes:
 		t.startAnew(j, input)
 	default:

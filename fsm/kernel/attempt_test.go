@@ -153,7 +153,7 @@ func TestSaveTask_AfterATimeLimitNamesIt(t *testing.T) {
 	h.Now += 100
 	h.Apply()
 	a := h.Apply(fsmtest.Save(r.Grants[0], 0, "", 1, `1`)).Answers[0]
-	if a.Refusal == nil || a.Refusal.Code != kernel.CodeStale || !strings.Contains(a.Refusal.Message, "out of time") {
+	if a.Refusal == nil || a.Refusal.Code != kernel.CodeStale || !strings.Contains(a.Refusal.Message, "timed out") {
 		t.Errorf("a checkpoint after the hard limit is answered %+v", a)
 	}
 }

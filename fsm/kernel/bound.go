@@ -110,7 +110,9 @@ func (t *Tx) mayBind(namespace, version string) *Refusal {
 	case !ValidName(version):
 		return Refuse(CodeInvalid, "the version of tasks has 1 to 255 bytes without control characters")
 	case len(t.M.Names.boundIDs) >= BoundsMax:
-		return Refuse(CodeTooLarge, "unfinished jobs are bound to %d versions of their tasks, and at most to that many: let those of the oldest go on with a newer one (`fanfold workflow roll`)", BoundsMax)
+		return Refuse(CodeTooLarge, t.StoredText(
+			"unfinished jobs are pinned to %d worker versions, the maximum: move the oldest to a newer version with `fanfold workflow roll`",
+			"unfinished jobs are bound to %d versions of their tasks, and at most to that many: let those of the oldest go on with a newer one (`fanfold workflow roll`)"), BoundsMax)
 	}
 	return nil
 }
@@ -193,11 +195,11 @@ func BindJob(t *Tx, c *fsmpb.BindJob) Answer {
 	j := t.Lookup(c.Job)
 	switch {
 	case !t.Since(VersionSteer):
-		return No(CodeInvalid, "jobs can be bound from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", VersionSteer)
+		return No(CodeInvalid, "pinning jobs to a worker version needs cluster version %d: run `fanfold cluster upgrade finish`", VersionSteer)
 	case j == nil:
 		return UnknownJob(c.Job)
 	case j.State.Ended() && !(t.Since(VersionFamily) && AwaitsCompensation(t, j.ID)):
-		return No(CodeConflict, "job %s has ended as %s: no worker gets anything of it", j.ID, j.State)
+		return No(CodeConflict, "job %s has ended as %s, so it cannot be pinned to a version", j.ID, j.State)
 	}
 	if r := t.mayBind(j.Namespace, c.Version); r != nil {
 		return Answer{Refusal: r}

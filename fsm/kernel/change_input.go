@@ -16,11 +16,11 @@ func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer {
 	j := t.Lookup(c.Job)
 	switch {
 	case !t.Since(VersionSteer):
-		return No(CodeInvalid, "inputs can be changed from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", VersionSteer)
+		return No(CodeInvalid, "changing an input needs cluster version %d: run `fanfold cluster upgrade finish`", VersionSteer)
 	case j == nil:
 		return UnknownJob(c.Job)
 	case j.State.Ended():
-		return No(CodeConflict, "job %s has ended as %s: `fanfold job fork` begins another one with a new input", j.ID, j.State)
+		return No(CodeConflict, "job %s has ended as %s: use `fanfold job fork` to start a new job with another input", j.ID, j.State)
 	}
 	input, r := t.CheckValue(c.Input, j.ID)
 	switch {
@@ -54,9 +54,9 @@ func (t *Tx) changeTask(j *Job, name string, input Value) *Refusal {
 	i := uint32(id)
 	switch s := j.Plan.Steps[i].Step; {
 	case s.Kind != dag.StepTask:
-		return Refuse(CodeInvalid, "step %s is a %s: only a single task can have an input of its own. Change that of the job", name, s.Kind)
+		return Refuse(CodeInvalid, "step %s is a %s, and only a single task can have its own input: change the job's input instead", name, s.Kind)
 	case input.Blob != nil:
-		return Refuse(CodeTooLarge, "the input of a single task may have %d bytes when it is changed: pass a reference to what is large", InlineMax)
+		return Refuse(CodeTooLarge, "a changed task input is limited to %d bytes: pass a reference to large values", InlineMax)
 	case j.Steps[i].State.Ended():
 		return Refuse(CodeConflict, "step %s of job %s is %s: `fanfold job fork --from %s` runs it again in a new job", name, j.ID, j.Steps[i].State, name)
 	}
@@ -73,19 +73,19 @@ func (t *Tx) mayChange(j *Job, i uint32) *Refusal {
 	begun := s.Attempts+s.Crashes > 0
 	switch s.State {
 	case record.TaskStarted:
-		return Refuse(CodeConflict, "step %s of job %s runs with the input that it has: `fanfold job pause` lets it end and has nothing else begin", sp.Step.Name, j.ID)
+		return Refuse(CodeConflict, "step %s of job %s is running with its current input: `fanfold job pause` lets it finish and starts nothing else", sp.Step.Name, j.ID)
 	case record.TaskSuccess:
 		begun = true
 	case record.TaskPending:
 		if !j.groupIsNew(t, i) {
-			return Refuse(CodeConflict, "step %s of job %s goes over its list, which has to stay: `fanfold job fork --from %s` begins anew with another", sp.Step.Name, j.ID, sp.Step.Name)
+			return Refuse(CodeConflict, "step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another", sp.Step.Name, j.ID, sp.Step.Name)
 		}
 	case record.TaskWaiting:
 		if sp.Opts.Subject != "" {
-			return Refuse(CodeConflict, "step %s of job %s waits for a signal about what its input says: `fanfold job fork` begins another job with a new one", sp.Step.Name, j.ID)
+			return Refuse(CodeConflict, "step %s of job %s is waiting for a signal whose subject comes from its input: `fanfold job fork` starts a new job with another input", sp.Step.Name, j.ID)
 		}
 		if sp.Step.Kind == dag.StepJobs {
-			return Refuse(CodeConflict, "step %s of job %s goes over its list, which has to stay: `fanfold job fork --from %s` begins anew with another", sp.Step.Name, j.ID, sp.Step.Name)
+			return Refuse(CodeConflict, "step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another", sp.Step.Name, j.ID, sp.Step.Name)
 		}
 	}
 	if t.Since(VersionRerun) && !s.Compensated() {
@@ -100,7 +100,7 @@ func (t *Tx) mayChange(j *Job, i uint32) *Refusal {
 		}
 	}
 	if begun && sp.Step.Undo != nil {
-		return Refuse(CodeConflict, "step %s of job %s may have to be undone, with the input that it had: `fanfold job fork` begins another job with a new one", sp.Step.Name, j.ID)
+		return Refuse(CodeConflict, "step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one", sp.Step.Name, j.ID)
 	}
 	return nil
 }

@@ -55,7 +55,9 @@ func (t *Tx) crashed(j *Job, ref record.TaskRef, tk *Task, s *Session, f record.
 	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}
 	if tk.Crashes+1 >= j.Plan.Steps[ref.Step].Retry.CrashLimit {
 		t.only(ref, tk, f)
-		e.Message = fmt.Sprintf("the task lost its worker %d times, its crash limit (the last one was %q); see that worker's log", tk.Crashes+1, s.Worker)
+		e.Message = fmt.Sprintf(t.StoredText(
+			"the worker crashed %d times while running this task, which is its crash limit (the last worker was %q); see that worker's log",
+			"the task lost its worker %d times, its crash limit (the last one was %q); see that worker's log"), tk.Crashes+1, s.Worker)
 	}
 	t.keepAttempt(ref, tk, s, f, l, EndWorkerLost, e)
 	tk.Crashes++

@@ -15,7 +15,7 @@ import (
 func CompleteItems(t *Tx, c *fsmpb.CompleteItems) Answer {
 	ref, ok := record.TaskRefOf(c.Task)
 	if !ok || len(c.Results) == 0 {
-		return No(CodeInvalid, "a task is named by its job's 16 bytes, its step and its shard, and there is a result for each")
+		return No(CodeInvalid, "a report must identify the job (16 bytes), the step and the shard, and have one result for each item")
 	}
 	size := 0
 	for _, doc := range c.Results {
@@ -40,7 +40,7 @@ func CompleteItems(t *Tx, c *fsmpb.CompleteItems) Answer {
 }
 
 func apart(ref record.TaskRef) Answer {
-	return No(CodeConflict, "the items from %s on cannot end together: report each by itself", ref)
+	return No(CodeConflict, "the items from %s on cannot be completed together: report them one by one", ref)
 }
 
 func nth(f record.Fence, i int) record.Fence {

@@ -59,7 +59,7 @@ func CompleteTask(t *Tx, c *fsmpb.CompleteTask) Answer {
 func (t *Tx) Reported(id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef, fence record.Fence, s *Session, l *Lease, r *Refusal) {
 	ref, ok := record.TaskRefOf(task)
 	if !ok {
-		return ref, fence, nil, nil, Refuse(CodeInvalid, "a task is named by its job's 16 bytes, its step and its shard")
+		return ref, fence, nil, nil, Refuse(CodeInvalid, "a report must identify the job (16 bytes), the step and the shard")
 	}
 	fence = record.FenceOf(f)
 	s, l = t.leaseOf(id, fence, ref)
@@ -100,7 +100,7 @@ func (t *Tx) lateResult(ref record.TaskRef, f record.Fence, p *fsmpb.Value) Answ
 
 func (t *Tx) stale(ref record.TaskRef, f record.Fence) Answer {
 	t.M.State.Stale++
-	return No(CodeStale, "the lease %s of task %s is over: another attempt has the task, or had it; drop the result", f, ref)
+	return No(CodeStale, "the lease %s of task %s is no longer valid: discard the result", f, ref)
 }
 
 // withdrawn answers a report under a lease of which only the slot was left.

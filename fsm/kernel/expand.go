@@ -310,6 +310,6 @@ func (t *Tx) makeNode(j *Job, sp *StepPlan, step record.TaskRef, g *Group, n dag
 func (t *Tx) badInput(j *Job, ref record.TaskRef, err error) {
 	t.fail(j, ref, &fsmpb.Error{
 		Type:    "fanfold.BadInput",
-		Message: "step " + j.Plan.Steps[ref.Step].Step.Name + " goes over a list: " + err.Error(),
+		Message: "step " + j.Plan.Steps[ref.Step].Step.Name + t.StoredText(" needs a list: ", " goes over a list: ") + err.Error(),
 	})
 }

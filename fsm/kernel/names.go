@@ -238,7 +238,9 @@ func (m *Machine) checkTypes(namespace, name, types string) *Refusal {
 	if k.Types == "" || k.Types == types || k.live == 0 && k.sessions == 0 {
 		return nil
 	}
-	return Refuse(CodeTypeMismatch, "task %q is in use with other types: here %s, there %s (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those end first",
+	return Refuse(CodeTypeMismatch, m.tx.StoredText(
+		"task %q is in use with other types: %s here, %s elsewhere (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those finish first",
+		"task %q is in use with other types: here %s, there %s (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those end first"),
 		name, types, k.Types, k.live, k.sessions, name)
 }
 
@@ -254,10 +256,14 @@ func (m *Machine) CheckNames(namespace string, queues, kinds []string) *Refusal 
 		return n
 	}
 	if q := unknown(queues, m.Names.QueueIDs); q > 0 && len(m.Names.Queues)+q > NamesMax {
-		return Refuse(CodeTooLarge, "the cluster has %d queues, and at most %d: use the ones that are there, a queue is not made for each job", len(m.Names.Queues)-1, NamesMax)
+		return Refuse(CodeTooLarge, m.tx.StoredText(
+			"the cluster has %d queues, the limit is %d: reuse queues instead of creating one for each job",
+			"the cluster has %d queues, and at most %d: use the ones that are there, a queue is not made for each job"), len(m.Names.Queues)-1, NamesMax)
 	}
 	if k := unknown(kinds, m.Names.kindIDs); k > 0 && len(m.Names.Kinds)+k > NamesMax {
-		return Refuse(CodeTooLarge, "the cluster knows %d names of tasks, and at most %d: a task's name must not hold data", len(m.Names.Kinds)-1, NamesMax)
+		return Refuse(CodeTooLarge, m.tx.StoredText(
+			"the cluster has %d task names, the limit is %d: do not put data into task names",
+			"the cluster knows %d names of tasks, and at most %d: a task's name must not hold data"), len(m.Names.Kinds)-1, NamesMax)
 	}
 	return nil
 }

@@ -59,28 +59,28 @@ func (t *Tx) checkSession(c *fsmpb.OpenSession) *Refusal {
 	case !ValidName(c.Namespace):
 		return Refuse(CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
 	case len(c.Worker) > 255:
-		return Refuse(CodeInvalid, "a worker's name has at most 255 bytes")
+		return Refuse(CodeInvalid, "a worker name must be at most 255 bytes")
 	case c.Version != "" && !ValidName(c.Version):
-		return Refuse(CodeInvalid, "the version of a worker's tasks has at most 255 bytes without control characters")
+		return Refuse(CodeInvalid, "a worker version must be at most 255 bytes, without control characters")
 	case len(c.Nonce) != 16:
 		return Refuse(CodeInvalid, "a session's nonce has 16 bytes")
 	case len(c.Queues) == 0 || len(c.Queues) > queuesMax:
-		return Refuse(CodeInvalid, "a worker takes from 1 to %d queues", queuesMax)
+		return Refuse(CodeInvalid, "a worker must serve 1 to %d queues", queuesMax)
 	case len(c.Kinds) == 0 || len(c.Kinds) > kindsMax:
-		return Refuse(CodeInvalid, "a worker offers 1 to %d tasks: register them before Run", kindsMax)
+		return Refuse(CodeInvalid, "a worker must offer 1 to %d tasks: register them before Run", kindsMax)
 	case len(c.Labels) > labelsMax:
-		return Refuse(CodeInvalid, "a worker has at most %d labels", labelsMax)
+		return Refuse(CodeInvalid, "a worker can have at most %d labels", labelsMax)
 	case c.TtlMs < sessionMinTTL || c.TtlMs > sessionMaxTTL:
-		return Refuse(CodeInvalid, "the lease TTL is from %d to %d ms", sessionMinTTL, sessionMaxTTL)
+		return Refuse(CodeInvalid, "the lease TTL must be from %d to %d ms", sessionMinTTL, sessionMaxTTL)
 	}
 	var slots uint64
 	seen := make(map[string]bool)
 	for _, q := range c.Queues {
 		if !ValidName(q.Queue) || q.Slots == 0 || seen["q"+q.Queue] {
-			return Refuse(CodeInvalid, "queue %q: a queue is named once, with at least one slot", q.Queue)
+			return Refuse(CodeInvalid, "queue %q must be listed once, with at least one slot", q.Queue)
 		}
 		if c.Slots > 0 && q.Slots > WeightMax {
-			return Refuse(CodeInvalid, "queue %q: where queues share slots, each has a weight from 1 to %d", q.Queue, WeightMax)
+			return Refuse(CodeInvalid, "queue %q: with shared slots, each queue needs a weight from 1 to %d", q.Queue, WeightMax)
 		}
 		seen["q"+q.Queue] = true
 		slots += uint64(q.Slots)
@@ -89,11 +89,11 @@ func (t *Tx) checkSession(c *fsmpb.OpenSession) *Refusal {
 		slots = uint64(c.Slots)
 	}
 	if slots > slotsMax {
-		return Refuse(CodeInvalid, "a worker has at most %d slots: start more workers", slotsMax)
+		return Refuse(CodeInvalid, "a worker can have at most %d slots: start more workers", slotsMax)
 	}
 	for _, k := range c.Kinds {
 		if !ValidName(k.Name) || seen["k"+k.Name] {
-			return Refuse(CodeInvalid, "task %q: a task is offered once, under a name of 1 to 255 bytes", k.Name)
+			return Refuse(CodeInvalid, "task %q must be registered once, with a name of 1 to 255 bytes", k.Name)
 		}
 		seen["k"+k.Name] = true
 		if r := t.M.checkTypes(c.Namespace, k.Name, k.Types); r != nil {

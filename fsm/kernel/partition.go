@@ -250,7 +250,9 @@ func (t *Tx) AdmitPartition(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
 	case o.Priority > dag.MaxPriority:
 		return Refuse(CodeInvalid, "a priority in a job's options is from 1 (first) to %d (last)", dag.MaxPriority)
 	case known >= PartitionsMax && (o.Partition != "" || t.partitions(c)):
-		return Refuse(CodeOverloaded, "%d partitions have tasks that wait or run, or are counted by limits, and at most %d can: try again later, or partition by something coarser", known, PartitionsMax)
+		return Refuse(CodeOverloaded, t.StoredText(
+			"%d partitions have waiting or running tasks or are counted by limits, and the limit is %d: try again later, or use a coarser key",
+			"%d partitions have tasks that wait or run, or are counted by limits, and at most %d can: try again later, or partition by something coarser"), known, PartitionsMax)
 	}
 	return nil
 }

@@ -82,13 +82,13 @@ func PauseJob(t *Tx, c *fsmpb.PauseJob) Answer {
 	j := t.Lookup(c.Job)
 	switch {
 	case !t.Since(VersionSteer):
-		return No(CodeInvalid, "jobs can be paused from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", VersionSteer)
+		return No(CodeInvalid, "pausing a job needs cluster version %d: run `fanfold cluster upgrade finish`", VersionSteer)
 	case j == nil:
 		return UnknownJob(c.Job)
 	case j.State.Ended():
 		return No(CodeConflict, "job %s has ended as %s: there is nothing to pause or resume", j.ID, j.State)
 	case c.Resume && c.Before != "":
-		return No(CodeInvalid, "a job is resumed as a whole: leave the step out")
+		return No(CodeInvalid, "a job can only be resumed as a whole: omit the step")
 	}
 	switch {
 	case c.Resume && j.State == record.JobPaused:
@@ -132,7 +132,7 @@ func (t *Tx) holdBefore(j *Job, c *fsmpb.PauseJob) *Refusal {
 			return nil
 		}
 	}
-	return Refuse(CodeConflict, "step %s of job %s has begun: `fanfold job pause` stops the job before whatever comes next", c.Before, j.ID)
+	return Refuse(CodeConflict, "step %s of job %s has already started: `fanfold job pause` stops the job before its next steps", c.Before, j.ID)
 }
 
 // groupIsNew reports whether nothing of a map or fold has begun.

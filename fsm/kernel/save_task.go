@@ -35,18 +35,18 @@ func SaveTask(t *Tx, c *fsmpb.SaveTask) Answer {
 		return Answer{Refusal: refusal}
 	case l == nil:
 		t.M.State.Stale++
-		return No(CodeStale, "the lease %s of task %s is over: another attempt has the task, or had it; stop this one", fence, ref)
+		return No(CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
 	case l.Revoked && l.Cause == CauseTimeout:
 		t.M.State.Stale++
-		return No(CodeStale, "the attempt of task %s was out of time, and its lease %s is over: nothing of it is saved any more", ref, fence)
+		return No(CodeStale, "the attempt of task %s timed out and its lease %s has expired: it can no longer save checkpoints", ref, fence)
 	case l.Revoked:
-		return No(CodeCanceled, "job %s has ended%s: nothing of it is saved any more", ref.Job, Because(t.endReason(ref.Job)))
+		return No(CodeCanceled, "job %s has ended%s: it can no longer save checkpoints", ref.Job, Because(t.endReason(ref.Job)))
 	case len(c.Data) == 0:
-		return No(CodeInvalid, "the checkpoint is empty: send a JSON document, null for nothing")
+		return No(CodeInvalid, "the checkpoint is empty: send a JSON document, or null")
 	case len(c.Data) > SaveMax:
-		return No(CodeTooLarge, "the checkpoint has %d bytes and may have %d: store the data elsewhere and save where it is", len(c.Data), SaveMax)
+		return No(CodeTooLarge, "the checkpoint has %d bytes, the limit is %d: store the data elsewhere and save a reference", len(c.Data), SaveMax)
 	case c.Slot == 0 != (c.Name == "") || c.Name != "" && !ValidName(c.Name):
-		return No(CodeInvalid, "a sub-step has a slot from 1 and a name of 1 to 255 bytes without control characters, a checkpoint neither")
+		return No(CodeInvalid, "a sub-step needs a slot of at least 1 and a name of 1 to 255 bytes without control characters; a checkpoint has neither")
 	}
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
@@ -55,7 +55,7 @@ func SaveTask(t *Tx, c *fsmpb.SaveTask) Answer {
 	case c.Slot > next:
 		return No(CodeConflict, "sub-step %q is given slot %d and the next one is %d: read what is recorded first", c.Name, c.Slot, next)
 	case c.Slot > SavedSlots:
-		return No(CodeTooLarge, "a task records up to %d sub-steps: make more of them tasks of an Each", SavedSlots)
+		return No(CodeTooLarge, "a task can record at most %d sub-steps: use Each for more", SavedSlots)
 	}
 	s := saved{fence: fence, seq: c.Seq, Name: c.Name, Data: c.Data}
 	old, has := t.saved(ref, tk, c.Slot)
@@ -69,7 +69,7 @@ func SaveTask(t *Tx, c *fsmpb.SaveTask) Answer {
 	}
 	size := tk.SavedBytes - old.size() + s.size()
 	if size > SavedMax {
-		return No(CodeTooLarge, "task %s would have saved %d bytes and may have %d: store the data elsewhere and save where it is", ref, size, SavedMax)
+		return No(CodeTooLarge, "task %s would have saved %d bytes, the limit is %d: store the data elsewhere and save a reference", ref, size, SavedMax)
 	}
 	t.only(ref, tk, fence) // the next attempt goes on from here: two of them cannot save in turn
 	tk.Saves, tk.SavedBytes = max(tk.Saves, c.Slot+1), size

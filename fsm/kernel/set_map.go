@@ -34,11 +34,11 @@ func SetMap(t *Tx, c *fsmpb.SetMap) Answer {
 	j := t.Lookup(c.Job)
 	switch {
 	case !t.Since(VersionSteer):
-		return No(CodeInvalid, "maps can be changed from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", VersionSteer)
+		return No(CodeInvalid, "changing a map needs cluster version %d: run `fanfold cluster upgrade finish`", VersionSteer)
 	case j == nil:
 		return UnknownJob(c.Job)
 	case c.MaxParallel != nil && (*c.MaxParallel == 0 || *c.MaxParallel > dag.MaxParallel):
-		return No(CodeInvalid, "%d items at once is not between 1 and %d; `fanfold job pause` stops them all", *c.MaxParallel, dag.MaxParallel)
+		return No(CodeInvalid, "a parallelism of %d is not between 1 and %d; use `fanfold job pause` to stop all items", *c.MaxParallel, dag.MaxParallel)
 	}
 	id, ok := j.Plan.Graph.Lookup(c.Step)
 	if !ok {
@@ -47,14 +47,14 @@ func SetMap(t *Tx, c *fsmpb.SetMap) Answer {
 	i := uint32(id)
 	sp, state := &j.Plan.Steps[i], j.Steps[i].State
 	if sp.Step.Kind != dag.StepMap {
-		return No(CodeInvalid, "step %s is no map", c.Step)
+		return No(CodeInvalid, "step %s is not a map", c.Step)
 	}
 	if c.Tolerate != nil && (sp.Opts.RunAll || sp.Opts.Settled || sp.Opts.Partial()) {
-		return No(CodeInvalid, "the map %s has no Tolerate to change: it says in another way what becomes of it when items die", c.Step)
+		return No(CodeInvalid, "the tolerance of map %s cannot be changed, because it uses RunAll, Settled or Need", c.Step)
 	}
 	g := t.Group(j, i)
 	if g == nil || Done(state) || j.State == record.JobSuccess {
-		return No(CodeConflict, "the map %s is %s: it can be changed when it has begun, until it is done", c.Step, state)
+		return No(CodeConflict, "map %s is %s: only a map that has started and not finished can be changed", c.Step, state)
 	}
 	if c.MaxParallel != nil {
 		g.parallel = *c.MaxParallel

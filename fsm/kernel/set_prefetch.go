@@ -32,9 +32,9 @@ func SetPrefetch(t *Tx, c *fsmpb.SetPrefetch) Answer {
 	case of == nil:
 		return No(CodeNotFound, "session %d does not take tasks from queue %q", c.Session, c.Queue)
 	case s.Shared > 0:
-		return No(CodeInvalid, "the queues of session %d share its slots: tasks beyond them have no queue", c.Session)
+		return No(CodeInvalid, "the queues of session %d share its slots, so it cannot prefetch", c.Session)
 	case all > slotsMax && c.Tasks > of.Prefetch:
-		return No(CodeInvalid, "%d slots and tasks beyond them are more than %d", all, slotsMax)
+		return No(CodeInvalid, "%d slots and prefetched tasks exceed the limit of %d", all, slotsMax)
 	case of.Prefetch != c.Tasks:
 		of.Prefetch = c.Tasks
 		t.M.Look(t.M.Names.Queues[of.Queue])

@@ -20,7 +20,7 @@ func StartJob(t *Tx, c *fsmpb.StartJob) Answer {
 	case j == nil:
 		return UnknownJob(c.Job)
 	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || c.NotBeforeMs > 0 && c.StartInMs > 0:
-		return No(CodeInvalid, "a job is moved to a time, or by one from 0 to %d ms from now on: give one of them", int64(dag.MaxDurationMS))
+		return No(CodeInvalid, "give either a start time or a delay from 0 to %d ms", int64(dag.MaxDurationMS))
 	}
 	at := cmp.Or(c.NotBeforeMs, t.Wall+c.StartInMs) // by the wall clock
 	now := at <= t.Wall
@@ -28,10 +28,10 @@ func StartJob(t *Tx, c *fsmpb.StartJob) Answer {
 		if now {
 			return Answer{Job: j.ID, State: j.State}
 		}
-		return No(CodeConflict, "job %s waits for no start time: it has begun, or has ended", j.ID)
+		return No(CodeConflict, "job %s is not waiting for a start time: it has already started or ended", j.ID)
 	}
 	if !now && j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE {
-		return No(CodeConflict, "job %s is debounced, so that its next submission decides when it starts: start it now, or submit it again", j.ID)
+		return No(CodeConflict, "job %s is debounced, so its next submission sets its start time: start it now, or submit it again", j.ID)
 	}
 	if by := j.Opts.StartByMs; by > 0 && at >= by {
 		return No(CodeConflict, "job %s must have started by %s: give an earlier time", j.ID, time.UnixMilli(by).UTC().Format(time.RFC3339))

@@ -119,7 +119,9 @@ func (t *Tx) submitted(id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJo
 	// The input of a debounced job is that of its last submission, and a person may have changed it.
 	changed := j.alters || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE
 	if !same || !changed && !j.InputOf(t, j.ID).isThat(c.Input) {
-		return No(CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
+		return No(CodeConflict, t.StoredText(
+			"job %s already exists with another graph or input: choose a new id",
+			"job %s exists with this id and another graph or input: choose a new one"), j.ID), true
 	}
 	return Answer{Job: j.ID, Existing: true, State: j.State}, true
 }

@@ -30,14 +30,14 @@ func TellJob(t *Tx, c *fsmpb.TellJob) Answer {
 	ref, fence, _, l, refusal := t.Reported(c.Session, c.Fence, c.Task)
 	switch {
 	case !t.Since(VersionSteer):
-		return No(CodeInvalid, "jobs have attributes and views from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", VersionSteer)
+		return No(CodeInvalid, "job attributes and views need cluster version %d: run `fanfold cluster upgrade finish`", VersionSteer)
 	case refusal != nil:
 		return Answer{Refusal: refusal}
 	case l == nil || l.Revoked && l.Cause == CauseTimeout:
 		t.M.State.Stale++
-		return No(CodeStale, "the lease %s of task %s is over: another attempt has the task, or had it; stop this one", fence, ref)
+		return No(CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
 	case l.Revoked:
-		return No(CodeCanceled, "job %s has ended%s: it says nothing any more", ref.Job, Because(t.endReason(ref.Job)))
+		return No(CodeCanceled, "job %s has ended%s: it can no longer publish attributes or views", ref.Job, Because(t.endReason(ref.Job)))
 	}
 	j := t.Job(ref.Job)
 	all := maps.Clone(j.Opts.GetAttributes())
@@ -74,7 +74,7 @@ func TellJob(t *Tx, c *fsmpb.TellJob) Answer {
 // CheckAttributes refuses attributes that a job may not have.
 func CheckAttributes(all map[string]string) *Refusal {
 	if len(all) > AttributesMax {
-		return Refuse(CodeTooLarge, "the job would have %d attributes, and may have %d: they are what it is found by; have it show the rest", len(all), AttributesMax)
+		return Refuse(CodeTooLarge, "the job would have %d attributes, the limit is %d: attributes are for searching; publish other data as a view", len(all), AttributesMax)
 	}
 	size := 0
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -84,7 +84,7 @@ func CheckAttributes(all map[string]string) *Refusal {
 		size += len(name) + len(all[name])
 	}
 	if size > AttributesBytes {
-		return Refuse(CodeTooLarge, "the job's attributes would have %d bytes, and may have %d: they are what it is found by; have it show the rest", size, AttributesBytes)
+		return Refuse(CodeTooLarge, "the job's attributes would have %d bytes, the limit is %d: attributes are for searching; publish other data as a view", size, AttributesBytes)
 	}
 	return nil
 }
@@ -100,12 +100,12 @@ func (t *Tx) show(j *Job, name string, doc []byte) *Refusal {
 	case !dag.ValidName(name):
 		return Refuse(CodeInvalid, "view %.64q: a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -", name)
 	case len(doc) == 0 || len(doc) > ShownMax:
-		return Refuse(CodeTooLarge, "view %s has %d bytes, and may have 1 to %d: show what people look at, and where the rest is", name, len(doc), ShownMax)
+		return Refuse(CodeTooLarge, "view %s has %d bytes, but must have 1 to %d: publish a summary and a reference to the rest", name, len(doc), ShownMax)
 	case t.Get(k) == nil:
 		n := 0
 		t.Scan(record.KeyData(j.ID, record.PartShown), func([]byte, []byte) bool { n++; return true })
 		if n >= ShownNames {
-			return Refuse(CodeTooLarge, "job %s shows %d views, and at most that many: put more into one", j.ID, n)
+			return Refuse(CodeTooLarge, "job %s already has %d views, the maximum: combine some of them", j.ID, n)
 		}
 	}
 	e := record.NewEncoder(16 + len(doc))

@@ -102,7 +102,7 @@ func TimeOutTask(t *Tx, c *fsmpb.TimeOutTask) Answer {
 	if limit == 0 {
 		return No(CodeInvalid, "task %s has no heartbeat limit: set heartbeat_ms on its step", ref)
 	}
-	t.timedOut(j, ref, t.Task(j, ref), s, fence, l, EndSilent, fmt.Sprintf("the attempt gave no sign of life for its heartbeat limit of %v; its lease ended", msText(limit)))
+	t.timedOut(j, ref, t.Task(j, ref), s, fence, l, EndSilent, fmt.Sprintf(t.StoredText("the attempt sent no heartbeat for %v, its heartbeat timeout; its lease ended", "the attempt gave no sign of life for its heartbeat limit of %v; its lease ended"), msText(limit)))
 	return Answer{Job: j.ID, State: j.State}
 }
 
@@ -181,7 +181,9 @@ func (t *Tx) CheckTimes(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
 	case o.StartByMs > 0 && o.StartWithinMs > 0:
 		return Refuse(CodeInvalid, "start_by and start_within are both given: leave one out")
 	case o.StartByMs > 0 && o.StartByMs <= max(t.Wall+in, c.NotBeforeMs):
-		return Refuse(CodeInvalid, "the job must start by %s, which is over (or before its start time): give a later time, or drop the job",
+		return Refuse(CodeInvalid, t.StoredText(
+			"the job must start by %s, which is in the past or before its start time: give a later deadline",
+			"the job must start by %s, which is over (or before its start time): give a later time, or drop the job"),
 			time.UnixMilli(o.StartByMs).UTC().Format(time.RFC3339))
 	}
 	return nil

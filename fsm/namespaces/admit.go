@@ -29,7 +29,7 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *
 		used = s.Total
 	}
 	if b := (kernel.FsmBudget{Jobs: n.Jobs, Bytes: n.Bytes}); !queues.Spares(&b, used, from) {
-		if r := n.full(used); r != nil {
+		if r := n.full(t, used); r != nil {
 			return r
 		}
 	}
@@ -39,13 +39,17 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *
 	return t.count(n)
 }
 
-func (n *namespace) full(used kernel.Tally) *kernel.Refusal {
+func (n *namespace) full(t Tx, used kernel.Tally) *kernel.Refusal {
 	var r *kernel.Refusal
 	switch {
 	case n.Jobs > 0 && used.Jobs >= n.Jobs:
-		r = kernel.Refuse(kernel.CodeOverBudget, "namespace %s has %d unfinished jobs, and may have %d: submit again when some have ended, add workers, or raise the bound by `fanfold namespace set %s --jobs N`", n.name, used.Jobs, n.Jobs, n.name)
+		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+			"namespace %s has %d unfinished jobs, and its quota is %d: submit again when some have finished, add workers, or raise the quota with `fanfold namespace set %s --jobs N`",
+			"namespace %s has %d unfinished jobs, and may have %d: submit again when some have ended, add workers, or raise the bound by `fanfold namespace set %s --jobs N`"), n.name, used.Jobs, n.Jobs, n.name)
 	case n.Bytes > 0 && used.Bytes >= n.Bytes:
-		r = kernel.Refuse(kernel.CodeOverBudget, "namespace %s holds %d bytes of inputs and results, and may hold %d: submit again when jobs were purged, keep them for less long, or raise the bound by `fanfold namespace set %s --bytes SIZE`", n.name, used.Bytes, n.Bytes, n.name)
+		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+			"namespace %s holds %d bytes of inputs and results, and its quota is %d: submit again when jobs were purged, shorten retention, or raise the quota with `fanfold namespace set %s --bytes SIZE`",
+			"namespace %s holds %d bytes of inputs and results, and may hold %d: submit again when jobs were purged, keep them for less long, or raise the bound by `fanfold namespace set %s --bytes SIZE`"), n.name, used.Bytes, n.Bytes, n.name)
 	default:
 		return nil
 	}
@@ -58,7 +62,9 @@ func (t Tx) count(n *namespace) *kernel.Refusal {
 	now := uint64(max(t.Now, 0)) * n.Rate
 	at := max(n.arrival, now)
 	if slack := (n.Rate - 1) * uint64(n.PeriodMS); at-now > slack {
-		r := kernel.Refuse(kernel.CodeOverloaded, "namespace %s may submit %d jobs in %d ms, and has: submit more slowly, or raise the bound by `fanfold namespace set %s --rate N/PERIOD`", n.name, n.Rate, n.PeriodMS, n.name)
+		r := kernel.Refuse(kernel.CodeOverloaded, t.StoredText(
+			"namespace %s has reached its rate limit of %d jobs in %d ms: submit more slowly, or raise it with `fanfold namespace set %s --rate N/PERIOD`",
+			"namespace %s may submit %d jobs in %d ms, and has: submit more slowly, or raise the bound by `fanfold namespace set %s --rate N/PERIOD`"), n.name, n.Rate, n.PeriodMS, n.name)
 		r.RetryAfterMS, r.Rate, r.PeriodMS = int64((at-now-slack)/n.Rate)+1, n.Rate, n.PeriodMS
 		return r
 	}

@@ -52,9 +52,9 @@ func (n *namespace) goes() *kernel.Refusal {
 func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 	switch {
 	case !t.Since(kernel.Version3):
-		return kernel.No(kernel.CodeInvalid, "namespaces can be deleted from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", kernel.Version3)
+		return kernel.No(kernel.CodeInvalid, "deleting a namespace needs cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
 	case !kernel.ValidName(c.Name):
-		return kernel.No(kernel.CodeInvalid, "a namespace has a name of 1 to 255 bytes without control characters")
+		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	}
 	n := t.all()[c.Name]
 	if n == nil {

@@ -23,17 +23,17 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 	n := t.all()[c.Name]
 	switch {
 	case !t.Since(kernel.Version3):
-		return kernel.No(kernel.CodeInvalid, "namespaces can be bounded from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", kernel.Version3)
+		return kernel.No(kernel.CodeInvalid, "namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
 	case !kernel.ValidName(c.Name):
-		return kernel.No(kernel.CodeInvalid, "a namespace has a name of 1 to 255 bytes without control characters")
+		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	case c.GetJobs() > boundMax || c.GetBytes() > boundMax || c.GetSlots() > queues.LimitNMax:
-		return kernel.No(kernel.CodeInvalid, "a namespace is bounded to at most 2^60 jobs and bytes, and %d slots; 0 is no bound", queues.LimitNMax)
+		return kernel.No(kernel.CodeInvalid, "a namespace quota can be at most 2^60 jobs or bytes, and %d slots; 0 means no quota", queues.LimitNMax)
 	case c.Rate != nil && (c.Rate.N > rateMax || c.Rate.N > 0 && (c.Rate.PeriodMs <= 0 || c.Rate.PeriodMs > periodMax)):
-		return kernel.No(kernel.CodeInvalid, "a rate is of 1 to %d submissions in 1 ms to a day", rateMax)
+		return kernel.No(kernel.CodeInvalid, "a rate must be 1 to %d submissions per period of 1 ms to a day", rateMax)
 	case n != nil && n.stage != 0:
 		return kernel.Answer{Refusal: n.goes()}
 	case n == nil && len(t.all()) >= namespacesMax:
-		return kernel.No(kernel.CodeTooLarge, "%d namespaces are bounded, and at most that many: `fanfold namespace set NAME --jobs none` lifts a bound", namespacesMax)
+		return kernel.No(kernel.CodeTooLarge, "%d namespaces have quotas, the maximum: remove one with `fanfold namespace set NAME --jobs none`", namespacesMax)
 	}
 	if n == nil {
 		n = t.add(c.Name)

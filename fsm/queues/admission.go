@@ -28,7 +28,7 @@ const (
 func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 	n := &t.M.Names
 	if b := n.Budget; b != nil && !Spares(&b.Budget, n.Total, from) {
-		if r := refuses(&b.Budget, n.Total, "the cluster", "`fanfold cluster budget`"); r != nil {
+		if r := t.refuses(&b.Budget, n.Total, "the cluster", "`fanfold cluster budget`"); r != nil {
 			return r
 		}
 	}
@@ -52,20 +52,24 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 		if i > 0 || Spares(&q.Control.Budget, q.Live, from) {
 			continue
 		}
-		if r := refuses(&q.Control.Budget, q.Live, "queue "+name, "`fanfold queue set`"); r != nil {
+		if r := t.refuses(&q.Control.Budget, q.Live, "queue "+name, "`fanfold queue set`"); r != nil {
 			return r
 		}
 	}
 	return nil
 }
 
-func refuses(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kernel.Refusal {
+func (t Tx) refuses(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kernel.Refusal {
 	var r *kernel.Refusal
 	switch {
 	case b.Jobs > 0 && n.Jobs >= b.Jobs:
-		r = kernel.Refuse(kernel.CodeOverBudget, "%s has %d unfinished jobs, and its budget is %d: submit again when some have ended, add workers, or raise the budget by %s", who, n.Jobs, b.Jobs, how)
+		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+			"%s has %d unfinished jobs, and its quota is %d: submit again when some have finished, add workers, or raise the quota with %s",
+			"%s has %d unfinished jobs, and its budget is %d: submit again when some have ended, add workers, or raise the budget by %s"), who, n.Jobs, b.Jobs, how)
 	case b.Bytes > 0 && n.Bytes >= b.Bytes:
-		r = kernel.Refuse(kernel.CodeOverBudget, "%s holds %d bytes of inputs and results, and its budget is %d: submit again when jobs have ended or were purged, or raise the budget by %s", who, n.Bytes, b.Bytes, how)
+		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+			"%s holds %d bytes of inputs and results, and its quota is %d: submit again when jobs have finished or were purged, or raise the quota with %s",
+			"%s holds %d bytes of inputs and results, and its budget is %d: submit again when jobs have ended or were purged, or raise the budget by %s"), who, n.Bytes, b.Bytes, how)
 	default:
 		return nil
 	}
@@ -92,14 +96,14 @@ const boundMax = 1 << 60
 
 func budgetOf(b *fsmpb.Budget) (kernel.FsmBudget, *kernel.Refusal) {
 	if b.GetJobs() > boundMax || b.GetBytes() > boundMax {
-		return kernel.FsmBudget{}, kernel.Refuse(kernel.CodeInvalid, "a budget is at most 2^60 jobs and bytes; 0 is no bound")
+		return kernel.FsmBudget{}, kernel.Refuse(kernel.CodeInvalid, "a quota can be at most 2^60 jobs or bytes; 0 means no quota")
 	}
 	return kernel.FsmBudget{Jobs: b.GetJobs(), Bytes: b.GetBytes()}, nil
 }
 
 func retentionOf(r *fsmpb.Retention) (kernel.Keep, *kernel.Refusal) {
 	if r.GetAgeMs() < 0 || r.GetAgeMs() > dag.MaxDurationMS || r.GetCount() > boundMax || r.GetBytes() > boundMax {
-		return kernel.Keep{}, kernel.Refuse(kernel.CodeInvalid, "retention is an age of up to ten years, and at most 2^60 jobs and bytes; 0 is the default age and no bound")
+		return kernel.Keep{}, kernel.Refuse(kernel.CodeInvalid, "retention can be at most ten years, and 2^60 jobs or bytes; 0 means the default age and no limit")
 	}
 	return kernel.Keep{AgeMS: r.GetAgeMs(), Count: r.GetCount(), Bytes: r.GetBytes()}, nil
 }

@@ -8,5 +8,5 @@ func (t Tx) knownQueue(namespace, name string) (*kernel.Queue, *kernel.Refusal) 
 	if id, ok := t.M.Names.QueueIDs[[2]string{namespace, name}]; ok {
 		return t.M.Names.Queues[id], nil
 	}
-	return nil, kernel.Refuse(kernel.CodeNotFound, "there is no queue %q in namespace %q: no job and no worker has named it yet; `fanfold queue list` shows those there are, `fanfold queue set` makes one", kernel.Truncate(name, 64), kernel.Truncate(namespace, 64))
+	return nil, kernel.Refuse(kernel.CodeNotFound, "there is no queue %q in namespace %q: no job or worker has used it yet; `fanfold queue list` lists the queues, and `fanfold queue set` creates one", kernel.Truncate(name, 64), kernel.Truncate(namespace, 64))
 }

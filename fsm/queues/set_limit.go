@@ -31,7 +31,7 @@ func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
 		return kernel.Answer{}
 	}
 	if len(t.M.Limits) >= limitsMax {
-		return kernel.No(kernel.CodeTooLarge, "the cluster has %d limits, and at most that many: a limit per partition needs one, not one for each", limitsMax)
+		return kernel.No(kernel.CodeTooLarge, "the cluster has %d limits, the maximum: use one per-partition limit instead of one limit for each key", limitsMax)
 	}
 	queues, kinds := []string{p.Name}, []string(nil)
 	if p.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK {
@@ -89,11 +89,11 @@ func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) kernel.Answer {
 		return kernel.No(kernel.CodeInvalid, "name the limit: its namespace, scope, name, kind, and whether it is per partition")
 	}
 	if c.Limit.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
-		return kernel.No(kernel.CodeInvalid, "the slots of a namespace are freed by `fanfold namespace set %s --slots none`", kernel.Truncate(c.Limit.Namespace, 255))
+		return kernel.No(kernel.CodeInvalid, "remove a namespace's slot quota with `fanfold namespace set %s --slots none`", kernel.Truncate(c.Limit.Namespace, 255))
 	}
 	i := slices.IndexFunc(t.M.Limits, func(l *kernel.Limit) bool { return l.Same(c.Limit) })
 	if i < 0 {
-		return kernel.No(kernel.CodeNotFound, "there is no such limit on %q (one of all, and one that each partition has, are two): `fanfold limit list` shows those that are", c.Limit.Name)
+		return kernel.No(kernel.CodeNotFound, "there is no such limit on %q (a global limit and a per-partition limit are separate): `fanfold limit list` lists them", c.Limit.Name)
 	}
 	t.dropLimit(t.M.Limits[i])
 	return kernel.Answer{}
@@ -133,30 +133,30 @@ func checkLimit(p *fsmpb.Limit) (*fsmpb.Limit, *kernel.Refusal) {
 	l := &fsmpb.Limit{Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, PerPartition: p.PerPartition, Kind: p.Kind, N: p.N}
 	switch {
 	case !kernel.ValidName(p.Namespace) || !kernel.ValidName(p.Name):
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit is on a queue or a task, named by 1 to 255 bytes without control characters")
+		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit needs the name of a queue or task, 1 to 255 bytes without control characters")
 	case p.Scope != fsmpb.LimitScope_LIMIT_SCOPE_QUEUE && p.Scope != fsmpb.LimitScope_LIMIT_SCOPE_TASK:
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit's scope is QUEUE or TASK; `fanfold namespace set --slots` bounds a namespace")
+		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit's scope must be QUEUE or TASK; use `fanfold namespace set --slots` for a namespace")
 	case p.N == 0 || p.N > LimitNMax:
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit allows from 1 to %d; to allow none, pause the queue", LimitNMax)
+		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit must allow 1 to %d; to allow none, pause the queue", LimitNMax)
 	}
 	switch p.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
 		return l, nil
 	case fsmpb.LimitKind_LIMIT_KIND_WINDOW:
 		if p.N > LimitWindowMax {
-			return nil, kernel.Refuse(kernel.CodeInvalid, "a window remembers each attempt in it, and allows at most %d: use a rate", LimitWindowMax)
+			return nil, kernel.Refuse(kernel.CodeInvalid, "a window stores each attempt, so it allows at most %d: use a rate", LimitWindowMax)
 		}
 	case fsmpb.LimitKind_LIMIT_KIND_RATE:
 		l.Burst = cmp.Or(p.Burst, 1)
 		if l.Burst > LimitNMax {
-			return nil, kernel.Refuse(kernel.CodeInvalid, "a burst is from 1 to %d", LimitNMax)
+			return nil, kernel.Refuse(kernel.CodeInvalid, "a burst must be from 1 to %d", LimitNMax)
 		}
 	default:
 		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit's kind is RATE, WINDOW or CONCURRENCY")
 	}
 	l.PeriodMs = p.PeriodMs
 	if l.PeriodMs <= 0 || l.PeriodMs > LimitPeriodMax {
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit's period is from 1 ms to %d ms (30 days)", int64(LimitPeriodMax))
+		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit's period must be from 1 ms to %d ms (30 days)", int64(LimitPeriodMax))
 	}
 	return l, nil
 }

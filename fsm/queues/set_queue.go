@@ -14,13 +14,13 @@ import (
 // Refusals: INVALID, TOO_LARGE (too many queues, or weights).
 func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 	if !kernel.ValidName(c.Namespace) || !kernel.ValidName(c.Queue) {
-		return kernel.No(kernel.CodeInvalid, "a namespace and a queue are named by 1 to 255 bytes without control characters")
+		return kernel.No(kernel.CodeInvalid, "namespace and queue names must be 1 to 255 bytes, without control characters")
 	}
 	if r := t.M.CheckNames(c.Namespace, []string{c.Queue}, nil); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
 	if a := c.GetAgeingMs(); a < -1 || a >= kernel.AgeingOff {
-		return kernel.No(kernel.CodeInvalid, "ageing is the milliseconds of waiting that are worth one level of priority: more than 0, or 0 for the default (%d), or -1 for none", kernel.DefaultAgeingMS)
+		return kernel.No(kernel.CodeInvalid, "ageing is how many milliseconds of waiting raise a task by one priority level: give a positive number, 0 for the default (%d), or -1 to disable it", kernel.DefaultAgeingMS)
 	}
 	var old map[string]uint32
 	if id, ok := t.M.Names.QueueIDs[[2]string{c.Namespace, c.Queue}]; ok {
@@ -52,7 +52,7 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Ref
 		case !kernel.ValidPartition(name):
 			return nil, kernel.Refuse(kernel.CodeInvalid, "a partition is at most 255 bytes without control characters")
 		case w > kernel.WeightMax:
-			return nil, kernel.Refuse(kernel.CodeInvalid, "partition %q: a weight is from 1 to %d, or 0 to forget it", name, kernel.WeightMax)
+			return nil, kernel.Refuse(kernel.CodeInvalid, "partition %q: a weight must be from 1 to %d, or 0 to remove it", name, kernel.WeightMax)
 		case w == 0:
 			delete(merged, name)
 			continue
@@ -63,7 +63,7 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Ref
 		merged[name] = w
 	}
 	if len(merged) > kernel.WeightsMax {
-		return nil, kernel.Refuse(kernel.CodeTooLarge, "a queue has weights for at most %d partitions: give weights to the few that differ, all others have 1", kernel.WeightsMax)
+		return nil, kernel.Refuse(kernel.CodeTooLarge, "a queue can have weights for at most %d partitions: set only those that differ from the default of 1", kernel.WeightsMax)
 	}
 	if len(merged) == 0 {
 		return nil, nil

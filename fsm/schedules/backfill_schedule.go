@@ -24,9 +24,9 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) kernel.Answer {
 	case s == nil:
 		return unknownSchedule(c.Namespace, c.Name)
 	case c.FromMs <= 0 || c.ToMs <= c.FromMs:
-		return kernel.No(kernel.CodeInvalid, "a backfill goes from a time, in unix milliseconds, to a later one")
+		return kernel.No(kernel.CodeInvalid, "a backfill needs a start and a later end, in Unix milliseconds")
 	case c.ToMs > t.Wall:
-		return kernel.No(kernel.CodeInvalid, "a backfill is of the past: let it end at %d, which is now", t.Wall)
+		return kernel.No(kernel.CodeInvalid, "a backfill cannot end in the future: the time now is %d", t.Wall)
 	}
 	a, ans := t.agenda(s.id), kernel.Answer{}
 	steps := 0

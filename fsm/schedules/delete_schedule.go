@@ -28,5 +28,5 @@ func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {
 }
 
 func unknownSchedule(namespace, name string) kernel.Answer {
-	return kernel.No(kernel.CodeNotFound, "there is no schedule %q in namespace %q: `fanfold schedule list` shows those there are", kernel.Truncate(name, 255), kernel.Truncate(namespace, 255))
+	return kernel.No(kernel.CodeNotFound, "there is no schedule %q in namespace %q: `fanfold schedule list` lists them", kernel.Truncate(name, 255), kernel.Truncate(namespace, 255))
 }

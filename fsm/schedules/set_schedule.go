@@ -28,7 +28,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	s.createdMS, s.updatedMS = t.Now, t.Now
 	old := t.schedule(s.namespace, s.name)
 	if n := t.M.State.SchedulesCreated - t.M.State.SchedulesDeleted; old == nil && n >= SchedulesMax {
-		return kernel.No(kernel.CodeTooLarge, "the cluster has %d schedules, and at most %d: delete those that are not needed any more", n, SchedulesMax)
+		return kernel.No(kernel.CodeTooLarge, "the cluster has %d schedules, the limit is %d: delete unused ones", n, SchedulesMax)
 	}
 	t.rulesFor(s, old, c.ZoneRelease)
 	if old != nil {
@@ -132,11 +132,11 @@ func newSchedule(c *fsmpb.SetSchedule) (*schedule, *kernel.Refusal) {
 func (t Tx) checkScheduledJob(s *schedule, c *fsmpb.SetSchedule) *kernel.Refusal {
 	switch {
 	case c.Input.GetBlob() != nil || len(s.input) > kernel.InlineMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "the input of a schedule is at most %d bytes, because each tick has it anew: let a step of the job read the rest", kernel.InlineMax)
+		return kernel.Refuse(kernel.CodeTooLarge, "a schedule's input is limited to %d bytes, because every run copies it: have a step load the rest", kernel.InlineMax)
 	case len(s.input) == 0:
-		return kernel.Refuse(kernel.CodeInvalid, "the input is empty: send a JSON document, null for nothing")
+		return kernel.Refuse(kernel.CodeInvalid, "the input is empty: send a JSON document, or null")
 	case len(s.graph) > scheduleGraphMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "the graph of a schedule has at most %d bytes, this one %d", scheduleGraphMax, len(s.graph))
+		return kernel.Refuse(kernel.CodeTooLarge, "a schedule's graph is limited to %d bytes, and this one has %d", scheduleGraphMax, len(s.graph))
 	}
 	if o, err := kernel.ParseOptions(s.options); err != nil || o.Schedule != "" || o.TickMs != 0 || len(o.ScheduleId) > 0 {
 		return kernel.Refuse(kernel.CodeInvalid, "the options cannot be read (%v), or name a schedule", err)

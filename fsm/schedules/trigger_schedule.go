@@ -22,11 +22,11 @@ func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) kernel.Answer {
 	case !ok:
 		return kernel.No(kernel.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
 	case c.TickMs < 0 || c.TickMs > timeMaxMS:
-		return kernel.No(kernel.CodeInvalid, "the tick is unix milliseconds up to the year 9999")
+		return kernel.No(kernel.CodeInvalid, "the run time must be in Unix milliseconds, up to the year 9999")
 	}
 	if j := t.Job(id); j != nil {
 		if j.Namespace != s.namespace || j.Opts.GetSchedule() != s.name {
-			return kernel.No(kernel.CodeConflict, "job %s exists and is not of this schedule: choose a new id", id)
+			return kernel.No(kernel.CodeConflict, "job %s already exists and does not belong to this schedule: choose a new id", id)
 		}
 		return kernel.Answer{Job: id, Existing: true, State: j.State}
 	}

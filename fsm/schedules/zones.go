@@ -63,7 +63,7 @@ func (t Tx) zone(name string) *zoneRules {
 // Again: looks at the schedules again.
 func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
 	if !t.Since(kernel.Version2) || len(c.Zones) > zonesMax {
-		return kernel.No(kernel.CodeInvalid, "the rules of up to %d time zones can be set, from version %d of the cluster on", zonesMax, kernel.Version2)
+		return kernel.No(kernel.CodeInvalid, "at most %d time zones can be set, and only from cluster version %d", zonesMax, kernel.Version2)
 	}
 	for _, z := range c.Zones {
 		if _, err := time.LoadLocationFromTZData(z.Name, z.Data); err != nil || z.Name == "" || len(z.Name) > 255 || len(z.Data) > zoneDataMax || z.Release == "" {

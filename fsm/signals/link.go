@@ -95,7 +95,7 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
 		return kernel.Answer{Job: j.ID, State: j.State, Existing: true}
 	}
 	if j.State.Ended() {
-		return kernel.No(kernel.CodeConflict, "job %s has ended as %s: it asks nobody any more", j.ID, j.State)
+		return kernel.No(kernel.CodeConflict, "job %s has ended as %s, so it cannot have approval links", j.ID, j.State)
 	}
 	if _, _, r := t.taker(j, c.Name); r != nil {
 		return kernel.Answer{Refusal: r}
@@ -110,7 +110,7 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
 	t.Spend(kernel.KeyCost * all)
 	if all >= linksMax {
 		if len(over) == 0 {
-			return kernel.No(kernel.CodeTooLarge, "job %s has %d links that can be answered by, and may have as many: ask fewer people at a time, or let links expire sooner", j.ID, all)
+			return kernel.No(kernel.CodeTooLarge, "job %s has %d open approval links, and the limit is reached: create fewer at a time, or let them expire sooner", j.ID, all)
 		}
 		for _, k := range over {
 			t.Del(k)
@@ -130,27 +130,27 @@ func (t Tx) checkLink(c *fsmpb.CreateLink) *kernel.Refusal {
 	for _, a := range c.Answers {
 		size += len(a.Label) + len(a.Value)
 		if !kernel.ValidName(a.Label) || labels[a.Label] {
-			return kernel.Refuse(kernel.CodeInvalid, "the answers of a link have labels of 1 to 255 bytes without control characters, each another one")
+			return kernel.Refuse(kernel.CodeInvalid, "the answers of a link need distinct labels of 1 to 255 bytes, without control characters")
 		}
 		if labels[a.Label] = true; !json.Valid(a.Value) {
-			return kernel.Refuse(kernel.CodeInvalid, "the value of the answer %q is no JSON document", a.Label)
+			return kernel.Refuse(kernel.CodeInvalid, "the value of the answer %q is not valid JSON", a.Label)
 		}
 	}
 	switch {
 	case !t.Since(kernel.Version3):
-		return kernel.Refuse(kernel.CodeInvalid, "links are there from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", kernel.Version3)
+		return kernel.Refuse(kernel.CodeInvalid, "approval links need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
 	case len(c.Sha256) != sha256.Size:
-		return kernel.Refuse(kernel.CodeInvalid, "the sum of a link's secret has %d bytes", sha256.Size)
+		return kernel.Refuse(kernel.CodeInvalid, "the hash of a link's secret must have %d bytes", sha256.Size)
 	case !kernel.ValidName(c.Person) || len(c.By) > byMax:
-		return kernel.Refuse(kernel.CodeInvalid, "the person that a link is for has a name of 1 to %d bytes without control characters", byMax)
+		return kernel.Refuse(kernel.CodeInvalid, "the name of a link's recipient must be 1 to %d bytes, without control characters", byMax)
 	case len(c.Answers) == 0 || len(c.Answers) > linkAnswersMax:
-		return kernel.Refuse(kernel.CodeInvalid, "a link has 1 to %d answers, not %d", linkAnswersMax, len(c.Answers))
+		return kernel.Refuse(kernel.CodeInvalid, "a link must have 1 to %d answers, not %d", linkAnswersMax, len(c.Answers))
 	case !utf8.ValidString(c.Asks) || strings.ContainsFunc(c.Asks, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }):
-		return kernel.Refuse(kernel.CodeInvalid, "what a link asks is text, without control characters but line breaks")
+		return kernel.Refuse(kernel.CodeInvalid, "a link's question must be text without control characters other than line breaks")
 	case len(c.Asks) > asksMax || size > linkBytesMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "a link may ask by %d bytes of text, and have %d bytes with its answers: it has %d and %d", asksMax, linkBytesMax, len(c.Asks), size)
+		return kernel.Refuse(kernel.CodeTooLarge, "a link's question is limited to %d bytes, and to %d with its answers; this one has %d and %d", asksMax, linkBytesMax, len(c.Asks), size)
 	case c.UntilMs <= t.Wall:
-		return kernel.Refuse(kernel.CodeInvalid, "the link would be over before it is there")
+		return kernel.Refuse(kernel.CodeInvalid, "the link's expiry time is in the past")
 	}
 	return nil
 }
@@ -163,14 +163,14 @@ func (t Tx) UseLink(c *fsmpb.UseLink) kernel.Answer {
 	id, _ := record.JobIDOf(c.Job)
 	b := t.Get(keyLink(id, c.Sha256))
 	if b == nil {
-		return kernel.No(kernel.CodeNotFound, "there is no such link any more: its job is over, or the link never was")
+		return kernel.No(kernel.CodeNotFound, "there is no such link: its job has ended, or it never existed")
 	}
 	l, j := decodeLink(slices.Clone(b)), t.Job(id)
 	switch {
 	case l.Chosen > 0 && l.Chosen == int(c.Answer):
 		return kernel.Answer{Job: id, State: j.State, Existing: true}
 	case l.Chosen > 0:
-		return kernel.No(kernel.CodeConflict, "%s has answered by this link: %s", l.Person, l.Answers[l.Chosen-1].Label)
+		return kernel.No(kernel.CodeConflict, "%s has already answered through this link: %s", l.Person, l.Answers[l.Chosen-1].Label)
 	case l.over(t.Wall):
 		return kernel.No(kernel.CodeConflict, "the link has expired")
 	case c.Answer == 0 || int(c.Answer) > len(l.Answers):

@@ -103,23 +103,23 @@ func (t Tx) check(c *fsmpb.SendSignal) *kernel.Refusal {
 	}
 	switch {
 	case !t.Since(kernel.Version3):
-		return kernel.Refuse(kernel.CodeInvalid, "signals are there from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", kernel.Version3)
+		return kernel.Refuse(kernel.CodeInvalid, "signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
 	case !dag.ValidName(c.Name):
-		return kernel.Refuse(kernel.CodeInvalid, "a signal has a name of 1 to 255 letters, digits and ._/-")
+		return kernel.Refuse(kernel.CodeInvalid, "a signal name must be 1 to 255 letters, digits and ._/-")
 	case !kernel.ValidName(c.Namespace):
 		return kernel.Refuse(kernel.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
 	case addresses != 1:
-		return kernel.Refuse(kernel.CodeInvalid, "a signal goes to a job by its id, its key or its unique key, to one that it starts, or to a subject: give one of them")
+		return kernel.Refuse(kernel.CodeInvalid, "a signal needs exactly one target: a job id, an idempotency key, a unique key, a job to start, or a subject")
 	case c.Unique != "" && c.Workflow == "":
-		return kernel.Refuse(kernel.CodeInvalid, "a unique key belongs to a workflow: name that too")
+		return kernel.Refuse(kernel.CodeInvalid, "a unique key belongs to a workflow: give the workflow's name too")
 	case c.Key != "" && !kernel.ValidName(c.Key) || c.Subject != "" && !kernel.ValidName(c.Subject):
-		return kernel.Refuse(kernel.CodeInvalid, "the key and the subject of a signal are at most 255 bytes without control characters")
+		return kernel.Refuse(kernel.CodeInvalid, "a signal's key and subject must be at most 255 bytes, without control characters")
 	case len(c.By) > byMax || !utf8.ValidString(c.By):
-		return kernel.Refuse(kernel.CodeInvalid, "the sender of a signal is at most %d bytes of text", byMax)
+		return kernel.Refuse(kernel.CodeInvalid, "a signal's sender must be at most %d bytes of text", byMax)
 	case len(c.Value) > kernel.InlineMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "the signal has %d bytes, and at most %d: send a reference to what is larger", len(c.Value), kernel.InlineMax)
+		return kernel.Refuse(kernel.CodeTooLarge, "the signal has %d bytes, the limit is %d: send a reference to large values", len(c.Value), kernel.InlineMax)
 	case !json.Valid(c.Value):
-		return kernel.Refuse(kernel.CodeInvalid, "the value of a signal is a JSON document, null for nothing")
+		return kernel.Refuse(kernel.CodeInvalid, "a signal's value must be a JSON document, or null")
 	}
 	return nil
 }

@@ -72,7 +72,7 @@ func (t Tx) acceptWithSubmission(j *kernel.Job, l *letter, c *fsmpb.SubmitJob, o
 func (t Tx) startable(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *kernel.Refusal) {
 	s := c.Start
 	if _, ok := record.JobIDOf(s.Job); !ok || s.Namespace != c.Namespace {
-		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a signal starts a job with an id, in its own namespace")
+		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a job that a signal starts needs an id, and must be in the signal's namespace")
 	}
 	graph, err := t.Graph(t.M.GraphHash(s.Graph), s.Graph)
 	if err != nil {
@@ -89,7 +89,7 @@ func (t Tx) startable(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r
 	u := opts.Unique
 	switch {
 	case u != nil && (u.Mode != fsmpb.Unique_UNIQUE || u.Scope == fsmpb.Unique_UNTIL_START || u.OnConflict != fsmpb.Unique_EXISTING):
-		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a signal goes to the job that has its unique key until it is done: leave other modes, scopes and policies out")
+		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a submission with a signal supports only the default unique mode, scope and conflict policy")
 	case u != nil:
 		to = "unique " + graph.Name + " " + u.Key
 	case s.Key != "":

@@ -35,16 +35,16 @@ func (b Bound) equal(c Bound) bool {
 // check refuses a bound that a token of a role cannot have.
 func (b Bound) check(role Role) *kernel.Refusal {
 	if whose := map[Role]string{Admin: "an admin's", Join: "a joining node's"}[role]; whose != "" && !b.Whole() {
-		return kernel.Refuse(kernel.CodeInvalid, "%s token is good for the whole cluster, and cannot be bounded: for namespaces or queues take the role %s", whose, Operate)
+		return kernel.Refuse(kernel.CodeInvalid, "%s token applies to the whole cluster and cannot be scoped: for namespaces or queues, use the role %s", whose, Operate)
 	}
 	for what, names := range [...][]string{b.Namespaces, b.Queues} {
 		kind := [...]string{"namespaces", "queues"}[what]
 		if len(names) > boundsMax {
-			return kernel.Refuse(kernel.CodeTooLarge, "the token is bounded to %d %s, and may be to %d: make several tokens", len(names), kind, boundsMax)
+			return kernel.Refuse(kernel.CodeTooLarge, "the token is scoped to %d %s, the limit is %d: create several tokens", len(names), kind, boundsMax)
 		}
 		for i, name := range names {
 			if !kernel.ValidName(name) || slices.Contains(names[:i], name) {
-				return kernel.Refuse(kernel.CodeInvalid, "the %s of a token are names of 1 to 255 bytes without control characters, each given once", kind)
+				return kernel.Refuse(kernel.CodeInvalid, "the %s of a token must be distinct names of 1 to 255 bytes, without control characters", kind)
 			}
 		}
 	}

@@ -13,10 +13,10 @@ import (
 func (t Tx) DeleteToken(c *fsmpb.DeleteToken) kernel.Answer {
 	set := of(t.M).Load()
 	if set == nil || set.all[c.Name] == nil {
-		return kernel.No(kernel.CodeNotFound, "there is no token %q: `fanfold token list` shows those there are", kernel.Truncate(c.Name, 255))
+		return kernel.No(kernel.CodeNotFound, "there is no token %q: `fanfold token list` lists them", kernel.Truncate(c.Name, 255))
 	}
 	if set.all[c.Name].lasting() && len(set.nodes) == 1 && len(set.all) > 1 {
-		return kernel.No(kernel.CodeConflict, "the token %q is the last of an admin's that do not expire: make another one first, or revoke it after all others", c.Name)
+		return kernel.No(kernel.CodeConflict, "token %q is the last admin token without an expiry: create another first, or revoke it after all other tokens", c.Name)
 	}
 	all := maps.Clone(set.all)
 	delete(all, c.Name)

@@ -21,19 +21,19 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	role := Role(c.Role)
 	switch {
 	case !t.Since(kernel.Version2):
-		return kernel.No(kernel.CodeInvalid, "tokens are there from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", kernel.Version2)
+		return kernel.No(kernel.CodeInvalid, "tokens need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version2)
 	case !kernel.ValidName(c.Name):
-		return kernel.No(kernel.CodeInvalid, "a token has a name of 1 to 255 bytes without control characters")
+		return kernel.No(kernel.CodeInvalid, "a token name must be 1 to 255 bytes, without control characters")
 	case len(c.Nodes) > nodesMax:
-		return kernel.No(kernel.CodeInvalid, "what nodes know each other by has at most %d bytes", nodesMax)
+		return kernel.No(kernel.CodeInvalid, "the inter-node key can have at most %d bytes", nodesMax)
 	case len(c.Sha256) != 32 || role < Read || role > Join:
-		return kernel.No(kernel.CodeInvalid, "a token needs the SHA-256 sum of its secret, and a role that this cluster knows")
+		return kernel.No(kernel.CodeInvalid, "a token needs the SHA-256 hash of its secret and a known role")
 	case c.ExpiresMs < 0 || c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall:
-		return kernel.No(kernel.CodeInvalid, "the token would have expired before it is made: the time now is %d", t.Wall)
+		return kernel.No(kernel.CodeInvalid, "the token's expiry time is in the past: the time now is %d", t.Wall)
 	}
 	bound := Bound{c.Namespaces, c.Queues}
 	if !t.Since(kernel.VersionBounds) && (role > Admin || !bound.Whole() || len(c.Nodes) > 0) {
-		return kernel.No(kernel.CodeInvalid, "tokens can be bounded, or be for backups or new nodes alone, from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", kernel.VersionBounds)
+		return kernel.No(kernel.CodeInvalid, "scoped tokens and the backup and node roles need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionBounds)
 	}
 	if r := bound.check(role); r != nil {
 		return kernel.Answer{Refusal: r}
@@ -42,7 +42,7 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	set := of(t.M).Load()
 	if set == nil {
 		if !next.lasting() {
-			return kernel.No(kernel.CodeConflict, "the first token has to be an admin's that does not expire: from then on the cluster asks everybody for one")
+			return kernel.No(kernel.CodeConflict, "the first token must be an admin token without an expiry, because it turns on authentication for all clients")
 		}
 		return t.keep(next, nil, t.nodes(c.Nodes))
 	}
@@ -51,11 +51,11 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	case old != nil && old.Sum == next.Sum && old.Role == next.Role && old.ExpiresMS == next.ExpiresMS && old.Bound.equal(bound):
 		return kernel.Answer{Existing: true}
 	case old != nil && !(t.Since(kernel.Version3) && old.expired(t.Wall)):
-		return kernel.No(kernel.CodeConflict, "there is a token %q: revoke it first, or choose another name", c.Name)
+		return kernel.No(kernel.CodeConflict, "token %q already exists: revoke it first, or choose another name", c.Name)
 	case set.bySum[next.Sum] != nil && set.bySum[next.Sum] != old:
-		return kernel.No(kernel.CodeConflict, "the token %q has this secret: each needs its own", set.bySum[next.Sum].Name)
+		return kernel.No(kernel.CodeConflict, "token %q already has this secret: each token needs its own", set.bySum[next.Sum].Name)
 	case old == nil && len(set.all) >= tokensMax:
-		return kernel.No(kernel.CodeTooLarge, "the cluster has %d tokens, and at most that many: revoke those that nobody uses", tokensMax)
+		return kernel.No(kernel.CodeTooLarge, "the cluster has %d tokens, the maximum: revoke unused ones", tokensMax)
 	}
 	random := set.random
 	if len(random) == 0 { // the first token was made before there was this

@@ -189,7 +189,9 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 	}
 	switch u.OnConflict {
 	case fsmpb.Unique_REJECT:
-		return kernel.No(kernel.CodeExists, "job %s has the unique key %q: wait for its end, or cancel it", k.Holder, u.Key), true
+		return kernel.No(kernel.CodeExists, t.StoredText(
+			"job %s holds the unique key %q: wait for it to finish, or cancel it",
+			"job %s has the unique key %q: wait for its end, or cancel it"), k.Holder, u.Key), true
 	case fsmpb.Unique_REPLACE:
 		if !k.Next.IsZero() {
 			t.replace(k.Next, id)

@@ -28,7 +28,7 @@ func (t Tx) ChangeWebhook(c *fsmpb.ChangeWebhook) kernel.Answer {
 		}
 		return t.changeEndpoint(p, c.Change)
 	}
-	return kernel.No(kernel.CodeInvalid, "a webhook is a source or an endpoint: name one")
+	return kernel.No(kernel.CodeInvalid, "specify a webhook source or a webhook endpoint")
 }
 
 func (t Tx) changeSource(s *hookSource, change fsmpb.WebhookChange) kernel.Answer {
@@ -70,7 +70,7 @@ func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) kernel.A
 		}
 		ref := t.deliver(p, EventTest, record.JobID{}, eventBody(EventTest, t.Wall, eventData{Namespace: p.namespace, Endpoint: p.name}))
 		if ref == (record.DeliveryRef{}) {
-			return kernel.No(kernel.CodeTooLarge, "the endpoint has %d deliveries that are not over: no more are made", PendingMax)
+			return kernel.No(kernel.CodeTooLarge, "the endpoint has %d pending deliveries, the maximum", PendingMax)
 		}
 		return kernel.Answer{Delivery: ref}
 	default:

@@ -34,7 +34,7 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 	case s.paused:
 		return kernel.No(kernel.CodeWebhookPaused, "the webhook source %q is paused: send again later", s.name)
 	case !kernel.ValidName(c.Delivery):
-		return kernel.No(kernel.CodeInvalid, "a delivery id is 1 to 255 bytes without control characters")
+		return kernel.No(kernel.CodeInvalid, "a delivery id must be 1 to 255 bytes, without control characters")
 	}
 	if c.Bare != (s.signal != "") {
 		return kernel.No(kernel.CodeWebhookPaused, "the webhook source %q was changed a moment ago: send again", s.name)
@@ -49,7 +49,7 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 		return kernel.Answer{Job: decodeReceipt(b).job, Existing: true}
 	}
 	if s.receipts >= receiptsMax {
-		return kernel.No(kernel.CodeTooLarge, "the webhook source %q remembers %d messages, and at most that many: send again later", s.name, receiptsMax)
+		return kernel.No(kernel.CodeTooLarge, "the webhook source %q has stored %d message ids, the maximum: send again later", s.name, receiptsMax)
 	}
 	from := kernel.OfCaller
 	if t.Since(kernel.Version2) {
@@ -78,12 +78,12 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 func (t Tx) signalOf(s *hookSource, c *fsmpb.ReceiveWebhook) kernel.Answer {
 	doc := c.Input.GetInline()
 	if c.Input.GetBlob() != nil || len(doc) > kernel.InlineMax {
-		return kernel.No(kernel.CodeTooLarge, "the message is a signal, and those have at most %d bytes", kernel.InlineMax)
+		return kernel.No(kernel.CodeTooLarge, "this source turns messages into signals, which are limited to %d bytes", kernel.InlineMax)
 	}
 	subject := dag.PartitionOf(doc, s.about)
 	t.Spend(len(doc) / kernel.WritePerCost)
 	if subject == "" {
-		return kernel.No(kernel.CodeInvalid, "the message has no text or number at %s, where the source %q looks for what it is about", s.about, s.name)
+		return kernel.No(kernel.CodeInvalid, "the message has no string or number at %s, where the source %q expects the signal's subject", s.about, s.name)
 	}
 	signal := &fsmpb.SendSignal{Namespace: s.namespace, Name: s.signal, Subject: subject, Value: doc, Key: c.Delivery, By: s.name}
 	if s.makesJobs() {

@@ -27,7 +27,7 @@ func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) kernel.Answer {
 	}
 	d := t.delivery(deliveryRefOf(c.Delivery))
 	if d == nil {
-		return kernel.No(kernel.CodeNotFound, "there is no such delivery: `fanfold webhook delivery list ENDPOINT` shows those that are kept, the last %d that ended and all that are pending", EndedMax)
+		return kernel.No(kernel.CodeNotFound, "there is no such delivery: `fanfold webhook delivery list ENDPOINT` lists the last %d finished deliveries and all pending ones", EndedMax)
 	}
 	t.replay(p, d)
 	return kernel.Answer{Delivery: d.ref, Count: 1}

@@ -18,7 +18,7 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
 	p := t.hooks().byID[c.GetDelivery().GetEndpoint()]
 	d := t.delivery(deliveryRefOf(c.Delivery))
 	if p == nil || d == nil || d.state != DeliveryPending || c.Attempt != d.attempts+1 {
-		return kernel.No(kernel.CodeStale, "this attempt was reported before, or the delivery is over")
+		return kernel.No(kernel.CodeStale, "this attempt was already reported, or the delivery has finished")
 	}
 	t.leavePending(p, d)
 	d.attempts++

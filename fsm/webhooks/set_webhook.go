@@ -31,7 +31,7 @@ func (t Tx) SetWebhook(c *fsmpb.SetWebhook) kernel.Answer {
 			return t.setHookEndpoint(ns, k.Endpoint, c)
 		}
 	}
-	return kernel.No(kernel.CodeInvalid, "a webhook is a source or an endpoint, with a name of 1 to 255 bytes and what belongs to it")
+	return kernel.No(kernel.CodeInvalid, "a webhook must be a source or an endpoint, with a name of 1 to 255 bytes and its settings")
 }
 
 func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) kernel.Answer {
@@ -47,7 +47,7 @@ func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) kernel.Answer {
 	created := s == nil
 	if created {
 		if t.hooks().sources >= sourcesMax {
-			return kernel.No(kernel.CodeTooLarge, "the cluster has %d webhook sources, and at most that many: delete one that is not used", sourcesMax)
+			return kernel.No(kernel.CodeTooLarge, "the cluster has %d webhook sources, the maximum: delete an unused one", sourcesMax)
 		}
 		s = &hookSource{namespace: ns, name: name, createdMS: t.Now}
 	}
@@ -81,13 +81,13 @@ func (t Tx) whatRuns(ns string, p *fsmpb.WebhookSource) (hash record.GraphHash, 
 	if p.Signal != "" || p.About != "" {
 		switch {
 		case !t.Since(kernel.Version3):
-			return hash, kernel.Refuse(kernel.CodeInvalid, "signals are there from version %d of the cluster on: `fanfold cluster upgrade finish` lifts it", kernel.Version3)
+			return hash, kernel.Refuse(kernel.CodeInvalid, "signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
 		case len(p.Graph) == 0 && (len(p.Options) > 0 || p.RetainMs != 0):
-			return hash, kernel.Refuse(kernel.CodeInvalid, "options are of jobs, and the source makes signals: leave them out, or give the graph of the job that a signal starts")
+			return hash, kernel.Refuse(kernel.CodeInvalid, "this source sends signals, so job options do not apply: omit them, or give the graph of the job that a signal starts")
 		case !dag.ValidName(p.Signal):
-			return hash, kernel.Refuse(kernel.CodeInvalid, "a signal has a name of 1 to 255 letters, digits and ._/-")
+			return hash, kernel.Refuse(kernel.CodeInvalid, "a signal name must be 1 to 255 letters, digits and ._/-")
 		case p.About == "" || !dag.ValidPointer(p.About):
-			return hash, kernel.Refuse(kernel.CodeInvalid, "say where in a message is what it is about, with a slash before each name, for instance /data/order")
+			return hash, kernel.Refuse(kernel.CodeInvalid, "give the location of the signal's subject in the message as a JSON pointer, for example /data/order")
 		}
 		if len(p.Graph) == 0 {
 			return hash, nil
@@ -98,7 +98,7 @@ func (t Tx) whatRuns(ns string, p *fsmpb.WebhookSource) (hash record.GraphHash, 
 		return hash, kernel.Refuse(kernel.CodeInvalid, "the options cannot be read: %v", err)
 	}
 	if p.Signal != "" && o.Unique != nil {
-		return hash, kernel.Refuse(kernel.CodeInvalid, "the job that a signal starts is unique by what the message is about: leave its unique key out")
+		return hash, kernel.Refuse(kernel.CodeInvalid, "the job that a signal starts uses the signal's subject as its unique key: omit the unique key")
 	}
 	sum := sha256.Sum256(p.Graph)
 	hash = record.GraphHash(sum[:16])

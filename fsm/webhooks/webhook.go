@@ -268,18 +268,18 @@ func (t Tx) source(namespace, name string) *hookSource {
 func (t Tx) setSource(s *hookSource) { t.Set(keySource(s.namespace, s.name), s.encode()) }
 
 func noSource(namespace, name string) *kernel.Refusal {
-	return kernel.Refuse(kernel.CodeNotFound, "there is no webhook source %q in namespace %s: `fanfold webhook source list` shows those there are", name, namespace)
+	return kernel.Refuse(kernel.CodeNotFound, "there is no webhook source %q in namespace %s: `fanfold webhook source list` lists them", name, namespace)
 }
 
 func noEndpoint(namespace, name string) *kernel.Refusal {
-	return kernel.Refuse(kernel.CodeNotFound, "there is no webhook endpoint %q in namespace %s: `fanfold webhook endpoint list` shows those there are", name, namespace)
+	return kernel.Refuse(kernel.CodeNotFound, "there is no webhook endpoint %q in namespace %s: `fanfold webhook endpoint list` lists them", name, namespace)
 }
 
 // checkHookURL is a coarse sieve, the API has a finer one. Who is behind the name is checked when it is dialled,
 // by the node that does.
 func checkHookURL(text string) *kernel.Refusal {
 	if len(text) > hookURLMax {
-		return kernel.Refuse(kernel.CodeTooLarge, "the URL has %d bytes; it may have %d", len(text), hookURLMax)
+		return kernel.Refuse(kernel.CodeTooLarge, "the URL has %d bytes, the limit is %d", len(text), hookURLMax)
 	}
 	rest, ok := strings.CutPrefix(text, "https://")
 	if !ok {
@@ -287,18 +287,18 @@ func checkHookURL(text string) *kernel.Refusal {
 	}
 	host, _, _ := strings.Cut(rest, "/")
 	if !ok || host == "" || strings.ContainsAny(host, "@") || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r == '#' || r == 0x7f }) {
-		return kernel.Refuse(kernel.CodeInvalid, "the URL has the form https://host/path, without a user name and a fragment")
+		return kernel.Refuse(kernel.CodeInvalid, "the URL must have the form https://host/path, without a user name or a fragment")
 	}
 	return nil
 }
 
 func checkFilter(what string, names []string) *kernel.Refusal {
 	if len(names) > hookFilterMax {
-		return kernel.Refuse(kernel.CodeTooLarge, "%d %s are named; up to %d can be: none means all", len(names), what, hookFilterMax)
+		return kernel.Refuse(kernel.CodeTooLarge, "%d %s are listed, the limit is %d; an empty list means all", len(names), what, hookFilterMax)
 	}
 	for _, n := range names {
 		if !kernel.ValidName(n) {
-			return kernel.Refuse(kernel.CodeInvalid, "one of the %s has no name of 1 to 255 bytes without control characters", what)
+			return kernel.Refuse(kernel.CodeInvalid, "each of the %s needs a name of 1 to 255 bytes, without control characters", what)
 		}
 	}
 	return nil
@@ -306,11 +306,11 @@ func checkFilter(what string, names []string) *kernel.Refusal {
 
 func checkSecrets(secrets [][]byte) *kernel.Refusal {
 	if len(secrets) > secretsMax {
-		return kernel.Refuse(kernel.CodeInvalid, "%d secrets are given; %d can be live at once: the new one and the old one", len(secrets), secretsMax)
+		return kernel.Refuse(kernel.CodeInvalid, "%d secrets were given, but only %d can be active at once: the new one and the old one", len(secrets), secretsMax)
 	}
 	for _, s := range secrets {
 		if len(s) < secretBytesMin || len(s) > secretBytesMax {
-			return kernel.Refuse(kernel.CodeInvalid, "a secret has %d to %d bytes, not %d", secretBytesMin, secretBytesMax, len(s))
+			return kernel.Refuse(kernel.CodeInvalid, "a secret must have %d to %d bytes, not %d", secretBytesMin, secretBytesMax, len(s))
 		}
 	}
 	return nil
@@ -329,7 +329,7 @@ func nextSecrets(old [][]byte, c *fsmpb.SetWebhook) ([][]byte, *kernel.Refusal) 
 	case c.Rotate && len(old) > 0:
 		return [][]byte{c.Secrets[0], old[0]}, nil
 	case len(c.Secrets) == 0 && len(old) == 0:
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a secret is needed: without one nobody can tell who has sent a message")
+		return nil, kernel.Refuse(kernel.CodeInvalid, "a secret is required to authenticate the sender of a message")
 	case len(c.Secrets) == 0:
 		return old, nil
 	}
