@@ -144,6 +144,9 @@ func settle(e *Expr, r Resolver) (*Expr, error) {
 			}
 			return Const([]byte("null")), nil
 		case e.Op == OpPick:
+			if part, ok := pickIndexed(e, r, skipped); ok {
+				return part, nil
+			}
 			of, err := settled(e.Of)
 			if err != nil {
 				return out, err
@@ -152,7 +155,7 @@ func settle(e *Expr, r Resolver) (*Expr, error) {
 			if err := Render(&doc, &of, r); err != nil {
 				return out, err
 			}
-			return Const(Part(doc.Bytes(), e.At)), nil
+			return Const(bytes.Clone(Part(doc.Bytes(), e.At))), nil // a list must not keep all of doc
 		}
 		out = *e
 		out.Fields = slices.Clone(e.Fields)

@@ -1,5 +1,7 @@
 package dag
 
+import "io"
+
 // Graph is a workflow as a value: steps, the values that flow between them, and the value that the
 // job returns. It is immutable once Build or Decode has returned it, and safe for concurrent use.
 //
@@ -222,6 +224,8 @@ type Expr struct {
 	Any    []Expr  `json:"any,omitempty"`    // OpFirst
 
 	id StepID // resolved Step
+	// whole is the value of a constant that pickIndexed has created. Value holds only its start.
+	whole *io.SectionReader
 }
 
 // Field is one member of an OpObject.

@@ -1,7 +1,6 @@
 package dag
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -148,7 +147,8 @@ func (l *List) WriteItem(w io.Writer, c Cursor) (ok bool, err error) {
 	if err := l.seek(c); err != nil {
 		return false, err
 	}
-	b := bufio.NewWriterSize(w, renderBuffer)
+	b := buffered(w)
+	defer release(b)
 	if ok, err = writeItem(b, l.src, "", new([]byte)); err != nil {
 		return false, err
 	}

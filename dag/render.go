@@ -7,9 +7,24 @@ import (
 	"io"
 	"math"
 	"strings"
+	"sync"
 )
 
 const renderBuffer = 32 << 10
+
+// buffers are reused, because most of what is rendered is far smaller than a buffer.
+var buffers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, renderBuffer) }}
+
+func buffered(w io.Writer) *bufio.Writer {
+	b := buffers.Get().(*bufio.Writer)
+	b.Reset(w)
+	return b
+}
+
+func release(b *bufio.Writer) {
+	b.Reset(nil)
+	buffers.Put(b)
+}
 
 // Render writes the value of an expression as JSON. Documents are copied as they are and lists are
 // written item by item, so it holds no more than one item in memory. After an error, what has been
@@ -19,7 +34,8 @@ func Render(w io.Writer, e *Expr, r Resolver) error {
 	if err != nil {
 		return err
 	}
-	b := bufio.NewWriterSize(w, renderBuffer)
+	b := buffered(w)
+	defer release(b)
 	if err := render(b, e, r); err != nil {
 		return err
 	}
@@ -36,7 +52,7 @@ func render(w *bufio.Writer, e *Expr, r Resolver) error {
 	if r.IsList(e) {
 		return renderList(w, e, r)
 	}
-	doc, err := r.Document(e)
+	doc, err := e.open(r)
 	if err != nil {
 		return fmt.Errorf("dag: the value of %s: %w", e, err)
 	}

@@ -32,7 +32,7 @@ func newSource(e *Expr, r Resolver) (source, error) {
 		}
 		return &elementSource{elements: elements, name: at.String(), inner: documentSource{depth: flattens}}, nil
 	}
-	doc, err := r.Document(at)
+	doc, err := at.open(r)
 	if err != nil {
 		return nil, fmt.Errorf("dag: the value of %s: %w", at, err)
 	}
