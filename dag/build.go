@@ -1,7 +1,5 @@
 package dag
 
-import "fmt"
-
 // Builder collects the steps of a graph. Nothing fails before Build, which reports every problem
 // together, so that a workflow is mended in one go. The zero value is not usable; see NewBuilder.
 //
@@ -107,7 +105,7 @@ func (b *Builder) Build() (*Graph, error) {
 	g.Steps = sorted
 	g.link()
 	if size := len(Encode(g)); size > MaxEncoded {
-		return nil, fmt.Errorf("dag: the graph takes %d bytes, the limit is %d: pass large constants as the job's input", size, MaxEncoded)
+		return nil, sizeError{size, len(g.Steps)}
 	}
 	return g, nil
 }

@@ -49,7 +49,7 @@ func Decode(data []byte) (*Graph, error) { return decode(data, 0, false) }
 // what release 0.2 rejects.
 func decode(data []byte, depth int, version4 bool) (*Graph, error) {
 	if len(data) > MaxEncoded {
-		return nil, fmt.Errorf("dag: the encoded graph has %d bytes, the limit is %d: pass large constants as the job's input", len(data), MaxEncoded)
+		return nil, sizeError{bytes: len(data)}
 	}
 	var version header
 	if err := json.Unmarshal(data, &version); err != nil {

@@ -26,11 +26,11 @@ var inner = map[string]string{
 	"fsm/batches": "ForgetMax SweepMax",
 	"fsm/dead":    "deadMessageMax reasonMax",
 	"fsm/entry":   "packMax packMin",
-	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax listCacheMax maxEpoch partitionInputMax pauseMaxMS " +
-		"maxRunKeys minRecheckMS planCacheMax queuesMax recentMax scansMax",
+	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax maxEpoch partitionInputMax pauseMaxMS " +
+		"maxRunKeys minRecheckMS queuesMax recentMax scansMax",
 	"fsm/queues":    "boundMax purgeKeysMax purgeStepsMax retireMax",
 	"fsm/record":    "DutyJobLimit TagLimit",
-	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax scheduleCacheMax timeMaxMS zoneDataMax zonesMax",
+	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax zonesMax",
 	"fsm/signals":   "maxHintJobs maxPointDeletes",
 	"fsm/tasklog":   "LogChunksMax",
 	"fsm/unique":    "mergedMax",

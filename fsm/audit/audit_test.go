@@ -35,6 +35,21 @@ func deeds(t *testing.T, m *fsm.Machine, f audit.Filter, page int) (all []string
 	}
 }
 
+// TestNote_AFullLogPassesEachTombstoneOnce drops the oldest event with every new one.
+func TestNote_AFullLogPassesEachTombstoneOnce(t *testing.T) {
+	defer audit.SetMax(3)()
+	h := fsmtest.NewHarness(t)
+	h.Apply(fsmtest.OpenWorker("w", 1, "t"), kernel.FinishUpgrade(kernel.Version))
+	for i := range 100 {
+		if w := h.Accepted(h.Apply(pause("default", fmt.Sprint(i)))).Work; w.Skipped > 10 {
+			t.Fatalf("event %d stepped over %d deleted keys", i, w.Skipped)
+		}
+	}
+	if got := fmt.Sprint(deeds(t, h.M, audit.Filter{}, 10)); got != "[99 queue=default 98 queue=default 97 queue=default]" {
+		t.Errorf("kept: %s", got)
+	}
+}
+
 // TestNote_IsWrittenWithTheChange: what was refused is no change, and of a change that was made the deed is always there.
 func TestNote_IsWrittenWithTheChange(t *testing.T) {
 	h := fsmtest.NewHarness(t)

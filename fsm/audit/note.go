@@ -44,7 +44,7 @@ func (t Tx) Note(by *fsmpb.Deed) {
 
 func (t Tx) dropOldest() {
 	var oldest *Deed
-	t.Ascend([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, 1, func(k, b []byte) { oldest = decodeDeed(parseDeed(k), b) })
+	t.Head([]byte{record.TagDeed}, 1, func(k, b []byte) { oldest = decodeDeed(parseDeed(k), b) })
 	t.ClearTimer(oldest.dueMS, record.DutyDeed, oldest.Place.ref())
 	t.FireDeed(oldest.Place.ref())
 }

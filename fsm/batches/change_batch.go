@@ -141,8 +141,7 @@ func (t Tx) PurgeBatch(c *fsmpb.PurgeBatch) kernel.Answer {
 func (t Tx) forgetBatch(b *batch) {
 	b.gone = true
 	var keys [][]byte
-	low := keyMembers(b.id)
-	t.Ascend(low, record.PrefixEnd(low), ForgetMax, func(k, _ []byte) {
+	t.Head(keyMembers(b.id), ForgetMax, func(k, _ []byte) {
 		keys = append(keys, append([]byte(nil), k...))
 	})
 	for _, k := range keys {

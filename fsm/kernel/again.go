@@ -174,7 +174,7 @@ func (t *Tx) leaveRun(j *Job) (byRange bool) {
 		t.dropData(j.ID, false)
 	}
 	for i := range j.Steps {
-		delete(t.M.lists, j.Ref(uint32(i)))
+		t.M.lists.Delete(j.Ref(uint32(i)))
 	}
 	j.carried, j.groups, j.known = carried{}, nil, nil
 	j.Blobs, j.Logged, j.Dirty = 0, false, true

@@ -37,7 +37,12 @@ func (t *Tx) ahead(q *Queue) bool {
 	if t.M.taskLimits == 0 {
 		return true
 	}
-	for _, c := range q.classes {
+	classes := q.classes
+	if x := t.indexOf(q); x != nil {
+		classes = x.limited
+	}
+	t.M.Did.Visits += len(classes)
+	for _, c := range classes {
 		if len(t.M.Names.kindAt(c.kind).limits) == 0 {
 			continue
 		}

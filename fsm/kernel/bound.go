@@ -131,6 +131,7 @@ func (t *Tx) bind(j *Job) {
 		}
 		n.addBound(b)
 		j.bound = b.ID
+		t.M.epoch++
 		t.M.Did.Visits += len(t.M.sessions)
 		for _, s := range t.M.sessions { // Order-independent: updates each session alone.
 			if s.Namespace == b.Namespace && s.Version == b.Name {

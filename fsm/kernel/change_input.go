@@ -146,7 +146,7 @@ func (t *Tx) changeJob(j *Job, input Value) *Refusal {
 	t.ReplaceInput(j, input)
 	j.known = nil
 	for i := range j.Steps {
-		delete(t.M.lists, j.Ref(uint32(i)))
+		t.M.lists.Delete(j.Ref(uint32(i)))
 	}
 	for _, i := range dates {
 		t.dropDelay(j, i)

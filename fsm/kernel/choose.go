@@ -34,13 +34,15 @@ func (t *Tx) best(q *Queue, free []*slotGroup) (*lane, item, *slotGroup) {
 	if q.Paused || len(free) == 0 {
 		return nil, item{}, nil
 	}
-	t.M.Did.Visits += len(q.classes)
 	t.enter(site{phase: phaseChoose, n: uint64(q.ID)})
+	ahead := t.ahead(q)
+	classes := t.candidates(q, free, ahead)
+	t.M.Did.Visits += len(classes)
 	var p *pick
 	if len(q.parts) > 0 {
-		p = t.bestFair(q, free)
+		p = t.bestFair(q, classes, free, ahead)
 	} else {
-		p = t.bestPlain(q, free)
+		p = t.bestPlain(q, classes, free, ahead)
 	}
 	t.op.site = site{}
 	if p == nil {
@@ -50,14 +52,13 @@ func (t *Tx) best(q *Queue, free []*slotGroup) (*lane, item, *slotGroup) {
 }
 
 // bestPlain chooses where all tasks are of the partition "": the first by place.
-func (t *Tx) bestPlain(q *Queue, free []*slotGroup) *pick {
+func (t *Tx) bestPlain(q *Queue, classes []*class, free []*slotGroup, ahead bool) *pick {
 	var best, p pick
 	var kind uint32
 	var taker *slotGroup
 	looked := false // at the limits of the kind
-	ahead := t.ahead(q)
 	ageing := q.Ageing()
-	for _, c := range q.classes {
+	for _, c := range classes {
 		if c.kind != kind {
 			kind = c.kind
 			taker = mostFree(free, kind, ahead)
@@ -114,16 +115,15 @@ func (m *Machine) waitFor(q *Queue, f full) bool {
 //
 // The naive way, a level for each task by its own age, lets the backlog of one partition, which is old,
 // go before the fresh task of another for as long as it lasts.
-func (t *Tx) bestFair(q *Queue, free []*slotGroup) *pick {
+func (t *Tx) bestFair(q *Queue, classes []*class, free []*slotGroup, ahead bool) *pick {
 	m := t.M
 	picks := m.picks[:0]
 	var oldest [11]pick
 	var k *Kind
 	var kind uint32
 	var taker *slotGroup
-	ahead := t.ahead(q)
 	ageing := q.Ageing()
-	for _, c := range q.classes {
+	for _, c := range classes {
 		if k == nil || c.kind != kind {
 			kind, k = c.kind, m.Names.kindAt(c.kind)
 			taker = mostFree(free, c.kind, ahead)

@@ -13,6 +13,9 @@ import (
 type disk struct {
 	r  pebble.Reader
 	in *readers // nil: Apply reads. Of others a read ends by a fault when the store wants to close
+
+	values *valueCache // nil: Get copies every record
+	did    *Work       // nil: nothing is counted
 }
 
 func (d disk) Get(key []byte) []byte {
@@ -22,7 +25,18 @@ func (d disk) Get(key []byte) []byte {
 		return nil
 	}
 	record.Must(err)
-	v = append(make([]byte, 0, len(v)), v...)
+	copied := true
+	if d.values != nil && len(v) >= largeValue && key[0] == record.TagData {
+		v, copied = d.values.share(key, v)
+	} else {
+		v = append(make([]byte, 0, len(v)), v...)
+	}
+	if d.did != nil {
+		d.did.KeysRead++
+		if copied {
+			d.did.BytesRead += len(v)
+		}
+	}
 	record.Must(closer.Close())
 	return v
 }
@@ -40,7 +54,13 @@ func present(v, key []byte) []byte {
 // valid only during the call.
 func (d disk) Scan(low, high []byte, f func(key, val []byte) bool) {
 	it := d.Iter(low, high)
-	defer func() { record.Must(it.Close()) }()
+	defer func() {
+		if d.did != nil {
+			steps := it.Stats().ForwardStepCount
+			d.did.Skipped += max(steps[pebble.InternalIterCall]-steps[pebble.InterfaceCall], 0)
+		}
+		record.Must(it.Close())
+	}()
 	for ok := it.First(); ok; ok = it.Next() {
 		v, err := it.ValueAndErr()
 		record.Must(err)

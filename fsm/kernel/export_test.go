@@ -55,10 +55,20 @@ const BehindMost = behindMost * behindChanges
 func (m *Machine) Forget() {
 	m.Settle()
 	clear(m.Jobs)
-	clear(m.plans)
-	clear(m.decoded)
-	m.cachedSteps = 0
+	m.jobOrder, m.caches = jobOrder{}, newCaches()
 }
+
+// GrantInputCounted is GrantInput, and adds what it reads to w. No other reader may be active.
+func (m *Machine) GrantInputCounted(g *Grant, w *Work) ([]byte, error) {
+	m.Settle()
+	m.reads.did = w
+	defer func() { m.reads.did = nil }()
+	doc, _, err := m.GrantInput(g, BlobMax)
+	return doc, err
+}
+
+// Add adds the counts of o.
+func (w *Work) Add(o Work) { w.add(o) }
 
 // SessionIDs lists the live sessions.
 func (m *Machine) SessionIDs() []uint64 { return slices.Sorted(maps.Keys(m.sessions)) }
@@ -88,7 +98,7 @@ func (m *Machine) Inside() int64 { return m.Readers.inside.Load() }
 func (m *Machine) Strings(id record.JobID) (namespaces, kinds []string, key string, options []byte, o *fsmpb.JobOptions) {
 	j := m.Jobs[id]
 	namespaces = append(namespaces, j.Namespace)
-	for k := range m.plans {
+	for k := range m.plans.Keys() {
 		namespaces = append(namespaces, k.namespace)
 	}
 	for _, q := range m.Names.Queues[1:] {

@@ -96,7 +96,7 @@ func (m *Machine) hashAll() {
 }
 
 func (m *Machine) hashAndReport(one hashed) error {
-	d := disk{one.snap, m.Readers}
+	d := disk{r: one.snap, in: m.Readers}
 	if one.maxBytes > 0 {
 		h, next, err := hashRange(d, one.from, one.maxBytes)
 		if err == nil {
@@ -126,7 +126,7 @@ func (m *Machine) Hash() (h string, err error) {
 	defer m.Readers.Leave()
 	snap := m.db.NewSnapshot()
 	defer snap.Close()
-	return hashOf(disk{snap, m.Readers})
+	return hashOf(disk{r: snap, in: m.Readers})
 }
 
 // hashOf is the SHA-256 over all keys and values in key order, but for Raft's configuration, which a

@@ -43,6 +43,7 @@ func (m *Machine) compare() (err error) {
 	c.graphs()
 	c.workConserving()
 	c.lanes()
+	c.classIndexes()
 	c.limits()
 	return errors.Join(c.errs...)
 }
@@ -82,11 +83,8 @@ func (c *Checker) Bad(format string, args ...any) {
 
 func (c *Checker) job(j *Job) {
 	m := c.M
-	g := m.Graphs.Get(m.Disk, j.Graph)
-	p := m.plans[planKey{j.Graph, j.Namespace}]
-	if p == nil {
-		p = m.newPlan(planKey{j.Graph, j.Namespace}, g)
-	}
+	p := m.PlanOf(m.Disk, j.Graph, j.Namespace)
+	g := p.Graph
 	j.Plan, j.bound = p, m.Names.boundID(j)
 	c.bound[j.bound]++
 	c.Refs[j.Graph]++

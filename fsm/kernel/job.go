@@ -58,6 +58,7 @@ type Job struct {
 	far    map[uint32]bool // further blocks that have to be written
 	seen   uint64          // the last entry whose result says that the job has changed
 	known  *known
+	links  jobLinks
 }
 
 // Step is a step of a job. For a map or fold step the task's state is the step's, and its group

@@ -32,6 +32,7 @@ type class struct {
 	parts       map[uint64]*lane // by partition; nil until there is one
 	byTag       *btree.BTreeG[*lane]
 	byPlace     *btree.BTreeG[*lane]
+	indexed     *indexedClass // nil unless its queue has a classIndex
 }
 
 // lane is the runnable tasks of one kind and priority, in one queue, of one partition, oldest first. A
@@ -66,6 +67,9 @@ func (m *Machine) class(q *Queue, kind uint32, prio uint8) *class {
 	c := &class{queue: q.ID, kind: kind, prio: prio}
 	c.plain = &lane{class: c, w: newWindow(laneWindow)}
 	q.classes = slices.Insert(q.classes, i, c)
+	if q.index != nil {
+		q.index.add(m, c)
+	}
 	k := m.Names.kindAt(kind)
 	if j, ok := slices.BinarySearch(k.queues, q.ID); !ok {
 		k.queues = slices.Insert(k.queues, j, q.ID)
@@ -143,6 +147,7 @@ func (l *lane) in(head item) {
 	l.ready, l.head, l.tag = true, head, l.part.tag
 	l.byTag.ReplaceOrInsert(l)
 	l.byPlace.ReplaceOrInsert(l)
+	l.touch()
 }
 
 // out takes it out of them.
@@ -151,6 +156,7 @@ func (l *lane) out() {
 		l.byTag.Delete(l)
 		l.byPlace.Delete(l)
 		l.ready = false
+		l.touch()
 	}
 }
 
@@ -210,6 +216,7 @@ func (t *Tx) enqueue(j *Job, ref record.TaskRef, seq uint64, p *partition) {
 	t.waits(q, p)
 	t.setNew(record.KeyRunnable(sp.Queue, kind, l.partID(), prio, seq, ref.Shard), record.AppendRef(make([]byte, 0, record.RefBytes), ref))
 	l.w.push(item{a: uint64(prio), b: seq, ref: ref})
+	l.touch()
 	if p != nil {
 		t.settle(l)
 	}
@@ -225,6 +232,7 @@ func (t *Tx) dequeue(j *Job, ref record.TaskRef, seq uint64, part uint64) {
 	q := t.M.Names.Queues[sp.Queue]
 	l := t.M.class(q, kind, prio).lane(p)
 	l.w.remove(item{a: uint64(prio), b: seq, ref: ref})
+	l.touch()
 	if p != nil {
 		t.waitsNoMore(p)
 		t.settle(l)

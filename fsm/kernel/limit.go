@@ -83,6 +83,7 @@ func (m *Machine) AddLimit(l *Limit) {
 	}
 	k := m.Names.kind(l.Namespace, l.Name)
 	k.limits = put(k.limits)
+	m.epoch++
 }
 
 func (m *Machine) RemoveLimit(l *Limit) {
@@ -103,6 +104,7 @@ func (m *Machine) RemoveLimit(l *Limit) {
 	}
 	k := m.Names.kind(l.Namespace, l.Name)
 	k.limits = cut(k.limits)
+	m.epoch++
 }
 
 // LimitChanged looks again at all that a limit bounds.

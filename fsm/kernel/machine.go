@@ -15,7 +15,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/btree"
 
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -86,6 +85,7 @@ type Machine struct {
 	releases releases
 
 	Graphs graphCache // for readers
+	values *valueCache
 	hashes hashes
 
 	mu      sync.Mutex // guards what follows
@@ -126,12 +126,11 @@ type memory struct {
 
 	// Caches of what the state says.
 
-	Jobs        map[record.JobID]*Job
-	cachedSteps int // of jobs, at most
+	Jobs     map[record.JobID]*Job
+	jobOrder jobOrder
+	caches
 
-	plans   map[planKey]*Plan
-	decoded map[record.GraphHash]*dag.Graph
-	lists   map[record.TaskRef]*dag.List
+	epoch uint64 // changes when a class may have gained or lost a worker or a limit
 
 	free      []*slotGroup
 	groups    []*slotGroup
@@ -147,8 +146,7 @@ func newMemory() memory {
 		Names: newNames(), sessions: make(map[uint64]*Session), stretches: make(map[record.TaskRef][]*stretch), nonces: make(map[string]uint64),
 		timers: newWindow(timerWindow), wallTimers: newWindow(timerWindow), parts: make(map[uint64]*partition),
 		pauses: make(map[pauseKey]int64), Expiries: newExpiries(), wakes: newWakes(),
-		Jobs: make(map[record.JobID]*Job), plans: make(map[planKey]*Plan),
-		decoded: make(map[record.GraphHash]*dag.Graph), lists: make(map[record.TaskRef]*dag.List),
+		Jobs: make(map[record.JobID]*Job), caches: newCaches(),
 	}
 }
 
@@ -178,8 +176,8 @@ func open(fs vfs.FS, dir string, o Options, f features, h *health, fill func(*pe
 	}
 	in := newReaders()
 	m = &Machine{
-		db: db, health: h, pace: p, Disk: disk{r: db}, reads: disk{db, in}, Readers: in, Opts: o,
-		memory: newMemory(), features: f, wake: make(chan struct{}),
+		db: db, health: h, pace: p, Disk: disk{r: db}, reads: disk{r: db, in: in}, Readers: in, Opts: o,
+		memory: newMemory(), values: newValueCache(), features: f, wake: make(chan struct{}),
 	}
 	if b := m.Disk.Get(record.KeyConf()); b != nil {
 		m.confIdx, m.conf = decodeConf(b)
@@ -193,13 +191,6 @@ func open(fs vfs.FS, dir string, o Options, f features, h *health, fill func(*pe
 	return m, nil
 }
 
-const (
-	// jobCacheMax and jobCacheSteps bound the jobs that are kept decoded between calls; at the bound the
-	// cache is emptied. A step takes about 100 bytes.
-	jobCacheMax   = 4096
-	jobCacheSteps = 200_000
-)
-
 // commit writes what the call has changed, the applied index with it, and lets readers see it.
 func (m *Machine) commit() {
 	t := m.tx
@@ -211,18 +202,7 @@ func (m *Machine) commit() {
 	}
 	record.Must(b.Set(record.KeyState(), m.State.encode(), nil))
 	record.Must(m.write(b))
-	for _, j := range t.Jobs {
-		if j.Purged && m.Jobs[j.ID] == j {
-			delete(m.Jobs, j.ID)
-		}
-	}
-	for _, j := range t.loaded {
-		m.cachedSteps += len(j.Steps)
-	}
-	if len(m.Jobs) > jobCacheMax || m.cachedSteps > jobCacheSteps {
-		clear(m.Jobs)
-		m.cachedSteps = 0
-	}
+	m.trimJobs(t)
 	t.done()
 	m.publish()
 	if m.Opts.CheckInvariants {

@@ -140,7 +140,7 @@ func (t *Tx) matchJoint() bool {
 		look(queue)
 		if space := m.Names.Queues[queue].Space; len(kind.limits) > 0 || space.full() { // what it allows may be taken now
 			for _, id := range ids {
-				if _, ok := picks[id]; ok && id != queue && (m.Names.Queues[id].has(l.kind) || m.Names.Queues[id].Space == space) {
+				if _, ok := picks[id]; ok && id != queue && (kind.waitsIn(id) || m.Names.Queues[id].Space == space) {
 					look(id)
 				}
 			}
@@ -151,9 +151,10 @@ func (t *Tx) matchJoint() bool {
 	}
 }
 
-// has reports whether tasks of a kind may wait in a queue.
-func (q *Queue) has(kind uint32) bool {
-	return slices.ContainsFunc(q.classes, func(c *class) bool { return c.kind&kindMask == kind&kindMask })
+// waitsIn reports whether tasks of the kind may wait in a queue.
+func (k *Kind) waitsIn(queue uint32) bool {
+	_, found := slices.BinarySearch(k.queues, queue)
+	return found
 }
 
 // freeSlots lists the sessions with a free slot of the queue's own, by id. The slice is reused.
@@ -173,15 +174,15 @@ func (m *Machine) freeSlots(q *Queue) []*slotGroup {
 func mostFree(free []*slotGroup, kind uint32, ahead bool) *slotGroup {
 	var best *slotGroup
 	for _, g := range free {
-		if !ahead && g.s.Shared == 0 && g.idle() == 0 {
-			continue
-		}
-		if g.s.offers(kind) && (best == nil || cmp.Or(cmp.Compare(g.idle(), best.idle()), cmp.Compare(g.free(), best.free())) > 0) {
+		if g.takes(ahead) && g.s.offers(kind) && (best == nil || cmp.Or(cmp.Compare(g.idle(), best.idle()), cmp.Compare(g.free(), best.free())) > 0) {
 			best = g
 		}
 	}
 	return best
 }
+
+// takes reports whether a group with room may get a task of a queue, given Tx.ahead of that queue.
+func (g *slotGroup) takes(ahead bool) bool { return ahead || g.s.Shared > 0 || g.idle() > 0 }
 
 // grant leases the task at the head of a lane to a session.
 func (t *Tx) grant(from *lane, head item, g *slotGroup) {

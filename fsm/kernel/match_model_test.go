@@ -450,6 +450,8 @@ func TestMatch_GrantsEqualTheNaiveModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		d := &duel{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
 		defer func() { d.s.H.M.Close() }()
+		defer func(was int) { kernel.IndexedClasses = was }(kernel.IndexedClasses)
+		kernel.IndexedClasses = rapid.SampledFrom([]int{0, 3, kernel.IndexedClasses}).Draw(rt, "classes without an index")
 		for _, name := range []string{"a", "b"} {
 			d.m.queues = append(d.m.queues, &naiveQueue{name: name, ageing: 1000, weights: make(map[string]uint64), tags: make(map[string]uint64)})
 			d.add(&fsmpb.Command{Kind: &fsmpb.Command_SetQueue{SetQueue: &fsmpb.SetQueue{Namespace: "default", Queue: name, AgeingMs: proto.Int64(1000)}}}, func(kernel.Answer) {})

@@ -36,6 +36,7 @@ type Queue struct {
 
 	limits  []*Limit              // of scope QUEUE, by id
 	classes []*class              // by kind and priority, ascending
+	index   *classIndex           // nil while there are few classes
 	parts   map[string]*partition // named ones that have tasks
 	slots   []*slotGroup          // of live sessions, by session id, ascending
 	check   bool                  // something may be granted

@@ -157,7 +157,7 @@ func scalarOf(s source, ref record.TaskRef, pointer string) (text string, read i
 
 // ScalarOfInput is what the transaction of the same name has read.
 func (c *Checker) ScalarOfInput(j *Job, i uint32, pointer string) string {
-	text, _ := scalarOf(source{j.carried, c.M.Disk, j.ID, j.Plan.Graph, nil}, j.Ref(i), pointer)
+	text, _ := scalarOf(source{carried: j.carried, r: c.M.Disk, id: j.ID, graph: j.Plan.Graph}, j.Ref(i), pointer)
 	return text
 }
 
@@ -185,6 +185,9 @@ func (t *Tx) waitsNoMore(p *partition) {
 
 // plainWaits reports whether a task of the partition "" waits in a queue.
 func (t *Tx) plainWaits(q *Queue) bool {
+	if x := t.indexOf(q); x != nil {
+		return x.plain > 0
+	}
 	for _, c := range q.classes {
 		if _, ok := c.plain.first(t); ok {
 			return true

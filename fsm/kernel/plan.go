@@ -41,28 +41,19 @@ type planKey struct {
 	namespace string
 }
 
-const (
-	// planCacheMax bounds the caches of graphs and plans; at the bound a cache is emptied and fills again.
-	planCacheMax = 1024
-	// planCacheSmall: a graph of more steps empties the cache too, so that it never holds many large ones.
-	planCacheSmall = 500
-)
-
 // PlanOf makes the plan of a stored graph.
 func (m *Machine) PlanOf(r reader, h record.GraphHash, namespace string) *Plan {
 	key := planKey{h, namespace}
-	if p := m.plans[key]; p != nil {
+	if p := m.plans.Get(key); p != nil {
 		return p
 	}
-	g, err := dag.Decode(r.MustGet(record.KeyGraph(h)))
+	encoded := r.MustGet(record.KeyGraph(h))
+	g, err := dag.Decode(encoded)
 	record.Must(err)
-	return m.newPlan(key, g)
+	return m.newPlan(key, g, encoded)
 }
 
-func (m *Machine) newPlan(key planKey, g *dag.Graph) *Plan {
-	if len(m.plans) >= planCacheMax || g.Len() > planCacheSmall {
-		clear(m.plans)
-	}
+func (m *Machine) newPlan(key planKey, g *dag.Graph, encoded []byte) *Plan {
 	key.namespace = strings.Clone(key.namespace) // it may be a part of a log entry, and names stay for ever
 	m.Did.Steps += g.Len()
 	p := &Plan{namespace: key.namespace, Graph: g, Steps: make([]StepPlan, g.Len())}
@@ -80,7 +71,7 @@ func (m *Machine) newPlan(key planKey, g *dag.Graph) *Plan {
 		}
 		p.Steps[i] = sp
 	}
-	m.plans[key] = p
+	m.plans.Put(key, p, graphBytes(g, encoded))
 	return p
 }
 

@@ -59,7 +59,7 @@ func (t *Tx) Purge(j *Job) {
 	t.Del(record.KeyJob(j.ID))
 	t.Unrefer(j.Graph)
 	for i := range j.Steps {
-		delete(t.M.lists, j.Ref(uint32(i))) // a job of the same id may come again, with another input
+		t.M.lists.Delete(j.Ref(uint32(i))) // a job of the same id may come again, with another input
 	}
 	j.Purged = true
 	t.M.State.JobsPurged++

@@ -108,6 +108,10 @@ func (m *Machine) TaskInput(w io.Writer, d disk, ref record.TaskRef) error {
 		}
 		tk = DecodeTask(b)
 	}
+	if e := &s.graph.Step(dag.StepID(ref.Step)).Input; tk != nil || e.Op != dag.OpInput && e.Op != dag.OpStep {
+		d.values = m.values // other tasks read other parts of the same values
+		s.r, s.values = d, m.values
+	}
 	return s.writeTaskInput(w, ref, tk)
 }
 

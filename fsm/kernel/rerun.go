@@ -74,7 +74,7 @@ func (t *Tx) rerunStep(j *Job, i uint32, action dag.RerunAction, h dag.StepHisto
 		t.clearGroup(j, i)
 	}
 	t.skipGroup(j, i, false)
-	delete(t.M.lists, ref)
+	t.M.lists.Delete(ref)
 	s.marks &^= markCompensated | markMissedItems | markLosersHandled | markPassedOver
 	s.set(ref, record.TaskBlocked)
 	s.Attempts, s.Crashes, s.Seq, s.Due, s.since = 0, 0, 0, 0, 0
@@ -143,7 +143,7 @@ func (t *Tx) clearStep(j *Job, i uint32) {
 	t.Group(j, i) // allocates j.groups
 	j.groups[i] = nil
 	t.Del(record.KeyGroup(j.ID, i))
-	delete(t.M.lists, j.Ref(i))
+	t.M.lists.Delete(j.Ref(i))
 }
 
 // dropStepPart deletes a step's keys in one part of its job's data.

@@ -39,7 +39,7 @@ func (t *Tx) resetStepV4(j *Job, i uint32, cleared map[uint32]bool) {
 		return
 	}
 	j.Left++
-	delete(t.M.lists, j.Ref(i)) // its input may change, and a replica without the cache would see that
+	t.M.lists.Delete(j.Ref(i)) // its input may change, and a replica without the cache would see that
 	if s.State == record.TaskUndone || step.Kind == dag.StepFold && step.Input.Op == dag.OpStep && cleared[uint32(step.Input.StepID())] {
 		cleared[i] = true
 		t.clearStep(j, i)

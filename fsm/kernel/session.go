@@ -215,6 +215,7 @@ func (m *Machine) attach(s *Session) {
 	if s.Shared > 0 {
 		m.sharing = append(m.sharing, s) // ids only grow
 	}
+	m.epoch++
 	m.sessions[s.ID] = s
 	m.nonces[string(s.nonce)] = s.ID
 }
@@ -229,6 +230,7 @@ func (m *Machine) detach(s *Session) {
 		q.slots = slices.DeleteFunc(q.slots, func(x *slotGroup) bool { return x == g })
 	}
 	m.sharing = slices.DeleteFunc(m.sharing, func(x *Session) bool { return x == s })
+	m.epoch++
 	delete(m.sessions, s.ID)
 	delete(m.nonces, string(s.nonce))
 }

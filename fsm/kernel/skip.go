@@ -97,7 +97,7 @@ func (v *View) WhySkipped(j *Job, i uint32) string {
 			}
 			continue
 		}
-		if holds, err := w.Holds(source{j.carried, v.Disk, j.ID, j.Plan.Graph, nil}); err == nil && !holds && !w.Of.Lacks(skipped) {
+		if holds, err := w.Holds(source{carried: j.carried, r: v.Disk, id: j.ID, graph: j.Plan.Graph}); err == nil && !holds && !w.Of.Lacks(skipped) {
 			w.Not = !w.Not
 			return w.String()
 		}

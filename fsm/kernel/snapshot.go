@@ -47,7 +47,7 @@ func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (wit Witness, err 
 	defer m.Readers.Leave()
 	snap := m.db.NewSnapshot()
 	defer func() { err = errors.Join(err, snap.Close()) }()
-	d := disk{snap, m.Readers}
+	d := disk{r: snap, in: m.Readers}
 	wit = storedWitness(d)
 	bw := bufio.NewWriterSize(w, 64<<10)
 	bw.WriteString(snapshotMagic)

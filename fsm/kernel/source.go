@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -19,22 +18,24 @@ type source struct {
 	r       reader
 	id      record.JobID
 	graph   *dag.Graph
-	did     *Work // nil outside of Apply
+	did     *Work       // nil: nothing is counted
+	values  *valueCache // nil: nothing is cached
 }
 
 var (
 	_ dag.Resolver = source{}
 	_ dag.Chooser  = source{}
+	_ dag.Indexer  = source{}
 )
 
 // source reads the values of a job through r. Precondition: the job has its plan.
 func (j *Job) source(m *Machine, r reader) source {
-	return source{j.carried, r, j.ID, j.Plan.Graph, &m.Did}
+	return source{j.carried, r, j.ID, j.Plan.Graph, &m.Did, m.values}
 }
 
 // sourceOf reads the values of a stored job, whose record is b.
 func (m *Machine) sourceOf(d disk, id record.JobID, b []byte) source {
-	s := source{r: d, id: id, graph: m.Graphs.Get(d, GraphOf(b))}
+	s := source{r: d, id: id, graph: m.Graphs.Get(d, GraphOf(b)), did: d.did}
 	if single(s.graph) {
 		s.carried = DecodeJob(id, b).carried
 	}
@@ -213,7 +214,7 @@ func (s source) value(v Value) dag.Document {
 	if v.Blob == nil {
 		return &inlineDoc{Reader: bytes.NewReader(v.Inline), doc: v.Inline, did: s.did}
 	}
-	return &blobDoc{r: s.r, ref: *v.Blob, last: -1, did: s.did}
+	return &blobDoc{r: s.r, ref: *v.Blob, last: -1, did: s.did, cache: s.values}
 }
 
 // blobDoc reads a blob chunk by chunk; it keeps the last one.
@@ -222,6 +223,7 @@ type blobDoc struct {
 	ref   blobRef
 	last  int64
 	chunk []byte
+	cache *valueCache
 	did   *Work
 }
 
@@ -231,7 +233,7 @@ func (d *blobDoc) ReadAt(p []byte, off int64) (n int, err error) {
 	d.did.scanned(len(p))
 	for n < len(p) && off < d.Size() {
 		if c := off / ChunkBytes; c != d.last {
-			d.chunk, d.last = d.r.MustGet(record.KeyChunk(d.ref.ID, uint32(c))), c
+			d.chunk, d.last = d.cache.chunk(d.r, &d.ref, c), c
 		}
 		k := copy(p[n:], d.chunk[off%ChunkBytes:])
 		n += k
@@ -244,34 +246,16 @@ func (d *blobDoc) ReadAt(p []byte, off int64) (n int, err error) {
 }
 
 // inputList is the list that a map or fold step goes over by its cursor.
-func (s source) inputList(step uint32) (*dag.List, error) {
+func (s source) inputList(step uint32) (*dag.List, error) { return dag.NewList(s.listOf(step), s) }
+
+// listOf is the expression of that list.
+func (s source) listOf(step uint32) *dag.Expr {
 	st := s.graph.Step(dag.StepID(step))
-	e := &st.Input
 	if st.Kind == dag.StepFold {
-		e = &dag.Expr{Op: dag.OpChunk, Of: e, N: st.Options.WithDefaults().FanIn}
+		return &dag.Expr{Op: dag.OpChunk, Of: &st.Input, N: st.Options.WithDefaults().FanIn}
 	}
-	return dag.NewList(e, s)
+	return &st.Input
 }
-
-// list is inputList, kept between the shards of a step so that each reads on where the last one
-// stopped. The cache holds nothing that is not in the state.
-func (t *Tx) list(j *Job, step uint32) (*dag.List, error) {
-	key := record.TaskRef{Job: j.ID, Step: step}
-	if l := t.M.lists[key]; l != nil {
-		return l, nil
-	}
-	if len(t.M.lists) >= listCacheMax {
-		clear(t.M.lists)
-	}
-	t.flushGroups(j) // a list of a map's results takes its length from the map's group
-	l, err := j.source(t.M, liveReader{t.M}).inputList(step)
-	if err == nil {
-		t.M.lists[key] = l
-	}
-	return l, err
-}
-
-const listCacheMax = 64
 
 // liveReader reads through whatever apply is under way.
 type liveReader struct{ m *Machine }
@@ -483,28 +467,4 @@ func writeList(w io.Writer, e elements) error {
 	}
 	_, err := io.WriteString(w, end)
 	return err
-}
-
-// graphCache holds decoded graphs for readers outside of Apply.
-type graphCache struct {
-	mu     sync.Mutex // guards what follows
-	graphs map[record.GraphHash]*dag.Graph
-}
-
-func (c *graphCache) Get(r reader, h record.GraphHash) *dag.Graph {
-	c.mu.Lock()
-	g := c.graphs[h]
-	c.mu.Unlock()
-	if g != nil {
-		return g
-	}
-	g, err := dag.Decode(r.MustGet(record.KeyGraph(h)))
-	record.Must(err)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.graphs == nil || len(c.graphs) >= planCacheMax || g.Len() > planCacheSmall {
-		c.graphs = make(map[record.GraphHash]*dag.Graph)
-	}
-	c.graphs[h] = g
-	return g
 }

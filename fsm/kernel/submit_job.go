@@ -56,7 +56,7 @@ func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	if r := t.CheckKinds(graph, c.Namespace); r != nil {
 		return Answer{Refusal: r}
 	}
-	if t.M.plans[planKey{hash, c.Namespace}] == nil { // else its names are there
+	if t.M.plans.Get(planKey{hash, c.Namespace}) == nil { // else its names are there
 		if r := t.M.CheckNames(c.Namespace, QueuesOf(graph), KindsOf(graph)); r != nil {
 			return Answer{Refusal: r}
 		}
@@ -67,9 +67,9 @@ func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	}
 
 	t.Refer(hash, c.Graph)
-	plan := t.M.plans[planKey{hash, c.Namespace}]
+	plan := t.M.plans.Get(planKey{hash, c.Namespace})
 	if plan == nil {
-		plan = t.M.newPlan(planKey{hash, c.Namespace}, graph)
+		plan = t.M.newPlan(planKey{hash, c.Namespace}, graph, c.Graph)
 	}
 	// The job outlives the log entry that c may be a part of (hot.go).
 	j := &Job{
@@ -152,7 +152,7 @@ func (t *Tx) CheckKinds(g *dag.Graph, namespace string) (r *Refusal) {
 
 // Graph decodes a submitted graph, or finds it decoded.
 func (t *Tx) Graph(h record.GraphHash, b []byte) (*dag.Graph, error) {
-	if g := t.M.decoded[h]; g != nil {
+	if g := t.M.decoded.Get(h); g != nil {
 		return g, nil
 	}
 	g, err := dag.Decode(b)
@@ -160,12 +160,9 @@ func (t *Tx) Graph(h record.GraphHash, b []byte) (*dag.Graph, error) {
 		err = g.ForVersion(t.M.State.version, b)
 	}
 	if err != nil {
-		return nil, err
+		return nil, t.GraphError(err)
 	}
-	if len(t.M.decoded) >= planCacheMax || g.Len() > planCacheSmall {
-		clear(t.M.decoded)
-	}
-	t.M.decoded[h] = g
+	t.M.decoded.Put(h, g, graphBytes(g, b))
 	t.M.Did.Steps += g.Len()
 	return g, nil
 }

@@ -183,6 +183,7 @@ func (t *Tx) dropRunnable(at lanePlace, ref record.TaskRef) {
 	q, p := t.M.Names.Queues[at.queue], t.M.parts[at.part]
 	l := t.M.class(q, at.kind, at.prio).lane(p)
 	l.w.remove(item{a: uint64(at.prio), b: at.seq, ref: ref})
+	l.touch()
 	if p != nil {
 		if p.waiting > 0 {
 			t.waitsNoMore(p)

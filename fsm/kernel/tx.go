@@ -128,6 +128,9 @@ func (t *Tx) put(key, val []byte, fresh bool) {
 	if val == nil {
 		val = []byte{}
 	}
+	if t.M.floors.length[key[0]] != 0 {
+		t.M.floors.lower(key)
+	}
 	t.bytes += len(val)
 	t.M.Did.KeysWritten++
 	t.M.Did.BytesWritten += len(val)
@@ -236,7 +239,9 @@ func (t *Tx) scanDisk(low, high []byte, f func(key, val []byte) bool) {
 	if t.isDropped(low) {
 		return
 	}
-	t.M.Disk.Scan(low, high, func(k, v []byte) bool {
+	d := t.M.Disk
+	d.did = &t.M.Did
+	d.Scan(low, high, func(k, v []byte) bool {
 		t.M.Did.KeysRead++
 		t.M.Did.BytesRead += len(v)
 		if c := t.changes[string(k)]; c != nil && c.del {

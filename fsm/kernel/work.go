@@ -8,7 +8,8 @@ package kernel
 type Work struct {
 	KeysRead     int // looked up or passed in a scan, this call's own changes included
 	KeysWritten  int // or removed; when the call ends with a write to Pebble, its last entry has that too
-	BytesRead    int // of values that were read
+	Skipped      int // tombstones and overwritten values that scans stepped over; not in Micros
+	BytesRead    int // of values that were copied from the store
 	BytesWritten int // of values that were written
 	BytesScanned int // of documents that were looked through for items or members
 	Steps        int // steps of jobs and graphs that were decoded, or visited one after another
@@ -28,6 +29,7 @@ func (w Work) Micros() int {
 func (w *Work) add(o Work) {
 	w.KeysRead += o.KeysRead
 	w.KeysWritten += o.KeysWritten
+	w.Skipped += o.Skipped
 	w.BytesRead += o.BytesRead
 	w.BytesWritten += o.BytesWritten
 	w.BytesScanned += o.BytesScanned

@@ -22,7 +22,7 @@ func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {
 	a.gone = true
 	t.Del(keyAgenda(s.id))
 	t.Del(keySchedule(s.namespace, s.name))
-	delete(t.remembered().decoded, [2]string{s.namespace, s.name})
+	t.remembered().decoded.Delete([2]string{s.namespace, s.name})
 	t.M.State.SchedulesDeleted++
 	return kernel.Answer{}
 }

@@ -22,7 +22,7 @@ type HoldingJob struct {
 // runningJob is the oldest job of a schedule that has not ended, zero when there is none.
 func (t Tx) runningJob(id ScheduleID) (job record.JobID) {
 	prefix := keyRunning(id, record.JobID{})[:17]
-	t.Ascend(prefix, record.PrefixEnd(prefix), 1, func(k, _ []byte) { _, job = parseRunning(k) })
+	t.Head(prefix, 1, func(k, _ []byte) { _, job = parseRunning(k) })
 	return job
 }
 

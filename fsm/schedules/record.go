@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/lru"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -109,8 +110,7 @@ func decodeAgenda(id ScheduleID, b []byte) *agenda {
 
 // schedule finds a schedule by its name, nil when there is none.
 func (t Tx) schedule(namespace, name string) *schedule {
-	key, known := [2]string{namespace, name}, t.remembered().decoded
-	if s := known[key]; s != nil {
+	if s := t.remembered().decoded.Get([2]string{namespace, name}); s != nil {
 		return s
 	}
 	b := t.Get(keySchedule(namespace, name))
@@ -118,15 +118,17 @@ func (t Tx) schedule(namespace, name string) *schedule {
 		return nil
 	}
 	s := decodeSchedule(namespace, name, append([]byte(nil), b...))
-	if len(known) >= scheduleCacheMax {
-		clear(known)
-	}
-	known[key] = s
+	t.cache(s)
 	return s
 }
 
-// scheduleCacheMax bounds the schedules that are kept decoded; at the bound the cache is emptied.
-const scheduleCacheMax = 4096
+// scheduleCacheBytes limits the schedules that are kept decoded.
+const scheduleCacheBytes = 32 << 20
+
+// cache keeps a schedule that is stored.
+func (t Tx) cache(s *schedule) {
+	t.remembered().decoded.Put([2]string{s.namespace, s.name}, s, 1024+len(s.encode()))
+}
 
 // agenda loads how far a schedule is, for reading and writing; nil when it was deleted.
 func (t Tx) agenda(id ScheduleID) *agenda {
@@ -169,13 +171,13 @@ func (t Tx) Flush() {
 
 // remembered is what the machine remembers of schedules.
 type remembered struct {
-	decoded map[[2]string]*schedule // by namespace and name
-	agendas map[ScheduleID]*agenda  // read since the last commit, which writes them
-	held    []*agenda               // the same, in the order of reading
+	decoded *lru.Cache[[2]string, *schedule] // by namespace and name
+	agendas map[ScheduleID]*agenda           // read since the last commit, which writes them
+	held    []*agenda                        // the same, in the order of reading
 }
 
 func (t Tx) remembered() *remembered { return t.M.Memory[kernel.MemorySchedules].(*remembered) }
 
 func Load(m *kernel.Machine) {
-	m.Memory[kernel.MemorySchedules] = &remembered{decoded: make(map[[2]string]*schedule), agendas: make(map[ScheduleID]*agenda)}
+	m.Memory[kernel.MemorySchedules] = &remembered{decoded: lru.New[[2]string, *schedule](scheduleCacheBytes), agendas: make(map[ScheduleID]*agenda)}
 }

@@ -53,7 +53,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	record.Must(s.derive()) // newSchedule has tried it
 	warnMisread(t.M, s.namespace, s.name, s.cron)
 	t.Set(keySchedule(s.namespace, s.name), s.encode())
-	t.remembered().decoded[[2]string{s.namespace, s.name}] = s
+	t.cache(s)
 	if old == nil {
 		t.Set(keyAgenda(s.id), nil) // its record comes at the end of the call; FireSetBack goes by the key
 		a := t.hold(&agenda{id: s.id, namespace: s.namespace, name: s.name, paused: c.Paused, dirty: true})

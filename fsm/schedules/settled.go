@@ -44,14 +44,14 @@ func (t Tx) replaceRunning(s *schedule, a *agenda, at int64) bool {
 
 // cancelRunning cancels a schedule's unfinished jobs, oldest first, and reports whether none is left.
 func (t Tx) cancelRunning(s *schedule, a *agenda) bool {
-	low := keyRunning(a.id, record.JobID{})[:17]
-	high := record.PrefixEnd(low)
+	var page []record.JobID
+	add := func(k, _ []byte) {
+		_, id := parseRunning(k)
+		page = append(page, id)
+	}
+	prefix := keyRunning(a.id, record.JobID{})[:17]
+	t.Head(prefix, cancelMax, add)
 	for canceled := 0; ; {
-		var page []record.JobID
-		t.Ascend(low, high, cancelMax, func(k, _ []byte) {
-			_, id := parseRunning(k)
-			page = append(page, id)
-		})
 		for _, id := range page {
 			t.Spend(kernel.KeyCost)
 			j := t.Job(id)
@@ -67,7 +67,9 @@ func (t Tx) cancelRunning(s *schedule, a *agenda) bool {
 		if len(page) < cancelMax {
 			return true
 		}
-		low = append(keyRunning(a.id, page[cancelMax-1]), 0)
+		low := append(keyRunning(a.id, page[cancelMax-1]), 0)
+		page = nil
+		t.Ascend(low, record.PrefixEnd(prefix), cancelMax, add)
 	}
 }
 

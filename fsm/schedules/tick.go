@@ -164,7 +164,7 @@ func (t Tx) makeJob(s *schedule, a *agenda, at int64, id record.JobID, outcome O
 func (t Tx) cancelOld(s *schedule, a *agenda) bool {
 	prefix := keyRunning(a.id, record.JobID{})[:17]
 	var old []record.JobID
-	t.Ascend(prefix, record.PrefixEnd(prefix), cancelMax, func(k, _ []byte) {
+	t.Head(prefix, cancelMax, func(k, _ []byte) {
 		_, id := parseRunning(k)
 		old = append(old, id)
 	})

@@ -151,7 +151,7 @@ func (t Tx) takeRules(id ScheduleID) {
 	next.zoneData = z.data
 	record.Must(next.derive()) // SetZones has read them
 	t.Set(keySchedule(s.namespace, s.name), next.encode())
-	t.remembered().decoded[[2]string{s.namespace, s.name}] = &next
+	t.cache(&next)
 	a.takeRules(s, &next, t.M.State.Shown(s.createdMS))
 	if !a.paused {
 		a.follow(&next)

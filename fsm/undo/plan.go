@@ -49,7 +49,7 @@ func (t Tx) plan(j *kernel.Job, lost []bool) (graph *dag.Graph, input []byte, er
 	}
 	b.Output(dag.Const([]byte("null")))
 	graph, err = b.Build()
-	return graph, append(doc.Bytes(), ']'), err
+	return graph, append(doc.Bytes(), ']'), t.GraphError(err)
 }
 
 // addCompensation adds the step that compensates s.
