@@ -2,6 +2,7 @@ package sdk
 
 import (
 	"bytes"
+	"container/list"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -75,27 +76,49 @@ var everyOption = dag.Options{
 
 // overrideCache caches rewritten graphs: an application submits many jobs with few sets of options.
 type overrideCache struct {
-	mu     sync.Mutex // guards graphs
-	graphs map[[32]byte][]byte
+	mu     sync.Mutex // guards what follows
+	graphs map[[32]byte]*list.Element
+	byUse  list.List // of *cachedGraph, most recently used first
+	bytes  int
 }
 
-// overridesMax is the maximum size of the cache, which is emptied when it is full.
-const overridesMax = 256
+type cachedGraph struct {
+	key   [32]byte
+	graph []byte
+}
+
+// The cache evicts the least recently used graphs to stay within a number and a total size.
+const (
+	overridesMax   = 256
+	overridesBytes = 16 << 20
+)
 
 var overrides overrideCache
 
 func (c *overrideCache) get(key [32]byte) ([]byte, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out, ok := c.graphs[key]
-	return out, ok
+	e := c.graphs[key]
+	if e == nil {
+		return nil, false
+	}
+	c.byUse.MoveToFront(e)
+	return e.Value.(*cachedGraph).graph, true
 }
 
 func (c *overrideCache) put(key [32]byte, graph []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.graphs == nil || len(c.graphs) >= overridesMax {
-		c.graphs = make(map[[32]byte][]byte)
+	if c.graphs == nil {
+		c.graphs = make(map[[32]byte]*list.Element)
 	}
-	c.graphs[key] = graph
+	if c.graphs[key] != nil {
+		return
+	}
+	c.graphs[key] = c.byUse.PushFront(&cachedGraph{key, graph})
+	for c.bytes += len(graph); c.bytes > overridesBytes || len(c.graphs) > overridesMax; {
+		oldest := c.byUse.Remove(c.byUse.Back()).(*cachedGraph)
+		delete(c.graphs, oldest.key)
+		c.bytes -= len(oldest.graph)
+	}
 }
