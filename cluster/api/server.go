@@ -107,6 +107,7 @@ func New(h Host, cfg Config) http.Handler {
 	if cfg.Changes != nil && cfg.BackedUp != nil {
 		mux.HandleFunc("GET /backup/changes", backups.changes)
 	}
+	mux.Handle("GET /debug/pprof/{name...}", newProfiler())
 	mux.HandleFunc("GET /livez", s.livez)
 	mux.HandleFunc("GET /readyz", s.readyz)
 	document := sync.OnceValue(func() []byte { return openapi.Document(cfg.Version) })
