@@ -78,7 +78,7 @@ func (s *server) callbackOf(name string, cb *apiv1.BatchCallback) (*fsmpb.BatchC
 	case len(data) > callbackDataMax:
 		return nil, tooLarge("the data of %s is %d bytes; the maximum is %d: store it elsewhere and pass a reference", name, len(data), callbackDataMax)
 	case !json.Valid(data):
-		return nil, invalid("the data of %s is not valid JSON: encode it with encoding/json", name)
+		return nil, invalidJSON("the data of "+name, data)
 	case cb.GetRetainMs() < 0 || cb.GetRetainMs() > durationMaxMS:
 		return nil, invalid("%s: retain_ms is %d: expected milliseconds up to %d (100 years), or 0 for the default", name, cb.GetRetainMs(), int64(durationMaxMS))
 	}

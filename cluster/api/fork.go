@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 
 	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
@@ -74,7 +75,7 @@ func (s *server) prepareFork(ctx context.Context, eng *engine.Engine, old fsm.Jo
 	}
 	for name, result := range q.GetResults() {
 		if !validJSON(result) {
-			return nil, "", 0, invalid("the result of step %.64q is not valid JSON", name)
+			return nil, "", 0, invalidJSON(fmt.Sprintf("the result of step %.64q", name), result)
 		}
 	}
 	if _, err := eng.ReadIndex(ctx); err != nil {

@@ -38,13 +38,17 @@ func newGraphCache() *graphCache {
 	return &graphCache{young: map[string]verdict{}, old: map[string]verdict{}}
 }
 
+func graphTooLarge(graph []byte) error {
+	return tooLarge("the graph is %d bytes; the maximum is %d: use child workflows, or map over items", len(graph), dag.MaxEncoded)
+}
+
 // check decodes a graph, unless it has done so lately.
 func (c *graphCache) check(graph []byte) error {
 	switch {
 	case len(graph) == 0:
 		return invalid("a job needs a graph; the SDK builds one from a workflow")
 	case len(graph) > dag.MaxEncoded:
-		return tooLarge("the graph is %d bytes; the maximum is %d: use child workflows, or map over items", len(graph), dag.MaxEncoded)
+		return graphTooLarge(graph)
 	}
 	if v, known := c.lookup(graph); known {
 		return v.err

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/find"
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -81,6 +82,11 @@ func checkSubmit(req *apiv1.SubmitJobsRequest) error {
 		bytes += len(j.GetGraph()) + len(j.GetInput().GetInline())
 	}
 	if bytes > submitBytesMax {
+		for _, j := range req.GetJobs() {
+			if len(j.GetGraph()) > dag.MaxEncoded { // more calls would not help
+				return graphTooLarge(j.GetGraph())
+			}
+		}
 		return tooLarge("%d bytes of graphs and inputs in one call; the maximum is %d: split it into several calls", bytes, submitBytesMax)
 	}
 	return nil

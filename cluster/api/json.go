@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"runtime"
+	"strings"
 
 	"github.com/tidwall/gjson"
 )
@@ -27,4 +28,12 @@ func validJSON(doc []byte) (valid bool) {
 		runtime.Gosched()
 	}
 	return valid
+}
+
+// invalidJSON explains why a document failed validation. A well-formed one fails if it is too deep.
+func invalidJSON(what string, doc []byte) error {
+	if err := json.Unmarshal(doc, new(json.RawMessage)); err != nil && strings.Contains(err.Error(), "exceeded max depth") {
+		return invalid("%s is nested too deeply; the maximum is %d levels", what, nestingMax)
+	}
+	return invalid("%s is not valid JSON: encode it with encoding/json", what)
 }

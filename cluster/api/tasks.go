@@ -24,7 +24,7 @@ func (s *server) SaveTask(ctx context.Context, req *connect.Request[apiv1.SaveTa
 			case len(q.GetData()) > fsm.SaveMax:
 				return nil, tooLarge("the checkpoint is %d bytes; the maximum is %d: store the data elsewhere and save a reference", len(q.GetData()), fsm.SaveMax)
 			case !json.Valid(q.GetData()):
-				return nil, invalid("data is not valid JSON: encode it with encoding/json")
+				return nil, invalidJSON("data", q.GetData())
 			}
 			index, err := eng.SaveTask(ctx, &fsmpb.SaveTask{
 				Session: q.GetSession(), Fence: &fsmpb.Fence{Index: q.GetFenceIndex(), Pos: q.GetFencePos()},
@@ -47,7 +47,7 @@ func (s *server) TellJob(ctx context.Context, req *connect.Request[apiv1.TellJob
 			case err != nil:
 				return nil, err
 			case q.GetShow() != "" && !json.Valid(q.GetValue()):
-				return nil, invalid("value is not valid JSON: encode it with encoding/json")
+				return nil, invalidJSON("value", q.GetValue())
 			}
 			index, err := eng.TellJob(ctx, &fsmpb.TellJob{
 				Session: q.GetSession(), Fence: &fsmpb.Fence{Index: q.GetFence().GetIndex(), Pos: q.GetFence().GetPos()},

@@ -140,7 +140,7 @@ func fillValue(out *fsmpb.Value, what string, v *apiv1.Value) error {
 	case len(inline) == 0:
 		out.Inline = jsonNull
 	case !validJSON(inline):
-		return invalid("%s is not valid JSON: encode it with encoding/json", what)
+		return invalidJSON(what, inline)
 	default:
 		out.Inline = inline
 	}

@@ -17,8 +17,12 @@ import (
 // fileMax is above what any file may hold: the largest value has 64 MiB, and twice as many in UTF-16.
 const fileMax = 256 << 20
 
-// readFile reads a file, or standard input for "-".
-func (a *app) readFile(name string) ([]byte, error) {
+// readFile reads a file, or standard input for "-". limit names the limit of its contents, which a
+// file of more than fileMax bytes exceeds in any encoding.
+func (a *app) readFile(name, limit string) ([]byte, error) {
+	tooLarge := func(size string) error {
+		return exit.With(exit.Usage, "nothing was stored", fmt.Errorf("%s is %s bytes; %s", fileName(name), size, limit))
+	}
 	in := a.in
 	if name != "-" {
 		file, err := os.Open(name)
@@ -26,11 +30,14 @@ func (a *app) readFile(name string) ([]byte, error) {
 			return nil, exit.With(exit.Usage, "", err)
 		}
 		defer file.Close()
+		if info, err := file.Stat(); err == nil && info.Size() > fileMax {
+			return nil, tooLarge(fmt.Sprint(info.Size()))
+		}
 		in = file
 	}
 	raw, err := io.ReadAll(io.LimitReader(in, fileMax+1))
 	if err == nil && len(raw) > fileMax {
-		err = fmt.Errorf("%s is larger than %d bytes", fileName(name), fileMax)
+		return nil, tooLarge(fmt.Sprint("more than ", fileMax))
 	}
 	return raw, exit.With(exit.Usage, "", err)
 }
@@ -44,7 +51,7 @@ func fileName(name string) string {
 
 // readGraphFile reads a graph, as JSON or in the text form.
 func (a *app) readGraphFile(name string) (*dag.Graph, error) {
-	raw, err := a.readFile(name)
+	raw, err := a.readFile(name, "the maximum for a graph is 1 MiB")
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +87,7 @@ func (a *app) readInput(text string) ([]byte, error) {
 		}
 		return document, nil
 	}
-	raw, err := a.readFile(name)
+	raw, err := a.readFile(name, "the maximum for a job's input is 64 MiB: pass a reference to large data")
 	if err != nil {
 		return nil, err
 	}

@@ -90,7 +90,7 @@ func (a *app) readSecrets(values []string) (secrets []string, err error) {
 		if v == "-" {
 			name = v
 		}
-		raw, err := a.readFile(name)
+		raw, err := a.readFile(name, "expected a file with a secret")
 		if err != nil {
 			return nil, err
 		}

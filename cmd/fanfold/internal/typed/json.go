@@ -88,6 +88,8 @@ func mistake(text []byte) (at int, cause string) {
 	c, _ := utf8.DecodeRune(rest)
 	before := bytes.TrimRightFunc(text[:at], unicode.IsSpace)
 	switch {
+	case strings.Contains(failed.Error(), "exceeded max depth"):
+		return at, "nested too deeply: the maximum is 10000 levels"
 	case (c == '}' || c == ']' || c == ',') && bytes.HasSuffix(before, []byte(",")):
 		return len(before) - 1, "extra comma: remove it"
 	case c == '/', c == '#':
