@@ -127,7 +127,7 @@ func TestMeet_ASecondNodeOfTheSameNameIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := impostor.Run(w.ctx); err == nil || !strings.Contains(err.Error(), "has a node n2 already, at n2:2") {
+		if err := impostor.Run(w.ctx); err == nil || !strings.Contains(err.Error(), "node n2 already exists at n2:2") {
 			t.Errorf("error %v", err)
 		}
 		_, index := w.submit(leader)

@@ -62,7 +62,7 @@ func TestNoLeader_SaysHowManyAnswer(t *testing.T) {
 			return reached == 1 && s.LeaderID == "" // it may have led for a moment
 		})
 		_, err := left.client(others[0]+":2").CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: "x"}))
-		if err == nil || !strings.Contains(err.Error(), "no leader: 1 of 3 nodes answers, and 2 have to") {
+		if err == nil || !strings.Contains(err.Error(), "no leader: 1 of 3 nodes is reachable, and a quorum needs 2") {
 			t.Error(err)
 		}
 	})
