@@ -39,11 +39,17 @@ func TestGenerator_ProducesEveryKindOptionAndCommand(t *testing.T) {
 		}
 	}
 	clear(applied)
-	for seed := range uint64(400) {
-		g := newGenerator(seed)
-		d := newDriver(newNode(), g.script)
-		run(d, func() { g.play(d) }) // TestHistories reports differences
-		d.Close()
+	for first := uint64(0); first < 600; first += batch {
+		n := newNode()
+		for seed := first; seed < first+batch; seed++ {
+			g := newGenerator(seed)
+			d := newDriver(n, g.script)
+			d.begin()
+			g.play(d)
+			d.finish()
+			d.clear()
+		}
+		n.Close()
 	}
 	all := slices.Concat(fieldsOf(reflect.TypeFor[dag.Graph](), map[reflect.Type]bool{}), constants(t, "StepKind"), constants(t, "Op"))
 	commands := (&fsmpb.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()

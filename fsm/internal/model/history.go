@@ -219,8 +219,10 @@ func (w *world) runnable(g *Grant) (*step, *task) {
 		if s := j.step(g.Step); s != nil && w.mayDispatch(s) {
 			for _, t := range s.tasks {
 				second := s.Options.CopySlow && len(t.leases) == 1
-				lowered := s.maxParallel != 0 && t.key != "" // a new limit does not hold back items that had begun
-				if t.shard == g.Shard && (second || t.state == ready && (s.count(running) < s.parallel() || lowered)) {
+				// The limit does not hold back items that had begun before it was lowered, nor the
+				// nodes of a fold that wait for other tasks.
+				unlimited := s.maxParallel != 0 && t.key != "" || s.Kind == dag.StepFold && (s.streamsFrom() != nil || t.shard>>48 > 1)
+				if t.shard == g.Shard && (second || t.state == ready && (s.count(running) < s.parallel() || unlimited)) {
 					return s, t
 				}
 			}

@@ -44,6 +44,7 @@ type job struct {
 	parent                        *step
 	compensation, compensates     *job
 	paused, purged, begun         bool
+	endPostponed                  bool // it has waited for the compensation of losers
 	compensable                   bool
 	unwind, unwound               bool // all its effects are to be compensated, and have been
 	reverted                      bool // that has changed something, so its result no longer stands
@@ -242,16 +243,24 @@ func (w *world) advanceJob(j *job) {
 		return
 	}
 	j.begun = true
-	for _, s := range j.steps {
-		if !j.ended() && !s.done() {
-			w.advanceStep(s)
+	changed := w.changed
+	for w.changed = true; w.changed; changed = changed || w.changed {
+		w.changed = false
+		for _, s := range j.steps {
+			if !j.ended() && !s.done() {
+				w.advanceStep(s)
+			}
 		}
 	}
-	if j.ended() || w.changed || w.deliverSignal(j) || !allDone(j.steps) || j.compensating() {
+	if w.changed = changed; j.ended() || w.deliverSignal(j) || !allDone(j.steps) {
+		return
+	}
+	if j.compensating() {
+		j.endPostponed = true
 		return
 	}
 	again := j.graph.Again
-	if j.paused && (again != nil || j.stuck() || slices.ContainsFunc(j.steps, func(s *step) bool { return s.unwound })) {
+	if j.paused && (again != nil || j.endPostponed) {
 		return
 	}
 	consumed := false

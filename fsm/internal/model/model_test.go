@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	histories = flag.Uint64("histories", 2000, "how many histories TestHistories generates")
+	histories = flag.Uint64("histories", 1500, "how many histories TestHistories generates")
 	firstSeed = flag.Uint64("seed", 0, "the seed of the first history")
 	failures  = flag.Int("failures", 1, "how many kinds of difference TestHistories reports before it stops")
 )

@@ -9,7 +9,7 @@ import (
 
 // rerun applies the rule for running again. It returns the steps that come after a result that is
 // replaced, which start clean, and those that stay as they are. All others resume.
-func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
+func (j *job) rerun(from ...*step) (stale, kept map[*step]bool) {
 	out := map[*step]bool{} // losers of races that are kept, and failures that others went on without
 	for _, s := range j.steps {
 		out[s] = s.lostTo != nil
@@ -17,7 +17,7 @@ func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
 	for again := true; again; {
 		stale, kept, again = map[*step]bool{}, map[*step]bool{}, false
 		for _, s := range j.steps {
-			stale[s] = s == from || !s.inherited && slices.ContainsFunc(s.needs, func(d *step) bool {
+			stale[s] = slices.Contains(from, s) || !s.inherited && slices.ContainsFunc(s.needs, func(d *step) bool {
 				return stale[d] || d.state == succeeded && d.compensated && !out[d]
 			})
 			kept[s] = !stale[s] && (out[s] || s.inherited || s.state == succeeded && !s.compensated)
@@ -42,7 +42,7 @@ func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
 	}
 	others := slices.ContainsFunc(j.steps, func(s *step) bool { return !s.Finally && !kept[s] && (stale[s] || s.state != skipped) })
 	for _, s := range j.steps {
-		if s.Finally && (s.unwound || others && (s.state == succeeded || s.count(dead) > 0)) {
+		if s.Finally && (s.unwound || others && s.state == succeeded) {
 			stale[s], kept[s] = true, false
 		}
 	}
@@ -50,9 +50,9 @@ func (j *job) rerun(from *step) (stale, kept map[*step]bool) {
 }
 
 func (w *world) retry(j *job) {
-	stale, kept := j.rerun(nil)
+	stale, kept := j.rerun()
 	j.state, j.unwind, j.begun, j.startBy, w.changed = "RUNNING", false, false, 0, true
-	j.unwound, j.reverted = false, false
+	j.unwound, j.reverted, j.endPostponed = false, false, false
 	w.startClock(j)
 	j.reopenDecisions(stale, j.decisions)
 	clean := map[*step]bool{}
@@ -94,7 +94,23 @@ func (w *world) fork(old *job, c *Command) {
 	if c.Value != nil {
 		j.input = c.Value
 	}
-	stale, kept := old.rerun(old.step(c.Step))
+	from := old.step(c.Step)
+	stale, kept := old.rerun(from)
+	if from != nil {
+		j.decisions = maps.Clone(old.decisions)
+		anew := []*step{from}
+		for _, on := range from.When {
+			asking := slices.DeleteFunc(slices.Clone(old.steps), func(s *step) bool { return !s.asks(on) || s.inherited })
+			if !slices.ContainsFunc(asking, func(s *step) bool { return s.state == succeeded && kept[s] }) {
+				delete(j.decisions, string(text(on.Of)))
+				anew = append(anew, asking...)
+			}
+		}
+		if len(anew) > 1 && (w.choose(2) == 0) == (c.Value != nil || c.Results != nil) { // it may not change
+			stale, kept = old.rerun(anew...)
+		}
+		old.reopenDecisions(stale, j.decisions)
+	}
 	for i, s := range j.steps {
 		o := old.steps[i]
 		result, given := c.Results[s.Name]
@@ -125,15 +141,6 @@ func (w *world) fork(old *job, c *Command) {
 		}
 	}
 	j.findRegions()
-	if from := old.step(c.Step); from != nil {
-		j.decisions = maps.Clone(old.decisions)
-		for _, on := range from.When {
-			if !slices.ContainsFunc(old.steps, func(s *step) bool { return s.asks(on) && s.state == succeeded && kept[s] && !s.inherited }) {
-				delete(j.decisions, string(text(on.Of)))
-			}
-		}
-		old.reopenDecisions(stale, j.decisions)
-	}
 }
 
 func (s *step) asks(on dag.Condition) bool {

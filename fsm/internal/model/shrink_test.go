@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-const maxShrinkTries = 250
+const maxShrinkTries = 150
 
 // shrink returns a smaller script that fails by the same rule.
 func shrink(s *script, rule string, invariants bool) *script {
@@ -41,7 +41,7 @@ func shrink(s *script, rule string, invariants bool) *script {
 		for w := 0; w < len(s.Workflows); w++ {
 			try(func(c *script) { c.Workflows[w].Again = nil })
 			for i := len(s.Workflows[w].Steps) - 1; i >= 0; i-- {
-				if try(func(c *script) { removeStep(c.Workflows[w], i) }) {
+				if len(s.Workflows[w].Steps) > 1 && try(func(c *script) { removeStep(c.Workflows[w], i) }) {
 					continue
 				}
 				for _, simplify := range simplerSteps {
