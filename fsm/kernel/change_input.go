@@ -175,11 +175,12 @@ func (t *Tx) readsInput(j *Job, i uint32) bool {
 // leaveList takes a map or fold of which nothing has begun back to before it was looked at.
 func (t *Tx) leaveList(j *Job, i uint32) {
 	g := t.Group(j, i)
-	t.unqueueGroup(j, i, g)
-	t.pending(j, &j.Plan.Steps[i], -int64(g.Waiting()))
 	if t.Since(VersionRerun) {
+		t.cancelGroup(j, i, g, causeNotNeeded) // a fold over an empty list has queued its one node
 		t.clearGroup(j, i)
 	} else {
+		t.unqueueGroup(j, i, g)
+		t.pending(j, &j.Plan.Steps[i], -int64(g.Waiting()))
 		t.clearStep(j, i)
 	}
 	j.Steps[i].set(j.Ref(i), record.TaskBlocked)
