@@ -44,7 +44,7 @@ type job struct {
 	parent                        *step
 	compensation, compensates     *job
 	paused, purged, begun         bool
-	endPostponed                  bool // it has waited for the compensation of losers
+	endPostponed                  bool // while paused, it does not end
 	compensable                   bool
 	unwind, unwound               bool // all its effects are to be compensated, and have been
 	reverted                      bool // that has changed something, so its result no longer stands
@@ -260,6 +260,7 @@ func (w *world) advanceJob(j *job) {
 		return
 	}
 	again := j.graph.Again
+	j.endPostponed = j.endPostponed || j.paused && w.choose(2) == 1 // a loser that was held up
 	if j.paused && (again != nil || j.endPostponed) {
 		return
 	}
@@ -286,6 +287,7 @@ func (w *world) advanceJob(j *job) {
 			*s = step{Step: s.Step, job: j, needs: s.needs, races: s.races}
 		}
 		clear(j.decisions)
+		j.endPostponed = false
 		w.startClock(j)
 	}
 }

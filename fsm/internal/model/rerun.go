@@ -110,6 +110,20 @@ func (w *world) fork(old *job, c *Command) {
 			stale, kept = old.rerun(anew...)
 		}
 		old.reopenDecisions(stale, j.decisions)
+		for _, s := range old.steps {
+			for _, on := range s.When { // a decision that no result rests on may be kept or made anew
+				key := string(text(on.Of))
+				value, decided := old.decisions[key]
+				if !decided || slices.ContainsFunc(old.steps, func(d *step) bool { return d.asks(on) && d.began }) || w.choose(2) == 0 {
+					continue
+				}
+				if _, stays := j.decisions[key]; stays {
+					delete(j.decisions, key)
+				} else {
+					j.decisions[key] = value
+				}
+			}
+		}
 	}
 	for i, s := range j.steps {
 		o := old.steps[i]
@@ -119,7 +133,7 @@ func (w *world) fork(old *job, c *Command) {
 			s.state, s.result, s.inherited = succeeded, result, true
 		case c.Step == "" && !o.inherited || stale[o]:
 		case kept[o]:
-			if o.owed() != nil && (!old.ended() || old.compensating() || old.stuck()) && o.lostTo == nil {
+			if o.owed() != nil && (!old.ended() || old.unwind && (old.compensating() || old.stuck())) && o.lostTo == nil {
 				differ("the fork of %s takes over %s, which may be compensated", old.name, s.Name)
 			}
 			s.state, s.result, s.inherited = o.state, o.result, true
@@ -128,7 +142,10 @@ func (w *world) fork(old *job, c *Command) {
 			}
 		}
 	}
-	for _, s := range j.steps { // the new job's workflow has only the steps that run
+	for i, s := range j.steps { // the new job's workflow has only the steps that run
+		for _, d := range old.steps[i].needs {
+			s.needs = append(s.needs, j.step(d.Name))
+		}
 		for _, d := range s.needs {
 			if _, given := c.Results[d.Name]; given {
 				s.needs = append(s.needs, d.needs...) // what comes before a given result still comes first

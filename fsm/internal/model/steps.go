@@ -89,7 +89,7 @@ func (s *step) decide() bool {
 
 // streamsFrom is the map whose results a fold takes as they come, if there is one.
 func (s *step) streamsFrom() *step {
-	if s.Kind != dag.StepFold || s.Input.Op != dag.OpStep || len(s.needs) > 1 || len(s.When) > 0 || s.Until != nil || s.Options.DelayMS > 0 {
+	if s.Kind != dag.StepFold || s.Input.Op != dag.OpStep || slices.ContainsFunc(s.needs, func(d *step) bool { return d != s.needs[0] }) || len(s.When) > 0 || s.Until != nil || s.Options.DelayMS > 0 {
 		return nil
 	}
 	if m := s.needs[0]; m.Kind == dag.StepMap && m.Options.Need == 0 && m.Options.NeedMilli == 0 && !m.inherited {
@@ -264,9 +264,16 @@ func (w *world) advanceChildren(s *step) {
 		}
 	}
 	for _, t := range s.tasks {
+		if s.state != active || s.job.ended() {
+			return
+		}
+		if !s.began && !s.job.paused {
+			w.reach(s) // it was held while the job was paused
+		}
 		if t.state == ready && !s.job.paused && s.count(running) < s.parallel() && w.soon(s, s.Kind == dag.StepJobs || s.undoes != nil) {
-			if w.startChild(s, t); s.undoes == nil && w.choose(min(2, 1+s.count(ready))) == 0 {
-				return // it may end before the next one starts
+			if w.startChild(s, t); s.undoes == nil && t.child.ended() && w.choose(2) == 0 {
+				w.advanceChildren(s) // it has ended before the next one starts
+				return
 			}
 		}
 	}
@@ -289,6 +296,7 @@ func (w *world) startChild(s *step, t *task) {
 	case c != nil && !c.purged:
 		if c.ended() && (c.state != "SUCCESS" || t.reopen) {
 			w.retry(c)
+			w.advanceJob(c)
 		}
 		t.reopen = false
 		return
