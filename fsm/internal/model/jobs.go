@@ -43,6 +43,7 @@ type job struct {
 	progressed                    bool     // it has consumed a signal, or was sent a further one
 	parent                        *step
 	compensation, compensates     *job
+	forked, retried               bool
 	paused, purged, begun         bool
 	endPostponed                  bool // while paused, it does not end
 	compensable                   bool
@@ -261,7 +262,7 @@ func (w *world) advanceJob(j *job) {
 	}
 	again := j.graph.Again
 	j.endPostponed = j.endPostponed || j.paused && w.choose(2) == 1 // a loser that was held up
-	if j.paused && (again != nil || j.endPostponed) {
+	if j.paused && (again != nil || j.endPostponed) || j.endPostponed && !w.soon(&j.endPostponed, true) {
 		return
 	}
 	consumed := false

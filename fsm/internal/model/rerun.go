@@ -53,6 +53,7 @@ func (w *world) retry(j *job) {
 	stale, kept := j.rerun()
 	j.state, j.unwind, j.begun, j.startBy, w.changed = "RUNNING", false, false, 0, true
 	j.unwound, j.reverted, j.endPostponed = false, false, false
+	j.retried = true
 	w.startClock(j)
 	j.reopenDecisions(stale, j.decisions)
 	clean := map[*step]bool{}
@@ -72,6 +73,9 @@ func (w *world) retry(j *job) {
 			s.run, clean[s] = run{}, true
 		case s.compensated && !s.hasChildren() || clean[m]:
 			s.run, clean[s] = run{dueAt: s.dueAt}, true
+		}
+		if s.Until != nil {
+			s.dueAt = 0 // the date is read again
 		}
 		for _, t := range s.tasks {
 			if t.state == dead && (t.fatal || s.Options.RunAll || s.Kind == dag.StepFold) ||
@@ -96,6 +100,10 @@ func (w *world) fork(old *job, c *Command) {
 	}
 	from := old.step(c.Step)
 	stale, kept := old.rerun(from)
+	if from == nil && old.forked && w.choose(2) == 1 { // the first fork has fixed them
+		j.decisions = maps.Clone(old.decisions)
+	}
+	j.forked = true
 	if from != nil {
 		j.decisions = maps.Clone(old.decisions)
 		anew := []*step{from}

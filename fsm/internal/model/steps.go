@@ -248,7 +248,7 @@ func (w *world) advanceChildren(s *step) {
 		switch {
 		case t.state != running:
 		case s.undoes != nil:
-			if !c.compensating() && w.soon(t, true) {
+			if earlier := slices.IndexFunc(s.tasks, func(o *task) bool { return o.state == running }); s.tasks[earlier] == t && !c.compensating() && w.soon(s.tasks[0], true) {
 				if t.state = ok; c.stuck() {
 					s.die(t)
 				}
@@ -285,10 +285,9 @@ func (w *world) startChild(s *step, t *task) {
 	switch {
 	case s.undoes != nil:
 		w.end(c, "CANCELED")
-		if c.unwind = true; c.stuck() && t.attempts > 0 {
+		if c.unwind = true; c.stuck() && j.retried {
 			w.retry(c.compensation)
 		}
-		t.attempts++
 		return
 	case c != nil && c.unwind && (c.compensating() || c.stuck()): // after it was retried alone
 		s.die(t)
