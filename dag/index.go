@@ -172,6 +172,7 @@ func (s span) read(doc Document) ([]byte, error) {
 // source instead, which also reports any error.
 func pickIndexed(e *Expr, r Resolver, skipped func(StepID) bool) (part Expr, ok bool) {
 	indexer, indexes := r.(Indexer)
+	pick := e
 	var tokens []string
 	for e.Op == OpPick || e.Op == OpFirst && !e.Lacks(skipped) {
 		if e.Op == OpPick {
@@ -189,6 +190,10 @@ func pickIndexed(e *Expr, r Resolver, skipped func(StepID) bool) (part Expr, ok 
 	}
 	var at span
 	indexer.Indexed(e, doc, func(x *Index) { at, ok = x.find(doc, tokens) })
+	if !ok && pick.Of == e { // opening the document again would cost a second lookup
+		whole, err := span{0, doc.Size()}.read(doc)
+		return Const(bytes.Clone(Part(whole, pick.At))), err == nil
+	}
 	if !ok || at.from == at.to {
 		return Const([]byte("null")), ok
 	}

@@ -89,14 +89,18 @@ func TestIndex_ChangesNoResult(t *testing.T) {
 		docs = append(docs, string(doc))
 	}
 	for _, doc := range docs {
-		plain, indexed := metered{dag.Bytes(doc), new(int), nil}, metered{dag.Bytes(doc), new(int), new(dag.Index)}
+		declining, indexed := metered{dag.Bytes(doc), new(int), nil}, metered{dag.Bytes(doc), new(int), new(dag.Index)}
+		plain := struct{ dag.Resolver }{declining} // no Indexer
 		for range 20 {
 			e := dag.Input()
 			for range 1 + r.IntN(2) {
 				e = dag.Pick(e, tokens[r.IntN(len(tokens))]+strings.Repeat(tokens[r.IntN(len(tokens))], r.IntN(2)))
 			}
-			if got, want := evaluate(e, indexed), evaluate(e, plain); got != want {
-				t.Fatalf("%s of %.2000s:\n%.1000s\nwithout an index:\n%.1000s", e, doc, got, want)
+			want := evaluate(e, plain)
+			for _, r := range []dag.Resolver{indexed, declining} {
+				if got := evaluate(e, r); got != want {
+					t.Fatalf("%s of %.2000s:\n%.1000s\nwithout an index:\n%.1000s", e, doc, got, want)
+				}
 			}
 		}
 	}
