@@ -27,7 +27,7 @@ var inner = map[string]string{
 	"fsm/dead":    "deadMessageMax reasonMax",
 	"fsm/entry":   "packMax packMin",
 	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax maxEpoch partitionInputMax pauseMaxMS " +
-		"maxRunKeys minRecheckMS queuesMax recentMax scansMax",
+		"maxIdle maxOperationCost maxRecentIncidents maxReleasedJobs maxRunKeys maxSuspects minRecheckMS queuesMax recentMax scansMax",
 	"fsm/queues":    "boundMax purgeKeysMax purgeStepsMax retireMax",
 	"fsm/record":    "DutyJobLimit TagLimit",
 	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax zonesMax",
