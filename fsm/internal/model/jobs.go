@@ -88,6 +88,7 @@ type run struct {
 	began, failed, compensated bool
 	dueAt, waitLimit           int64 // dueAt stays set after the delay has elapsed
 	interrupted                bool  // its signal returns to the buffer when the run ends
+	discardedThen              int   // when the last task died
 	waitingSince               int
 	tasks                      []*task
 	items                      []any

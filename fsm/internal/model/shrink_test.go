@@ -21,8 +21,10 @@ func shrink(s *script, rule string, invariants bool) *script {
 		if len(c.String()) >= len(s.String()) {
 			return false
 		}
-		if _, err := dag.Decode(dag.Encode(c.link(c.Workflows[0]))); err != nil {
-			return false
+		for _, g := range c.Workflows { // Decode does not look into the plan of an expand step
+			if _, err := dag.Decode(dag.Encode(c.link(g))); err != nil {
+				return false
+			}
 		}
 		tries++
 		if _, d := replay(c, invariants, 30); d == nil || d.Rule != rule {

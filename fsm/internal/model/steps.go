@@ -124,7 +124,7 @@ func (w *world) activate(s *step) {
 	default:
 		s.tasks = []*task{{name: s.Task}}
 	}
-	if s.Options.QueueWaitMS > 0 {
+	if s.Options.QueueWaitMS > 0 && !s.began {
 		s.tasks[0].queueLimit = w.now + s.Options.QueueWaitMS
 	}
 }
@@ -211,12 +211,15 @@ func (w *world) collect(s *step) {
 	if s.tolerate != nil {
 		mayDie = *s.tolerate
 	}
+	if o.Need > 0 || o.NeedMilli > 0 {
+		mayDie = max(0, mayDie-s.discardedThen)
+	}
 	over := s.count(ok)+s.count(dead)+s.count(discarded) == n
 	switch {
 	case s.count(ok) < need && !o.Settled && s.count(dead) > mayDie && (over || !o.RunAll):
 		w.fail(s)
 	case s.count(ok) < need && !over:
-	case s.hasChildren() && (s.job.paused || slices.ContainsFunc(s.tasks, func(t *task) bool { return t.state == dead && t.child.compensating() })):
+	case s.hasChildren() && (s.job.paused || s.unsettled() > 0):
 	case s.hasItems() || s.undoes != nil:
 		w.finish(s, succeeded, results(s.tasks, o.Settled))
 	default:
@@ -227,7 +230,7 @@ func (w *world) collect(s *step) {
 // die marks the task that died last: if its step fails now, it is the cause.
 func (s *step) die(t *task) {
 	t.state = dead
-	s.last = t
+	s.last, s.discardedThen = t, s.count(discarded)
 }
 
 // fail fails the job by a step, unless a race can do without the step.
@@ -239,6 +242,16 @@ func (w *world) fail(s *step) {
 		w.end(s.job, "FAILURE")
 	}
 	w.changed = true
+}
+
+// unsettled counts the failed child jobs that are still being compensated.
+func (s *step) unsettled() (n int) {
+	for _, t := range s.tasks {
+		if t.state == dead && t.child.compensating() {
+			n++
+		}
+	}
+	return n
 }
 
 // advanceChildren starts the child jobs of a step and takes their results.
@@ -270,7 +283,7 @@ func (w *world) advanceChildren(s *step) {
 		if !s.began && !s.job.paused {
 			w.reach(s) // it was held while the job was paused
 		}
-		if t.state == ready && !s.job.paused && s.count(running) < s.parallel() && w.soon(s, s.Kind == dag.StepJobs || s.undoes != nil) {
+		if t.state == ready && !s.job.paused && s.count(running)+s.unsettled() < s.parallel() && w.soon(s, s.Kind == dag.StepJobs || s.undoes != nil) {
 			if w.startChild(s, t); s.undoes == nil && t.child.ended() && w.choose(2) == 0 {
 				w.advanceChildren(s) // it has ended before the next one starts
 				return
