@@ -178,7 +178,7 @@ func TestPieces_WhatWouldWaitLongIsToldToComeAgain(t *testing.T) {
 		w := costly(t, Config{QueueCommands: 500 * loudRoom})
 		w.submit(jobsOf(t, "calm", 1)...)
 		first := w.async(jobsOf(t, "loud", 600)...)
-		if err := <-w.async(jobsOf(t, "loud", 1)...); !errors.Is(err, ErrOverloaded) || !strings.Contains(err.Error(), "loud gives way") {
+		if err := <-w.async(jobsOf(t, "loud", 1)...); !errors.Is(err, ErrOverloaded) || !strings.Contains(err.Error(), "loud is throttled") {
 			t.Errorf("one more: %v", err)
 		}
 		allTaken(t, w.async(jobsOf(t, "calm", 1)...), first)

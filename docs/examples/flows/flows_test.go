@@ -276,7 +276,7 @@ func TestTryOrders_ReturnsTheErrorOfAFailedOrder(t *testing.T) {
 		return "parcel", nil
 	}
 	got := sdktest.Run(t, TryOrders, []Order{{ID: 1}, {ID: 2}})
-	if len(got) != 2 || got[0].Error == nil || got[0].Error.Message != "no such address" || got[1].Value != "parcel" {
+	if len(got) != 2 || got[0].Error == nil || got[0].Error.Message != "ship order 1: no such address" || got[1].Value != "parcel" {
 		t.Errorf("got %+v", got)
 	}
 }
