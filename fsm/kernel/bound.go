@@ -223,6 +223,7 @@ func (t *Tx) rebind(j *Job, version string) {
 		return
 	}
 	waits := j.State != record.JobPaused // else it is in no lane
+	deadlines := t.queueDeadlines(j)
 	if waits {
 		t.offLanes(j)
 	}
@@ -232,6 +233,7 @@ func (t *Tx) rebind(j *Job, version string) {
 	if waits {
 		t.ontoLanes(j)
 	}
+	t.restoreQueueDeadlines(j, deadlines)
 }
 
 // Fields of JobOptions that change while a job lives.

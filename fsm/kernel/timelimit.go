@@ -125,6 +125,32 @@ func (t *Tx) waitOver(ref record.TaskRef, tk *Task) {
 	}
 }
 
+// queueDeadline is when the task of a step will have waited too long for its first attempt.
+type queueDeadline struct {
+	step uint32
+	due  int64
+}
+
+// queueDeadlines notes the deadlines of a job's tasks before they change lanes, which would start
+// their wait again.
+func (t *Tx) queueDeadlines(j *Job) (all []queueDeadline) {
+	for i := range j.Steps {
+		if s := &j.Steps[i]; s.State == record.TaskPending && s.Due > 0 && j.Plan.Steps[i].Plain() && t.Since(VersionFamily) {
+			all = append(all, queueDeadline{uint32(i), s.Due})
+		}
+	}
+	return all
+}
+
+func (t *Tx) restoreQueueDeadlines(j *Job, deadlines []queueDeadline) {
+	for _, d := range deadlines {
+		ref, tk := j.Ref(d.step), &j.Steps[d.step].Task
+		t.waitOver(ref, tk)
+		tk.Due = d.due
+		t.SetTimer(d.due, record.DutyQueueWait, ref)
+	}
+}
+
 // FireQueueWait ends a job of which a task has waited for too long. Invariant: the timer exists only while the
 // task is PENDING.
 func (t *Tx) FireQueueWait(ref record.TaskRef) {

@@ -51,13 +51,11 @@ func (t Tx) JobEnded(j *kernel.Job) {
 		return
 	}
 	t.dropAll(j, record.PartLink)
-	if j.State == record.JobSuccess {
-		t.putBackInterrupted(j)
-	}
+	consumed := j.State == record.JobSuccess && t.putBackInterrupted(j)
 	in := t.inbox(j)
-	// A job that took none of the signals it started with, and got no others, would only be
+	// A job that consumed no signal, and got none beyond those it started with, would only be
 	// followed by one that does the same.
-	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && n != in.inherited {
+	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) {
 		t.startNext(j, in)
 	}
 }

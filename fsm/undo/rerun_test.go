@@ -235,3 +235,11 @@ func TestFork_AGivenResultDoesNotReplaceTheStepsBeforeIt(t *testing.T) {
 	s.dies = nil
 	s.do("charge(0) ship(given)", s.fork("b", "ship", "", map[string][]byte{"invoice": []byte(`"given"`)}))
 }
+
+func TestFork_OfAForkDoesNotRunTheOtherBranch(t *testing.T) {
+	s := newScenario(t, kernel.Version)
+	s.do("sea(0) sail(sea1) mail(sail1)", s.submit("false", shipping))
+	s.do("mail(sail1)", s.fork("b", "mail", "", nil))
+	s.forkFrom = fsmtest.JobID("b")
+	s.do("mail(sail1)", s.fork("c", "", "true", nil))
+}

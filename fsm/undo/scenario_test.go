@@ -31,10 +31,12 @@ type scenario struct {
 	returns map[string][]string // by step and run, in place of the default
 	running []kernel.Grant
 	hanging []kernel.Grant
+
+	forkFrom record.JobID
 }
 
 func newScenario(t *testing.T, version uint32) *scenario {
-	s := &scenario{Harness: fsmtest.NewHarness(t), t: t, runs: map[string]int{}, returns: map[string][]string{}}
+	s := &scenario{Harness: fsmtest.NewHarness(t), t: t, runs: map[string]int{}, returns: map[string][]string{}, forkFrom: job}
 	s.Apply(kernel.FinishUpgrade(version), fsmtest.OpenWorker("w", 8, "t", "u"))
 	t.Cleanup(func() {
 		if !t.Failed() {
@@ -160,7 +162,7 @@ func (s *scenario) childOf(parent record.JobID, step uint32) record.JobID {
 	return record.JobID(s.M.Disk.Get(record.KeyChild(record.TaskRef{Job: parent, Step: step}))[:16])
 }
 
-// fork returns the submission of a fork of the job, named name.
+// fork returns the submission of a fork of the job forkFrom, named name.
 func (s *scenario) fork(name, from, input string, results map[string][]byte) *fsmpb.Command {
 	s.t.Helper()
 	v := s.M.View()
@@ -169,7 +171,7 @@ func (s *scenario) fork(name, from, input string, results map[string][]byte) *fs
 	if input != "" {
 		doc = []byte(input)
 	}
-	f, err := v.Fork(job, from, doc, results)
+	f, err := v.Fork(s.forkFrom, from, doc, results)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -57,7 +57,10 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 		}
 	}
 	for _, d := range decisions {
-		if d.Value != nil && !d.Reopened(p.actions) && (newInput || len(results) > 0 || j.Altered()) {
+		// A step that is taken over leaves the graph. Without the pin, a fork of the fork could not
+		// know of it, and would run the other branch as well.
+		mayChange := newInput || len(results) > 0 || j.Altered() || slices.ContainsFunc(d.Steps, p.taken)
+		if d.Value != nil && !d.Reopened(p.actions) && mayChange {
 			p.pinned[kernel.DecisionKey(&dag.Condition{Of: *d.Of})] = d.Value
 		}
 	}

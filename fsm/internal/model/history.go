@@ -222,7 +222,7 @@ func (w *world) runnable(g *Grant) (*step, *task) {
 				// The limit does not hold back items that had begun before it was lowered, nor the
 				// nodes of a fold that wait for other tasks.
 				unlimited := s.maxParallel != 0 && t.key != "" || s.Kind == dag.StepFold && (s.streamsFrom() != nil || t.shard>>48 > 1)
-				if t.shard == g.Shard && (second || t.state == ready && (s.count(running) < s.parallel() || unlimited)) {
+				if t.shard == g.Shard && (second || t.state == ready && (s.count(running)-s.merging() < s.parallel() || unlimited)) {
 					return s, t
 				}
 			}

@@ -161,6 +161,17 @@ func (s *step) count(state taskState) (n int) {
 	return n
 }
 
+// merging counts the running nodes of a fold that combine the results of other nodes. They start
+// whatever the step's limit, and a leaf that was admitted at the same moment still runs.
+func (s *step) merging() (n int) {
+	for _, t := range s.tasks {
+		if t.state == running && s.Kind == dag.StepFold && t.shard>>48 > 1 {
+			n++
+		}
+	}
+	return n
+}
+
 // inputOf is the input of the next attempt: a plain task sees the job's current input.
 func (s *step) inputOf(t *task) any {
 	switch {

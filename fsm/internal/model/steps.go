@@ -219,7 +219,7 @@ func (w *world) collect(s *step) {
 	case s.count(ok) < need && !o.Settled && s.count(dead) > mayDie && (over || !o.RunAll):
 		w.fail(s)
 	case s.count(ok) < need && !over:
-	case s.hasChildren() && (s.job.paused || s.unsettled() > 0):
+	case s.hasChildren() && (s.job.paused && s.undoes == nil || s.unsettled() > 0):
 	case s.hasItems() || s.undoes != nil:
 		w.finish(s, succeeded, results(s.tasks, o.Settled))
 	default:
