@@ -96,7 +96,9 @@ func (w *world) apply(c *Command) {
 			w.pause(j)
 		}
 	case "hold":
-		if accepted(!j.ended() && s != nil && s.state == blocked && !s.inherited && s.Kind != dag.StepSome, !j.ended()) && !slices.Contains(j.held, c.Step) {
+		// A retry skips at once what it knows will be skipped.
+		mayRun := s != nil && (!j.retried || s.When == nil && j.allPossible(s.reads()))
+		if accepted(!j.ended() && mayRun && s.state == blocked && !s.inherited && s.Kind != dag.StepSome, !j.ended()) && !slices.Contains(j.held, c.Step) {
 			if s.state == active && w.choose(2) == 0 == !s.began { // it waits for its first worker
 				w.pause(j)
 			} else {

@@ -168,6 +168,9 @@ func (d *driver) report(l *lease, a action, m model.Command) []command {
 }
 
 func (d *driver) complete(l *lease, a action) []command {
+	if l.step.Options.Partial() {
+		a.Verb = "ok" // the item that is enough ends the leases of those after it
+	}
 	var c command
 	var docs []string
 	for next := l; next != nil; {

@@ -83,6 +83,7 @@ func (j *job) partOf(other *job) bool {
 func (w *world) compensate(j *job) {
 	if c := j.compensation; c != nil {
 		if c.state != "SUCCESS" {
+			j.wasStuck = j.wasStuck || j.ended() && j.stuck()
 			return
 		}
 		for _, s := range c.steps {

@@ -147,10 +147,21 @@ func parse(doc []byte) (v any) {
 	return v
 }
 
+// ambiguousInEntry reports whether an action has no definite meaning after other commands of its
+// entry. They may have started the next compensation job, which takes over the name, or have left a
+// job between two runs, where a start command moves its next run.
+func ambiguousInEntry(a action) bool {
+	operator := a.Step == "" || a.Verb == "hold" || strings.HasPrefix(a.Verb, "set-") || a.Verb == "change-step"
+	return a.Verb == "start" || operator && strings.HasSuffix(a.Job, "!")
+}
+
 // perform applies actions in one log entry, and then entries without commands until the node is idle.
 func (d *driver) perform(actions []action) {
 	var commands []command
 	for _, a := range actions {
+		if len(commands) > 0 && ambiguousInEntry(a) {
+			continue
+		}
 		commands = append(commands, d.translate(a)...)
 	}
 	if len(commands) == 0 && actions[0].Verb != "wait" {

@@ -47,6 +47,7 @@ type job struct {
 	paused, purged, begun         bool
 	endPostponed                  bool // while paused, it does not end
 	compensable                   bool
+	wasStuck                      bool // since it ended; that has released its unique key
 	unwind, unwound               bool // all its effects are to be compensated, and have been
 	reverted                      bool // that has changed something, so its result no longer stands
 	whole                         bool // of a compensation job: it is not just for the losers of races
@@ -274,7 +275,7 @@ func (w *world) advanceJob(j *job) {
 	}
 	again := j.graph.Again
 	j.endPostponed = j.endPostponed || j.paused && w.choose(2) == 1 // a loser that was held up
-	if j.paused && (again != nil || j.endPostponed) || j.endPostponed && !w.soon(&j.endPostponed, true) {
+	if j.paused && (again != nil || j.endPostponed && w.staysPaused(j)) || j.endPostponed && !w.soon(&j.endPostponed, true) {
 		return
 	}
 	consumed := false
@@ -303,6 +304,12 @@ func (w *world) advanceJob(j *job) {
 		j.endPostponed = false
 		w.startClock(j)
 	}
+}
+
+// staysPaused reports whether a paused job with nothing left to do waits for its resumption. It ends
+// by itself if a child job that the pause had held back has lost a race.
+func (w *world) staysPaused(j *job) bool {
+	return !slices.ContainsFunc(j.steps, func(s *step) bool { return s.hasChildren() && s.lostTo != nil }) || w.choose(2) == 0
 }
 
 func (w *world) startClock(j *job) {

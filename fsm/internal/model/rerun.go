@@ -52,7 +52,7 @@ func (j *job) rerun(from ...*step) (stale, kept map[*step]bool) {
 func (w *world) retry(j *job) {
 	stale, kept := j.rerun()
 	j.state, j.unwind, j.begun, j.startBy, w.changed = "RUNNING", false, false, 0, true
-	j.unwound, j.reverted, j.endPostponed = false, false, false
+	j.unwound, j.reverted, j.endPostponed, j.wasStuck = false, false, false, false
 	j.retried = true
 	w.startClock(j)
 	j.reopenDecisions(stale, j.decisions)
@@ -106,20 +106,20 @@ func (w *world) fork(old *job, c *Command) {
 	j.forked = true
 	if from != nil {
 		j.decisions = maps.Clone(old.decisions)
-		anew := []*step{from}
+		reopened := []*step{from}
 		for _, on := range from.When {
 			asking := slices.DeleteFunc(slices.Clone(old.steps), func(s *step) bool { return !s.asks(on) || s.inherited })
 			if !slices.ContainsFunc(asking, func(s *step) bool { return s.state == succeeded && kept[s] }) {
 				delete(j.decisions, string(text(on.Of)))
-				anew = append(anew, asking...)
+				reopened = append(reopened, asking...)
 			}
 		}
-		if len(anew) > 1 && (w.choose(2) == 0) == (c.Value != nil || c.Results != nil) { // it may not change
-			stale, kept = old.rerun(anew...)
+		if len(reopened) > 1 && (w.choose(2) == 0) == (c.Value != nil || c.Results != nil) { // it may not change
+			stale, kept = old.rerun(reopened...)
 		}
 		old.reopenDecisions(stale, j.decisions)
 		for _, s := range old.steps {
-			for _, on := range s.When { // a decision that no result rests on may be kept or made anew
+			for _, on := range s.When { // a decision that no result rests on may be kept or made again
 				key := string(text(on.Of))
 				value, decided := old.decisions[key]
 				if !decided || slices.ContainsFunc(old.steps, func(d *step) bool { return d.asks(on) && d.began }) || w.choose(2) == 0 {
@@ -155,7 +155,7 @@ func (w *world) fork(old *job, c *Command) {
 			s.needs = append(s.needs, j.step(d.Name))
 		}
 		for _, d := range s.needs {
-			if _, given := c.Results[d.Name]; given {
+			if _, given := c.Results[d.Name]; given && s.Kind != dag.StepSome {
 				s.needs = append(s.needs, d.needs...) // what comes before a given result still comes first
 			}
 		}

@@ -109,7 +109,7 @@ func (w *world) reach(s *step) {
 // activate begins a step, or resumes it with the tasks that it has.
 func (w *world) activate(s *step) {
 	s.state, w.changed = active, true
-	if w.reach(s); s.hasChildren() {
+	if w.reach(s); s.hasChildren() && !s.job.paused {
 		s.job.startBy = 0
 	}
 	switch {
@@ -294,7 +294,7 @@ func (w *world) advanceChildren(s *step) {
 
 func (w *world) startChild(s *step, t *task) {
 	j, c := s.job, t.child
-	t.state, s.began, w.changed = running, true, true
+	t.state, s.began, j.startBy, w.changed = running, true, 0, true
 	switch {
 	case s.undoes != nil:
 		w.end(c, "CANCELED")
