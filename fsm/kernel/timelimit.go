@@ -272,6 +272,8 @@ func (t *Tx) started(j *Job) bool {
 			}
 		} else if j.Steps[i].State == record.TaskStarted || j.Steps[i].State == record.TaskSuccess {
 			return true
+		} else if j.Steps[i].marked(markPassedOver) { // it ran and failed, and a race continued without it
+			return true
 		}
 	}
 	return false
