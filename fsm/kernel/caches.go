@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Every cache evicts its least recently used entries. Replicas have different things cached, so a
+// The caches evict their least recently used entries. Replicas have different things cached, so a
 // cache must change neither an entry's effect nor what it spends of its budget.
 
 const (
@@ -21,6 +21,9 @@ const (
 	// about 100 bytes.
 	jobCacheMax   = 4096
 	jobCacheSteps = 200_000
+	// largeJobSteps is the size from which a job is evicted in order of use. Large jobs fill less
+	// than half of the cache.
+	largeJobSteps = 100
 )
 
 // caches are those of Apply, except for the jobs.
@@ -71,7 +74,7 @@ func (c *graphCache) Get(r reader, h record.GraphHash) *dag.Graph {
 	return g
 }
 
-// jobOrder lists the cached jobs by their last use. The links are in the jobs, so caching a job
+// jobOrder lists the large cached jobs by their last use. The links are in the jobs, so caching a job
 // allocates nothing.
 type jobOrder struct {
 	oldest, newest *Job
@@ -105,7 +108,7 @@ func (o *jobOrder) remove(j *Job) {
 
 func (o *jobOrder) use(j *Job) {
 	o.remove(j)
-	j.links = jobLinks{older: o.newest, steps: max(len(j.Steps), 1)}
+	j.links = jobLinks{older: o.newest, steps: len(j.Steps)}
 	if o.newest != nil {
 		o.newest.links.newer = j
 	} else {
@@ -116,21 +119,31 @@ func (o *jobOrder) use(j *Job) {
 }
 
 // trimJobs evicts jobs after a commit, when none has unwritten changes.
+//
+// Small jobs are dropped all at once: evicting them one by one costs bulk submissions a tenth of
+// their rate. At least half a cache of other jobs passes between two drops, so decoding a small job
+// again adds only a constant factor.
 func (m *Machine) trimJobs(t *Tx) {
 	for _, j := range t.loaded {
-		if j.links.steps == 0 {
+		if len(j.Steps) >= largeJobSteps && j.links.steps == 0 {
 			m.jobOrder.use(j)
 		}
 	}
 	for _, j := range t.Jobs {
 		if j.Purged {
 			m.evictJob(j)
-		} else {
+		} else if len(j.Steps) >= largeJobSteps {
 			m.jobOrder.use(j)
 		}
 	}
-	for m.jobOrder.oldest != nil && (len(m.Jobs) > jobCacheMax || m.jobOrder.steps > jobCacheSteps) {
+	for m.jobOrder.steps > jobCacheSteps {
 		m.evictJob(m.jobOrder.oldest)
+	}
+	if len(m.Jobs) > jobCacheMax {
+		clear(m.Jobs)
+		for j := m.jobOrder.oldest; j != nil; j = j.links.newer {
+			m.Jobs[j.ID] = j
+		}
 	}
 }
 
