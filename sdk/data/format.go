@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
 // Format opens a file in a custom input format. It returns the rows that start, or whose row group
@@ -69,6 +70,9 @@ func openFormatted(ctx context.Context, p *piece) (*formatted, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", p.Path, err), file.Close())
 	}
+	if partitioned, ok := rows.(format.Partitioned); ok {
+		partitioned.SetPartition(format.PartitionOf(p.Path))
+	}
 	return &formatted{Rows: rows, file: file, path: p.Path, size: p.Size}, nil
 }
 
@@ -81,8 +85,14 @@ func (f *formatted) next() (bool, error) {
 	return more, err
 }
 
+func (f *formatted) place() string {
+	if numbered, ok := f.Rows.(format.Numbered); ok {
+		return fmt.Sprintf("%s, row %d", f.path, numbered.Row())
+	}
+	return fmt.Sprintf("%s, row %d of its part", f.path, f.n)
+}
+
 func (f *formatted) into(v any) error { return f.Read(v) }
-func (f *formatted) place() string    { return fmt.Sprintf("%s, row %d of its part", f.path, f.n) }
 func (f *formatted) read() int64      { return 0 }
 func (f *formatted) close() error     { return errors.Join(f.Close(), f.file.Close()) }
 

@@ -12,16 +12,18 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
 // Layout is an output file format. Its value is the file extension.
 type Layout string
 
-// Output formats. A row's columns are its key and its value, or the value's fields if it is a
-// struct. Strings and bytes are written verbatim, nil as an empty column, and lists and other
+// Output formats. A row's columns are its key and its value, or their fields if they are
+// structs. Strings and bytes are written verbatim, nil as an empty column, and lists and other
 // composite values as JSON.
 const (
-	AsLines Layout = "txt" // tab-separated; a line break in a column is an error
+	AsLines Layout = "txt" // tab-separated; a line break or tab in a column is an error
 	// AsCSV writes a header in each file: key, then value or the fields' JSON names.
 	AsCSV Layout = "csv"
 	// AsJSONLines writes {"key":...,"value":...} on each line. Invalid UTF-8 in strings is
@@ -30,24 +32,40 @@ const (
 )
 
 func (l Layout) check() error {
-	if l != AsLines && l != AsCSV && l != AsJSONLines {
-		return fmt.Errorf("%q is no layout: there are AsLines, AsCSV and AsJSONLines", string(l))
+	if l != AsLines && l != AsCSV && l != AsJSONLines && format.OutputOf(string(l)) == nil {
+		return fmt.Errorf("%q is no layout: there are AsLines, AsCSV, AsJSONLines and that of package data/parquet", string(l))
 	}
 	return nil
 }
 
-// rowWriter begins a file. Errors of to are for its Flush to report.
-func rowWriter[K cmp.Ordered, V any](to *bufio.Writer, layout Layout) func(*Row[K, V]) error {
+// rowFunc is a format.Writer for a format without a footer.
+type rowFunc func(row reflect.Value) error
+
+func (f rowFunc) Write(row reflect.Value) error { return f(row) }
+func (f rowFunc) Close() error                  { return nil }
+
+// rowWriter begins a file of rows of the given type. Errors of to are for its Flush to report.
+func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer, error) {
 	if layout == AsJSONLines {
 		documents := json.NewEncoder(to)
 		documents.SetEscapeHTML(false)
-		return func(row *Row[K, V]) error { return documents.Encode(row) }
+		return rowFunc(func(row reflect.Value) error { return documents.Encode(row.Addr().Interface()) }), nil
 	}
-	names, columns := columnsOf(reflect.TypeFor[Row[K, V]]())
+	columns := columnsOf(row)
+	if layout != AsLines && layout != AsCSV {
+		if err := layout.check(); err != nil {
+			return nil, err
+		}
+		return format.OutputOf(string(layout))(to, columns)
+	}
+	cells, texts := make([]string, len(columns)), make([]func(reflect.Value) (string, error), len(columns))
+	for i, c := range columns {
+		cells[i], texts[i] = c.Name, textOf(c.Type)
+	}
 	write := func(cells []string) error { return writeLine(to, cells) }
 	if layout == AsCSV {
 		rows := csv.NewWriter(to) // which takes this buffer as its own
-		_ = rows.Write(names)
+		_ = rows.Write(cells)
 		write = func(cells []string) error {
 			if len(cells) == 1 && cells[0] == "" { // readers pass over an empty line
 				return writeLine(to, []string{`""`})
@@ -55,21 +73,24 @@ func rowWriter[K cmp.Ordered, V any](to *bufio.Writer, layout Layout) func(*Row[
 			return rows.Write(cells)
 		}
 	}
-	cells := make([]string, len(columns))
-	return func(row *Row[K, V]) (err error) {
+	return rowFunc(func(row reflect.Value) (err error) {
 		for i, c := range columns {
-			if cells[i], err = c.text(reflect.ValueOf(row).Elem().FieldByIndex(c.field)); err != nil {
-				return fmt.Errorf("column %s: %w", names[i], err)
+			if cells[i], err = texts[i](row.FieldByIndex(c.Index)); err != nil {
+				return fmt.Errorf("column %s: %w", c.Name, err)
 			}
 		}
 		return write(cells)
-	}
+	}), nil
 }
 
+// writeLine writes tab-separated cells. A single cell is a plain line, which may contain tabs.
 func writeLine(to *bufio.Writer, cells []string) error {
 	for i, cell := range cells {
 		if strings.Contains(cell, "\n") {
 			return errors.New("it has a line end, and would be two lines: write it AsCSV or AsJSONLines")
+		}
+		if len(cells) > 1 && strings.Contains(cell, "\t") {
+			return fmt.Errorf("column %d has a tab, and would be two columns: write it AsCSV or AsJSONLines", i+1)
 		}
 		if i > 0 {
 			_ = to.WriteByte('\t')
@@ -79,34 +100,34 @@ func writeLine(to *bufio.Writer, cells []string) error {
 	return to.WriteByte('\n')
 }
 
-// column is a part of a Row.
-type column struct {
-	field []int
-	text  func(reflect.Value) (string, error)
+// columnsOf lists the columns of a Row: its key, then its value, each spread if it is a struct.
+func columnsOf(row reflect.Type) []format.Field {
+	columns := spread(nil, format.Field{Name: "key", Index: []int{0}, Type: row.Field(0).Type}, true)
+	keys := len(columns)
+	columns = spread(columns, format.Field{Name: "value", Index: []int{1}, Type: row.Field(1).Type}, true)
+	for i := range keys {
+		for slices.ContainsFunc(columns[i+1:], func(c format.Field) bool { return strings.EqualFold(c.Name, columns[i].Name) }) {
+			columns[i].Name = "_" + columns[i].Name
+		}
+	}
+	return columns
 }
 
-func columnsOf(row reflect.Type) (names []string, columns []column) {
-	var add func(name string, t reflect.Type, at []int, spread bool)
-	add = func(name string, t reflect.Type, at []int, spread bool) {
-		if !spread || t.Kind() != reflect.Struct || writesItself(t) {
-			names, columns = append(names, name), append(columns, column{at, textOf(t)})
-			return
-		}
-		for i := range t.NumField() {
-			f := t.Field(i)
-			tag, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			embedded := f.Anonymous && tag == "" && f.Type.Kind() == reflect.Struct && !writesItself(f.Type)
-			if tag != "-" && (f.IsExported() || embedded) {
-				add(cmp.Or(tag, f.Name), f.Type, append(slices.Clip(at), i), embedded)
-			}
+// spread appends a column, or the columns of its fields if it is a struct and flatten is set.
+func spread(columns []format.Field, c format.Field, flatten bool) []format.Field {
+	if !flatten || c.Type.Kind() != reflect.Struct || writesItself(c.Type) {
+		return append(columns, c)
+	}
+	for i := range c.Type.NumField() {
+		f := c.Type.Field(i)
+		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		embedded := f.Anonymous && name == "" && f.Type.Kind() == reflect.Struct && !writesItself(f.Type)
+		if name != "-" && (f.IsExported() || embedded) {
+			field := format.Field{Name: cmp.Or(name, f.Name), Index: append(slices.Clip(c.Index), i), Type: f.Type, Tag: f.Tag}
+			columns = spread(columns, field, embedded)
 		}
 	}
-	add("key", row.Field(0).Type, []int{0}, false)
-	add("value", row.Field(1).Type, []int{1}, true)
-	for slices.ContainsFunc(names[1:], func(name string) bool { return strings.EqualFold(name, names[0]) }) {
-		names[0] = "_" + names[0]
-	}
-	return names, columns
+	return columns
 }
 
 func writesItself(t reflect.Type) bool {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 	"strings"
 
@@ -109,19 +110,24 @@ func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
 	defer file.Abort()
 	counted := &countedWriter{ctx: ctx, to: file}
 	to := bufio.NewWriterSize(counted, readSize)
-	write, at := rowWriter[K, V](to, o.layout), new(Row[K, V])
+	at := new(Row[K, V])
+	current := reflect.ValueOf(at).Elem()
+	rows, err := rowWriter(to, o.layout, current.Type())
+	if err != nil {
+		return File{}, sdk.Permanent(fmt.Errorf("write %s: %w", path, err))
+	}
 	for row, err := range (Table[K, V]{Stored{Store: p.Store, Parts: p.Parts, Ordered: p.Ordered}}).All(ctx) {
 		if err != nil {
 			return File{}, err
 		}
 		*at = row
-		if err := write(at); counted.err != nil {
+		if err := rows.Write(current); counted.err != nil {
 			break
 		} else if err != nil {
 			return File{}, sdk.Permanent(fmt.Errorf("write %s: the row of key %.100q: %w", path, fmt.Sprint(row.Key), err))
 		}
 	}
-	if err = to.Flush(); err == nil {
+	if err = cmp.Or(rows.Close(), to.Flush()); err == nil {
 		err = file.Commit(true)
 	}
 	if err != nil {

@@ -46,7 +46,21 @@ type Entry struct {
 	Name    string
 	Size    int64
 	Changed time.Time
+	// ETag identifies the file's content in a [ConditionalStore]. It is empty in other stores.
+	ETag string
 }
+
+// ConditionalStore is a [Store] that can pin a read to the version of a file that it listed. Jobs
+// read their inputs this way, so that they never mix old and new content.
+type ConditionalStore interface {
+	Store
+	// ReadIfMatch is like Read, but it and its stream fail with [ErrChanged] unless the file still
+	// has the given ETag.
+	ReadIfMatch(ctx context.Context, name, etag string, from, n int64) (io.ReadCloser, error)
+}
+
+// ErrChanged reports that a file is no longer the one that was listed.
+var ErrChanged = errors.New("the file has changed")
 
 // Address returns the address of the store for jobs planned on this machine: FANFOLD_DATA, or else
 // fanfold-data in the user's cache directory. The default works only if all workers are on one

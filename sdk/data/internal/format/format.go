@@ -1,0 +1,59 @@
+// Package format is the contract between sdk/data and the readers and writers of file formats.
+package format
+
+import (
+	"io"
+	"reflect"
+	"sync"
+)
+
+// BadRecord is the error for a record that cannot be decoded in a file that is otherwise readable.
+// The reader continues with the next record, so a job may skip it.
+type BadRecord struct {
+	Column string // empty if the record as a whole is bad
+	Err    error
+}
+
+func (e *BadRecord) Error() string {
+	if e.Column == "" {
+		return e.Err.Error()
+	}
+	return "column " + e.Column + ": " + e.Err.Error()
+}
+
+func (e *BadRecord) Unwrap() error { return e.Err }
+
+// Numbered is implemented by a data.Rows that knows where it is.
+type Numbered interface {
+	// Row returns the number of the current row in its file, counted from 1.
+	Row() int64
+}
+
+// Partitioned is implemented by a data.Rows that fills fields from Hive-style directories.
+type Partitioned interface {
+	// SetPartition is called once, before the first row.
+	SetPartition(Partition)
+}
+
+// Writer writes one output file.
+type Writer interface {
+	// Write writes an addressable data.Row, which the caller then reuses.
+	Write(row reflect.Value) error
+	// Close completes the file. It does not close the underlying writer.
+	Close() error
+}
+
+// Output starts a file. The Index of each column leads to its cell in a row.
+type Output func(to io.Writer, columns []Field) (Writer, error)
+
+var outputs sync.Map
+
+// RegisterOutput registers an output format under its file extension.
+func RegisterOutput(extension string, output Output) { outputs.Store(extension, output) }
+
+// OutputOf returns a registered output format, or nil.
+func OutputOf(extension string) Output {
+	registered, _ := outputs.Load(extension)
+	output, _ := registered.(Output)
+	return output
+}
