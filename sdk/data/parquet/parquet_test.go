@@ -114,13 +114,14 @@ func TestRows_SaysWhatDoesNotFit(t *testing.T) {
 			Customr int
 			Name    string
 		}](t, file),
-		"there is no column nested.C": once[struct{ Nested struct{ C int } }](t, file),
-		"column price is a decimal":   once[struct{ Price int }](t, file),
-		"STRING to INT64":             once[struct{ Name int }](t, file),
-		"total does not fit into int": once[struct{ Total int }](t, file),
-		"maybe does not fit into int": once[struct{ Maybe int32 }](t, file),
-		"goes into a struct":          once[map[string]string](t, file),
-		"cannot be read from":         once[struct{ Name chan int }](t, file),
+		"there is no column nested.C":                 once[struct{ Nested struct{ C int } }](t, file),
+		"column price: 1.25 does not fit into int":    once[struct{ Price int }](t, file),
+		`column name: "name 0" does not fit into int`: once[struct{ Name int }](t, file),
+		"column total: 1.5 does not fit into int":     once[struct{ Total int }](t, file),
+		"column maybe: 128 does not fit into int8":    once[struct{ Maybe int8 }](t, file),
+		"goes into a struct":                          once[[]string](t, file),
+		"column list (list) cannot be read into int":  once[struct{ List int }](t, file),
+		"cannot be read into chan int":                once[struct{ Name chan int }](t, file),
 	} {
 		if err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("%v, want %q", err, text)

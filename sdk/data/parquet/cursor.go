@@ -1,0 +1,195 @@
+package parquet
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"unsafe"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding"
+	meta "github.com/parquet-go/parquet-go/format"
+)
+
+// cursor iterates over the entries of one column, a page at a time. An entry has a definition
+// level, a repetition level and, if it is fully defined, a value.
+type cursor struct {
+	leaf  *node
+	pages parquet.Pages
+	page  parquet.Page
+
+	defs, reps []byte // nil if all are zero
+	entry, end int
+	value      int     // number of values taken from the page
+	indexes    []int32 // into the dictionary; nil for other encodings
+	values
+
+	dictionary values
+	decoded    parquet.Dictionary // from which dictionary was made
+}
+
+// values are the decoded values of a page or dictionary.
+type values struct {
+	fixed []byte // numbers and booleans; valid until the page is released
+	// text is a copy of the byte arrays, so that the strings of records can be parts of it.
+	text    string
+	offsets []uint32 // nil for a fixed width
+}
+
+func (c *cursor) fail(err error) {
+	panic(failure{fmt.Errorf("cannot read column %s, which may be damaged: %w", c.leaf.path, err)})
+}
+
+func (c *cursor) more() bool { return c.entry < c.end || c.load() }
+
+// load advances to the next page that has entries.
+func (c *cursor) load() bool {
+	for c.entry == c.end {
+		parquet.Release(c.page)
+		c.page = nil
+		page, err := c.pages.ReadPage()
+		if err == io.EOF {
+			return false
+		} else if err != nil {
+			c.fail(err)
+		}
+		c.page, c.entry, c.end, c.value = page, 0, int(page.NumValues()), 0
+		c.defs, c.reps, c.indexes = page.DefinitionLevels(), page.RepetitionLevels(), nil
+		if c.leaf.kind == kindNull {
+			continue
+		}
+		content, dictionary := page.Data(), page.Dictionary()
+		if dictionary == nil {
+			c.values = c.valuesOf(content)
+			continue
+		}
+		if dictionary != c.decoded {
+			c.decoded, c.dictionary = dictionary, c.valuesOf(dictionary.Page().Data())
+		}
+		c.values, c.indexes = c.dictionary, content.Int32()
+	}
+	return true
+}
+
+func (c *cursor) valuesOf(content encoding.Values) values {
+	b, offsets := content.Data()
+	switch c.leaf.physical {
+	case meta.ByteArray:
+		return values{text: string(b), offsets: offsets}
+	case meta.FixedLenByteArray:
+		return values{text: string(b)}
+	}
+	return values{fixed: b[:len(b):len(b)]}
+}
+
+// def returns the definition level of the current entry.
+func (c *cursor) def() byte {
+	if c.entry == c.end && !c.load() {
+		c.fail(errors.New("it has fewer rows than its row group"))
+	}
+	if len(c.defs) == 0 {
+		return 0
+	}
+	return c.defs[c.entry]
+}
+
+// continues reports whether the current entry adds an element to a list at this level or deeper.
+func (c *cursor) continues(rep byte) bool { return c.more() && c.reps[c.entry] >= rep }
+
+// take consumes an entry that must have a value, and returns the index of that value.
+func (c *cursor) take() int {
+	if c.def() != c.leaf.def {
+		c.fail(errors.New("its nulls contradict those of another column"))
+	}
+	i := c.value
+	c.entry++
+	c.value++
+	if c.indexes != nil {
+		return int(c.indexes[i])
+	}
+	return i
+}
+
+// skip consumes an entry.
+func (c *cursor) skip() {
+	if c.def() == c.leaf.def {
+		c.value++
+	}
+	c.entry++
+}
+
+func (c *cursor) close() error {
+	parquet.Release(c.page)
+	pages := c.pages
+	*c = cursor{leaf: c.leaf}
+	if pages == nil {
+		return nil
+	}
+	return pages.Close()
+}
+
+func (c *cursor) bool() bool {
+	i := c.take()
+	return c.fixed[i/8]>>(i%8)&1 != 0
+}
+
+func (c *cursor) uint() uint64 {
+	i := c.take()
+	if c.leaf.width == 4 {
+		return uint64(binary.NativeEndian.Uint32(c.fixed[4*i:]))
+	}
+	return binary.NativeEndian.Uint64(c.fixed[8*i:])
+}
+
+func (c *cursor) int() int64 {
+	if c.leaf.width == 4 {
+		return int64(int32(c.uint()))
+	}
+	return int64(c.uint())
+}
+
+func (c *cursor) float() float64 {
+	switch c.leaf.width {
+	case 2:
+		b := c.string()
+		return float16(uint16(b[0]) | uint16(b[1])<<8)
+	case 4:
+		return float64(math.Float32frombits(uint32(c.uint())))
+	}
+	return math.Float64frombits(c.uint())
+}
+
+func (c *cursor) string() string {
+	i := c.take()
+	if c.leaf.physical == meta.ByteArray {
+		return c.text[c.offsets[i]:c.offsets[i+1]]
+	}
+	return c.text[i*c.leaf.width:][:c.leaf.width]
+}
+
+// int96 returns the nanoseconds of the day and the Julian day of a legacy timestamp.
+func (c *cursor) int96() (nanos, day int64) {
+	i := c.take()
+	words := (*[3]uint32)(unsafe.Pointer((*[12]byte)(c.fixed[12*i:])))
+	return int64(words[0]) | int64(words[1])<<32, int64(int32(words[2]))
+}
+
+// float16 converts an IEEE 754 half-precision number.
+func float16(bits uint16) float64 {
+	exponent, fraction := int(bits>>10&0x1f), float64(bits&0x3ff)
+	f := math.Ldexp(1024+fraction, exponent-25)
+	switch {
+	case exponent == 0:
+		f = math.Ldexp(fraction, -24)
+	case exponent == 0x1f && fraction == 0:
+		f = math.Inf(1)
+	case exponent == 0x1f:
+		return math.NaN()
+	}
+	if bits>>15 != 0 {
+		return -f
+	}
+	return f
+}

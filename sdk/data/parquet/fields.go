@@ -1,0 +1,200 @@
+package parquet
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+)
+
+// tag holds the options of a parquet-go struct tag that affect a value's meaning.
+type tag struct {
+	name     string
+	optional bool
+	json     bool
+	decimal  bool // an integer field counts units of 10^-scale
+	scale    int
+	unit     time.Duration // of timestamp(...) or time(...)
+}
+
+var tagUnits = map[string]time.Duration{
+	"": time.Millisecond, "millisecond": time.Millisecond, "microsecond": time.Microsecond, "nanosecond": 1,
+}
+
+func tagOf(f format.Field) tag {
+	options := strings.Split(f.Tag.Get("parquet"), ",")
+	t := tag{name: cmp.Or(options[0], f.Name), optional: f.Optional}
+	for _, option := range options[1:] {
+		option, arguments, _ := strings.Cut(strings.TrimSuffix(option, ")"), "(")
+		first, _, _ := strings.Cut(arguments, ":")
+		switch option {
+		case "json":
+			t.json = true
+		case "decimal":
+			scale, err := strconv.Atoi(first)
+			t.decimal, t.scale = err == nil && 0 <= scale && scale <= maxDecimalDigits, scale
+		case "timestamp", "time":
+			t.unit = tagUnits[first]
+		}
+	}
+	return t
+}
+
+// fieldsOf follows encoding/json, except that a parquet tag overrides the JSON tag.
+func fieldsOf(t reflect.Type) []format.Field {
+	fields := format.Fields(t)
+	for i := range t.NumField() {
+		f := t.Field(i)
+		if f.IsExported() && f.Tag.Get("json") == "-" && f.Tag.Get("parquet") != "" {
+			fields = append(fields, format.Field{Name: f.Name, Index: f.Index, Type: f.Type, Tag: f.Tag})
+		}
+	}
+	return slices.DeleteFunc(fields, func(f format.Field) bool { return f.Tag.Get("parquet") == "-" })
+}
+
+func (r *reader) compileRecord(t reflect.Type) (decoder, error) {
+	inner := t
+	for inner.Kind() == reflect.Pointer {
+		inner = inner.Elem()
+	}
+	if inner.Kind() != reflect.Struct && inner != anyType && (inner.Kind() != reflect.Map || inner.Key().Kind() != reflect.String) {
+		return nil, fmt.Errorf("a Parquet row goes into a struct or a map with string keys, not into %v", t)
+	}
+	return r.compilePresent(r.root, t, tag{})
+}
+
+// child returns the column with a name, or nil. An exact match beats one that ignores case.
+func (n *node) child(name string) (found *node, err error) {
+	for _, equal := range []func(a, b string) bool{func(a, b string) bool { return a == b }, strings.EqualFold} {
+		for _, c := range n.children {
+			if !equal(c.name, name) {
+				continue
+			}
+			if found != nil {
+				return nil, fmt.Errorf("both column %s and column %s match the field %s", found.path, c.path, name)
+			}
+			found = c
+		}
+		if found != nil {
+			break
+		}
+	}
+	return found, nil
+}
+
+func (r *reader) compileStruct(n *node, t reflect.Type) (decoder, error) {
+	if format.Opaque(t) {
+		return nil, fmt.Errorf("%s cannot be read into %v, which has no exported fields", cmp.Or(n.path, "a row"), t)
+	}
+	type step struct {
+		decode decoder
+		offset uintptr
+	}
+	var steps []step
+	var missing []string
+	first := len(r.cursors)
+	for _, f := range fieldsOf(t) {
+		tag := tagOf(f)
+		decode, err := r.compileField(n, f.Type, tag)
+		offset, direct := offsetIn(t, f.Index)
+		switch {
+		case err != nil:
+			return nil, err
+		case decode == nil && !tag.optional:
+			missing = append(missing, "there is no column "+strings.TrimPrefix(n.path+"."+tag.name, "."))
+		case decode == nil:
+		case direct:
+			steps = append(steps, step{decode, offset})
+		default:
+			steps = append(steps, step{decode: func(to unsafe.Pointer) {
+				decode(format.FieldAt(reflect.NewAt(t, to).Elem(), f.Index).Addr().UnsafePointer())
+			}})
+		}
+	}
+	if len(missing) > 0 {
+		var names []string
+		for _, c := range n.children {
+			names = append(names, c.path)
+		}
+		return nil, fmt.Errorf("%s; the file has %s", strings.Join(missing, ", "), strings.Join(names, ", "))
+	}
+	if n != r.root && len(r.cursors) == first { // nulls and list lengths need some column
+		return r.skipper(n), nil
+	}
+	return func(to unsafe.Pointer) {
+		for _, s := range steps {
+			s.decode(unsafe.Add(to, s.offset))
+		}
+	}, nil
+}
+
+// compileField returns nil if neither a column nor a directory has the field's name.
+func (r *reader) compileField(group *node, t reflect.Type, tag tag) (decoder, error) {
+	column, err := group.child(tag.name)
+	switch {
+	case column != nil:
+		return r.compile(column, t, tag)
+	case err != nil || group != r.root:
+		return nil, err
+	}
+	v, found, err := r.partition.Value(tag.name, t)
+	if err != nil || !found {
+		return nil, err
+	}
+	return func(to unsafe.Pointer) {
+		if t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice { // records must not share it
+			v, _, _ = r.partition.Value(tag.name, t)
+		}
+		reflect.NewAt(t, to).Elem().Set(v)
+	}, nil
+}
+
+// offsetIn returns the offset of a field, unless it is behind an embedded pointer.
+func offsetIn(t reflect.Type, index []int) (offset uintptr, direct bool) {
+	for _, i := range index {
+		if t.Kind() != reflect.Struct {
+			return 0, false
+		}
+		offset, t = offset+t.Field(i).Offset, t.Field(i).Type
+	}
+	return offset, true
+}
+
+// compileColumns reads all columns of a group into a map.
+func (r *reader) compileColumns(n *node, t reflect.Type) (decoder, error) {
+	var names []string
+	for _, c := range n.children {
+		names = append(names, c.name)
+	}
+	if n == r.root {
+		for _, d := range r.partition {
+			if column, err := n.child(d.Name); column == nil && err == nil {
+				names = append(names, d.Name)
+			}
+		}
+	}
+	keys, decoders := make([]reflect.Value, len(names)), make([]decoder, len(names))
+	for i, name := range names {
+		var err error
+		if decoders[i], err = r.compileField(n, t.Elem(), tag{name: name}); err != nil {
+			return nil, err
+		}
+		keys[i] = reflect.ValueOf(name).Convert(t.Key())
+	}
+	value := reflect.New(t.Elem())
+	return func(to unsafe.Pointer) {
+		m := reflect.MakeMapWithSize(t, len(keys))
+		for i, decode := range decoders {
+			value.Elem().SetZero()
+			decode(value.UnsafePointer())
+			m.SetMapIndex(keys[i], value.Elem())
+		}
+		reflect.NewAt(t, to).Elem().Set(m)
+	}, nil
+}
