@@ -10,6 +10,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,7 @@ type fake struct {
 	cut     int // of so many bytes a stream sends no more; 0: all
 	page    int
 	refused int
+	token   string // of the latest multipart upload
 }
 
 func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -42,8 +44,10 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "<Error><Code>SlowDown</Code><Message>Reduce your request rate</Message></Error>", http.StatusServiceUnavailable)
 		return
 	}
-	if sent := r.Header.Get("Authorization"); !f.signed(r, body, sent) {
-		http.Error(w, "<Error><Code>SignatureDoesNotMatch</Code></Error>", http.StatusForbidden)
+	// Like a bucket with Object Lock, it requires a checksum of what is written or deleted.
+	sum := md5.Sum(body)
+	if (r.Method == http.MethodPut || r.URL.Query().Has("delete")) && r.Header.Get("Content-Md5") != base64.StdEncoding.EncodeToString(sum[:]) {
+		refuse(w, http.StatusBadRequest, "InvalidRequest")
 		return
 	}
 	key, q := strings.TrimPrefix(r.URL.Path, "/bucket/"), r.URL.Query()
@@ -54,9 +58,8 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		f.get(w, r, key)
 	case r.Method == http.MethodPost && q.Has("delete"):
 		var ask struct{ Object []struct{ Key string } }
-		sum := md5.Sum(body)
-		if err := xml.Unmarshal(body, &ask); err != nil || r.Header.Get("Content-Md5") != base64.StdEncoding.EncodeToString(sum[:]) {
-			http.Error(w, "<Error><Code>BadDigest</Code></Error>", http.StatusBadRequest)
+		if err := xml.Unmarshal(body, &ask); err != nil {
+			http.Error(w, "<Error><Code>MalformedXML</Code></Error>", http.StatusBadRequest)
 			return
 		}
 		for _, o := range ask.Object {
@@ -65,12 +68,16 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, "<DeleteResult></DeleteResult>")
 	case r.Method == http.MethodPost && q.Has("uploads"):
 		id := fmt.Sprint("upload/+", f.calls)
-		f.uploads[id] = map[int][]byte{}
+		f.uploads[id], f.token = map[int][]byte{}, r.Header.Get("X-Amz-Meta-"+tokenKey)
 		fmt.Fprintf(w, "<InitiateMultipartUploadResult><UploadId>%s</UploadId></InitiateMultipartUploadResult>", id)
 	case r.Method == http.MethodPut && q.Has("partNumber"):
 		n, _ := strconv.Atoi(q.Get("partNumber"))
 		f.uploads[q.Get("uploadId")][n] = body
 		w.Header().Set("Etag", tagOf(body))
+	case r.Method == http.MethodHead:
+		w.Header().Set("X-Amz-Meta-"+tokenKey, f.token)
+	case r.Method == http.MethodPost && f.uploads[q.Get("uploadId")] == nil:
+		refuse(w, http.StatusNotFound, "NoSuchUpload")
 	case r.Method == http.MethodPost:
 		parts := f.uploads[q.Get("uploadId")]
 		var ask struct {
@@ -93,9 +100,12 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		f.objects[key] = whole
 		delete(f.uploads, q.Get("uploadId"))
-		fmt.Fprint(w, "<CompleteMultipartUploadResult></CompleteMultipartUploadResult>")
+		fmt.Fprint(w, "<CompleteMultipartUploadResult><ETag>tag</ETag></CompleteMultipartUploadResult>")
 	case r.Method == http.MethodPut:
 		f.objects[key] = body
+		w.Header().Set("Etag", tagOf(body))
+	case r.Method == http.MethodDelete && !q.Has("uploadId"):
+		delete(f.objects, key)
 	case r.Method == http.MethodDelete:
 		delete(f.uploads, q.Get("uploadId"))
 		w.WriteHeader(http.StatusNoContent)
@@ -110,32 +120,20 @@ func tagOf(body []byte) string {
 	return `"` + hex.EncodeToString(sum[:]) + `"`
 }
 
-// signed signs what has arrived again. That sign itself is right, AWS's own examples show.
-func (f *fake) signed(r *http.Request, body []byte, sent string) bool {
-	again := &http.Request{Method: r.Method, URL: r.URL, Header: http.Header{}}
-	again.URL.Host = r.Host
-	for _, name := range []string{"Range", "If-Match", "Content-Md5"} {
-		if v := r.Header.Get(name); v != "" {
-			again.Header.Set(name, v)
-		}
-	}
-	now, err := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date"))
-	credentials{id: "me", secret: "secret"}.sign(again, "us-east-1", body, now)
-	return err == nil && again.Header.Get("Authorization") == sent
-}
-
 func (f *fake) list(w http.ResponseWriter, prefix, after string) {
 	type entry struct {
-		Key          string
+		Key, ETag    string
 		Size         int
 		LastModified time.Time
 	}
+	after, _ = url.QueryUnescape(after)
 	page := struct {
 		XMLName               xml.Name `xml:"ListBucketResult"`
 		Contents              []entry
 		IsTruncated           bool
+		EncodingType          string
 		NextContinuationToken string
-	}{}
+	}{EncodingType: "url"}
 	for _, key := range slices.Sorted(maps.Keys(f.objects)) {
 		if !strings.HasPrefix(key, prefix) || key <= after {
 			continue
@@ -144,7 +142,7 @@ func (f *fake) list(w http.ResponseWriter, prefix, after string) {
 			page.IsTruncated, page.NextContinuationToken = true, page.Contents[f.page-1].Key
 			break
 		}
-		page.Contents = append(page.Contents, entry{key, len(f.objects[key]), written})
+		page.Contents = append(page.Contents, entry{url.QueryEscape(key), tagOf(f.objects[key]), len(f.objects[key]), written})
 	}
 	_ = xml.NewEncoder(w).Encode(page)
 }
@@ -172,6 +170,7 @@ func (f *fake) get(w http.ResponseWriter, r *http.Request, key string) {
 			return
 		}
 		status = http.StatusPartialContent
+		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", from, end-1, len(object)))
 	}
 	w.Header().Set("Content-Length", strconv.Itoa(end-from))
 	w.WriteHeader(status)

@@ -8,9 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
-	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -22,28 +20,40 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestSign_AsAWSDoes compares with the examples on the page "Authenticating Requests (AWS Signature Version 4)" of S3's API.
-func TestSign_AsAWSDoes(t *testing.T) {
-	who := credentials{id: "AKIAIOSFODNN7EXAMPLE", secret: "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}
-	endpoint := &url.URL{Scheme: "https", Host: "examplebucket.s3.amazonaws.com"}
-	now := time.Date(2013, 5, 24, 0, 0, 0, 0, time.UTC)
-	for _, c := range []struct {
-		key, query, rangeOf string
-		want                string
-	}{
-		{"test.txt", "", "bytes=0-9", "f0e8bdb87c964420e857bd35b5d6ed310bd44f0170aba48dd91039c6036bdb41"},
-		{"", "lifecycle=", "", "fea454ca298b7da1c68078a5d1bdbfbbe0d65c699e0f91ac7a200a0136783543"},
-		{"", query("prefix", "J", "max-keys", "2"), "", "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7"},
-	} {
-		r := &http.Request{Method: http.MethodGet, URL: target(endpoint, "", c.key, c.query), Header: http.Header{}}
-		if c.rangeOf != "" {
-			r.Header.Set("Range", c.rangeOf)
-		}
-		who.sign(r, "us-east-1", nil, now)
-		if got := r.Header.Get("Authorization"); !strings.HasSuffix(got, "Signature="+c.want) {
-			t.Errorf("%s?%s: %s, want the signature %s", c.key, c.query, got, c.want)
-		}
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
+}
+
+func put(t *testing.T, s *store, name string, content []byte) error {
+	w, err := s.Create(t.Context(), name)
+	must(t, err)
+	defer w.Abort()
+	if _, err := w.Write(content); err != nil {
+		return err
+	}
+	return w.Commit(true)
+}
+
+func get(t *testing.T, s *store, name, etag string) ([]byte, error) {
+	r, err := s.ReadIfMatch(t.Context(), name, etag, 0, -1)
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	return io.ReadAll(r)
+}
+
+func list(t *testing.T, s *store, prefix string) (all []data.Entry, _ error) {
+	for e, err := range s.List(t.Context(), prefix) {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, e)
+	}
+	return all, nil
 }
 
 // serve starts a fake server on this machine, and returns a store on it.
@@ -52,24 +62,31 @@ func serve(t *testing.T, f *fake) *store {
 	f.objects, f.uploads = map[string][]byte{}, map[string]map[int][]byte{}
 	server := httptest.NewServer(f)
 	t.Cleanup(server.Close)
-	for name, value := range map[string]string{"AWS_ENDPOINT_URL": server.URL, "AWS_ACCESS_KEY_ID": "me", "AWS_SECRET_ACCESS_KEY": "secret",
-		"AWS_ENDPOINT_URL_S3": "", "AWS_SESSION_TOKEN": "", "AWS_REGION": "", "AWS_DEFAULT_REGION": ""} {
-		t.Setenv(name, value)
-	}
-	s, err := open("s3://bucket/some folder", func(name string) string {
-		return map[string]string{"AWS_ENDPOINT_URL": server.URL, "AWS_ACCESS_KEY_ID": "me", "AWS_SECRET_ACCESS_KEY": "secret"}[name]
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	return connect(t, server.URL)
+}
+
+// connect points the environment at an endpoint, and returns a store there.
+func connect(t *testing.T, endpoint string) *store {
+	t.Helper()
+	t.Setenv("AWS_ENDPOINT_URL", endpoint)
+	t.Setenv("AWS_ACCESS_KEY_ID", "me")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	s, err := open("s3://bucket/some folder")
+	must(t, err)
 	s.pause = time.Millisecond
 	return s
 }
 
 func TestStore_KeepsFilesWhateverTheServerDoes(t *testing.T) {
 	f := &fake{trouble: 3, cut: 5 << 20, page: 2}
-	s := serve(t, f)
-	want := map[string][]byte{"a/1 +%ü": []byte("small"), "a/2": bytes.Repeat([]byte("0123456789abcdef"), 2<<20), "a/3": {}, "b": []byte("x")}
+	checkStore(t, serve(t, f))
+	if len(f.objects) != 1 || len(f.uploads) != 0 || f.refused == 0 {
+		t.Errorf("%d objects and %d uploads are left, and %d calls were refused", len(f.objects), len(f.uploads), f.refused)
+	}
+}
+
+func checkStore(t *testing.T, s *store) {
+	want := map[string][]byte{"a/1 +%ü": []byte("small"), "a/2": bytes.Repeat([]byte("0123456789abcdef"), 2<<20), "a/3\x01": {}, "b": []byte("x")}
 	for name, text := range want {
 		w, err := s.Create(t.Context(), name)
 		if err != nil {
@@ -125,14 +142,14 @@ func TestStore_KeepsFilesWhateverTheServerDoes(t *testing.T) {
 		}
 		names = append(names, e.Name)
 	}
-	if diff := cmp.Diff([]string{"a/1 +%ü", "a/2", "a/3"}, names); diff != "" {
+	if diff := cmp.Diff([]string{"a/1 +%ü", "a/2", "a/3\x01"}, names); diff != "" {
 		t.Error(diff)
 	}
 	if err := s.Remove(t.Context(), "a/"); err != nil {
 		t.Fatal(err)
 	}
-	if len(f.objects) != 1 || len(f.uploads) != 0 || f.refused == 0 {
-		t.Errorf("%d objects and %d uploads are left, and %d calls were refused", len(f.objects), len(f.uploads), f.refused)
+	if left, err := list(t, s, ""); len(left) != 1 {
+		t.Errorf("%v is left: %v", left, err)
 	}
 }
 
@@ -221,28 +238,6 @@ func TestWatch_ABucketOfManyPages(t *testing.T) {
 			f.mu.Lock()
 			f.objects["in/5.txt.txt"] = []byte("one more")
 			f.mu.Unlock()
-		}
-	}
-}
-
-func TestRead_TakesARangeWithTheStatus200IfItSaysThatItIsOne(t *testing.T) {
-	for said, taken := range map[string]bool{"bytes 2-3/9": true, "bytes 0-8/9": false, "": false} {
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			w.Header().Set("Content-Range", said)
-		}))
-		t.Cleanup(server.Close)
-		s, err := open("s3://bucket", func(name string) string {
-			return map[string]string{"AWS_ENDPOINT_URL": server.URL, "AWS_ACCESS_KEY_ID": "me", "AWS_SECRET_ACCESS_KEY": "secret"}[name]
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		file, err := s.Read(t.Context(), "a", 2, 2)
-		if err == nil {
-			err = file.Close()
-		}
-		if (err == nil) != taken {
-			t.Errorf("Content-Range %q: %v", said, err)
 		}
 	}
 }

@@ -1,19 +1,30 @@
 package s3
 
 import (
+	"bytes"
 	"context"
-	"encoding/xml"
+	"crypto/md5"
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"fmt"
-	"net/http"
-	"strconv"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// partSize is how much is sent at once. A file that is larger is uploaded in parts, of which S3 takes 10,000: they grow.
+// partSize is the size of the first parts of a multipart upload. It doubles every 1,000 parts,
+// because S3 accepts only 10,000.
 const partSize = 8 << 20
+
+// tokenKey names the metadata by which a writer recognizes the object of its multipart upload.
+const tokenKey = "fanfold-upload"
+
+var errNoETag = fmt.Errorf("%w: it does not confirm the upload with an ETag", errNotS3)
 
 func (s *store) Create(ctx context.Context, name string) (data.Writer, error) {
 	return &writer{ctx: ctx, store: s, key: s.prefix + name}, nil
@@ -24,84 +35,131 @@ type writer struct {
 	store  *store
 	key    string
 	buf    []byte
-	upload string // id; "": all is in buf yet
-	parts  []part
+	upload *string // nil while everything is in buf
+	token  string
+	parts  []types.CompletedPart
+	err    error // of a part, without which the object must not be committed
 	done   bool
 }
 
-type part struct {
-	PartNumber int
-	ETag       string
-}
-
-func (w *writer) Write(b []byte) (int, error) {
-	w.buf = append(w.buf, b...)
-	if len(w.buf) < partSize*(1+len(w.parts)/1000) {
-		return len(b), nil
-	}
-	return len(b), w.send()
-}
-
-// send uploads what is there as the next part.
-func (w *writer) send() error {
-	if w.upload == "" {
-		var begun struct{ UploadId string }
-		if _, err := w.store.ask(w.ctx, http.MethodPost, w.key, "uploads=", nil, &begun); err != nil {
-			return err
-		}
-		if w.upload = begun.UploadId; w.upload == "" {
-			return fmt.Errorf("upload %s: the server gave no id", w.key)
+func (w *writer) Write(b []byte) (n int, _ error) {
+	for n < len(b) && w.err == nil {
+		size := partSize << (len(w.parts) / 1000)
+		take := min(size-len(w.buf), len(b)-n)
+		w.buf, n = append(w.buf, b[n:n+take]...), n+take
+		if len(w.buf) == size {
+			w.err = w.sendPart()
 		}
 	}
-	number := len(w.parts) + 1
-	header, err := w.store.ask(w.ctx, http.MethodPut, w.key, query("partNumber", strconv.Itoa(number), "uploadId", w.upload), w.buf, nil)
+	return n, w.err
+}
+
+func (w *writer) checksum() *string {
+	sum := md5.Sum(w.buf)
+	return aws.String(base64.StdEncoding.EncodeToString(sum[:]))
+}
+
+func (w *writer) do(request func(*s3.Client, option) error) error {
+	return w.store.do(w.ctx, "write", w.key, request)
+}
+
+func (w *writer) begin(c *s3.Client, options option) error {
+	w.token = rand.Text()
+	out, err := c.CreateMultipartUpload(w.ctx, &s3.CreateMultipartUploadInput{
+		Bucket: &w.store.bucket, Key: &w.key, Metadata: map[string]string{tokenKey: w.token},
+	}, options)
 	if err != nil {
 		return err
+	} else if aws.ToString(out.UploadId) == "" {
+		return fmt.Errorf("%w: it has no upload ID", errNotS3)
 	}
-	w.parts = append(w.parts, part{number, header.Get("Etag")})
-	w.buf = w.buf[:0]
+	w.upload = out.UploadId
 	return nil
 }
 
-// Commit makes the object visible. S3 has it on several disks then, whatever durable says.
-func (w *writer) Commit(bool) error {
-	if w.upload == "" {
-		_, err := w.store.ask(w.ctx, http.MethodPut, w.key, "", w.buf, nil)
-		w.done = err == nil
-		return err
-	}
-	if len(w.buf) > 0 {
-		if err := w.send(); err != nil {
+func (w *writer) sendPart() error {
+	if w.upload == nil {
+		if err := w.do(w.begin); err != nil {
 			return err
 		}
 	}
-	body, err := xml.Marshal(struct {
-		XMLName xml.Name `xml:"CompleteMultipartUpload"`
-		Part    []part
-	}{Part: w.parts})
-	if err != nil {
-		return err
+	number, sum := aws.Int32(int32(len(w.parts)+1)), w.checksum()
+	return w.do(func(c *s3.Client, options option) error {
+		out, err := c.UploadPart(w.ctx, &s3.UploadPartInput{
+			Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload, PartNumber: number,
+			Body: bytes.NewReader(w.buf), ContentMD5: sum,
+		}, options)
+		if err != nil {
+			return err
+		} else if bareETag(out.ETag) == "" {
+			return errNoETag
+		}
+		w.parts, w.buf = append(w.parts, types.CompletedPart{PartNumber: number, ETag: out.ETag}), w.buf[:0]
+		return nil
+	})
+}
+
+// Commit ignores its argument: an object that S3 has acknowledged is durable.
+func (w *writer) Commit(bool) error {
+	if w.err == nil && w.upload != nil && len(w.buf) > 0 {
+		w.err = w.sendPart()
 	}
-	var answer struct {
-		XMLName xml.Name
-		Code    string
-		Message string
+	if w.err != nil {
+		return w.err
 	}
-	_, err = w.store.ask(w.ctx, http.MethodPost, w.key, query("uploadId", w.upload), body, &answer)
-	if err == nil && answer.XMLName.Local == "Error" { // which comes with the status 200, when it took long
-		err = fmt.Errorf("upload %s: %s: %s", w.key, answer.Code, answer.Message)
+	request := w.complete
+	if w.upload == nil {
+		request = w.put
+	}
+	err := w.do(request)
+	// The upload is gone if an attempt succeeded and its response was lost.
+	if failed, ok := errors.AsType[*requestError](err); ok && failed.code == "NoSuchUpload" && w.completed() {
+		err = nil
 	}
 	w.done = err == nil
 	return err
 }
 
-// Abort frees what was uploaded, also when the task's time is over.
+func (w *writer) put(c *s3.Client, options option) error {
+	out, err := c.PutObject(w.ctx, &s3.PutObjectInput{
+		Bucket: &w.store.bucket, Key: &w.key, Body: bytes.NewReader(w.buf), ContentMD5: w.checksum(),
+	}, options)
+	if err == nil && bareETag(out.ETag) == "" {
+		return errNoETag
+	}
+	return err
+}
+
+func (w *writer) complete(c *s3.Client, options option) error {
+	out, err := c.CompleteMultipartUpload(w.ctx, &s3.CompleteMultipartUploadInput{
+		Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload,
+		MultipartUpload: &types.CompletedMultipartUpload{Parts: w.parts},
+	}, options)
+	if err == nil && out.ETag == nil && out.Key == nil { // S3 sends the status first and the outcome later
+		return errors.New("the response does not confirm that the upload is complete")
+	}
+	return err
+}
+
+func (w *writer) completed() (ours bool) {
+	err := w.do(func(c *s3.Client, options option) error {
+		out, err := c.HeadObject(w.ctx, &s3.HeadObjectInput{Bucket: &w.store.bucket, Key: &w.key}, options)
+		ours = err == nil && out.Metadata[tokenKey] == w.token
+		return err
+	})
+	return ours && err == nil
+}
+
+// Abort frees the uploaded parts, even after the task's context has ended.
 func (w *writer) Abort() {
-	if w.done || w.upload == "" {
+	if w.done || w.upload == nil {
 		return
 	}
 	w.done = true
-	ctx, cancel := context.WithTimeoutCause(context.WithoutCancel(w.ctx), 10*time.Second, errors.New("the server does not answer"))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), 10*time.Second)
 	defer cancel()
-	_, _ = w.store.ask(ctx, http.MethodDelete, w.key, query("uploadId", w.upload), nil, nil) // else the bucket's rule does it
+	_ = w.store.do(ctx, "abort", w.key, func(c *s3.Client, options option) error { // else the lifecycle rule does it
+		_, err := c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &w.store.bucket, Key: &w.key, UploadId: w.upload}, options)
+		return err
+	})
 }

@@ -1,0 +1,193 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data"
+)
+
+const (
+	workerVariable = "FANFOLD_TEST_WORKER" // the cluster's address
+	victimVariable = "FANFOLD_TEST_VICTIM"
+)
+
+var mapped int // by the victim, which has one slot
+
+var countWords = data.MapReduce("seaweed.words", func(_ context.Context, line string, emit func(string, int)) error {
+	if os.Getenv(victimVariable) != "" {
+		if mapped++; mapped == 25_000 { // after some splits, and inside one
+			fmt.Println("kill me")
+			time.Sleep(time.Hour)
+		}
+	}
+	for word := range strings.FieldsSeq(line) {
+		emit(word, 1)
+	}
+	return nil
+}, func(_ context.Context, _ string, counts iter.Seq[int]) (n int, _ error) {
+	for count := range counts {
+		n += count
+	}
+	return n, nil
+})
+
+func runWorker() {
+	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{os.Getenv(workerVariable)}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	worker := sdk.NewWorker(client, sdk.WorkerConfig{Slots: 1})
+	worker.Register(countWords)
+	log.Fatal(worker.Run(context.Background()))
+}
+
+func start(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	must(t, cmd.Start())
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	})
+}
+
+func freePorts(t *testing.T, n int) (ports []string) {
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		must(t, err)
+		defer l.Close()
+		ports = append(ports, strconv.Itoa(l.Addr().(*net.TCPAddr).Port))
+	}
+	return ports
+}
+
+// startSeaweed runs SeaweedFS on loopback with one bucket, and points the environment at it.
+func startSeaweed(t *testing.T) *store {
+	weed, err := exec.LookPath("weed")
+	if err != nil || testing.Short() {
+		t.Skip("this test needs SeaweedFS (weed)")
+	}
+	dir := t.TempDir()
+	identities := filepath.Join(dir, "s3.json")
+	must(t, os.WriteFile(identities, []byte(`{"identities": [{"name": "me", "actions": ["Admin", "Read", "Write", "List"],
+		"credentials": [{"accessKey": "me", "secretKey": "secret"}]}]}`), 0o600))
+	args := []string{"server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
+		"-master.volumeSizeLimitMB=64", "-volume.max=32", "-s3", "-s3.config=" + identities, "-s3.port.iceberg=0",
+		"-filer.localSocket=" + filepath.Join(dir, "f"), "-s3.localSocket=" + filepath.Join(dir, "s")}
+	ports := freePorts(t, 8)
+	for i, flag := range []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc",
+		"volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"} {
+		args = append(args, "-"+flag+"="+ports[i])
+	}
+	server, output := exec.Command(weed, args...), new(bytes.Buffer)
+	server.Dir, server.Env, server.Stderr = dir, []string{"HOME=" + dir, "AWS_EC2_METADATA_DISABLED=true"}, output
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("SeaweedFS: %s", output.Bytes()[max(0, output.Len()-2000):])
+		}
+	})
+	start(t, server)
+	s := connect(t, "http://127.0.0.1:"+ports[0])
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for {
+		err := s.do(ctx, "create", "", func(c *s3.Client, options option) error {
+			_, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &s.bucket}, options)
+			return err
+		})
+		if failed, ok := errors.AsType[*requestError](err); err == nil || ok && failed.status == http.StatusConflict {
+			s.pause = 200 * time.Millisecond
+			return s
+		} else if ctx.Err() != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(200 * time.Millisecond)
+	}
+}
+
+func TestSeaweedFS(t *testing.T) {
+	s := startSeaweed(t)
+	t.Run("store", func(t *testing.T) { checkStore(t, s) })
+	t.Run("changed object", func(t *testing.T) { checkChange(t, s) })
+	t.Run("three workers, one killed", func(t *testing.T) { checkJob(t, s) })
+	t.Run("wrong secret", func(t *testing.T) {
+		t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
+		if _, err := data.Find(t.Context(), "s3://bucket/*"); !errors.Is(err, os.ErrPermission) {
+			t.Error(err)
+		}
+	})
+}
+
+func checkJob(t *testing.T, s *store) {
+	want := map[string]int{}
+	for file := range 4 {
+		var text []byte
+		for i := range 50_000 {
+			word := fmt.Sprint("w", (i*7+file)%1000)
+			text = append(text, word+" all\n"...)
+			want[word]++
+			want["all"]++
+		}
+		must(t, put(t, s, fmt.Sprint("in/", file, ".txt"), text))
+	}
+	fanfold, err := exec.LookPath("fanfold")
+	if err != nil {
+		t.Skip("this test needs the fanfold command")
+	}
+	ports := freePorts(t, 2)
+	address := "127.0.0.1:" + ports[0]
+	start(t, exec.Command(fanfold, "server", "--id", "n1", "--data", t.TempDir(), "--api", address, "--raft", "127.0.0.1:"+ports[1]))
+	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{address}})
+	must(t, err)
+	defer client.Close()
+	newWorker := func() *exec.Cmd {
+		cmd, dir := exec.Command(os.Args[0]), t.TempDir()
+		cmd.Path, err = os.Executable()
+		must(t, err)
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), workerVariable+"="+address, data.AddressVariable+"=s3://bucket/work",
+			"HOME="+dir, "TMPDIR="+dir, "XDG_CACHE_HOME="+dir)
+		return cmd
+	}
+	victim := newWorker()
+	victim.Env = append(victim.Env, victimVariable+"=1")
+	said, err := victim.StdoutPipe()
+	must(t, err)
+	start(t, victim)
+	source := data.Lines("s3://bucket/some folder/in")
+	source.SplitBytes = 100_000
+	job, err := countWords.Submit(t.Context(), client, source)
+	must(t, err)
+	_, err = said.Read(make([]byte, 1))
+	must(t, err)
+	start(t, newWorker())
+	start(t, newWorker())
+	must(t, victim.Process.Kill())
+	table, err := job.Await(t.Context())
+	must(t, err)
+	got := map[string]int{}
+	for row, err := range table.All(t.Context()) {
+		must(t, err)
+		got[row.Key] = row.Value
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}

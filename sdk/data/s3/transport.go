@@ -1,0 +1,120 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+)
+
+// errNotS3 marks a successful response that no S3 server would send.
+var errNotS3 = errors.New("the response is not from S3 (check the endpoint, and for a proxy that asks to sign in)")
+
+// maxResponse limits a response other than an object. A page of a listing has up to 4 MB.
+const maxResponse = 64 << 20
+
+func newHTTPClient(transport *http.Transport) *http.Client {
+	transport.MaxIdleConnsPerHost = 64
+	transport.DisableCompression = true // what is stored is what is read
+	return &http.Client{
+		Transport: transport,
+		// A redirected PUT becomes a GET, whose success says nothing about the upload.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// guard cancels a request that makes no progress, and rejects web pages posing as responses.
+type guard struct {
+	client aws.HTTPClient
+	stall  time.Duration
+}
+
+func (g guard) Do(request *http.Request) (*http.Response, error) {
+	ctx, cancel := context.WithCancelCause(request.Context())
+	watchdog := time.AfterFunc(g.stall, func() { cancel(fmt.Errorf("the transfer made no progress for %v", g.stall)) })
+	request = request.WithContext(ctx)
+	if request.Body != nil && request.Body != http.NoBody {
+		request.Body = upload{request.Body, watchdog, g.stall}
+	}
+	response, err := g.client.Do(request)
+	watchdog.Stop()
+	if err != nil {
+		if ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+		cancel(nil)
+		return nil, err
+	}
+	response.Body = download{response.Body, ctx, cancel, watchdog, g.stall}
+	if err := checkResponse(request, response); err != nil {
+		_ = response.Body.Close()
+		return nil, err
+	}
+	return response, nil
+}
+
+func checkResponse(request *http.Request, response *http.Response) error {
+	page := fmt.Errorf("%w: it is a web page", errNotS3)
+	success := response.StatusCode/100 == 2
+	if success && request.Method == http.MethodGet && !request.URL.Query().Has("list-type") {
+		if response.Header.Get("Etag") == "" && strings.HasPrefix(response.Header.Get("Content-Type"), "text/html") {
+			return page // an object may be HTML too, but has an ETag
+		}
+		return nil
+	}
+	// Reading it whole here keeps the SDK from taking a truncated document for a short one.
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponse+1))
+	if err != nil {
+		return err
+	} else if len(body) > maxResponse {
+		return fmt.Errorf("%w: it has more than %d bytes", errNotS3, maxResponse)
+	}
+	if success && strings.HasPrefix(http.DetectContentType(body), "text/html") {
+		return page
+	}
+	err = response.Body.Close()
+	response.Body = io.NopCloser(bytes.NewReader(body))
+	return err
+}
+
+// upload counts it as progress whenever the transport asks for more.
+type upload struct {
+	io.ReadCloser
+	watchdog *time.Timer
+	stall    time.Duration
+}
+
+func (u upload) Read(b []byte) (int, error) {
+	u.watchdog.Reset(u.stall)
+	return u.ReadCloser.Read(b)
+}
+
+// download runs the watchdog only while it waits, so a slow consumer is no stall.
+type download struct {
+	body     io.ReadCloser
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	watchdog *time.Timer
+	stall    time.Duration
+}
+
+func (d download) Read(b []byte) (int, error) {
+	d.watchdog.Reset(d.stall)
+	n, err := d.body.Read(b)
+	d.watchdog.Stop()
+	if err != nil && err != io.EOF && d.ctx.Err() != nil {
+		err = context.Cause(d.ctx)
+	}
+	return n, err
+}
+
+func (d download) Close() error {
+	defer d.cancel(nil)
+	return d.body.Close()
+}
