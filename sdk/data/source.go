@@ -15,11 +15,11 @@ import (
 // Source describes the input of a [MapReduce] without containing its files' records. In is the
 // record type that the mapper receives.
 //
-// Patterns are globs: * and ? match within a path element, [a-z] matches one character, and **
-// matches any number of directories. A name that begins with a dot matches only a pattern that
-// does. A directory stands for all files below it. A pattern is relative to the submitter's working
-// directory, and workers must find the files under the same path. If sdk/data/s3 is imported, a
-// pattern such as s3://bucket/books/*.txt reads from a bucket.
+// Patterns match as in bash: *, ?, [a-z], [!a-z], {a,b}, {01..12}, and ** for any number of
+// directories. Wildcards skip names that begin with a dot and the markers of Spark and Hadoop. A
+// name that exists is taken literally, and a directory stands for all files below it. A pattern is
+// relative to the submitter's working directory, and workers must find the files under the same
+// path. If sdk/data/s3 is imported, a pattern such as s3://bucket/books/*.txt reads from a bucket.
 //
 // Files that end in .gz or .zst are decompressed. Such a file cannot be split, whatever its size.
 type Source[In any] struct {
@@ -59,7 +59,7 @@ func List[T any](items ...T) Source[T] {
 }
 
 func source[In any](format, pattern string) Source[In] {
-	return Source[In]{Inputs: []Input{{Format: format, Pattern: absolute(cmp.Or(pattern, "."))}}}
+	return Source[In]{Inputs: []Input{{Format: format, Pattern: absolutePattern(cmp.Or(pattern, "."))}}}
 }
 
 // absolute is a path as workers need it.

@@ -111,7 +111,7 @@ func rootOf(pattern string) string {
 	if info, err := os.Stat(pattern); err == nil && info.IsDir() {
 		return pattern
 	}
-	if i := strings.IndexAny(pattern, `*?[\`); i >= 0 {
+	if i := strings.IndexAny(pattern, `*?[\{`); i >= 0 {
 		pattern = pattern[:i] + "x"
 	}
 	return filepath.Dir(pattern)

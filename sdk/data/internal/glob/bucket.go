@@ -1,0 +1,103 @@
+package glob
+
+import (
+	"iter"
+	"slices"
+	"strings"
+)
+
+// Bucket is a flat store of objects of type E, in which a slash separates directories.
+type Bucket[E any] struct {
+	// List yields the objects whose keys have a prefix, sorted by key.
+	List func(prefix string) iter.Seq2[E, error]
+	Stat func(E) (key string, size int64)
+}
+
+// Find returns the objects that match a pattern, sorted by key.
+func (b Bucket[E]) Find(pattern string) ([]E, error) {
+	for root, rest := "", pattern; ; {
+		element, after, isDir := strings.Cut(rest, "/")
+		switch {
+		case rest == "":
+			found, _, err := b.match(root, "", "")
+			return found, err
+		case isPattern(element):
+			found, literal, err := b.match(root, rest, root+rest[:len(rest)-len(after)])
+			if err != nil || !literal {
+				return found, err
+			}
+		}
+		if !isDir {
+			return b.named(pattern)
+		}
+		root, rest = root+element+"/", after
+	}
+}
+
+// named returns the object with a key, or else those below it. An empty object with others below
+// it is how some tools mark a directory.
+func (b Bucket[E]) named(name string) (exact []E, _ error) {
+	for e, err := range b.List(name) {
+		if err != nil {
+			return nil, err
+		}
+		if key, size := b.Stat(e); key == name && size > 0 {
+			return []E{e}, nil
+		} else if key == name {
+			exact = []E{e}
+		}
+		break
+	}
+	below, _, err := b.match(name+"/", "", "")
+	if err != nil || len(below) > 0 {
+		return below, err
+	}
+	return exact, nil
+}
+
+// match lists what a pattern selects below root. It stops if it finds a file or directory with the
+// literal name, which thus costs no request of its own.
+func (b Bucket[E]) match(root, pattern, literal string) (found []E, isLiteral bool, _ error) {
+	alternatives, err := expand(pattern)
+	if err != nil {
+		return nil, false, err
+	}
+	byPrefix := map[string][][]string{}
+	var prefixes []string
+	if literal != "" {
+		prefixes = append(prefixes, literal)
+	}
+	for _, alternative := range alternatives {
+		if alternative == "" && pattern != "" {
+			continue
+		}
+		prefix := root + alternative
+		if i := strings.IndexAny(alternative, special); i >= 0 {
+			prefix = root + alternative[:i]
+		}
+		prefixes, byPrefix[prefix] = append(prefixes, prefix), append(byPrefix[prefix], elementsOf(alternative))
+	}
+	slices.Sort(prefixes)
+	for prefixes = slices.Compact(prefixes); len(prefixes) > 0; {
+		prefix := prefixes[0]
+		var patterns [][]string
+		for ; len(prefixes) > 0 && strings.HasPrefix(prefixes[0], prefix); prefixes = prefixes[1:] {
+			patterns = append(patterns, byPrefix[prefixes[0]]...)
+		}
+		for e, err := range b.List(prefix) {
+			if err != nil {
+				return nil, false, err
+			}
+			key, _ := b.Stat(e)
+			if literal != "" && (key == literal || strings.HasPrefix(key, strings.TrimSuffix(literal, "/")+"/")) {
+				return nil, true, nil
+			}
+			matches := func(pattern []string) bool { return matchPath(pattern, key[len(root):]) }
+			// A key that ends in a slash marks a directory.
+			if strings.HasPrefix(key, root) && !strings.HasSuffix(key, "/") && slices.ContainsFunc(patterns, matches) {
+				found = append(found, e)
+			}
+		}
+	}
+	return found, false, nil
+}
