@@ -43,6 +43,7 @@ type Node struct {
 	tight      atomic.Bool                 // its disk has no room for new jobs
 	intake     atomic.Pointer[fsm.Refusal] // why the cluster takes none, as this node sees it
 	current    atomic.Bool                 // since its start this node has had all that the leader had
+	followed   atomic.Bool                 // see Status
 	backedUp   atomic.Uint64               // see Status
 	sendOn     func()                      // ends the API: clients go to other nodes
 	clock      *engine.Clock
@@ -125,7 +126,7 @@ func (n *Node) open() error {
 	n.http = newHTTPClient(n.cfg, n.secure)
 	n.http.Transport = &wire.Bearer{Token: n.ownToken, By: n.http.Transport}
 	n.closers = append(n.closers, func() error { n.http.CloseIdleConnections(); return nil })
-	n.server = n.newServer(api.New(n, api.Config{Logger: n.logger, Client: n.http, Version: n.cfg.Version, Now: n.now, Zones: n.cfg.zones, Metrics: metrics.New(n), Changes: n.changesAfter, BackedUp: n.backedUp.Store, Pages: dashboard.New, PagesPath: dashboard.Path, IgnoreTokens: n.cfg.IgnoreTokens, NoAudit: n.cfg.NoAudit, People: n.cfg.People}))
+	n.server = n.newServer(api.New(n, api.Config{Logger: n.logger, Client: n.http, Version: n.cfg.Version, Now: n.now, Zones: n.cfg.zones, Metrics: metrics.New(n), Changes: n.changesAfter, BackedUp: n.noteBackup, Pages: dashboard.New, PagesPath: dashboard.Path, IgnoreTokens: n.cfg.IgnoreTokens, NoAudit: n.cfg.NoAudit, People: n.cfg.People}))
 	if n.learnClusterID(); n.failed.Load() != nil {
 		return n.failed.Load()
 	}

@@ -23,7 +23,7 @@ func (n *Node) Status() Status {
 		ClusterID: n.ClusterID(), NodeID: n.cfg.NodeID, Version: n.cfg.Version,
 		AppliedIndex: applied, FlushedIndex: n.replica.machine().Flushed().Index,
 		ClusterVersion: n.replica.machine().Version(), NewestVersion: n.cfg.knows,
-		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(), BackedUpIndex: n.backedUp.Load(), GivingWay: n.givingWay(),
+		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(), BackedUpIndex: n.backedUp.Load(), BackupFollows: n.followed.Load(), GivingWay: n.givingWay(),
 	}
 	s.DivergedIndex = n.divergedAt()
 	s.VerifiedIndex, s.DisputedIndex = n.checks.results()
@@ -129,4 +129,11 @@ func (n *Node) givingWay() []string {
 		return e.GivingWay()
 	}
 	return nil
+}
+
+// noteBackup records a request of a continuous backup, and the index that it confirms unless 0.
+func (n *Node) noteBackup(index uint64) {
+	if n.followed.Store(true); index > 0 {
+		n.backedUp.Store(index)
+	}
 }

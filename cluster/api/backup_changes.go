@@ -26,6 +26,7 @@ func (b *backups) changes(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer done()
+	b.s.cfg.BackedUp(0) // a continuous backup exists, whatever it has stored
 	if query.Get("cluster") != b.s.h.ClusterID() {
 		return
 	}

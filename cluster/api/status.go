@@ -29,6 +29,7 @@ type Status struct {
 	Founders       string   // the peers that a node without data waits for
 	DiskFull       bool     // this node has no room for new jobs
 	GivingWay      []string // namespaces that this node, as the leader, has slowed down lately
+	BackupFollows  bool     // a continuous backup has contacted this node since it started
 	BackedUpIndex  uint64   // that a backup which follows the log has told this node it has; 0: none has
 
 	// Results of comparing state hashes with the voters, as log indexes; 0 = none.

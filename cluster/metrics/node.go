@@ -10,6 +10,7 @@ var (
 	nodeDiskFree   = describe("node_disk_free_bytes", "Free space on the disk of the data directory.")
 	nodeApplied    = describe("node_applied_index", "Index of the last log entry that this node applied.")
 	nodeCommitted  = describe("node_committed_index", "Highest log index that this node knows is committed.")
+	nodeFollowed   = describe("node_backup_following", "1 if a continuous backup has contacted this node since it started.")
 	nodeBackedUp   = describe("node_backed_up_index", "Last log index that a continuous backup confirmed to this node; 0 if none.")
 	nodeBehind     = describe("node_behind_entries", "Log entries by which this node lags the most advanced node.")
 	nodeLogBytes   = describe("node_log_bytes_total", "Bytes appended to the log since this node started.")
@@ -25,7 +26,7 @@ var (
 type node struct{ Node }
 
 func (node) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBackedUp, nodeBehind, nodeLogBytes, nodeClockAhead, nodeDiverged, nodeDisputed, nodeVerified, givesWay, members} {
+	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBackedUp, nodeFollowed, nodeBehind, nodeLogBytes, nodeClockAhead, nodeDiverged, nodeDisputed, nodeVerified, givesWay, members} {
 		to <- d
 	}
 }
@@ -41,6 +42,7 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	}
 	gauge(to, nodeApplied, float64(s.AppliedIndex))
 	gauge(to, nodeCommitted, float64(s.CommitIndex))
+	gauge(to, nodeFollowed, yes(s.BackupFollows))
 	gauge(to, nodeBackedUp, float64(s.BackedUpIndex))
 	gauge(to, nodeDiverged, yes(s.DivergedIndex != 0))
 	gauge(to, nodeDisputed, yes(s.DisputedIndex != 0))

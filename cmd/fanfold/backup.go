@@ -43,8 +43,8 @@ backup with the file's contents: a passphrase or random bytes.
 With --follow, the command keeps running and appends changes every two seconds, so losing every
 disk in the cluster loses only those seconds.
 
-s3://BUCKET/PREFIX/ works as a directory. Credentials and endpoint come from AWS_ACCESS_KEY_ID,
-AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
+s3://BUCKET/PREFIX/ works as a directory. Credentials come from the standard AWS chain (environment,
+profile or role), and AWS_ENDPOINT_URL selects a compatible server.
 
 With --data, the backup is taken from a stopped node's data directory, including its whole log.
 Use this to recover when a majority of the nodes have lost their disks.`,
@@ -70,7 +70,11 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 			if _, err := os.Stat(f.files); err != nil && f.files != "" && !strings.Contains(f.files, "://") {
 				return exit.Usagef("--files must be the store that workers have in %s: %v", data.AddressVariable, err)
 			}
-			return a.takeBackup(cmd.Context(), to, name, f)
+			err = a.takeBackup(cmd.Context(), to, name, f)
+			if code, _ := exit.Of(err); code == exit.Failure && to.Dir == "" && errors.Is(err, os.ErrPermission) {
+				return exit.With(exit.Denied, "", err)
+			}
+			return err
 		},
 	}
 	cmd.AddCommand(a.backupVerify())

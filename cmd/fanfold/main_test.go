@@ -12,11 +12,27 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
+// withoutAWS keeps tests away from the machine's AWS configuration, its metadata service and AWS.
+var withoutAWS = map[string]string{
+	"AWS_EC2_METADATA_DISABLED": "true", "AWS_ENDPOINT_URL": "disabled",
+	"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
+}
+
 func TestMain(m *testing.M) {
 	// A bucket of the scripts is a folder of theirs; sdk/data/s3 has the tests of real ones' ways.
 	data.Register("bucket", func(address string) (data.Store, error) {
 		return data.Open(filepath.Join(os.Getenv("HOME"), strings.TrimPrefix(address, "bucket://")))
 	})
+	if name := strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"); name != "fanfold" { // else a script set them
+		for _, variable := range os.Environ() {
+			if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
+				os.Unsetenv(name)
+			}
+		}
+		for name, value := range withoutAWS {
+			os.Setenv(name, value)
+		}
+	}
 	testscript.Main(m, map[string]func(){"fanfold": main})
 }
 
@@ -33,6 +49,9 @@ func scriptParams(dir string) testscript.Params {
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("HOME", env.WorkDir)
 			env.Setenv("TMPDIR", env.WorkDir)
+			for name, value := range withoutAWS {
+				env.Setenv(name, value)
+			}
 			env.Values["node"] = &scriptedNode{}
 			env.Setenv("STEER", "red \x1b[31m")
 			env.Setenv("LATIN1", "Z\xfcrich")

@@ -123,7 +123,7 @@ groups:
           summary: 'All webhook deliveries from {{ $labels.job }} are failing.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldwebhooksfail
       - alert: FanfoldBackupBehind
-        expr: max by (job) (fanfold_node_applied_index offset 1m) > (max by (job) (max_over_time(fanfold_node_backed_up_index[1d])) > 0)
+        expr: max by (job) (fanfold_node_applied_index offset 1m) > (max by (job) (max_over_time(fanfold_node_backed_up_index[1d])) > 0 or 0 * (max by (job) (max_over_time(fanfold_node_backup_following[1d])) > 0))
         for: 2m
         labels: {severity: warning}
         annotations:

@@ -209,6 +209,21 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldBackupBehind"}', value: 1}
+  - name: a backup starts after ten minutes and never stores anything
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x20}
+      - {series: 'fanfold_node_applied_index{job="f", instance="n1"}', values: 10x20}
+      - {series: 'fanfold_node_backed_up_index{job="f", instance="n1"}', values: 0x20}
+      - {series: 'fanfold_node_backup_following{job="f", instance="n1"}', values: 0x9 1x10}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="FanfoldBackupBehind"}', value: 1}
   - name: one node has diverged; in another cluster two nodes differ without a majority
     interval: 1m
     input_series:

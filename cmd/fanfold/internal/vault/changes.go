@@ -82,6 +82,9 @@ func (v *Vault) Replay(ctx context.Context, m *fsm.Machine, base backup.Header, 
 			continue
 		}
 		all, err := v.readChanges(ctx, p, base)
+		if err != nil && !corrupt(err) { // the changes may be intact, so nobody is advised to drop them
+			return reached, err
+		}
 		if p.first > at+1 {
 			err = fmt.Errorf("the changes for entries %d to %d are missing from %s", at+1, p.first-1, v.Path(changesDir))
 		}

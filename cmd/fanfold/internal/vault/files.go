@@ -42,49 +42,81 @@ func filesIn(ctx context.Context, store data.Store, dir string) (map[string]data
 }
 
 // CopyFiles copies what is new in Files.
-func (v *Vault) CopyFiles(ctx context.Context) error {
+func (v *Vault) CopyFiles(ctx context.Context) error { return v.syncFiles(ctx, true) }
+
+// syncFiles trusts its earlier listing of the vault unless relist is set, since buckets charge for
+// each listing.
+func (v *Vault) syncFiles(ctx context.Context, relist bool) error {
 	if v.Files == nil {
 		return nil
 	}
 	v.copying.Lock()
 	defer v.copying.Unlock()
-	copies, errCopies := filesIn(ctx, v.store, filesDir)
-	gone, errGone := filesIn(ctx, v.store, goneDir)
-	files, err := filesIn(ctx, v.Files, "")
-	if err := errors.Join(err, errCopies, errGone); err != nil {
-		return err
+	if relist || v.copies == nil {
+		if err := v.listCopies(ctx); err != nil {
+			return err
+		}
 	}
-	if err := v.checkKey(ctx, copies); err != nil {
+	files, err := filesIn(ctx, v.Files, "")
+	if err != nil {
 		return err
 	}
 	for name, e := range files {
-		if _, copied := copies[name]; !copied {
-			err = v.copyFile(ctx, e)
+		_, copied := v.copies[name]
+		_, back := v.gone[name]
+		if copied && !back {
+			continue
 		}
-		if _, back := gone[name]; back && err == nil {
+		err := v.copyFile(ctx, e) // also if it is back: another process may have deleted the copy
+		if errors.Is(err, errVanished) {
+			continue
+		} else if back && err == nil {
 			err = v.store.Remove(ctx, goneDir+name)
 		}
 		if err != nil {
 			return fmt.Errorf("copy %s from the data store: %w", name, err)
 		}
+		v.copies[name] = e
+		delete(v.gone, name)
 	}
-	for name := range copies {
+	for name, e := range v.copies {
 		_, there := files[name]
-		if _, marked := gone[name]; there || marked {
+		if _, marked := v.gone[name]; there || marked {
 			continue
 		}
 		if _, err := v.Write(ctx, goneDir+name, backup.File, backup.Header{Name: name, Taken: time.Now().UTC()}, func(io.Writer) error { return nil }); err != nil {
 			return err
 		}
+		v.gone[name] = e
 	}
 	return nil
 }
+
+func (v *Vault) listCopies(ctx context.Context) error {
+	v.copies = nil
+	copies, err := filesIn(ctx, v.store, filesDir)
+	if err == nil {
+		v.gone, err = filesIn(ctx, v.store, goneDir)
+	}
+	if err == nil {
+		err = v.checkKey(ctx, copies)
+	}
+	if err == nil {
+		v.copies = copies
+	}
+	return err
+}
+
+// errVanished reports a file that its job deleted before it could be copied.
+var errVanished = errors.New("the file is gone")
 
 // checkKey looks at one of the copies: backups share them, so that one with another key would lack them.
 func (v *Vault) checkKey(ctx context.Context, copies map[string]data.Entry) error {
 	for _, e := range copies {
 		if err := v.ours(ctx, e.Name, backup.File); errors.Is(err, backup.ErrKey) {
 			return fmt.Errorf("the existing files are encrypted with a different key: use a new directory for a new key: %w", err)
+		} else if transient(err) {
+			return err
 		}
 		break
 	}
@@ -94,7 +126,7 @@ func (v *Vault) checkKey(ctx context.Context, copies map[string]data.Entry) erro
 func (v *Vault) copyFile(ctx context.Context, e data.Entry) error {
 	f, err := v.Files.Read(ctx, e.Name, 0, -1)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // its job is done with it
+		return errVanished
 	} else if err != nil {
 		return err
 	}
@@ -117,6 +149,7 @@ func copyWhole(to io.Writer, from io.Reader, size int64) error {
 func (v *Vault) removeGone(ctx context.Context, before time.Time) error {
 	v.copying.Lock()
 	defer v.copying.Unlock()
+	v.copies = nil
 	gone, err := filesIn(ctx, v.store, goneDir)
 	for name := range gone {
 		h, err := v.header(ctx, goneDir+name, backup.File)
@@ -140,8 +173,10 @@ func (v *Vault) CountFiles(ctx context.Context) (int, error) {
 func (v *Vault) CheckFiles(ctx context.Context) (int, error) {
 	copies, err := filesIn(ctx, v.store, filesDir)
 	for name := range copies {
-		if err := v.readFile(ctx, name, io.Discard); err != nil {
+		if err := v.readFile(ctx, name, io.Discard); corrupt(err) {
 			return 0, exit.With(exit.Corruption, "delete that copy: the next backup with --files recreates it", err)
+		} else if err != nil {
+			return 0, err
 		}
 	}
 	return len(copies), err
@@ -161,7 +196,7 @@ func (v *Vault) RestoreFiles(ctx context.Context) (n int, damaged error) {
 		switch err := v.restoreFile(ctx, name); {
 		case err == nil:
 			n++
-		case errors.Is(err, backup.ErrDamaged), errors.Is(err, backup.ErrKey):
+		case corrupt(err):
 			damaged = errors.Join(damaged, err)
 		default:
 			return n, err

@@ -23,6 +23,9 @@ const (
 	replayLeast = 64 << 20
 	// writeWithin bounds the writing of one file of changes.
 	writeWithin = time.Minute
+	// idleScanEvery is how often the data store is listed while the log stands still. A file matters
+	// only once an entry refers to it, so this is just a safety net.
+	idleScanEvery = time.Minute
 )
 
 // Follower keeps a vault within seconds of its cluster: by the entries of the log, and a whole backup now and then. That is taken beside the changes, for
@@ -39,6 +42,7 @@ type Follower struct {
 	bytes    int64  // of those since the last backup began
 	base     taken  // the last backup
 	retake   time.Time
+	changed  chan struct{} // tells copyFiles that the log has advanced
 }
 
 type taken struct {
@@ -47,21 +51,19 @@ type taken struct {
 	err  error
 }
 
-// Run follows until ctx is done, and returns nil then. What fails before there is anything to restore ends it, and so does a cluster that does not let it
-// in, or is another one; all else is said, and tried again.
+// Run follows until ctx is done, and then returns nil. It fails if the cluster rejects it or is a
+// different one, or on a lasting error before the first backup. Other errors are logged and retried.
 func (f *Follower) Run(ctx context.Context) error {
 	var beside sync.WaitGroup
 	defer beside.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := f.resume(ctx); err != nil {
+	if err := f.start(ctx); ctx.Err() != nil {
+		return nil
+	} else if err != nil {
 		return err
 	}
-	if f.cluster == "" { // else changes come first: the log may be cut while the files of a long pause are copied
-		if err := f.Vault.CopyFiles(ctx); err != nil {
-			return err
-		}
-	}
+	f.changed = make(chan struct{}, 1)
 	beside.Go(func() { f.copyFiles(ctx) })
 	var taking chan taken
 	trouble := trouble{what: "changes", note: f.Vault.Note}
@@ -91,12 +93,35 @@ func (f *Follower) Run(ctx context.Context) error {
 			case t.err == nil:
 				f.base = t
 			case ctx.Err() != nil:
-			case f.base.Cluster == "":
+			case f.base.Cluster == "" && !transient(t.err):
 				return t.err
 			default:
 				f.Vault.Note("backup failed; retrying in %v: %v", retakeAfter, t.err)
 				f.retake = time.Now().Add(retakeAfter)
 			}
+		}
+	}
+}
+
+// start reads what the vault has, and waits for a bucket that is temporarily unavailable.
+func (f *Follower) start(ctx context.Context) error {
+	trouble := trouble{what: "changes", note: f.Vault.Note}
+	for {
+		// The request tells a node that a backup is expected, so the alert fires even if none is ever
+		// stored. Its errors come again in fetch.
+		_, _, _ = f.From.Changes(ctx, "", 0, false)
+		err := f.resume(ctx)
+		if err == nil && f.cluster == "" { // else changes come first: the log may be cut while files are copied
+			err = f.Vault.CopyFiles(ctx)
+		}
+		if !transient(err) {
+			return err
+		}
+		trouble.say(err)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(FollowEvery):
 		}
 	}
 }
@@ -109,11 +134,15 @@ func (f *Follower) resume(ctx context.Context) error {
 	}
 	name := all[len(all)-1]
 	h, err := f.Vault.header(ctx, name, backup.State)
-	if err != nil {
-		return exit.With(exit.Failure, "if that file is corrupt, delete it", err)
+	if corrupt(err) {
+		return exit.With(exit.Failure, "delete that file", err)
+	} else if err != nil {
+		return err
 	}
 	f.owner = h.Cluster
-	if f.Vault.ours(ctx, name, backup.State) != nil || h.Index == 0 {
+	if err := f.Vault.ours(ctx, name, backup.State); err != nil && !corrupt(err) {
+		return err
+	} else if err != nil || h.Index == 0 {
 		return nil // a new one is taken
 	}
 	f.base, f.cluster, f.from, f.at = taken{Header: h}, h.Cluster, h.Index, h.Index
@@ -172,6 +201,10 @@ func (f *Follower) fetch(ctx context.Context) (more bool, err error) {
 		return false, err
 	}
 	f.at, f.bytes = all[len(all)-1].Index, f.bytes+size
+	select {
+	case f.changed <- struct{}{}:
+	default:
+	}
 	return f.at < now.Index, nil
 }
 
@@ -196,8 +229,17 @@ func (f *Follower) copyFiles(ctx context.Context) {
 			return
 		case <-time.After(FollowEvery):
 		}
-		if err := f.Vault.CopyFiles(ctx); ctx.Err() == nil {
-			trouble.say(err)
+		err := f.Vault.syncFiles(ctx, false)
+		if ctx.Err() != nil {
+			return
+		}
+		if trouble.say(err); err != nil {
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-f.changed:
+		case <-time.After(idleScanEvery):
 		}
 	}
 }

@@ -30,17 +30,14 @@ func (v *Vault) Backups(ctx context.Context) (all []string, err error) {
 }
 
 // header reads what a file says of itself, without a key.
-func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (backup.Header, error) {
-	f, err := v.store.Read(ctx, name, 0, -1)
-	if err != nil {
-		return backup.Header{}, err
-	}
-	defer f.Close()
-	h, _, err := kind.NewReader(f, nil)
-	if err != nil && !errors.Is(err, backup.ErrKey) {
-		return h, fmt.Errorf("%s: %w", v.Path(name), err)
-	}
-	return h, nil
+func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (h backup.Header, err error) {
+	err = v.read(ctx, name, func(f io.Reader) (err error) {
+		if h, _, err = kind.NewReader(f, nil); err != nil && !errors.Is(err, backup.ErrKey) {
+			return fmt.Errorf("%s: %w", v.Path(name), err)
+		}
+		return nil
+	})
+	return h, err
 }
 
 // Newest names the last backup that was taken until a moment, or at all when that is zero; "": there is none.

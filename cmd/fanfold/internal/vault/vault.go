@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,6 +34,8 @@ type Vault struct {
 	store   data.Store
 	bucket  string
 	copying sync.Mutex // held while copies of files come or go
+	// copies and gone cache the listings of filesDir and goneDir under copying; nil if stale.
+	copies, gone map[string]data.Entry
 }
 
 // Open parts an address into the directory and the name there, which is "" for the directory itself. A path that ends in a slash is a directory, and made.
@@ -90,10 +93,34 @@ func (v *Vault) Write(ctx context.Context, name string, kind backup.Kind, h back
 	if err == nil {
 		sum.err = f.Commit(true)
 	}
+	if err == nil && sum.err == nil && v.Dir == "" {
+		sum.err = v.confirm(ctx, name, sum.bytes)
+	}
 	if sum.err != nil {
 		err = fmt.Errorf("%w: %w", errVault, sum.err)
 	}
 	return sum.bytes, err
+}
+
+// confirm reads the end of an object back, so that a backup counts only once the bucket has it.
+// With credentials that may only write, the bucket's acknowledgment has to do.
+func (v *Vault) confirm(ctx context.Context, name string, size int64) error {
+	f, err := v.store.Read(ctx, name, size-1, 2)
+	if errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	var end []byte
+	if err == nil {
+		defer f.Close()
+		end, err = io.ReadAll(f)
+	}
+	if err == nil && len(end) != 1 {
+		err = fmt.Errorf("it does not have the %d bytes that were written", size)
+	}
+	if err != nil {
+		return fmt.Errorf("the bucket does not confirm %s: %w", v.Path(name), err)
+	}
+	return nil
 }
 
 type counted struct {
@@ -106,23 +133,6 @@ func (w *counted) Write(b []byte) (int, error) {
 	n, err := w.Writer.Write(b)
 	w.bytes, w.err = w.bytes+int64(n), errors.Join(w.err, err)
 	return n, err
-}
-
-// Read gives take what a file holds.
-func (v *Vault) Read(ctx context.Context, name string, kind backup.Kind, take func(backup.Header, io.Reader) error) error {
-	f, err := v.store.Read(ctx, name, 0, -1)
-	if err != nil {
-		return exit.With(exit.Usage, "", err)
-	}
-	defer f.Close()
-	h, content, err := kind.NewReader(f, v.Key)
-	if err == nil {
-		err = take(h, content)
-	}
-	if code, _ := exit.Of(err); code == exit.Failure && (errors.Is(err, backup.ErrDamaged) || errors.Is(err, backup.ErrKey)) {
-		return fmt.Errorf("%s: %w", v.Path(name), err)
-	}
-	return err
 }
 
 // ours returns backup.ErrKey for a file that was not written with this key, or like this without one.
