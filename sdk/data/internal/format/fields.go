@@ -5,7 +5,9 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"unicode"
+	"unsafe"
 )
 
 // Field is a struct field that corresponds to a column.
@@ -17,11 +19,47 @@ type Field struct {
 	Optional bool // omitempty or omitzero: a file may lack the column
 	Quoted   bool // has the JSON option "string"
 	tagged   bool
+	record   reflect.Type // set if an embedded pointer is on the way to the field
+	offset   uintptr      // otherwise
 }
+
+// In returns the address of the field in a record. f must come from Fields.
+func (f *Field) In(record unsafe.Pointer) unsafe.Pointer {
+	if f.record != nil {
+		return f.behindPointer(record)
+	}
+	return unsafe.Add(record, f.offset)
+}
+
+func (f *Field) behindPointer(record unsafe.Pointer) unsafe.Pointer {
+	return FieldAt(reflect.NewAt(f.record, record).Elem(), f.Index).Addr().UnsafePointer()
+}
+
+func (f *Field) locate(record reflect.Type) {
+	t := record
+	for _, i := range f.Index {
+		if t.Kind() == reflect.Pointer {
+			f.record = record
+			return
+		}
+		f.offset += t.Field(i).Offset
+		t = t.Field(i).Type
+	}
+}
+
+var fields sync.Map // reflect.Type to []Field
 
 // Fields returns the fields of a struct by the rules of encoding/json: embedded structs are
 // flattened, and of several fields with one name the shallowest wins.
 func Fields(t reflect.Type) []Field {
+	known, ok := fields.Load(t)
+	if !ok {
+		known, _ = fields.LoadOrStore(t, visibleFields(t))
+	}
+	return slices.Clone(known.([]Field))
+}
+
+func visibleFields(t reflect.Type) []Field {
 	all := appendFields(nil, t, nil, []reflect.Type{t})
 	var visible []Field
 	for i, f := range all {
@@ -32,6 +70,7 @@ func Fields(t reflect.Type) []Field {
 			}
 		}
 		if !hidden {
+			f.locate(t)
 			visible = append(visible, f)
 		}
 	}
@@ -57,13 +96,10 @@ func appendFields(all []Field, t reflect.Type, at []int, parents []reflect.Type)
 		index := append(slices.Clip(at), i)
 		// An embedded struct without exported fields, such as time.Time, is a column of its own.
 		if embedded && name == "" && (!f.IsExported() || !Opaque(inner)) {
-			if !slices.Contains(parents, inner) && (f.IsExported() || inner == f.Type) {
+			if !slices.Contains(parents, inner) {
 				all = appendFields(all, inner, index, append(slices.Clip(parents), inner))
 			}
 			continue
-		}
-		if !f.IsExported() && inner != f.Type {
-			continue // reflection cannot allocate it
 		}
 		options := strings.Split(rest, ",")
 		all = append(all, Field{
@@ -86,7 +122,8 @@ func FieldAt(v reflect.Value, index []int) reflect.Value {
 	for _, i := range index {
 		if v.Kind() == reflect.Pointer {
 			if v.IsNil() {
-				v.Set(reflect.New(v.Type().Elem()))
+				// Not v.Set, which rejects an embedded pointer to an unexported type.
+				*(*unsafe.Pointer)(v.Addr().UnsafePointer()) = reflect.New(v.Type().Elem()).UnsafePointer()
 			}
 			v = v.Elem()
 		}

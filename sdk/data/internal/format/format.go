@@ -1,4 +1,5 @@
-// Package format is the contract between sdk/data and the readers and writers of file formats.
+// Package format is the contract between sdk/data and the readers and writers of file formats. It
+// also converts text to Go values for them; see [Decoder].
 package format
 
 import (

@@ -1,13 +1,13 @@
 package format
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/url"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
+	"unsafe"
 )
 
 // Partition holds the Hive-style directories of a file's path, such as year=2024, outermost first.
@@ -50,23 +50,38 @@ func unescape(text string) string {
 	return text // a percent sign that no tool has escaped
 }
 
-// Value returns the value of the directory with the given name, ignoring case, as type t.
-func (p Partition) Value(name string, t reflect.Type) (v reflect.Value, found bool, err error) {
+// Find returns the directory with the given name, ignoring case, or nil.
+func (p Partition) Find(name string) *Directory {
 	i := slices.IndexFunc(p, func(d Directory) bool { return d.Name == name })
 	if i < 0 {
 		i = slices.IndexFunc(p, func(d Directory) bool { return strings.EqualFold(d.Name, name) })
 	}
 	if i < 0 {
+		return nil
+	}
+	return &p[i]
+}
+
+// Value returns the value of the directory with the given name, ignoring case, as type t.
+func (p Partition) Value(name string, t reflect.Type) (v reflect.Value, found bool, err error) {
+	dir := p.Find(name)
+	if dir == nil {
 		return reflect.Value{}, false, nil
 	}
-	d, to := p[i], reflect.New(t)
-	if !d.Null {
-		quoted, _ := json.Marshal(d.Value)
-		if json.Unmarshal(quoted, to.Interface()) != nil {
-			if err := json.Unmarshal([]byte(d.Value), to.Interface()); err != nil {
-				return reflect.Value{}, true, fmt.Errorf("directory %s=%s: %w", d.Name, d.Value, err)
-			}
-		}
+	to := reflect.New(t)
+	if err := dir.Store(new(Decoder), CellOf(t), to.UnsafePointer()); err != nil {
+		return reflect.Value{}, true, err
 	}
 	return to.Elem(), true, nil
+}
+
+// Store converts the directory's value like a quoted cell.
+func (dir *Directory) Store(d *Decoder, cell Cell, to unsafe.Pointer) error {
+	if dir.Null {
+		return nil
+	}
+	if err := cell(d, unsafe.Slice(unsafe.StringData(dir.Value), len(dir.Value)), true, to); err != nil {
+		return fmt.Errorf("directory of column %s: %w", shown(dir.Name), err)
+	}
+	return nil
 }

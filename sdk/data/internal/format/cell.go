@@ -1,0 +1,188 @@
+package format
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+	"unsafe"
+)
+
+// Cell stores the text of a cell in a zeroed value, which null leaves as it is. A quoted cell is
+// never a null string.
+type Cell func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error
+
+// setter stores text that is not null.
+type setter func(d *Decoder, text []byte, to unsafe.Pointer) error
+
+var cells sync.Map // reflect.Type to Cell
+
+// CellOf returns the conversion of cells to type t.
+func CellOf(t reflect.Type) Cell {
+	cell, ok := cells.Load(t)
+	if !ok {
+		cell, _ = cells.LoadOrStore(t, compileCell(t))
+	}
+	return cell.(Cell)
+}
+
+func compileCell(t reflect.Type) Cell {
+	set := setterOf(t)
+	if t.Kind() == reflect.String || t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.String && !unmarshals(t.Elem()) {
+		return func(d *Decoder, text []byte, quoted bool, to unsafe.Pointer) error {
+			if !quoted && (len(text) == 0 || d.Null != nil && slices.Contains(d.Null, view(text))) {
+				return nil
+			}
+			return set(d, text, to)
+		}
+	}
+	return func(d *Decoder, text []byte, _ bool, to unsafe.Pointer) error {
+		// Most cells begin and end with a digit, and need neither trimming nor a look-up.
+		if d.Null != nil || len(text) == 0 || text[0]-'0' > 9 || text[len(text)-1]-'0' > 9 {
+			if text = bytes.TrimSpace(text); d.isNull(view(text), t) {
+				return nil
+			}
+		}
+		return set(d, text, to)
+	}
+}
+
+// isNull is for types other than strings.
+func (d *Decoder) isNull(text string, t reflect.Type) bool {
+	if text == "" || d.Null != nil {
+		return text == "" || slices.Contains(d.Null, text)
+	}
+	switch text {
+	case "NULL", "null", "Null", `\N`:
+		return true
+	case "NA", "N/A", "n/a", "#N/A", "<NA>", "None", "NaT":
+		// These can be values of a custom type: NA is also Namibia.
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		return t == timeType || t.Kind() != reflect.Interface && !unmarshals(t)
+	}
+	return false
+}
+
+func setterOf(t reflect.Type) setter {
+	switch n := numberOf(t); {
+	case t.Kind() == reflect.String:
+		return (*Decoder).setString
+	case t == timeType:
+		return func(d *Decoder, text []byte, to unsafe.Pointer) (err error) {
+			*(*time.Time)(to), err = d.time(text)
+			return err
+		}
+	case unmarshals(t):
+		return customSetter(t)
+	case t.Kind() == reflect.Pointer && t.Elem().Kind() != reflect.Pointer:
+		set := setterOf(t.Elem())
+		if unmarshals(t.Elem()) && t.Elem() != timeType {
+			set = customSetter(t.Elem())
+		}
+		return func(d *Decoder, text []byte, to unsafe.Pointer) error {
+			value := reflect.New(t.Elem()).UnsafePointer()
+			*(*unsafe.Pointer)(to) = value
+			return set(d, text, value)
+		}
+	case t.Kind() == reflect.Bool:
+		return setBool
+	case t == reflect.TypeFor[time.Duration]():
+		return func(d *Decoder, text []byte, to unsafe.Pointer) error {
+			if duration, err := time.ParseDuration(view(text)); err == nil {
+				*(*time.Duration)(to) = duration
+				return nil
+			}
+			return n.setCell(d, text, to)
+		}
+	case n != nil:
+		return n.setCell
+	}
+	return jsonSetter(t)
+}
+
+func (d *Decoder) setString(text []byte, to unsafe.Pointer) error {
+	if !utf8.Valid(text) {
+		if d.Encoding != "" {
+			return fmt.Errorf("%s is not valid UTF-8: check ReadOptions.Encoding", clipped(text))
+		}
+		d.SawInvalidUTF8 = true
+	}
+	*(*string)(to) = d.Text(text)
+	return nil
+}
+
+func setBool(_ *Decoder, text []byte, to unsafe.Pointer) error {
+	switch strings.ToLower(view(text)) {
+	case "true", "t", "1", "yes", "y":
+		*(*bool)(to) = true
+	case "false", "f", "0", "no", "n":
+	default:
+		return fmt.Errorf("%s is not a boolean such as true, false, 1 or 0", clipped(text))
+	}
+	return nil
+}
+
+func (n *number) setCell(d *Decoder, text []byte, to unsafe.Pointer) error {
+	plain := text
+	if d.DecimalComma {
+		var ok bool
+		if d.scratch, ok = withPoint(d.scratch[:0], text); !ok {
+			return fmt.Errorf("%s has a decimal point, but ReadOptions.DecimalComma is set", clipped(text))
+		}
+		plain = d.scratch
+	} else if d.Semicolons && !n.float && bytes.IndexByte(text, '.') >= 0 && groupsThousands(text) {
+		return fmt.Errorf("%s is ambiguous: set ReadOptions.DecimalComma if the point groups thousands, or else ReadOptions.Delimiter", clipped(text))
+	}
+	err := n.set(plain, to)
+	switch {
+	case err == nil:
+		return nil
+	case err == errSyntax && !d.DecimalComma && bytes.IndexByte(text, ',') >= 0:
+		return fmt.Errorf("%w: set ReadOptions.DecimalComma if the comma is a decimal separator", n.describe(text, err))
+	}
+	return n.describe(text, err)
+}
+
+// customSetter is for types that decode themselves. UnmarshalJSON goes first, because a type that
+// defines it may also have the UnmarshalText of an embedded field.
+func customSetter(t reflect.Type) setter {
+	return func(_ *Decoder, text []byte, to unsafe.Pointer) (err error) {
+		value := reflect.NewAt(t, to).Interface()
+		if custom, ok := value.(json.Unmarshaler); ok {
+			if json.Valid(text) && custom.UnmarshalJSON(bytes.Clone(text)) == nil {
+				return nil
+			}
+			err = custom.UnmarshalJSON(AppendJSONString(nil, text))
+			if err == nil {
+				return nil
+			}
+		}
+		if custom, ok := value.(encoding.TextUnmarshaler); ok {
+			if err = custom.UnmarshalText(bytes.Clone(text)); err == nil {
+				return nil
+			}
+		}
+		return fmt.Errorf("%s is not a valid %v: %w", clipped(text), t, err)
+	}
+}
+
+// jsonSetter is for lists, maps and structs, which a cell holds as JSON. Text that is not JSON is
+// offered as a JSON string, which any and []byte accept.
+func jsonSetter(t reflect.Type) setter {
+	decode := jsonOf(t)
+	return func(d *Decoder, text []byte, to unsafe.Pointer) error {
+		err := d.document(text, decode, to)
+		if err == nil || d.document(AppendJSONString(nil, text), decode, to) == nil {
+			return nil
+		}
+		return fmt.Errorf("%s is not a %v in JSON: %v", clipped(text), t, err)
+	}
+}

@@ -1,0 +1,97 @@
+package format
+
+import (
+	"encoding"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"time"
+	"unsafe"
+)
+
+// Options is data.ReadOptions, which documents the fields.
+type Options struct {
+	Encoding      string
+	SkipLines     int
+	TimeLayouts   []string
+	Delimiter     rune
+	NoHeader      bool
+	Columns       []string
+	Null          []string
+	DecimalComma  bool
+	NoQuotes      bool
+	StrictQuotes  bool
+	SkipBlankRows bool
+	KeepBlankRows bool
+}
+
+// Decoder converts CSV cells and JSON documents to Go values. The conversions are compiled once for
+// each type, and a Decoder holds their state for one goroutine. The zero value is ready to use.
+//
+// A Decoder copies what it keeps, so the caller may overwrite its input, except an input of more
+// than MaxCopied bytes.
+type Decoder struct {
+	Options
+	// Semicolons is set for a file whose delimiter suggests that a point may group thousands.
+	Semicolons bool
+	// RawStrings makes JSON strings keep bytes that are not UTF-8, which are otherwise an error.
+	RawStrings bool
+	// SawInvalidUTF8 reports that a cell's bytes were passed on although they are not UTF-8.
+	SawInvalidUTF8 bool
+
+	arena   []byte // room for the next strings
+	scratch []byte
+	doc     []byte
+	depth   int
+	zone    *time.Location // of the last time with an offset
+	offset  int
+
+	lastType reflect.Type
+	lastJSON jsonFunc
+}
+
+const (
+	// MaxCopied is the size above which a string shares the memory of the input.
+	MaxCopied = 256 << 10
+	// arenaSize is how much memory short strings share. One that a mapper keeps retains all of it.
+	arenaSize = 1 << 10
+)
+
+// Text returns b as a string, with one allocation for many short ones.
+func (d *Decoder) Text(b []byte) string {
+	switch {
+	case len(b) > MaxCopied:
+		return view(b)
+	case len(b) == 0 || len(b) > arenaSize/8:
+		return string(b)
+	case len(b) > len(d.arena):
+		d.arena = make([]byte, arenaSize)
+	}
+	n := copy(d.arena, b)
+	text := view(d.arena[:n])
+	d.arena = d.arena[n:]
+	return text
+}
+
+// view returns b as a string without copying it.
+func view(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+
+var (
+	timeType        = reflect.TypeFor[time.Time]()
+	jsonUnmarshaler = reflect.TypeFor[json.Unmarshaler]()
+	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
+)
+
+// unmarshals reports whether a type decodes itself.
+func unmarshals(t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(jsonUnmarshaler) || reflect.PointerTo(t).Implements(textUnmarshaler)
+}
+
+// clipped shortens user data for a message.
+func clipped(text []byte) string {
+	const maxShown = 80
+	if len(text) > maxShown {
+		return fmt.Sprintf("%q...", text[:maxShown])
+	}
+	return fmt.Sprintf("%q", text)
+}

@@ -1,0 +1,198 @@
+package format
+
+import (
+	"encoding"
+	"fmt"
+	"reflect"
+	"strings"
+	"unsafe"
+)
+
+// jsonField is a field with its decoder.
+type jsonField struct {
+	Field
+	decode jsonFunc
+	bit    uint64 // in the set of fields whose exact name was seen; 0 after the 64th field
+}
+
+// jsonStruct finds fields by the length of their names, which is faster than hashing each name of
+// a document and rules out most members that are not read.
+type jsonStruct struct {
+	all      []*jsonField
+	byLength [32][]*jsonField
+}
+
+func (c jsonCompiler) structOf(t reflect.Type) jsonFunc {
+	s := new(jsonStruct)
+	for i, f := range Fields(t) {
+		field := &jsonField{Field: f, decode: c.of(f.Type), bit: 1 << i}
+		if f.Quoted {
+			field.decode = quoted(f.Type, field.decode)
+		}
+		s.all = append(s.all, field)
+		slot := &s.byLength[len(f.Name)%len(s.byLength)]
+		*slot = append(*slot, field)
+	}
+	return s.decode
+}
+
+func (s *jsonStruct) decode(d *Decoder, i int, record unsafe.Pointer) (int, error) {
+	if at(d.doc, i) != '{' {
+		return d.other(i, "an object")
+	}
+	var seen uint64
+	return d.members(i, func(from, to int, plain bool, i int) (end int, err error) {
+		name := d.doc[from:to]
+		candidates := s.byLength[uint(len(name))%uint(len(s.byLength))]
+		if !plain { // folding can change the length of such a name
+			if name, err = d.unescape(name); err != nil {
+				return 0, err
+			}
+			candidates = s.all
+		}
+		f, exact := match(candidates, view(name))
+		if f == nil || !exact && seen&f.bit != 0 {
+			return d.skip(i)
+		}
+		if exact {
+			seen |= f.bit
+		}
+		if end, err = f.decode(d, i, f.In(record)); err != nil {
+			return 0, within(f.Name, err)
+		}
+		return end, nil
+	})
+}
+
+func match(candidates []*jsonField, name string) (f *jsonField, exact bool) {
+	for _, f := range candidates {
+		if f.Name == name {
+			return f, true
+		}
+	}
+	for _, f := range candidates {
+		if strings.EqualFold(f.Name, name) {
+			return f, false
+		}
+	}
+	return nil, false
+}
+
+// quoted implements the field option "string": the value is JSON inside a string.
+func quoted(t reflect.Type, decode jsonFunc) jsonFunc {
+	if t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if numberOf(t) == nil && t.Kind() != reflect.Bool && t.Kind() != reflect.String {
+		return decode
+	}
+	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
+		if at(d.doc, i) != '"' || d.RawStrings {
+			return decode(d, i, to)
+		}
+		text, end, err := d.str(i)
+		for len(text) > 1 && text[0] == '0' && text[1]-'0' <= 9 { // encoding/json accepts "007"
+			text = text[1:]
+		}
+		if err == nil {
+			err = d.document([]byte(d.Text(text)), decode, to)
+		}
+		return end, err
+	}
+}
+
+func (c jsonCompiler) pointerOf(t reflect.Type) jsonFunc {
+	elem := t.Elem()
+	decode := c.of(elem)
+	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
+		pointer := (*unsafe.Pointer)(to)
+		if at(d.doc, i) == 'n' {
+			*pointer = nil
+			return d.skip(i)
+		}
+		if *pointer == nil {
+			*pointer = reflect.New(elem).UnsafePointer()
+		}
+		return decode(d, i, *pointer)
+	}
+}
+
+// listOf is for slices and arrays.
+func (c jsonCompiler) listOf(t reflect.Type) jsonFunc {
+	decode, slice := c.of(t.Elem()), t.Kind() == reflect.Slice
+	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
+		list := reflect.NewAt(t, to).Elem()
+		if slice || at(d.doc, i) == '[' {
+			list.SetZero()
+		}
+		if at(d.doc, i) != '[' {
+			return d.other(i, "an array")
+		}
+		n := 0
+		end, err := d.elements(i, func(i int) (int, error) {
+			if slice {
+				list.Grow(1)
+				list.SetLen(n + 1)
+			} else if n == t.Len() {
+				return 0, fmt.Errorf("the array has more elements than %v", t)
+			}
+			n++
+			return decode(d, i, list.Index(n-1).Addr().UnsafePointer())
+		})
+		if slice && n == 0 {
+			list.Set(reflect.MakeSlice(t, 0, 0))
+		}
+		return end, err
+	}
+}
+
+func (c jsonCompiler) mapOf(t reflect.Type) jsonFunc {
+	decode, setKey := c.of(t.Elem()), mapKeyOf(t.Key())
+	return func(d *Decoder, i int, to unsafe.Pointer) (int, error) {
+		m := reflect.NewAt(t, to).Elem()
+		if at(d.doc, i) != '{' {
+			m.SetZero()
+			return d.other(i, "an object")
+		}
+		if m.IsNil() {
+			m.Set(reflect.MakeMap(t))
+		}
+		key, value := reflect.New(t.Key()), reflect.New(t.Elem())
+		return d.members(i, func(from, to int, plain bool, i int) (end int, err error) {
+			key.Elem().SetZero()
+			value.Elem().SetZero()
+			name, err := d.name(from, to, plain)
+			if err == nil {
+				err = setKey(name, key)
+			}
+			if err == nil {
+				end, err = decode(d, i, value.UnsafePointer())
+			}
+			if err != nil {
+				return 0, within(shown(name), err)
+			}
+			m.SetMapIndex(key.Elem(), value.Elem())
+			return end, nil
+		})
+	}
+}
+
+// mapKeyOf returns a function that stores the name of a member through a pointer to a key.
+func mapKeyOf(t reflect.Type) func(name string, key reflect.Value) error {
+	switch n := numberOf(t); {
+	case reflect.PointerTo(t).Implements(textUnmarshaler):
+		return func(name string, key reflect.Value) error {
+			return key.Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(name))
+		}
+	case t.Kind() == reflect.String:
+		return func(name string, key reflect.Value) error { key.Elem().SetString(name); return nil }
+	case n != nil:
+		return func(name string, key reflect.Value) error {
+			if err := n.set([]byte(name), key.UnsafePointer()); err != nil {
+				return n.describe([]byte(name), err)
+			}
+			return nil
+		}
+	}
+	return func(string, reflect.Value) error { return fmt.Errorf("JSON has no map keys of type %v", t) }
+}

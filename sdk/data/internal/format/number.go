@@ -1,0 +1,176 @@
+package format
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+	"unsafe"
+)
+
+// number stores decimal text in an integer or floating-point type.
+type number struct {
+	typ           reflect.Type
+	size          uintptr
+	signed, float bool
+	largest       uint64 // of an integer type
+}
+
+// numberOf returns nil if t is not a numeric type.
+func numberOf(t reflect.Type) *number {
+	n := &number{typ: t, size: t.Size()}
+	switch kind := t.Kind(); {
+	case kind >= reflect.Int && kind <= reflect.Int64:
+		n.signed, n.largest = true, 1<<(t.Bits()-1)-1
+	case kind >= reflect.Uint && kind <= reflect.Uintptr:
+		n.largest = 1<<t.Bits() - 1
+	case kind == reflect.Float32, kind == reflect.Float64:
+		n.float = true
+	default:
+		return nil
+	}
+	return n
+}
+
+var (
+	errSyntax   = errors.New("is not a number")
+	errFraction = errors.New("is not a whole number")
+	errRange    = errors.New("is out of range")
+)
+
+// set returns one of the errors above, which describe completes.
+func (n *number) set(text []byte, to unsafe.Pointer) error {
+	if n.float {
+		return n.setFloat(text, to)
+	}
+	negative := len(text) > 0 && text[0] == '-'
+	if negative || len(text) > 0 && text[0] == '+' {
+		text = text[1:]
+	}
+	u, ok := digits(text)
+	if !ok {
+		var err error
+		if u, err = wholeNumber(view(text)); err != nil {
+			return err
+		}
+	}
+	switch {
+	case !negative && u <= n.largest:
+	case negative && (u == 0 || n.signed && u <= n.largest+1):
+		u = -u
+	default:
+		return errRange
+	}
+	StoreInteger(to, n.size, u)
+	return nil
+}
+
+func (n *number) setFloat(text []byte, to unsafe.Pointer) error {
+	f, err := strconv.ParseFloat(view(text), int(8*n.size))
+	switch {
+	case err != nil && errors.Is(err, strconv.ErrRange):
+		return errRange
+	case err != nil, bytes.IndexByte(text, '_') >= 0:
+		return errSyntax
+	case n.size == 4:
+		*(*float32)(to) = float32(f)
+	default:
+		*(*float64)(to) = f
+	}
+	return nil
+}
+
+func (n *number) describe(text []byte, err error) error {
+	if err == errRange {
+		return fmt.Errorf("%s %w for %v", clipped(text), err, n.typ)
+	}
+	return fmt.Errorf("%s %w", clipped(text), err)
+}
+
+// digits parses 1 to 19 digits, which cannot overflow.
+func digits(text []byte) (u uint64, ok bool) {
+	for _, c := range text {
+		if c -= '0'; c > 9 {
+			return 0, false
+		}
+		u = u*10 + uint64(c)
+	}
+	return u, len(text) > 0 && len(text) <= 19
+}
+
+// wholeNumber parses an unsigned decimal such as 5.0 or 1e3 exactly. Going through float64 would
+// change integers above 2^53.
+func wholeNumber(text string) (uint64, error) {
+	exponent := 0
+	if i := strings.IndexAny(text, "eE"); i >= 0 {
+		e, err := strconv.ParseInt(text[i+1:], 10, 31)
+		if err != nil {
+			return 0, errSyntax
+		}
+		text, exponent = text[:i], int(e)
+	}
+	whole, fraction, _ := strings.Cut(text, ".")
+	all := whole + fraction
+	if all == "" || strings.Trim(all, "0123456789") != "" {
+		return 0, errSyntax
+	}
+	significant := strings.TrimRight(all, "0")
+	exponent += len(all) - len(significant) - len(fraction)
+	switch {
+	case significant == "":
+		return 0, nil
+	case exponent < 0:
+		return 0, errFraction
+	case exponent > 19:
+		return 0, errRange
+	}
+	u, err := strconv.ParseUint(significant+strings.Repeat("0", exponent), 10, 64)
+	if err != nil {
+		return 0, errRange
+	}
+	return u, nil
+}
+
+// withPoint rewrites 1.234,5 as 1234.5. It fails if a point does not group thousands.
+func withPoint(to, text []byte) (_ []byte, ok bool) {
+	whole, fraction, comma := bytes.Cut(text, []byte{','})
+	if bytes.IndexByte(whole, '.') >= 0 && !groupsThousands(whole) || bytes.IndexByte(fraction, '.') >= 0 {
+		return to, false
+	}
+	for _, c := range whole {
+		if c != '.' {
+			to = append(to, c)
+		}
+	}
+	if comma {
+		to = append(append(to, '.'), fraction...)
+	}
+	return to, true
+}
+
+// groupsThousands reports whether text is like 1.234 or -12.345.678.
+func groupsThousands(text []byte) bool {
+	groups := bytes.Split(bytes.TrimLeft(text, "+-"), []byte{'.'})
+	for i, group := range groups {
+		if _, ok := digits(group); !ok || len(group) > 3 || i > 0 && len(group) < 3 || i == 0 && group[0] == '0' {
+			return false
+		}
+	}
+	return len(groups) > 1
+}
+
+// StoreInteger writes the low bytes of u to an integer of the given size.
+func StoreInteger(to unsafe.Pointer, size uintptr, u uint64) {
+	switch size {
+	case 1:
+		*(*uint8)(to) = uint8(u)
+	case 2:
+		*(*uint16)(to) = uint16(u)
+	case 4:
+		*(*uint32)(to) = uint32(u)
+	default:
+		*(*uint64)(to) = u
+	}
+}

@@ -1,0 +1,137 @@
+package format
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// namedMonths are layouts that cannot confuse day and month.
+var namedMonths = []string{"2 Jan 2006", "2-Jan-2006", "2 January 2006", "Jan 2, 2006", "January 2, 2006", time.RFC1123Z}
+
+// time parses a date or timestamp. One without a zone is in UTC.
+func (d *Decoder) time(text []byte) (time.Time, error) {
+	for _, layout := range d.TimeLayouts {
+		if t, err := time.Parse(layout, string(text)); err == nil {
+			return t, nil
+		}
+	}
+	// A layout that begins with the year may put the day next, so ISO 8601 is no fallback for it.
+	if !slices.ContainsFunc(d.TimeLayouts, func(layout string) bool { return strings.HasPrefix(layout, "2006") }) {
+		if t, ok := d.isoTime(text); ok {
+			return t, nil
+		}
+	}
+	if len(d.TimeLayouts) > 0 {
+		return time.Time{}, fmt.Errorf("%s matches none of ReadOptions.TimeLayouts %q", clipped(text), d.TimeLayouts)
+	}
+	for _, layout := range namedMonths {
+		if t, err := time.Parse(layout, string(text)); err == nil {
+			return t, nil
+		}
+	}
+	if s := (timeScanner{rest: text}); s.number(1, 2) > 0 && s.oneOf("/.-") != 0 && s.number(1, 2) > 0 && s.oneOf("/.-") != 0 {
+		return time.Time{}, fmt.Errorf(`%s does not show which is the day and which the month: set ReadOptions.TimeLayouts, such as "2/1/2006" or "1/2/2006"`, clipped(text))
+	}
+	return time.Time{}, fmt.Errorf("%s is not a date or time such as 2024-03-05 10:30:00: set ReadOptions.TimeLayouts", clipped(text))
+}
+
+// isoTime parses ISO 8601 as databases and spreadsheets vary it.
+func (d *Decoder) isoTime(text []byte) (time.Time, bool) {
+	s := timeScanner{rest: text}
+	var month, day, hour, minute, second, nanosecond int
+	year := s.number(4, 4)
+	if separator := s.oneOf("-/."); separator != 0 {
+		month = s.number(1, 2)
+		s.failed = s.failed || s.oneOf("-/.") != separator
+		day = s.number(1, 2)
+	} else {
+		month, day = s.number(2, 2), s.number(2, 2)
+	}
+	zone := time.UTC
+	if s.oneOf("Tt ") != 0 {
+		hour = s.number(1, 2)
+		s.failed = s.failed || s.oneOf(":") == 0
+		minute = s.number(2, 2)
+		if s.oneOf(":") != 0 {
+			second = s.number(2, 2)
+			nanosecond = s.fraction()
+		}
+		s.oneOf(" ")
+		if offset, ok := s.offset(); ok && offset != 0 {
+			if d.offset != offset {
+				d.zone, d.offset = time.FixedZone("", offset), offset
+			}
+			zone = d.zone
+		}
+	}
+	if s.failed || len(s.rest) > 0 || month < 1 || month > 12 || hour > 23 || minute > 59 || second > 59 {
+		return time.Time{}, false
+	}
+	t := time.Date(year, time.Month(month), day, hour, minute, second, nanosecond, zone)
+	return t, day >= 1 && (day <= 28 || t.Day() == day)
+}
+
+type timeScanner struct {
+	rest   []byte
+	failed bool
+}
+
+// number consumes between least and most digits.
+func (s *timeScanner) number(least, most int) (value int) {
+	n := 0
+	for ; n < most && n < len(s.rest) && s.rest[n]-'0' <= 9; n++ {
+		value = value*10 + int(s.rest[n]-'0')
+	}
+	s.rest, s.failed = s.rest[n:], s.failed || n < least
+	return value
+}
+
+// oneOf consumes and returns the next byte if it is in the set, and returns 0 otherwise.
+func (s *timeScanner) oneOf(set string) byte {
+	for i := 0; i < len(set) && len(s.rest) > 0; i++ {
+		if s.rest[0] == set[i] {
+			s.rest = s.rest[1:]
+			return set[i]
+		}
+	}
+	return 0
+}
+
+// fraction consumes the fraction of a second. Like time.Parse, it drops what is below a nanosecond.
+func (s *timeScanner) fraction() (nanoseconds int) {
+	if s.oneOf(".,") == 0 {
+		return 0
+	}
+	before := len(s.rest)
+	nanoseconds = s.number(1, 9)
+	for range 9 - (before - len(s.rest)) {
+		nanoseconds *= 10
+	}
+	s.number(0, len(s.rest))
+	return nanoseconds
+}
+
+// offset consumes a zone and returns its seconds east of UTC.
+func (s *timeScanner) offset() (seconds int, ok bool) {
+	if zone := view(s.rest); zone == "Z" || zone == "z" || zone == "UTC" || zone == "GMT" {
+		s.rest = nil
+		return 0, true
+	}
+	sign := s.oneOf("+-")
+	if sign == 0 {
+		return 0, false
+	}
+	seconds = 3600 * s.number(2, 2)
+	for unit := 60; unit > 0 && len(s.rest) > 0; unit /= 60 {
+		s.oneOf(":")
+		n := s.number(2, 2)
+		seconds, s.failed = seconds+n*unit, s.failed || n > 59
+	}
+	s.failed = s.failed || seconds > 24*3600
+	if sign == '-' {
+		seconds = -seconds
+	}
+	return seconds, true
+}

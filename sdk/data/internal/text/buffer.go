@@ -1,0 +1,182 @@
+// Package text reads the records of text files: lines, JSON Lines and CSV. It detects compression
+// and encoding, and reads any byte range of a plain file, so that tasks can share one.
+package text
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+)
+
+const (
+	// blockSize is how much is read at once. Only buffers of this size or less are overwritten, so
+	// the strings that a format.Decoder does not copy stay valid.
+	blockSize = format.MaxCopied
+	// lineMax limits a line or a CSV row, which is held in memory.
+	lineMax = 256 << 20
+	// measureFrom is the length from which a line is measured before it is read.
+	measureFrom = 4 << 20
+)
+
+var errTooLong = fmt.Errorf("the line is longer than %d MiB: use data.Files to read whole files", lineMax>>20)
+
+// buffer is a window on a stream.
+type buffer struct {
+	from  io.Reader
+	file  File   // nil if the stream is decompressed or decoded, so that offsets are not the file's
+	data  []byte // data[pos:] is unread
+	pos   int
+	base  int64 // offset of data[0]
+	end   int64 // no record begins at or after this offset
+	eof   bool  // data reaches the end of the stream
+	cr    bool  // a lone carriage return ends a line
+	keep  bool  // data is never overwritten, so strings can share it
+	block []byte
+}
+
+func (b *buffer) offset() int64 { return b.base + int64(b.pos) }
+
+// fill reads more data after what is unread.
+func (b *buffer) fill() (err error) {
+	b.base, b.data, b.pos = b.offset(), b.data[b.pos:], 0
+	if len(b.data) > blockSize/2 {
+		return b.grow()
+	}
+	size := int(min(blockSize, max(4<<10, b.end-b.base+512, 2*int64(len(b.data)))))
+	if b.keep || cap(b.block) < size {
+		b.block = make([]byte, size)
+	}
+	b.data, err = b.readInto(b.block[:copy(b.block, b.data):size])
+	return err
+}
+
+// readInto fills the capacity of to. io.ReadFull would hide that a compressed file is truncated.
+func (b *buffer) readInto(to []byte) ([]byte, error) {
+	for len(to) < cap(to) && !b.eof {
+		n, err := b.from.Read(to[len(to):cap(to)])
+		to = to[:len(to)+n]
+		if b.eof = err == io.EOF; err != nil && !b.eof {
+			return to, err
+		}
+	}
+	return to, nil
+}
+
+// grow makes room for a long record. Doubling alone would cost several times its size, so grow
+// finds the end of the line first. It still at least doubles, for a CSV row of many lines.
+func (b *buffer) grow() (err error) {
+	if len(b.data) > lineMax+1 {
+		return errTooLong
+	}
+	chunks, size, unread := [][]byte{b.data}, len(b.data), 0
+	least := min(2*size, lineMax+2)
+	for found := false; !b.eof && (!found || size < least); {
+		if !found && size > lineMax+1 {
+			return errTooLong
+		}
+		if !found && size >= measureFrom && b.file != nil {
+			if unread, err = b.measure(size); err != nil {
+				return err
+			}
+			unread = max(unread, least-size)
+			break
+		}
+		chunk, err := b.readInto(make([]byte, 0, blockSize))
+		if err != nil {
+			return err
+		}
+		chunks, size = append(chunks, chunk), size+len(chunk)
+		found = found || indexEnd(chunk, b.cr) >= 0
+	}
+	data := make([]byte, 0, size+unread)
+	for _, chunk := range chunks {
+		data = append(data, chunk...)
+	}
+	b.data, err = b.readInto(data)
+	return err
+}
+
+// measure returns how many more bytes complete a line of which some are known. It keeps none.
+func (b *buffer) measure(known int) (int, error) {
+	stream := b.file.Stream(b.base+int64(known), b.file.Size())
+	defer stream.Close()
+	chunk := make([]byte, blockSize)
+	for size := known; size <= lineMax+1; {
+		n, err := stream.Read(chunk)
+		if i := indexEnd(chunk[:n], b.cr); i >= 0 {
+			n, err = i, io.EOF
+		}
+		if size += n; err == io.EOF && size <= lineMax+1 {
+			return size - known + 2, nil
+		} else if err != nil && err != io.EOF {
+			return 0, err
+		}
+	}
+	return 0, errTooLong
+}
+
+// peek returns up to n unread bytes. It returns fewer only at the end of the stream.
+func (b *buffer) peek(n int) ([]byte, error) {
+	for len(b.data)-b.pos < n && !b.eof {
+		if err := b.fill(); err != nil {
+			return nil, err
+		}
+	}
+	return b.data[b.pos:min(b.pos+n, len(b.data))], nil
+}
+
+// indexEnd returns the position of the first line break, or -1.
+func indexEnd(data []byte, cr bool) int {
+	if !cr {
+		return bytes.IndexByte(data, '\n')
+	}
+	for i, c := range data {
+		if c == '\n' || c == '\r' {
+			return i
+		}
+	}
+	return -1
+}
+
+// afterEnd returns the position after the line break at i, or -1 if that depends on unread data.
+func afterEnd(data []byte, i int, eof bool) int {
+	switch {
+	case data[i] != '\r':
+	case i+1 == len(data) && !eof:
+		return -1
+	case i+1 < len(data) && data[i+1] == '\n':
+		return i + 2
+	}
+	return i + 1
+}
+
+// countEnds counts line breaks.
+func countEnds(data []byte, cr bool) int64 {
+	n := bytes.Count(data, []byte{'\n'})
+	if cr {
+		n += bytes.Count(data, []byte{'\r'}) - bytes.Count(data, []byte("\r\n"))
+	}
+	return int64(n)
+}
+
+// skipLine passes the rest of a line without keeping it. It gives up at the offset limit.
+func (b *buffer) skipLine(limit int64) error {
+	for {
+		if i := indexEnd(b.data[b.pos:], b.cr); i < 0 {
+			b.pos = len(b.data)
+		} else if next := afterEnd(b.data, b.pos+i, b.eof); next < 0 {
+			b.pos += i
+		} else {
+			b.pos = next
+			return nil
+		}
+		if b.eof || b.offset() >= limit {
+			return nil
+		}
+		if err := b.fill(); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,196 @@
+package text
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+)
+
+// columnsMax limits the cells of a CSV row.
+const columnsMax = 1_000_000
+
+// dialect is how a CSV file separates its cells and rows.
+//
+// A cell is quoted if it begins with a quote and its closing quote is followed by a delimiter or a
+// line break. Any other quote is text. So a stray quote never swallows the following rows, and the
+// end of a row depends only on where it begins.
+type dialect struct {
+	delimiter byte
+	quotes    bool
+	cr        bool // a lone carriage return ends a row
+}
+
+// row holds the positions of the cells of one row. No cell is copied.
+type row struct {
+	dialect
+	text   []byte
+	bounds []int32 // cell i is text[bounds[i]+1 : bounds[i+1]]
+	quoted []bool  // empty if the row has no quotes
+	stray  int     // 1 + the first cell with an opening quote that does not close, or 0
+	breaks int64   // line breaks inside cells
+	room   []byte  // for a cell without its doubled quotes
+}
+
+func (r *row) cells() int { return len(r.bounds) - 1 }
+
+// parse splits the row that data begins with, and returns its size with its line break. It returns
+// -1 if the row continues after data.
+func (r *row) parse(data []byte, eof bool) int {
+	r.bounds, r.quoted, r.stray, r.breaks = append(r.bounds[:0], -1), r.quoted[:0], 0, 0
+	if r.cr {
+		return r.parseCells(data, eof)
+	}
+	end := bytes.IndexByte(data, '\n')
+	if end < 0 && !eof {
+		return -1
+	}
+	if end < 0 || end > columnsMax || r.quotes && bytes.IndexByte(data[:end], '"') >= 0 {
+		return r.parseCells(data, eof)
+	}
+	r.text = data[:end]
+	if end > 0 && data[end-1] == '\r' {
+		r.text = data[:end-1]
+	}
+	r.bounds = append(appendIndexes(r.bounds, r.text, r.delimiter), int32(len(r.text)))
+	return end + 1
+}
+
+// appendIndexes finds all c in a line, eight bytes at a time. Cells are too short for a call of
+// bytes.IndexByte each.
+func appendIndexes(to []int32, line []byte, c byte) []int32 {
+	const lows = 0x7f7f7f7f7f7f7f7f
+	pattern, i := uint64(c)*0x0101010101010101, 0
+	for ; i+8 <= len(line); i += 8 {
+		w := binary.LittleEndian.Uint64(line[i:]) ^ pattern
+		for found := ^(((w & lows) + lows) | w | lows); found != 0; found &= found - 1 {
+			to = append(to, int32(i+bits.TrailingZeros64(found)/8))
+		}
+	}
+	for ; i < len(line); i++ {
+		if line[i] == c {
+			to = append(to, int32(i))
+		}
+	}
+	return to
+}
+
+// parseCells is parse for any row.
+func (r *row) parseCells(data []byte, eof bool) int {
+	for i := 0; ; i++ {
+		quoted := false
+		if open := r.skipPadding(data, i); r.quotes && open < len(data) && data[open] == '"' {
+			end, known := r.closing(data, open, eof)
+			if !known {
+				return -1
+			}
+			if quoted = end > 0; quoted {
+				i = end
+			} else if r.stray == 0 {
+				r.stray = len(r.bounds)
+			}
+		}
+		for i < len(data) && data[i] != r.delimiter && data[i] != '\n' && (data[i] != '\r' || !r.cr) {
+			i++
+		}
+		if len(r.bounds) <= columnsMax+1 {
+			r.bounds, r.quoted = append(r.bounds, int32(i)), append(r.quoted, quoted)
+		}
+		if i == len(data) || data[i] != r.delimiter {
+			return r.finish(data, i, eof)
+		}
+	}
+}
+
+// finish ends a row at its line break, or at the end of the data.
+func (r *row) finish(data []byte, end int, eof bool) int {
+	next := end
+	if end < len(data) {
+		next = afterEnd(data, end, eof)
+	} else if !eof {
+		return -1
+	}
+	if end > 0 && data[end-1] == '\r' {
+		end--
+	}
+	r.text, r.bounds[len(r.bounds)-1] = data[:end], int32(end)
+	r.breaks = countEnds(r.text, r.cr)
+	return next
+}
+
+// skipPadding passes the spaces that may surround a quoted cell. In TSV they are text.
+func (d dialect) skipPadding(data []byte, i int) int {
+	for i < len(data) && data[i] == ' ' && d.delimiter > ' ' {
+		i++
+	}
+	return i
+}
+
+// closing returns the end of the cell whose opening quote is at i, or 0 if it does not close
+// properly. known is false if that depends on what follows data.
+func (d dialect) closing(data []byte, i int, eof bool) (end int, known bool) {
+	for {
+		n := bytes.IndexByte(data[i+1:], '"')
+		if n < 0 {
+			return 0, eof
+		}
+		if i += n + 2; i == len(data) || data[i] != '"' {
+			break
+		}
+	}
+	i = d.skipPadding(data, i)
+	switch {
+	case i == len(data), data[i] == '\r' && i+1 == len(data):
+		return i, eof
+	case data[i] == d.delimiter, data[i] == '\n', data[i] == '\r' && (d.cr || data[i+1] == '\n'):
+		return i, true
+	}
+	return 0, true
+}
+
+// cell returns the text of a cell. A short one is valid until the next call.
+func (r *row) cell(i int) (text []byte, quoted bool) {
+	text = r.text[r.bounds[i]+1 : r.bounds[i+1]]
+	if i < len(r.quoted) && r.quoted[i] {
+		return r.unquote(text), true
+	}
+	return text, false
+}
+
+func (r *row) unquote(text []byte) []byte {
+	text = text[bytes.IndexByte(text, '"')+1 : bytes.LastIndexByte(text, '"')]
+	i := bytes.IndexByte(text, '"')
+	if i < 0 {
+		return text
+	}
+	to := r.room[:0]
+	if len(text) > blockSize { // a string will share it
+		to = make([]byte, 0, len(text))
+	}
+	for ; i >= 0; i = bytes.IndexByte(text, '"') {
+		to, text = append(to, text[:i+1]...), text[i+2:]
+	}
+	if to = append(to, text...); cap(to) <= blockSize {
+		r.room = to
+	}
+	return to
+}
+
+// blank reports whether the row has nothing but delimiters and spaces.
+func (r *row) blank() bool {
+	for _, c := range r.text {
+		if c != r.delimiter && c != ' ' && c != '\t' {
+			return false
+		}
+	}
+	return true
+}
+
+// equalLines reports whether each line of the row has as many delimiters as a whole row.
+func (r *row) equalLines() bool {
+	for line := range bytes.FieldsFuncSeq(r.text, func(c rune) bool { return c == '\n' || c == '\r' && r.cr }) {
+		if bytes.Count(line, []byte{r.delimiter}) != r.cells()-1 {
+			return false
+		}
+	}
+	return true
+}
