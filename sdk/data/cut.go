@@ -1,49 +1,73 @@
 package data
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// cutRows returns where rows of a CSV file begin, the first ones behind each multiple of size. A line end in quotes ends no
-// row, and whether a place is in quotes depends on all before it, so the file is read once.
-func cutRows(ctx context.Context, path string, size int64) (cuts []int64, err error) {
-	file, err := openAt(ctx, path, 0, -1)
-	if err != nil {
-		return nil, err
+// sampledMax is how many files of an input may grow during a job: the most recently modified. The
+// plan has to read from each, and all workers wait for it.
+const sampledMax = 4096
+
+// stampsOf records the versions of an input's files.
+func stampsOf(in Input, files []Entry) []*stamp {
+	stamps, order := make([]*stamp, len(files)), make([]int, len(files))
+	for i, f := range files {
+		stamps[i], order[i] = stampOf(f), i
 	}
-	defer file.Close()
-	buf := make([]byte, readSize)
-	quotes, at, want := 0, int64(0), size
-	for ctx.Err() == nil {
-		n, err := file.Read(buf)
-		for rest := buf[:n]; len(rest) > 0; {
-			if skip := want - at; skip > 0 {
-				skip = min(skip, int64(len(rest)))
-				quotes += bytes.Count(rest[:skip], []byte{'"'})
-				rest, at = rest[skip:], at+skip
-				continue
-			}
-			line := bytes.IndexByte(rest, '\n') + 1
-			if line == 0 {
-				line = len(rest)
-			}
-			quotes += bytes.Count(rest[:line], []byte{'"'})
-			ends := rest[line-1] == '\n' && quotes%2 == 0
-			rest, at = rest[line:], at+int64(line)
-			if ends {
-				cuts = append(cuts, at)
-				want = at + size
-			}
+	if !isText(in.Format) && in.Format != "files" || strings.Contains(in.Pattern, "://") {
+		return stamps
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return files[b].Changed.Compare(files[a].Changed) })
+	for _, i := range order[:min(len(order), sampledMax)] {
+		if file, err := os.Open(files[i].Name); err == nil { // else the map task reports it
+			stamps[i].Sample = sampleOf(file, files[i].Size)
+			_ = file.Close()
 		}
-		if err == io.EOF {
-			return cuts, nil
-		}
+	}
+	return stamps
+}
+
+// cutFile divides a file into ranges of about size bytes. It reads a CSV file, to find where rows
+// begin. With numbered it reads any text, so that no task has to count the lines before its range.
+func cutFile(ctx context.Context, whole piece, size int64, numbered bool) (ranges []text.Range, err error) {
+	if isText(whole.Format) {
+		r, err := open(ctx, &whole)
 		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", path, err)
+			return nil, err
+		}
+		if r.text.Whole() || numbered || baseFormat(whole.Format) == "csv" {
+			cutter := r.Rows.(interface {
+				Cut(size int64) ([]text.Range, error)
+			})
+			if ranges, err = cutter.Cut(size); err != nil {
+				err = r.broken(err)
+			}
+		}
+		if err = r.finish(err); err != nil || ranges != nil {
+			return ranges, err
 		}
 	}
-	return nil, context.Cause(ctx)
+	for at := int64(0); at < whole.Size; at += size {
+		ranges = append(ranges, text.Range{From: at, To: min(at+size, whole.Size)})
+	}
+	return ranges, nil
+}
+
+// cuttable reports whether a piece can be read from any offset.
+func cuttable(ctx context.Context, p *piece) bool {
+	if !isText(p.Format) || baseFormat(p.Format) == "csv" {
+		return false
+	}
+	in, err := openInput(ctx, p)
+	if err != nil {
+		return false // reading the piece reports it
+	}
+	defer in.close()
+	ok, _ := text.Splittable(in, p.Options.internal())
+	return ok
 }

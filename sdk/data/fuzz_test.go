@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"testing"
@@ -71,51 +70,5 @@ func damagedOrStable[T any](t *testing.T, c codec[T], b []byte) {
 	written, writeErr := c.append(nil, &got)
 	if err = errors.Join(err, writeErr, c.read(written, &again)); err != nil || !reflect.DeepEqual(got, again) {
 		t.Fatalf("%#v came back as %#v, %v", got, again, err)
-	}
-}
-
-// FuzzPieces: a file that can be read as lines, or as CSV, has the same records when it is read in pieces.
-func FuzzPieces(f *testing.F) {
-	path := filepath.Join(f.TempDir(), "input")
-	fuzz.Batch{Mutations: 200, Memory: 16 << 20, Seeds: fuzz.Texts(
-		"name,said\nann,\"one\ntwo\"\nbob,\"a \"\"b\"\", c\"\n\ncy,\n", "\ufeffa;b\r\n1,5;2\r\n3;4\r\n5;6", "a\tb\n1\t2\n3\t4\n",
-	)}.Fuzz(f, func(t *testing.T, content []byte) {
-		fuzz.WriteFile(t, path, content)
-		size := int64(len(content))
-		cuts, err := cutRows(t.Context(), path, size/2+1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		samePieces[map[string]string](t, piece{Format: "csv", Path: path, Size: size}, append(cuts, size)[0])
-		samePieces[string](t, piece{Format: "lines", Path: path, Size: size}, min(size, size/2+4))
-	})
-}
-
-func samePieces[T any](t *testing.T, whole piece, cut int64) {
-	read := func(from, to int64) (all []T, err error) {
-		r, err := open(t.Context(), nil, &piece{Format: whole.Format, Path: whole.Path, From: from, Size: to - from})
-		if err != nil {
-			return nil, err
-		}
-		defer r.close()
-		for {
-			var v T
-			if more, err := r.next(); !more {
-				return all, err
-			}
-			if err := r.into(&v); err != nil {
-				return nil, err
-			}
-			all = append(all, v)
-		}
-	}
-	want, err := read(0, whole.Size)
-	if err != nil || cut == whole.Size {
-		return
-	}
-	first, firstErr := read(0, cut)
-	rest, restErr := read(cut, whole.Size)
-	if err := errors.Join(firstErr, restErr); err != nil || !reflect.DeepEqual(append(first, rest...), want) {
-		t.Fatalf("%s, cut at %d: %v and %v, %v; want %v", whole.Format, cut, first, rest, err, want)
 	}
 }

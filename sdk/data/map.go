@@ -3,7 +3,6 @@ package data
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -15,7 +14,8 @@ type run struct {
 	Split split `json:"split"` // to make it again
 	Part  Part  `json:"part"`
 	// Reused: an earlier job has made it.
-	Reused bool `json:"reused,omitempty"`
+	Reused bool  `json:"reused,omitempty"`
+	Tally  tally `json:"tally,omitzero"`
 }
 
 func (p *program[In, K, V, Out]) mapSplit(ctx context.Context, s split) (run, error) {
@@ -26,8 +26,7 @@ func (p *program[In, K, V, Out]) mapSplit(ctx context.Context, s split) (run, er
 	if p.reuse != nil {
 		return p.reuseSplit(ctx, store, s)
 	}
-	part, err := p.runSplit(ctx, store, s, s.Work.temporary("run-%d-%x", s.N, sdk.Fence(ctx)))
-	return run{Split: s, Part: part}, err
+	return p.runSplit(ctx, store, s, s.Work.temporary("run-%d-%x", s.N, sdk.Fence(ctx)))
 }
 
 // pieces reads what a split consists of.
@@ -42,37 +41,42 @@ func (s split) pieces(ctx context.Context, store Store) (all []piece, err error)
 }
 
 // runSplit maps a split into a file of the given name.
-func (p *program[In, K, V, Out]) runSplit(ctx context.Context, store Store, s split, name string) (Part, error) {
+func (p *program[In, K, V, Out]) runSplit(ctx context.Context, store Store, s split, name string) (run, error) {
 	pieces, err := s.pieces(ctx, store)
 	if err != nil {
-		return Part{}, err
+		return run{}, err
 	}
 	d, err := s.Work.division(ctx, store)
 	if err != nil {
-		return Part{}, err
+		return run{}, err
 	}
 	c := p.collect(d)
 	defer c.free()
 	m := mapping[In, K, V]{each: p.each, emit: c.emit, failed: &c.err}
+	m.skipper = skipper{store: store, limit: s.Work.Bad, name: s.Work.temporary("skipped-%d-%x", s.N, sdk.Fence(ctx))}
+	defer m.abort()
 	for i := range pieces {
 		m.total += pieces[i].Size
 	}
 	for i := range pieces {
-		if err := m.piece(ctx, store, &pieces[i]); err != nil {
-			return Part{}, err
+		if err := m.piece(ctx, &pieces[i]); err != nil {
+			return run{}, err
 		}
+	}
+	if err := m.commit(); err != nil {
+		return run{}, fmt.Errorf("write to the store: %w", err)
 	}
 	to, err := store.Create(ctx, name)
 	if err != nil {
-		return Part{}, fmt.Errorf("write to the store: %w", err)
+		return run{}, fmt.Errorf("write to the store: %w", err)
 	}
 	defer to.Abort()
 	w := newFileWriter(to, name)
 	if err := c.finish(w); err != nil {
-		return Part{}, err
+		return run{}, err
 	}
 	// Not durable: a power cut that takes it costs the time to make it again.
-	return w.file, to.Commit(false)
+	return run{Split: s, Part: w.file, Tally: m.tally}, to.Commit(false)
 }
 
 // mapping gives the records of pieces to a mapper.
@@ -82,41 +86,59 @@ type mapping[In, K, V any] struct {
 	failed      *error // what went wrong in emit
 	limit       int    // records of a piece; 0: all
 	done, total int64
+	skipper
 }
 
 // recordsPerLook is after how many records a task looks whether it shall end, and says how far it is.
 const recordsPerLook = 1 << 10
 
-func (m *mapping[In, K, V]) piece(ctx context.Context, store Store, p *piece) error {
-	from, err := open(ctx, store, p)
+// lineBudget is how much a task reads to tell the line of a mapper's error, which may recur.
+const lineBudget = 256 << 20
+
+func (m *mapping[In, K, V]) piece(ctx context.Context, p *piece) error {
+	from, err := open(ctx, p)
 	if err != nil {
 		return err
 	}
+	err = from.finish(m.records(context.WithValue(ctx, pieceKey{}, p), from))
+	m.done, m.Records = m.done+p.Size, m.Records+from.n
+	if err == nil && from.text != nil && from.text.Decoder.SawInvalidUTF8 {
+		sdk.Log(ctx).Warn("cells that are not UTF-8 keep their bytes: set ReadOptions.Encoding to convert them", "file", p.Path)
+	}
+	return err
+}
+
+func (m *mapping[In, K, V]) records(ctx context.Context, from *reader) error {
 	in := new(In)
-	for n := 1; err == nil && (m.limit == 0 || n <= m.limit); n++ {
-		var more bool
-		if more, err = from.next(); err != nil || !more {
+	for m.limit == 0 || from.n < int64(m.limit) {
+		if more, err := from.Next(); err != nil {
+			return from.broken(err)
+		} else if !more {
 			break
+		}
+		if from.n++; from.n%recordsPerLook == 0 {
+			sdk.Progress(ctx, m.done+from.progress(), m.total, "bytes")
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
 		}
 		var zero In
 		*in = zero
-		if err = from.into(target(in, p.Side)); err != nil {
-			err = sdk.Permanent(fmt.Errorf("%s: %w", from.place(), err))
-			break
-		}
-		if err = m.each(ctx, *in, m.emit); err != nil {
-			err = fmt.Errorf("%s: %w", from.place(), err)
-			break
-		}
-		if err = *m.failed; err == nil && n%recordsPerLook == 0 {
-			sdk.Progress(ctx, m.done+from.read(), m.total, "bytes")
-			if ctx.Err() != nil {
-				err = context.Cause(ctx)
+		if err := from.Read(target(in, from.piece.Side)); err != nil {
+			if err := m.skip(ctx, from, err); err != nil {
+				return err
 			}
+			continue
+		}
+		err := m.each(ctx, *in, m.emit)
+		if err == nil {
+			err = *m.failed
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", from.place(lineBudget), err)
 		}
 	}
-	m.done += p.Size
-	return errors.Join(err, from.close())
+	return nil
 }
 
 // A Sort looks at records of so many places first, so many bytes at each, to spread the keys evenly.
@@ -127,13 +149,14 @@ const (
 )
 
 // sample chooses bounds between up to n buckets. Equal keys are in one.
-func (p *program[In, K, V, Out]) sample(ctx context.Context, store Store, splits [][]piece, n int) ([][]byte, error) {
+func (p *program[In, K, V, Out]) sample(ctx context.Context, splits [][]piece, n int) ([][]byte, error) {
 	var keys [][]byte
 	var failed error
 	m := mapping[In, K, V]{each: p.each, failed: &failed, limit: sampleRecords, emit: func(k K, _ V) {
 		key, err := p.keys.append(nil, &k)
 		keys, failed = append(keys, key), cmp.Or(failed, err)
 	}}
+	m.skipper.limit.Share = 1
 	var total int64
 	for _, pieces := range splits {
 		for i := range pieces {
@@ -144,16 +167,18 @@ func (p *program[In, K, V, Out]) sample(ctx context.Context, store Store, splits
 	for _, pieces := range splits {
 		for i := range pieces {
 			size := max(1, pieces[i].Size)
+			anywhere := next < at+size && cuttable(ctx, &pieces[i])
 			for ; next < at+size; next += step {
 				some := pieces[i]
-				if cuttable(&some) {
+				if anywhere {
+					some.Line = 0
 					some.From += next - at
 					some.Size = min(sampleBytes, some.Size-(next-at))
 				}
-				if err := m.piece(ctx, store, &some); err != nil {
+				if err := m.piece(ctx, &some); err != nil {
 					return nil, err
 				}
-				if !cuttable(&some) { // its beginning was all there is to see
+				if !anywhere { // its beginning was all there is to see
 					next += (at + size - next) / step * step
 				}
 			}
@@ -168,9 +193,4 @@ func (p *program[In, K, V, Out]) sample(ctx context.Context, store Store, splits
 		}
 	}
 	return bounds, nil
-}
-
-// cuttable reports whether a piece can be read from anywhere.
-func cuttable(p *piece) bool {
-	return (p.Format == "lines" || p.Format == "jsonl") && !packed(p.Path)
 }

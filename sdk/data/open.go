@@ -3,50 +3,86 @@ package data
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
+	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
-// packed reports whether a file has to be unpacked, which is only possible from its beginning.
-func packed(path string) bool {
-	return strings.HasSuffix(path, ".gz") || strings.HasSuffix(path, ".zst")
+type pieceKey struct{}
+
+// InputFile returns the file that a mapper's current record comes from. ctx must be the mapper's.
+// It returns the zero File for the records of a [List] or a table.
+func InputFile(ctx context.Context) File {
+	p, _ := ctx.Value(pieceKey{}).(*piece)
+	if p == nil || p.Path == "" || p.Part != nil {
+		return File{}
+	}
+	if p.Stamp == nil {
+		return newFile(p.Path, 0)
+	}
+	return newFile(p.Path, p.Stamp.Size)
 }
 
-// openInput opens an input, and unpacks it.
-func openInput(ctx context.Context, address string) (io.ReadCloser, error) {
-	file, err := openAt(ctx, address, 0, -1)
+// Open opens the file, and decompresses it if its name ends in .gz or .zst. Other archives are the
+// mapper's to read. In a mapper, reading fails with [ErrChanged] if the file has changed since the
+// job began.
+func (f File) Open(ctx context.Context) (io.ReadCloser, error) {
+	file, err := f.openRaw(ctx)
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case strings.HasSuffix(address, ".gz"):
-		unpack, err := gzip.NewReader(file)
-		if err != nil {
-			return nil, errors.Join(err, file.Close())
-		}
-		return &section{unpack, file}, nil
-	case strings.HasSuffix(address, ".zst"):
-		unpack, err := zstd.NewReader(file, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(1<<30))
-		if err != nil {
-			return nil, errors.Join(err, file.Close())
-		}
-		return &section{unpack, closers{unpack.IOReadCloser(), file}}, nil
+	var plain io.ReadCloser
+	switch name := f.name(); {
+	case strings.HasSuffix(name, ".gz"):
+		plain, err = text.Gunzip(file)
+	case strings.HasSuffix(name, ".zst"):
+		plain, err = text.Unzstd(file)
+	default:
+		return file, nil
 	}
-	return file, nil
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("read %s: %w", f.Path, err), file.Close())
+	}
+	return &section{plain, closers{plain, file}}, nil
 }
 
-// openAt opens an input as it is.
-func openAt(ctx context.Context, address string, from, n int64) (io.ReadCloser, error) {
-	where, name := splitAddress(address)
+func (f File) openRaw(ctx context.Context) (io.ReadCloser, error) {
+	if p, _ := ctx.Value(pieceKey{}).(*piece); p != nil && p.Stamp != nil && p.Path == f.name() {
+		in, err := openInput(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		stream := in.Stream(0, in.Size())
+		return &verified{io.LimitReader(stream, in.Size()), stream, in}, nil
+	}
+	where, name := splitAddress(f.name())
 	store, err := openStore(where)
 	if err != nil {
 		return nil, err
 	}
-	return store.Read(ctx, name, from, n)
+	return store.Read(ctx, name, 0, -1)
 }
+
+// verified reads an input to its planned size, and then checks that it has not changed.
+type verified struct {
+	io.Reader
+	stream io.Closer
+	in     *input
+}
+
+func (v *verified) Read(to []byte) (int, error) {
+	n, err := v.Reader.Read(to)
+	if err != nil {
+		if changed := v.in.verify(); changed != nil {
+			return n, changed
+		}
+	}
+	return n, err
+}
+
+func (v *verified) Close() error { return errors.Join(v.stream.Close(), v.in.close()) }
 
 type closers []io.Closer
 

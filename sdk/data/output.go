@@ -16,6 +16,9 @@ import (
 // complete is the empty file that says that all others are there. It has the name that Hadoop and Spark give it.
 const complete = "_SUCCESS"
 
+// skippedName is the output file that lists bad records. Patterns leave it out, like _SUCCESS.
+const skippedName = "_skipped.jsonl"
+
 // Write exports the table to a directory or to s3://bucket/prefix, as one file per partition:
 // part-00000.csv and so on. Each file is in key order, and the files of a [Sort] are in order too.
 // An empty table produces one file without rows. [Reduction.Written] does the same on the workers,
@@ -77,6 +80,7 @@ type partition struct {
 	Ordered bool   `json:"ordered,omitempty"`
 	Folder  string `json:"folder"`
 	Name    string `json:"name"`
+	Skipped tally  `json:"skipped,omitzero"` // set for the copy of the bad records
 }
 
 func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
@@ -90,11 +94,18 @@ func (o output[K, V]) begin(ctx context.Context, in sdk.Pair[Table[K, V], string
 	if err = cmp.Or(o.layout.check(), err); err != nil {
 		return nil, sdk.Permanent(err)
 	}
+	if err := t.checkOutput(ctx, folder, o.layout); err != nil {
+		return nil, err
+	}
 	parts := make([]partition, max(1, len(t.Parts)))
 	for i := range parts {
-		parts[i] = partition{t.Store, t.Parts[i:min(i+1, len(t.Parts))], t.Ordered, folder, fmt.Sprintf("part-%05d.%s", i, o.layout)}
+		parts[i] = partition{t.Store, t.Parts[i:min(i+1, len(t.Parts))], t.Ordered, folder, fmt.Sprintf("part-%05d.%s", i, o.layout), tally{}}
 	}
-	return parts, store.Remove(ctx, complete)
+	if t.Skipped > 0 {
+		skipped := tally{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, pathIn(t.Store, ""))}
+		parts = append(parts, partition{Store: t.Store, Folder: folder, Name: skippedName, Skipped: skipped})
+	}
+	return parts, cmp.Or(store.Remove(ctx, complete), store.Remove(ctx, skippedName))
 }
 
 func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
@@ -108,8 +119,11 @@ func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
 		return File{}, fmt.Errorf("write %s: %w", path, err)
 	}
 	defer file.Abort()
+	if p.Skipped.Skipped > 0 {
+		return copySkipped(ctx, p, file)
+	}
 	counted := &countedWriter{ctx: ctx, to: file}
-	to := bufio.NewWriterSize(counted, readSize)
+	to := bufio.NewWriterSize(counted, 256<<10)
 	at := new(Row[K, V])
 	current := reflect.ValueOf(at).Elem()
 	rows, err := rowWriter(to, o.layout, current.Type())
@@ -134,6 +148,19 @@ func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
 		return File{}, fmt.Errorf("write %s: %w", path, err)
 	}
 	return newFile(path, counted.size), nil
+}
+
+func copySkipped(ctx context.Context, p partition, to Writer) (File, error) {
+	file := newFile(pathIn(p.Folder, p.Name), 0)
+	file.Skipped = p.Skipped.Skipped
+	store, err := openStore(p.Store)
+	if err == nil {
+		file.Size, err = copyFrom(ctx, to, store, p.Skipped.File)
+	}
+	if err != nil {
+		return File{}, fmt.Errorf("write %s: %w", file.Path, err)
+	}
+	return file, to.Commit(true)
 }
 
 // countedWriter ends with a context, and tells a store that fails from a row that cannot be written.
@@ -165,7 +192,7 @@ func (o output[K, V]) end(ctx context.Context, in sdk.Pair[[]File, string]) ([]F
 	}
 	part := `part-\d{5}\.` + string(o.layout)
 	ours := regexp.MustCompile(`^(` + part + `|` + regexp.QuoteMeta(unfinished) + part + `-\d+)$`)
-	for _, prefix := range []string{"part-", unfinished} {
+	for _, prefix := range []string{"part-", unfinished, skippedName} {
 		for e, err := range store.List(ctx, prefix) {
 			switch size, wanted := missing[pathIn(folder, e.Name)]; {
 			case err != nil:

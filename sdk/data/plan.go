@@ -9,14 +9,17 @@ import (
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
 // work is what each task of a MapReduce knows: where its files are, and how keys are spread.
 type work struct {
-	Store   string `json:"store"`
-	Dir     string `json:"dir"`
-	Buckets int    `json:"buckets"`
-	Bounds  kept   `json:"bounds,omitzero"` // of a Sort
+	Store   string     `json:"store"`
+	Dir     string     `json:"dir"`
+	Buckets int        `json:"buckets"`
+	Bounds  kept       `json:"bounds,omitzero"` // of a Sort
+	Bad     BadRecords `json:"bad,omitzero"`
+	Skipped tally      `json:"skipped,omitzero"` // known once all splits are mapped
 }
 
 // split is the input of a map task.
@@ -37,22 +40,28 @@ const (
 	pieceWeight = 4 << 10
 )
 
-// splitSize is how much of an input of total bytes one task reads. What is combined would be less of larger splits, but a table that a
-// processor's cache does not hold costs more than that saves.
-func splitSize(total, asked int64) int64 {
+// splitSize is how much of an input of total bytes one task reads. A combiner leaves one record per
+// key and split, so it gets splits of twice the size.
+func splitSize(total, asked int64, combined bool) int64 {
 	if asked > 0 {
 		return asked
 	}
-	return max(splitMin, min(splitMax, total/32), total/splitsMax)
+	size := min(splitMax, total/32)
+	if combined {
+		size *= 2
+	}
+	return max(splitMin, size, total/splitsMax)
 }
 
 // cutter collects pieces into splits.
 type cutter struct {
 	size int64
 	// steady: where a split ends depends on what is near, so that a change of the input changes few splits.
-	steady bool
-	splits [][]piece
-	room   int64
+	steady   bool
+	combined bool // the job has a combiner
+	numbered bool // the job skips bad records, so many tasks may need line numbers
+	splits   [][]piece
+	room     int64
 }
 
 func (c *cutter) add(p piece, weight int64) {
@@ -79,10 +88,13 @@ func chance(p *piece) float64 {
 func (c *cutter) end() { c.room = 0 }
 
 // cut lists the inputs and cuts them into splits.
-func cut(ctx context.Context, inputs []Input, asked int64, steady bool) ([][]piece, error) {
+func (c *cutter) cut(ctx context.Context, inputs []Input, asked int64) ([][]piece, error) {
 	found := make([][]Entry, len(inputs))
 	var total int64
 	for i, in := range inputs {
+		if err := text.Check(in.Options.internal()); err != nil {
+			return nil, sdk.Permanent(err)
+		}
 		if in.Pattern != "" {
 			var err error
 			if found[i], err = Find(ctx, in.Pattern); err != nil {
@@ -96,8 +108,8 @@ func cut(ctx context.Context, inputs []Input, asked int64, steady bool) ([][]pie
 			total += in.Table.Bytes
 		}
 	}
-	c := cutter{size: splitSize(total, asked), steady: steady}
-	if steady {
+	c.size = splitSize(total, asked, c.combined && !c.steady)
+	if c.steady {
 		c.size = 1 << (bits.Len64(uint64(c.size)) - 1) // the same until the input is twice as large
 	}
 	for i, in := range inputs {
@@ -108,8 +120,8 @@ func cut(ctx context.Context, inputs []Input, asked int64, steady bool) ([][]pie
 		case in.Table != nil:
 			c.addTable(in)
 		default:
-			for _, f := range found[i] {
-				if err = c.addFile(ctx, in, f); err != nil {
+			for n, stamp := range stampsOf(in, found[i]) {
+				if err = c.addFile(ctx, in, found[i][n], stamp); err != nil {
 					return nil, err
 				}
 			}
@@ -118,12 +130,12 @@ func cut(ctx context.Context, inputs []Input, asked int64, steady bool) ([][]pie
 	return c.splits, nil
 }
 
-func (c *cutter) addFile(ctx context.Context, in Input, f Entry) error {
-	whole := piece{Format: in.Format, Side: in.Side, Path: f.Name, Raw: rawName(f.Name), Size: f.Size}
+func (c *cutter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) error {
+	whole := piece{Format: in.Format, Side: in.Side, Path: f.Name, Raw: rawName(f.Name), Size: f.Size, Stamp: stamp, Options: in.Options}
 	switch {
 	case f.Size == 0 && in.Format != "files":
 		return nil
-	case in.Format == "files", packed(f.Name), f.Size <= c.size+c.size/2:
+	case in.Format == "files", f.Size <= c.size+c.size/2:
 		c.add(whole, f.Size+pieceWeight)
 		return nil
 	}
@@ -132,28 +144,14 @@ func (c *cutter) addFile(ctx context.Context, in Input, f Entry) error {
 	if c.steady {
 		size = c.size // what is appended to a file changes its last split
 	}
-	var cuts []int64
-	if in.Format == "csv" {
-		var err error
-		if cuts, err = cutRows(ctx, f.Name, size); err != nil {
-			return err
-		}
-	} else {
-		for at := size; at < f.Size; at += size {
-			cuts = append(cuts, at)
-		}
-	}
+	ranges, err := cutFile(ctx, whole, size, c.numbered)
 	c.end()
-	from := int64(0)
-	for _, end := range append(cuts, f.Size) {
-		if end > from {
-			p := whole
-			p.From, p.Size = from, end-from
-			c.add(p, c.size)
-		}
-		from = end
+	for _, r := range ranges {
+		p := whole
+		p.From, p.Size, p.Line = r.From, r.To-r.From, r.Line
+		c.add(p, c.size)
 	}
-	return nil
+	return err
 }
 
 // addItems spreads the items of a list over up to n tasks: each may be the address of long work.
@@ -191,11 +189,15 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 	if err != nil {
 		return nil, sdk.Permanent(err)
 	}
-	pieces, err := cut(ctx, in.Inputs, in.SplitBytes, p.reuse != nil)
+	if in.Bad.Max < 0 || in.Bad.Share < 0 || in.Bad.Share > 1 {
+		return nil, sdk.Permanent(fmt.Errorf("invalid BadRecords %+v: Max must not be negative, and Share must be between 0 and 1", in.Bad))
+	}
+	c := cutter{steady: p.reuse != nil, combined: p.combine != nil, numbered: in.Bad != BadRecords{}}
+	pieces, err := c.cut(ctx, in.Inputs, in.SplitBytes)
 	if err != nil {
 		return nil, err
 	}
-	w := work{Store: address, Dir: dirOf(ctx), Buckets: bucketsMin}
+	w := work{Store: address, Dir: dirOf(ctx), Buckets: bucketsMin, Bad: in.Bad}
 	if n := p.partitions; n > 0 { // as many in each
 		w.Buckets = (bucketsMin + n - 1) / n * n
 	}
@@ -226,7 +228,7 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 	if err := w.hold(ctx, store); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", address, err)
 	}
-	if err := plan.write(ctx, store); err != nil {
+	if err := cmp.Or(plan.write(ctx, store), w.noteInputs(ctx, store, pieces)); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", address, err)
 	}
 	if err := write(ctx, store, w.temporary(marker), []byte(sdk.Info(ctx).Workflow+"\n"), true); err != nil {

@@ -1,237 +1,173 @@
 package data
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"math"
 	"strings"
-	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
 // piece is what a map task reads of one file or list.
 type piece struct {
-	Format string            `json:"format"`
-	Side   int               `json:"side,omitempty"`
-	Path   string            `json:"path,omitempty"`
-	Raw    []byte            `json:"raw,omitempty"` // Path, where JSON cannot carry it
-	From   int64             `json:"from,omitempty"`
-	Size   int64             `json:"size,omitempty"`
-	Items  []json.RawMessage `json:"items,omitempty"`
-	Part   *Part             `json:"part,omitempty"`   // of a table
-	Bucket int               `json:"bucket,omitempty"` // there
+	Format  string            `json:"format"`
+	Options *ReadOptions      `json:"options,omitempty"`
+	Side    int               `json:"side,omitempty"`
+	Path    string            `json:"path,omitempty"`
+	Raw     []byte            `json:"raw,omitempty"` // Path, where JSON cannot carry it
+	Stamp   *stamp            `json:"stamp,omitempty"`
+	From    int64             `json:"from,omitempty"`
+	Size    int64             `json:"size,omitempty"`
+	Line    int64             `json:"line,omitempty"` // at From, if the plan has counted
+	Items   []json.RawMessage `json:"items,omitempty"`
+	Part    *Part             `json:"part,omitempty"`   // of a table
+	Bucket  int               `json:"bucket,omitempty"` // there
 }
 
-// records reads the records of a piece.
-type records interface {
-	// next goes to the next record; false is the end.
-	next() (bool, error)
-	// into writes the record into what a pointer points to.
-	into(v any) error
-	// place says where the record is, for people.
-	place() string
-	// read is how many bytes were read, for people too.
-	read() int64
-	close() error
+// withOptions ends the format of an input that has options. A worker of release 0.2 then rejects
+// the input, and does not read it without them.
+const withOptions = "+options"
+
+func baseFormat(name string) string { return strings.TrimSuffix(name, withOptions) }
+
+func isText(name string) bool {
+	name = baseFormat(name)
+	return name == "lines" || name == "jsonl" || name == "csv"
 }
 
-func open(ctx context.Context, store Store, p *piece) (records, error) {
+// reader reads the records of a piece.
+type reader struct {
+	Rows
+	piece *piece
+	input *input         // nil for lists, tables and whole files
+	text  *text.Position // nil unless the input is text
+	n     int64          // records so far
+}
+
+func open(ctx context.Context, p *piece) (_ *reader, err error) {
+	r := &reader{piece: p}
 	switch p.Format {
-	case "lines", "jsonl":
-		l, err := openLines(ctx, p)
-		if err != nil || p.Format == "lines" {
-			return l, err
-		}
-		return &documents{l}, nil
-	case "csv":
-		return openCSV(ctx, p)
 	case "files":
-		return &items{path: p.Path, size: p.Size, count: 1, get: func(_ int, v any) error {
+		r.Rows = &items{count: 1, get: func(_ int, v any) error {
 			*(v.(*File)) = newFile(p.Path, p.Size)
 			return nil
-		}}, nil
+		}}
 	case "list":
-		return &items{path: "item", count: len(p.Items), get: func(i int, v any) error { return json.Unmarshal(p.Items[i], v) }}, nil
+		d := new(format.Decoder)
+		r.Rows = &items{count: len(p.Items), get: func(i int, v any) error { return d.JSON(p.Items[i], v) }}
 	case "table":
-		return openRows(ctx, store, p)
+		r.Rows, err = openRows(ctx, p)
+	default:
+		err = r.openFile(ctx)
 	}
-	return openFormatted(ctx, p)
+	return r, err
 }
 
-const (
-	readSize = 256 << 10
-	// lineMax bounds a line, which is in memory whole.
-	lineMax = 256 << 20
-)
-
-// lines reads the lines that begin in a range of a file, each to its end. The lines are parts of buffers that nobody writes
-// again, so that none is copied.
-type lines struct {
-	from  io.ReadCloser
-	path  string
-	block string
-	pos   int   // in block
-	at    int64 // in the file, of pos
-	start int64
-	end   int64 // no line begins here or behind
-	last  bool  // block is the file's end
-	line  string
-}
-
-func openLines(ctx context.Context, p *piece) (*lines, error) {
-	l := &lines{path: p.Path, start: p.From, at: p.From, end: p.From + p.Size}
-	var err error
-	if packed(p.Path) {
-		l.end = 1 << 62
-		l.from, err = openInput(ctx, p.Path)
-	} else {
-		l.at = max(0, p.From-1) // the byte before tells whether a line begins with the range
-		l.from, err = openAt(ctx, p.Path, l.at, -1)
+func (r *reader) openFile(ctx context.Context) (err error) {
+	p, custom := r.piece, formatOf(r.piece.Format)
+	if custom == nil && !isText(p.Format) {
+		return sdk.Permanent(fmt.Errorf("format %q of an input is not known to this worker: import the package that registers it, such as sdk/data/%[1]s", p.Format))
+	}
+	if r.input, err = openInput(ctx, p); err != nil {
+		return err
+	}
+	o, part := p.Options.internal(), text.Range{From: p.From, To: p.From + p.Size, Line: p.Line}
+	switch baseFormat(p.Format) {
+	case "lines":
+		l := new(text.Lines)
+		r.Rows, r.text, err = l, &l.Position, l.Open(r.input, o, part)
+	case "jsonl":
+		j := new(text.JSONLines)
+		r.Rows, r.text, err = j, &j.Position, j.Open(r.input, o, part)
+	case "csv":
+		c := new(text.CSV)
+		r.Rows, r.text, err = c, &c.Position, c.Open(r.input, o, part)
+	default:
+		if r.Rows, err = custom(r.input, r.input.Size(), part.From, part.To); err != nil {
+			r.Rows = new(items)
+		} else if partitioned, ok := r.Rows.(format.Partitioned); ok {
+			partitioned.SetPartition(format.PartitionOf(p.Path))
+		}
 	}
 	if err != nil {
-		return nil, cannotRead(ctx, p.Path, err)
-	}
-	if err := l.begin(p.From); err != nil {
-		return nil, errors.Join(err, l.close())
-	}
-	return l, nil
-}
-
-func (l *lines) begin(from int64) error {
-	if from > 0 {
-		_, err := l.next()
-		return err
-	}
-	if err := l.fill(); err != nil {
-		return err
-	}
-	if strings.HasPrefix(l.block, "\xff\xfe") || strings.HasPrefix(l.block, "\xfe\xff") {
-		return sdk.Permanent(fmt.Errorf("%s is in UTF-16: make it UTF-8 first, for example by iconv -f UTF-16 -t UTF-8", l.path))
-	}
-	if strings.HasPrefix(l.block, "\ufeff") {
-		l.pos, l.at = 3, 3
+		return r.finish(sdk.Permanent(fmt.Errorf("%s: %w", p.Path, err)))
 	}
 	return nil
 }
 
-func (l *lines) next() (bool, error) {
-	for {
-		if l.at >= l.end {
-			return false, nil
-		}
-		rest := l.block[l.pos:]
-		end := strings.IndexByte(rest, '\n')
-		if end < 0 && !l.last {
-			if err := l.fill(); err != nil {
-				return false, err
-			}
-			continue
-		}
-		if end < 0 {
-			if len(rest) == 0 {
-				return false, l.ended()
-			}
-			l.line = rest
-			l.pos, l.at = len(l.block), l.at+int64(len(rest))
-			return true, nil
-		}
-		l.line = rest[:end]
-		if end > 0 && rest[end-1] == '\r' {
-			l.line = rest[:end-1]
-		}
-		l.pos += end + 1
-		l.at += int64(end + 1)
-		return true, nil
+// finish closes the reader. A changed file or a failed read replaces err, which it has caused.
+func (r *reader) finish(err error) error {
+	closed := r.Close()
+	if r.input == nil {
+		return cmp.Or(err, closed)
 	}
+	verified := r.input.verify()
+	return cmp.Or(verified, err, closed, r.input.close())
 }
 
-// ended is an error where the file is shorter than it was for the plan: its lines are missing.
-func (l *lines) ended() error {
-	if l.end < 1<<62 && l.at < l.end {
-		return sdk.Permanent(fmt.Errorf("%s has become shorter since the job began: it ends at byte %d", l.path, l.at))
+// broken describes an error of Next, or an error of Read.
+func (r *reader) broken(err error) error {
+	if r.piece.Part != nil && !errors.Is(err, errDecode) {
+		return err // the store may recover
 	}
-	return nil
+	if errors.As(err, new(text.HeaderError)) {
+		return sdk.Permanent(fmt.Errorf("%s: %w", r.piece.Path, err))
+	}
+	separator := ": "
+	if bad, ok := err.(*format.BadRecord); ok && bad.Column != "" {
+		separator = ", "
+	}
+	return sdk.Permanent(fmt.Errorf("%s%s%w", r.place(math.MaxInt64), separator, err))
 }
 
-// fill reads on behind what is left of the block.
-func (l *lines) fill() error {
-	rest := l.block[l.pos:]
-	if len(rest) > lineMax {
-		return sdk.Permanent(fmt.Errorf("%s has a line of more than %d bytes at byte %d", l.path, lineMax, l.at))
-	}
-	size := min(readSize, max(4<<10, l.end-l.at+512)) // a small file needs less
-	buf := make([]byte, max(int(size), 2*len(rest)))
-	n := copy(buf, rest)
-	for n < len(buf) && !l.last { // not io.ReadFull, to which the end of a packed file that was cut off is like any other
-		read, err := l.from.Read(buf[n:])
-		n += read
-		if err == io.EOF {
-			l.last = true
-		} else if err != nil {
-			return fmt.Errorf("read %s: %w", l.path, err)
+// place says where the current record is. It reads at most budget bytes to count lines.
+func (r *reader) place(budget int64) string {
+	p := r.piece
+	if r.text != nil {
+		if line, _ := r.text.Line(budget); line > 0 { // verify reports a failure to read
+			return fmt.Sprintf("%s, line %d", p.Path, line)
 		}
-		if l.at+int64(n) >= l.end && n > 0 && buf[n-1] == '\n' {
-			break // all that is wanted: no need to ask for the end
-		}
+		return fmt.Sprintf("%s, the line at byte %d", p.Path, r.text.Offset())
 	}
-	buf = buf[:n]
-	l.block, l.pos = unsafe.String(unsafe.SliceData(buf), len(buf)), 0
-	return nil
+	if numbered, ok := r.Rows.(format.Numbered); ok {
+		return fmt.Sprintf("%s, row %d", p.Path, numbered.Row())
+	}
+	switch p.Format {
+	case "files":
+		return p.Path
+	case "list":
+		return fmt.Sprintf("item %d of this part of the list", r.n)
+	case "table":
+		return p.Part.Name
+	}
+	return fmt.Sprintf("%s, row %d of its part", p.Path, r.n)
 }
 
-func (l *lines) into(v any) error { *(v.(*string)) = l.line; return nil }
-func (l *lines) place() string    { return fmt.Sprintf("%s before byte %d", l.path, l.at) }
-func (l *lines) read() int64      { return l.at - l.start }
-func (l *lines) close() error     { return l.from.Close() }
-
-// documents are lines of JSON.
-type documents struct{ *lines }
-
-func (d *documents) next() (bool, error) {
-	for {
-		ok, err := d.lines.next()
-		if !ok || err != nil || strings.TrimSpace(d.line) != "" {
-			return ok, err
-		}
+// progress is how many bytes of the piece were read, as far as that is known.
+func (r *reader) progress() int64 {
+	if r.text == nil {
+		return 0
 	}
-}
-
-func (d *documents) into(v any) error {
-	return json.Unmarshal(unsafe.Slice(unsafe.StringData(d.line), len(d.line)), v)
+	return min(r.piece.Size, r.text.Offset()-r.piece.From)
 }
 
 // items are records that need no reading.
 type items struct {
-	path  string
-	size  int64
 	count int
 	get   func(i int, v any) error
 	n     int
 }
 
-func (i *items) next() (bool, error) {
-	if i.n == i.count {
-		return false, nil
-	}
+func (i *items) Next() (bool, error) {
 	i.n++
-	return true, nil
+	return i.n <= i.count, nil
 }
 
-func (i *items) into(v any) error { return i.get(i.n-1, v) }
-func (i *items) read() int64      { return i.size }
-func (i *items) close() error     { return nil }
-
-func (i *items) place() string {
-	if i.path == "item" {
-		return fmt.Sprintf("item %d of this part of the list", i.n)
-	}
-	return i.path
-}
-
-// cannotRead says which machine does not find a file that the plan has seen.
-func cannotRead(ctx context.Context, path string, err error) error {
-	return fmt.Errorf("worker %s cannot read the input, which must be there on all machines with workers: %w", sdk.Info(ctx).Worker, err)
-}
+func (i *items) Read(v any) error { return i.get(i.n-1, v) }
+func (i *items) Close() error     { return nil }

@@ -36,6 +36,9 @@ func (p *program[In, K, V, Out]) share(ctx context.Context, runs []run) ([]share
 	if err != nil {
 		return nil, err
 	}
+	if w.Skipped, err = gatherSkipped(ctx, store, w, runs); err != nil {
+		return nil, err
+	}
 	list := keeper{name: w.temporary("runs-%x", sdk.Fence(ctx))}
 	doc, err := list.keep(runs)
 	if err == nil {
@@ -127,11 +130,11 @@ func (p *program[In, K, V, Out]) again(ctx context.Context, store Store, lost *r
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return Part{}, err
 	}
-	part, err := p.runSplit(ctx, store, s, s.Work.temporary("run-%d-%x-%d", s.N, sdk.Fence(ctx), loss))
+	made, err := p.runSplit(ctx, store, s, s.Work.temporary("run-%d-%x-%d", s.N, sdk.Fence(ctx), loss))
 	if err != nil {
 		return Part{}, err
 	}
-	if !slices.Equal(part.Rows, lost.Part.Rows) { // others may have read the first
+	if part = made.Part; !slices.Equal(part.Rows, lost.Part.Rows) { // others may have read the first
 		return Part{}, sdk.Permanent(fmt.Errorf("split %d has other keys than before: the mapper must give the same for the same record; submit the job again", s.N))
 	}
 	doc, err := json.Marshal(part)
@@ -206,6 +209,7 @@ type group[K, V any] struct {
 	prefix uint64
 	at     *cursor // the next record; nil at the group's end
 	n      int
+	used   bool // the reducer has begun to iterate
 	err    error
 	read   struct { // here, for a pointer to a variable would cost an allocation
 		key   K
@@ -214,7 +218,7 @@ type group[K, V any] struct {
 }
 
 func (g *group[K, V]) begin() (K, error) {
-	g.at = g.from.first()
+	g.at, g.used = g.from.first(), false
 	g.key, g.prefix = append(g.key[:0], g.at.key...), g.at.prefix
 	err := g.keys.read(g.key, &g.read.key)
 	return g.read.key, err
@@ -230,6 +234,10 @@ func (g *group[K, V]) next() {
 
 // all yields the values, once. It breaks off at an error.
 func (g *group[K, V]) all(yield func(V) bool) {
+	if g.used && g.err == nil {
+		g.err = sdk.Permanent(fmt.Errorf("key %.100q: the reducer iterates over its values twice: keep them with slices.Collect", fmt.Sprint(g.read.key)))
+	}
+	g.used = true
 	for g.at != nil && g.err == nil {
 		if g.err = g.values.read(g.at.value, &g.read.value); g.err == nil {
 			g.next()

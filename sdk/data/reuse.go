@@ -2,16 +2,18 @@ package data
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"math/bits"
 	"reflect"
-	"slices"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/text"
 )
 
 // reuseSplit takes the run that an earlier job has made of the same input, or makes it, and keeps it for later jobs.
@@ -20,42 +22,45 @@ func (p *program[In, K, V, Out]) reuseSplit(ctx context.Context, store Store, s 
 	if err != nil {
 		return run{}, err
 	}
-	before, err := stamps(ctx, pieces)
-	if err != nil {
-		return run{}, err
-	}
 	key, err := p.contentOf(ctx, store, s, pieces)
 	if err != nil {
 		return run{}, err
 	}
 	shelf := newShelf(store, p.name, *p.reuse)
-	var part Part
-	if found, err := shelf.Get(ctx, key, &part); found || err != nil {
-		return run{Split: s, Part: part, Reused: true}, err
+	var kept keptRun
+	if found, err := shelf.Get(ctx, key, &kept); found || err != nil {
+		return run{Split: s, Part: kept.Part, Reused: true, Tally: tally{Records: kept.Records}}, err
 	}
-	if part, err = p.runSplit(ctx, store, s, shelf.File(key)); err != nil {
-		return run{}, err
+	r, err := p.runSplit(ctx, store, s, shelf.File(key))
+	// A later job has to report the bad records again, and may allow fewer.
+	if err == nil && r.Tally.Skipped == 0 && unchanged(ctx, pieces) {
+		err = shelf.Put(ctx, key, keptRun{r.Part, r.Tally.Records})
 	}
-	after, err := stamps(ctx, pieces)
-	if err == nil && slices.Equal(before, after) { // else it may be made of something else than the key says
-		err = shelf.Put(ctx, key, part)
-	}
-	return run{Split: s, Part: part}, err
+	return r, err
 }
 
-// stamps tells whether files change while they are read.
-func stamps(ctx context.Context, pieces []piece) (all []Entry, err error) {
+// keptRun is a run in the cache.
+type keptRun struct {
+	Part    Part  `json:"part"`
+	Records int64 `json:"records"`
+}
+
+// readersVersion is part of every cache key. It changes when the same input yields other records,
+// so that results with misreadings are recomputed.
+const readersVersion = "readers 2"
+
+// unchanged reports whether the files that a mapper has opened by itself are those that were
+// hashed. Readers verify all other inputs.
+func unchanged(ctx context.Context, pieces []piece) bool {
 	for _, p := range pieces {
-		if p.Path == "" || p.Part != nil {
-			continue // lists and tables stay as they are
+		if p.Format == "files" {
+			now, err := findAny(ctx, p.Path)
+			if err != nil || p.Stamp == nil || len(now) != 1 || !p.Stamp.same(now[0].Size, now[0].Changed) || p.Stamp.ETag != now[0].ETag {
+				return false
+			}
 		}
-		found, err := findAny(ctx, p.Path)
-		if err != nil {
-			return nil, cannotRead(ctx, p.Path, err)
-		}
-		all = append(all, found...)
 	}
-	return all, nil
+	return true
 }
 
 // contentOf says all that a run depends on, but for the code's version.
@@ -66,12 +71,12 @@ func (p *program[In, K, V, Out]) contentOf(ctx context.Context, store Store, s s
 	}
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
-	fmt.Fprintln(to, partFormat, d.buckets, reflect.TypeFor[In](), reflect.TypeFor[K](), reflect.TypeFor[V](), p.combine != nil)
+	fmt.Fprintln(to, readersVersion, d.buckets, reflect.TypeFor[In](), reflect.TypeFor[K](), reflect.TypeFor[V](), p.combine != nil)
 	for _, bound := range d.bounds {
 		fmt.Fprintf(to, "%x ", bound)
 	}
 	for i := range pieces {
-		if err := pieces[i].hash(ctx, store, to); err != nil {
+		if err := pieces[i].hash(ctx, to); err != nil {
 			return "", err
 		}
 	}
@@ -82,89 +87,74 @@ func (p *program[In, K, V, Out]) contentOf(ctx context.Context, store Store, s s
 }
 
 // hash adds what a mapper sees of a piece.
-func (p *piece) hash(ctx context.Context, store Store, to *bufio.Writer) error {
-	fmt.Fprintf(to, "\n%s %d ", p.Format, p.Side)
-	if p.Format == "files" { // the mapper sees their names, too
-		fmt.Fprintf(to, "%q ", p.Path)
-	}
+func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
+	fmt.Fprintf(to, "\n%s %d %#v ", p.Format, p.Side, p.Options.internal())
 	switch {
 	case p.Format == "list":
 		return json.NewEncoder(to).Encode(p.Items)
-	case p.Part != nil:
-		return p.hashRows(ctx, store, to)
-	case packed(p.Path):
-		return p.hashBytes(ctx, 0, -1, to)
-	case p.Format == "csv" && p.From > 0:
-		t, err := openCSV(ctx, p)
+	case p.Part == nil:
+		fmt.Fprintf(to, "%q ", p.Path) // for InputFile and Hive-style directories
+	}
+	if p.Format == "files" {
+		in, err := openInput(ctx, p)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(to, "%q ", t.columns)
-		if err := t.close(); err != nil {
-			return err
-		}
-	case p.Format == "lines", p.Format == "jsonl":
-		return p.hashLines(ctx, to)
-	case formatOf(p.Format) != nil: // where its parts end is the format's business: the whole file must be the same
-		found, err := findAny(ctx, p.Path)
-		if err == nil {
-			fmt.Fprintf(to, "%d %d %v", p.From, p.Size, found)
-		}
-		return err
+		err = hashBytes(in, to)
+		return cmp.Or(in.verify(), err, in.close())
 	}
-	return p.hashBytes(ctx, p.From, p.Size, to)
-}
-
-func (p *piece) hashBytes(ctx context.Context, from, size int64, to *bufio.Writer) error {
-	file, err := openAt(ctx, p.Path, from, size)
-	if err != nil {
-		return cannotRead(ctx, p.Path, err)
-	}
-	_, err = io.Copy(to, file)
-	return errors.Join(err, file.Close())
-}
-
-// hashLines takes the lines that begin in the piece, whose last may end behind it.
-func (p *piece) hashLines(ctx context.Context, to *bufio.Writer) error {
-	l, err := openLines(ctx, p)
+	r, err := open(ctx, p)
 	if err != nil {
 		return err
 	}
-	more := true
-	for n := 0; err == nil && more; n++ {
-		if more, err = l.next(); more {
-			_, _ = to.WriteString(l.line)
-			_ = to.WriteByte('\n')
-		}
-		if n%recordsPerLook == 0 && ctx.Err() != nil {
-			err = context.Cause(ctx)
-		}
+	switch {
+	case r.text != nil && r.text.Whole(): // cheaper than decompressing it
+		fmt.Fprint(to, p.From, " ")
+		err = hashBytes(r.input, to)
+	case r.text == nil && p.Part == nil: // only the format knows where its parts end
+		fmt.Fprint(to, p.From, p.Size, *r.input.stamp)
+	default:
+		err = hashRecords(r, to)
 	}
-	return errors.Join(err, l.close())
+	return r.finish(err)
 }
 
-// hashRows takes the rows of a table, for its bytes are bound to the names of its files.
-func (p *piece) hashRows(ctx context.Context, store Store, to *bufio.Writer) error {
-	r, err := openRows(ctx, store, p)
-	if err != nil {
-		return err
+func hashBytes(in *input, to *bufio.Writer) error {
+	stream := in.Stream(0, in.Size())
+	defer stream.Close()
+	_, err := io.CopyN(to, stream, in.Size())
+	return err
+}
+
+// hashRecords takes records and not bytes, because the last line may end after the piece, and the
+// bytes of a table depend on the names of its files.
+func hashRecords(r *reader, to *bufio.Writer) error {
+	if csv, ok := r.Rows.(*text.CSV); ok {
+		_, _ = to.WriteString(csv.Dialect())
 	}
-	more := true
-	for err == nil && more {
-		if more, err = r.next(); more {
-			fmt.Fprintf(to, "%d %d ", len(r.row.key), len(r.row.value))
-			_, _ = to.Write(r.row.key)
-			_, _ = to.Write(r.row.value)
+	add := func(b []byte) {
+		_, _ = to.Write(binary.AppendUvarint(to.AvailableBuffer(), uint64(len(b))))
+		_, _ = to.Write(b)
+	}
+	for {
+		if more, err := r.Next(); err != nil {
+			return r.broken(err)
+		} else if !more {
+			return nil
+		}
+		if r.text != nil {
+			add(r.text.Raw())
+		} else {
+			add(r.Rows.(*rows).row.record)
 		}
 	}
-	return errors.Join(err, r.close())
 }
 
 // boundsOf takes the bounds of an earlier Sort of the same inputs, for with others no run of it fits. They are chosen anew when the
 // input has become twice as large.
 func (p *program[In, K, V, Out]) boundsOf(ctx context.Context, store Store, in []Input, pieces [][]piece, buckets int) (bounds [][]byte, err error) {
 	if p.reuse == nil {
-		return p.sample(ctx, store, pieces, buckets)
+		return p.sample(ctx, pieces, buckets)
 	}
 	inputs, err := json.Marshal(in)
 	if err != nil {
@@ -181,7 +171,7 @@ func (p *program[In, K, V, Out]) boundsOf(ctx context.Context, store Store, in [
 	if found, err := shelf.Get(ctx, key, &bounds); found || err != nil {
 		return bounds, err
 	}
-	if bounds, err = p.sample(ctx, store, pieces, buckets); err != nil {
+	if bounds, err = p.sample(ctx, pieces, buckets); err != nil {
 		return nil, err
 	}
 	return bounds, shelf.Put(ctx, key, bounds)

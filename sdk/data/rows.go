@@ -2,30 +2,30 @@ package data
 
 import (
 	"context"
+	"errors"
 	"fmt"
 )
 
 // rows reads the rows of a table for another MapReduce.
 type rows struct {
 	from *merger
-	part *Part
 	row  *cursor
 	set  func(v any, key, value []byte) error
 }
 
-func openRows(ctx context.Context, _ Store, p *piece) (*rows, error) {
+func openRows(ctx context.Context, p *piece) (*rows, error) {
 	store, err := openStore(p.Path)
 	if err != nil {
 		return nil, err
 	}
 	c, err := openBucket(ctx, store, p.Part, p.Bucket)
 	if err != nil {
-		return nil, cannotRead(ctx, p.Part.Name, err)
+		return nil, cannotRead(ctx, err)
 	}
-	return &rows{from: newMerger([]*cursor{c}), part: p.Part}, nil
+	return &rows{from: newMerger([]*cursor{c})}, nil
 }
 
-func (r *rows) next() (bool, error) {
+func (r *rows) Next() (bool, error) {
 	var err error
 	if r.row == nil {
 		err = r.from.nextBucket()
@@ -36,18 +36,24 @@ func (r *rows) next() (bool, error) {
 	return err == nil && r.row != nil, err
 }
 
-func (r *rows) into(v any) error {
+func (r *rows) Read(v any) error {
 	if r.set == nil {
 		row, ok := v.(interface {
 			reader() func(v any, key, value []byte) error
 		})
 		if !ok {
-			return fmt.Errorf("the rows of a table go into a data.Row, and not into %T", v)
+			return fmt.Errorf("%w: they go into a data.Row, not into %T", errDecode, v)
 		}
 		r.set = row.reader()
 	}
-	return r.set(v, r.row.key, r.row.value)
+	if err := r.set(v, r.row.key, r.row.value); err != nil {
+		return fmt.Errorf("%w: %w", errDecode, err)
+	}
+	return nil
 }
+
+// errDecode marks a row that does not fit its Go type, which no retry changes.
+var errDecode = errors.New("cannot decode the rows of the table")
 
 func (r *Row[K, V]) reader() func(v any, key, value []byte) error {
 	keys, values := keyCodec[K](), valueCodec[V]()
@@ -60,6 +66,4 @@ func (r *Row[K, V]) reader() func(v any, key, value []byte) error {
 	}
 }
 
-func (r *rows) place() string { return r.part.Name }
-func (r *rows) read() int64   { return r.from.cursors[0].at }
-func (r *rows) close() error  { return r.from.close() }
+func (r *rows) Close() error { return r.from.close() }

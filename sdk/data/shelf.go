@@ -154,11 +154,11 @@ func (s *Shelf) Get(ctx context.Context, key string, note any) (bool, error) {
 
 // forget removes the note that a file of a shelf belongs to, because the file is damaged. Other files are none of its business.
 func forget(ctx context.Context, store Store, file string) error {
-	place, _, found := strings.Cut(file, "-")
-	if !found || !strings.HasPrefix(file, shelves) {
+	end := strings.LastIndexByte(file, '-') // the shelf's name may have dashes too
+	if end < 0 || !strings.HasPrefix(file, shelves) {
 		return nil
 	}
-	return store.Remove(ctx, place)
+	return store.Remove(ctx, file[:end])
 }
 
 // shelved is a result on a shelf.

@@ -1,12 +1,11 @@
 package data
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"unicode/utf8"
@@ -21,21 +20,25 @@ import (
 // relative to the submitter's working directory, and workers must find the files under the same
 // path. If sdk/data/s3 is imported, a pattern such as s3://bucket/books/*.txt reads from a bucket.
 //
-// Files that end in .gz or .zst are decompressed. Such a file cannot be split, whatever its size.
+// Text that is compressed with gzip, zstd, bzip2 or xz is recognized by its content. Such a file
+// cannot be split, whatever its size.
 type Source[In any] struct {
 	Inputs []Input `json:"inputs"`
 	// SplitBytes is the amount of input that one map task reads. By default it is between 1 and 32
-	// MiB, or more if there would be over 256 tasks.
+	// MiB (64 with a combiner), or more if there would be over 256 tasks.
 	SplitBytes int64 `json:"split_bytes,omitempty"`
+	// Bad is set by [Source.SkipBad].
+	Bad BadRecords `json:"bad_records,omitzero"`
 }
 
 // Input is one component of a [Source], as stored with the job.
 type Input struct {
-	Format  string  `json:"format"`            // lines, csv, jsonl, files, list, table, or a registered one
-	Pattern string  `json:"pattern,omitempty"` // of files
-	Side    int     `json:"side,omitempty"`    // Both: which of its two fields
-	Items   Items   `json:"items,omitzero"`    // of a list
-	Table   *Stored `json:"table,omitempty"`
+	Format  string       `json:"format"`            // lines, csv, jsonl, files, list, table, or a registered one
+	Pattern string       `json:"pattern,omitempty"` // of files
+	Side    int          `json:"side,omitempty"`    // Both: which of its two fields
+	Items   Items        `json:"items,omitzero"`    // of a list
+	Table   *Stored      `json:"table,omitempty"`
+	Options *ReadOptions `json:"options,omitempty"` // set by Source.With
 }
 
 // Lines returns a source of the lines of text files, without line endings.
@@ -44,6 +47,7 @@ func Lines(pattern string) Source[string] { return source[string]("lines", patte
 // CSV returns a source of the rows of CSV files with a header line. T is a map[string]string or a
 // struct. Columns are matched to fields by JSON name, or else by field name, ignoring case. Extra
 // columns are ignored, and a missing column is an error. Quoted fields may contain line breaks.
+// It reads TSV too, and Hive-style directories such as year=2024 are columns. See [ReadOptions].
 func CSV[T any](pattern string) Source[T] { return source[T]("csv", pattern) }
 
 // JSONLines returns a source of the documents in JSON Lines (NDJSON) files. Empty lines are
@@ -76,6 +80,7 @@ func absolute(path string) string {
 func (s Source[In]) And(more Source[In]) Source[In] {
 	s.Inputs = append(s.Inputs[:len(s.Inputs):len(s.Inputs)], more.Inputs...)
 	s.SplitBytes = cmp.Or(s.SplitBytes, more.SplitBytes)
+	s.Bad = cmp.Or(s.Bad, more.Bad)
 	return s
 }
 
@@ -87,7 +92,7 @@ type Either[A, B any] struct {
 
 // Both returns the union of two sources of different types, for a reduce-side join.
 func Both[A, B any](a Source[A], b Source[B]) Source[Either[A, B]] {
-	both := Source[Either[A, B]]{SplitBytes: cmp.Or(a.SplitBytes, b.SplitBytes)}
+	both := Source[Either[A, B]]{SplitBytes: cmp.Or(a.SplitBytes, b.SplitBytes), Bad: cmp.Or(a.Bad, b.Bad)}
 	for side, inputs := range [][]Input{a.Inputs, b.Inputs} {
 		for _, in := range inputs {
 			in.Side = side + 1
@@ -109,7 +114,10 @@ func (e *Either[A, B]) side(n int) any {
 
 // target is where a record of an input goes.
 func target[In any](in *In, side int) any {
-	if e, ok := any(in).(interface{ side(n int) any }); ok && side > 0 {
+	if side == 0 {
+		return in
+	}
+	if e, ok := any(in).(interface{ side(n int) any }); ok {
 		return e.side(side)
 	}
 	return in
@@ -145,6 +153,9 @@ type File struct {
 	// Raw holds the path if it is not valid UTF-8, which JSON cannot represent. Open and Bytes use
 	// it.
 	Raw []byte `json:"raw,omitempty"`
+	// Skipped is set for _skipped.jsonl, the last output file of a job that has skipped bad
+	// records. It is their number.
+	Skipped int64 `json:"skipped,omitempty"`
 }
 
 func newFile(path string, size int64) File { return File{Path: path, Size: size, Raw: rawName(path)} }
@@ -164,22 +175,16 @@ func (f File) name() string {
 	return f.Path
 }
 
-// Open opens the file, and decompresses it if its name ends in .gz or .zst.
-func (f File) Open(ctx context.Context) (io.ReadCloser, error) { return openInput(ctx, f.name()) }
-
-// Bytes reads the whole file.
+// Bytes reads the whole file, as Open does.
 func (f File) Bytes(ctx context.Context) ([]byte, error) {
-	if path := f.name(); !packed(path) && !strings.Contains(path, "://") {
-		return os.ReadFile(path)
-	}
 	from, err := f.Open(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
-	data, err := io.ReadAll(from)
-	if err != nil {
+	all := bytes.NewBuffer(make([]byte, 0, min(max(f.Size, 0), 1<<30)+bytes.MinRead))
+	if _, err := all.ReadFrom(from); err != nil {
 		return nil, fmt.Errorf("read %s: %w", f.Path, err)
 	}
-	return data, nil
+	return all.Bytes(), nil
 }

@@ -165,15 +165,15 @@ func TestSource_OfWhatIsWrongSaysSo(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := texts(t, map[string]string{
-		"wide": "\xff\xfea\x00\n\x00", "bad.jsonl": "{}\n{\n", "a.csv": "x,y\n1,2\n", "short.gz": gz.String()[:gz.Len()/2],
+		"wide": "PK\x03\x04a\n", "bad.jsonl": "{}\n{\n", "a.csv": "x,y\n1,2\n", "short.gz": gz.String()[:gz.Len()/2],
 	})
 	for want, failed := range map[string]error{
 		"no file matches":                         try(t, data.Lines(dir+"/*.text")),
 		"no file matches " + dir + "/none":        try(t, data.Lines(dir+"/none/*")),
-		"iconv":                                   try(t, data.Lines(dir+"/wide")),
-		dir + "/bad.jsonl before byte 5":          try(t, data.JSONLines[sale](dir+"/bad.jsonl")),
+		"zip archive":                             try(t, data.Lines(dir+"/wide")),
+		dir + "/bad.jsonl, line 2: invalid JSON":  try(t, data.JSONLines[sale](dir+"/bad.jsonl")),
 		"no column city, count, price, Note":      try(t, data.CSV[sale](dir+"/a.csv")),
-		"short.gz: unexpected EOF":                try(t, data.Lines(dir+"/short.gz")),
+		": unexpected EOF":                        try(t, data.Lines(dir+"/short.gz")),
 		"no package for gs:// is in this program": try(t, data.Lines("gs://bucket/x")),
 	} {
 		if !errors.Is(failed, sdk.ErrJobFailed) || !strings.Contains(failed.Error(), want) {

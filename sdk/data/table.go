@@ -28,6 +28,11 @@ type Stored struct {
 	Rows    int64  `json:"rows"`
 	Bytes   int64  `json:"bytes"` // as stored
 	Parts   []Part `json:"parts"`
+	// Skipped is the number of bad records that [Source.SkipBad] has left out.
+	Skipped int64 `json:"skipped,omitempty"`
+	// SkippedFile is the path of a JSON Lines file with the place, reason and text of each. It is
+	// kept as long as the table.
+	SkippedFile string `json:"skipped_file,omitempty"`
 }
 
 // Row is a key with its value.
@@ -160,6 +165,9 @@ func (p *program[In, K, V, Out]) table(made []reduced) Table[K, Out] {
 	t := Table[K, Out]{Stored{Ordered: p.reduce == nil, Parts: []Part{}}}
 	for _, r := range made {
 		t.Store, t.Dir = r.Work.Store, r.Work.Dir
+		if t.Skipped = r.Work.Skipped.Skipped; t.Skipped > 0 {
+			t.SkippedFile = pathIn(t.Store, r.Work.Skipped.File)
+		}
 		_, size := span(&r.Part, 0, len(r.Part.Sizes))
 		t.Bytes += size
 		for _, rows := range r.Part.Rows {
@@ -190,7 +198,8 @@ func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduced) (Ta
 		if err != nil {
 			return t, err
 		}
-		mine := slices.ContainsFunc(t.Parts, func(p Part) bool { return p.Name == e.Name })
+		mine := e.Name == w.Skipped.File || e.Name == w.Dir+inputsFile ||
+			slices.ContainsFunc(t.Parts, func(p Part) bool { return p.Name == e.Name })
 		if !mine && strings.HasPrefix(e.Name, w.Dir) {
 			if err := store.Remove(ctx, e.Name); err != nil {
 				return t, err

@@ -1,0 +1,238 @@
+package data
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// stamp identifies the version of a file that a job has planned with.
+type stamp struct {
+	Size    int64  `json:"size"`
+	Changed int64  `json:"changed,omitempty"` // Unix nanoseconds
+	ETag    string `json:"etag,omitempty"`
+	// Sample is a hash of both ends of a local text file, which tells growth from a rewrite.
+	Sample uint32 `json:"sample,omitempty"`
+}
+
+func stampOf(e Entry) *stamp {
+	return &stamp{Size: e.Size, Changed: e.Changed.UnixNano(), ETag: e.ETag}
+}
+
+// same allows for a copy whose time has lost its fraction of a second.
+func (s *stamp) same(size int64, changed time.Time) bool {
+	a, b, second := s.Changed, changed.UnixNano(), int64(time.Second)
+	return s.Size == size && (a == b || a/second == b/second && (a%second == 0 || b%second == 0))
+}
+
+// sampleOf hashes both ends of the first size bytes of a file. It returns 0 if it cannot read them.
+func sampleOf(file io.ReaderAt, size int64) uint32 {
+	n := min(size, 4<<10)
+	ends := make([]byte, 2*n)
+	for i, at := range []int64{0, size - n} {
+		if _, err := file.ReadAt(ends[int64(i)*n:][:n], at); err != nil {
+			return 0
+		}
+	}
+	return max(1, uint32(xxhash.Sum64(ends)))
+}
+
+// input is an open input file, pinned to its planned version. It is safe for concurrent use.
+type input struct {
+	ctx   context.Context
+	path  string
+	stamp *stamp
+	local *os.File // or else:
+	store Store
+	name  string
+
+	mu     sync.Mutex
+	failed error // the first failure to read, which a parser may have wrapped beyond recognition
+}
+
+func openInput(ctx context.Context, p *piece) (_ *input, err error) {
+	in := &input{ctx: ctx, path: p.Path, stamp: p.Stamp}
+	if where, name := splitAddress(p.Path); where != "" {
+		in.name = name
+		in.store, err = openStore(where)
+	} else {
+		in.local, err = os.Open(p.Path)
+	}
+	if err != nil {
+		return nil, cannotRead(ctx, err)
+	}
+	if in.stamp == nil { // release 0.2 made the plan
+		var now Entry
+		if now, err = in.stat(); err == nil && now.Size < p.From+p.Size {
+			err = in.changed()
+		}
+		in.stamp = stampOf(now)
+		if in.local != nil {
+			in.stamp.Sample = sampleOf(in.local, now.Size)
+		}
+	} else if in.local != nil {
+		err = in.verify()
+	}
+	if err != nil {
+		return nil, errors.Join(err, in.close())
+	}
+	return in, nil
+}
+
+func (in *input) Name() string { return in.path }
+func (in *input) Size() int64  { return in.stamp.Size }
+
+func (in *input) stat() (Entry, error) {
+	if in.local != nil {
+		info, err := in.local.Stat()
+		if err != nil {
+			return Entry{}, err
+		}
+		return Entry{Size: info.Size(), Changed: info.ModTime()}, nil
+	}
+	for e, err := range in.store.List(in.ctx, in.name) {
+		if err != nil || e.Name == in.name {
+			return e, err
+		}
+	}
+	return Entry{}, cannotRead(in.ctx, fmt.Errorf("%s: %w", in.path, fs.ErrNotExist))
+}
+
+// verify returns an error unless everything that was read is of the planned version.
+func (in *input) verify() error {
+	in.mu.Lock()
+	failed := in.failed
+	in.mu.Unlock()
+	if errors.Is(failed, ErrChanged) {
+		return in.changed()
+	} else if failed != nil {
+		return cannotRead(in.ctx, fmt.Errorf("read %s: %w", in.path, failed))
+	}
+	if _, ok := in.store.(ConditionalStore); ok && in.stamp.ETag != "" {
+		return nil
+	}
+	now, err := in.stat()
+	if err != nil || in.stamp.same(now.Size, now.Changed) && in.stamp.ETag == now.ETag {
+		return err
+	}
+	if s := in.stamp; now.Size > s.Size && s.Sample != 0 && s.Sample == sampleOf(in.local, s.Size) {
+		return nil
+	}
+	return in.changed()
+}
+
+func (in *input) changed() error {
+	return sdk.Permanent(fmt.Errorf("%s: %w since the job began, or this worker has a copy with another size or modification time: submit the job again", in.path, ErrChanged))
+}
+
+func (in *input) note(err error) error {
+	if err != nil && err != io.EOF {
+		in.mu.Lock()
+		defer in.mu.Unlock()
+		in.failed = cmp.Or(in.failed, err)
+	}
+	return err
+}
+
+func (in *input) request(from, n int64) (io.ReadCloser, error) {
+	if store, ok := in.store.(ConditionalStore); ok && in.stamp.ETag != "" {
+		return store.ReadIfMatch(in.ctx, in.name, in.stamp.ETag, from, n)
+	}
+	return in.store.Read(in.ctx, in.name, from, n)
+}
+
+func (in *input) ReadAt(to []byte, from int64) (int, error) {
+	if in.local != nil {
+		n, err := in.local.ReadAt(to, from)
+		return n, in.note(err)
+	}
+	size := min(int64(len(to)), in.Size()-from)
+	if size <= 0 {
+		return 0, io.EOF
+	}
+	part, err := in.request(from, size)
+	if err != nil {
+		return 0, in.note(err)
+	}
+	defer part.Close()
+	n, err := io.ReadFull(part, to[:size])
+	if err == nil && n < len(to) {
+		return n, io.EOF
+	} else if err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	return n, in.note(err)
+}
+
+// Stream implements text.File.
+func (in *input) Stream(from, to int64) io.ReadCloser {
+	const overshoot = 16 << 10 // for the record that crosses the end of a range
+	return &stream{in: in, at: from, to: min(in.Size(), max(from, to)+overshoot)}
+}
+
+// stream asks a store for the range that is expected first, and for the rest only if it is read.
+type stream struct {
+	in     *input
+	at, to int64
+	body   io.ReadCloser
+}
+
+func (s *stream) Read(to []byte) (n int, err error) {
+	if err := context.Cause(s.in.ctx); err != nil {
+		return 0, s.in.note(err)
+	}
+	if s.in.local != nil {
+		n, err = s.in.ReadAt(to, s.at)
+		s.at += int64(n)
+		return n, err
+	}
+	if s.at >= s.in.Size() {
+		return 0, io.EOF
+	}
+	if s.at >= s.to {
+		_ = s.Close()
+		s.to = s.in.Size()
+	}
+	if s.body == nil {
+		if s.body, err = s.in.request(s.at, s.to-s.at); err != nil {
+			s.body = nil
+			return 0, s.in.note(err)
+		}
+	}
+	n, err = s.body.Read(to)
+	if s.at += int64(n); err == io.EOF && s.at < s.to {
+		err = io.ErrUnexpectedEOF
+	} else if err == io.EOF {
+		err = nil
+	}
+	return n, s.in.note(err)
+}
+
+func (s *stream) Close() (err error) {
+	if s.body != nil {
+		err, s.body = s.body.Close(), nil
+	}
+	return err
+}
+
+func (in *input) close() error {
+	if in.local == nil {
+		return nil
+	}
+	return in.local.Close()
+}
+
+// cannotRead says which machine fails to read a file that the plan has seen.
+func cannotRead(ctx context.Context, err error) error {
+	return fmt.Errorf("worker %s cannot read the input, which must be there on all machines with workers: %w", sdk.Info(ctx).Worker, err)
+}

@@ -1,0 +1,136 @@
+package data
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+)
+
+// tally counts the records of a split or of a job.
+type tally struct {
+	Records int64  `json:"records,omitempty"`
+	Skipped int64  `json:"skipped,omitempty"`
+	File    string `json:"file,omitempty"` // lists the skipped ones
+}
+
+// skippedRecord is a line of that file.
+type skippedRecord struct {
+	File   string `json:"file"`
+	Line   int64  `json:"line,omitempty"`
+	Row    int64  `json:"row,omitempty"`
+	Column string `json:"column,omitempty"`
+	Reason string `json:"reason"`
+	Record string `json:"record,omitempty"`
+	Raw    []byte `json:"raw,omitempty"` // Record, if it is not UTF-8
+}
+
+// skippedTextMax is how much of a skipped record is kept.
+const skippedTextMax = 64 << 10
+
+// skipper writes the bad records of a split to the store.
+type skipper struct {
+	tally
+	store Store
+	name  string
+	limit BadRecords
+	file  Writer
+	to    *bufio.Writer
+}
+
+// skip returns nil if the job goes on without the reader's current record.
+func (s *skipper) skip(ctx context.Context, r *reader, cause error) (err error) {
+	var bad *format.BadRecord
+	if !errors.As(cause, &bad) || s.limit == (BadRecords{}) {
+		return r.broken(cause)
+	}
+	if s.Skipped++; s.limit.Max > 0 && s.Skipped > s.limit.Max {
+		return fmt.Errorf("more than %d bad records: %w", s.limit.Max, r.broken(cause))
+	}
+	if s.store == nil {
+		return nil // a sample: the map tasks will report the record
+	}
+	record := skippedRecord{File: r.piece.Path, Column: bad.Column, Reason: bad.Err.Error()}
+	if r.text != nil {
+		raw := r.text.Raw()
+		record.Record = string(raw[:min(len(raw), skippedTextMax)])
+		record.Raw = rawName(record.Record)
+		if record.Line, err = r.text.Line(math.MaxInt64); err != nil {
+			return err
+		}
+	} else if numbered, ok := r.Rows.(format.Numbered); ok {
+		record.Row = numbered.Row()
+	}
+	if s.file == nil {
+		file, err := s.store.Create(ctx, s.name)
+		if err != nil {
+			return fmt.Errorf("write to the store: %w", err)
+		}
+		s.file, s.to, s.File = file, bufio.NewWriter(file), s.name
+	}
+	return json.NewEncoder(s.to).Encode(record)
+}
+
+func (s *skipper) commit() error {
+	if s.file == nil {
+		return nil
+	}
+	if err := s.to.Flush(); err != nil {
+		return err
+	}
+	return s.file.Commit(true)
+}
+
+func (s *skipper) abort() {
+	if s.file != nil {
+		s.file.Abort()
+	}
+}
+
+// gatherSkipped joins the bad records of all runs in one file, and applies the job's limit.
+func gatherSkipped(ctx context.Context, store Store, w work, runs []run) (all tally, err error) {
+	for _, r := range runs {
+		all.Records, all.Skipped = all.Records+r.Tally.Records, all.Skipped+r.Tally.Skipped
+	}
+	if all.Skipped == 0 {
+		return tally{}, nil
+	}
+	all.File = fmt.Sprintf("%sskipped-%x.jsonl", w.Dir, sdk.Fence(ctx))
+	to, err := store.Create(ctx, all.File)
+	if err != nil {
+		return all, err
+	}
+	defer to.Abort()
+	limit := w.Bad
+	for _, r := range runs {
+		if r.Tally.Skipped > 0 {
+			limit = cmp.Or(limit, r.Split.Work.Bad) // a worker of release 0.2 drops it
+			if _, err := copyFrom(ctx, to, store, r.Tally.File); err != nil {
+				return all, err
+			}
+		}
+	}
+	if err := to.Commit(true); err != nil {
+		return all, err
+	}
+	if limit.Max > 0 && all.Skipped > limit.Max || limit.Share > 0 && float64(all.Skipped)/float64(all.Records) > limit.Share {
+		return all, sdk.Permanent(fmt.Errorf("%d of %d records are bad, more than SkipBad allows: %s lists them", all.Skipped, all.Records, pathIn(w.Store, all.File)))
+	}
+	return all, nil
+}
+
+func copyFrom(ctx context.Context, to io.Writer, store Store, name string) (int64, error) {
+	from, err := store.Read(ctx, name, 0, -1)
+	if err != nil {
+		return 0, err
+	}
+	defer from.Close()
+	return io.Copy(to, from)
+}
