@@ -71,6 +71,11 @@ type Machine struct {
 	Opts    Options
 	doing   doing
 
+	open      context.Context // done when Close begins
+	shut      context.CancelFunc
+	kept      atomic.Uint64 // see Usage
+	reclaimer reclaimer
+
 	version  atomic.Uint32 // that of state, for readers
 	tenants  tenants       // behind.go
 	behind   atomic.Bool   // tx may have something that Pebble lacks
@@ -160,7 +165,7 @@ func Open(fs vfs.FS, dir string, o Options, f features) (*Machine, error) {
 // open is Open, and fills the store before it reads it.
 func open(fs vfs.FS, dir string, o Options, f features, h *health, fill func(*pebble.DB, *pebble.Options) error) (m *Machine, err error) {
 	defer record.Catch(&err)
-	p := &pace{FS: fs, sleep: o.Sleep, uptime: o.Uptime}
+	p := &pace{FS: fs, sleep: o.Sleep, uptime: o.Uptime, memtable: memtableSize(fs, dir)}
 	db, po, err := openPebble(p, dir, &o, h)
 	if err != nil {
 		return nil, fmt.Errorf("fsm: open the state in %s: %w", dir, err)
@@ -179,6 +184,7 @@ func open(fs vfs.FS, dir string, o Options, f features, h *health, fill func(*pe
 		db: db, health: h, pace: p, Disk: disk{r: db}, reads: disk{r: db, in: in}, Readers: in, Opts: o,
 		memory: newMemory(), values: newValueCache(), features: f, wake: make(chan struct{}),
 	}
+	m.open, m.shut = context.WithCancel(context.Background())
 	if b := m.Disk.Get(record.KeyConf()); b != nil {
 		m.confIdx, m.conf = decodeConf(b)
 	}
@@ -229,6 +235,7 @@ func (m *Machine) publish() {
 	}
 	m.cluster = m.State.cluster
 	m.version.Store(m.State.version)
+	m.kept.Store(m.keptBytes())
 	close(m.wake)
 	m.wake = make(chan struct{})
 }
@@ -363,6 +370,7 @@ func (m *Machine) DiskBytes() uint64 {
 // every View is closed.
 func (m *Machine) Close() error {
 	m.pace.closing.Store(true)
+	m.shut()
 	_, err := m.Flush()
 	m.Readers.end()
 	return errors.Join(err, m.db.Close())

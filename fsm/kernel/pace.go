@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"cmp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,8 +19,6 @@ const (
 	// paceDebt is from how many bytes of level 0 on merges make no pauses: about as much as eight memtables leave there. Writers are
 	// stopped at 24 layers.
 	paceDebt = 256 << 20
-	// paceFresh is from how many bytes on, written since a flush began, it makes no pauses: the next memtable is nearly full.
-	paceFresh = memtableBytes * 3 / 4
 )
 
 // pace makes Pebble's flushes and merges give way to what clients wait for.
@@ -30,16 +29,25 @@ const (
 // others are flushed, or level 0 grows), or whose end is waited for, makes none.
 type pace struct {
 	vfs.FS
-	sleep   func(time.Duration)  // nil: no pauses
-	uptime  func() time.Duration // a clock that does not go back
-	fresh   atomic.Int64         // bytes that were written since the last flush began
-	debt    atomic.Int64         // bytes in level 0 that were flushed since the store was opened
-	closing atomic.Bool          // somebody waits for the store's end
-	writes  atomic.Uint64        // to tables, that have returned
+	sleep    func(time.Duration)  // nil: no pauses
+	uptime   func() time.Duration // a clock that does not go back
+	fresh    atomic.Int64         // bytes that were written since the last flush began
+	debt     atomic.Int64         // bytes in level 0 that were flushed since the store was opened
+	closing  atomic.Bool          // somebody waits for the store's end
+	skipped  atomic.Int64         // tombstones and old versions that Apply has stepped over since a flush began
+	writes   atomic.Uint64        // to tables, that have returned
+	written  atomic.Uint64        // bytes, to memtables
+	memtable int64                // its size; 0: memtableBytes
+	room     compactionRoom
 }
 
+func (p *pace) memtableBytes() int64 { return cmp.Or(p.memtable, memtableBytes) }
+
 // wrote notes what goes into a memtable.
-func (p *pace) wrote(bytes int) { p.fresh.Add(int64(bytes)) }
+func (p *pace) wrote(bytes int) {
+	p.fresh.Add(int64(bytes))
+	p.written.Add(uint64(bytes))
+}
 
 func (p *pace) flushed(tables []pebble.TableInfo) { p.debt.Add(sizeOf(tables)) }
 
@@ -70,17 +78,20 @@ func lower(v *atomic.Int64, n int64) {
 
 // behind reports whether writers would soon wait for the store, or somebody waits for its end.
 func (p *pace) behind() bool {
-	return p.fresh.Load() > paceFresh || p.debt.Load() > paceDebt || p.closing.Load()
+	return p.fresh.Load() > p.memtableBytes()*3/4 || p.debt.Load() > paceDebt || p.closing.Load()
 }
 
 func (p *pace) Unwrap() vfs.FS { return p.FS }
 
 func (p *pace) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if category == compactionWrites && p.room.aborted.Swap(false) && p.sleep != nil && !p.closing.Load() {
+		p.sleep(abortedPause)
+	}
 	f, err := p.FS.Create(name, category)
 	if err != nil || !strings.HasSuffix(name, ".sst") {
 		return f, err
 	}
-	paced := &pacedFile{File: f, pace: p}
+	paced := &pacedFile{File: f, pace: p, name: name, compaction: category == compactionWrites}
 	if p.sleep != nil {
 		paced.began = p.uptime()
 	}
@@ -90,12 +101,19 @@ func (p *pace) Create(name string, category vfs.DiskWriteCategory) (vfs.File, er
 // pacedFile is a table that is being written, by one goroutine.
 type pacedFile struct {
 	vfs.File
-	pace  *pace
-	since int           // bytes since the last pause
-	began time.Duration // when that pause was over
+	pace       *pace
+	name       string
+	compaction bool          // and not a flush
+	since      int           // bytes since the last pause
+	began      time.Duration // when that pause was over
 }
 
 func (f *pacedFile) Write(b []byte) (int, error) {
+	if f.compaction {
+		if err := f.pace.room.use(f.pace.FS, f.name, len(b)); err != nil {
+			return 0, err
+		}
+	}
 	if f.since += len(b); f.pace.sleep != nil && f.since >= pacePiece {
 		f.since = 0
 		if !f.pace.behind() {

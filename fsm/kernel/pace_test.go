@@ -98,7 +98,7 @@ func TestPace_TablesAreWrittenWithPausesUnlessTheStoreIsBehind(t *testing.T) {
 		}
 		behind.of.Add(-behind.n)
 	}
-	clock.then = func() { p.wrote(paceFresh + 1) } // while the table is written
+	clock.then = func() { p.wrote(memtableBytes*3/4 + 1) } // while the table is written
 	flush()
 	if slept := clock.take(); len(slept) != 1 {
 		t.Errorf("the next memtable is nearly full: %d pauses, want the one before", len(slept))

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
+	"github.com/fanfold/fanfold/fsm/internal/reclaim"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -60,7 +61,7 @@ func storeOptions(fs *pace, o *Options, h *health) *pebble.Options {
 		Cache:                       pebble.NewCache(o.CacheBytes),
 		DisableWAL:                  true, // docs/decisions/0038-what-the-state-writes.md
 		FormatMajorVersion:          pebble.FormatTableFormatV6,
-		MemTableSize:                memtableBytes, // most tasks are submitted and done within one, and reach the disk once
+		MemTableSize:                uint64(fs.memtableBytes()), // most tasks are submitted and done within one, and reach the disk once
 		MemTableStopWritesThreshold: 3,
 		L0CompactionThreshold:       8, // merges begin at four layers: a merge of more layers drops more of what is written and deleted soon after
 		L0StopWritesThreshold:       24,
@@ -70,6 +71,7 @@ func storeOptions(fs *pace, o *Options, h *health) *pebble.Options {
 	}
 	// Half of what is flushed are tombstones, of places in lanes and of leases; merges that are due anyway remove them, and no iterator
 	// walks over them (docs/decisions/0007-lanes-with-a-window.md). To merge tables for their sake costs more than it saves.
+	// Reclaim returns the space of deleted jobs instead.
 	po.Experimental.TombstoneDenseCompactionThreshold = -1
 	// Most look-ups ask for a key that is not there (is this job new?): the filter answers without a block.
 	po.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
@@ -120,13 +122,14 @@ func (l storeLog) fail(code int, reason string, err error) (fatal bool) {
 
 func (l storeLog) events() *pebble.EventListener {
 	return &pebble.EventListener{
-		FlushBegin:    func(pebble.FlushInfo) { l.pace.fresh.Store(0) },
-		FlushEnd:      func(i pebble.FlushInfo) { l.pace.flushed(i.Output) },
-		CompactionEnd: func(i pebble.CompactionInfo) { l.pace.merged(i) },
+		FlushBegin:      func(pebble.FlushInfo) { l.pace.fresh.Store(0); l.pace.skipped.Store(0) },
+		FlushEnd:        func(i pebble.FlushInfo) { l.pace.flushed(i.Output) },
+		CompactionBegin: func(pebble.CompactionInfo) { l.pace.room.written.Store(0) },
+		CompactionEnd:   func(i pebble.CompactionInfo) { l.pace.merged(i) },
 		// A failed flush is retried by Pebble for ever while writes go on and then stall (pebble #6139,
 		// #270). The log has everything, so the safe way is to stop and begin again from it.
 		BackgroundError: func(err error) {
-			if !errors.Is(err, pebble.ErrClosed) {
+			if !errors.Is(err, pebble.ErrClosed) && !errors.Is(err, reclaim.ErrNoRoom) {
 				l.fail(ExitStateStore, err.Error(), err)
 			}
 		},

@@ -241,6 +241,7 @@ func (t *Tx) scanDisk(low, high []byte, f func(key, val []byte) bool) {
 	}
 	d := t.M.Disk
 	d.did = &t.M.Did
+	skipped := t.M.Did.Skipped
 	d.Scan(low, high, func(k, v []byte) bool {
 		t.M.Did.KeysRead++
 		t.M.Did.BytesRead += len(v)
@@ -249,6 +250,7 @@ func (t *Tx) scanDisk(low, high []byte, f func(key, val []byte) bool) {
 		}
 		return f(k, v)
 	})
+	t.M.pace.skipped.Add(int64(t.M.Did.Skipped - skipped))
 }
 
 // scansMax is how often a call looks through its changes one by one before it sorts them.
