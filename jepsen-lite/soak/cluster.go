@@ -1,0 +1,165 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/child"
+)
+
+const (
+	nodeCount = 3
+	// downTime is how long a killed leader stays down: longer than an election.
+	downTime = 3 * time.Second
+)
+
+// cluster is three processes of the fanfold binary.
+type cluster struct {
+	binary, dir string
+	api, raft   []string
+
+	mu        sync.Mutex // guards what follows
+	processes [nodeCount]*child.Process
+	kills     int
+}
+
+func nodeID(i int) string { return fmt.Sprintf("n%d", i+1) }
+
+// startCluster returns a cluster that must be stopped, even with an error.
+func startCluster(cfg config) (*cluster, error) {
+	c := &cluster{binary: cfg.binary, dir: cfg.out}
+	addresses, err := addressesFrom(cfg.port)
+	if err != nil {
+		return c, err
+	}
+	c.api, c.raft = addresses[:nodeCount], addresses[nodeCount:]
+	for i := range nodeCount {
+		err = errors.Join(err, c.start(i))
+	}
+	return c, err
+}
+
+func addressesFrom(port int) (all []string, err error) {
+	if port == 0 {
+		return child.Ports(2 * nodeCount)
+	}
+	for i := range 2 * nodeCount {
+		address := fmt.Sprintf("127.0.0.1:%d", port+i)
+		if !child.Free(address) {
+			return nil, fmt.Errorf("cannot listen on %s", address)
+		}
+		all = append(all, address)
+	}
+	return all, nil
+}
+
+func (c *cluster) dataDir(i int) string { return filepath.Join(c.dir, nodeID(i)) }
+
+func (c *cluster) start(i int) (err error) {
+	var peers []string
+	for j := range nodeCount {
+		peers = append(peers, nodeID(j)+"="+c.raft[j]+"/"+c.api[j])
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.processes[i], err = child.StartExecutable(c.binary, nodeID(i), c.dataDir(i)+".log", "server",
+		"--id", nodeID(i), "--data", c.dataDir(i), "--api", c.api[i], "--raft", c.raft[i], "--peers", strings.Join(peers, ","))
+	return err
+}
+
+func (c *cluster) stop() error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return child.StopAll(ctx, c.processes[:])
+}
+
+// health returns the number of kills so far, and an error if a node has exited by itself.
+func (c *cluster) health() (kills int, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.processes {
+		if p != nil {
+			err = errors.Join(err, p.Crashed())
+		}
+	}
+	return c.kills, err
+}
+
+// killLeaders kills the leader in the middle of each interval, so that both compared periods contain
+// the same number of failovers.
+func (c *cluster) killLeaders(ctx context.Context, every, total time.Duration) error {
+	began := time.Now()
+	for at := every / 2; at+downTime < total && sleep(ctx, at-time.Since(began)); at += every {
+		leader, err := c.leader(ctx)
+		if err != nil {
+			return err
+		}
+		c.mu.Lock()
+		c.processes[leader].Kill()
+		c.kills++
+		c.mu.Unlock()
+		time.Sleep(downTime)
+		if err := c.start(leader); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *cluster) leader(ctx context.Context) (int, error) {
+	for range 30 {
+		for i := range nodeCount {
+			if m, _ := c.scrape(ctx, i); m["fanfold_node_leads"] == 1 {
+				return i, nil
+			}
+		}
+		sleep(ctx, time.Second)
+	}
+	return 0, errors.New("no leader for 30 s")
+}
+
+// scrape reads a node's metrics. It sums the series of a metric over their labels.
+func (c *cluster) scrape(ctx context.Context, i int) (map[string]float64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.api[i]+"/metrics", nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	metrics := map[string]float64{}
+	lines := bufio.NewScanner(response.Body)
+	for lines.Scan() {
+		line := lines.Text()
+		if end := strings.IndexAny(line, "{ "); end > 0 && line[0] != '#' {
+			value, _ := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64)
+			metrics[line[:end]] += value
+		}
+	}
+	if _, ok := metrics["fanfold_jobs_submitted_total"]; !ok { // a node omits totals until it has caught up
+		return nil, errors.Join(fmt.Errorf("%s reports no cluster totals", nodeID(i)), lines.Err())
+	}
+	return metrics, lines.Err()
+}
+
+func (c *cluster) compareHashes(ctx context.Context) error {
+	out, err := exec.CommandContext(ctx, c.binary, "--address", strings.Join(c.api, ","), "cluster", "hash").CombinedOutput()
+	fmt.Printf("%s", out)
+	if err != nil {
+		return fmt.Errorf("compare the state hashes: %w", err)
+	}
+	return nil
+}
