@@ -82,6 +82,9 @@ func (c *catchUps) lowest() (index uint64, ok bool) {
 // heldLog is how many bytes of log are kept for a follower that catches up, so that one that stands still does not fill the disk: as many as the
 // state has, for to send that again is cheaper then, and heldLogs times as many as usual when it is small.
 func (n *Node) heldLog() uint64 {
+	if n.tight.Load() { // the leader needs what is left
+		return n.cfg.LogBytes
+	}
 	return max(heldLogs*n.cfg.LogBytes, n.replica.machine().DiskBytes())
 }
 

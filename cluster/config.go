@@ -92,7 +92,8 @@ type Config struct {
 	// away can catch up from the log; 20480, at least 1.
 	TrailingLogs uint64
 	// LogBytes bounds the log by bytes: when so many new ones have gathered, the state is flushed and
-	// half of them stay; 128 MiB, at least 1 MiB. It does nothing when TrailingLogs is 1<<30 or more.
+	// half of them stay; 128 MiB, or a sixteenth of a smaller disk; at least 1 MiB. It does nothing
+	// when TrailingLogs is 1<<30 or more.
 	LogBytes uint64
 	// LogCacheEntries bounds the entries kept in memory for followers; 64 (at most 300 KB each).
 	LogCacheEntries int
@@ -150,6 +151,8 @@ type Config struct {
 	stateCheckBytes uint64 // the constant of that name, except in tests
 }
 
+const defaultLogBytes = 128 << 20
+
 var nodeIDForm = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
 // withDefaults fills in defaults and reports every problem at once.
@@ -164,7 +167,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, time.Minute)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, 20480)
 	c.LogCacheEntries = cmp.Or(c.LogCacheEntries, 64)
-	c.LogBytes = cmp.Or(c.LogBytes, 128<<20)
+	c.LogBytes = cmp.Or(c.LogBytes, defaultLogBytes)
 	c.StallTimeout = cmp.Or(c.StallTimeout, 10*time.Second)
 	c.stateCheckBytes = cmp.Or(c.stateCheckBytes, stateCheckBytes)
 	if c.Calm == nil { // a test that sleeps for days of virtual time would run thousands of checks

@@ -12,9 +12,6 @@ import (
 // So new jobs stop coming in while there is some for that. Those who submit are told to come again, and not that it is refused: a job
 // that they repeat may be on its way.
 
-// intakeShare is how much more room new jobs need than the node's own work.
-const intakeShare = 2
-
 // intakeRetryMS is when a client asks again: room is made by people.
 const intakeRetryMS = 2000
 
@@ -23,12 +20,12 @@ func (n *Node) lookAtIntake() {
 	if n.watch.hanging() != "" {
 		return // who asks the disk would hang too
 	}
-	disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir)
-	n.tight.Store(err == nil && disk.AvailBytes < intakeShare*roomOf(disk))
+	n.measureDisk()
 	var refusal *fsm.Refusal
 	if i := n.instance.Load(); i != nil {
 		servers, _ := i.members()
 		refusal = n.intakeOf(servers)
+		n.limit.Store(n.intakeLimitOf(servers))
 	}
 	if before := n.intake.Swap(refusal); (before == nil) != (refusal == nil) {
 		if refusal != nil {
@@ -37,6 +34,16 @@ func (n *Node) lookAtIntake() {
 			n.logger.Info("a majority of the nodes have disk space again; accepting new jobs")
 		}
 	}
+}
+
+func (n *Node) measureDisk() {
+	var sample *diskSample
+	logged := n.logged()
+	if disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir); err == nil {
+		sample = &diskSample{free: disk.AvailBytes, reserve: reserveOf(disk), logged: logged}
+	}
+	n.disk.Store(sample)
+	n.tight.Store(sample != nil && sample.free < sample.reserve)
 }
 
 // intakeOf says why no new jobs may come in; nil: they may. Voters that do not answer have no room: the cluster lives by the others.
@@ -64,10 +71,23 @@ func (n *Node) intakeOf(servers []raft.Server) *fsm.Refusal {
 	if len(full) == 0 || roomy > voters/2 {
 		return nil
 	}
+	return lowOnSpace(full)
+}
+
+func lowOnSpace(full []string) *fsm.Refusal {
 	r := fsm.Refusal{Code: fsm.CodeOverloaded, RetryAfterMS: intakeRetryMS}
 	r.Message = "new jobs are rejected because too many nodes are low on disk space (" + strings.Join(full, ", ") + "): make room on their disks; existing jobs keep running"
 	return &r
 }
 
 // refusesJobs is nil while new jobs may come in.
-func (n *Node) refusesJobs() *fsm.Refusal { return n.intake.Load() }
+func (n *Node) refusesJobs() *fsm.Refusal {
+	r := n.intake.Load()
+	if l := n.limit.Load(); r == nil && l != nil && n.logged() > l.logged {
+		r = l.refusal
+	}
+	if r != nil {
+		n.rejected.Add(1)
+	}
+	return r
+}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -15,12 +16,12 @@ import (
 type logBytes struct {
 	limit uint64
 	fullC chan struct{} // capacity 1: a cut is wanted
+	ever  atomic.Uint64 // of all entries since this process began
 
 	mu    sync.Mutex // guards what follows
 	first uint64     // index of sizes[0]
 	sizes []uint32   // of the entries since the last cut
 	total uint64
-	ever  uint64 // of all entries since this process began
 }
 
 func newLogBytes(limit uint64) *logBytes {
@@ -41,7 +42,7 @@ func (b *logBytes) stored(logs []*raft.Log) {
 		}
 		b.sizes = append(b.sizes, uint32(len(l.Data)))
 		b.total += uint64(len(l.Data))
-		b.ever += uint64(len(l.Data))
+		b.ever.Add(uint64(len(l.Data)))
 	}
 	if b.total >= b.limit {
 		select {
@@ -56,9 +57,7 @@ func (b *logBytes) sum() uint64 {
 	if b == nil {
 		return 0
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.ever
+	return b.ever.Load()
 }
 
 // trailing is how many of the newest entries fit into half of the limit, at least 1. It begins the

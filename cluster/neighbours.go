@@ -20,9 +20,10 @@ const (
 type neighbour struct {
 	id      string
 	applied uint64
-	before  int64  // how many entries more it had applied than this node
-	tight   bool   // its disk has no room for new jobs
-	newest  uint32 // the newest version of the cluster that its program knows; 1: it is older than versions
+	before  int64       // how many entries more it had applied than this node
+	tight   bool        // its disk has no room for new jobs
+	disk    *diskSample // nil: unknown. logged is this node's count when it asked
+	newest  uint32      // the newest version of the cluster that its program knows; 1: it is older than versions
 	// diverged says that its state differs from the majority's.
 	diverged bool
 	// ahead is how far its wall clock is before this node's, up to half of the round trip wrong.
@@ -136,7 +137,7 @@ func (n *Node) otherMembers() (addresses []string) {
 func (n *Node) ask(ctx context.Context, apiAddress string) (neighbour, error) {
 	ctx, cancel := context.WithTimeout(ctx, neighboursFor)
 	defer cancel()
-	asked, wall := time.Now(), n.cfg.Now()
+	asked, wall, logged := time.Now(), n.cfg.Now(), n.logged()
 	response, err := n.client(apiAddress).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
 	if err != nil {
 		return neighbour{}, err
@@ -145,6 +146,9 @@ func (n *Node) ask(ctx context.Context, apiAddress string) (neighbour, error) {
 	one := neighbour{id: s.GetNodeId(), applied: s.GetAppliedIndex(), newest: max(1, s.GetNewestVersion()), tight: s.GetDiskFull(), at: time.Now()}
 	applied, _ := n.replica.machine().Applied()
 	one.before = int64(one.applied) - int64(applied)
+	if d := s.GetDisk(); d.GetReservedBytes() > 0 {
+		one.disk = &diskSample{free: d.GetFreeBytes(), reserve: d.GetReservedBytes(), logged: logged}
+	}
 	one.diverged = s.GetDivergedIndex() != 0
 	one.roundTrip = one.at.Sub(asked)
 	one.time = toldBy(s, one.roundTrip)

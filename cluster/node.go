@@ -42,6 +42,9 @@ type Node struct {
 	progress   progress
 	tight      atomic.Bool                 // its disk has no room for new jobs
 	intake     atomic.Pointer[fsm.Refusal] // why the cluster takes none, as this node sees it
+	limit      atomic.Pointer[intakeLimit] // see headroom.go
+	disk       atomic.Pointer[diskSample]  // nil: its size is unknown
+	rejected   atomic.Uint64               // requests, for lack of disk space
 	current    atomic.Bool                 // since its start this node has had all that the leader had
 	followed   atomic.Bool                 // see Status
 	backedUp   atomic.Uint64               // see Status
@@ -101,6 +104,10 @@ func (n *Node) open() error {
 		return err
 	}
 	n.closers = append(n.closers, lock.Close)
+	if n.cfg.LogBytes == defaultLogBytes {
+		n.cfg.LogBytes = logBytesOf(n.cfg.FS, n.cfg.DataDir)
+	}
+	n.measureDisk()
 	known, err := n.openIdentity()
 	if err != nil {
 		return err
@@ -210,6 +217,7 @@ func (n *Node) Run(ctx context.Context) error {
 	n.sendOn = func() { endServing(); <-served }
 	back.Go(func() error { return n.secure.watch(background, n.isListed) }) // ends connections whose certificates do not count any more
 	back.Go(func() error { return n.askNeighbours(background) })
+	back.Go(func() error { return n.reclaimSpace(background) })
 	back.Go(func() error { return n.becomeCurrent(background) })
 	back.Go(func() error { return n.warnOfSchedules(background) })
 	back.Go(func() error { return n.requestStateChecks(background) })

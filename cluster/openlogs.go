@@ -84,6 +84,9 @@ func openLogs(dir string, none logPlace, fs vfs.FS, o wal.Options) (LogStores, e
 	if place == inBolt {
 		return openBoltLogs(dir)
 	}
+	if o.SegmentBytes == 0 { // the log frees whole segments, and keeps some as spares
+		o.SegmentBytes = int64(logBytesOf(fs, dir) / 8)
+	}
 	return openWALLogs(dir, fs, o)
 }
 

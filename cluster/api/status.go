@@ -32,6 +32,8 @@ type Status struct {
 	BackupFollows  bool     // a continuous backup has contacted this node since it started
 	BackedUpIndex  uint64   // that a backup which follows the log has told this node it has; 0: none has
 
+	Disk DiskStatus
+
 	// Results of comparing state hashes with the voters, as log indexes; 0 = none.
 	VerifiedIndex uint64 // the latest at which this node agreed with a majority
 	DivergedIndex uint64 // where it differed from an agreeing majority
@@ -60,4 +62,14 @@ func (s *Status) Quorum() (reached, voters int) {
 		}
 	}
 	return reached, voters
+}
+
+// DiskStatus is a node's use of its disk.
+type DiskStatus struct {
+	FreeBytes     uint64
+	ReservedBytes uint64 // with less free, the node has no room for new jobs; 0: the disk's size is unknown
+	StateBytes    uint64 // of the state store's tables
+	KeptBytes     uint64 // of the stored jobs
+	Rejecting     string // why the cluster rejects new jobs, as this node sees it; "": it accepts them
+	Rejected      uint64 // requests that this node has rejected for that reason since it started
 }

@@ -28,6 +28,7 @@ func (n node) Machine() *fsm.Machine { return n.m }
 func (n node) Status() api.Status {
 	return api.Status{
 		GivingWay: []string{"loud"},
+		Disk:      api.DiskStatus{StateBytes: 900, KeptBytes: 300, Rejecting: "low on disk space", Rejected: 4},
 		NodeID:    "n1", LeaderID: "n1", ClusterID: "c", Version: "v1", AppliedIndex: 2, CommitIndex: 2, LastLogIndex: 2, ElapsedMS: 13_000,
 		Nodes: []api.NodeStatus{{ID: "n1", Reachable: true, Behind: 7}, {ID: "n2"}},
 	}
@@ -86,6 +87,10 @@ func TestMetrics_SayWhatTheNodeAndItsQueuesAre(t *testing.T) {
 		`fanfold_node_behind_entries 7`,
 		`fanfold_node_ready 0`,
 		`fanfold_node_disk_free_bytes 5`,
+		`fanfold_node_disk_rejecting 1`,
+		`fanfold_node_disk_rejected_requests_total 4`,
+		`fanfold_node_state_bytes 900`,
+		`fanfold_node_kept_bytes 300`,
 		`fanfold_members{reachable="no"} 1`,
 		`fanfold_jobs_submitted_total 1`,
 		`fanfold_queue_waiting_tasks{namespace="default",queue="mail"} 1`,

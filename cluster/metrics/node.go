@@ -8,6 +8,10 @@ var (
 	nodeHasLeader  = describe("node_has_leader", "Whether this node knows a leader.")
 	nodeReady      = describe("node_ready", "Whether /readyz returns 200.")
 	nodeDiskFree   = describe("node_disk_free_bytes", "Free space on the disk of the data directory.")
+	nodeStateBytes = describe("node_state_bytes", "Size of this node's state on disk.")
+	nodeKeptBytes  = describe("node_kept_bytes", "Size of the stored jobs: their inputs and results, plus 256 bytes each.")
+	nodeRejecting  = describe("node_disk_rejecting", "Whether the cluster rejects new jobs for lack of disk space, as this node sees it.")
+	nodeRejected   = describe("node_disk_rejected_requests_total", "Submission requests that this node rejected for lack of disk space.")
 	nodeApplied    = describe("node_applied_index", "Index of the last log entry that this node applied.")
 	nodeCommitted  = describe("node_committed_index", "Highest log index that this node knows is committed.")
 	nodeFollowed   = describe("node_backup_following", "1 if a continuous backup has contacted this node since it started.")
@@ -26,7 +30,7 @@ var (
 type node struct{ Node }
 
 func (node) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeApplied, nodeCommitted, nodeBackedUp, nodeFollowed, nodeBehind, nodeLogBytes, nodeClockAhead, nodeDiverged, nodeDisputed, nodeVerified, givesWay, members} {
+	for _, d := range []*prometheus.Desc{nodeInfo, nodeLeads, nodeHasLeader, nodeReady, nodeDiskFree, nodeStateBytes, nodeKeptBytes, nodeRejecting, nodeRejected, nodeApplied, nodeCommitted, nodeBackedUp, nodeFollowed, nodeBehind, nodeLogBytes, nodeClockAhead, nodeDiverged, nodeDisputed, nodeVerified, givesWay, members} {
 		to <- d
 	}
 }
@@ -40,6 +44,10 @@ func (n node) Collect(to chan<- prometheus.Metric) {
 	if free, known := n.DiskFree(); known {
 		gauge(to, nodeDiskFree, float64(free))
 	}
+	gauge(to, nodeStateBytes, float64(s.Disk.StateBytes))
+	gauge(to, nodeKeptBytes, float64(s.Disk.KeptBytes))
+	gauge(to, nodeRejecting, yes(s.Disk.Rejecting != ""))
+	counter(to, nodeRejected, s.Disk.Rejected)
 	gauge(to, nodeApplied, float64(s.AppliedIndex))
 	gauge(to, nodeCommitted, float64(s.CommitIndex))
 	gauge(to, nodeFollowed, yes(s.BackupFollows))

@@ -88,6 +88,7 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 		}
 		all = append(all, found)
 		all = append(all, examineStateChecks(status)...)
+		all = append(all, examineNodeDisk(status)...)
 		if a.target.tls != "" && status != nil {
 			all = append(all, examineCertificateOf(ctx, a.target.tls, address))
 		}
@@ -188,6 +189,7 @@ func examineNode(ctx context.Context, client *remote.Client, address string) (*a
 }
 
 func examineStatus(s *apiv1.ClusterStatusResponse) (all []finding) {
+	all = examineIntake(s)
 	if s.GetLeaderId() == "" {
 		all = append(all, finding{"leader", bad, "no leader", "a majority of the nodes must be running and connected: check the members below"})
 	} else {

@@ -57,6 +57,13 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is nearly full, or will be full within four hours.'
           runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfolddiskfills
+      - alert: FanfoldJobsRejected
+        expr: max by (job) (fanfold_node_disk_rejecting) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The cluster {{ $labels.job }} rejects new jobs because its disks are nearly full.'
+          runbook_url: https://github.com/fanfold/fanfold/blob/main/docs/alerts.md#fanfoldjobsrejected
       - alert: FanfoldClockOff
         expr: abs(fanfold_node_clock_ahead_seconds) > 1
         for: 2m

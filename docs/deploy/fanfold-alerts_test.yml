@@ -71,6 +71,16 @@ tests:
         eval_time: 1h
         exp_samples:
           - {labels: '{alertname="FanfoldDiskFills"}', value: 1}
+  - name: no room for new jobs
+    interval: 1m
+    input_series:
+      - {series: 'fanfold_node_info{job="f", instance="n1"}', values: 1x60}
+      - {series: 'fanfold_node_disk_rejecting{job="f", instance="n1"}', values: 1x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="FanfoldJobsRejected"}', value: 1}
   - name: a clock without NTP
     interval: 1m
     input_series:

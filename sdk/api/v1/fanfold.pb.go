@@ -4064,6 +4064,84 @@ func (x *ClusterStatusRequest) GetBrief() bool {
 	return false
 }
 
+type NodeDisk struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	FreeBytes uint64                 `protobuf:"varint,1,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	// With less free space, the node has no room for new jobs. 0: the size of the disk is unknown.
+	ReservedBytes uint64 `protobuf:"varint,2,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
+	// These two are left out with brief, and for callers that are limited to namespaces.
+	StateBytes    uint64 `protobuf:"varint,3,opt,name=state_bytes,json=stateBytes,proto3" json:"state_bytes,omitempty"` // size of the state on disk
+	KeptBytes     uint64 `protobuf:"varint,4,opt,name=kept_bytes,json=keptBytes,proto3" json:"kept_bytes,omitempty"`    // inputs and results of all stored jobs, plus 256 bytes per job
+	Rejecting     string `protobuf:"bytes,5,opt,name=rejecting,proto3" json:"rejecting,omitempty"`                      // why the cluster rejects new jobs; empty while it accepts them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeDisk) Reset() {
+	*x = NodeDisk{}
+	mi := &file_v1_fanfold_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeDisk) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeDisk) ProtoMessage() {}
+
+func (x *NodeDisk) ProtoReflect() protoreflect.Message {
+	mi := &file_v1_fanfold_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
+func (*NodeDisk) Descriptor() ([]byte, []int) {
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *NodeDisk) GetFreeBytes() uint64 {
+	if x != nil {
+		return x.FreeBytes
+	}
+	return 0
+}
+
+func (x *NodeDisk) GetReservedBytes() uint64 {
+	if x != nil {
+		return x.ReservedBytes
+	}
+	return 0
+}
+
+func (x *NodeDisk) GetStateBytes() uint64 {
+	if x != nil {
+		return x.StateBytes
+	}
+	return 0
+}
+
+func (x *NodeDisk) GetKeptBytes() uint64 {
+	if x != nil {
+		return x.KeptBytes
+	}
+	return 0
+}
+
+func (x *NodeDisk) GetRejecting() string {
+	if x != nil {
+		return x.Rejecting
+	}
+	return ""
+}
+
 type ClusterStatusResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -4095,7 +4173,8 @@ type ClusterStatusResponse struct {
 	Advertised string `protobuf:"bytes,27,opt,name=advertised,proto3" json:"advertised,omitempty"` // the node's advertised Raft address, a slash, and its API address
 	Founders   string `protobuf:"bytes,28,opt,name=founders,proto3" json:"founders,omitempty"`     // the peer list of an empty node that is waiting to bootstrap
 	// The node has no space for new jobs. The cluster rejects them while this is true of a majority.
-	DiskFull bool `protobuf:"varint,29,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`
+	DiskFull bool      `protobuf:"varint,29,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`
+	Disk     *NodeDisk `protobuf:"bytes,60,opt,name=disk,proto3" json:"disk,omitempty"` // of the responding node
 	// The answering node's comparisons of state hashes with the other voters, as log indexes; 0 = none.
 	VerifiedIndex uint64 `protobuf:"varint,40,opt,name=verified_index,json=verifiedIndex,proto3" json:"verified_index,omitempty"` // the latest at which it agreed with a majority
 	DivergedIndex uint64 `protobuf:"varint,41,opt,name=diverged_index,json=divergedIndex,proto3" json:"diverged_index,omitempty"` // where it differed from an agreeing majority: the node must be replaced
@@ -4109,7 +4188,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4200,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[50]
+	mi := &file_v1_fanfold_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4213,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{50}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -4305,6 +4384,13 @@ func (x *ClusterStatusResponse) GetDiskFull() bool {
 	return false
 }
 
+func (x *ClusterStatusResponse) GetDisk() *NodeDisk {
+	if x != nil {
+		return x.Disk
+	}
+	return nil
+}
+
 func (x *ClusterStatusResponse) GetVerifiedIndex() uint64 {
 	if x != nil {
 		return x.VerifiedIndex
@@ -4354,7 +4440,7 @@ type InternalError struct {
 
 func (x *InternalError) Reset() {
 	*x = InternalError{}
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4366,7 +4452,7 @@ func (x *InternalError) String() string {
 func (*InternalError) ProtoMessage() {}
 
 func (x *InternalError) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[51]
+	mi := &file_v1_fanfold_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4379,7 +4465,7 @@ func (x *InternalError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InternalError.ProtoReflect.Descriptor instead.
 func (*InternalError) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{51}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *InternalError) GetIndex() uint64 {
@@ -4429,7 +4515,7 @@ type ReleasedTask struct {
 
 func (x *ReleasedTask) Reset() {
 	*x = ReleasedTask{}
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4527,7 @@ func (x *ReleasedTask) String() string {
 func (*ReleasedTask) ProtoMessage() {}
 
 func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[52]
+	mi := &file_v1_fanfold_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4540,7 @@ func (x *ReleasedTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleasedTask.ProtoReflect.Descriptor instead.
 func (*ReleasedTask) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{52}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ReleasedTask) GetJob() string {
@@ -4499,7 +4585,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4511,7 +4597,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[53]
+	mi := &file_v1_fanfold_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4524,7 +4610,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{53}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Node) GetId() string {
@@ -4643,7 +4729,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4741,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[54]
+	mi := &file_v1_fanfold_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4754,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{54}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Counters) GetJobsSubmitted() uint64 {
@@ -4935,7 +5021,7 @@ type AddNodeRequest struct {
 
 func (x *AddNodeRequest) Reset() {
 	*x = AddNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4947,7 +5033,7 @@ func (x *AddNodeRequest) String() string {
 func (*AddNodeRequest) ProtoMessage() {}
 
 func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[55]
+	mi := &file_v1_fanfold_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4960,7 +5046,7 @@ func (x *AddNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeRequest.ProtoReflect.Descriptor instead.
 func (*AddNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{55}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *AddNodeRequest) GetId() string {
@@ -5000,7 +5086,7 @@ type AddNodeResponse struct {
 
 func (x *AddNodeResponse) Reset() {
 	*x = AddNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5098,7 @@ func (x *AddNodeResponse) String() string {
 func (*AddNodeResponse) ProtoMessage() {}
 
 func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[56]
+	mi := &file_v1_fanfold_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5111,7 @@ func (x *AddNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddNodeResponse.ProtoReflect.Descriptor instead.
 func (*AddNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{56}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AddNodeResponse) GetClusterId() string {
@@ -5044,7 +5130,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5056,7 +5142,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[57]
+	mi := &file_v1_fanfold_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5069,7 +5155,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{57}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RemoveNodeRequest) GetId() string {
@@ -5087,7 +5173,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5099,7 +5185,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[58]
+	mi := &file_v1_fanfold_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5112,7 +5198,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{58}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
 }
 
 type TransferLeadershipRequest struct {
@@ -5124,7 +5210,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5136,7 +5222,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[59]
+	mi := &file_v1_fanfold_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5149,7 +5235,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{59}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -5167,7 +5253,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5179,7 +5265,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[60]
+	mi := &file_v1_fanfold_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5192,7 +5278,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{60}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
 }
 
 type FinishUpgradeRequest struct {
@@ -5203,7 +5289,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5215,7 +5301,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[61]
+	mi := &file_v1_fanfold_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5228,7 +5314,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{61}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
 }
 
 // FinishUpgradeResponse holds the new cluster version.
@@ -5241,7 +5327,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5253,7 +5339,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[62]
+	mi := &file_v1_fanfold_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5266,7 +5352,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{62}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FinishUpgradeResponse) GetVersion() uint32 {
@@ -5284,7 +5370,7 @@ type HashStateRequest struct {
 
 func (x *HashStateRequest) Reset() {
 	*x = HashStateRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5296,7 +5382,7 @@ func (x *HashStateRequest) String() string {
 func (*HashStateRequest) ProtoMessage() {}
 
 func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[63]
+	mi := &file_v1_fanfold_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5309,7 +5395,7 @@ func (x *HashStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateRequest.ProtoReflect.Descriptor instead.
 func (*HashStateRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{63}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
 }
 
 type HashStateResponse struct {
@@ -5322,7 +5408,7 @@ type HashStateResponse struct {
 
 func (x *HashStateResponse) Reset() {
 	*x = HashStateResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5334,7 +5420,7 @@ func (x *HashStateResponse) String() string {
 func (*HashStateResponse) ProtoMessage() {}
 
 func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[64]
+	mi := &file_v1_fanfold_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5347,7 +5433,7 @@ func (x *HashStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashStateResponse.ProtoReflect.Descriptor instead.
 func (*HashStateResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{64}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *HashStateResponse) GetIndex() uint64 {
@@ -5374,7 +5460,7 @@ type NodeHashRequest struct {
 
 func (x *NodeHashRequest) Reset() {
 	*x = NodeHashRequest{}
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5386,7 +5472,7 @@ func (x *NodeHashRequest) String() string {
 func (*NodeHashRequest) ProtoMessage() {}
 
 func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[65]
+	mi := &file_v1_fanfold_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5399,7 +5485,7 @@ func (x *NodeHashRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashRequest.ProtoReflect.Descriptor instead.
 func (*NodeHashRequest) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{65}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *NodeHashRequest) GetIndex() uint64 {
@@ -5428,7 +5514,7 @@ type NodeHashResponse struct {
 
 func (x *NodeHashResponse) Reset() {
 	*x = NodeHashResponse{}
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5440,7 +5526,7 @@ func (x *NodeHashResponse) String() string {
 func (*NodeHashResponse) ProtoMessage() {}
 
 func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_v1_fanfold_proto_msgTypes[66]
+	mi := &file_v1_fanfold_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5453,7 +5539,7 @@ func (x *NodeHashResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHashResponse.ProtoReflect.Descriptor instead.
 func (*NodeHashResponse) Descriptor() ([]byte, []int) {
-	return file_v1_fanfold_proto_rawDescGZIP(), []int{66}
+	return file_v1_fanfold_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *NodeHashResponse) GetIndex() uint64 {
@@ -5844,7 +5930,16 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06queues\x18\x01 \x03(\v2\x11.fanfold.v1.QueueR\x06queues\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\",\n" +
 	"\x14ClusterStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xa4\b\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xae\x01\n" +
+	"\bNodeDisk\x12\x1d\n" +
+	"\n" +
+	"free_bytes\x18\x01 \x01(\x04R\tfreeBytes\x12%\n" +
+	"\x0ereserved_bytes\x18\x02 \x01(\x04R\rreservedBytes\x12\x1f\n" +
+	"\vstate_bytes\x18\x03 \x01(\x04R\n" +
+	"stateBytes\x12\x1d\n" +
+	"\n" +
+	"kept_bytes\x18\x04 \x01(\x04R\tkeptBytes\x12\x1c\n" +
+	"\trejecting\x18\x05 \x01(\tR\trejecting\"\xce\b\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
@@ -5874,7 +5969,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"advertised\x18\x1b \x01(\tR\n" +
 	"advertised\x12\x1a\n" +
 	"\bfounders\x18\x1c \x01(\tR\bfounders\x12\x1b\n" +
-	"\tdisk_full\x18\x1d \x01(\bR\bdiskFull\x12%\n" +
+	"\tdisk_full\x18\x1d \x01(\bR\bdiskFull\x12(\n" +
+	"\x04disk\x18< \x01(\v2\x14.fanfold.v1.NodeDiskR\x04disk\x12%\n" +
 	"\x0everified_index\x18( \x01(\x04R\rverifiedIndex\x12%\n" +
 	"\x0ediverged_index\x18) \x01(\x04R\rdivergedIndex\x12%\n" +
 	"\x0edisputed_index\x18* \x01(\x04R\rdisputedIndex\x12B\n" +
@@ -6097,7 +6193,7 @@ func file_v1_fanfold_proto_rawDescGZIP() []byte {
 	return file_v1_fanfold_proto_rawDescData
 }
 
-var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 73)
+var file_v1_fanfold_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_v1_fanfold_proto_goTypes = []any{
 	(*SubmitJobsRequest)(nil),          // 0: fanfold.v1.SubmitJobsRequest
 	(*SubmitJobsResponse)(nil),         // 1: fanfold.v1.SubmitJobsResponse
@@ -6149,431 +6245,433 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(*ListQueuesRequest)(nil),          // 47: fanfold.v1.ListQueuesRequest
 	(*ListQueuesResponse)(nil),         // 48: fanfold.v1.ListQueuesResponse
 	(*ClusterStatusRequest)(nil),       // 49: fanfold.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 50: fanfold.v1.ClusterStatusResponse
-	(*InternalError)(nil),              // 51: fanfold.v1.InternalError
-	(*ReleasedTask)(nil),               // 52: fanfold.v1.ReleasedTask
-	(*Node)(nil),                       // 53: fanfold.v1.Node
-	(*Counters)(nil),                   // 54: fanfold.v1.Counters
-	(*AddNodeRequest)(nil),             // 55: fanfold.v1.AddNodeRequest
-	(*AddNodeResponse)(nil),            // 56: fanfold.v1.AddNodeResponse
-	(*RemoveNodeRequest)(nil),          // 57: fanfold.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),         // 58: fanfold.v1.RemoveNodeResponse
-	(*TransferLeadershipRequest)(nil),  // 59: fanfold.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 60: fanfold.v1.TransferLeadershipResponse
-	(*FinishUpgradeRequest)(nil),       // 61: fanfold.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),      // 62: fanfold.v1.FinishUpgradeResponse
-	(*HashStateRequest)(nil),           // 63: fanfold.v1.HashStateRequest
-	(*HashStateResponse)(nil),          // 64: fanfold.v1.HashStateResponse
-	(*NodeHashRequest)(nil),            // 65: fanfold.v1.NodeHashRequest
-	(*NodeHashResponse)(nil),           // 66: fanfold.v1.NodeHashResponse
-	nil,                                // 67: fanfold.v1.JobStatus.HeadersEntry
-	nil,                                // 68: fanfold.v1.JobStatus.AttributesEntry
-	nil,                                // 69: fanfold.v1.ListJobsRequest.WhereEntry
-	nil,                                // 70: fanfold.v1.Hello.LabelsEntry
-	nil,                                // 71: fanfold.v1.Assignment.HeadersEntry
-	nil,                                // 72: fanfold.v1.Worker.LabelsEntry
-	(*Job)(nil),                        // 73: fanfold.v1.Job
-	(*ErrorInfo)(nil),                  // 74: fanfold.v1.ErrorInfo
-	(Consistency)(0),                   // 75: fanfold.v1.Consistency
-	(*UniqueStatus)(nil),               // 76: fanfold.v1.UniqueStatus
-	(*PauseStatus)(nil),                // 77: fanfold.v1.PauseStatus
-	(*Progress)(nil),                   // 78: fanfold.v1.Progress
-	(*Fence)(nil),                      // 79: fanfold.v1.Fence
-	(*LogLine)(nil),                    // 80: fanfold.v1.LogLine
-	(*Value)(nil),                      // 81: fanfold.v1.Value
-	(*Queue)(nil),                      // 82: fanfold.v1.Queue
-	(*PauseJobRequest)(nil),            // 83: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 84: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 85: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 86: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 87: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 88: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 89: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 90: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 91: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 92: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 93: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 94: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 95: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 96: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 97: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 98: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 99: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 100: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 101: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 102: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 103: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 104: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 105: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 106: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 107: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 108: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 109: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 110: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 111: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 112: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 113: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 114: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 115: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 116: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 117: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 118: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 119: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 120: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 121: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 122: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 123: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 124: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 125: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 126: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 127: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 128: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 129: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 130: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 131: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 132: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 133: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 134: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 135: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 136: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 137: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 138: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 139: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 140: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 141: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 142: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 143: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 144: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 145: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 146: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 147: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 148: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 149: fanfold.v1.DeleteNamespaceRequest
-	(*PauseJobResponse)(nil),           // 150: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 151: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 152: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 153: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 154: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 155: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 156: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 157: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 158: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 159: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 160: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 161: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 162: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 163: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 164: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 165: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 166: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 167: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 168: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 169: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 170: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 171: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 172: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 173: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 174: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 175: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 176: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 177: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 178: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 179: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 180: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 181: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 182: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 183: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 184: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 185: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 186: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 187: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 188: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 189: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 190: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 191: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 192: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 193: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 194: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 195: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 196: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 197: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 198: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 199: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 200: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 201: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 202: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 203: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 204: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 205: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 206: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 207: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 208: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 209: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 210: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 211: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 212: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 213: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 214: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 215: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 216: fanfold.v1.DeleteNamespaceResponse
+	(*NodeDisk)(nil),                   // 50: fanfold.v1.NodeDisk
+	(*ClusterStatusResponse)(nil),      // 51: fanfold.v1.ClusterStatusResponse
+	(*InternalError)(nil),              // 52: fanfold.v1.InternalError
+	(*ReleasedTask)(nil),               // 53: fanfold.v1.ReleasedTask
+	(*Node)(nil),                       // 54: fanfold.v1.Node
+	(*Counters)(nil),                   // 55: fanfold.v1.Counters
+	(*AddNodeRequest)(nil),             // 56: fanfold.v1.AddNodeRequest
+	(*AddNodeResponse)(nil),            // 57: fanfold.v1.AddNodeResponse
+	(*RemoveNodeRequest)(nil),          // 58: fanfold.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),         // 59: fanfold.v1.RemoveNodeResponse
+	(*TransferLeadershipRequest)(nil),  // 60: fanfold.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 61: fanfold.v1.TransferLeadershipResponse
+	(*FinishUpgradeRequest)(nil),       // 62: fanfold.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),      // 63: fanfold.v1.FinishUpgradeResponse
+	(*HashStateRequest)(nil),           // 64: fanfold.v1.HashStateRequest
+	(*HashStateResponse)(nil),          // 65: fanfold.v1.HashStateResponse
+	(*NodeHashRequest)(nil),            // 66: fanfold.v1.NodeHashRequest
+	(*NodeHashResponse)(nil),           // 67: fanfold.v1.NodeHashResponse
+	nil,                                // 68: fanfold.v1.JobStatus.HeadersEntry
+	nil,                                // 69: fanfold.v1.JobStatus.AttributesEntry
+	nil,                                // 70: fanfold.v1.ListJobsRequest.WhereEntry
+	nil,                                // 71: fanfold.v1.Hello.LabelsEntry
+	nil,                                // 72: fanfold.v1.Assignment.HeadersEntry
+	nil,                                // 73: fanfold.v1.Worker.LabelsEntry
+	(*Job)(nil),                        // 74: fanfold.v1.Job
+	(*ErrorInfo)(nil),                  // 75: fanfold.v1.ErrorInfo
+	(Consistency)(0),                   // 76: fanfold.v1.Consistency
+	(*UniqueStatus)(nil),               // 77: fanfold.v1.UniqueStatus
+	(*PauseStatus)(nil),                // 78: fanfold.v1.PauseStatus
+	(*Progress)(nil),                   // 79: fanfold.v1.Progress
+	(*Fence)(nil),                      // 80: fanfold.v1.Fence
+	(*LogLine)(nil),                    // 81: fanfold.v1.LogLine
+	(*Value)(nil),                      // 82: fanfold.v1.Value
+	(*Queue)(nil),                      // 83: fanfold.v1.Queue
+	(*PauseJobRequest)(nil),            // 84: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 85: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 86: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 87: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 88: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 89: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 90: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 91: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 92: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 93: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 94: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 95: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 96: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 97: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 98: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 99: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 100: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 101: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 102: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 103: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 104: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 105: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 106: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 107: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 108: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 109: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 110: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 111: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 112: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 113: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 114: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 115: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 116: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 117: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 118: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 119: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 120: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 121: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 122: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 123: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 124: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 125: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 126: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 127: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 128: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 129: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 130: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 131: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 132: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 133: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 134: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 135: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 136: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 137: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 138: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 139: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 140: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 141: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 142: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 143: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 144: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 145: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 146: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 147: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 148: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 149: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 150: fanfold.v1.DeleteNamespaceRequest
+	(*PauseJobResponse)(nil),           // 151: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 152: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 153: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 154: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 155: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 156: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 157: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 158: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 159: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 160: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 161: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 162: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 163: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 164: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 165: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 166: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 167: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 168: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 169: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 170: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 171: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 172: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 173: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 174: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 175: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 176: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 177: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 178: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 179: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 180: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 181: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 182: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 183: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 184: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 185: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 186: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 187: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 188: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 189: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 190: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 191: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 192: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 193: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 194: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 195: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 196: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 197: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 198: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 199: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 200: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 201: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 202: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 203: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 204: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 205: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 206: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 207: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 208: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 209: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 210: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 211: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 212: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 213: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 214: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 215: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 216: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 217: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
-	73,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
+	74,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
 	2,   // 1: fanfold.v1.SubmitJobsResponse.results:type_name -> fanfold.v1.SubmitResult
-	74,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
+	75,  // 2: fanfold.v1.SubmitResult.error:type_name -> fanfold.v1.ErrorInfo
 	5,   // 3: fanfold.v1.AwaitJobsResponse.results:type_name -> fanfold.v1.JobResult
 	6,   // 4: fanfold.v1.JobResult.error:type_name -> fanfold.v1.TaskError
 	10,  // 5: fanfold.v1.JobResult.undo:type_name -> fanfold.v1.UndoStatus
-	74,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
-	75,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
+	75,  // 6: fanfold.v1.JobResult.refused:type_name -> fanfold.v1.ErrorInfo
+	76,  // 7: fanfold.v1.GetJobRequest.consistency:type_name -> fanfold.v1.Consistency
 	9,   // 8: fanfold.v1.GetJobResponse.job:type_name -> fanfold.v1.JobStatus
 	5,   // 9: fanfold.v1.GetJobResponse.result:type_name -> fanfold.v1.JobResult
-	76,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
+	77,  // 10: fanfold.v1.JobStatus.unique:type_name -> fanfold.v1.UniqueStatus
 	6,   // 11: fanfold.v1.JobStatus.error:type_name -> fanfold.v1.TaskError
 	11,  // 12: fanfold.v1.JobStatus.steps:type_name -> fanfold.v1.StepStatus
-	67,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
+	68,  // 13: fanfold.v1.JobStatus.headers:type_name -> fanfold.v1.JobStatus.HeadersEntry
 	10,  // 14: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
-	77,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
-	68,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
+	78,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
+	69,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
 	6,   // 17: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	78,  // 18: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	79,  // 19: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	75,  // 20: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	69,  // 21: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	79,  // 18: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	80,  // 19: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	76,  // 20: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	70,  // 21: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
 	9,   // 22: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	75,  // 23: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	76,  // 23: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
 	16,  // 24: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
 	6,   // 25: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	78,  // 26: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	79,  // 27: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	79,  // 26: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	80,  // 27: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
 	9,   // 28: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
 	31,  // 29: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	75,  // 30: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	76,  // 30: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
 	34,  // 31: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
 	37,  // 32: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	78,  // 33: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	79,  // 33: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
 	35,  // 34: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
 	33,  // 35: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	79,  // 36: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	80,  // 36: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
 	31,  // 37: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	80,  // 38: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	79,  // 39: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	81,  // 38: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	80,  // 39: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
 	35,  // 40: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
 	36,  // 41: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	70,  // 42: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	79,  // 43: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	71,  // 42: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	80,  // 43: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
 	31,  // 44: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	81,  // 45: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	82,  // 45: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
 	38,  // 46: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
 	6,   // 47: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
 	40,  // 48: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
 	41,  // 49: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
 	42,  // 50: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
 	43,  // 51: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	79,  // 52: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	79,  // 53: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	80,  // 52: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	80,  // 53: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
 	31,  // 54: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	71,  // 55: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	79,  // 56: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	79,  // 57: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	75,  // 58: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	72,  // 55: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	80,  // 56: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	80,  // 57: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	76,  // 58: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
 	46,  // 59: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
 	35,  // 60: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
 	35,  // 61: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
 	36,  // 62: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	72,  // 63: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	73,  // 63: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
 	35,  // 64: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	75,  // 65: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	82,  // 66: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	53,  // 67: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	54,  // 68: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	51,  // 69: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	52,  // 70: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	0,   // 71: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 72: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 73: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	7,   // 74: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	12,  // 75: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	14,  // 76: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	17,  // 77: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	19,  // 78: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	21,  // 79: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	23,  // 80: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	83,  // 81: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	84,  // 82: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	85,  // 83: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	86,  // 84: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	87,  // 85: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	88,  // 86: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	89,  // 87: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	90,  // 88: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	91,  // 89: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	92,  // 90: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	93,  // 91: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	25,  // 92: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	27,  // 93: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	29,  // 94: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	32,  // 95: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	44,  // 96: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	47,  // 97: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	49,  // 98: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	55,  // 99: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	57,  // 100: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	59,  // 101: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	61,  // 102: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	63,  // 103: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	65,  // 104: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	94,  // 105: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	95,  // 106: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	96,  // 107: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	97,  // 108: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	98,  // 109: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	99,  // 110: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	100, // 111: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	101, // 112: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	102, // 113: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	103, // 114: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	104, // 115: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	105, // 116: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	106, // 117: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	107, // 118: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	108, // 119: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	109, // 120: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	110, // 121: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	111, // 122: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	112, // 123: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	113, // 124: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	114, // 125: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	115, // 126: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	116, // 127: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	117, // 128: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	118, // 129: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	119, // 130: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	120, // 131: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	121, // 132: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	122, // 133: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	123, // 134: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	124, // 135: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	125, // 136: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	126, // 137: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	127, // 138: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	128, // 139: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	129, // 140: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	130, // 141: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	131, // 142: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	132, // 143: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	133, // 144: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	134, // 145: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	135, // 146: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	136, // 147: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	137, // 148: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	138, // 149: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	139, // 150: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	140, // 151: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	141, // 152: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	142, // 153: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	143, // 154: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	144, // 155: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	145, // 156: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	146, // 157: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	147, // 158: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	148, // 159: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	149, // 160: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 161: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 162: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	4,   // 163: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	8,   // 164: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	13,  // 165: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	15,  // 166: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	18,  // 167: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	20,  // 168: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	22,  // 169: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	24,  // 170: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	150, // 171: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	151, // 172: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	152, // 173: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	153, // 174: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	154, // 175: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	155, // 176: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	156, // 177: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	157, // 178: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	158, // 179: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	159, // 180: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	160, // 181: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	26,  // 182: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	28,  // 183: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	30,  // 184: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	39,  // 185: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	45,  // 186: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	48,  // 187: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	50,  // 188: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	56,  // 189: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	58,  // 190: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	60,  // 191: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	62,  // 192: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	64,  // 193: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	66,  // 194: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	161, // 195: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	162, // 196: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	163, // 197: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	164, // 198: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	165, // 199: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	166, // 200: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	167, // 201: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	168, // 202: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	169, // 203: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	170, // 204: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	171, // 205: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	172, // 206: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	173, // 207: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	174, // 208: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	175, // 209: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	176, // 210: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	177, // 211: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	178, // 212: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	179, // 213: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	180, // 214: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	181, // 215: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	182, // 216: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	183, // 217: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	184, // 218: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	185, // 219: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	186, // 220: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	187, // 221: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	188, // 222: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	189, // 223: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	190, // 224: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	191, // 225: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	192, // 226: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	193, // 227: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	194, // 228: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	195, // 229: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	196, // 230: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	197, // 231: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	198, // 232: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	199, // 233: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	200, // 234: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	201, // 235: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	202, // 236: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	203, // 237: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	204, // 238: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	205, // 239: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	206, // 240: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	207, // 241: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	208, // 242: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	209, // 243: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	210, // 244: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	211, // 245: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	212, // 246: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	213, // 247: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	214, // 248: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	215, // 249: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	216, // 250: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	161, // [161:251] is the sub-list for method output_type
-	71,  // [71:161] is the sub-list for method input_type
-	71,  // [71:71] is the sub-list for extension type_name
-	71,  // [71:71] is the sub-list for extension extendee
-	0,   // [0:71] is the sub-list for field type_name
+	76,  // 65: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	83,  // 66: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	54,  // 67: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	55,  // 68: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	50,  // 69: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	52,  // 70: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	53,  // 71: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	0,   // 72: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 73: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 74: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	7,   // 75: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	12,  // 76: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	14,  // 77: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	17,  // 78: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	19,  // 79: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	21,  // 80: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	23,  // 81: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	84,  // 82: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	85,  // 83: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	86,  // 84: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	87,  // 85: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	88,  // 86: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	89,  // 87: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	90,  // 88: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	91,  // 89: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	92,  // 90: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	93,  // 91: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	94,  // 92: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	25,  // 93: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	27,  // 94: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	29,  // 95: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	32,  // 96: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	44,  // 97: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	47,  // 98: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	49,  // 99: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	56,  // 100: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	58,  // 101: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	60,  // 102: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	62,  // 103: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	64,  // 104: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	66,  // 105: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	95,  // 106: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	96,  // 107: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	97,  // 108: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	98,  // 109: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	99,  // 110: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	100, // 111: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	101, // 112: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	102, // 113: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	103, // 114: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	104, // 115: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	105, // 116: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	106, // 117: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	107, // 118: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	108, // 119: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	109, // 120: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	110, // 121: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	111, // 122: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	112, // 123: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	113, // 124: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	114, // 125: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	115, // 126: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	116, // 127: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	117, // 128: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	118, // 129: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	119, // 130: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	120, // 131: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	121, // 132: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	122, // 133: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	123, // 134: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	124, // 135: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	125, // 136: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	126, // 137: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	127, // 138: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	128, // 139: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	129, // 140: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	130, // 141: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	131, // 142: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	132, // 143: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	133, // 144: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	134, // 145: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	135, // 146: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	136, // 147: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	137, // 148: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	138, // 149: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	139, // 150: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	140, // 151: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	141, // 152: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	142, // 153: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	143, // 154: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	144, // 155: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	145, // 156: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	146, // 157: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	147, // 158: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	148, // 159: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	149, // 160: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	150, // 161: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 162: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 163: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	4,   // 164: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	8,   // 165: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	13,  // 166: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	15,  // 167: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	18,  // 168: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	20,  // 169: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	22,  // 170: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	24,  // 171: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	151, // 172: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	152, // 173: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	153, // 174: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	154, // 175: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	155, // 176: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	156, // 177: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	157, // 178: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	158, // 179: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	159, // 180: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	160, // 181: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	161, // 182: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	26,  // 183: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	28,  // 184: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	30,  // 185: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	39,  // 186: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	45,  // 187: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	48,  // 188: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	51,  // 189: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	57,  // 190: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	59,  // 191: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	61,  // 192: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	63,  // 193: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	65,  // 194: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	67,  // 195: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	162, // 196: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	163, // 197: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	164, // 198: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	165, // 199: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	166, // 200: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	167, // 201: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	168, // 202: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	169, // 203: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	170, // 204: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	171, // 205: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	172, // 206: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	173, // 207: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	174, // 208: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	175, // 209: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	176, // 210: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	177, // 211: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	178, // 212: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	179, // 213: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	180, // 214: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	181, // 215: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	182, // 216: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	183, // 217: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	184, // 218: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	185, // 219: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	186, // 220: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	187, // 221: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	188, // 222: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	189, // 223: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	190, // 224: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	191, // 225: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	192, // 226: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	193, // 227: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	194, // 228: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	195, // 229: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	196, // 230: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	197, // 231: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	198, // 232: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	199, // 233: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	200, // 234: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	201, // 235: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	202, // 236: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	203, // 237: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	204, // 238: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	205, // 239: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	206, // 240: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	207, // 241: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	208, // 242: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	209, // 243: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	210, // 244: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	211, // 245: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	212, // 246: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	213, // 247: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	214, // 248: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	215, // 249: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	216, // 250: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	217, // 251: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	162, // [162:252] is the sub-list for method output_type
+	72,  // [72:162] is the sub-list for method input_type
+	72,  // [72:72] is the sub-list for extension type_name
+	72,  // [72:72] is the sub-list for extension extendee
+	0,   // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -6612,7 +6710,7 @@ func file_v1_fanfold_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_v1_fanfold_proto_rawDesc), len(file_v1_fanfold_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   73,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

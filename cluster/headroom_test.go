@@ -1,0 +1,126 @@
+package cluster
+
+import (
+	"encoding/base64"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/raft"
+	"github.com/oklog/ulid/v2"
+
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+)
+
+// tinyDisk reports the space that its files leave of 64 MiB.
+type tinyDisk struct {
+	vfs.FS
+	root string
+}
+
+const tinyDiskBytes = 64 << 20
+
+func (d tinyDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	used := min(d.size(d.root), tinyDiskBytes)
+	return vfs.DiskUsage{TotalBytes: tinyDiskBytes, UsedBytes: used, AvailBytes: tinyDiskBytes - used}, nil
+}
+
+func (d tinyDisk) size(path string) (sum uint64) {
+	if info, err := d.Stat(path); err == nil && !info.IsDir() {
+		return uint64(info.Size())
+	}
+	names, _ := d.List(path)
+	for _, name := range names {
+		sum += d.size(d.PathJoin(path, name))
+	}
+	return sum
+}
+
+// Submissions take almost no virtual time, so they outrun the measurements of the disks.
+func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3"}
+		w := newWorld(t, ids...)
+		disks := map[string]tinyDisk{}
+		for _, id := range ids {
+			w.start(id, func(c *Config) {
+				disks[id] = tinyDisk{c.FS, c.DataDir}
+				c.FS, c.CheckInvariants = disks[id], false
+			})
+		}
+		leader := w.leader(ids...)
+		w.submit(leader)
+		time.Sleep(3 * neighboursEvery)
+		e, _ := leader.Leading()
+		random, raw := rand.NewChaCha8([32]byte{}), make([]byte, 150_000)
+		var jobs []fsm.JobID
+		accepts := func() bool {
+			_, _ = random.Read(raw)
+			id, input := fsm.JobID(ulid.Make()), `"`+base64.StdEncoding.EncodeToString(raw)+`"`
+			answers, _, err := e.Submit(w.ctx, []*fsmpb.SubmitJob{{Job: id[:], Namespace: "default", Graph: oneStep, Input: &fsmpb.Value{Inline: []byte(input)}}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if answers[0].Refusal == nil {
+				jobs = append(jobs, id)
+			}
+			return answers[0].Refusal == nil
+		}
+		for ; accepts(); time.Sleep(3 * neighboursEvery) {
+			for accepts() {
+				if len(jobs)*200_000 > tinyDiskBytes*7/8 {
+					t.Fatalf("accepted %d jobs of 200 kB", len(jobs))
+				}
+			}
+		}
+		if s := leader.Status().Disk; len(jobs)*200_000 < tinyDiskBytes/2 || s.Rejected == 0 || s.Rejecting == "" {
+			t.Fatalf("after %d jobs of 200 kB the leader reports %+v", len(jobs), s)
+		}
+
+		for _, id := range jobs {
+			if _, _, err := e.Cancel(w.ctx, id, ""); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := e.Purge(w.ctx, id); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Minute)
+		for id, d := range disks {
+			if used := d.size(d.root); used > tinyDiskBytes/8 {
+				t.Errorf("%s uses %d bytes two minutes after the purge", id, used)
+			}
+		}
+		if !accepts() {
+			t.Error("submissions did not resume")
+		}
+	})
+}
+
+func TestIntake_TheLimitIsWhereAMajorityLosesItsRoom(t *testing.T) {
+	servers := []raft.Server{{ID: "n1"}, {ID: "n2"}, {ID: "n3"}, {ID: "n4", Suffrage: raft.Nonvoter}}
+	headroom := func(bytes uint64) *diskSample { return &diskSample{free: 100 + bytes, reserve: 100, logged: 1000} }
+	for _, c := range []struct {
+		name string
+		said []neighbour
+		want uint64
+	}{
+		{"the middle of three", []neighbour{{id: "n2", disk: headroom(20)}, {id: "n3", disk: headroom(60)}}, 1030},
+		{"a voter is silent", []neighbour{{id: "n2", disk: headroom(20)}, {id: "n4", disk: headroom(60)}}, 1010},
+		{"older binaries", []neighbour{{id: "n2"}, {id: "n3"}}, math.MaxUint64},
+	} {
+		n := &Node{cfg: Config{NodeID: "n1"}}
+		n.disk.Store(headroom(800))
+		for _, one := range c.said {
+			one.at = time.Now()
+			n.neighbours.put(one)
+		}
+		if got := n.intakeLimitOf(servers).logged; got != c.want {
+			t.Errorf("%s: limit at %d, want %d", c.name, got, c.want)
+		}
+	}
+}
