@@ -28,6 +28,7 @@ def _wheel(folder, files):
     files = dict(files)
     files[f"{info}/METADATA"] = METADATA.encode()
     files[f"{info}/WHEEL"] = b"Wheel-Version: 1.0\nGenerator: fanfold\nRoot-Is-Purelib: true\nTag: py3-none-any\n"
+    files[f"{info}/entry_points.txt"] = b"[pytest11]\nfanfold.pytest_plugin = fanfold.pytest_plugin\n"
     record = ""
     name = f"{NAME}-{VERSION}-py3-none-any.whl"
     with zipfile.ZipFile(Path(folder) / name, "w", zipfile.ZIP_DEFLATED) as wheel:

@@ -1,8 +1,17 @@
-"""Client and worker of Fanfold, a durable workflow engine. docs/python.md of its repository is the manual."""
+"""Client and worker for Fanfold, a durable workflow engine. The manual is docs/python.md."""
 
-from ._client import Client, Job, JobStatus, StepStatus
+from ._app import App, shared_task
+from ._app_task import AppTask, BoundTask
+from ._async_client import AsyncClient, AsyncJob
+from ._batches import Batch, BatchStatus
+from ._canvas import Signature, chain, chord, group
+from ._client import Client
 from ._context import Context, Discard, LogHandler, Permanent, RetryAfter, Snooze, Stopped, current
+from ._dead import DeadJob
+from ._errback import Request
 from ._errors import (
+    BadArguments,
+    BulkProgress,
     Conflict,
     Error,
     Exists,
@@ -20,12 +29,77 @@ from ._errors import (
     Unavailable,
     WaitOver,
 )
-from ._graph import Condition, Retry, Step, Task, Workflow, task
+from ._graph import Workflow
+from ._hooks import Hooks
+from ._job import Job, JobStatus, StepStatus
+from ._queues import Limit, QueueStatus
+from ._retry import Retry
+from ._schedules import ScheduleStatus
+from ._step import Condition, Step
+from ._submission import Debounce, KeepLatest, Throttle, Unique
+from ._task import Task, task
 from ._values import new_id
 from ._worker import Worker
 
 __all__ = [
-    "Client", "Condition", "Conflict", "Context", "Discard", "Error", "Exists", "Invalid", "Job", "JobCanceled", "JobError", "JobFailed", "JobStatus",
-    "LogHandler", "NotEnded", "NotFound", "OutcomeUnknown", "OverBudget", "Overloaded", "Permanent", "QueueDraining", "Retry", "RetryAfter",
-    "Snooze", "Step", "StepStatus", "Stopped", "Task", "TooLarge", "Unavailable", "WaitOver", "Worker", "Workflow", "current", "new_id", "task",
+    "App",
+    "AppTask",
+    "AsyncClient",
+    "AsyncJob",
+    "BadArguments",
+    "Batch",
+    "BatchStatus",
+    "BoundTask",
+    "BulkProgress",
+    "Client",
+    "Condition",
+    "Conflict",
+    "Context",
+    "DeadJob",
+    "Debounce",
+    "Discard",
+    "Error",
+    "Exists",
+    "Hooks",
+    "Invalid",
+    "Job",
+    "JobCanceled",
+    "JobError",
+    "JobFailed",
+    "JobStatus",
+    "KeepLatest",
+    "Limit",
+    "LogHandler",
+    "NotEnded",
+    "NotFound",
+    "OutcomeUnknown",
+    "OverBudget",
+    "Overloaded",
+    "Permanent",
+    "QueueDraining",
+    "QueueStatus",
+    "Request",
+    "Retry",
+    "RetryAfter",
+    "ScheduleStatus",
+    "Signature",
+    "Snooze",
+    "Step",
+    "StepStatus",
+    "Stopped",
+    "Task",
+    "Throttle",
+    "TooLarge",
+    "Unavailable",
+    "Unique",
+    "WaitOver",
+    "Worker",
+    "Workflow",
+    "chain",
+    "chord",
+    "current",
+    "group",
+    "new_id",
+    "shared_task",
+    "task",
 ]

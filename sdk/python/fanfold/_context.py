@@ -1,30 +1,31 @@
-"""What a task's function can say and ask while it runs."""
+"""What a running task can ask and report."""
 
 from __future__ import annotations
 
 import contextvars
 import logging
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Protocol
 
+from ._convert import convert, converter
 from ._errors import Error
-from ._values import Span, base, clip, document, millis, name
+from ._values import Span, clip, document, millis, name, value_of
 
 _LINE_MAX = 4 << 10
 
 
 class Permanent(Error):
-    """No other attempt would do better: the task has failed for good."""
+    """Fails the task without further attempts."""
 
 
 class Discard(Error):
-    """The task is not wanted any more: no failure, and no other attempt."""
+    """Cancels the task's job, which is no longer needed."""
 
 
 class RetryAfter(Error):
-    """A failure with its own wait before the next attempt."""
+    """Fails the attempt and sets the delay before the next one."""
 
     def __init__(self, after: Span, message: str = "") -> None:
         super().__init__(message or f"retry after {after}")
@@ -32,7 +33,7 @@ class RetryAfter(Error):
 
 
 class Snooze(Error):
-    """Not now: the task runs again later, and no attempt is counted."""
+    """Runs the task again later without using up an attempt."""
 
     def __init__(self, after: Span) -> None:
         super().__init__(f"snoozed for {after}")
@@ -40,16 +41,51 @@ class Snooze(Error):
 
 
 class Stopped(Error):
-    """The task has to end: `cause` is canceled, timeout, lost or draining."""
+    """The task must stop. `cause` is canceled, timeout, lost or draining."""
 
     def __init__(self, cause: str) -> None:
         super().__init__(f"the task has to end: {cause}")
         self.cause = cause
 
 
+class StopSignal:
+    """Tells a task to stop. Unlike threading.Event, it can be set from a signal handler."""
+
+    def __init__(self) -> None:
+        self.cause = ""
+        self.seen = False  # the task has noticed, so an error that follows may be its reaction
+        self._gate = threading.Lock()
+        self._gate.acquire()
+
+    def set(self, cause: str) -> None:
+        """Only one thread at a time may call it."""
+        if not self.cause:
+            self.cause = cause
+            self._gate.release()
+
+    def wait(self, seconds: float) -> None:
+        if not self.cause and self._gate.acquire(timeout=max(0.0, seconds)):
+            self._gate.release()
+
+    def error(self) -> Stopped:
+        self.seen = True
+        return Stopped(self.cause)
+
+
+class Host(Protocol):
+    """Where a context's calls go: to the cluster, or to a test."""
+
+    def progress(self, done: int, total: int, note: str) -> None: ...
+    def log(self, level: int, text: str) -> None: ...
+    def set_attributes(self, texts: dict[str, str]) -> None: ...
+    def publish(self, view: str, doc: bytes) -> None: ...
+    def save(self, doc: bytes) -> None: ...
+    def load(self) -> bytes | None: ...
+
+
 @dataclass(frozen=True)
 class Context:
-    """The attempt that runs."""
+    """The running attempt."""
 
     job: str
     workflow: str
@@ -58,65 +94,79 @@ class Context:
     item: int  # of a map
     attempt: int  # from 1
     headers: Mapping[str, str]
-    _say: Callable[[int, int, str], None] = field(repr=False)
-    _log: Callable[[int, str], None] = field(repr=False)
-    _stop: threading.Event = field(repr=False)
-    _cause: Callable[[], str] = field(repr=False)
-    _tell: Callable[[dict[str, Any]], None] = field(repr=False)
-    _undone: int = 0  # how often the task was undone, or its job has started itself anew
+    _host: Host = field(repr=False)
+    _stop: StopSignal = field(repr=False)
+    _undone: int = 0  # how often the task has started clean, as after compensation
 
     @property
     def key(self) -> str:
-        """The task's name in the world, the same in all its attempts: the idempotency key for other systems."""
+        """The task's idempotency key for other systems. It is the same in every attempt."""
         return f"{self.job}/{self.step}/{self.item}" + (f"/{self._undone}" if self._undone else "")
 
     def progress(self, done: int, total: int = 0, note: str = "") -> None:
-        """Tells people how far the task is, as often as one likes; also a sign of life."""
-        self._say(max(0, int(done)), max(0, int(total)), clip(note, 255))
+        """Reports progress, and counts as a heartbeat. It may be called at any rate."""
+        self._host.progress(max(0, int(done)), max(0, int(total)), clip(note, 255))
 
     def log(self, text: str, level: int = logging.INFO) -> None:
-        """A line that is kept with the job: `fanfold job logs`."""
-        self._log(round((level - logging.INFO) / 10 * 4), clip(text, _LINE_MAX))
+        """Stores a line with the job, for `fanfold job logs`."""
+        self._host.log(round((level - logging.INFO) / 10 * 4), clip(text, _LINE_MAX))
 
     def attributes(self, texts: Mapping[str, str]) -> None:
-        """What the job is found by, beside what it has: `fanfold job list --where`. An empty text removes one."""
-        self._tell({"attributes": dict(texts)})
+        """Merges search attributes into the job's. An empty string removes one."""
+        self._host.set_attributes(dict(texts))
 
     def publish(self, view: str, value: Any) -> None:
-        """Shows a value to those who follow the job, in place of the one before: `fanfold job view`, Client.views."""
-        self._tell({"show": name(view, "view"), "value": base(document(value, "the view"))})
+        """Replaces a view of the job, which Client.views and `fanfold job view` read."""
+        self._host.publish(name(view, "view"), document(value, "the view"))
+
+    def save(self, value: Any, hint: Any = Any) -> None:
+        """Stores a checkpoint of up to 256 KiB for later attempts, and waits until it is durable.
+
+        `hint` is the value's type, if it is not plain JSON.
+        """
+        what = "the checkpoint"
+        self._host.save(document(convert(what, converter(hint).encode, value), what))
+
+    def saved(self, hint: Any = Any) -> Any:
+        """The latest checkpoint of this attempt or an earlier one, or None."""
+        doc = self._host.load()
+        return convert("the checkpoint", converter(hint).decode, value_of(doc)) if doc else None
 
     @property
     def stopped(self) -> bool:
-        """The job was canceled, a time limit is over, or the worker shuts down."""
-        return self._stop.is_set()
+        """Whether the job was canceled, the attempt has timed out or the worker is stopping."""
+        if self._stop.cause:
+            self._stop.seen = True
+        return self._stop.seen
 
     def check(self) -> None:
-        """Raises Stopped if the task has to end. A function that runs for long calls it now and then: Python cannot end it from outside."""
-        if self._stop.is_set():
-            raise Stopped(self._cause())
+        """Raises Stopped if the task must stop."""
+        if self._stop.cause:
+            raise self._stop.error()
 
     def sleep(self, seconds: float) -> None:
-        """time.sleep that ends with Stopped when the task has to end."""
-        if self._stop.wait(seconds):
-            raise Stopped(self._cause())
+        """Like time.sleep, but raises Stopped as soon as the task must stop."""
+        self._stop.wait(seconds)
+        self.check()
 
 
-_running: contextvars.ContextVar[Context] = contextvars.ContextVar("fanfold")
+running: contextvars.ContextVar[Context] = contextvars.ContextVar("fanfold")
 
 
 def current() -> Context:
-    """The attempt that runs in this thread."""
+    """The attempt that is running in this thread or coroutine."""
     try:
-        return _running.get()
+        return running.get()
     except LookupError:
-        raise Error("no task is running in this thread") from None
+        raise Error(
+            "no task is running in this thread; in a test, use fanfold.testing.task_context"
+        ) from None
 
 
 class LogHandler(logging.Handler):
-    """Sends what tasks log by the logging module to their jobs: logging.getLogger().addHandler(LogHandler())."""
+    """Stores the logging module's records with the job of the task that logged them."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        context = _running.get(None)
+        context = running.get(None)
         if context is not None:
             context.log(self.format(record), record.levelno)

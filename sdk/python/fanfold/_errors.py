@@ -1,25 +1,50 @@
-"""What calls and jobs end with."""
+"""The errors of API calls and of jobs."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
+
+
+@dataclass(frozen=True)
+class BulkProgress:
+    """How far a failed bulk submission got. Positions count the submitted values from 0."""
+
+    failed: int  # position of the value that caused the error
+    created: dict[int, str]  # job IDs by position; not necessarily all before the failed one
+    unknown: dict[int, str]  # jobs that were sent without a response, and may exist
 
 
 class Error(Exception):
     """All errors of this package. `code` is the API's, as in docs/errors.md."""
 
     code = ""
+    bulk: BulkProgress | None = None  # set on an error that interrupted Client.submit_many
 
     def __init__(self, message: str, code: str = "", retry_after: float = 0.0) -> None:
         super().__init__(message)
         self.code = code or type(self).code
         self.retry_after = retry_after
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        # The default calls the constructor with args, which no subclass with its own accepts.
+        return _restore, (type(self), self.args), self.__dict__
+
+
+def _restore(kind: type[Error], args: tuple[Any, ...]) -> Error:
+    error = kind.__new__(kind)
+    error.args = args
+    return error
+
 
 class Invalid(Error, ValueError):
     """The request is wrong as it is; nothing of it was stored."""
 
     code = "INVALID"
+
+
+class BadArguments(Invalid, TypeError):
+    """The arguments do not fit the task's signature or its type hints."""
 
 
 class TooLarge(Invalid):
@@ -77,13 +102,17 @@ class OverBudget(Unavailable):
 
 
 class OutcomeUnknown(Unavailable):
-    """No answer came to a change: it may have happened or not. To repeat the call with the same id or key is safe."""
+    """The change may or may not have happened. Repeating it with the same id or key is safe."""
 
     code = "OUTCOME_UNKNOWN"
 
 
 class WaitOver(Error, TimeoutError):
     """The job has not ended in the time given; it goes on."""
+
+
+class WaitUnavailable(WaitOver, Unavailable):
+    """The timeout expired while no node could say whether the job has finished."""
 
 
 class JobError(Error):
@@ -96,7 +125,8 @@ class JobError(Error):
         self.type = str(error.get("type", ""))
         self.message = str(error.get("message", ""))
         self.stack = str(error.get("stack", ""))
-        self.undo = ""  # what became of steps that can be undone: UNDONE, STUCK, or UNDOING if the wait for that was over; "": there were none
+        # The compensation's state: UNDONE, STUCK, UNDOING if the wait timed out, or "" for none.
+        self.undo = ""
         at = f" at step {self.step}" if self.step else ""
         super().__init__(f"job {job} {self._how}{at}: {self.message}")
 
@@ -117,7 +147,19 @@ class JobCanceled(JobError):
 
 _KINDS: dict[str, type[Error]] = {
     c.code: c
-    for c in (Invalid, TooLarge, NotFound, Conflict, Exists, NotEnded, QueueDraining, Unavailable, Overloaded, OverBudget, OutcomeUnknown)
+    for c in (
+        Invalid,
+        TooLarge,
+        NotFound,
+        Conflict,
+        Exists,
+        NotEnded,
+        QueueDraining,
+        Unavailable,
+        Overloaded,
+        OverBudget,
+        OutcomeUnknown,
+    )
 }
 _KINDS["TYPE_MISMATCH"] = Conflict
 _KINDS["NOT_LEADER"] = Unavailable

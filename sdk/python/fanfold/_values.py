@@ -8,8 +8,8 @@ import math
 import re
 import secrets
 import time
-from datetime import datetime, timedelta
-from typing import Any, Union
+from datetime import datetime, timedelta, timezone
+from typing import Any, Optional, Union
 
 from ._errors import Invalid, TooLarge
 
@@ -43,9 +43,16 @@ def millis(span: Span, what: str) -> int:
 
 
 def instant(at: datetime, what: str) -> int:
+    if not isinstance(at, datetime):
+        raise Invalid(f"{what} {at!r} is not a datetime")
     if at.tzinfo is None:
         raise Invalid(f"{what} {at} has no time zone: use an aware datetime, such as datetime.now().astimezone()")
     return int(at.timestamp() * 1000)
+
+
+def moment(ms: Any) -> Optional[datetime]:
+    """The time of an API field in Unix milliseconds, or None if it is not set."""
+    return datetime.fromtimestamp(int(ms) / 1000, timezone.utc) if ms else None
 
 
 def count(n: int, low: int, high: int, what: str) -> int:
@@ -63,6 +70,14 @@ def document(value: Any, what: str) -> bytes:
     if len(doc) > VALUE_MAX:
         raise TooLarge(f"{what} has {len(doc)} bytes, the limit is {VALUE_MAX}; pass a reference to it")
     return doc
+
+
+def value_of(doc: bytes) -> Any:
+    """Parses a JSON document."""
+    try:
+        return json.loads(doc or b"null")
+    except (ValueError, RecursionError) as e:  # Python limits nesting and the digits of a number
+        raise Invalid(f"the value is more than Python reads: {e}") from e
 
 
 def base(doc: bytes) -> str:

@@ -1,0 +1,102 @@
+"""The client for asyncio.
+
+Short calls run in the loop's executor. Waiting for a result holds no thread of it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Sequence
+from typing import Any, Generic, overload
+
+from ._client import Client
+from ._graph import Workflow
+from ._job import Job, JobStatus, T
+from ._results import inline_result, wait_over
+from ._submission import Unit
+from ._task import HasTask, In, Out, Task
+from ._values import Span, millis
+from ._waiter import waiter_of
+
+
+class AsyncJob(Generic[T]):
+    """A Job whose methods are coroutines."""
+
+    def __init__(self, job: Job[T]) -> None:
+        self.id, self.existing = job.id, job.existing
+        self._job = job
+
+    def __repr__(self) -> str:
+        return f"<AsyncJob {self.id}>"
+
+    async def result(self, timeout: Span | None = None) -> T:
+        """Waits for the result, as Job.result does. Canceling the wait leaves the job running."""
+        seconds = None if timeout is None else millis(timeout, "timeout") / 1000
+        if seconds == 0:
+            return await asyncio.to_thread(self._job.result, 0)
+        clock = asyncio.get_running_loop().time
+        began = clock()
+        # The cluster's answers carry the ID in upper case.
+        with waiter_of(self._job._client).watch(self.id.upper()) as future:
+            try:
+                result = await asyncio.wait_for(asyncio.wrap_future(future), seconds)
+            except asyncio.TimeoutError:
+                raise wait_over(self.id) from None
+        if result.keys() & {"large", "undo", "refused"}:  # each takes further calls
+            left = None if seconds is None else max(0.001, began + seconds - clock())
+            return await asyncio.to_thread(self._job.result, left)
+        return self._job._typed(inline_result(self.id, result))
+
+    get = result
+
+    async def status(self) -> JobStatus:
+        return await asyncio.to_thread(self._job.status)
+
+    async def cancel(self, reason: str = "") -> None:
+        await asyncio.to_thread(self._job.cancel, reason)
+
+    async def signal(self, name: str, value: Any = None, **options: Any) -> None:
+        await asyncio.to_thread(self._job.signal, name, value, **options)
+
+
+class AsyncClient:
+    """A Client whose methods are coroutines. It takes the same arguments.
+
+    `sync` is the underlying Client, for management calls through asyncio.to_thread.
+    """
+
+    def __init__(self, addresses: str | Sequence[str] | None = None, **options: Any) -> None:
+        self.sync = Client(addresses, **options)
+
+    async def __aenter__(self) -> AsyncClient:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self.sync.close()
+
+    @overload
+    async def submit(self, unit: Task[In, Out], value: In, **options: Any) -> AsyncJob[Out]: ...
+    @overload
+    async def submit(
+        self, unit: str | Workflow | HasTask, value: Any = None, **options: Any
+    ) -> AsyncJob[Any]: ...
+    async def submit(self, unit: Unit, value: Any = None, **options: Any) -> AsyncJob[Any]:
+        return AsyncJob(await asyncio.to_thread(lambda: self.sync.submit(unit, value, **options)))
+
+    async def submit_many(
+        self, unit: Unit, values: Iterable[Any], **options: Any
+    ) -> list[AsyncJob[Any]]:
+        jobs = await asyncio.to_thread(self.sync.submit_many, unit, values, **options)
+        return [AsyncJob(job) for job in jobs]
+
+    def job(self, job_id: str) -> AsyncJob[Any]:
+        return AsyncJob(self.sync.job(job_id))
+
+    async def signal(self, name: str, value: Any = None, **options: Any) -> str | None:
+        return await asyncio.to_thread(self.sync.signal, name, value, **options)
+
+    async def call(self, method: str, message: dict[str, Any] | None = None) -> dict[str, Any]:
+        return await asyncio.to_thread(self.sync.call, method, message)

@@ -1,0 +1,71 @@
+"""Sends many jobs in few requests, and keeps track of which ones exist if it fails."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from ._errors import BulkProgress, Error, OutcomeUnknown, refusal
+
+_MESSAGE_JOBS = 1000
+_MESSAGE_BYTES = 4 << 20
+
+Message = dict[str, Any]
+
+
+def rejection(result: Message) -> Error:
+    """The error of a SubmitResult that has one."""
+    e = result["error"]
+    return refusal(e.get("code", ""), e.get("message", ""), int(e.get("retryAfterMs", 0)) / 1000)
+
+
+def submit_all(
+    jobs: Iterable[tuple[Message, int]], send: Callable[[list[Message]], list[Message]]
+) -> list[Message]:
+    """Sends (job, size) pairs and returns their SubmitResults. An error gets a `bulk` attribute."""
+    results: list[Message] = []
+    pending: list[Message] = []
+    unknown: dict[int, str] = {}
+    size = 0
+
+    def flush() -> None:
+        some = pending.copy()
+        pending.clear()
+        try:
+            answered = send(some)
+        except BaseException as e:
+            if isinstance(e, OutcomeUnknown) or not isinstance(e, Error):
+                unknown.update({len(results) + i: job["id"] for i, job in enumerate(some)})
+            raise
+        results.extend(answered)
+        for result in answered:
+            if "error" in result:
+                raise rejection(result)
+
+    try:
+        for job, job_size in jobs:
+            if pending and (len(pending) >= _MESSAGE_JOBS or size + job_size > _MESSAGE_BYTES):
+                flush()
+                size = 0
+            pending.append(job)
+            size += job_size
+        if pending:
+            flush()
+    except BaseException as e:  # also the caller's own, from its iterator, and Ctrl-C
+        created = {i: r["id"] for i, r in enumerate(results) if "error" not in r}
+        rejected = (i for i, r in enumerate(results) if "error" in r)
+        _annotate(e, BulkProgress(next(rejected, len(results) + len(pending)), created, unknown))
+        raise
+    return results
+
+
+def _annotate(error: BaseException, progress: BulkProgress) -> None:
+    with contextlib.suppress(AttributeError):
+        error.bulk = progress  # type: ignore[attr-defined]
+    if isinstance(error, Error):
+        maybe = f" and {len(progress.unknown)} more may exist" if progress.unknown else ""
+        error.args = (
+            f"value {progress.failed}: {error}; {len(progress.created)} jobs were created{maybe}, "
+            "as listed in this error's bulk attribute",
+        )

@@ -1,0 +1,76 @@
+"""Connects a running task's Context to the cluster."""
+
+from __future__ import annotations
+
+import base64
+import itertools
+from collections.abc import Callable
+from typing import Any
+
+from ._client import Client
+from ._context import Context, StopSignal
+from ._values import base
+
+# Passes ("progress", done, total, note) or ("log", level, text) to the worker's stream.
+Emit = Callable[[tuple[Any, ...]], None]
+
+
+def context_of(
+    client: Client, message: dict[str, Any], session: str, stop: StopSignal, emit: Emit
+) -> Context:
+    m = message
+    return Context(
+        m.get("job", ""),
+        m.get("workflow", ""),
+        m.get("step", ""),
+        m.get("kind", ""),
+        int(m["task"].get("shard", 0)),
+        int(m.get("attempt", 1)),
+        m.get("headers", {}),
+        _ClusterHost(client, m, session, emit),
+        stop,
+        int(m.get("undone", 0)),
+    )
+
+
+class _ClusterHost:
+    def __init__(self, client: Client, message: dict[str, Any], session: str, emit: Emit) -> None:
+        self._client, self._message, self._session, self._emit = client, message, session, emit
+        self._saves = itertools.count(1)
+        self._stored: bool = message.get("saved", False)  # the cluster may have a checkpoint
+
+    def progress(self, done: int, total: int, note: str) -> None:
+        self._emit(("progress", done, total, note))
+
+    def log(self, level: int, text: str) -> None:
+        self._emit(("log", level, text))
+
+    def set_attributes(self, texts: dict[str, str]) -> None:
+        self._call("TellJob", fence=self._message["fence"], attributes=texts)
+
+    def publish(self, view: str, doc: bytes) -> None:
+        self._call("TellJob", fence=self._message["fence"], show=view, value=base(doc))
+
+    def save(self, doc: bytes) -> None:
+        fence, self._stored = self._message["fence"], True
+        index, pos = fence.get("index", 0), fence.get("pos", 0)
+        self._call(
+            "SaveTask", fence_index=index, fence_pos=pos, seq=next(self._saves), data=base(doc)
+        )
+
+    def load(self) -> bytes | None:
+        if not self._stored:
+            return None
+        m = self._message
+        ask = {"id": m["job"], "step": m["step"], "shard": m["task"].get("shard", 0)}
+        saved = self._client._read("ListSaved", ask).get("saved", [])
+        return next((base64.b64decode(s["data"]) for s in saved if not s.get("slot")), None)
+
+    def _call(self, method: str, **fields: Any) -> None:
+        task = self._message["task"]
+        place = {
+            "job": self._message["job"],
+            "step": task.get("step", 0),
+            "shard": task.get("shard", 0),
+        }
+        self._client.call(method, {"session": self._session, **place, **fields})

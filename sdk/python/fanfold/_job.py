@@ -1,0 +1,121 @@
+"""A submitted job, and its status."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from ._values import Span, moment
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+T = TypeVar("T")
+
+FINAL_STATES = ("SUCCESS", "FAILURE", "CANCELED")
+
+
+@dataclass(frozen=True)
+class StepStatus:
+    """A step of a job. The counts are of its tasks, of which a map has one per item."""
+
+    name: str
+    state: str
+    total: int
+    succeeded: int
+    failed: int
+    running: int
+    progress: tuple[int, int, str]  # the task's latest report: done, total, note
+
+
+@dataclass(frozen=True)
+class JobStatus:
+    """A job at the time of the request."""
+
+    id: str
+    workflow: str
+    state: str  # RUNNING, PAUSED, SUCCESS, FAILURE or CANCELED
+    created: datetime | None
+    starts: datetime | None  # set while the job waits for its start time
+    finished: datetime | None
+    error: str
+    headers: Mapping[str, str]
+    steps: Sequence[StepStatus]
+    attributes: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def ended(self) -> bool:
+        return self.state in FINAL_STATES
+
+
+def status_of(job: dict[str, Any]) -> JobStatus:
+    steps = []
+    for s in job.get("steps", []):
+        p = s.get("progress", {})
+        progress = (int(p.get("done", 0)), int(p.get("total", 0)), str(p.get("note", "")))
+        total, succeeded, dead, started = (
+            int(s.get(key, 0)) for key in ("total", "succeeded", "dead", "started")
+        )
+        steps.append(StepStatus(s["name"], s["state"], total, succeeded, dead, started, progress))
+    return JobStatus(
+        job["id"],
+        job.get("workflow", ""),
+        job["state"],
+        moment(job.get("createdMs")),
+        moment(job.get("startsMs")),
+        moment(job.get("finishedMs")),
+        job.get("error", {}).get("message", ""),
+        job.get("headers", {}),
+        steps,
+        job.get("attributes", {}),
+    )
+
+
+class Job(Generic[T]):
+    """A submitted job whose result has the type T."""
+
+    def __init__(
+        self,
+        client: Client,
+        job_id: str,
+        existing: bool = False,
+        decode: Callable[[Any], Any] | None = None,
+    ) -> None:
+        self.id = job_id
+        self.existing = existing  # a job with the same ID or key was submitted before
+        self._client = client
+        self._decode = decode
+
+    def __repr__(self) -> str:
+        return f"<Job {self.id}>"
+
+    def result(self, timeout: Span | None = None) -> T:
+        """Waits for the result. Raises JobFailed, JobCanceled, or WaitOver at the timeout."""
+        return self._typed(self._client.result(self.id, timeout))
+
+    get = result
+
+    def _typed(self, doc: Any) -> T:
+        value: T = self._decode(doc) if self._decode else doc
+        return value
+
+    def status(self) -> JobStatus:
+        return self._client.get(self.id)
+
+    @property
+    def state(self) -> str:
+        """RUNNING, PAUSED, SUCCESS, FAILURE or CANCELED. Each access asks the cluster."""
+        return self.status().state
+
+    def ready(self) -> bool:
+        """Whether the job has finished, in any state."""
+        return self.status().ended
+
+    def cancel(self, reason: str = "") -> None:
+        self._client.cancel(self.id, reason)
+
+    def signal(self, name: str, value: Any = None, **options: Any) -> None:
+        """Sends a signal to the job. The options are `key` and `by`, as in Client.signal."""
+        self._client.signal(name, value, job=self.id, **options)

@@ -1,0 +1,87 @@
+"""Reports that the leader has not acknowledged yet."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any
+
+from ._attempt import Fence, fence_of
+from ._outcome import RELEASE, plain_failure
+
+_log = logging.getLogger("fanfold")
+
+_MESSAGE_REPORTS = 1000
+_MESSAGE_BYTES = 1 << 20
+_TRY_LATER = ("OVERLOADED", "NO_LEADER", "NOT_LEADER", "OUTCOME_UNKNOWN")
+
+
+class _Report:
+    def __init__(self, report: dict[str, Any], log: dict[str, Any] | None) -> None:
+        self.report = report
+        self.log = log  # travels in the same message, and is applied before the report
+        error = report["failure"]["error"] if "failure" in report else {}
+        self.size = (
+            64 + len(report.get("result", {}).get("inline", "")) + sum(map(len, error.values()))
+        )
+        self.size += sum(len(line["text"]) for line in log["lines"]) if log else 0
+
+
+class Outbox:
+    """The worker's lock guards it."""
+
+    def __init__(self) -> None:
+        self.unanswered: dict[Fence, _Report] = {}
+        self.unsent: list[_Report] = []
+        self._deferred: list[_Report] = []  # the leader asked for them later
+
+    def post(self, fence: Fence, report: dict[str, Any], log: dict[str, Any] | None = None) -> None:
+        self.unanswered[fence] = entry = _Report(report, log)
+        self.unsent.append(entry)
+
+    def resend_all(self) -> None:
+        """For a new stream: acknowledgments may have been lost with the previous one."""
+        self.unsent, self._deferred = list(self.unanswered.values()), []
+
+    def resend_deferred(self) -> None:
+        self.unsent += self._deferred
+        self._deferred = []
+
+    def take(self) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
+        """The reports and logs for one message."""
+        n = size = 0
+        while n < min(len(self.unsent), _MESSAGE_REPORTS) and size < _MESSAGE_BYTES:
+            size += self.unsent[n].size
+            n += 1
+        taken, self.unsent = self.unsent[:n], self.unsent[n:]
+        return [r.report for r in taken], [r.log for r in taken if r.log]
+
+    def acknowledge(self, ack: dict[str, Any]) -> None:
+        fence = fence_of(ack["fence"])
+        entry, code = self.unanswered.get(fence), ack.get("code", "")
+        if entry is None:
+            return  # the report was sent twice
+        if not ack.get("accepted") and code in _TRY_LATER:
+            self._deferred.append(entry)
+            return
+        del self.unanswered[fence]
+        if ack.get("accepted") or code in ("STALE", "CANCELED"):
+            return
+        why = f"{code}: {ack.get('message')}"
+        _log.warning("report rejected: %s", why)
+        report = entry.report
+        place = {"fence": report["fence"], "task": report["task"]}
+        # Releasing is the last resort, because it would run the task again without counting.
+        if "result" in report:
+            instead = plain_failure(
+                "fanfold.Rejected", f"the result was refused: {why}", permanent=code != "NOT_FOUND"
+            )
+        elif "failure" in report and report["failure"]["error"]["type"] != "fanfold.Rejected":
+            permanent = report["failure"]["permanent"]
+            instead = plain_failure(
+                "fanfold.Rejected", f"the error was refused: {why}", permanent=permanent
+            )
+        elif "release" not in report:
+            instead = RELEASE
+        else:
+            return
+        self.post(fence, place | instead)

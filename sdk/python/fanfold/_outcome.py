@@ -1,0 +1,68 @@
+"""The outcomes of an attempt, as they appear in a Report."""
+
+from __future__ import annotations
+
+import traceback
+from typing import Any
+
+from ._context import Discard, Permanent, RetryAfter, Snooze
+from ._retry import type_name
+from ._values import clip
+
+Outcome = dict[str, Any]
+
+RELEASE: Outcome = {"release": True}
+DIRECTIVES = (Permanent, Discard, RetryAfter, Snooze)
+
+_STACK_MAX = 16 << 10
+_STACK_HEAD = 3 << 10
+
+
+def failure(
+    e: BaseException, *, timeout: bool = False, permanent: bool = False, discard: bool = False
+) -> Outcome:
+    """Describes an exception. It never raises: a failure must always count as an attempt."""
+    kind = type_name(type(e.__cause__ if isinstance(e, DIRECTIVES) and e.__cause__ else e))
+    f: dict[str, Any] = {
+        "error": {
+            "type": clip(kind, 255),
+            "message": clip(_message(e) or kind, 4 << 10),
+            "stack": "" if isinstance(e, Snooze) else _stack(e),
+        },
+        "permanent": permanent or isinstance(e, Permanent),
+        "discard": discard or isinstance(e, Discard),
+        "snooze": isinstance(e, Snooze),
+        "timeout": timeout,
+    }
+    if isinstance(e, (RetryAfter, Snooze)):
+        f["retry_after_ms"] = str(getattr(e, "after_ms", 0))  # a subclass may not have set it
+    return {"failure": f}
+
+
+def plain_failure(
+    kind: str, message: str, *, timeout: bool = False, permanent: bool = False
+) -> Outcome:
+    """A failure that the worker observed, and that has no exception."""
+    error = {"type": kind, "message": clip(message, 4 << 10)}
+    return {"failure": {"error": error, "timeout": timeout, "permanent": permanent}}
+
+
+def _message(e: BaseException) -> str:
+    try:
+        return str.__str__(str(e))
+    except BaseException:
+        return f"{type(e).__name__}, whose __str__ failed"
+
+
+def _stack(e: BaseException) -> str:
+    """The traceback with its chain. A long one keeps the first cause and the last exception."""
+    try:
+        parts = traceback.format_exception(e)
+    except BaseException:
+        return ""
+    text = "".join(p if len(p) <= 2000 else p[:2000] + "...\n" for p in parts)
+    data = text.encode("utf-8", "replace")
+    if len(data) > _STACK_MAX:
+        gap = b"\n... (truncated) ...\n"
+        data = data[:_STACK_HEAD] + gap + data[_STACK_HEAD + len(gap) - _STACK_MAX :]
+    return data.decode("utf-8", "ignore")

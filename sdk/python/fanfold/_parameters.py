@@ -1,0 +1,138 @@
+"""Maps a function's arguments to a task's one JSON input, and back.
+
+A function with one parameter takes the bare value, one with none takes null, and any other takes
+an object with a field for each argument. A Go task reads that object as a struct.
+"""
+
+from __future__ import annotations
+
+import inspect
+import types
+import typing
+from collections.abc import Callable, Mapping, Sequence
+from inspect import Parameter
+from typing import Any
+
+from ._containers import collection
+from ._convert import PLAIN, convert, lazy
+from ._errors import BadArguments
+from ._scalars import Converter
+from ._step import has_step
+
+Arguments = tuple[Sequence[Any], Mapping[str, Any]]
+_VARIADIC = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
+
+
+class Parameters:
+    """The parameters of a task's function, without the first `skip`, which the worker supplies."""
+
+    def __init__(self, task: str, function: Callable[..., Any], skip: int = 0) -> None:
+        signature = inspect.signature(function)
+        given = list(signature.parameters.values())
+        leading = [p for p in given if p.kind in (p.POSITIONAL_ONLY, p.POSITIONAL_OR_KEYWORD)]
+        if len(leading) < skip and all(p.kind is not p.VAR_POSITIONAL for p in given):
+            raise BadArguments(f"task {task} needs at least {skip} positional parameters")
+        self._task = task
+        self._all = given[min(skip, len(leading)) :]
+        self._signature = signature.replace(parameters=self._all)
+        self._scope = getattr(inspect.unwrap(function), "__globals__", {})
+        self._converters = {p.name: self._converter(p.annotation) for p in self._all}
+        self._rest = next((p.name for p in self._all if p.kind is p.VAR_POSITIONAL), None)
+        self._extra = next((p.name for p in self._all if p.kind is p.VAR_KEYWORD), None)
+        if self._rest:
+            self._converters[self._rest] = collection(list, self._converters[self._rest])
+        self._named = {p.name for p in self._all if p.name != self._extra}
+        self._required = [
+            p.name for p in self._all if p.default is p.empty and p.kind not in _VARIADIC
+        ]
+        self._only = (
+            self._all[0] if len(self._all) == 1 and not (self._rest or self._extra) else None
+        )
+        self.result = self._converter(signature.return_annotation)
+
+    def _converter(self, annotation: Any) -> Converter:
+        if annotation is Parameter.empty:
+            return PLAIN
+        # One hint at a time: that of `self` may be imported only for the type checker.
+        holder = types.SimpleNamespace(__annotations__={"value": annotation})
+        return lazy(lambda: typing.get_type_hints(holder, self._scope)["value"])
+
+    def _convert(self, name: str, direction: int, value: Any) -> Any:
+        known = name if name in self._named else self._extra or ""
+        return convert(f"{self._task}: {name}", self._converters[known][direction], value)
+
+    def encode(self, args: Sequence[Any], kwargs: Mapping[str, Any], steps: bool = False) -> Any:
+        """Checks the arguments and returns the input. With `steps`, a Step stays in its place."""
+        try:
+            fields = dict(self._signature.bind(*args, **kwargs).arguments)
+        except TypeError as e:
+            raise BadArguments(f"{self._task}: {e}") from None
+        for name, value in (fields.pop(self._extra, {}) if self._extra else {}).items():
+            if name in self._named:
+                raise BadArguments(f"{self._task}: the keyword {name} is also a parameter's name")
+            fields[name] = value
+        if self._only and not fields:
+            fields[self._only.name] = self._only.default
+            if self._only.default is None:
+                return None
+        doc = {n: v if steps and has_step(v) else self._convert(n, 0, v) for n, v in fields.items()}
+        if self._only:
+            return doc[self._only.name]
+        return doc if self._all else None
+
+    def encode_value(self, value: Any, steps: bool = False) -> Any:
+        """Like encode, for Client.submit and Workflow.step, which take one value."""
+        return self.encode(*self._call(self._split(value)), steps=steps)
+
+    def decode(self, doc: Any) -> Arguments:
+        if self._only and doc is None and not self._required:
+            try:
+                return self._call({self._only.name: self._convert(self._only.name, 1, None)})
+            except BadArguments:  # submitted without an input
+                return (), {}
+        return self._call({n: self._convert(n, 1, v) for n, v in self._split(doc).items()})
+
+    def _split(self, value: Any) -> Mapping[str, Any]:
+        """The arguments in an input, by name."""
+        if self._only:
+            return {self._only.name: value}
+        fields: Mapping[str, Any]
+        if len(self._required) == 1 and not (
+            isinstance(value, dict) and self._required[0] in value
+        ):
+            # The result of an earlier step, or a job from before the optional parameters existed.
+            fields = {self._required[0]: value}
+        elif value is None or isinstance(value, dict):
+            fields = value or {}
+        elif isinstance(value, (list, tuple)):
+            try:
+                fields = self._signature.bind(*value).arguments
+            except TypeError as e:
+                raise BadArguments(f"{self._task}: {e}") from None
+        else:
+            raise BadArguments(
+                f"{self._task}: its input must be an object with a field per argument"
+            )
+        if not self._extra and (unknown := fields.keys() - self._named):
+            raise BadArguments(f"{self._task}: unexpected argument {min(map(str, unknown))!r:.80}")
+        if missing := [name for name in self._required if name not in fields]:
+            raise BadArguments(f"{self._task}: missing a required argument: {missing[0]!r}")
+        return fields
+
+    def _call(self, fields: Mapping[str, Any]) -> Arguments:
+        """Passes arguments by position where possible, which also suits decorated functions."""
+        kwargs = dict(fields)
+        args = []
+        for p in self._all:
+            if p.kind is p.VAR_POSITIONAL:
+                args.extend(kwargs.pop(p.name, ()))
+            elif p.kind in (p.KEYWORD_ONLY, p.VAR_KEYWORD):
+                break
+            elif p.name in kwargs:
+                args.append(kwargs.pop(p.name))
+            elif p.kind is p.POSITIONAL_ONLY or (self._rest and kwargs.get(self._rest)):
+                args.append(p.default)
+            else:
+                kwargs.pop(self._rest or "", None)
+                break
+        return args, kwargs

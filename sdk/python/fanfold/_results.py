@@ -1,0 +1,113 @@
+"""Waits for a job's result, through outages."""
+
+from __future__ import annotations
+
+import base64
+import logging
+import time
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from ._errors import (
+    Error,
+    JobCanceled,
+    JobError,
+    JobFailed,
+    NotEnded,
+    Unavailable,
+    WaitOver,
+    WaitUnavailable,
+)
+from ._job import FINAL_STATES
+from ._values import Span, millis, value_of
+from ._wire import TRY_TIMEOUT
+
+if TYPE_CHECKING:
+    from ._client import Client
+
+T = TypeVar("T")
+
+_log = logging.getLogger("fanfold")
+_LONG_POLL = 20.0
+
+
+def wait_for_result(client: Client, job: str, timeout: Span | None) -> Any:
+    seconds = None if timeout is None else millis(timeout, "timeout") / 1000
+    end = None if seconds is None else time.monotonic() + seconds
+    result = _wait(client, job, end, once=seconds == 0)["result"]
+    if result.get("large"):
+        ask = {"id": job, "namespace": client.namespace, "result": True}
+        return value_of(_persist(job, end, lambda: client.nodes.read(ask, client.timeout)))
+    try:
+        return inline_result(job, result)
+    except JobError as e:
+        e.undo = _compensation(client, job, result.get("undo", {}), end)
+        raise
+
+
+def inline_result(job: str, result: dict[str, Any]) -> Any:
+    """The value of a JobResult that is not large, or its error."""
+    if result.get("state") == "FAILURE":
+        raise JobFailed(job, result.get("error", {}))
+    if result.get("state") == "CANCELED":
+        raise JobCanceled(job, result.get("error", {}))
+    return value_of(base64.b64decode(result.get("result", "")))
+
+
+def wait_over(job: str) -> WaitOver:
+    return WaitOver(f"job {job} did not finish within the timeout; it is still running")
+
+
+def _persist(job: str, end: float | None, call: Callable[[], T]) -> T:
+    """Repeats a read until `end`: the caller's timeout counts, not that of a single call."""
+    while True:
+        try:
+            return call()
+        except Unavailable as e:
+            if end is not None and time.monotonic() >= end:
+                raise WaitUnavailable(
+                    f"job {job}: the timeout expired during an outage: {e}", e.code
+                ) from e
+            _log.warning("still waiting for job %s; the cluster is unavailable: %s", job, e)
+            time.sleep(0.1)
+
+
+def _wait(client: Client, job: str, end: float | None, once: bool = False) -> dict[str, Any]:
+    def poll() -> dict[str, Any]:
+        wait = _LONG_POLL if end is None else min(_LONG_POLL, max(0.0, end - time.monotonic()))
+        ask = {
+            "id": job,
+            "namespace": client.namespace,
+            "with_result": True,
+            "wait_ms": int(wait * 1000),
+        }
+        patience = client.timeout if end is None else min(client.timeout, TRY_TIMEOUT)
+        return client.nodes.call("GetJob", ask, wait + patience, wait=wait, changes=False)
+
+    while True:
+        answer = _persist(job, end, poll)
+        if answer["job"].get("state") in FINAL_STATES:
+            return answer
+        if once:
+            raise NotEnded(f"job {job} has not finished")
+        if end is not None and time.monotonic() >= end:
+            raise wait_over(job)
+
+
+def _compensation(client: Client, job: str, undo: dict[str, Any], end: float | None) -> str:
+    """Waits for a job's compensation and returns its state. One can be followed by another."""
+    while undo.get("state") == "UNDOING":
+        try:
+            by = _wait(client, undo["id"], end)
+        except Error:
+            break
+        if by["job"]["state"] != "SUCCESS":
+            return "STUCK"
+        try:
+            following = client._read("GetJob", {"id": job})["job"].get("undo")
+        except Error:  # it was purged meanwhile
+            following = None
+        if not following or following.get("id") == undo["id"]:
+            return "UNDONE"
+        undo = following
+    return str(undo.get("state", ""))

@@ -1,0 +1,187 @@
+"""Runs one attempt in the calling thread or event loop, and determines its outcome."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import contextlib
+import functools
+import inspect
+import json
+import logging
+from collections.abc import Callable, Coroutine, Mapping
+from typing import Any
+
+from ._client import Client
+from ._context import Context, Discard, Permanent, StopSignal, running
+from ._errors import Error, Invalid, Unavailable
+from ._hooks import Hooks
+from ._outcome import DIRECTIVES, RELEASE, Outcome, failure
+from ._retry import matches
+from ._task import Task
+from ._values import INLINE_MAX, document, value_of
+
+_log = logging.getLogger("fanfold")
+_POLICY_TIMEOUT = 2.0
+
+Message = dict[str, Any]
+
+
+class _Ended(Exception):
+    """The attempt has its outcome before the function has started."""
+
+    def __init__(self, outcome: Outcome) -> None:
+        self.outcome = outcome
+
+
+class Caller:
+    """Calls a task's function. A pool process overrides this to make the call interruptible."""
+
+    def call(self, function: Callable[[Any], Any], value: Any) -> Any:
+        return function(value)
+
+    def wait(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        return asyncio.run(coroutine)
+
+
+_DIRECT = Caller()
+
+
+class Runner:
+    def __init__(self, client: Client, tasks: Mapping[str, Task[Any, Any]], hooks: Hooks) -> None:
+        self.client, self.tasks, self.hooks = client, tasks, hooks
+        self.coroutines = {name for name, t in tasks.items() if inspect.iscoroutinefunction(t.run)}
+        self._job_policies = functools.lru_cache(maxsize=16)(self._read_policies)
+
+    def run(self, message: Message, context: Context, caller: Caller = _DIRECT) -> Outcome:
+        token = running.set(context)
+        try:
+            function, value = self._function(message), self._input(message)
+            doc = b"null"  # if a hook swallows the error
+            with contextlib.ExitStack() as hooks:
+                for hook in self.hooks._around:
+                    hooks.enter_context(hook(context))
+                result = caller.call(function, value)
+                if inspect.iscoroutine(result):
+                    result = caller.wait(self._await(result, context))
+                doc = _document(result)
+            return self._succeeded(doc, context._stop)
+        except BaseException as e:  # even SystemExit ends the attempt, not the worker
+            return self._failed(e, context)
+        finally:
+            running.reset(token)
+
+    async def run_async(self, message: Message, context: Context) -> Outcome:
+        """Like run, on a loop that other tasks share. Calls to the cluster must not block it."""
+        running.set(context)
+        try:
+            function = self._function(message)
+            value = (
+                await asyncio.to_thread(self._input, message)
+                if message.get("large")
+                else self._input(message)
+            )
+            doc = b"null"  # if a hook swallows the error
+            with contextlib.ExitStack() as hooks:
+                for hook in self.hooks._around:
+                    hooks.enter_context(hook(context))
+                doc = _document(await self._await(function(value), context))
+            if len(doc) <= INLINE_MAX:
+                return self._succeeded(doc, context._stop)
+            return await asyncio.to_thread(self._succeeded, doc, context._stop)
+        except BaseException as e:
+            return await asyncio.to_thread(self._failed, e, context)
+
+    async def _await(self, coroutine: Coroutine[Any, Any, Any], context: Context) -> Any:
+        try:
+            async with contextlib.AsyncExitStack() as hooks:
+                for hook in self.hooks._around_async:
+                    await hooks.enter_async_context(hook(context))
+                return await coroutine
+        finally:
+            coroutine.close()  # if a hook failed, it was never started
+
+    def _function(self, message: Message) -> Callable[[Any], Any]:
+        task = self.tasks.get(message.get("kind", ""))
+        if task is None or task.run is None:
+            raise _Ended(RELEASE)
+        return task.run
+
+    def _input(self, message: Message) -> Any:
+        try:
+            if message.get("large"):
+                ask = {
+                    "id": message["job"],
+                    "namespace": self.client.namespace,
+                    "task": message["task"],
+                }
+                doc = self.client.nodes.read(ask, self.client.timeout)
+            else:
+                doc = base64.b64decode(message.pop("input", ""))
+        except Unavailable as e:  # it has taken the client's whole timeout, so this cannot spin
+            _log.warning("releasing job %s, whose input is unavailable: %s", message["job"], e)
+            raise _Ended(RELEASE) from e
+        except Error as e:
+            raise _Ended(failure(e)) from e
+        try:
+            return value_of(doc)
+        except Invalid as e:
+            raise Permanent(str(e)) from None
+
+    def _succeeded(self, doc: bytes, stop: StopSignal) -> Outcome:
+        while True:
+            try:
+                return {"result": self.client.upload(doc)}
+            except Unavailable:
+                if stop.cause not in ("", "timeout"):
+                    return RELEASE
+
+    def _failed(self, e: BaseException, context: Context) -> Outcome:
+        if isinstance(e, _Ended):
+            return e.outcome
+        stop = context._stop
+        if isinstance(e, asyncio.CancelledError) and stop.cause:
+            canceled, e = e, stop.error()
+            e.__cause__ = canceled
+        if stop.seen and stop.cause != "timeout" and not isinstance(e, (Permanent, Discard)):
+            return RELEASE  # the task did as it was told
+        timeout = stop.cause == "timeout"
+        if isinstance(e, DIRECTIVES):
+            return failure(e, timeout=timeout)
+        try:
+            permanent, discard = self._classify(e, context)
+        except Exception:
+            _log.exception("could not apply the retry policy of task %s", context.task)
+            permanent = discard = False
+        return failure(e, timeout=timeout, permanent=permanent, discard=discard)
+
+    def _classify(self, e: BaseException, context: Context) -> tuple[bool, bool]:
+        """Whether an error is permanent, and whether it discards the job.
+
+        The cluster compares only exact names. Subclasses are matched here, both for the worker's
+        declaration and for the policy that the job was submitted with.
+        """
+        declared = self.tasks[context.task].retry
+        try:
+            submitted = self._job_policies(context.job).get((context.step, context.task), {})
+        except Error:
+            submitted = {}
+        permanent = matches(e, [*declared.permanent_on, *submitted.get("permanent_on", ())])
+        unlisted = declared.retry_on is not None and not matches(e, declared.retry_on)
+        return permanent or unlisted, matches(
+            e, [*declared.discard_on, *submitted.get("discard_on", ())]
+        )
+
+    def _read_policies(self, job: str) -> dict[tuple[str, str], dict[str, Any]]:
+        ask = {"id": job, "namespace": self.client.namespace, "graph": True}
+        steps = json.loads(self.client.nodes.read(ask, _POLICY_TIMEOUT))["steps"]
+        return {
+            (s["name"], s.get("task", "")): s.get("options", {}).get("retry", {}) for s in steps
+        }
+
+
+def _document(result: Any) -> bytes:
+    try:
+        return document(result, "the result")
+    except Invalid as e:  # another attempt would repeat the work and fail here again
+        raise Permanent(str(e)) from e

@@ -1,0 +1,127 @@
+"""The worker's side of the Work protocol. It turns events into messages, and does no I/O."""
+
+from __future__ import annotations
+
+import logging
+import secrets
+import time
+from typing import Any
+
+from ._dispatcher import Dispatcher
+from ._values import base
+
+_log = logging.getLogger("fanfold")
+
+Message = dict[str, Any]
+_CAUSES = {
+    "TIMEOUT": "timeout",
+    **dict.fromkeys(("JOB_CANCELED", "JOB_EXPIRED", "JOB_FAILED"), "canceled"),
+}
+
+
+class Session:
+    """Its methods are called with `lock` held."""
+
+    def __init__(self, dispatcher: Dispatcher, identity: Message, ttl: float) -> None:
+        self.lock = dispatcher.lock
+        self.name: str = identity["worker"]
+        self.heartbeat = ttl / 3
+        self.leaving = False  # say goodbye once all reports are sent
+        self.closed = False
+        self._work, self._identity, self._ttl = dispatcher, identity, ttl
+        self._id = "0"
+        self._nonce = secrets.token_bytes(16)
+        self._next_beat = 0.0
+        self._beat_sent: float | None = None  # of the heartbeat that has no answer yet
+        self._drain_sent = False
+        self._prefetched = False
+
+    def hello(self, basic: bool) -> Message:
+        """With `basic`, it omits the fields that nodes before release 0.3 reject."""
+        work = self._work
+        work.outbox.resend_all()
+        self._beat_sent, self._drain_sent = None, False
+        held = [a.message["fence"] for a in work.attempts.values() if not (a.gone or a.reported)]
+        held += [r.report["fence"] for r in work.outbox.unsent if r.report["fence"] not in held]
+        resume = {"session": self._id, "nonce": base(self._nonce), "held": held}
+        hello = {**self._identity, **resume, "ttl_ms": str(int(self._ttl * 1000))}
+        if basic:
+            del hello["isolate"]
+            hello["kinds"] = [{"name": kind["name"]} for kind in hello["kinds"]]
+        return {"hello": hello}
+
+    def welcome(self, w: Message, hello_sent: float) -> None:
+        work = self._work
+        self._ttl = int(w.get("ttlMs", 0)) / 1000 or self._ttl
+        self.heartbeat = int(w.get("heartbeatMs", 0)) / 1000 or max(self._ttl / 3, 0.1)
+        self._next_beat = time.monotonic() + self.heartbeat
+        work.lease_until = hello_sent + self._ttl
+        work.reports_stuck = w.get("stuckReports", False)
+        lost = w.get("drop", [])
+        if not w.get("resumed"):
+            lost = [a.message["fence"] for a in work.attempts.values()]  # of the previous session
+            self._nonce = secrets.token_bytes(16)
+        for fence in lost:
+            work.revoke(fence, "lost")
+        for lane in work.lanes:  # the last change may have been lost with the previous stream
+            lane.changed |= self._prefetched
+        self._id = w.get("session", "0")
+        _log.info("worker %s is connected, session %s", self.name, self._id)
+
+    def receive(self, m: Message) -> bool:
+        """Applies a WorkResponse. It returns False if the connection must be dropped."""
+        work, now = self._work, time.monotonic()
+        unsent = len(work.outbox.unsent)
+        for ack in m.get("acks", ()):
+            work.outbox.acknowledge(ack)
+        if len(work.outbox.unsent) > unsent:
+            self.lock.notify_all()
+        for r in m.get("revokes", ()):
+            work.revoke(r["fence"], _CAUSES.get(r.get("cause", ""), "lost"))
+        if m.get("heartbeat") and self._beat_sent is not None:
+            work.lease_until, self._beat_sent = self._beat_sent + self._ttl, None
+        assignments = m.get("assignments", ())
+        if assignments and now > work.lease_until:
+            return False  # this process was suspended; the leader resends what is still valid
+        for assignment in assignments:
+            work.assign(assignment, self._id, now)
+        return True
+
+    def next_message(self, now: float) -> Message:
+        """The WorkRequest that is due, which is empty if there is nothing to send."""
+        work = self._work
+        m: Message = {}
+        logs: list[Message] = []
+        if now >= self._next_beat:
+            self._next_beat = now + self.heartbeat
+            if self._beat_sent is None:  # one at a time, so that each answer has its send time
+                m["heartbeat"], self._beat_sent = True, now
+            work.outbox.resend_deferred()
+        if work.outbox.unsent and (m or now >= work.reports_due):
+            m["reports"], logs = work.outbox.take()
+        if changed := [lane for lane in work.lanes if lane.changed and not work.draining]:
+            m["prefetch"] = [{"queue": lane.queue, "slots": lane.prefetch} for lane in changed]
+            self._prefetched = True
+            for lane in changed:
+                lane.changed = False
+        if work.updates_due is not None and (m or now >= work.updates_due):
+            work.updates_due = None
+            for a in work.attempts.values():
+                if a.progress:
+                    m.setdefault("progress", []).append(a.progress)
+                    a.progress = None
+                if log := a.take_log():
+                    logs.append(log)
+        if logs:
+            m["logs"] = logs
+        if work.draining and not self._drain_sent:
+            m["drain"] = self._drain_sent = True
+        if self.leaving and not work.outbox.unsent and not self.closed:
+            m["goodbye"] = self.closed = True
+        return m
+
+    def next_due(self) -> float:
+        """When next_message will have something, unless `lock` is notified before."""
+        work = self._work
+        reports = work.reports_due if work.outbox.unsent else self._next_beat
+        return min(self._next_beat, reports, work.updates_due or self._next_beat)

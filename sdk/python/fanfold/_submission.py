@@ -1,0 +1,142 @@
+"""Translates a submission and its options into the API's Job message."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from ._convert import convert
+from ._errors import Invalid
+from ._graph import Workflow
+from ._task import AnyTask, as_task
+from ._values import Span, base, count, document, instant, millis, new_id, text
+
+Unit = AnyTask | Workflow
+Decoder = Callable[[Any], Any]
+
+
+@dataclass(frozen=True)
+class Unique:
+    """Allows one unfinished job per key. Without a key, it is derived from the input."""
+
+    key: str = ""
+    on_conflict: Literal["existing", "replace", "reject"] = "existing"
+    scope: Literal["until-done", "until-start"] = "until-done"
+    ttl: Span | None = None  # releases the key even if the job is still running
+
+    def _json(self) -> dict[str, Any]:
+        ttl = 0 if self.ttl is None else millis(self.ttl, "ttl")
+        return {
+            "key": self.key,
+            "on_conflict": self.on_conflict,
+            "scope": self.scope,
+            "period_ms": ttl,
+        }
+
+
+@dataclass(frozen=True)
+class Throttle:
+    """Creates at most one job per key and period."""
+
+    key: str
+    period: Span
+
+    def _json(self) -> dict[str, Any]:
+        return {"mode": "throttle", "key": self.key, "period_ms": millis(self.period, "period")}
+
+
+@dataclass(frozen=True)
+class Debounce:
+    """Starts one job with the latest input, `delay` after the last submission."""
+
+    key: str
+    delay: Span
+    max_delay: Span = 0  # after the first submission; 0: unlimited
+
+    def _json(self) -> dict[str, Any]:
+        delay, longest = millis(self.delay, "delay"), millis(self.max_delay, "max_delay")
+        return {"mode": "debounce", "key": self.key, "period_ms": delay, "max_ms": longest}
+
+
+@dataclass(frozen=True)
+class KeepLatest:
+    """Runs one job per key while one more waits. A newer submission replaces the waiting job."""
+
+    key: str
+
+    def _json(self) -> dict[str, Any]:
+        return {"mode": "keep-latest", "key": self.key}
+
+
+def input_of(unit: Unit, value: Any) -> Any:
+    """Checks and converts the input of an @app.task. Any other input is JSON as it is."""
+    parameters = None if isinstance(unit, (str, Workflow)) else as_task(unit)._parameters
+    return parameters.encode_value(value) if parameters else value
+
+
+def decoder_of(unit: Unit) -> Decoder | None:
+    parameters = None if isinstance(unit, (str, Workflow)) else as_task(unit)._parameters
+    if parameters is None:
+        return None
+    return lambda doc: convert("the result", parameters.result.decode, doc)
+
+
+def job_message(graph: bytes, options: Mapping[str, Any]) -> dict[str, Any]:
+    """A Job without its namespace and input. Client.submit describes the options."""
+    given = dict(options)
+    for option in ("id", "key", "partition", "batch"):
+        text(given.get(option) or "", option)
+    job = {
+        "id": given.pop("id", "") or new_id(),
+        "key": given.pop("key", "") or "",
+        "graph": base(graph),
+    }
+    if (retain := given.pop("retain", None)) is not None:
+        job["retain_ms"] = str(millis(retain, "retain"))
+    if signal := given.pop("signal", None):
+        job["signal"] = {
+            "name": signal[0],
+            "value": base(document(signal[1], "the signal's value")),
+        }
+    at = given.pop("at", None)
+    if more := job_options(given):
+        job["options"] = more
+    if at is not None:
+        job["not_before_ms"] = str(instant(at, "at"))
+    elif "start_in_ms" in more:  # for clusters that predate start_in_ms
+        job["not_before_ms"] = str(int(time.time() * 1000) + int(more["start_in_ms"]))
+    return job
+
+
+def job_options(given: dict[str, Any]) -> dict[str, Any]:
+    """The JobOptions message. It consumes `given`, and rejects what is left."""
+    options: dict[str, Any] = {}
+    for option, to in (
+        ("start_within", "start_within_ms"),
+        ("timeout", "timeout_ms"),
+        ("delay", "start_in_ms"),
+    ):
+        if (span := given.pop(option, None)) is not None:
+            options[to] = str(millis(span, option))
+    if (start_by := given.pop("start_by", None)) is not None:
+        options["start_by_ms"] = str(instant(start_by, "start_by"))
+    if (priority := given.pop("priority", None)) is not None:
+        options["priority"] = count(priority, 0, 9, "priority") + 1
+    for option in ("partition", "headers", "unique", "batch", "attributes", "version"):
+        if value := given.pop(option, None):
+            options[option] = value
+    if given:
+        raise Invalid(
+            f"submit has no option {', '.join(sorted(given))}; pass task options to Task or @task"
+        )
+    if isinstance(options.get("unique"), (Unique, Throttle, Debounce, KeepLatest)):
+        options["unique"] = options["unique"]._json()
+    headers = options.get("headers", {})
+    if not isinstance(headers, Mapping):
+        raise Invalid(f"headers {headers!r} must be a dict of strings")
+    for header, value in headers.items():
+        text(header, "the name of a header")
+        text(value, f"header {header}")
+    return options

@@ -1,0 +1,119 @@
+"""Waits for any number of jobs with one thread and one AwaitJobs stream."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import random
+import threading
+import time
+import weakref
+from collections.abc import Iterator
+from concurrent.futures import Future, InvalidStateError
+from typing import Any
+
+from ._client import Client
+from ._errors import Error
+from ._stream import Stream
+from ._wire import Lost, Refused
+
+_log = logging.getLogger("fanfold")
+_IDS_PER_MESSAGE = 10_000
+_WARN_AFTER = 5.0
+
+JobResult = dict[str, Any]
+
+
+class Waiter:
+    """The stream is silent while no job finishes, and so is a frozen leader. Therefore the waiter
+    reconnects after each read timeout, and its thread ends when nobody is waiting then."""
+
+    def __init__(self, client: Client) -> None:
+        self._nodes, self._namespace = client.nodes, client.namespace
+        self._lock = threading.Lock()  # guards the following, and writes to the stream
+        self._futures: dict[str, list[Future[JobResult]]] = {}
+        self._stream: Stream | None = None
+        self._running = False
+
+    @contextlib.contextmanager
+    def watch(self, job: str) -> Iterator[Future[JobResult]]:
+        future: Future[JobResult] = Future()
+        with self._lock:
+            self._futures.setdefault(job, []).append(future)
+            if self._stream is not None:
+                with contextlib.suppress(Lost):  # the reader notices, and asks again
+                    self._ask(self._stream, [job])
+            elif not self._running:
+                self._running = True
+                threading.Thread(target=self._run, name="fanfold-waiter", daemon=True).start()
+        try:
+            yield future
+        finally:
+            with self._lock:
+                self._futures[job].remove(future)
+                if not self._futures[job]:
+                    del self._futures[job]
+
+    def _ask(self, stream: Stream, jobs: list[str]) -> None:
+        for i in range(0, len(jobs), _IDS_PER_MESSAGE):
+            stream.send({"ids": jobs[i : i + _IDS_PER_MESSAGE], "namespace": self._namespace})
+
+    def _run(self) -> None:
+        warn_at = time.monotonic() + _WARN_AFTER
+        while True:
+            with self._lock:
+                if not self._futures:
+                    self._running = False
+                    return
+            node = self._nodes.pick()
+            try:
+                self._read(node)
+            except Refused as e:
+                if not e.passing:
+                    self._fail_all(e.error)
+                self._nodes.leave(node)
+                if e.leader:
+                    self._nodes.follow(e.leader)
+            except Lost as e:
+                self._nodes.leave(node)
+                if not e.sent and time.monotonic() > warn_at:
+                    _log.warning("still waiting for jobs; %s is unavailable: %s", node, e)
+                    warn_at = time.monotonic() + 30
+            except Exception as e:  # the client is closed, or this is no Fanfold node
+                self._fail_all(e if isinstance(e, Error) else Error(f"{node}: {e!r}"))
+            time.sleep(random.uniform(0.01, 0.1))
+
+    def _read(self, node: str) -> None:
+        stream = Stream(self._nodes, node, "AwaitJobs")
+        try:
+            with self._lock:
+                self._ask(stream, list(self._futures))
+                self._stream = stream
+            while True:
+                for result in stream.receive().get("results", []):
+                    with self._lock:
+                        futures = list(self._futures.get(result.get("id", ""), ()))
+                    for future in futures:
+                        with contextlib.suppress(InvalidStateError):
+                            future.set_result(result)
+        finally:
+            with self._lock:
+                self._stream = None
+            stream.close()
+
+    def _fail_all(self, error: Error) -> None:
+        with self._lock:
+            futures = [f for of_job in self._futures.values() for f in of_job]
+        for future in futures:
+            with contextlib.suppress(InvalidStateError):
+                future.set_exception(error)
+
+
+_waiters: weakref.WeakKeyDictionary[Client, Waiter] = weakref.WeakKeyDictionary()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_waiters.clear)  # their threads do not exist in the child
+
+
+def waiter_of(client: Client) -> Waiter:
+    return _waiters.get(client) or _waiters.setdefault(client, Waiter(client))
