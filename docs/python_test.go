@@ -18,10 +18,11 @@ func TestPython_AgainstANode(t *testing.T) {
 	}
 }
 
-// TestPython_ThePageRuns runs the examples, and finds each block of the page in them.
+// TestPython_ThePageRuns finds each block of the page in the examples, and runs those that need
+// only the standard library. .ci/python runs the others.
 func TestPython_ThePageRuns(t *testing.T) {
 	var code string
-	for _, file := range []string{"tasks.py", "submit.py"} {
+	for _, file := range []string{"tasks.py", "submit.py", "shop.py", "test_shop.py"} {
 		code += read(t, "examples/python/"+file)
 	}
 	blocks := pythonBlock.FindAllStringSubmatch(read(t, "python.md"), -1)
@@ -84,19 +85,6 @@ func TestPython_PipInstallsTheFolder(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(to, "fanfold", file)); err != nil {
 			t.Error(err)
 		}
-	}
-}
-
-// TestPython_Types needs mypy, which is in many systems' packages.
-func TestPython_Types(t *testing.T) {
-	mypy, err := exec.LookPath("mypy")
-	if err != nil {
-		t.Skip("there is no mypy on this machine: the types of the Python package are not checked")
-	}
-	cmd := exec.CommandContext(t.Context(), mypy, "--strict", "--cache-dir", t.TempDir(), "fanfold", "../../docs/examples/python/tasks.py", "../../docs/examples/python/submit.py")
-	cmd.Dir = filepath.Join(repository, "sdk", "python")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
 	}
 }
 

@@ -1,0 +1,197 @@
+"""The tasks that the tests run."""
+
+import asyncio
+import ctypes
+import multiprocessing
+import os
+import resource
+import signal
+import subprocess
+import threading
+import time
+from dataclasses import dataclass
+from datetime import datetime
+from decimal import Decimal
+from pathlib import Path
+
+from fanfold import App, Permanent, Retry, Stopped, current
+
+app = App("sample")
+events = []
+leaked = []
+
+
+@app.hooks.process_start
+def started():
+    events.append(f"start {os.getpid()}")
+
+
+@app.hooks.process_stop
+def stopping():
+    if directory := os.environ.get("STOP_DIRECTORY"):
+        Path(directory, f"stopped-{os.getpid()}").touch()
+
+
+@app.hooks.around_task
+def around(context):
+    events.append("before")
+    try:
+        yield
+    finally:
+        events.append("after")
+
+
+@dataclass
+class Order:
+    placed: datetime
+    prices: dict[int, Decimal]
+
+
+@app.task
+def add(x: int, y: int = 10) -> int:
+    return x + y
+
+
+@app.task
+def mul(x, y):
+    return x * y
+
+
+@app.task
+def total(numbers: list[int]) -> int:
+    return sum(numbers)
+
+
+@app.task
+def doubled(order: Order) -> Order:
+    return Order(order.placed, {k: 2 * v for k, v in order.prices.items()})
+
+
+@app.task
+def where() -> tuple[int, int, list[str]]:
+    return os.getpid(), threading.get_native_id(), events
+
+
+@app.task
+def fail(value=None):
+    try:
+        {}["cause"]
+    except KeyError as e:
+        raise ValueError("broken\x1b[2J") from e
+
+
+@app.task
+def note_error(request, exc, traceback, path: str):
+    with open(path, "a") as f:
+        print(request.id, request.task, exc.type, "KeyError" in traceback, file=f)
+
+
+@app.task(bind=True, max_retries=2)
+def flaky(self, succeed_at: int) -> int:
+    if self.request.retries < succeed_at:
+        raise self.retry(exc=OSError(f"try {self.request.retries}"), countdown=0.01)
+    return self.request.retries
+
+
+@app.task(autoretry_for=(OSError,), default_retry_delay=0.01)
+def resumes() -> list[Decimal]:
+    done = current().saved(list[Decimal]) or []
+    current().save([*done, Decimal(current().attempt)], list[Decimal])
+    if len(done) < 2:
+        raise FileNotFoundError
+    return current().saved(list[Decimal])
+
+
+@app.task
+async def later(x: int, seconds: float = 0) -> int:
+    current().log("waiting")
+    await asyncio.sleep(seconds)
+    return x
+
+
+@app.task(soft_time_limit=0.2)
+async def never():
+    await asyncio.Event().wait()
+
+
+@app.task(retry=Retry(first=0.01, crash_limit=2))
+def crash(how: str):
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    if how == "segfault":
+        ctypes.string_at(0)
+    if how == "kill":
+        os.kill(os.getpid(), signal.SIGKILL)
+    os._exit(3)
+
+
+@app.task
+def hold_gil(seconds: int) -> int:
+    ctypes.PyDLL(None).sleep(seconds)
+    return current().attempt
+
+
+@app.task(soft_time_limit=0.3)
+def soft() -> str:
+    try:
+        time.sleep(600)
+    except Stopped as e:
+        return e.cause
+    return "slept"
+
+
+@app.task(soft_time_limit=0.3, time_limit=0.6)
+def hard():
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+    time.sleep(600)
+
+
+@app.task
+def stubborn(path: Path):
+    child = subprocess.Popen(["sleep", "600"])
+    path.write_text(f"{os.getpid()} {child.pid}")
+    while True:
+        try:
+            time.sleep(600)
+        except Stopped:
+            path.with_suffix(".interrupted").touch()
+
+
+@app.task
+def gated(path: Path) -> int:
+    with path.open("a") as f:
+        f.write("x")
+    while not path.with_suffix(".go").exists():
+        time.sleep(0.01)
+    return len(path.read_text())
+
+
+@app.task
+def objects(path: Path):
+    path.touch()
+    try:
+        current().sleep(600)
+    except Stopped:
+        raise Permanent("half done") from None
+
+
+@app.task
+def leak(megabytes: int) -> int:
+    leaked.append(b"x" * (megabytes << 20))
+    return os.getpid()
+
+
+@app.task
+def forks() -> list[int]:
+    with multiprocessing.Pool(2) as pool:
+        values = pool.map(total, [[1], [1, 2]])
+        pool.apply_async(time.sleep, (600,))
+    process = multiprocessing.Process(target=time.sleep, args=(600,))
+    process.start()
+    process.terminate()
+    process.join()
+    return [*values, process.exitcode, subprocess.run(["sh", "-c", "kill $$"]).returncode]
+
+
+@app.task(queue="mail", max_retries=0, priority=1)
+def mail(to: str) -> str:
+    return to
