@@ -32,6 +32,7 @@ type submitSettings struct {
 	sent     submission        // of job; here, so that both are one allocation
 	override []func(*settings) // of all steps
 	errs     []error
+	deferred bool // the job is stored and submitted later, so a large input is not uploaded yet
 }
 
 // options are those of the job, made when first asked for.
@@ -173,8 +174,10 @@ func (c *Client) prepare(ctx context.Context, job RawJob, opts []SubmitOption) (
 	if err != nil {
 		return nil, err
 	}
-	input, err := c.value(ctx, doc, false)
-	if err != nil {
+	var input *apiv1.Value
+	if s.deferred {
+		input = &apiv1.Value{Inline: doc}
+	} else if input, err = c.value(ctx, doc, false); err != nil {
 		return nil, err
 	}
 	if s.job.Signal != nil {
