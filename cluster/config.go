@@ -130,6 +130,9 @@ type Config struct {
 	Logger *slog.Logger
 	// Exit ends the process when it must not go on; os.Exit. It may be called from any goroutine.
 	Exit func(code int)
+	// Acknowledged is called with the IDs of submitted jobs just before the node acknowledges them,
+	// so that a fault-injection run can check that none is lost. It may be called concurrently.
+	Acknowledged func(ids []string)
 	// CacheBytes is the state's block cache; 0 = fsm's default.
 	CacheBytes int64
 	// CheckInvariants recomputes the state's invariants after every apply; for tests.

@@ -35,7 +35,13 @@ func (s *server) submitJobs(ctx context.Context, eng *engine.Engine, req *apiv1.
 	messages := make([]submitted, len(slab))
 	caller := actorOf(ctx)
 	var signals sync.WaitGroup
-	defer signals.Wait()
+	failed := false
+	defer func() {
+		signals.Wait()
+		if s.cfg.Acknowledged != nil && !failed {
+			s.cfg.Acknowledged(acceptedIDs(res))
+		}
+	}()
 	for i, j := range req.GetJobs() {
 		res.Results[i] = &slab[i]
 		id, job, err := s.submitOf(j, &messages[i])
@@ -58,6 +64,7 @@ func (s *server) submitJobs(ctx context.Context, eng *engine.Engine, req *apiv1.
 	}
 	answers, index, err := eng.Submit(ctx, jobs)
 	if err != nil {
+		failed = true
 		return nil, err
 	}
 	res.Index = index
@@ -71,6 +78,15 @@ func (s *server) submitJobs(ctx context.Context, eng *engine.Engine, req *apiv1.
 		}
 	}
 	return res, nil
+}
+
+func acceptedIDs(res *apiv1.SubmitJobsResponse) (ids []string) {
+	for _, r := range res.GetResults() {
+		if r != nil && r.GetError() == nil {
+			ids = append(ids, r.GetId())
+		}
+	}
+	return ids
 }
 
 func checkSubmit(req *apiv1.SubmitJobsRequest) error {

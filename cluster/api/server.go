@@ -53,6 +53,8 @@ type Config struct {
 	PagesPath string
 	// People are let in to the pages by what others say of them; nil: nobody is.
 	People *people.People
+	// Acknowledged receives the IDs of accepted submissions before the response is sent; may be nil.
+	Acknowledged func(ids []string)
 	// NoAudit keeps no list of what people change.
 	NoAudit bool
 	// IgnoreTokens answers callers without one, whatever the cluster says.

@@ -28,6 +28,7 @@ type devFlags struct {
 	api, raft              string
 	data, kill, log        string
 	demo, keep, open       bool
+	chaos                  bool
 	seed                   uint64
 	ttl                    time.Duration
 }
@@ -35,12 +36,17 @@ type devFlags struct {
 func (a *app) dev() *cobra.Command {
 	var f devFlags
 	cmd := &cobra.Command{
-		Use:   "dev [--nodes 1|3] [--api ADDR] [--raft ADDR] [--demo [PATH]]",
+		Use:   "dev [--nodes 1|3] [--api ADDR] [--raft ADDR] [--chaos | --demo [PATH]]",
 		Short: "Run a local development cluster, or the demo",
 		Long: `Runs a local cluster until Ctrl-C, and prints its addresses. A single node runs in this process;
 three or five run as separate processes. Data goes to a temporary directory that is removed on
 exit, unless you pass --data or --keep. --api and --raft set the first node's listen addresses;
 --address and FANFOLD_ADDR affect only clients.
+
+With --chaos, kills, freezes and partitions the nodes on a seeded schedule while your own workers
+and clients run. The nodes listen on consecutive ports from --api: 7400, 7402 and 7404 by default.
+On Ctrl-C it reports the faults, the failover times, the tasks that ran more than once, and
+whether every acknowledged job is still there. A lost job exits with 1.
 
 With --demo, runs a word count and an inverted index over the text files under PATH (default:
 the Go source tree), kills a process partway through, and compares the results with those of
@@ -58,6 +64,9 @@ independent programs. Any difference exits with 1.`,
 			if err := f.checkAddresses(); err != nil {
 				return err
 			}
+			if err := f.checkChaos(); err != nil {
+				return err
+			}
 			if f.seed == 0 {
 				f.seed = rand.Uint64()
 			}
@@ -68,6 +77,8 @@ independent programs. Any difference exits with 1.`,
 			switch {
 			case f.demo:
 				err = a.devDemo(cmd.Context(), f, dir, args)
+			case f.chaos:
+				err = a.devChaos(cmd.Context(), f, dir)
 			case f.nodes == 1:
 				err = a.devEmbedded(cmd.Context(), f, dir)
 			default:
@@ -84,11 +95,12 @@ independent programs. Any difference exits with 1.`,
 	flags.BoolVar(&f.open, "open", false, "open the dashboard in a browser")
 	flags.BoolVar(&f.keep, "keep", false, "keep the temporary data directory on exit")
 	flags.StringVar(&f.log, "log", "warn", "log level of the in-process node (single node, without --demo)")
+	flags.BoolVar(&f.chaos, "chaos", false, "inject node and network faults, and report on exit")
 	flags.BoolVar(&f.demo, "demo", false, "run the demo on the directory PATH, then exit")
 	flags.IntVar(&f.workers, "workers", 3, "demo: number of worker processes")
 	flags.StringVar(&f.kill, "kill", "leader", "demo: process to kill: leader, follower, worker, freeze (suspend a worker past its lease), random or none")
 	flags.IntVar(&f.rounds, "rounds", 1, "demo: number of times to run the jobs")
-	typed.CountVar(flags, &f.seed, "seed", 0, "omit the flag for a random seed", "demo: random seed (default: random, printed on failure)")
+	typed.CountVar(flags, &f.seed, "seed", 0, "omit the flag for a random seed", "random seed of --chaos and --demo (default: random, and printed)")
 	typed.LastingVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "omit the flag for the default of 2s", "demo: how long a worker's leases last without a heartbeat")
 	cmd.AddCommand(a.devWorker())
 	return cmd

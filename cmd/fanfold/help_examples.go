@@ -99,6 +99,7 @@ var examples = map[string][]string{
 	"fanfold dev": {
 		"fanfold dev --open",
 		"fanfold dev --nodes 3 --data cluster",
+		"fanfold dev --nodes 3 --chaos --seed 42",
 		"fanfold dev --nodes 3 --demo ./docs",
 	},
 	"fanfold dev worker": {"fanfold dev worker --slots 4"},

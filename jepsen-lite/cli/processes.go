@@ -19,6 +19,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/archive"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
+	"github.com/fanfold/fanfold/jepsen-lite/sandbox"
 	"github.com/fanfold/fanfold/jepsen-lite/workload"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -44,7 +45,7 @@ func keeping(kept string, open func(string) (cluster.LogStores, error)) func(str
 func nodeCommand() *cobra.Command {
 	c := cluster.Config{Version: "chaos", TrailingLogs: wholeLog}
 	var peers []string
-	var doors, kept, vitals, logStore string
+	var doors, kept, vitals, logStore, acks string
 	var surround func(context.Context, *cluster.Config, ownLogs) error
 	cmd := &cobra.Command{
 		Use: "node", Hidden: true, Args: cobra.NoArgs,
@@ -74,6 +75,11 @@ func nodeCommand() *cobra.Command {
 			c.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 			if vitals != "" {
 				if err := writeVitals(ctx, vitals); err != nil {
+					return err
+				}
+			}
+			if acks != "" {
+				if err := sandbox.ConfigureNode(&c, acks); err != nil {
 					return err
 				}
 			}
@@ -108,6 +114,7 @@ func nodeCommand() *cobra.Command {
 	f.StringSliceVar(&c.Join, "join", nil, "API addresses of a cluster that takes the node in")
 	f.StringVar(&doors, "doors", "", "address=door,... of the others")
 	f.StringVar(&vitals, "vitals", "", "file for what the process holds, twice a second")
+	f.StringVar(&acks, sandbox.AcksFlag, "", "file for the IDs of acknowledged jobs, in a sandbox")
 	f.StringVar(&logStore, "log-store", "wal", "where a new node keeps its log")
 	f.StringVar(&kept, "archive", "", "directory for what is cut from the log")
 	f.Uint64Var(&c.TrailingLogs, "trailing-logs", c.TrailingLogs, "log entries kept for followers that lag")

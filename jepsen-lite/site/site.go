@@ -33,6 +33,8 @@ type Config struct {
 	Dir            string
 	Nodes, Workers int
 	Spares         int // places for nodes that join later
+	// Addresses are the API and Raft address of each node in turn. Default: free ports.
+	Addresses []string
 	// Command starts a process of the run: an executable and the arguments before the sub-command.
 	Command []string
 	// NodeCommand starts the nodes in place of Command, where it is given.
@@ -93,6 +95,7 @@ func New(cfg Config) (*Site, error) {
 	if err != nil {
 		return nil, err
 	}
+	copy(ports, cfg.Addresses)
 	if cfg.NodeCommand == nil {
 		cfg.NodeCommand = cfg.Command
 	}

@@ -1,0 +1,130 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/oklog/ulid/v2"
+
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/jepsen-lite/checker"
+	"github.com/fanfold/fanfold/jepsen-lite/ledger"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// examine stops the nodes, replays their log, and looks up every acknowledged job in the result.
+// Equal hashes show that the nodes had the state that the replay has.
+func (r *run) examine(ctx context.Context, acksFile string) error {
+	asking, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if _, err := r.term(asking); err != nil {
+		return err
+	}
+	// Read first: the user's clients may still be submitting, and later jobs are beyond the index.
+	acks, err := os.ReadFile(acksFile)
+	if err != nil {
+		return err
+	}
+	index, hashes, err := r.hashes(asking)
+	if err != nil {
+		return err
+	}
+	if err := r.site.StopNodes(asking); err != nil {
+		r.report.Exits = append(r.report.Exits, err.Error())
+	}
+	var nodes []ledger.Node
+	for _, n := range r.site.Nodes {
+		nodes = append(nodes, ledger.Node{ID: n.ID, Data: n.Data, Archive: n.Archive, Applied: index})
+	}
+	book, err := ledger.Read(ctx, nodes, false)
+	if book != nil {
+		defer book.Close()
+	}
+	if err != nil {
+		return err
+	}
+	if book.Bug != "" {
+		return errors.New("the replay of the log failed: " + book.Bug)
+	}
+	r.report.Divergences = book.Disagreements
+	for i, hash := range hashes {
+		if hash != book.Hashes[index] {
+			r.report.Divergences = append(r.report.Divergences, fmt.Sprintf("the state of node %s differs from a replay of the log", nodes[i].ID))
+		}
+	}
+	r.report.Repeats = checker.Repeats(book.Entries)
+	return r.report.countJobs(string(acks), book.Entries, func(id fsm.JobID) error {
+		_, _, err := book.Machine.JobHead(id)
+		return err
+	})
+}
+
+// hashes returns the state hash of each node at one log index.
+func (r *run) hashes(ctx context.Context) (index uint64, hashes []string, err error) {
+	err = r.client.Call(ctx, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.HashState(ctx, connect.NewRequest(&apiv1.HashStateRequest{}))
+		if err == nil {
+			index = res.Msg.GetIndex()
+		}
+		return err
+	})
+	if err != nil {
+		return 0, nil, fmt.Errorf("hash the state: %w", err)
+	}
+	for _, n := range r.site.Nodes {
+		api, err := r.site.API(n)
+		if err != nil {
+			return 0, nil, err
+		}
+		for { // a node that was just restarted may not be listening yet
+			res, err := api.NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: 20_000}))
+			if err == nil && res.Msg.GetHash() != "" {
+				hashes = append(hashes, res.Msg.GetHash())
+				break
+			}
+			if !sleep(ctx, 100*time.Millisecond) {
+				return 0, nil, errors.Join(fmt.Errorf("node %s did not reach log index %d: see %s", n.ID, index, n.Log), err)
+			}
+		}
+	}
+	return index, hashes, nil
+}
+
+// countJobs classifies the acknowledged jobs. One that is missing was purged if the log shows that
+// it finished, and is lost otherwise.
+func (r *Report) countJobs(acks string, entries []ledger.Entry, find func(fsm.JobID) error) error {
+	finished := map[fsm.JobID]bool{}
+	for _, e := range entries {
+		if e.Result != nil {
+			for _, f := range e.Result.Finished {
+				finished[f.Job] = true
+			}
+		}
+	}
+	ids := strings.Fields(acks)
+	slices.Sort(ids)
+	for _, text := range slices.Compact(ids) {
+		id, err := ulid.ParseStrict(text)
+		if err != nil {
+			continue // a node was killed while writing it, and so never acknowledged it
+		}
+		r.Acknowledged++
+		switch err := find(fsm.JobID(id)); {
+		case err == nil:
+		case !errors.Is(err, fsm.ErrNotFound):
+			return err
+		case finished[fsm.JobID(id)]:
+			r.Purged++
+		default:
+			r.Lost = append(r.Lost, text)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,200 @@
+// Package sandbox runs a cluster under faults for the user's own workers and clients, which connect
+// to the nodes directly. It implements `fanfold dev --chaos`.
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"path/filepath"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/fanfold/fanfold/jepsen-lite/nemesis"
+	"github.com/fanfold/fanfold/jepsen-lite/site"
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// Config describes a run.
+type Config struct {
+	Dir       string   // an empty directory
+	Addresses []string // the API and Raft address of each node in turn
+	Command   []string // starts jepsen-lite: an executable and the arguments before the sub-command
+	Seed      uint64
+	Ready     func(apiAddresses []string)
+	Note      func(format string, args ...any)
+}
+
+const (
+	// patience is how long the cluster may take to elect a leader on a loaded machine.
+	patience = time.Minute
+	// maxLogBytes ends a run, because the report replays the whole log in memory.
+	maxLogBytes = 256 << 20
+)
+
+type run struct {
+	Config
+	site   *site.Site
+	client *sdk.Client
+	start  time.Time
+	report Report
+}
+
+// Run injects faults until ctx is done. It then heals the cluster, stops it and examines its log.
+func Run(ctx context.Context, c Config) (_ *Report, err error) {
+	r := &run{Config: c, report: Report{Seed: c.Seed}}
+	acks := filepath.Join(c.Dir, "acknowledged.txt")
+	r.site, err = site.New(site.Config{
+		Dir: c.Dir, Nodes: len(c.Addresses) / 2, Addresses: c.Addresses, Command: c.Command,
+		NodeArgs: []string{"--" + AcksFlag, acks},
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, r.site.Close()) }()
+	starting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := r.site.Start(starting); err != nil {
+		return nil, errors.Join(err, ctx.Err())
+	}
+	if r.client, err = r.site.NewClient(); err != nil {
+		return nil, err
+	}
+	defer r.client.Close()
+	r.start = time.Now()
+	c.Ready(r.site.Addresses())
+	if err := r.injectFaults(ctx); err != nil {
+		return nil, err
+	}
+	r.report.Duration = time.Since(r.start)
+	c.Note("Stopping the nodes and checking their logs.")
+	return &r.report, r.examine(context.WithoutCancel(ctx), acks)
+}
+
+// injectFaults draws everything from the seed, in an order that does not depend on timing. Each
+// round has every kind of fault once.
+func (r *run) injectFaults(ctx context.Context) error {
+	names := []string{"kill-leader", "kill-one", "partition-leader", "partition-half"}
+	if runtime.GOOS != "windows" {
+		names = append(names, "pause-leader", "pause-one")
+	}
+	kinds, err := nemesis.Find(names)
+	if err != nil {
+		return err
+	}
+	random := rand.New(rand.NewPCG(r.Seed, 0))
+	between := func(least, most time.Duration) time.Duration {
+		return least + time.Duration(random.Int64N(int64(most-least)))
+	}
+	for {
+		for _, i := range random.Perm(len(kinds)) {
+			if !sleep(ctx, between(time.Second, 3*time.Second)) {
+				return nil
+			}
+			if directoryBytes(filepath.Join(r.site.Nodes[0].Data, "raft")) > maxLogBytes {
+				r.Note("The log has reached %d MiB, the most that a run can check.", maxLogBytes>>20)
+				return nil
+			}
+			if err := r.inject(ctx, kinds[i], random, between(kinds[i].Least, kinds[i].Most)); err != nil {
+				return fmt.Errorf("fault %s: %w", kinds[i].Name, err)
+			}
+		}
+	}
+}
+
+// inject injects and heals one fault, and waits for the cluster to recover. The end of ctx only
+// shortens the fault.
+func (r *run) inject(ctx context.Context, kind nemesis.Nemesis, random *rand.Rand, length time.Duration) error {
+	step, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	defer cancel()
+	before, err := r.term(step)
+	if err != nil {
+		return err
+	}
+	target, heal, err := kind.Strike(step, r.site, random)
+	if err != nil {
+		return err
+	}
+	began := time.Now()
+	fault := Fault{At: began.Sub(r.start), Kind: kind.Name, Target: target}
+	r.Note("%6.1fs  %s %s", fault.At.Seconds(), kind.Name, target)
+	faulty, healed := context.WithCancel(step)
+	var probing sync.WaitGroup
+	probing.Go(func() { fault.Unavailable = r.longestGap(step, faulty) })
+	sleep(ctx, length)
+	_, err = heal(step)
+	fault.Length = time.Since(began)
+	healed()
+	probing.Wait()
+	if err != nil {
+		return err
+	}
+	after, err := r.term(step)
+	fault.Failover = after != before
+	r.report.Faults = append(r.report.Faults, fault)
+	return err
+}
+
+// longestGap makes linearizable reads, which need a leader with a majority, until one succeeds
+// after the fault has ended. It returns the longest wait for an answer.
+func (r *run) longestGap(ctx, faulty context.Context) (longest time.Duration) {
+	for {
+		last, began := faulty.Err() != nil, time.Now()
+		for ctx.Err() == nil {
+			if _, err := r.client.KnownJobs(ctx); err == nil {
+				break
+			}
+			sleep(ctx, 20*time.Millisecond)
+		}
+		if longest = max(longest, time.Since(began)); last {
+			return longest
+		}
+		sleep(faulty, 20*time.Millisecond)
+	}
+}
+
+// term restarts nodes that have exited by themselves, waits for a leader and returns its term.
+func (r *run) term(ctx context.Context) (uint64, error) {
+	for _, n := range r.site.Nodes {
+		if err := n.Process.Crashed(); err != nil {
+			r.report.Exits = append(r.report.Exits, err.Error())
+			if err := r.site.StartNode(n); err != nil {
+				return 0, err
+			}
+		}
+	}
+	for {
+		leader, err := r.site.AwaitLeader(ctx)
+		if err != nil {
+			return 0, err
+		}
+		if status, err := r.site.Status(ctx, leader); err == nil {
+			return status.GetTerm(), nil
+		}
+	}
+}
+
+// sleep reports whether d passed before ctx was done.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+func directoryBytes(dir string) (n int64) {
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err == nil {
+			if info, err := d.Info(); err == nil {
+				n += info.Size()
+			}
+		}
+		return nil
+	})
+	return n
+}
