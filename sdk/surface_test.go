@@ -23,7 +23,7 @@ var rewrite = flag.Bool("rewrite", false, "write testdata/surface.txt; read the 
 // somebody's program; a line that comes must be kept for ever.
 func TestSurface_IsWhatWasAgreed(t *testing.T) {
 	var got string
-	for _, dir := range []string{".", "data", "sdktest"} {
+	for _, dir := range []string{".", "data", "outbox", "sdktest"} {
 		got += "# " + dir + "\n" + strings.Join(surface(t, dir), "\n") + "\n"
 	}
 	const file = "testdata/surface.txt"

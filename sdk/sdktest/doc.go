@@ -7,9 +7,15 @@
 //
 // # Testing a workflow
 //
-//   - Running it: [Run], [Try], [Workers].
+//   - Running it: [Run], [Try], [Register], [SubmitWith], [Workers].
 //   - Mocking a task: [Fake].
 //   - Injecting task failures: [FailFirst], [LoseLease].
+//   - Trying every failure point: [Explore], [Replay].
+//
+// # Testing a handler or a producer
+//
+//   - Calling a handler directly: [Context].
+//   - Asserting what was enqueued: [NewClient], [Enqueued].
 //
 // # Testing against a cluster
 //

@@ -94,16 +94,13 @@ func TestTry_FailedJob(t *testing.T) {
 	}
 }
 
-func TestRun_DeclaredTaskNeedsAFake(t *testing.T) {
+func TestRun_DeclaredTaskRunsItsFake(t *testing.T) {
 	far := sdk.Declare[int, string]("far")
-	if _, err := sdktest.Try(t, far, 1, sdktest.FailFirst(far, 1, errors.New("flaky"))); err == nil || !strings.Contains(err.Error(), "give it one with Fake") {
-		t.Errorf("error %v", err)
-	}
 	got := sdktest.Run(t, far, 1, sdktest.Workers(2),
 		sdktest.Fake(far, func(ctx context.Context, n int) (string, error) {
 			return fmt.Sprint("attempt ", sdk.Info(ctx).Attempt), nil
 		}),
-		sdktest.FailFirst(far, 2, errors.New("flaky"))) // options wrap what stands before them
+		sdktest.FailFirst(far, 2, errors.New("flaky")))
 	if got != "attempt 3" {
 		t.Errorf("got %q", got)
 	}

@@ -1,0 +1,169 @@
+package sdktest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// Scenario is the fresh state of one run of [Explore].
+type Scenario[Out any] struct {
+	// Options give the run its handlers, usually by [Register] with new test doubles.
+	Options []Option
+	// Check receives the job's result or error after the job and its compensation have finished.
+	// It returns an error if the application is in a state that must never occur.
+	Check func(out Out, err error) error
+}
+
+// Counterexample is a schedule of faults that breaks a check.
+type Counterexample struct {
+	Schedule string // for [Replay]; empty if the check fails without any fault
+	Err      error  // from the check, or why the job could not finish
+}
+
+func (c *Counterexample) Error() string {
+	if c.Schedule == "" {
+		return fmt.Sprintf("the check fails without any fault: %v", c.Err)
+	}
+	return fmt.Sprintf("the faults %q break the check: %v\nto run only this schedule, add the option sdktest.Replay(%[1]q)", c.Schedule, c.Err)
+}
+
+// Explore runs a workflow once without faults and then once for each failure point, and calls the
+// scenario's check after each run. It fails the test with the first schedule of faults that breaks
+// the check. setup is called before each run.
+//
+// A fault is written step:kind, as in "charge:crash". The kinds are:
+//
+//   - crash: the worker is lost after the handler has run, before it reports.
+//   - retry: the handler runs, but the attempt fails with a retryable error.
+//   - fail: the step fails permanently without running.
+//   - cancel: the job is canceled after the handler has run, before it reports.
+//   - cancel-before: the job is canceled after the step is dispatched, before the handler runs.
+//   - redrive: like fail, and then the failed job is retried.
+//
+// Steps that run only after a fault, such as compensations, get a second fault. Compensations get
+// only crash and retry. See also [Depth] and [SkipFaults]. The restrictions of [Run] apply.
+func Explore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, setup func() Scenario[Out], opts ...Option) {
+	t.Helper()
+	if found := TryExplore(t, unit, in, setup, opts...); found != nil {
+		t.Fatalf("sdktest: %v", found)
+	}
+}
+
+// exploreRuns limits the schedules of one exploration, which take tens of milliseconds each.
+const exploreRuns = 5000
+
+// TryExplore is like [Explore], but returns the counterexample, or nil if there is none.
+func TryExplore[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, setup func() Scenario[Out], opts ...Option) *Counterexample {
+	t.Helper()
+	config := newScript(opts)
+	if config.err != nil {
+		t.Fatalf("sdktest: %v", config.err)
+	}
+	schedules := [][]string{nil}
+	if config.plan != nil {
+		schedules[0] = config.plan.schedule
+	}
+	explored := map[string]bool{} // paths
+	for i := 0; i < len(schedules); i++ {
+		p := newPlan(schedules[i])
+		var err error
+		synctest.Test(t, func(t *testing.T) {
+			scenario := setup()
+			if scenario.Check == nil {
+				t.Fatal("sdktest: the scenario has no Check")
+			}
+			s := newScript(slices.Concat(opts, scenario.Options))
+			s.plan = p
+			r := execute(t, unit, in, s)
+			if err = r.broken; err == nil {
+				err = scenario.Check(r.out, r.err)
+			}
+		})
+		switch missed := p.unfired(); {
+		case err != nil:
+			return &Counterexample{Schedule: strings.Join(p.schedule, ","), Err: err}
+		case config.plan != nil && len(missed) > 0:
+			t.Fatalf("sdktest: the run never reached the faults %q", missed)
+		case config.plan != nil:
+			return nil
+		case i == 0 && len(p.reached) == 0:
+			t.Fatal("sdktest: the job ran no task, so there is nothing to explore")
+		case len(missed) == 0:
+			schedules = append(schedules, config.extend(p, explored)...)
+		}
+		if len(schedules) > exploreRuns {
+			t.Fatalf("sdktest: there are more than %d schedules: use a smaller input, a lower Depth or SkipFaults", exploreRuns)
+		}
+	}
+	t.Logf("sdktest: the check held under %d schedules of faults", len(schedules)-1)
+	return nil
+}
+
+// extend returns the schedules that add one fault to that of a finished run.
+func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string) {
+	// Parallel steps start in any order; sorting keeps the first counterexample stable.
+	slices.SortFunc(p.reached, func(a, b point) int { return cmp.Or(cmp.Compare(a.nth, b.nth), cmp.Compare(a.path, b.path)) })
+	for _, at := range p.reached {
+		if explored[at.path] && len(p.schedule) >= max(s.depth, 1) {
+			continue
+		}
+		explored[at.path] = true
+		kinds := faultKinds
+		if at.compensation {
+			kinds = compensationKinds
+		}
+		for _, kind := range kinds {
+			if !slices.Contains(s.skip, kind) && !slices.Contains(s.skip, at.path+":"+kind) {
+				schedules = append(schedules, append(slices.Clip(p.schedule), at.String()+":"+kind))
+			}
+		}
+	}
+	return schedules
+}
+
+// Depth makes [Explore] try every sequence of up to n faults. Default 1.
+func Depth(n int) Option {
+	return func(s *script) {
+		if s.depth = n; n < 1 {
+			s.err = errors.Join(s.err, fmt.Errorf("Depth(%d): it must be at least 1", n))
+		}
+	}
+}
+
+// SkipFaults excludes faults from [Explore]: a kind such as "cancel", or one fault such as
+// "charge:retry".
+func SkipFaults(faults ...string) Option {
+	return func(s *script) {
+		for _, f := range faults {
+			if !slices.Contains(faultKinds, f) {
+				s.checkFault(f)
+			}
+		}
+		s.skip = append(s.skip, faults...)
+	}
+}
+
+// Replay injects one schedule of faults, as printed by [Explore], instead of exploring. It also
+// works with [Run] and [Try].
+func Replay(schedule string) Option {
+	return func(s *script) {
+		faults := strings.FieldsFunc(schedule, func(r rune) bool { return r == ',' || r == ' ' })
+		for _, f := range faults {
+			s.checkFault(f)
+		}
+		s.plan = newPlan(faults)
+	}
+}
+
+func (s *script) checkFault(f string) {
+	if !faultSyntax.MatchString(f) {
+		s.err = errors.Join(s.err, fmt.Errorf("invalid fault %q: write step:kind, where kind is one of %s", f, strings.Join(faultKinds, ", ")))
+	}
+}

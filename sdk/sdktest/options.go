@@ -1,0 +1,152 @@
+package sdktest
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/internal/link"
+)
+
+// Option configures [Run], [Try] and [Explore]. Different options may be given in any order.
+type Option func(*script)
+
+// script is what the options of one run ask for.
+type script struct {
+	workers    int
+	registered []sdk.Registrable
+	named      []sdk.Registrable // tasks that options refer to
+	fakes      map[string]sdk.Registrable
+	submit     []sdk.SubmitOption
+	plan       *plan // nil: no faults are scheduled
+	depth      int
+	skip       []string
+	err        error
+
+	mu         sync.Mutex // guards the counts in what follows
+	failures   []*countdown
+	lostLeases []*countdown
+}
+
+// countdown counts the attempts of a task.
+type countdown struct {
+	task string
+	left int
+	err  error
+}
+
+func newScript(opts []Option) *script {
+	s := &script{fakes: map[string]sdk.Registrable{}}
+	for _, o := range opts {
+		o(s)
+	}
+	return s
+}
+
+// Workers runs n workers with 8 slots for each queue. The default is 1, or 2 if a worker is to lose
+// its lease.
+func Workers(n int) Option { return func(s *script) { s.workers = n } }
+
+// Register adds handlers, as [sdk.Worker.Register] does. Pass the list that the production worker
+// registers, with test doubles as its dependencies.
+func Register(units ...sdk.Registrable) Option {
+	return func(s *script) { s.registered = append(s.registered, units...) }
+}
+
+// SubmitWith adds options to the submission, such as [sdk.Header] or [sdk.WithSignal].
+func SubmitWith(opts ...sdk.SubmitOption) Option {
+	return func(s *script) { s.submit = append(s.submit, opts...) }
+}
+
+// Fake mocks a task: fn replaces its handler, including one from [Register].
+func Fake[In, Out any](task *sdk.Task[In, Out], fn sdk.Func[In, Out]) Option {
+	return func(s *script) { s.fakes[task.Name()] = task.Bind(fn) }
+}
+
+// FailFirst makes the task's first n attempts, counted across all items, fail with err.
+func FailFirst[In, Out any](task *sdk.Task[In, Out], n int, err error) Option {
+	return func(s *script) {
+		s.named = append(s.named, task)
+		s.failures = append(s.failures, &countdown{task.Name(), n, err})
+	}
+}
+
+// LoseLease disconnects the worker that runs the task's nth attempt (from 1, across all items) for
+// long enough that another worker takes the task over. The first result then arrives with an
+// expired lease, and the cluster must reject it. The worker's other tasks lose their leases too.
+func LoseLease[In, Out any](task *sdk.Task[In, Out], nth int) Option {
+	return func(s *script) {
+		s.named = append(s.named, task)
+		s.lostLeases = append(s.lostLeases, &countdown{task: task.Name(), left: nth})
+	}
+}
+
+// registrables returns what the workers register. Tasks without a handler are left out, because
+// they matter only if the job reaches them.
+func (s *script) registrables(unit sdk.Registrable) (all []sdk.Registrable) {
+	has := map[string]bool{}
+	for name, fake := range s.fakes {
+		all, has[name] = append(all, fake), true
+	}
+	add := func(units []sdk.Registrable, skip func(name string) bool) {
+		for _, u := range units {
+			for _, task := range link.Tasks(u) {
+				if task.Unit != nil && !skip(task.Name) {
+					all, has[task.Name] = append(all, task.Unit.(sdk.Registrable)), true
+				}
+			}
+		}
+	}
+	add(append(s.registered, unit), func(name string) bool { return s.fakes[name] != nil })
+	add(s.named, func(name string) bool { return has[name] })
+	return all
+}
+
+// injectOptions applies FailFirst and LoseLease around whichever handler a task has.
+func (st *stage) injectOptions(host string) sdk.Interceptor {
+	return func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
+		lose, failure := st.script.attempt(sdk.Info(ctx).Task)
+		if lose {
+			defer st.disconnect(host)()
+		}
+		if failure != nil {
+			return nil, failure.err
+		}
+		return next(ctx, input)
+	}
+}
+
+// attempt counts an attempt of a task and returns its faults.
+func (s *script) attempt(task string) (lose bool, failure *countdown) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.lostLeases {
+		if c.task == task {
+			c.left--
+			lose = lose || c.left == 0
+		}
+	}
+	for i := len(s.failures) - 1; i >= 0; i-- {
+		if c := s.failures[i]; c.task == task && c.left > 0 {
+			c.left--
+			return lose, c
+		}
+	}
+	return lose, nil
+}
+
+// leaseTTL of the workers of a run: the SDK's default.
+const leaseTTL = 15 * time.Second
+
+// disconnect isolates a worker. The returned function waits for its leases to expire, and
+// reconnects it.
+func (st *stage) disconnect(host string) (reconnect func()) {
+	st.late.Add(1)
+	st.cluster.isolate(host)
+	return func() {
+		time.Sleep(4 * leaseTTL)
+		st.cluster.rejoin(host)
+		st.late.Done()
+	}
+}

@@ -1,0 +1,180 @@
+package sdktest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+const (
+	// A job is stuck when no attempt has started or ended for this much virtual time and no timer
+	// is pending. A missing handler cannot appear later, but a signal can.
+	stuckWithoutHandler = time.Minute
+	stuckAfter          = 30 * 24 * time.Hour
+	// endlessRuns is twice the maximum of attempts, so only snoozing and continue-as-new reach it.
+	endlessRuns = 20_000
+)
+
+// needs is what a graph requires of a run.
+type needs struct {
+	queues  map[string]bool
+	timeout time.Duration // the longest timeout that could still end a waiting job
+}
+
+func needsOf(graph []byte, job *apiv1.JobOptions) *needs {
+	n := &needs{queues: map[string]bool{"default": true}}
+	n.wait(job.GetTimeoutMs(), job.GetStartWithinMs(), job.GetStartByMs()-time.Now().UnixMilli())
+	n.add(graph)
+	return n
+}
+
+func (n *needs) wait(ms ...int64) {
+	for _, ms := range ms {
+		n.timeout = max(n.timeout, time.Duration(max(ms, 0))*time.Millisecond)
+	}
+}
+
+func (n *needs) add(graph []byte) {
+	g, err := dag.Decode(graph)
+	if err != nil {
+		return // not a child job, or the submission reports it
+	}
+	for i := range g.Steps {
+		step := &g.Steps[i]
+		o := step.Options
+		n.queues[cmp.Or(o.Queue, "default")], n.queues[cmp.Or(o.PlanQueue, "default")] = true, true
+		if step.Undo != nil {
+			n.queues[cmp.Or(step.Undo.Options.Queue, "default")] = true
+		}
+		n.wait(o.QueueWaitMS, o.JobTimeoutMS, o.WithinMS)
+		if len(step.Graph) > 0 {
+			n.add([]byte(step.Graph))
+		}
+	}
+}
+
+type taskID struct {
+	job, step string
+	shard     uint64
+}
+
+// count records activity for the watchdog. It detects endless repetition itself, because virtual
+// time may not advance during it.
+func (st *stage) count(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
+	info := sdk.Info(ctx)
+	id := taskID{info.Job, info.Step, info.Shard}
+	st.mu.Lock()
+	st.activity++
+	if st.runs[id]++; st.runs[id] == endlessRuns {
+		st.abort(fmt.Errorf("the job does not finish: step %s has run %d times, by snoozing or by continue-as-new", info.Step, endlessRuns))
+	}
+	st.mu.Unlock()
+	defer func() {
+		st.mu.Lock()
+		defer st.mu.Unlock()
+		st.activity++
+	}()
+	return next(ctx, input)
+}
+
+// watch serves queues that appear while the job runs, and aborts the run if the job is stuck. It
+// looks less often as time passes, so that long waits stay cheap.
+func (st *stage) watch(ctx context.Context, timeout time.Duration) {
+	began, active, seen := time.Now(), time.Now(), 0
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(max(time.Second, time.Since(began)/4)):
+		}
+		queues, _ := st.client.Queues(ctx)
+		var names []string
+		for _, q := range queues {
+			names = append(names, q.GetName())
+		}
+		workers := len(st.workers)
+		st.serve(names)
+		st.mu.Lock()
+		activity := st.activity
+		st.mu.Unlock()
+		if activity != seen || len(st.workers) != workers {
+			active, seen = time.Now(), activity
+		}
+		idle := time.Since(active) - timeout
+		if idle < stuckWithoutHandler {
+			continue
+		}
+		switch d := st.diagnose(ctx); {
+		case d.timer:
+			active = time.Now()
+		case d.noHandler && !d.other || idle >= stuckAfter:
+			st.abort(fmt.Errorf("the job cannot finish:\n\t%s", strings.Join(d.lines, "\n\t")))
+		}
+	}
+}
+
+// diagnosis says what the unfinished jobs are waiting for.
+type diagnosis struct {
+	lines     []string
+	timer     bool // something is due later
+	noHandler bool
+	other     bool // a handler is running
+}
+
+func (st *stage) diagnose(ctx context.Context) (d diagnosis) {
+	for job, err := range st.client.List(ctx, sdk.JobFilter{}) {
+		if err != nil || sdk.State(job.GetState()).Ended() {
+			continue
+		}
+		status, _ := st.client.Status(ctx, job.GetId())
+		for _, step := range status.GetSteps() {
+			e, _ := st.client.Explain(ctx, job.GetId(), sdk.OfStep(step.GetName()))
+			d.other = d.other || step.GetStarted() > 0
+			d.timer = d.timer || step.GetRetrying() > 0
+			for _, reason := range e.GetReasons() {
+				text := reason.GetText()
+				d.timer = d.timer || reason.GetUntilMs() > e.GetNowMs()
+				switch reason.GetCode() {
+				case "DONE", "SKIPPED", "BLOCKED":
+					continue
+				case "NO_WORKER":
+					d.noHandler = d.noHandler || job.GetId() == st.rootID() || job.GetPartOf()+job.GetUndoOf() != ""
+					text = fmt.Sprintf("task %s has no handler: give it one with Fake or Register", step.GetTask())
+				}
+				if len(d.lines) < 20 {
+					d.lines = append(d.lines, fmt.Sprintf("%s, step %s: %s", job.GetWorkflow(), step.GetName(), text))
+				}
+			}
+		}
+	}
+	return d
+}
+
+// rootID returns the ID of the submitted job, or "" before the submission has returned.
+func (st *stage) rootID() string {
+	select {
+	case <-st.submitted:
+		return st.root
+	default:
+		return ""
+	}
+}
+
+// settle waits for the compensation jobs and child jobs that outlive the submitted job.
+func (st *stage) settle(ctx context.Context) {
+	for again := true; again && ctx.Err() == nil; {
+		again = false
+		for job, err := range st.client.List(ctx, sdk.JobFilter{State: sdk.Running}) {
+			if err == nil && job.GetPartOf()+job.GetUndoOf() != "" {
+				_, _ = st.client.AwaitRaw(ctx, job.GetId())
+				again = true
+			}
+		}
+	}
+}
