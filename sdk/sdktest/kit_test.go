@@ -60,6 +60,10 @@ func TestRun_FailsWithTheReason(t *testing.T) {
 	cases := map[string]func(*testing.T){
 		"task pay has no handler":      func(t *testing.T) { sdktest.Run(t, kitPay, 0) },
 		"task kit.mail has no handler": func(t *testing.T) { sdktest.Run(t, kitOuter, 0, sdktest.Fake(kitPay, attemptNumber)) },
+		"does not survive JSON": func(t *testing.T) {
+			type hidden struct{ n int }
+			sdktest.Run(t, sdk.Declare[hidden, int]("hidden"), hidden{n: 1})
+		},
 		"registered twice": func(t *testing.T) {
 			sdktest.Run(t, kitPay, 0, sdktest.Register(kitPay.Bind(attemptNumber), kitPay.Bind(attemptNumber)))
 		},

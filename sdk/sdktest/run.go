@@ -1,9 +1,12 @@
 package sdktest
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"sync"
 	"testing"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/internal/link"
+	"github.com/fanfold/fanfold/sdk/internal/lossy"
 )
 
 // Run runs a task or workflow on the real engine in virtual time, and returns its result. Its
@@ -53,8 +57,8 @@ type result[Out any] struct {
 
 // execute runs one job in the current bubble.
 func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s *script) (r result[Out]) {
-	if s.err != nil {
-		return result[Out]{broken: s.err}
+	if err := errors.Join(s.err, checkTypes(unit, s)); err != nil {
+		return result[Out]{broken: err}
 	}
 	graph, options, err := link.Describe(unit, s.submit)
 	if err != nil {
@@ -97,6 +101,22 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 		_ = w.Stop()
 	}
 	return r
+}
+
+// checkTypes finds types that lose their data in JSON, which a worker only logs.
+func checkTypes[In, Out any](unit sdk.Submittable[In, Out], s *script) error {
+	err := cmp.Or(lossy.Check(reflect.TypeFor[In]()), lossy.Check(reflect.TypeFor[Out]()))
+	if err != nil {
+		return fmt.Errorf("%s has a type that does not survive JSON: %w", unit.Name(), err)
+	}
+	for _, u := range append(s.registrables(unit), unit) {
+		for _, task := range link.Tasks(u) {
+			if task.Lossy != nil {
+				return fmt.Errorf("task %s has a type that does not survive JSON: %w", task.Name, task.Lossy)
+			}
+		}
+	}
+	return nil
 }
 
 // stage is the cluster and the workers of one run.

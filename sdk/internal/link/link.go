@@ -20,6 +20,8 @@ type Outcome struct {
 type Task struct {
 	Name string
 	Unit any // an sdk.Registrable for this task alone; nil if it has no handler
+	// Lossy says why the task's input or result does not survive JSON; nil if they do.
+	Lossy error
 }
 
 var (
