@@ -26,6 +26,7 @@ const (
 type cluster struct {
 	binary, dir string
 	api, raft   []string
+	throttle    bool
 
 	mu        sync.Mutex // guards what follows
 	processes [nodeCount]*child.Process
@@ -36,7 +37,7 @@ func nodeID(i int) string { return fmt.Sprintf("n%d", i+1) }
 
 // startCluster returns a cluster that must be stopped, even with an error.
 func startCluster(cfg config) (*cluster, error) {
-	c := &cluster{binary: cfg.binary, dir: cfg.out}
+	c := &cluster{binary: cfg.binary, dir: cfg.out, throttle: cfg.throttle}
 	addresses, err := addressesFrom(cfg.port)
 	if err != nil {
 		return c, err
@@ -72,7 +73,8 @@ func (c *cluster) start(i int) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.processes[i], err = child.StartExecutable(c.binary, nodeID(i), c.dataDir(i)+".log", "server",
-		"--id", nodeID(i), "--data", c.dataDir(i), "--api", c.api[i], "--raft", c.raft[i], "--peers", strings.Join(peers, ","))
+		"--id", nodeID(i), "--data", c.dataDir(i), "--api", c.api[i], "--raft", c.raft[i], "--peers", strings.Join(peers, ","),
+		"--no-giving-way="+strconv.FormatBool(!c.throttle))
 	return err
 }
 

@@ -25,6 +25,7 @@ type config struct {
 	rate        int
 	killEvery   time.Duration
 	port        int
+	throttle    bool
 	note        string
 }
 
@@ -36,6 +37,7 @@ func main() {
 	flag.IntVar(&c.rate, "rate", 1000, "jobs submitted per second, a multiple of 100")
 	flag.DurationVar(&c.killEvery, "kill-every", 5*time.Minute, "interval between kills of the leader")
 	flag.IntVar(&c.port, "port", 0, "first of six loopback ports (default: any free ones)")
+	flag.BoolVar(&c.throttle, "throttle", false, "let the leader throttle the busier namespace, whose delay of up to 2 s then dominates the latency")
 	flag.StringVar(&c.note, "note", "", "text below the plot, such as the hardware")
 	redraw := flag.Bool("redraw", false, "only compare and plot the samples in --out again")
 	flag.Parse()
