@@ -31,8 +31,9 @@ then as a job, and compares the complete results. Any difference exits with 1.
 
 The workloads are a word count (of one file, and of the same text in 100,000 files), a sort of
 100-byte records, sums grouped by key prefix (uniform, and with half of the records in one
-group), and an index of a source tree. Nodes and workers run as separate processes with
-temporary data.`,
+group), an index of a source tree, and revenue by customer from CSV and JSON Lines, whose
+baseline is the duckdb command (5,000,000 orders at the default size). Nodes and workers run as
+separate processes with temporary data.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {

@@ -7,40 +7,47 @@ import (
 	"math"
 	"reflect"
 	"unsafe"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/wire"
 )
 
 // codec writes values of one type into files and reads them. Numbers and strings, which most programs emit, have short
-// forms of their own; all other types are JSON.
+// forms of their own; all other types are encoded by package wire.
 type codec[T any] struct {
 	append func(to []byte, v *T) ([]byte, error)
 	read   func(from []byte, v *T) error
+	schema string // empty for the short forms
+	err    error  // set if the type cannot be stored
 }
 
 // keyCodec writes keys so that the order of the bytes is that of cmp.Compare: then sorting and merging compare bytes.
 func keyCodec[K any]() codec[K] {
 	t := reflect.TypeFor[K]()
+	size := t.Size()
 	switch kind := t.Kind(); {
 	case kind == reflect.String:
 		return textCodec[K]()
 	case kind >= reflect.Int && kind <= reflect.Int64:
-		return fixed(func(v *K) uint64 { return uint64(signed(v, t.Size())) ^ 1<<63 },
-			func(u uint64, v *K) { setInteger(v, t.Size(), u^1<<63) })
+		return fixed(func(v *K) uint64 { return uint64(wire.Signed(unsafe.Pointer(v), size)) ^ 1<<63 },
+			func(u uint64, v *K) { format.StoreInteger(unsafe.Pointer(v), size, u^1<<63) })
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
-		return fixed(func(v *K) uint64 { return unsigned(v, t.Size()) },
-			func(u uint64, v *K) { setInteger(v, t.Size(), u) })
+		return fixed(func(v *K) uint64 { return wire.Unsigned(unsafe.Pointer(v), size) },
+			func(u uint64, v *K) { format.StoreInteger(unsafe.Pointer(v), size, u) })
 	case kind == reflect.Float32, kind == reflect.Float64:
-		return fixed(func(v *K) uint64 { return orderedBits(float(v, t.Size())) },
-			func(u uint64, v *K) { setFloat(v, t.Size(), fromOrderedBits(u)) })
+		return fixed(func(v *K) uint64 { return wire.OrderedBits(float(v, size)) },
+			func(u uint64, v *K) { setFloat(v, size, wire.FromOrderedBits(u)) })
 	}
-	panic(fmt.Sprintf("data: %v is not a valid key type", t)) // cmp.Ordered has no other kinds
+	return compositeKeys[K]()
 }
 
 // valueCodec writes values. Their order does not matter, so that small numbers are short.
 func valueCodec[V any]() codec[V] {
 	t := reflect.TypeFor[V]()
 	if speaks(t) {
-		return jsonCodec[V]()
+		return compositeValues[V]()
 	}
+	size := t.Size()
 	switch kind := t.Kind(); {
 	case kind == reflect.String, kind == reflect.Slice && t.Elem() == reflect.TypeFor[byte]():
 		return textCodec[V]()
@@ -50,52 +57,42 @@ func valueCodec[V any]() codec[V] {
 		return numbersCodec[V]()
 	case kind >= reflect.Int && kind <= reflect.Int64:
 		return codec[V]{
-			append: func(to []byte, v *V) ([]byte, error) { return binary.AppendVarint(to, signed(v, t.Size())), nil },
+			append: func(to []byte, v *V) ([]byte, error) {
+				return binary.AppendVarint(to, wire.Signed(unsafe.Pointer(v), size)), nil
+			},
 			read: func(from []byte, v *V) error {
 				i, n := binary.Varint(from)
-				setInteger(v, t.Size(), uint64(i))
+				format.StoreInteger(unsafe.Pointer(v), size, uint64(i))
 				return wholly(n, from)
 			},
 		}
 	case kind >= reflect.Uint && kind <= reflect.Uintptr:
 		return codec[V]{
-			append: func(to []byte, v *V) ([]byte, error) { return binary.AppendUvarint(to, unsigned(v, t.Size())), nil },
+			append: func(to []byte, v *V) ([]byte, error) {
+				return binary.AppendUvarint(to, wire.Unsigned(unsafe.Pointer(v), size)), nil
+			},
 			read: func(from []byte, v *V) error {
 				u, n := binary.Uvarint(from)
-				setInteger(v, t.Size(), u)
+				format.StoreInteger(unsafe.Pointer(v), size, u)
 				return wholly(n, from)
 			},
 		}
 	case kind == reflect.Float32, kind == reflect.Float64:
-		return fixed(func(v *V) uint64 { return math.Float64bits(float(v, t.Size())) },
-			func(u uint64, v *V) { setFloat(v, t.Size(), math.Float64frombits(u)) })
+		return fixed(func(v *V) uint64 { return math.Float64bits(float(v, size)) },
+			func(u uint64, v *V) { setFloat(v, size, math.Float64frombits(u)) })
 	case kind == reflect.Struct && t.NumField() == 0:
 		return codec[V]{
 			append: func(to []byte, _ *V) ([]byte, error) { return to, nil },
 			read:   func([]byte, *V) error { return nil },
 		}
 	}
-	return jsonCodec[V]()
+	return compositeValues[V]()
 }
 
 // speaks reports whether a type has a JSON of its own.
 func speaks(t reflect.Type) bool {
 	marshaler := reflect.TypeFor[json.Marshaler]()
 	return t.Implements(marshaler) || reflect.PointerTo(t).Implements(marshaler)
-}
-
-func jsonCodec[V any]() codec[V] {
-	return codec[V]{
-		append: func(to []byte, v *V) ([]byte, error) {
-			doc, err := json.Marshal(v)
-			return append(to, doc...), err
-		},
-		read: func(from []byte, v *V) error {
-			var zero V
-			*v = zero // what JSON leaves out must not stay from the value before
-			return json.Unmarshal(from, v)
-		},
-	}
 }
 
 // textCodec is for strings and byte slices of any name. What is read is a copy: the buffer goes on to the next block.
@@ -240,43 +237,6 @@ func wholly(n int, from []byte) error {
 
 // The functions below look at a number of any named type by its size: its kind was checked by who calls them.
 
-func signed[T any](v *T, size uintptr) int64 {
-	switch size {
-	case 1:
-		return int64(*(*int8)(unsafe.Pointer(v)))
-	case 2:
-		return int64(*(*int16)(unsafe.Pointer(v)))
-	case 4:
-		return int64(*(*int32)(unsafe.Pointer(v)))
-	}
-	return *(*int64)(unsafe.Pointer(v))
-}
-
-func unsigned[T any](v *T, size uintptr) uint64 {
-	switch size {
-	case 1:
-		return uint64(*(*uint8)(unsafe.Pointer(v)))
-	case 2:
-		return uint64(*(*uint16)(unsafe.Pointer(v)))
-	case 4:
-		return uint64(*(*uint32)(unsafe.Pointer(v)))
-	}
-	return *(*uint64)(unsafe.Pointer(v))
-}
-
-func setInteger[T any](v *T, size uintptr, u uint64) {
-	switch size {
-	case 1:
-		*(*uint8)(unsafe.Pointer(v)) = uint8(u)
-	case 2:
-		*(*uint16)(unsafe.Pointer(v)) = uint16(u)
-	case 4:
-		*(*uint32)(unsafe.Pointer(v)) = uint32(u)
-	default:
-		*(*uint64)(unsafe.Pointer(v)) = u
-	}
-}
-
 func float[T any](v *T, size uintptr) float64 {
 	if size == 4 {
 		return float64(*(*float32)(unsafe.Pointer(v)))
@@ -290,29 +250,4 @@ func setFloat[T any](v *T, size uintptr, f float64) {
 		return
 	}
 	*(*float64)(unsafe.Pointer(v)) = f
-}
-
-// orderedBits orders as cmp.Compare does: not-a-number is one value, below all others, and the two zeros are one.
-func orderedBits(f float64) uint64 {
-	switch {
-	case f != f:
-		return 0
-	case f == 0:
-		f = 0
-	}
-	if bits := math.Float64bits(f); bits>>63 == 0 {
-		return bits | 1<<63
-	} else {
-		return ^bits
-	}
-}
-
-func fromOrderedBits(u uint64) float64 {
-	switch {
-	case u == 0:
-		return math.NaN()
-	case u>>63 == 1:
-		return math.Float64frombits(u &^ (1 << 63))
-	}
-	return math.Float64frombits(^u)
 }

@@ -1,16 +1,17 @@
 package data
 
 import (
-	"cmp"
 	"context"
 	"iter"
+	"reflect"
 	"sync"
+	"unsafe"
 
 	"github.com/fanfold/fanfold/sdk"
 )
 
 // program is what a user has written, with the forms of its types.
-type program[In any, K cmp.Ordered, V, Out any] struct {
+type program[In any, K comparable, V, Out any] struct {
 	name    string
 	each    func(ctx context.Context, in In, emit func(K, V)) error
 	reduce  func(ctx context.Context, key K, values iter.Seq[V]) (Out, error) // nil: records go on as they are
@@ -19,30 +20,33 @@ type program[In any, K cmp.Ordered, V, Out any] struct {
 	keys    codec[K]
 	values  codec[V]
 	results codec[Out]
-	tables  *sync.Pool // of *combined[K, V]: one that has grown serves the next split
+	tables  *sync.Pool // of *combined[V]: one that has grown serves the next split
 
 	partitions int // 0: by the size of what is mapped
 	mapping    []sdk.EachOption
 }
 
 // collector takes what a mapper emits, and writes it sorted.
-type collector[K cmp.Ordered, V any] struct {
-	keys   codec[K]
-	values codec[V]
-	buffer *buffer
-	table  *combined[K, V] // nil: without a combiner
-	tables *sync.Pool
-	memory grant
-	err    error // the first: what is emitted after it is dropped
-	key    K     // that is written: a pointer to a parameter would cost an allocation
-	value  V
+type collector[K comparable, V any] struct {
+	keys     codec[K]
+	values   codec[V]
+	buffer   *buffer
+	table    *combined[V] // nil: without a combiner
+	tables   *sync.Pool
+	memory   grant
+	err      error // the first: what is emitted after it is dropped
+	key      K     // that is written: a pointer to a parameter would cost an allocation
+	value    V
+	textKeys bool   // a key is a string, which is its own encoding
+	encoded  []byte // any other key
 }
 
 func (p *program[In, K, V, Out]) collect(d division) *collector[K, V] {
 	c := &collector[K, V]{keys: p.keys, values: p.values, buffer: newBuffer(d), tables: p.tables}
+	c.textKeys = reflect.TypeFor[K]().Kind() == reflect.String
 	if p.combine != nil {
-		if c.table, _ = p.tables.Get().(*combined[K, V]); c.table == nil {
-			c.table = newCombined[K](p.combine)
+		if c.table, _ = p.tables.Get().(*combined[V]); c.table == nil {
+			c.table = newCombined(p.combine)
 		}
 	}
 	c.memory.enough(1)
@@ -63,7 +67,16 @@ func (c *collector[K, V]) emit(k K, v V) {
 		return
 	}
 	if c.table != nil {
-		c.table.add(k, v)
+		if c.textKeys {
+			text := *(*string)(unsafe.Pointer(&k))
+			c.table.add(unsafe.Slice(unsafe.StringData(text), len(text)), v)
+		} else {
+			c.key = k
+			if c.encoded, c.err = c.keys.append(c.encoded[:0], &c.key); c.err != nil {
+				return
+			}
+			c.table.add(c.encoded, v)
+		}
 		// Twice, for it is sorted in the buffer.
 		if 2*c.table.size > c.memory.size && !c.memory.enough(2*c.table.size) {
 			c.err = c.emptyTable(true)
@@ -81,9 +94,11 @@ func (c *collector[K, V]) emit(k K, v V) {
 
 // emptyTable moves what was combined into the buffer, where it is sorted.
 func (c *collector[K, V]) emptyTable(spill bool) error {
+	encoded, room, key := textCodec[[]byte](), new([headSize]byte), new([]byte)
 	for i := range c.table.entries {
 		e := &c.table.entries[i]
-		if err := add(c.buffer, c.keys, c.values, &e.key, &e.value); err != nil {
+		*key = c.table.key(e, room)
+		if err := add(c.buffer, encoded, c.values, key, &e.value); err != nil {
 			return err
 		}
 	}
@@ -99,6 +114,7 @@ func (c *collector[K, V]) finish(w *fileWriter) error {
 	if c.err != nil {
 		return c.err
 	}
+	w.file.describe(c.keys.schema, c.values.schema)
 	if c.table == nil {
 		return c.buffer.finish(w, copyRecords)
 	}
@@ -140,6 +156,6 @@ func (c *collector[K, V]) combineRecords(m *merger, w *fileWriter) error {
 	return nil
 }
 
-func newProgram[In any, K cmp.Ordered, V, Out any](name string) *program[In, K, V, Out] {
+func newProgram[In any, K comparable, V, Out any](name string) *program[In, K, V, Out] {
 	return &program[In, K, V, Out]{name: name, keys: keyCodec[K](), values: valueCodec[V](), results: valueCodec[Out]()}
 }

@@ -1,97 +1,110 @@
 package data
 
 import (
-	"cmp"
+	"encoding/binary"
 	"hash/maphash"
 	"math/bits"
-	"reflect"
 	"unsafe"
 )
 
-// combined holds one value for each key. Go's map would need two look-ups for a value that changes by a function, and
-// here the keys that came first, which are the frequent ones, lie side by side.
-type combined[K cmp.Ordered, V any] struct {
+// combined holds one value for each encoded key. Go's map would need two look-ups for a value that
+// changes by a function, and here the keys that came first, which are the frequent ones, lie side
+// by side.
+type combined[V any] struct {
 	combine func(a, b V) V
-	hash    func(*K) uint64
-	keep    func(*K) // copies a key's text out of the input's buffer
-	sizeOf  func(*V) int64
-
 	slots   []slot
-	entries []entry[K, V]
-	texts   []byte // room for the next keys
+	entries []entry[V]
+	keys    []byte // those that are longer than an entry's head
 	size    int64
-	key     K // the one that is looked for: a pointer to a parameter would cost an allocation
 }
 
-// slot says where an entry is. Its place among the slots comes from the hash too, so that growing does not look at the keys.
+// slot says where an entry is. Its position comes from the hash too, so growing reads no key.
 type slot struct{ hash, at uint32 } // hash 0: empty
 
-type entry[K, V any] struct {
-	key   K
-	value V
+// entry holds the start of its key, which saves short keys a cache miss.
+type entry[V any] struct {
+	head     uint64
+	at, size uint32 // of the key
+	value    V
 }
 
-var seed = maphash.MakeSeed()
+const headSize = 8
 
-func newCombined[K cmp.Ordered, V any](combine func(a, b V) V) *combined[K, V] {
-	t := &combined[K, V]{combine: combine, keep: func(*K) {}, sizeOf: func(*V) int64 { return 0 }}
-	of := reflect.TypeFor[K]()
-	switch kind := of.Kind(); kind {
-	case reflect.String:
-		t.hash = func(k *K) uint64 { return maphash.String(seed, *(*string)(unsafe.Pointer(k))) }
-		t.keep = func(k *K) { t.keepText((*string)(unsafe.Pointer(k))) }
-	case reflect.Float32, reflect.Float64:
-		t.hash = func(k *K) uint64 { return mix(orderedBits(float(k, of.Size()))) }
-	default:
-		t.hash = func(k *K) uint64 { return mix(unsigned(k, of.Size())) }
-	}
-	switch reflect.TypeFor[V]().Kind() {
-	case reflect.String, reflect.Slice: // both begin with a pointer and a length
-		t.sizeOf = func(v *V) int64 { return int64(len(*(*string)(unsafe.Pointer(v)))) }
-	}
+var (
+	seed     = maphash.MakeSeed()
+	headSeed = maphash.String(seed, "")
+)
+
+func newCombined[V any](combine func(a, b V) V) *combined[V] {
+	t := &combined[V]{combine: combine, slots: make([]slot, 1<<12)}
 	t.reset()
 	return t
 }
 
-func mix(u uint64) uint64 {
-	hi, lo := bits.Mul64(u^0xa0761d6478bd642f, 0xe7037ed1a0b428db)
-	return hi ^ lo
-}
-
-func (t *combined[K, V]) reset() {
+func (t *combined[V]) reset() {
 	clear(t.entries) // what they point to may go
-	t.entries = t.entries[:0]
-	if t.slots == nil {
-		t.slots = make([]slot, 1<<12)
-	}
 	clear(t.slots)
-	t.texts = nil
+	t.entries, t.keys = t.entries[:0], t.keys[:0]
 	t.size = int64(8 * len(t.slots))
 }
 
-func (t *combined[K, V]) add(k K, v V) {
-	t.key = k
-	hash := max(1, uint32(t.hash(&t.key)>>32))
-	mask := uint32(len(t.slots) - 1)
+// headOf returns the first eight bytes of a key in little-endian order, padded with zeros.
+func headOf(key []byte) uint64 {
+	switch n := len(key); {
+	case n >= headSize:
+		return binary.LittleEndian.Uint64(key)
+	case n >= 4:
+		return uint64(binary.LittleEndian.Uint32(key)) | uint64(binary.LittleEndian.Uint32(key[n-4:]))<<(8*(n-4)&63)
+	case n > 0:
+		return uint64(key[0]) | uint64(key[n/2])<<(8*(n/2)&63) | uint64(key[n-1])<<(8*(n-1)&63)
+	}
+	return 0
+}
+
+func mix(u uint64) uint64 {
+	hi, lo := bits.Mul64(u, 0xe7037ed1a0b428db)
+	return hi ^ lo
+}
+
+func (t *combined[V]) add(key []byte, v V) {
+	head, size := headOf(key), uint32(len(key))
+	sum := mix(mix(head^headSeed) + uint64(size))
+	if size > headSize {
+		sum = maphash.Bytes(seed, key)
+	}
+	hash, mask := max(1, uint32(sum>>32)), uint32(len(t.slots)-1)
 	i := hash & mask
 	for ; t.slots[i].hash != 0; i = (i + 1) & mask {
 		if s := t.slots[i]; s.hash == hash {
-			if e := &t.entries[s.at]; e.key == k {
+			e := &t.entries[s.at]
+			if e.head == head && e.size == size && (size <= headSize || string(t.keys[e.at:e.at+size]) == string(key)) {
 				e.value = t.combine(e.value, v)
 				return
 			}
 		}
 	}
 	t.slots[i] = slot{hash, uint32(len(t.entries))}
-	t.keep(&t.key)
-	t.entries = append(t.entries, entry[K, V]{t.key, v})
-	t.size += int64(unsafe.Sizeof(entry[K, V]{}))
-	if 4*len(t.entries) > 3*len(t.slots) {
+	t.entries = append(t.entries, entry[V]{head, uint32(len(t.keys)), size, v})
+	t.size += int64(unsafe.Sizeof(entry[V]{}))
+	if size > headSize {
+		t.keys = append(t.keys, key...)
+		t.size += int64(size)
+	}
+	if 2*len(t.entries) > len(t.slots) {
 		t.grow()
 	}
 }
 
-func (t *combined[K, V]) grow() {
+// key returns an entry's key, in room if it is short.
+func (t *combined[V]) key(e *entry[V], room *[headSize]byte) []byte {
+	if e.size > headSize {
+		return t.keys[e.at : e.at+e.size]
+	}
+	binary.LittleEndian.PutUint64(room[:], e.head)
+	return room[:e.size]
+}
+
+func (t *combined[V]) grow() {
 	t.size += int64(8 * len(t.slots))
 	old := t.slots
 	t.slots = make([]slot, 2*len(old))
@@ -106,14 +119,4 @@ func (t *combined[K, V]) grow() {
 		}
 		t.slots[i] = s
 	}
-}
-
-func (t *combined[K, V]) keepText(s *string) {
-	if len(*s) > cap(t.texts)-len(t.texts) {
-		t.texts = make([]byte, 0, max(64<<10, len(*s)))
-		t.size += int64(cap(t.texts))
-	}
-	start := len(t.texts)
-	t.texts = append(t.texts, *s...)
-	*s = unsafe.String(unsafe.SliceData(t.texts[start:]), len(*s))
 }

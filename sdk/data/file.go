@@ -24,14 +24,17 @@ import (
 
 // Part describes one file of sorted records in the store, which is divided into buckets.
 type Part struct {
-	Format int     `json:"format"` // 1
+	Format int     `json:"format"` // 1, or 2 if it has a schema
 	Name   string  `json:"name"`
 	Sizes  []int64 `json:"sizes"` // per bucket, in bytes
 	Rows   []int64 `json:"rows"`  // per bucket
+	// Keys and Values are the schemas of composite types.
+	Keys   string `json:"keys,omitempty"`
+	Values string `json:"values,omitempty"`
 }
 
-// partFormat is the version of all that stands above, and of how keys and values are written.
-const partFormat = 1
+// partFormat is the newest version of all that stands above, and of how keys and values are written.
+const partFormat = 2
 
 const (
 	blockSize   = 64 << 10
@@ -59,7 +62,7 @@ type fileWriter struct {
 }
 
 func newFileWriter(to io.Writer, name string) *fileWriter {
-	return &fileWriter{to: to, file: Part{Format: partFormat, Name: name}, raw: make([]byte, 0, blockSize+blockSize/4)}
+	return &fileWriter{to: to, file: Part{Format: 1, Name: name}, raw: make([]byte, 0, blockSize+blockSize/4)}
 }
 
 func (w *fileWriter) add(key, value []byte) error {
@@ -132,6 +135,11 @@ type cursor struct {
 	raw, stored []byte
 	left        []byte // what was not read of raw
 
+	// Set by an adapter.
+	invalid              error
+	convert              func(to, value []byte) ([]byte, error)
+	converted, rewritten []byte
+
 	// The record.
 	prefix     uint64 // the first eight bytes of key: most comparisons need no more
 	key, value []byte
@@ -150,8 +158,11 @@ func newCursor(from io.ReadCloser, f Part, number, bucket int) *cursor {
 }
 
 func (c *cursor) nextBucket() error {
-	if c.file.Format != partFormat {
+	if c.file.Format < 1 || c.file.Format > partFormat {
 		return fmt.Errorf("%s has format %d, of which this program knows nothing: it is older than the one that wrote it", c.file.Name, c.file.Format)
+	}
+	if c.invalid != nil {
+		return c.invalid
 	}
 	if c.bucket++; c.bucket >= len(c.file.Sizes) || c.bucket >= len(c.file.Rows) {
 		return c.damaged("has no bucket %d", c.bucket)
@@ -191,6 +202,9 @@ func (c *cursor) next() error {
 	c.prefix = prefixOf(c.key)
 	c.left = c.left[whole:]
 	c.rows--
+	if c.convert != nil {
+		return c.convertRecord()
+	}
 	return nil
 }
 

@@ -24,7 +24,7 @@ func TestFile_BytesOfFormat1(t *testing.T) {
 	}
 	want := []string{
 		record(t, "a", -3), record(t, "b", "text"),
-		record(t, -1.5, []string{"x", ""}), record(t, int16(-2), []int{5, 3}), record(t, uint8(200), map[string]bool{"y": true}),
+		record(t, -1.5, []string{"x", ""}), record(t, int16(-2), []int{5, 3}), record(t, uint8(200), `{"y":true}`),
 		record(t, math.Inf(1), 2.5), record(t, "long", strings.Repeat("compressed ", 20)),
 	}
 	c := newCursor(io.NopCloser(bytes.NewReader(file)), Part{Format: 1, Name: "name", Sizes: []int64{23, 96}, Rows: []int64{2, 5}}, 0, 0)
@@ -41,7 +41,7 @@ func TestFile_BytesOfFormat1(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}
-	c = newCursor(io.NopCloser(bytes.NewReader(file)), Part{Format: 2, Name: "name", Sizes: []int64{23}, Rows: []int64{2}}, 0, 0)
+	c = newCursor(io.NopCloser(bytes.NewReader(file)), Part{Format: 3, Name: "name", Sizes: []int64{23}, Rows: []int64{2}}, 0, 0)
 	if err := c.nextBucket(); err == nil {
 		t.Error("a file of a later format is read")
 	}

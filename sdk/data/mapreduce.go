@@ -1,7 +1,6 @@
 package data
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -15,7 +14,7 @@ import (
 // Reduction is a map-reduce workflow from a [Source] to a [Table]. Like any workflow it can be
 // submitted, nested with sdk.Then and registered with a worker. It is immutable and safe for
 // concurrent use.
-type Reduction[In any, K cmp.Ordered, V, Out any] struct {
+type Reduction[In any, K comparable, V, Out any] struct {
 	*sdk.Workflow[Source[In], Table[K, Out]]
 	program *program[In, K, V, Out]
 	options []sdk.WorkflowOption
@@ -23,14 +22,17 @@ type Reduction[In any, K cmp.Ordered, V, Out any] struct {
 
 // MapReduce declares a map-reduce workflow. The mapper, each, is called for every input record and
 // emits key-value pairs. The reducer, reduce, is called once per key with its values in input
-// order, and returns the key's value in the result. values can be iterated once. If a damaged file
-// cuts the iteration short, the result is discarded and recomputed.
+// order, and returns the key's value in the result. Iterating values twice is an error. If a
+// damaged file cuts the iteration short, the result is discarded and recomputed.
+//
+// A key is a string, number, boolean or time, or a struct of those, which sorts field by field. A
+// value type that has fields but exports none needs its own marshalers.
 //
 // Call emit only from the goroutine that runs each, and only until each returns. Both functions may
 // run more than once for a record or key, and each must be deterministic. Errors are retried
 // according to opts; the default is ten attempts with a first delay of one second. MapReduce panics
 // on invalid arguments, like sdk.NewWorkflow.
-func MapReduce[In any, K cmp.Ordered, V, Out any](name string,
+func MapReduce[In any, K comparable, V, Out any](name string,
 	each func(ctx context.Context, in In, emit func(K, V)) error,
 	reduce func(ctx context.Context, key K, values iter.Seq[V]) (Out, error),
 	opts ...sdk.WorkflowOption,
@@ -46,7 +48,7 @@ func MapReduce[In any, K cmp.Ordered, V, Out any](name string,
 // Sort declares a distributed sort: a [MapReduce] without a reducer. The result has every emitted
 // record in key order, and records with equal keys stay in input order. The result is
 // range-partitioned by sampling the input, which calls each for the sampled records too.
-func Sort[In any, K cmp.Ordered, V any](name string,
+func Sort[In any, K comparable, V any](name string,
 	each func(ctx context.Context, in In, emit func(K, V)) error, opts ...sdk.WorkflowOption,
 ) *Reduction[In, K, V, V] {
 	if each == nil {

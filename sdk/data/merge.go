@@ -16,6 +16,13 @@ func newMerger(cursors []*cursor) *merger {
 	return &merger{cursors: cursors, losers: make([]int, max(1, len(cursors)))}
 }
 
+func (m *merger) adapt(adapt adapter) *merger {
+	for _, c := range m.cursors {
+		adapt(c)
+	}
+	return m
+}
+
 // nextBucket opens the next bucket of all files, or bucket by bucket where they are at different ones.
 func (m *merger) nextBucket() error {
 	for _, c := range m.cursors {

@@ -71,7 +71,7 @@ func (r *Reduction[In, K, V, Out]) Written(layout Layout) *sdk.Workflow[Route[In
 }
 
 // output has the three steps from a table to files.
-type output[K cmp.Ordered, V any] struct{ layout Layout }
+type output[K comparable, V any] struct{ layout Layout }
 
 // partition is the input of a task that writes a file.
 type partition struct {

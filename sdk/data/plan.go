@@ -181,6 +181,9 @@ func (c *cutter) addTable(in Input) {
 
 // plan is the first task: it says what all others do.
 func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]split, error) {
+	if err := cmp.Or(p.keys.err, p.values.err, p.results.err); err != nil {
+		return nil, err
+	}
 	address, err := Address()
 	if err != nil {
 		return nil, err

@@ -146,7 +146,7 @@ func (p *program[In, K, V, Out]) again(ctx context.Context, store Store, lost *r
 
 // reduceRuns writes one partition of the result.
 func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s share, runs []run) (part Part, err error) {
-	m, done, err := openRuns(ctx, store, s, runs)
+	m, done, err := openRuns(ctx, store, s, runs, adapterOf(p.keys, p.values))
 	defer done()
 	if err != nil {
 		return Part{}, err
@@ -158,6 +158,7 @@ func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s 
 	}
 	defer to.Abort()
 	w := newFileWriter(to, name)
+	w.file.describe(p.keys.schema, p.results.schema)
 	g := group[K, V]{ctx: ctx, from: m, keys: p.keys, values: sharing(p.values)}
 	values := g.all
 	var encoded []byte
@@ -256,7 +257,7 @@ func (g *group[K, V]) end() {
 }
 
 // openRuns opens the share's buckets of all runs. done closes them.
-func openRuns(ctx context.Context, store Store, s share, runs []run) (m *merger, done func(), err error) {
+func openRuns(ctx context.Context, store Store, s share, runs []run, adapt adapter) (m *merger, done func(), err error) {
 	var spills []*spill
 	m = newMerger(nil)
 	done = func() {
@@ -267,12 +268,13 @@ func openRuns(ctx context.Context, store Store, s share, runs []run) (m *merger,
 	}
 	if len(runs) <= splitsMax {
 		m, err = openSome(ctx, store, s, runs, 0)
-		return m, done, err
+		return m.adapt(adapt), done, err
 	}
 	// More than can be open at once: merged in groups first.
 	var cursors []*cursor
 	for from := 0; from < len(runs); from += splitsMax {
 		part, err := openSome(ctx, store, s, runs[from:min(from+splitsMax, len(runs))], from)
+		part.adapt(adapt)
 		var spilled *spill
 		if err == nil {
 			spilled, err = newSpill(func(w *fileWriter) error {

@@ -71,7 +71,7 @@ func (p *program[In, K, V, Out]) contentOf(ctx context.Context, store Store, s s
 	}
 	sum := sha256.New()
 	to := bufio.NewWriterSize(sum, 64<<10)
-	fmt.Fprintln(to, readersVersion, d.buckets, reflect.TypeFor[In](), reflect.TypeFor[K](), reflect.TypeFor[V](), p.combine != nil)
+	fmt.Fprintln(to, readersVersion, d.buckets, reflect.TypeFor[In](), reflect.TypeFor[K](), reflect.TypeFor[V](), p.combine != nil, p.keys.schema, p.values.schema)
 	for _, bound := range d.bounds {
 		fmt.Fprintf(to, "%x ", bound)
 	}
@@ -92,7 +92,9 @@ func (p *piece) hash(ctx context.Context, to *bufio.Writer) error {
 	switch {
 	case p.Format == "list":
 		return json.NewEncoder(to).Encode(p.Items)
-	case p.Part == nil:
+	case p.Part != nil:
+		fmt.Fprintf(to, "%q %q ", p.Part.Keys, p.Part.Values)
+	default:
 		fmt.Fprintf(to, "%q ", p.Path) // for InputFile and Hive-style directories
 	}
 	if p.Format == "files" {

@@ -39,12 +39,20 @@ func (r *rows) Next() (bool, error) {
 func (r *rows) Read(v any) error {
 	if r.set == nil {
 		row, ok := v.(interface {
-			reader() func(v any, key, value []byte) error
+			reader() (func(v any, key, value []byte) error, adapter)
 		})
 		if !ok {
 			return fmt.Errorf("%w: they go into a data.Row, not into %T", errDecode, v)
 		}
-		r.set = row.reader()
+		// The first row was read before its type was known.
+		var adapt adapter
+		r.set, adapt = row.reader()
+		if adapt(r.row); r.row.invalid == nil && r.row.convert != nil {
+			r.row.invalid = r.row.convertRecord()
+		}
+		if r.row.invalid != nil {
+			return fmt.Errorf("%w: %w", errDecode, r.row.invalid)
+		}
 	}
 	if err := r.set(v, r.row.key, r.row.value); err != nil {
 		return fmt.Errorf("%w: %w", errDecode, err)
@@ -55,7 +63,7 @@ func (r *rows) Read(v any) error {
 // errDecode marks a row that does not fit its Go type, which no retry changes.
 var errDecode = errors.New("cannot decode the rows of the table")
 
-func (r *Row[K, V]) reader() func(v any, key, value []byte) error {
+func (r *Row[K, V]) reader() (func(v any, key, value []byte) error, adapter) {
 	keys, values := keyCodec[K](), valueCodec[V]()
 	return func(v any, key, value []byte) error {
 		row := v.(*Row[K, V])
@@ -63,7 +71,7 @@ func (r *Row[K, V]) reader() func(v any, key, value []byte) error {
 			return err
 		}
 		return values.read(value, &row.Value)
-	}
+	}, adapterOf(keys, values)
 }
 
 func (r *rows) Close() error { return r.from.close() }

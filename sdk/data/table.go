@@ -1,7 +1,6 @@
 package data
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +15,7 @@ import (
 // Table is the result of a [MapReduce]: key-value rows in files of the store. The value itself is a
 // small reference. It can be passed on, saved, and read by any process that can reach the store,
 // for as long as the cluster retains its job.
-type Table[K cmp.Ordered, V any] struct{ Stored }
+type Table[K comparable, V any] struct{ Stored }
 
 // Stored holds the location of a table's files.
 type Stored struct {
@@ -36,7 +35,7 @@ type Stored struct {
 }
 
 // Row is a key with its value.
-type Row[K cmp.Ordered, V any] struct {
+type Row[K comparable, V any] struct {
 	Key   K `json:"key"`
 	Value V `json:"value"`
 }
@@ -47,7 +46,7 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 	return func(yield func(Row[K, V], error) bool) {
 		keys, values := keyCodec[K](), valueCodec[V]()
 		var row Row[K, V]
-		for c, err := range t.records(ctx) {
+		for c, err := range t.records(ctx, adapterOf(keys, values)) {
 			if err == nil {
 				err = errors.Join(keys.read(c.key, &row.Key), values.read(c.value, &row.Value))
 			}
@@ -87,7 +86,7 @@ func (t Table[K, V]) Remove(ctx context.Context) error {
 }
 
 // records yields the stored records in key order.
-func (t *Stored) records(ctx context.Context) iter.Seq2[*cursor, error] {
+func (t *Stored) records(ctx context.Context, adapt adapter) iter.Seq2[*cursor, error] {
 	return func(yield func(*cursor, error) bool) {
 		if len(t.Parts) == 0 {
 			return
@@ -117,6 +116,7 @@ func (t *Stored) records(ctx context.Context) iter.Seq2[*cursor, error] {
 					yield(nil, err)
 					return
 				}
+				adapt(c)
 				if !t.Ordered {
 					c.number = len(together[0].cursors)
 					together[0].cursors = append(together[0].cursors, c)

@@ -90,6 +90,8 @@ var workloads = []workload{
 		t, err := await(ctx, m, index.Workflow, data.Files(m.Text+"/**/*.go").And(data.Files(m.Text+"/**/*.txt")))
 		return indexLines(t), err
 	}},
+	ordersIn("csv", data.CSV[order]),
+	ordersIn("jsonl", data.JSONLines[order]),
 }
 
 func groupsOf(ctx context.Context, m *machine, paths []string) (answer, error) {
@@ -247,6 +249,10 @@ func Run(ctx context.Context, config Config) (results []Result, err error) {
 				continue
 			}
 			r, err := m.measure(ctx, &w)
+			if errors.Is(err, errNoDuckDB) {
+				m.Note("skipping %s: %v", w.name, err)
+				continue
+			}
 			if err != nil {
 				return results, fmt.Errorf("%s: %w", w.name, err)
 			}

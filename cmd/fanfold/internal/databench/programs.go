@@ -62,7 +62,7 @@ var (
 const groupKey = 3
 
 // Tasks are what a worker of the benchmark has to know.
-func Tasks() []sdk.Registrable { return []sdk.Registrable{words, sorted, groups, index} }
+func Tasks() []sdk.Registrable { return []sdk.Registrable{words, sorted, groups, index, revenue} }
 
 // names yields the words of a source text: letters, digits and underscores, as identifiers have them.
 func names[T string | []byte](text T) iter.Seq[T] {
