@@ -33,6 +33,7 @@
 // # Input
 //
 //   - Files: [Lines], [CSV], [JSONLines], [Files]. Package data/parquet reads Parquet.
+//   - Options and bad records: [Source.With], [Source.SkipBad], [InputFile].
 //   - Values and earlier results: [List], [Table.Source].
 //   - Unions and joins: [Source.And], [Both].
 //   - Custom formats: [RegisterFormat], [Formatted].
