@@ -168,3 +168,15 @@ func TestRelease02_TablesOpenAndJobsFinish(t *testing.T) {
 		t.Errorf("the job mapped %d rows and returned %v, %v", mapped.Load(), rowsOf(t, table), err)
 	}
 }
+
+// TestRelease02_CachedRunsAreRecomputed uses the cache that release 0.2 left of the same job.
+func TestRelease02_CachedRunsAreRecomputed(t *testing.T) {
+	if err := os.CopyFS(store(t), os.DirFS("testdata/release-0.2/cache")); err != nil {
+		t.Fatal(err)
+	}
+	var lines atomic.Int64
+	sdktest.Run(t, mapped(&lines, data.Reuse{Version: "1"}), data.Lines("testdata/release-0.2/sales.csv"))
+	if lines.Load() != 6 {
+		t.Errorf("%d of 6 lines were mapped", lines.Load())
+	}
+}

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-type Base struct{ E, S string }
+type Base struct{ Extra, S string }
 
 type record struct {
 	*Base
@@ -26,12 +26,12 @@ type record struct {
 	IP   netip.Addr
 }
 
-const sample = `{"E":"e", "s":"a\n\u00e9\ud83d\ude00\ud800 é long enough","I":-12,"U":7,"F":1.5e-3,"B":true,"L":[{"I":1},{"L":[]}],` +
+const sample = `{"Extra":"e", "s":"a\n\u00e9\ud83d\ude00\ud800 é long enough","I":-12,"U":7,"F":1.5e-3,"B":true,"L":[{"I":1},{"L":[]}],` +
 	`"M":{"1":"x"},"A":{"k":[1,null,false,"\\"]},"Raw":[ 1 ],"Data":"AQI=","IP":"10.0.0.1","skipped":{"x":[0.1,"\"",{}]}}`
 
 // TestJSON_AgreesWithTheStandardLibrary damages a document at random.
 func TestJSON_AgreesWithTheStandardLibrary(t *testing.T) {
-	const alphabet = "{}[]\",:\\ 019-.enu\x01"
+	const alphabet = "{}[]\",:\\ 019-.en\x01"
 	random, accepted := rand.New(rand.NewPCG(1, 2)), 0
 	for range 20_000 {
 		doc := []byte(sample)

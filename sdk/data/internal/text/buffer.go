@@ -163,6 +163,8 @@ func countEnds(data []byte, cr bool) int64 {
 
 // skipLine passes the rest of a line without keeping it. It gives up at the offset limit.
 func (b *buffer) skipLine(limit int64) error {
+	defer func(keep bool) { b.keep = keep }(b.keep)
+	b.keep = false // no record has been handed out yet
 	for {
 		if i := indexEnd(b.data[b.pos:], b.cr); i < 0 {
 			b.pos = len(b.data)
