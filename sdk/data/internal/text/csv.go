@@ -89,6 +89,7 @@ func (c *CSV) readHeader() error {
 		name, _ := c.row.cell(i)
 		c.names = append(c.names, string(name))
 	}
+	c.row.spaced = o.Delimiter == 0 && c.row.allSpaced()
 	return nil
 }
 
@@ -136,7 +137,7 @@ func (c *CSV) Next() (bool, error) {
 func (c *CSV) Cut(size int64) ([]Range, error) { return c.cut(size, c.row.quotes, c.scan) }
 
 // Dialect describes what the reader has taken from the start of the file.
-func (c *CSV) Dialect() string { return fmt.Sprintf("%v %q", c.row.dialect, c.names) }
+func (c *CSV) Dialect() string { return fmt.Sprintf("%v %v %q", c.row.dialect, c.row.spaced, c.names) }
 
 // lenient reports whether a quote that does not close is text, as most TSV files mean it.
 func (c *CSV) lenient() bool { return c.row.delimiter == '\t' && !c.Decoder.StrictQuotes }

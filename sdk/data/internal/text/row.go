@@ -28,6 +28,7 @@ type row struct {
 	quoted []bool  // empty if the row has no quotes
 	stray  int     // 1 + the first cell with an opening quote that does not close, or 0
 	breaks int64   // line breaks inside cells
+	spaced bool    // the file has a space after each delimiter
 	room   []byte  // for a cell without its doubled quotes
 }
 
@@ -153,6 +154,9 @@ func (r *row) cell(i int) (text []byte, quoted bool) {
 	if i < len(r.quoted) && r.quoted[i] {
 		return r.unquote(text), true
 	}
+	if r.spaced && i > 0 && len(text) > 0 && text[0] == ' ' {
+		text = text[1:]
+	}
 	return text, false
 }
 
@@ -173,6 +177,16 @@ func (r *row) unquote(text []byte) []byte {
 		r.room = to
 	}
 	return to
+}
+
+// allSpaced reports whether every delimiter of the row is followed by a space.
+func (r *row) allSpaced() bool {
+	for i := 1; i < r.cells(); i++ {
+		if at := r.bounds[i] + 1; at == r.bounds[i+1] || r.text[at] != ' ' {
+			return false
+		}
+	}
+	return r.cells() > 1
 }
 
 // blank reports whether the row has nothing but delimiters and spaces.

@@ -98,6 +98,7 @@ func TestCSV_Shapes(t *testing.T) {
 	for content, want := range map[string]string{
 		"a,b\rx,1\ry,2\r":                                 "[{x 1} {y 2}]",
 		"a,b\nx,007\ny,+5.0\nz,\\N\n  \n":                 "[{x 7} {y 5} {z 0}]",
+		"b, a\n1, x\n":                                    "[{x 1}]",
 		"sep=;\na;b\nx,y;1\n":                             "[{x,y 1}]",
 		"a|b\nx|1\na|b\ny|2":                              "[{x 1} {y 2}]",
 		"a\tb\n24\" tv\t1\n\"x\" y\t2\n":                  `[{24" tv 1} {"x" y 2}]`,

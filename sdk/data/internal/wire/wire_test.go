@@ -16,7 +16,7 @@ type Inner struct{ Name string }
 
 type value struct {
 	Inner
-	N     int8 `json:"a, b"`
+	N     int8 `json:"a:b"`
 	U     uint64
 	F     float32
 	At    time.Time
