@@ -90,46 +90,6 @@ func (g *Graph) lostTo(history []StepHistory) []StepID {
 	return lostTo
 }
 
-// Losers returns the steps of the losing branches of a race that is over, in descending order.
-// These are the steps that only the race needed, except those that succeeded on the way to a winning
-// value. All branches of a skipped race lose, and none of one that succeeded with LetRun.
-func (g *Graph) Losers(race StepID, history []StepHistory) (losers []StepID) {
-	s := &g.Steps[race]
-	if s.Kind != StepSome || s.Options.LetRun && history[race].Succeeded {
-		return nil
-	}
-	inRace, needed := make([]bool, race+1), make([]bool, race+1)
-	need := func(e *Expr) {
-		if e.Op == OpStep {
-			needed[e.id] = true
-		}
-	}
-	for _, n := range history[race].Winners {
-		s.Input.Any[n].walk(need)
-	}
-	for c := range s.When {
-		s.When[c].Of.walk(need)
-	}
-	inRace[race] = true
-	for i := int(race) - 1; i >= 0; i-- {
-		if next := g.races[i]; next > race || !inRace[next] {
-			continue
-		}
-		inRace[i] = true
-		h := &history[i]
-		if !needed[i] || !h.Succeeded {
-			losers = append(losers, StepID(i))
-		}
-		// A fallback comes after the step that failed, but does not build on that step's branch.
-		if needed[i] && (h.Succeeded || !h.Began) {
-			for _, d := range g.deps[i] {
-				needed[d] = true
-			}
-		}
-	}
-	return losers
-}
-
 // stale reports for each step whether it is forced or has an ancestor that produces a new result.
 //
 // A compensated loser produces a new result only if its race runs again, and must not itself be

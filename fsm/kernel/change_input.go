@@ -91,7 +91,7 @@ func (t *Tx) mayChange(j *Job, i uint32) *Refusal {
 	if t.Since(VersionRerun) && !s.Compensated() {
 		t.flushGroups(j)
 		began := j.began(j.source(t.M, t), i)
-		if over := !sp.Plain() || sp.Step.Kind == dag.StepJobs; over && began && s.State != record.TaskPending && s.State != record.TaskSuccess {
+		if over := !sp.Plain() || sp.Step.Kind == dag.StepJobs; over && began && (s.State != record.TaskPending || t.emptyFoldRan(j, i)) && s.State != record.TaskSuccess {
 			// It lost a race, or waits for its turn after a retry; it may still resume.
 			return Refuse(CodeConflict, "step %s of job %s has processed a part of its list, so the list cannot change: `fanfold job fork --from %[1]s` starts it over with another", sp.Step.Name, j.ID)
 		}
@@ -103,6 +103,16 @@ func (t *Tx) mayChange(j *Job, i uint32) *Refusal {
 		return Refuse(CodeConflict, "step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one", sp.Step.Name, j.ID)
 	}
 	return nil
+}
+
+// emptyFoldRan reports whether the one task of a pending fold over an empty list has had an
+// attempt. The group's counters do not show it.
+func (t *Tx) emptyFoldRan(j *Job, i uint32) bool {
+	if j.Plan.Steps[i].Step.Kind != dag.StepFold {
+		return false
+	}
+	tk := t.Task(j, record.TaskRef{Job: j.ID, Step: i, Shard: dag.Node{Level: 1}.Shard()})
+	return tk != nil && tk.Fence != (record.Fence{})
 }
 
 // changeJob replaces the input of a job. Lists of which no item has begun are counted anew, and dates are looked at again.

@@ -109,7 +109,7 @@ func (t *Tx) copyItems(j *Job, step uint32, g *Group) (next int64) {
 func (t *Tx) copyItem(j *Job, ref record.TaskRef, tk *Task) bool {
 	sp := &j.Plan.Steps[ref.Step]
 	q, k, part := t.M.Names.Queues[sp.Queue], t.M.Names.Kinds[sp.kind], t.M.partName(tk.Part)
-	if q.Paused || t.M.whole(q, k).yes || t.M.narrow(q, k, part).yes {
+	if q.Paused || j.State == record.JobPaused && t.Since(VersionFamily) || t.M.whole(q, k).yes || t.M.narrow(q, k, part).yes {
 		return false
 	}
 	g := t.copyTaker(q, j.laneKind(sp.kind), tk.Session)

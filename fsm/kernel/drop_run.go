@@ -3,6 +3,7 @@ package kernel
 import (
 	"bytes"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -19,9 +20,10 @@ func (t *Tx) dropRunKeys(j *Job) bool {
 	for _, part := range record.PartsOfRun {
 		switch part {
 		case record.PartInput, record.PartLog: // the log is deleted by its feature
+		case record.PartTask: // counted below: a scan would see only the records that are written
 		case record.PartResult:
 			for i := range j.Steps {
-				if !j.Plan.Steps[i].Plain() {
+				if sp := &j.Plan.Steps[i]; !sp.Plain() || sp.Step.Kind == dag.StepJobs {
 					prefixes = append(prefixes, record.BigEndian.AppendUint32(record.KeyData(j.ID, part), uint32(i)))
 				}
 			}
@@ -40,12 +42,21 @@ func (t *Tx) dropRunKeys(j *Job) bool {
 			return false
 		}
 	}
+	var tasks []record.TaskRef
 	for i := range j.Steps {
-		ref := j.Ref(uint32(i))
+		if !j.Plan.Steps[i].Plain() {
+			t.eachTask(j.ID, uint32(i), func(ref record.TaskRef, _ *Task) { tasks = append(tasks, ref) })
+		}
+	}
+	if t.Spend(KeyCost * len(tasks)); len(tasks) > maxRunKeys {
+		return false
+	}
+	for _, ref := range tasks {
+		t.dropTask(ref)
+	}
+	for i := range j.Steps {
 		if j.Plan.Steps[i].Plain() {
-			t.dropResult(j, ref)
-		} else { // task records may not have been written yet
-			t.eachTask(j.ID, ref.Step, func(ref record.TaskRef, _ *Task) { t.dropTask(ref) })
+			t.dropResult(j, j.Ref(uint32(i)))
 		}
 	}
 	for _, key := range keys {

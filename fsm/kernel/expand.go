@@ -308,6 +308,7 @@ func (t *Tx) makeNode(j *Job, sp *StepPlan, step record.TaskRef, g *Group, n dag
 
 // badInput fails a job because a step's input is no list.
 func (t *Tx) badInput(j *Job, ref record.TaskRef, err error) {
+	t.markStep(j, ref.Step, markBegan)
 	t.fail(j, ref, &fsmpb.Error{
 		Type:    "fanfold.BadInput",
 		Message: "step " + j.Plan.Steps[ref.Step].Step.Name + t.StoredText(" needs a list: ", " goes over a list: ") + err.Error(),

@@ -54,9 +54,12 @@ func (t *Tx) FinallyDue(j *Job, i uint32) bool {
 	return holds && err == nil
 }
 
-// Reached reports whether any step of a job has begun. A job that is canceled before that has
-// nothing to clean up.
+// Reached reports whether a job has failed or any of its steps has begun. A job that is canceled
+// before that has nothing to clean up.
 func (t *Tx) Reached(j *Job) bool {
+	if j.State == record.JobFailure {
+		return true
+	}
 	for _, h := range t.history(j) {
 		if h.Began {
 			return true

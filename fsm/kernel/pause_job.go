@@ -155,10 +155,18 @@ func (t *Tx) pause(j *Job, reason, at string) {
 	j.State = record.JobPaused
 	if j.limitMS > 0 { // its time stands still: below zero is what is left of it
 		t.ClearTimer(j.limitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
-		j.limitMS = min(t.Now-j.limitMS, -1)
+		j.limitMS = min(t.clockStart(j)-j.limitMS, -1)
 	}
 	t.setHalt(j, h)
 	t.Saw(j)
+}
+
+// clockStart is the moment from which the rest of a job's timeout counts: now, or its start time.
+func (t *Tx) clockStart(j *Job) int64 {
+	if t.Since(VersionFamily) && !j.ByWall {
+		return max(t.Now, j.NotBefore)
+	}
+	return t.Now
 }
 
 // resume puts them back, in the places that they had.
@@ -166,7 +174,7 @@ func (t *Tx) resume(j *Job) {
 	h := j.HaltOf(t)
 	j.State, j.Dirty = record.JobRunning, true
 	if j.limitMS < 0 {
-		j.limitMS = t.Now - j.limitMS
+		j.limitMS = t.clockStart(j) - j.limitMS
 		t.SetTimer(j.limitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
 	}
 	if len(h.Before) > 0 {

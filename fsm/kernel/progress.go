@@ -153,6 +153,9 @@ func (t *Tx) stepDone(j *Job, i uint32) { t.stepOver(j, i, record.TaskSuccess) }
 // stepOver ends a step with success, or passes it over, and makes runnable what waited for it. The whole of it costs
 // the out-degree of the step.
 func (t *Tx) stepOver(j *Job, i uint32, how record.TaskState) {
+	if j.Plan.Graph.Races() && j.Plan.Steps[i].Step.Kind == dag.StepSome && t.Since(VersionNestedSagas) {
+		t.leaveRunning(j, i, how)
+	}
 	s := &j.Steps[i]
 	if s.State != how { // what has not begun is SKIPPED by its cancel
 		s.set(j.Ref(i), how)

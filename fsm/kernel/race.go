@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
@@ -127,6 +128,33 @@ func (t *Tx) callOff(j *Job, race uint32) {
 	}
 }
 
+// leaveRunning marks the steps that a race which is about to end must not cancel, and unmarks the
+// others in its branches. It runs before the race has its state, so needless still reports what
+// other races have decided.
+func (t *Tx) leaveRunning(j *Job, race uint32, how record.TaskState) {
+	g := j.Plan.Graph
+	won := how == record.TaskSuccess
+	if won && g.Steps[race].Options.LetRun {
+		return
+	}
+	var left []dag.StepID
+	letRun := func(s dag.Step) bool { return s.Options.LetRun }
+	if won && slices.ContainsFunc(g.Steps[:race], letRun) {
+		history := t.history(j)
+		history[race].Succeeded, history[race].Winners = true, winners(j.source(t.M, t), j.Ref(race))
+		left = slices.DeleteFunc(g.LeftRunning(dag.StepID(race), history), func(d dag.StepID) bool { return j.needless(uint32(d)) })
+	}
+	for i := range race {
+		if s := &j.Steps[i]; s.marked(markLeftRunning) && inRegion(g, dag.StepID(i), dag.StepID(race)) {
+			s.marks &^= markLeftRunning
+			j.touch(i)
+		}
+	}
+	for _, d := range left {
+		t.markStep(j, uint32(d), markLeftRunning)
+	}
+}
+
 // callOffStep cancels a step that has begun, or waits for its delay, and skips it.
 func (t *Tx) callOffStep(j *Job, i uint32) {
 	s, ref := &j.Steps[i], j.Ref(i)
@@ -146,6 +174,9 @@ func (t *Tx) callOffStep(j *Job, i uint32) {
 
 // needless reports whether a step is for others alone that have had enough without it.
 func (j *Job) needless(i uint32) bool {
+	if j.Steps[i].marked(markLeftRunning) {
+		return false
+	}
 	g := j.Plan.Graph
 	for r := g.RaceOf(dag.StepID(i)); r != dag.NoStep; r = g.RaceOf(r) {
 		if s := j.Steps[r].State; s == record.TaskSkipped || s == record.TaskSuccess && !g.Step(r).Options.LetRun {

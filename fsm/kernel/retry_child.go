@@ -43,7 +43,7 @@ func mayRetryAlone(t ancestry, j *Job) *Refusal {
 		}
 		if !bytes.Equal(link, child.ID[:]) {
 			if p.Plan.Graph.Again != nil {
-				return nil // it may be from an earlier run, which is over
+				return Refuse(CodeConflict, "job %s is no longer part of job %s, which has continued as new or restarted step %s with a new child job", j.ID, p.ID, name)
 			}
 			return Refuse(CodeConflict, "job %s is no longer part of job %s: a retry has restarted step %s with a new child job", j.ID, p.ID, name)
 		}

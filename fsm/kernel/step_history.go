@@ -20,24 +20,26 @@ type stepHistory struct {
 }
 
 // stepMarks are stored: append only.
-type stepMarks uint8
+type stepMarks uint16
 
 const (
 	markBegan         stepMarks = 1 << iota // for steps that no lease or group shows to have begun
 	markTaken                               // its conditions held
 	markNotTaken                            // one of them did not
 	markCompensated                         // see dag.StepHistory
-	markLosersHandled                       // of a race: its losers were handed to compensation
+	markLosersHandled                       // of a race, and of each of its losers: handed to compensation
 	markMissedItems                         // of a streaming fold: its map continued without it
 	markDelay                               // only in the record: delayDue follows
 	markPassedOver                          // it failed, and a race went on without it
+	markLeftRunning                         // see dag.Graph.LeftRunning
 )
 
-// The history shares a varint with Step.Waiting, which has the low 32 bits.
+// The history shares a varint with Step.Waiting, which has the low 31 bits.
 const (
-	marksShift = 32
-	epochShift = 40
-	maxEpoch   = 1<<(64-epochShift) - 1
+	leftRunningBit = 1 << 31 // markLeftRunning, which does not fit into the byte of the other marks
+	marksShift     = 32
+	epochShift     = 40
+	maxEpoch       = 1<<(64-epochShift) - 1
 )
 
 func (s *Step) encodeWaiting(e *record.Encoder) {
@@ -45,7 +47,11 @@ func (s *Step) encodeWaiting(e *record.Encoder) {
 	if s.delayDue != 0 {
 		marks |= markDelay
 	}
-	e.Uint(uint64(s.Waiting) | uint64(marks)<<marksShift | uint64(s.epoch)<<epochShift)
+	n := uint64(s.Waiting) | uint64(uint8(marks))<<marksShift | uint64(s.epoch)<<epochShift
+	if s.marked(markLeftRunning) {
+		n |= leftRunningBit
+	}
+	e.Uint(n)
 	if s.delayDue != 0 {
 		e.Int(s.delayDue)
 	}
@@ -53,7 +59,10 @@ func (s *Step) encodeWaiting(e *record.Encoder) {
 
 func (s *Step) decodeWaiting(d *record.Decoder) {
 	n := d.Uint()
-	marks := stepMarks(n >> marksShift)
+	marks := stepMarks(uint8(n >> marksShift))
+	if n&leftRunningBit != 0 {
+		n, marks = n&^leftRunningBit, marks|markLeftRunning
+	}
 	s.Waiting, s.marks, s.epoch = uint32(n), marks&^markDelay, uint32(n>>epochShift)
 	if marks&markDelay != 0 {
 		s.delayDue = d.Int()

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -222,14 +221,15 @@ func (t *Tx) TakeLosers(j *Job) (lost []bool) {
 		}
 		t.markStep(j, uint32(i), markLosersHandled)
 		for _, loser := range j.Plan.Graph.Losers(dag.StepID(i), history) {
-			lost[loser] = true
+			// An outer race has the losers of its inner races again.
+			if j.Plan.Steps[loser].Step.Compensable() && !j.Steps[loser].marked(markLosersHandled) {
+				t.markStep(j, uint32(loser), markLosersHandled)
+				lost[loser] = true
+			}
 		}
 	}
 	return lost
 }
-
-// FailJob fails a running job with an error of the job as a whole.
-func (t *Tx) FailJob(j *Job, e *fsmpb.Error) { t.fail(j, j.Ref(uint32(len(j.Steps)-1)), e) }
 
 // Draining reports whether a worker still runs a canceled or timed-out attempt of a job or of one
 // of its child jobs. What such an attempt does must not come after the job's compensation.

@@ -103,11 +103,6 @@ func (t Tx) LosersPending(j *kernel.Job) bool {
 	}
 	u := t.recordOf(j)
 	t.advance(j, u)
-	if u.State == kernel.UndoStuck && j.Plan.Graph.Again != nil {
-		// The next run would delete the record of what is still to be compensated.
-		t.FailJob(j, &fsmpb.Error{Type: "fanfold.CompensationStuck", Message: "the job cannot continue as new, because the compensation of a losing branch is stuck: " + u.Why})
-		return true
-	}
 	return u.State == kernel.UndoRuns
 }
 

@@ -10,11 +10,11 @@ import (
 
 // forkPlan says which steps of a job a fork takes over, and which decisions it inherits.
 type forkPlan struct {
-	graph   *dag.Graph
-	history []dag.StepHistory
-	actions []dag.RerunAction
-	leftOut []bool                    // steps that are omitted and that nothing in the fork refers to
-	pinned  map[record.KeyHash][]byte // values that decide in place of the fork's own
+	graph     *dag.Graph
+	history   []dag.StepHistory
+	actions   []dag.RerunAction
+	leftOut   []bool                      // steps that are omitted and that nothing in the fork refers to
+	decidedBy map[record.KeyHash]dag.Expr // what conditions test in place of their own value
 }
 
 func (p *forkPlan) taken(i dag.StepID) bool { return p.actions[i] == dag.RerunKeep }
@@ -26,7 +26,7 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 	if from != "" && !ok {
 		return nil, noSuchStep(j.ID, from)
 	}
-	p := &forkPlan{graph: g, history: j.History(v.Disk, g), pinned: make(map[record.KeyHash][]byte)}
+	p := &forkPlan{graph: g, history: j.History(v.Disk, g), decidedBy: make(map[record.KeyHash]dag.Expr)}
 	decisions := j.Decisions(v.Disk, g, p.history)
 	unchanged := g.Rerun(p.history)
 	later := make([]bool, g.Len())
@@ -40,7 +40,8 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 			return nil, kernel.Refuse(kernel.CodeInvalid, "step %s runs in the new job: give results only of steps that do not come after %q", g.Steps[i].Name, from)
 		}
 		if h := &p.history[i]; g.Steps[i].Kind != dag.StepSome || h.Succeeded {
-			h.Began, h.Succeeded, h.Compensated = true, true, false
+			// What was built on a compensated result runs again, as in a retry.
+			h.Began, h.Succeeded, h.Compensated = true, true, h.Succeeded && h.Compensated
 		}
 	}
 	p.actions = g.Rerun(p.history)
@@ -56,16 +57,46 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 			p.actions[i] = unchanged[i] // a given result does not mean that its ancestors were passed over
 		}
 	}
+	p.omitLeftRunning()
 	for _, d := range decisions {
-		// A step that is taken over leaves the graph. Without the pin, a fork of the fork could not
-		// know of it, and would run the other branch as well.
-		mayChange := newInput || len(results) > 0 || j.Altered() || slices.ContainsFunc(d.Steps, p.taken)
-		if d.Value != nil && !d.Reopened(p.actions) && mayChange {
-			p.pinned[kernel.DecisionKey(&dag.Condition{Of: *d.Of})] = d.Value
-		}
+		p.inherit(d, len(j.Opts.GetForkOf()) > 0, newInput || len(results) > 0 || j.Altered())
 	}
 	p.findLeftOut()
 	return p, nil
+}
+
+// omitLeftRunning leaves out the unfinished losers of the LetRun races that the fork takes over.
+// The new job does not have those races, so such a step would fail it by failing.
+func (p *forkPlan) omitLeftRunning() {
+	g := p.graph
+	decided := make([]bool, g.Len())
+	for i := g.Len() - 1; i >= 0; i-- {
+		r := g.RaceOf(dag.StepID(i))
+		decided[i] = r != dag.NoStep && (decided[r] || p.taken(r) && p.history[r].Succeeded)
+		if decided[i] && p.actions[i].Runs() {
+			p.actions[i] = dag.RerunOmit
+		}
+	}
+}
+
+// inherit pins a decision that the fork does not make again. The pin is first(value, original), so
+// that a fork of the fork can remove it.
+func (p *forkPlan) inherit(d *kernel.Decision, forked, mayChange bool) {
+	key, original := kernel.DecisionKey(&dag.Condition{Of: *d.Of}), *d.Of
+	if forked && original.Op == dag.OpFirst && len(original.Any) == 2 && original.Any[0].Op == dag.OpConst {
+		original, mayChange = original.Any[1], true
+	}
+	switch {
+	case d.Reopened(p.actions):
+		p.decidedBy[key] = original
+	case d.Value == nil:
+	case slices.ContainsFunc(d.Steps, p.taken):
+		// A step that is taken over leaves the graph. A fork of the fork could not know of it, and
+		// would run the other branch as well, so this pin is permanent.
+		p.decidedBy[key] = dag.Const(d.Value)
+	case mayChange:
+		p.decidedBy[key] = dag.First(dag.Const(d.Value), original)
+	}
 }
 
 // decideAgainAt reopens the decisions of the step that a fork with changed values starts at. A
@@ -108,9 +139,16 @@ func (p *forkPlan) pinnedGraph() *dag.Graph {
 		onlyFinally = onlyFinally && (s.Finally || p.taken(id) || p.leftOut[i])
 		s.When = slices.Clone(s.When)
 		for c := range s.When {
-			if value := p.pinned[kernel.DecisionKey(&s.When[c])]; value != nil {
-				s.When[c].Of = dag.Const(value)
+			of, ok := p.decidedBy[kernel.DecisionKey(&s.When[c])]
+			if !ok {
+				continue
 			}
+			s.When[c].Of.EachStep(func(d dag.StepID) { // a pin does not change the order of steps
+				if of.Op == dag.OpConst && p.actions[d].Runs() && !p.taken(id) && s.Kind != dag.StepSome {
+					rerunBefore[i] = append(rerunBefore[i], g.Steps[d].Name)
+				}
+			})
+			s.When[c].Of = of
 		}
 		if p.actions[i] == dag.RerunOmit && p.history[i].Began { // it has to be skipped again
 			s.When = []dag.Condition{{Of: dag.Const([]byte("false")), Is: []dag.Raw{dag.Raw("true")}}}
