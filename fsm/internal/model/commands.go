@@ -26,7 +26,9 @@ func (w *world) apply(c *Command) {
 		switch c.Verb {
 		case "note":
 		case "save":
-			l.task.saved = l.task.saved || c.Accepted
+			if t := l.task; c.Accepted { // that ends a speculative copy
+				t.saved, t.unknown, t.leases = true, t.unknown || len(t.leases) > 1, []*lease{l}
+			}
 		default:
 			if l.returned = c.Verb != "silent"; live {
 				w.attemptEnded(l, c)
@@ -73,9 +75,9 @@ func (w *world) apply(c *Command) {
 	case "retry":
 		may := j.ended() && j.state != "SUCCESS" && !j.compensating() && !j.stuck() && (j.entity == nil || w.holder() == nil)
 		for a := j; a.parent != nil && !a.parent.Options.Detached && !a.parent.job.purged; a = a.parent.job {
-			if p := a.parent.job; p.graph.Again == nil {
-				may = may && !(p.unwind && (p.compensating() || p.stuck())) && (p.unwind || a.parent.state != dropped)
-			}
+			p := a.parent.job
+			current := slices.ContainsFunc(a.parent.tasks, func(t *task) bool { return t.child == a })
+			may = may && current && !(p.unwind && (p.compensating() || p.stuck())) && (p.unwind || a.parent.state != dropped)
 		}
 		if accepted(j.parent == nil && (j.compensates == nil || j.compensates.parent == nil), may) {
 			w.retry(j)
@@ -99,7 +101,7 @@ func (w *world) apply(c *Command) {
 		// A retry skips at once what it knows will be skipped.
 		mayRun := s != nil && (!j.retried || s.When == nil && j.allPossible(s.reads()))
 		if accepted(!j.ended() && mayRun && s.state == blocked && !s.inherited && s.Kind != dag.StepSome, !j.ended()) && !slices.Contains(j.held, c.Step) {
-			if s.state == active && w.choose(2) == 0 == !s.began { // it waits for its first worker
+			if s.state == active && w.choose(j, 2) == 0 == !s.began { // it waits for its first worker
 				w.pause(j)
 			} else {
 				j.held = append(j.held, c.Step)
@@ -169,10 +171,10 @@ func (w *world) resume(j *job) {
 		return
 	}
 	if j.paused = false; j.deadline != 0 {
-		j.deadline += w.now - j.pausedAt
+		j.deadline += max(0, w.now-max(j.pausedAt, j.clockStart))
 	}
 	for _, s := range j.steps {
-		if s.Options.QueueWaitMS > 0 && s.tasks != nil && s.tasks[0].queueLimit != 0 && w.choose(2) == 0 {
+		if s.Options.QueueWaitMS > 0 && s.tasks != nil && s.tasks[0].queueLimit != 0 && w.choose(j, 2) == 0 {
 			s.tasks[0].queueLimit = w.now + s.Options.QueueWaitMS
 		}
 	}
@@ -209,7 +211,7 @@ func (w *world) changeInput(j *job, only *step, input any) {
 		if !s.hasItems() && s.Kind != dag.StepFold || s.streamsFrom() != nil || s.tasks == nil || s.done() || s.undoes != nil {
 			continue
 		}
-		if list, _ := j.eval(s.Input).([]any); !equal(list, s.items) {
+		if list, _ := j.eval(s.Input).([]any); !slices.EqualFunc(list, s.items, equal) {
 			if s.began {
 				differ("the list of %s %s is changed, but the step has begun", j.name, s.Name)
 			}

@@ -10,10 +10,10 @@ import (
 const compensateChildren dag.StepKind = "compensate children"
 
 // compensable reports whether a job of the graph can have anything to compensate.
-func compensable(g *dag.Graph) bool {
+func (w *world) compensable(g *dag.Graph) bool {
 	return slices.ContainsFunc(g.Steps, func(s dag.Step) bool {
 		return s.Undo != nil || s.Finally ||
-			!s.Options.Detached && (s.Kind == dag.StepExpand || s.Graph != nil && compensable(decode[*dag.Graph](s.Graph)))
+			!s.Options.Detached && (s.Kind == dag.StepExpand || s.Graph != nil && w.compensable(w.graph(s.Graph)))
 	})
 }
 
@@ -37,9 +37,9 @@ func (s *step) deferred() bool {
 	j := s.job
 	return s.Finally && !s.done() && s.count(dead)+s.count(discarded) == 0 && j.state != "SUCCESS" &&
 		slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.inherited }) &&
-		slices.ContainsFunc(j.steps, func(d *step) bool {
+		(j.state == "FAILURE" || slices.ContainsFunc(j.steps, func(d *step) bool {
 			return d.began || d.state == succeeded && !d.inherited || d.tasks != nil && d.Kind != dag.StepTask || d.waitingSince > 0
-		}) &&
+		})) &&
 		!slices.ContainsFunc(s.needs, func(d *step) bool { return d.state != succeeded && d.state != skipped }) &&
 		!slices.ContainsFunc(s.reads(), j.lacks) && s.decide()
 }
@@ -106,7 +106,7 @@ func (w *world) compensate(j *job) {
 	}
 	steps := j.toCompensate()
 	losers := slices.ContainsFunc(j.steps, func(s *step) bool { return s.lostTo != nil && !s.examined })
-	if !j.unwind && (!losers || !w.soon(&j.compensation, true)) {
+	if !j.unwind && (!losers || !w.soon(j, &j.compensation, true)) {
 		return
 	}
 	for _, s := range j.steps {

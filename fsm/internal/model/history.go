@@ -17,7 +17,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 )
@@ -88,72 +87,29 @@ func differ(format string, args ...any) {
 // unspecified ends a replay without a difference: a job was purged that others still need.
 type unspecified struct{}
 
-// Check returns the idempotency keys of the effects that may stand at the end of h, or else the
-// difference of the replay that explained the most rounds. It gives up the search for choices after
-// maxReplays, with a difference. Both results are nil if the model followed h only up to the purge
-// of a job that others still need.
-func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) {
-	type candidate struct {
-		choices []int
-		reached int
-	}
-	for todo, n := []candidate{{}}, 0; len(todo) > 0 && n < maxReplays; n++ {
-		c := todo[0]
-		w := newWorld(c.choices)
-		found := w.replay(h)
-		if found == nil {
-			return w.standing, nil
-		}
-		if d == nil || found.Round > d.Round {
-			d = found
-		}
-		todo = todo[1:]
-		for i := len(w.options) - 1; i >= len(c.choices); i-- {
-			for other := 1; other < w.options[i]; other++ {
-				choices := make([]int, i+1)
-				copy(choices, c.choices)
-				choices[i] = other
-				todo = append(todo, candidate{choices, found.Round})
-			}
-		}
-		slices.SortStableFunc(todo, func(a, b candidate) int { return cmp.Compare(b.reached, a.reached) })
-		todo = todo[:min(len(todo), maxReplays-n)]
-	}
-	return nil, d
-}
-
-// choose picks one of n behaviors that the manual allows. The first is tried first.
-func (w *world) choose(n int) int {
-	if n < 2 {
-		return 0
-	}
-	w.options = append(w.options, n)
-	if i := len(w.options) - 1; i < len(w.choices) {
-		return w.choices[i]
-	}
-	return 0
-}
-
 func (w *world) replay(h History) (d *Difference) {
-	round := 0
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
 		case unspecified:
 			w.standing = nil
 		case *Difference:
-			d, r.Round = r, round
+			d, r.Round = r, w.round
 		default:
 			panic(r)
 		}
 	}()
-	for ; round < len(h); round++ {
-		r := &h[round]
+	for ; w.round < len(h); w.round++ {
+		r := &h[w.round]
+		w.explained = 0
+		clear(w.asked)
+		clear(w.lagging)
 		w.now = r.NowMS
 		w.settle(true)
 		w.fireTimers()
 		for i := range r.Commands {
 			w.apply(&r.Commands[i])
+			w.explained++
 			w.settle(true)
 		}
 		for entry, grants := range r.Grants {
@@ -165,6 +121,7 @@ func (w *world) replay(h History) (d *Difference) {
 			}
 			for i := range grants {
 				w.grant(&grants[i])
+				w.explained++
 			}
 		}
 		w.finishRound()
@@ -218,7 +175,7 @@ func (w *world) runnable(g *Grant) (*step, *task) {
 	if j := w.byName[g.Job]; j != nil {
 		if s := j.step(g.Step); s != nil && w.mayDispatch(s) {
 			for _, t := range s.tasks {
-				second := s.Options.CopySlow && len(t.leases) == 1
+				second := s.Options.CopySlow && len(t.leases) == 1 && !t.saved
 				// The limit does not hold back items that had begun before it was lowered, nor the
 				// nodes of a fold that wait for other tasks.
 				unlimited := s.maxParallel != 0 && t.key != "" || s.Kind == dag.StepFold && (s.streamsFrom() != nil || t.shard>>48 > 1)
@@ -244,6 +201,7 @@ const VersionWithoutWorkers = "v0"
 // compare checks the idle cluster: whatever may run does, and jobs are in the right states.
 func (w *world) compare(r *Round) {
 	for _, n := range r.Revoked {
+		w.explained++
 		if w.leases[n].revoked = true; w.leases[n].live() {
 			differ("the attempt of %s %s is revoked, but is still needed", w.leases[n].step.job.name, w.leases[n].step.Name)
 		}
@@ -253,10 +211,17 @@ func (w *world) compare(r *Round) {
 			differ("the attempt of %s %s is not revoked", l.step.job.name, l.step.Name)
 		}
 	}
+	var first *Difference
+	w.explained += 1000 // minus the differences, so that the search sees each one that it removes
+	note := func(format string, args ...any) {
+		if w.explained--; first == nil {
+			first = &Difference{Rule: format, Text: fmt.Sprintf(format, args...)}
+		}
+	}
 	for _, seen := range r.Jobs {
 		w.seen[seen.Job] = seen
 		if w.byName[seen.Job] == nil {
-			differ("job %s exists, but should not", seen.Job)
+			note("job %s exists, but should not", seen.Job)
 		}
 	}
 	for _, j := range w.jobs {
@@ -268,15 +233,18 @@ func (w *world) compare(r *Round) {
 			want = "PAUSED"
 		}
 		if seen.State != want {
-			differ("job %s is %s, want "+want, j.name, cmp.Or(seen.State, "missing"))
+			note("job %s is %s, want "+want, j.name, cmp.Or(seen.State, "missing"))
 		}
 		if want == "SUCCESS" && j.compensates == nil && !equal(seen.Result, j.result) {
-			differ("job %s has the result %s, want %s", j.name, text(seen.Result), text(j.result))
+			note("job %s has the result %s, want %s", j.name, text(seen.Result), text(j.result))
 		}
 		for _, s := range j.steps {
 			if w.mayDispatch(s) && s.count(ready) > 0 && s.count(running)+s.count(backoff) < s.parallel() {
-				differ("%s %s must run, but does not", j.name, s.Name)
+				note("%s %s must run, but does not", j.name, s.Name)
 			}
 		}
+	}
+	if first != nil {
+		panic(first)
 	}
 }

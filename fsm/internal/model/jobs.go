@@ -17,20 +17,32 @@ type world struct {
 	usedKeys     map[string]bool
 	standing     map[string]bool // keys of tasks with a compensation that has not run
 	seen         map[string]JobState
-	sequence     int  // orders waits
-	changed      bool // by the current scan
+	graphs       map[string]*dag.Graph // decoded, by text; shared by all replays of a history
+	sequence     int                   // orders waits
+	changed      bool                  // by the current scan
 
-	choices, options   []int // to make, and how many there were at each point so far
+	round, explained   int            // how far the replay has come, and how far within that round
+	choices            map[point]int  // to make, where they are not the default
+	options            []option       // that were not taken so far
+	asked              map[string]int // points of each job in this round
 	flush              bool
 	overdue, postponed map[any]bool // see soon
+	lagging            map[any]bool // postponed after an earlier command of this round
 }
 
-func newWorld(choices []int) *world {
+func newWorld(choices map[point]int, graphs map[string]*dag.Graph) *world {
 	return &world{
 		byName: map[string]*job{}, pausedQueues: map[string]bool{}, usedKeys: map[string]bool{},
 		standing: map[string]bool{}, seen: map[string]JobState{}, choices: choices,
-		postponed: map[any]bool{},
+		postponed: map[any]bool{}, lagging: map[any]bool{}, graphs: graphs, asked: map[string]int{},
 	}
+}
+
+func (w *world) graph(doc []byte) *dag.Graph {
+	if w.graphs[string(doc)] == nil {
+		w.graphs[string(doc)] = decode[*dag.Graph](doc)
+	}
+	return w.graphs[string(doc)]
 }
 
 type job struct {
@@ -43,7 +55,12 @@ type job struct {
 	progressed                    bool     // it has consumed a signal, or was sent a further one
 	parent                        *step
 	compensation, compensates     *job
-	forked, retried               bool
+	origin                        *job           // the first of the jobs that handed their signals on to it
+	fixed                         map[string]any // decisions on which a result rests that a fork took over
+	retried                       bool
+	betweenRuns                   bool // it has continued as new, and the next run has not started
+	polls                         bool // a compensation job that has had to wait for a worker
+	lastPass                      bool // of a scan; see yields
 	paused, purged, begun         bool
 	endPostponed                  bool // while paused, it does not end
 	compensable                   bool
@@ -53,6 +70,7 @@ type job struct {
 	whole                         bool // of a compensation job: it is not just for the losers of races
 	held                          []string
 	startAt, startBy, startWithin int64
+	clockStart                    int64 // from which its timeout counts
 	timeout, deadline, pausedAt   int64
 }
 
@@ -61,6 +79,7 @@ type stepState int
 const (
 	blocked   stepState = iota
 	delayed             // waits for its time
+	heldBack            // would start child jobs, but its job is paused
 	active              // has tasks or child jobs, or waits for a signal
 	succeeded           // this and the following states are "done"
 	skipped             // by a condition, or for lack of an input
@@ -88,14 +107,19 @@ type run struct {
 	state                      stepState
 	began, failed, compensated bool
 	dueAt, waitLimit           int64 // dueAt stays set after the delay has elapsed
-	interrupted                bool  // its signal returns to the buffer when the run ends
-	discardedThen              int   // when the last task died
-	waitingSince               int
-	tasks                      []*task
-	items                      []any
-	result                     any
-	signal                     *signal
-	last                       *task // that died
+	// yielded reports that it let the other steps go first; see yields.
+	yielded       bool
+	interrupted   bool // its signal returns to the buffer when the run ends
+	discardedThen int  // when the last task died
+	waitingSince  int
+	tasks         []*task
+	earlier       []*task    // of a fold that starts over, with the same keys
+	afterMap      bool       // such a fold waits for the whole of a map that has finished items
+	winners       []dag.Expr // of a race
+	items         []any
+	result        any
+	signal        *signal
+	last          *task // that died
 }
 
 type taskState int
@@ -123,6 +147,7 @@ type task struct {
 	saved                      bool
 	fatal                      bool // its death failed the step
 	child                      *job
+	settling                   bool    // its child job failed, and the step waits for the compensation
 	reopen                     bool    // its child job was compensated
 	parts                      []*task // a node of a fold takes their results
 	undoes                     *task
@@ -203,7 +228,8 @@ func (w *world) unused(name string) string {
 }
 
 func (w *world) newJob(name string, g *dag.Graph, input any) *job {
-	j := &job{name: name, state: "RUNNING", graph: g, input: input, decisions: map[string]any{}}
+	j := &job{name: name, state: "RUNNING", graph: g, input: input, decisions: map[string]any{}, fixed: map[string]any{}}
+	j.origin = j
 	for i := range g.Steps {
 		s := &step{Step: &g.Steps[i], job: j}
 		s.needs = j.refs(s.reads()...)
@@ -212,7 +238,7 @@ func (w *world) newJob(name string, g *dag.Graph, input any) *job {
 		}
 		j.steps = append(j.steps, s)
 	}
-	j.compensable = compensable(g)
+	j.compensable = w.compensable(g)
 	j.findRegions()
 	w.jobs, w.byName[name], w.changed = append(w.jobs, j), j, true
 	return j
@@ -237,9 +263,10 @@ func (w *world) settle(withinEntry bool) {
 }
 
 // soon reports whether something that may take another entry happens now.
-func (w *world) soon(what any, usuallyLater bool) bool {
+func (w *world) soon(j *job, what any, usuallyLater bool) bool {
 	if _, asked := w.postponed[what]; !asked && !w.flush {
-		w.postponed[what] = (w.choose(2) == 0) == (usuallyLater && !w.overdue[what])
+		w.postponed[what] = (w.choose(j, 2) == 0) == ((usuallyLater || w.lagging[what]) && !w.overdue[what])
+		w.lagging[what] = w.postponed[what]
 	}
 	return !w.postponed[what]
 }
@@ -253,20 +280,27 @@ func (w *world) finishRound() {
 
 func (w *world) advanceJob(j *job) {
 	w.compensate(j)
-	if j.ended() || j.startAt != 0 || j.compensates != nil && !j.begun && w.workerHolds(j.compensates) {
+	if j.ended() || j.startAt != 0 {
 		return
 	}
-	j.begun = true
-	changed := w.changed
-	for w.changed = true; w.changed; changed = changed || w.changed {
-		w.changed = false
-		for _, s := range j.steps {
-			if !j.ended() && !s.done() {
-				w.advanceStep(s)
-			}
+	if j.compensates != nil && !j.begun {
+		held := w.workerHolds(j.compensates)
+		if j.polls = j.polls || held; held || j.polls && !w.soon(j, &j.polls, true) {
+			return
 		}
+		j.polls = false
 	}
-	if w.changed = changed; j.ended() || w.deliverSignal(j) || !allDone(j.steps) {
+	if j.betweenRuns && !w.soon(j, &j.betweenRuns, true) {
+		return
+	}
+	j.begun, j.betweenRuns = true, false
+	hasHolds := len(j.held) > 0
+	if w.advanceSteps(j); hasHolds {
+		j.lastPass = true
+		w.advanceSteps(j)
+		j.lastPass = false
+	}
+	if j.ended() || w.deliverSignal(j) || !allDone(j.steps) {
 		return
 	}
 	if j.compensating() {
@@ -274,8 +308,8 @@ func (w *world) advanceJob(j *job) {
 		return
 	}
 	again := j.graph.Again
-	j.endPostponed = j.endPostponed || j.paused && w.choose(2) == 1 // a loser that was held up
-	if j.paused && (again != nil || j.endPostponed && w.staysPaused(j)) || j.endPostponed && !w.soon(&j.endPostponed, true) {
+	j.endPostponed = j.endPostponed || j.paused && w.choose(j, 2) == 1 // a loser that was held up
+	if j.paused && (again != nil || j.endPostponed && w.staysPaused(j)) || j.endPostponed && !w.soon(j, &j.endPostponed, true) {
 		return
 	}
 	consumed := false
@@ -286,16 +320,17 @@ func (w *world) advanceJob(j *job) {
 		consumed = consumed || s.signal != nil
 	}
 	j.progressed = j.progressed || consumed
-	if again != nil && !w.soon(j, !consumed) {
+	if again != nil && !w.soon(j, j, false) {
 		return
 	}
 	fails := func(c dag.Condition) bool { return j.lacks(c.Of) || !holds(c, j.eval(c.Of)) }
-	if again != nil && j.stuck() {
-		w.end(j, "FAILURE")
-	} else if again == nil || slices.ContainsFunc(again.When, fails) || j.lacks(again.Input) {
+	if again == nil || slices.ContainsFunc(again.When, fails) || j.lacks(again.Input) {
 		j.result = j.eval(j.graph.Output)
 		w.end(j, "SUCCESS")
+	} else if j.stuck() {
+		w.end(j, "FAILURE")
 	} else {
+		j.betweenRuns = !consumed
 		j.input, j.compensation, w.changed = j.eval(again.Input), nil, true
 		for _, s := range j.steps {
 			*s = step{Step: s.Step, job: j, needs: s.needs, races: s.races}
@@ -306,15 +341,40 @@ func (w *world) advanceJob(j *job) {
 	}
 }
 
+func (w *world) advanceSteps(j *job) {
+	changed := w.changed
+	for w.changed = true; w.changed; changed = changed || w.changed {
+		w.changed = false
+		for _, s := range j.steps {
+			if !j.ended() && !s.done() {
+				w.advanceStep(s)
+			}
+		}
+	}
+	w.changed = changed
+}
+
+// yields reports whether a step that is ready lets the others go first. Of a held step and a step
+// with child jobs that become ready together, either may be first.
+func (w *world) yields(s *step) bool {
+	j := s.job
+	if len(j.held) == 0 || j.lastPass || !s.hasChildren() && !slices.Contains(j.held, s.Name) {
+		return false
+	}
+	s.yielded = s.yielded || w.choose(j, 2) == 1
+	return s.yielded
+}
+
 // staysPaused reports whether a paused job with nothing left to do waits for its resumption. It ends
 // by itself if a child job that the pause had held back has lost a race.
 func (w *world) staysPaused(j *job) bool {
-	return !slices.ContainsFunc(j.steps, func(s *step) bool { return s.hasChildren() && s.lostTo != nil }) || w.choose(2) == 0
+	return !slices.ContainsFunc(j.steps, func(s *step) bool { return s.hasChildren() && s.lostTo != nil }) || w.choose(j, 2) == 0
 }
 
 func (w *world) startClock(j *job) {
 	if j.timeout > 0 {
-		j.deadline = max(w.now, j.startAt) + j.timeout
+		j.clockStart = max(w.now, j.startAt)
+		j.deadline = j.clockStart + j.timeout
 	}
 }
 
@@ -334,7 +394,7 @@ func (w *world) end(j *job, state string) {
 // stop cancels what a step has under way.
 func (w *world) stop(s *step) {
 	for _, t := range s.tasks {
-		if t.state == running && t.child != nil && !s.Options.Detached && s.undoes == nil {
+		if (t.state == running || t.state == ready && s.state == active) && t.child != nil && !s.Options.Detached && s.undoes == nil {
 			w.end(t.child, "CANCELED")
 		}
 		if t.state == running || t.state == backoff {
@@ -361,7 +421,7 @@ func (w *world) fireTimers() (fired bool) {
 		if len(due) == 0 {
 			return fired
 		}
-		due[w.choose(len(due))]()
+		due[w.choose(nil, len(due))]()
 		w.settle(true)
 		fired = true
 	}
@@ -375,6 +435,9 @@ func (w *world) timersOf(j *job, timer func(at *int64, fire func())) {
 			timer(&due, func() { w.activate(s) })
 		}
 		for _, t := range s.tasks {
+			if t.state == backoff {
+				timer(&t.dueAt, func() { t.state = ready })
+			}
 			for _, l := range t.leases {
 				timer(&l.limit, func() { w.attemptEnded(l, &Command{Verb: "silent"}) })
 			}
@@ -383,17 +446,14 @@ func (w *world) timersOf(j *job, timer func(at *int64, fire func())) {
 	if j.paused {
 		return
 	}
+	timer(&j.deadline, func() { w.end(j, "FAILURE") })
 	for _, s := range j.steps {
 		if s.state != active || s.closed() {
 			continue
 		}
 		timer(&s.waitLimit, func() { w.signalTimedOut(s) })
 		for _, t := range s.tasks {
-			if t.state == backoff {
-				timer(&t.dueAt, func() { t.state = ready })
-			}
 			timer(&t.queueLimit, func() { w.end(j, "CANCELED") })
 		}
 	}
-	timer(&j.deadline, func() { w.end(j, "FAILURE") })
 }

@@ -42,7 +42,7 @@ func (b *ledger) sourcesOf(v any) (all []*effect) {
 	switch v := v.(type) {
 	case string:
 		token, _, _ := strings.Cut(v, ".")
-		return b.sources[token]
+		return slices.Clip(b.sources[token])
 	case []any:
 		for _, x := range v {
 			all = append(all, b.sourcesOf(x)...)

@@ -17,7 +17,7 @@ import (
 var (
 	histories = flag.Uint64("histories", 1500, "how many histories TestHistories generates")
 	firstSeed = flag.Uint64("seed", 0, "the seed of the first history")
-	failures  = flag.Int("failures", 1, "how many kinds of difference TestHistories reports before it stops")
+	failures  = flag.Int("failures", 1, "how many differences TestHistories reports before it stops")
 )
 
 var variable = regexp.MustCompile(`[0-9A-Z]{26}|[0-9a-f]{16,}|\d+`)
@@ -127,8 +127,8 @@ const saveScript = "save this script in testdata to keep it as a test:"
 func TestHistories(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small
 	var n *node
-	reported, failed, partly, rounds := map[string]bool{}, 0, 0, 0
-	for seed := *firstSeed; seed < *firstSeed+*histories && len(reported) < *failures; seed++ {
+	failed, partly, rounds := 0, 0, 0
+	for seed := *firstSeed; seed < *firstSeed+*histories && failed < *failures; seed++ {
 		if n == nil {
 			n = newNode()
 		}
@@ -146,10 +146,7 @@ func TestHistories(t *testing.T) {
 		if found == nil {
 			continue
 		}
-		if failed++; reported[found.Rule] {
-			continue
-		}
-		reported[found.Rule] = true
+		failed++
 		s := g.script
 		for _, invariants := range []bool{false, true} {
 			if _, again := replay(s, invariants, 30); again != nil {

@@ -130,7 +130,7 @@ func (w *world) passOver(s *step) bool {
 	spared := func(possible func(dag.Expr) bool) bool {
 		return slices.ContainsFunc(s.races, func(race *step) bool { return race.done() || race.canWin(possible) })
 	}
-	if spared(j.possible) || spared(j.notLacking) && w.choose(2) == 1 {
+	if spared(j.possible) || spared(j.notLacking) && w.choose(j, 2) == 1 {
 		return true
 	}
 	s.state, s.failed = before, false
@@ -148,9 +148,9 @@ func (w *world) advanceRace(s *step) {
 	if len(there) < s.need() && s.canWin(j.notLacking) || !allDone(j.refs(subjects(s.When)...)) {
 		return
 	}
-	chosen := !slices.ContainsFunc(subjects(s.When), j.lacks) && s.decide()
+	chosen := !slices.ContainsFunc(s.openSubjects(), j.lacks) && s.decide()
 	failure := slices.ContainsFunc(j.steps, func(d *step) bool { return d.failed && d.races[0] == s })
-	gradually := chosen && s.need() > 1 && !failure && j.lacks(s.Input) && w.choose(2) == 0 // too few values came before none
+	gradually := chosen && s.need() > 1 && !failure && j.lacks(s.Input) && w.choose(j, 2) == 0 // too few values came before none
 	if gradually || j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
 		if w.fail(s); s.done() {
 			w.cancelLosers(s, nil)
@@ -163,7 +163,7 @@ func (w *world) advanceRace(s *step) {
 		return
 	}
 	for len(there) > s.need() { // they came at the same moment
-		i := len(there) - 1 - w.choose(len(there))
+		i := len(there) - 1 - w.choose(j, len(there))
 		there = slices.Delete(there, i, i+1)
 	}
 	w.reach(s)
@@ -173,6 +173,7 @@ func (w *world) advanceRace(s *step) {
 		winners = append(winners, s.Input.Any[i])
 		values, of = append(values, j.eval(s.Input.Any[i])), append(of, float64(i))
 	}
+	s.winners = winners
 	w.finish(s, succeeded, map[string]any{"values": values, "of": of})
 	w.cancelLosers(s, winners)
 }
@@ -185,8 +186,17 @@ func (w *world) cancelLosers(s *step, winners []dag.Expr) {
 	}
 	won := map[*step]bool{}
 	for todo := j.refs(append(subjects(s.When), winners...)...); len(todo) > 0; todo = todo[1:] {
-		if d := todo[0]; d.state == succeeded || !d.began {
-			won[d], todo = d.state == succeeded, append(todo, d.needs...)
+		d := todo[0]
+		won[d] = won[d] || d.state == succeeded
+		switch {
+		case d.state == succeeded && d.Options.LetRun: // its losers continue
+			for _, a := range j.ancestors(d.reads()...) {
+				won[a] = true
+			}
+		case d.Kind == dag.StepSome:
+			todo = append(todo, j.refs(append(subjects(d.When), d.winners...)...)...)
+		case d.state == succeeded || d.state == skipped:
+			todo = append(todo, d.needs...)
 		}
 	}
 	open := j.ancestors(slices.DeleteFunc(slices.Clone(s.Input.Any), func(e dag.Expr) bool { return !j.possible(e) })...)

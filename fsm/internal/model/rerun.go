@@ -2,14 +2,16 @@ package model
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 )
 
 // rerun applies the rule for running again. It returns the steps that come after a result that is
-// replaced, which start clean, and those that stay as they are. All others resume.
-func (j *job) rerun(from ...*step) (stale, kept map[*step]bool) {
+// replaced, which start clean, and those that stay as they are. All others resume. given
+// has the results that a fork replaces.
+func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]bool) {
 	out := map[*step]bool{} // losers of races that are kept, and failures that others went on without
 	for _, s := range j.steps {
 		out[s] = s.lostTo != nil
@@ -28,13 +30,22 @@ func (j *job) rerun(from ...*step) (stale, kept map[*step]bool) {
 			}
 		}
 	}
+	var retryKeeps map[*step]bool
+	if given != nil {
+		_, retryKeeps = j.rerun(nil)
+	}
 	for _, s := range slices.Backward(j.steps) {
 		wentOn := func(d *step) bool {
-			return d.Kind != dag.StepSome && d.streamsFrom() != s && !stale[d] && !d.compensated && (d.state == succeeded || d.began && d.Kind != dag.StepTask)
+			if _, replaced := given[d.Name]; replaced && retryKeeps[s] {
+				return true
+			}
+			return d.Kind != dag.StepSome && d.streamsFrom() != s && !stale[d] && !d.compensated && (d.state == succeeded || (d.began || d.tasks != nil) && d.Kind != dag.StepTask)
 		}
 		var passed func(s *step) bool
 		passed = func(s *step) bool {
-			return slices.ContainsFunc(j.dependents(s), func(d *step) bool { return wentOn(d) || d.state == skipped && passed(d) })
+			return slices.ContainsFunc(j.dependents(s), func(d *step) bool {
+				return wentOn(d) || d.state > succeeded && !stale[d] && (d.Kind != dag.StepSome || slices.Contains(s.races, d)) && passed(d)
+			})
 		}
 		if s.state == dropped && !stale[s] && passed(s) {
 			kept[s] = true
@@ -42,15 +53,15 @@ func (j *job) rerun(from ...*step) (stale, kept map[*step]bool) {
 	}
 	others := slices.ContainsFunc(j.steps, func(s *step) bool { return !s.Finally && !kept[s] && (stale[s] || s.state != skipped) })
 	for _, s := range j.steps {
-		if s.Finally && (s.unwound || others && s.state == succeeded) {
-			stale[s], kept[s] = true, false
+		if s.Finally && !s.inherited && (s.unwound || others && s.state == succeeded) {
+			kept[s] = false
 		}
 	}
 	return stale, kept
 }
 
 func (w *world) retry(j *job) {
-	stale, kept := j.rerun()
+	stale, kept := j.rerun(nil)
 	j.state, j.unwind, j.begun, j.startBy, w.changed = "RUNNING", false, false, 0, true
 	j.unwound, j.reverted, j.endPostponed, j.wasStuck = false, false, false, false
 	j.retried = true
@@ -64,15 +75,22 @@ func (w *world) retry(j *job) {
 		for _, d := range j.steps {
 			d.interrupted = d.interrupted && d.lostTo != s
 		}
+		s.afterMap = s.afterMap && s.tasks != nil
 		m := s.streamsFrom()
 		switch {
-		case stale[s]:
+		case stale[s] || s.Finally && (s.unwound || s.state == succeeded):
 			if s.signal != nil {
 				s.signal.taken = false
 			}
 			s.run, clean[s] = run{}, true
 		case s.compensated && !s.hasChildren() || clean[m]:
 			s.run, clean[s] = run{dueAt: s.dueAt}, true
+		}
+		if m != nil && s.tasks != nil && s.state > succeeded { // a race went on without this fold
+			s.earlier, s.tasks = append(s.earlier, s.tasks...), nil
+		}
+		if m != nil && s.tasks == nil {
+			s.afterMap = slices.ContainsFunc(m.tasks, func(t *task) bool { return t.state >= ok })
 		}
 		if s.Until != nil {
 			s.dueAt = 0 // the date is read again
@@ -99,11 +117,8 @@ func (w *world) fork(old *job, c *Command) {
 		j.input = c.Value
 	}
 	from := old.step(c.Step)
-	stale, kept := old.rerun(from)
-	if from == nil && old.forked && w.choose(2) == 1 { // the first fork has fixed them
-		j.decisions = maps.Clone(old.decisions)
-	}
-	j.forked = true
+	stale, kept := old.rerun(c.Results, from)
+	j.fixed = maps.Clone(old.fixed)
 	if from != nil {
 		j.decisions = maps.Clone(old.decisions)
 		reopened := []*step{from}
@@ -114,15 +129,15 @@ func (w *world) fork(old *job, c *Command) {
 				reopened = append(reopened, asking...)
 			}
 		}
-		if len(reopened) > 1 && (w.choose(2) == 0) == (c.Value != nil || c.Results != nil) { // it may not change
-			stale, kept = old.rerun(reopened...)
+		if len(reopened) > 1 && (w.choose(j, 2) == 0) == (c.Value != nil || c.Results != nil) { // it may not change
+			stale, kept = old.rerun(c.Results, reopened...)
 		}
 		old.reopenDecisions(stale, j.decisions)
 		for _, s := range old.steps {
 			for _, on := range s.When { // a decision that no result rests on may be kept or made again
 				key := string(text(on.Of))
 				value, decided := old.decisions[key]
-				if !decided || slices.ContainsFunc(old.steps, func(d *step) bool { return d.asks(on) && d.began }) || w.choose(2) == 0 {
+				if !decided || slices.ContainsFunc(old.steps, func(d *step) bool { return d.asks(on) && d.began }) || w.choose(j, 2) == 0 {
 					continue
 				}
 				if _, stays := j.decisions[key]; stays {
@@ -139,7 +154,10 @@ func (w *world) fork(old *job, c *Command) {
 		switch {
 		case given:
 			s.state, s.result, s.inherited = succeeded, result, true
-		case c.Step == "" && !o.inherited || stale[o]:
+		case c.Step == "" && !o.inherited:
+		case !kept[o] && slices.ContainsFunc(o.races, func(race *step) bool { return kept[race] && race.state == succeeded }):
+			s.state, s.inherited = dropped, true // a loser that was left running
+		case stale[o]:
 		case kept[o]:
 			if o.owed() != nil && (!old.ended() || old.unwind && (old.compensating() || old.stuck())) && o.lostTo == nil {
 				differ("the fork of %s takes over %s, which may be compensated", old.name, s.Name)
@@ -147,6 +165,11 @@ func (w *world) fork(old *job, c *Command) {
 			s.state, s.result, s.inherited = o.state, o.result, true
 			if o.compensated || o.state != succeeded {
 				s.state = dropped
+			}
+		}
+		for _, on := range s.When {
+			if value, decided := old.decisions[string(text(on.Of))]; decided && s.state == succeeded {
+				j.fixed[string(text(on.Of))] = value
 			}
 		}
 	}
@@ -169,7 +192,7 @@ func (w *world) fork(old *job, c *Command) {
 }
 
 func (s *step) asks(on dag.Condition) bool {
-	return slices.ContainsFunc(s.When, func(c dag.Condition) bool { return equal(c.Of, on.Of) })
+	return slices.ContainsFunc(s.When, func(c dag.Condition) bool { return reflect.DeepEqual(c.Of, on.Of) })
 }
 
 // reopenDecisions forgets the decisions on which only stale steps depend.

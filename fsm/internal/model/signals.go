@@ -8,7 +8,7 @@ import (
 
 // signal is addressed to a job or, without one, to a subject.
 type signal struct {
-	job                *job
+	job, origin        *job
 	name, subject, key string
 	value              any
 	taken              bool
@@ -16,8 +16,11 @@ type signal struct {
 
 func (w *world) send(j *job, c *Command) {
 	sent := &signal{job: j, name: c.Name, subject: c.Subject, key: c.Key, value: c.Value}
+	if j != nil {
+		sent.origin = j.origin
+	}
 	if c.Key == "" || !slices.ContainsFunc(w.signals, func(x *signal) bool {
-		return x.key == c.Key && x.job == j && x.name == c.Name && x.subject == c.Subject
+		return x.key == c.Key && x.origin == sent.origin && x.name == c.Name && x.subject == c.Subject
 	}) {
 		w.signals = append(w.signals, sent)
 		if j != nil {
@@ -48,7 +51,10 @@ func (w *world) deliverSignal(j *job) bool {
 		}
 		slices.SortFunc(waiters, func(a, b *step) int { return a.waitingSince - b.waitingSince })
 		together := slices.DeleteFunc(slices.Clone(waiters), func(s *step) bool { return s.waitingSince != waiters[0].waitingSince })
-		s := together[w.choose(len(together))]
+		if !slices.ContainsFunc(together, func(s *step) bool { return s.job == j }) {
+			return false // that job may have an older signal to take first
+		}
+		s := together[w.choose(j, len(together))]
 		sent.taken, s.signal = true, sent
 		w.finish(s, succeeded, map[string]any{"value": sent.value})
 		return true
@@ -71,7 +77,7 @@ func (w *world) handOverSignals(j *job) {
 		if sent.job == j && !sent.taken && j.entity != nil && j.progressed {
 			if next == nil {
 				next = w.submit(j.entity.Submit, j.entity.Value)
-				next.entity = j.entity
+				next.entity, next.origin = j.entity, j.origin
 			}
 			sent.job = next
 		}

@@ -32,6 +32,9 @@ func (w *world) advanceStep(s *step) {
 			w.finish(s, skipped, nil)
 			return
 		}
+		if w.yields(s) {
+			return
+		}
 		if s.dueAt == 0 {
 			s.dueAt = w.now + s.Options.DelayMS
 			if s.Until != nil {
@@ -44,6 +47,9 @@ func (w *world) advanceStep(s *step) {
 			w.activate(s)
 		}
 	}
+	if s.state == heldBack && !j.paused {
+		w.activate(s)
+	}
 	if s.state != active || j.ended() {
 		return
 	}
@@ -52,7 +58,7 @@ func (w *world) advanceStep(s *step) {
 	case dag.StepFold:
 		w.advanceFold(s)
 	default:
-		if s.Kind == dag.StepJobs && len(s.tasks) == 0 && !w.soon(s, true) {
+		if s.Kind == dag.StepJobs && len(s.tasks) == 0 && !w.soon(j, s, true) {
 			return
 		}
 		if s.hasChildren() {
@@ -66,18 +72,31 @@ func (w *world) advanceStep(s *step) {
 
 // reads lists the expressions without whose values a step is skipped.
 func (s *step) reads() []dag.Expr {
-	exprs := append(subjects(s.When), s.Input)
+	exprs := append(s.openSubjects(), s.Input)
 	if s.Until != nil {
 		exprs = append(exprs, *s.Until)
 	}
 	return exprs
 }
 
+// openSubjects lists what the step's conditions test, except where a fork has fixed the decision.
+func (s *step) openSubjects() []dag.Expr {
+	return slices.DeleteFunc(subjects(s.When), func(e dag.Expr) bool {
+		if len(s.job.fixed) == 0 {
+			return false
+		}
+		_, fixed := s.job.fixed[string(text(e))]
+		return fixed
+	})
+}
+
 // decide reports whether the step's conditions hold. The value that decided a branch stays.
 func (s *step) decide() bool {
 	for _, c := range s.When {
 		key := string(text(c.Of))
-		if _, decided := s.job.decisions[key]; !decided {
+		if value, fixed := s.job.fixed[key]; fixed {
+			s.job.decisions[key] = value
+		} else if _, decided := s.job.decisions[key]; !decided {
 			s.job.decisions[key] = s.job.eval(c.Of)
 		}
 		if !holds(c, s.job.decisions[key]) {
@@ -89,7 +108,7 @@ func (s *step) decide() bool {
 
 // streamsFrom is the map whose results a fold takes as they come, if there is one.
 func (s *step) streamsFrom() *step {
-	if s.Kind != dag.StepFold || s.Input.Op != dag.OpStep || slices.ContainsFunc(s.needs, func(d *step) bool { return d != s.needs[0] }) || len(s.When) > 0 || s.Until != nil || s.Options.DelayMS > 0 {
+	if s.Kind != dag.StepFold || s.inherited || s.afterMap || s.Input.Op != dag.OpStep || slices.ContainsFunc(s.needs, func(d *step) bool { return d != s.needs[0] }) || len(s.When) > 0 || s.Until != nil || s.Options.DelayMS > 0 {
 		return nil
 	}
 	if m := s.needs[0]; m.Kind == dag.StepMap && m.Options.Need == 0 && m.Options.NeedMilli == 0 && !m.inherited {
@@ -109,7 +128,11 @@ func (w *world) reach(s *step) {
 // activate begins a step, or resumes it with the tasks that it has.
 func (w *world) activate(s *step) {
 	s.state, w.changed = active, true
-	if w.reach(s); s.hasChildren() && !s.job.paused {
+	if w.reach(s); s.hasChildren() {
+		if s.job.paused {
+			s.state = heldBack
+			return
+		}
 		s.job.startBy = 0
 	}
 	switch {
@@ -133,6 +156,7 @@ func (w *world) makeItems(s *step) {
 	v := s.job.eval(s.Input)
 	list, isList := v.([]any)
 	if !isList && v != nil {
+		s.began = true
 		w.fail(s)
 		return
 	}
@@ -157,6 +181,13 @@ func (w *world) makeItems(s *step) {
 			nodes = append(nodes, &task{state: waiting, name: name, shard: n<<48 | uint64(len(nodes)), parts: level[:min(fanIn, len(level))]})
 		}
 		s.tasks, level = append(s.tasks, nodes...), nodes
+	}
+	for _, old := range s.earlier {
+		for _, t := range s.tasks {
+			if t.shard == old.shard {
+				t.key = cmp.Or(t.key, old.key)
+			}
+		}
 	}
 }
 
@@ -214,12 +245,16 @@ func (w *world) collect(s *step) {
 	if o.Need > 0 || o.NeedMilli > 0 {
 		mayDie = max(0, mayDie-s.discardedThen)
 	}
+	if o.RunAll {
+		mayDie = 0
+	}
 	over := s.count(ok)+s.count(dead)+s.count(discarded) == n
 	switch {
 	case s.count(ok) < need && !o.Settled && s.count(dead) > mayDie && (over || !o.RunAll):
 		w.fail(s)
 	case s.count(ok) < need && !over:
 	case s.hasChildren() && (s.job.paused && s.undoes == nil || s.unsettled() > 0):
+	case s.Kind == dag.StepJobs && n > 0 && !w.soon(s.job, &s.tasks, true):
 	case s.hasItems() || s.undoes != nil:
 		w.finish(s, succeeded, results(s.tasks, o.Settled))
 	default:
@@ -247,7 +282,7 @@ func (w *world) fail(s *step) {
 // unsettled counts the failed child jobs that are still being compensated.
 func (s *step) unsettled() (n int) {
 	for _, t := range s.tasks {
-		if t.state == dead && t.child.compensating() {
+		if t.settling {
 			n++
 		}
 	}
@@ -259,20 +294,24 @@ func (w *world) advanceChildren(s *step) {
 	for _, t := range s.tasks {
 		c := t.child
 		switch {
+		case t.settling:
+			if !s.job.paused && (!c.compensating() || c.wasStuck) && w.soon(s.job, &t.settling, true) {
+				t.settling, w.changed = false, true
+			}
 		case t.state != running:
 		case s.undoes != nil:
-			if earlier := slices.IndexFunc(s.tasks, func(o *task) bool { return o.state == running }); s.tasks[earlier] == t && !c.compensating() && w.soon(s.tasks[0], true) {
+			if earlier := slices.IndexFunc(s.tasks, func(o *task) bool { return o.state == running }); s.tasks[earlier] == t && !c.compensating() && w.soon(s.job, s.tasks[0], true) {
 				if t.state = ok; c.stuck() {
 					s.die(t)
 				}
 				w.changed = true
 			}
-		case !c.ended() || s.job.paused || !w.soon(t, false):
+		case !c.ended() || s.job.paused || !w.soon(s.job, t, false):
 		case c.state == "SUCCESS":
 			t.state, t.result, w.changed = ok, c.result, true
 		default:
 			s.die(t)
-			w.changed = true
+			t.settling, w.changed = c.compensating() && !c.wasStuck, true
 			return
 		}
 	}
@@ -280,11 +319,8 @@ func (w *world) advanceChildren(s *step) {
 		if s.state != active || s.job.ended() {
 			return
 		}
-		if !s.began && !s.job.paused {
-			w.reach(s) // it was held while the job was paused
-		}
-		if t.state == ready && !s.job.paused && s.count(running)+s.unsettled() < s.parallel() && w.soon(s, s.Kind == dag.StepJobs || s.undoes != nil) {
-			if w.startChild(s, t); s.undoes == nil && t.child.ended() && w.choose(2) == 0 {
+		if t.state == ready && !s.job.paused && s.count(running)+s.unsettled() < s.parallel() && w.soon(s.job, s, s.Kind == dag.StepJobs || s.undoes != nil) {
+			if w.startChild(s, t); s.state == active && !s.job.ended() && s.undoes == nil && t.child.ended() && w.choose(s.job, 2) == 0 {
 				w.advanceChildren(s) // it has ended before the next one starts
 				return
 			}
@@ -302,8 +338,9 @@ func (w *world) startChild(s *step, t *task) {
 			w.retry(c.compensation)
 		}
 		return
-	case c != nil && c.unwind && (c.compensating() || c.stuck()): // after it was retried alone
+	case c != nil && c.unwind && (c.compensating() || c.stuck()): // it cannot be retried yet
 		s.die(t)
+		w.fail(s)
 		return
 	case c != nil && !c.purged:
 		if c.ended() && (c.state != "SUCCESS" || t.reopen) {
@@ -320,7 +357,7 @@ func (w *world) startChild(s *step, t *task) {
 		plan := input.(map[string]any)
 		graph, input = text(plan["graph"]), plan["input"]
 	}
-	t.child = w.newJob(w.unused(name), decode[*dag.Graph](graph), input)
+	t.child = w.newJob(w.unused(name), w.graph(graph), input)
 	c = t.child
 	c.parent, c.version, c.queue, c.timeout = s, j.version, cmp.Or(s.Options.PlanQueue, j.queue), s.Options.JobTimeoutMS
 	w.startClock(c)

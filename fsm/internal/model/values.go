@@ -2,14 +2,25 @@ package model
 
 import (
 	"encoding/json"
-	"reflect"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/fanfold/fanfold/dag"
 )
 
-func equal(a, b any) bool { return reflect.DeepEqual(a, b) }
+// equal compares decoded JSON documents.
+func equal(a, b any) bool {
+	switch a := a.(type) {
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(a, b, equal)
+	case []any:
+		b, ok := b.([]any)
+		return ok && slices.EqualFunc(a, b, equal)
+	}
+	return a == b
+}
 
 func text(v any) []byte {
 	b, _ := json.Marshal(v) // v was decoded from JSON

@@ -1,0 +1,111 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/dag"
+)
+
+// point is a place where the manual allows several behaviors: the n-th of a job in a round. Points
+// are named by job, so that another choice for one job does not renumber those of the others.
+type point struct {
+	round int
+	job   string
+	n     int
+}
+
+type option struct {
+	point
+	choice int
+}
+
+// choose picks one of n behaviors of a job, or of the cluster if j is nil. The first is the default.
+func (w *world) choose(j *job, n int) int {
+	if n < 2 {
+		return 0
+	}
+	p := point{round: w.round}
+	if j != nil {
+		p.job = j.name
+	}
+	p.n = w.asked[p.job]
+	w.asked[p.job]++
+	chosen := min(w.choices[p], n-1)
+	for other := range n {
+		if other != chosen {
+			w.options = append(w.options, option{p, other})
+		}
+	}
+	return chosen
+}
+
+// candidate is a replay that was made, with the options that are still to be tried on top of it.
+type candidate struct {
+	choices          map[point]int
+	options          []option // the most promising last
+	round, explained int
+	detours          int // choices that have not explained more yet
+}
+
+// Check returns the idempotency keys of the effects that may stand at the end of h, or else the
+// difference of the replay that explained the most. It changes one choice at a time, always in the
+// best replay so far, and gives up after maxReplays, with a difference. Both results are nil if the
+// model followed h only up to the purge of a job that others still need.
+func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) {
+	graphs, tried := map[string]*dag.Graph{}, map[string]bool{}
+	var all []*candidate
+	var best *candidate
+	progress := func(a, b *candidate) int { return cmp.Or(a.round-b.round, a.explained-b.explained) }
+	for choices, from := (map[point]int{}), (*candidate)(nil); len(all) < maxReplays; {
+		w := newWorld(choices, graphs)
+		found := w.replay(h)
+		if found == nil {
+			return w.standing, nil
+		}
+		c := &candidate{choices: choices, options: w.options, round: w.round, explained: w.explained}
+		if all = append(all, c); best == nil || progress(c, best) > 0 {
+			best, d = c, found
+		} else {
+			c.detours = from.detours + 1
+		}
+		// The cost mixes the two ways to go on: a choice in an earlier round, and several choices
+		// that explain something only together. It is highest for replays that explain less.
+		cost := func(c *candidate) int {
+			return 3*c.detours + min(best.round-c.options[len(c.options)-1].round, 5) + 2*min(best.round-c.round, 2) + min(progress(best, c), 1)
+		}
+		for choices = nil; choices == nil; {
+			open := slices.DeleteFunc(slices.Clone(all), func(c *candidate) bool { return len(c.options) == 0 })
+			if len(open) == 0 {
+				return nil, d
+			}
+			from = slices.MinFunc(open, func(a, b *candidate) int { return cost(a) - cost(b) })
+			choices = from.next(tried)
+		}
+	}
+	return nil, d
+}
+
+// next takes an option and returns the choices with it, or nil if those were tried before.
+func (c *candidate) next(tried map[string]bool) map[point]int {
+	o := c.options[len(c.options)-1]
+	c.options = c.options[:len(c.options)-1]
+	choices := maps.Clone(c.choices)
+	if choices[o.point] = o.choice; o.choice == 0 {
+		delete(choices, o.point)
+	}
+	var parts []string
+	for p, choice := range choices {
+		parts = append(parts, fmt.Sprint(p, choice))
+	}
+	slices.Sort(parts)
+	key := strings.Join(parts, " ")
+	if tried[key] || key == "" {
+		return nil
+	}
+	tried[key] = true
+	return choices
+}
