@@ -98,7 +98,7 @@ func (c *candidate) next(tried map[string]bool) map[point]int {
 		delete(choices, o.point)
 	}
 	var parts []string
-	for p, choice := range choices {
+	for p, choice := range choices { // Order-independent: sorted below.
 		parts = append(parts, fmt.Sprint(p, choice))
 	}
 	slices.Sort(parts)
