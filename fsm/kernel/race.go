@@ -139,9 +139,11 @@ func (t *Tx) leaveRunning(j *Job, race uint32, how record.TaskState) {
 	}
 	var left []dag.StepID
 	letRun := func(s dag.Step) bool { return s.Options.LetRun }
-	if won && slices.ContainsFunc(g.Steps[:race], letRun) {
+	if slices.ContainsFunc(g.Steps[:race], letRun) {
 		history := t.history(j)
-		history[race].Succeeded, history[race].Winners = true, winners(j.source(t.M, t), j.Ref(race))
+		if won {
+			history[race].Succeeded, history[race].Winners = true, winners(j.source(t.M, t), j.Ref(race))
+		}
 		left = slices.DeleteFunc(g.LeftRunning(dag.StepID(race), history), func(d dag.StepID) bool { return j.needless(uint32(d)) })
 	}
 	for i := range race {
