@@ -128,3 +128,21 @@ func TestRows_SaysWhatDoesNotFit(t *testing.T) {
 		}
 	}
 }
+
+func TestLayout_IsReadByTheNextJob(t *testing.T) {
+	t.Setenv(data.AddressVariable, t.TempDir())
+	dir, sorted := t.TempDir(), data.Sort("rows", byCustomer)
+	if _, err := sdktest.Run(t, sorted, parquet.Rows[row](file)).Write(t.Context(), dir, parquet.Layout); err != nil {
+		t.Fatal(err)
+	}
+	i := 0
+	for got, err := range sdktest.Run(t, sorted, parquet.Rows[row](dir)).All(t.Context()) {
+		if diff := cmp.Diff(want(i), got.Value); diff != "" || err != nil {
+			t.Fatalf("row %d: %v (-want +got):\n%s", i, err, diff)
+		}
+		i++
+	}
+	if i != 5000 {
+		t.Errorf("%d rows", i)
+	}
+}
