@@ -4,12 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"unsafe"
 
-	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/encoding"
 	meta "github.com/parquet-go/parquet-go/format"
 )
 
@@ -17,22 +14,19 @@ import (
 // level, a repetition level and, if it is fully defined, a value.
 type cursor struct {
 	leaf  *node
-	pages parquet.Pages
-	page  parquet.Page
+	pages *pages
 
 	defs, reps []byte // nil if all are zero
 	entry, end int
-	value      int     // number of values taken from the page
-	indexes    []int32 // into the dictionary; nil for other encodings
+	value      int  // number of values taken from the page
+	indexed    bool // whether the values are those of the dictionary
+	indexes    []int32
 	values
-
-	dictionary values
-	decoded    parquet.Dictionary // from which dictionary was made
 }
 
 // values are the decoded values of a page or dictionary.
 type values struct {
-	fixed []byte // numbers and booleans; valid until the page is released
+	fixed []byte // numbers and booleans; valid until the next page
 	// text is a copy of the byte arrays, so that the strings of records can be parts of it.
 	text    string
 	offsets []uint32 // nil for a fixed width
@@ -47,41 +41,14 @@ func (c *cursor) more() bool { return c.entry < c.end || c.load() }
 // load advances to the next page that has entries.
 func (c *cursor) load() bool {
 	for c.entry == c.end {
-		parquet.Release(c.page)
-		c.page = nil
-		page, err := c.pages.ReadPage()
-		if err == io.EOF {
+		if c.pages.left <= 0 {
 			return false
-		} else if err != nil {
+		}
+		if err := c.pages.next(c); err != nil {
 			c.fail(err)
 		}
-		c.page, c.entry, c.end, c.value = page, 0, int(page.NumValues()), 0
-		c.defs, c.reps, c.indexes = page.DefinitionLevels(), page.RepetitionLevels(), nil
-		if c.leaf.kind == kindNull {
-			continue
-		}
-		content, dictionary := page.Data(), page.Dictionary()
-		if dictionary == nil {
-			c.values = c.valuesOf(content)
-			continue
-		}
-		if dictionary != c.decoded {
-			c.decoded, c.dictionary = dictionary, c.valuesOf(dictionary.Page().Data())
-		}
-		c.values, c.indexes = c.dictionary, content.Int32()
 	}
 	return true
-}
-
-func (c *cursor) valuesOf(content encoding.Values) values {
-	b, offsets := content.Data()
-	switch c.leaf.physical {
-	case meta.ByteArray:
-		return values{text: string(b), offsets: offsets}
-	case meta.FixedLenByteArray:
-		return values{text: string(b)}
-	}
-	return values{fixed: b[:len(b):len(b)]}
 }
 
 // def returns the definition level of the current entry.
@@ -106,7 +73,7 @@ func (c *cursor) take() int {
 	i := c.value
 	c.entry++
 	c.value++
-	if c.indexes != nil {
+	if c.indexed {
 		return int(c.indexes[i])
 	}
 	return i
@@ -118,16 +85,6 @@ func (c *cursor) skip() {
 		c.value++
 	}
 	c.entry++
-}
-
-func (c *cursor) close() error {
-	parquet.Release(c.page)
-	pages := c.pages
-	*c = cursor{leaf: c.leaf}
-	if pages == nil {
-		return nil
-	}
-	return pages.Close()
 }
 
 func (c *cursor) bool() bool {

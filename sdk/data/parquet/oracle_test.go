@@ -20,7 +20,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-var tables = flag.Int("tables", 12, "number of random tables to compare with pyarrow")
+var tables = flag.Int("tables", 36, "number of random tables to compare with pyarrow")
 
 func must(t testing.TB, err error) {
 	t.Helper()

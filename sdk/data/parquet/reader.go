@@ -7,16 +7,16 @@ import (
 	"reflect"
 
 	"github.com/parquet-go/parquet-go"
-	"github.com/parquet-go/parquet-go/compress"
 	meta "github.com/parquet-go/parquet-go/format"
 
 	"github.com/fanfold/fanfold/sdk/data"
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// reader assembles records from the columns that they need. The library decodes pages. Types and
+// reader assembles records from the columns that they need. The library decodes values. Types and
 // nesting are resolved here, because the library's conversions lose values without an error.
 type reader struct {
+	source    io.ReaderAt
 	file      *parquet.File
 	root      *node
 	groups    []rowGroup // not yet started
@@ -50,26 +50,13 @@ func recoverFailure(err *error) {
 	}
 }
 
-// emptyPages accepts a compressed page of no bytes, which parquet-mr writes for all-null values.
-type emptyPages struct{ compress.Codec }
-
-func (c emptyPages) Decode(dst, src []byte) ([]byte, error) {
-	if len(src) == 0 {
-		return dst[:0], nil
-	}
-	return c.Codec.Decode(dst, src)
-}
-
 func open(file io.ReaderAt, size, from, end int64) (_ data.Rows, err error) {
 	defer recoverFailure(&err)
-	f, err := parquet.OpenFile(file, size,
-		parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true), parquet.ReadBufferSize(1<<20),
-		parquet.FileCompressionCodecs(emptyPages{&parquet.Snappy}, emptyPages{&parquet.Gzip},
-			emptyPages{&parquet.Brotli}, emptyPages{&parquet.Lz4Raw}))
+	f, err := parquet.OpenFile(file, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
 	if err != nil {
 		return nil, fmt.Errorf("this is no Parquet file, or a damaged one: %w", err)
 	}
-	r := &reader{file: f, root: schemaOf(f)}
+	r := &reader{source: file, file: f, root: schemaOf(f)}
 	var before int64
 	for i, group := range f.Metadata().RowGroups {
 		if group.NumRows == 0 {
@@ -94,11 +81,7 @@ func offsetOf(group *meta.RowGroup) int64 {
 	if len(group.Columns) == 0 {
 		return 0
 	}
-	first := &group.Columns[0].MetaData
-	if first.DictionaryPageOffset > 0 {
-		return min(first.DictionaryPageOffset, first.DataPageOffset)
-	}
-	return first.DataPageOffset
+	return startOf(&group.Columns[0].MetaData)
 }
 
 // SetPartition implements format.Partitioned.
@@ -128,7 +111,8 @@ func (r *reader) finishGroup() (err error) {
 			c.fail(errors.New("it has more rows than its row group"))
 		}
 	}
-	return r.Close()
+	r.started = false
+	return nil
 }
 
 func (r *reader) Read(v any) (err error) {
@@ -155,7 +139,8 @@ func (r *reader) startGroup(record reflect.Type) (err error) {
 	}
 	chunks := r.file.RowGroups()[r.current].ColumnChunks()
 	for _, c := range r.cursors {
-		c.pages = chunks[c.leaf.column].Pages()
+		chunk := &r.file.Metadata().RowGroups[r.current].Columns[c.leaf.column]
+		c.pages, c.entry, c.end = openPages(r.source, &chunk.MetaData, chunks[c.leaf.column].Type(), c.leaf), 0, 0
 	}
 	r.started = true
 	return nil
@@ -168,10 +153,4 @@ func (r *reader) reject(n *node, err error) {
 	}
 }
 
-func (r *reader) Close() (err error) {
-	for _, c := range r.cursors {
-		err = errors.Join(err, c.close())
-	}
-	r.started = false
-	return err
-}
+func (r *reader) Close() error { return nil }

@@ -1,0 +1,180 @@
+package parquet
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"math/bits"
+	"slices"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding/rle"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
+	meta "github.com/parquet-go/parquet-go/format"
+)
+
+const (
+	// Limits of one page, which is usually 1 MiB. They keep a damaged header from exhausting memory.
+	maxPageBytes   = 1 << 30
+	maxPageEntries = 1 << 27
+)
+
+// pages reads a column chunk with the library's codecs and encodings. The library's own page reader
+// rejects valid files: it trusts the null counts of version 2 pages, which pyarrow gets wrong for
+// nested columns, and it decodes the absent values of pages that have only nulls.
+type pages struct {
+	leaf       *node
+	typ        parquet.Type
+	codec      meta.CompressionCodec
+	in         *bufio.Reader
+	headers    *thrift.Decoder
+	left       int64 // entries
+	size       int64 // bytes
+	dictionary values
+
+	raw, plain, decoded []byte // buffers, reused for each page
+	offsets             []uint32
+}
+
+func openPages(file io.ReaderAt, chunk *meta.ColumnMetaData, typ parquet.Type, leaf *node) *pages {
+	size := chunk.TotalCompressedSize
+	in := bufio.NewReaderSize(io.NewSectionReader(file, startOf(chunk), size), int(max(0, min(size, 1<<20))))
+	return &pages{leaf: leaf, typ: typ, codec: chunk.Codec, in: in, left: chunk.NumValues, size: size,
+		headers: thrift.NewDecoder(new(thrift.CompactProtocol).NewReader(in))}
+}
+
+func startOf(chunk *meta.ColumnMetaData) int64 {
+	if chunk.DictionaryPageOffset > 0 {
+		return min(chunk.DictionaryPageOffset, chunk.DataPageOffset)
+	}
+	return chunk.DataPageOffset
+}
+
+// next reads a page. If it is a data page, it becomes the cursor's current one.
+func (p *pages) next(c *cursor) error {
+	var h meta.PageHeader
+	if err := p.headers.Decode(&h); err != nil {
+		return err
+	}
+	size, entries := int(h.UncompressedPageSize), int(max(h.DataPageHeader.V.NumValues, h.DataPageHeaderV2.V.NumValues))
+	if h.CompressedPageSize < 0 || int64(h.CompressedPageSize) > min(p.size, maxPageBytes) || size < 0 || size > maxPageBytes ||
+		int64(entries) > min(p.left, maxPageEntries) {
+		return errors.New("a page is larger than its column or than 1 GiB")
+	}
+	p.raw = slices.Grow(p.raw[:0], int(h.CompressedPageSize))[:h.CompressedPageSize]
+	if _, err := io.ReadFull(p.in, p.raw); err != nil {
+		return err
+	}
+	if h.CRC != 0 && uint32(h.CRC) != crc32.ChecksumIEEE(p.raw) {
+		return errors.New("a page has the wrong checksum")
+	}
+	var reps, defs, body []byte
+	var encoding meta.Encoding
+	var err error
+	switch v1, v2 := &h.DataPageHeader.V, &h.DataPageHeaderV2.V; h.Type {
+	case meta.DictionaryPage:
+		if body, err = p.decompress(p.raw, size); err == nil {
+			p.dictionary, err = p.decode(body, meta.Plain)
+			p.dictionary.fixed = slices.Clip(bytes.Clone(p.dictionary.fixed))
+		}
+		return err
+	case meta.DataPage:
+		if p.leaf.rep > 0 && v1.RepetitionLevelEncoding != meta.RLE || p.leaf.def > 0 && v1.DefinitionLevelEncoding != meta.RLE {
+			return errors.New("its levels have an unsupported encoding")
+		}
+		if body, err = p.decompress(p.raw, size); err != nil {
+			return err
+		}
+		reps, body = cutLevels(body, p.leaf.rep)
+		defs, body = cutLevels(body, p.leaf.def)
+		encoding = v1.Encoding
+	case meta.DataPageV2:
+		levels := int(v2.RepetitionLevelsByteLength + v2.DefinitionLevelsByteLength)
+		reps, defs, body = p.raw[:v2.RepetitionLevelsByteLength], p.raw[v2.RepetitionLevelsByteLength:levels], p.raw[levels:]
+		if encoding = v2.Encoding; !v2.IsCompressed.Valid || v2.IsCompressed.V {
+			body, err = p.decompress(body, size-levels)
+		}
+	default:
+		return nil // an index page
+	}
+	if err == nil {
+		c.reps, err = decodeLevels(c.reps, reps, p.leaf.rep, entries)
+	}
+	if err == nil {
+		c.defs, err = decodeLevels(c.defs, defs, p.leaf.def, entries)
+	}
+	if err != nil {
+		return err
+	}
+	p.left -= int64(entries)
+	c.entry, c.end, c.value, c.indexed, c.values = 0, entries, 0, false, values{}
+	switch {
+	case entries == 0 || p.leaf.def > 0 && bytes.IndexByte(c.defs, p.leaf.def) < 0:
+	case encoding == meta.RLEDictionary || encoding == meta.PlainDictionary:
+		c.values, c.indexed = p.dictionary, true
+		c.indexes, err = parquet.RLEDictionary.DecodeInt32(slices.Grow(c.indexes[:0], entries+8), body)
+	default:
+		c.values, err = p.decode(body, encoding)
+	}
+	return err
+}
+
+func (p *pages) decompress(body []byte, size int) (_ []byte, err error) {
+	if p.codec == meta.Uncompressed || len(body) == 0 {
+		return slices.Clip(body), nil
+	}
+	p.plain, err = parquet.LookupCompressionCodec(p.codec).Decode(slices.Grow(p.plain[:0], size)[:size], body)
+	if err == nil && len(p.plain) != size {
+		err = fmt.Errorf("a page has %d bytes instead of %d", len(p.plain), size)
+	}
+	return slices.Clip(p.plain), err
+}
+
+// cutLevels splits off the length-prefixed levels of a version 1 page.
+func cutLevels(body []byte, highest byte) (levels, rest []byte) {
+	if highest == 0 {
+		return nil, body
+	}
+	end := 4 + int(binary.LittleEndian.Uint32(body))
+	return body[4:end], body[end:]
+}
+
+func decodeLevels(buffer, encoded []byte, highest byte, n int) ([]byte, error) {
+	if highest == 0 || n == 0 {
+		return nil, nil
+	}
+	levels, err := (&rle.Encoding{BitWidth: bits.Len8(highest)}).DecodeLevels(slices.Grow(buffer[:0], n+8), encoded)
+	if err == nil && len(levels) < n {
+		err = fmt.Errorf("a page has %d levels instead of %d", len(levels), n)
+	}
+	return levels[:min(n, len(levels))], err
+}
+
+func (p *pages) decode(body []byte, encoding meta.Encoding) (values, error) {
+	if len(body) == 0 || p.leaf.kind == kindNull {
+		return values{}, nil
+	}
+	if encoding == meta.DeltaBinaryPacked && p.leaf.physical == meta.Int32 {
+		// DuckDB writes deltas of more than 32 bits, which the 32-bit decoder misreads. Truncating
+		// the 64-bit sums is right for those, and for deltas that wrap around.
+		wide, err := parquet.DeltaBinaryPacked.DecodeInt64(nil, body)
+		p.decoded = p.decoded[:0]
+		for _, v := range wide {
+			p.decoded = binary.NativeEndian.AppendUint32(p.decoded, uint32(v))
+		}
+		return values{fixed: slices.Clip(p.decoded)}, err
+	}
+	content, err := p.typ.Decode(p.typ.NewValues(p.decoded[:0], p.offsets[:0]), body, parquet.LookupEncoding(encoding))
+	p.decoded, p.offsets = content.Data()
+	switch p.leaf.physical {
+	case meta.ByteArray:
+		return values{text: string(p.decoded), offsets: slices.Clone(p.offsets)}, err
+	case meta.FixedLenByteArray:
+		return values{text: string(p.decoded)}, err
+	}
+	return values{fixed: slices.Clip(p.decoded)}, err
+}
