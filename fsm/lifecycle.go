@@ -31,6 +31,9 @@ func (joined) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.
 	if r := t.AdmitPartition(c, o); r != nil {
 		return kernel.Answer{Refusal: r}, true
 	}
+	if o.Unique != nil && t.Since(kernel.VersionQueueRules) && unique.In(t).Duplicate(c, o) {
+		from = kernel.OfCluster // it creates no job, so quotas do not apply
+	}
 	if from != kernel.OfCluster {
 		if r := queues.In(t).OverBudget(c, from); r != nil {
 			return kernel.Answer{Refusal: r}, true
@@ -146,6 +149,9 @@ func (joined) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 		return
 	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
+		if j.Opts.Unique != nil && t.Since(kernel.VersionQueueRules) {
+			unique.In(t).JobStarted(j) // a job whose work is in child jobs gets no lease of its own
+		}
 		children.In(t).StepWaits(j, i)
 		return
 	}
@@ -199,7 +205,7 @@ func (joined) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
 // JobGranted is called when a task of a job is leased.
 func (joined) JobGranted(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil {
-		unique.In(t).JobGranted(j)
+		unique.In(t).JobStarted(j)
 	}
 }
 

@@ -220,7 +220,7 @@ func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, 
 		return nil, err
 	}
 	encode := encoder[In]()
-	ids, err := c.submitAll(ctx, len(inputs), append(u.submitDefaults(), opts...), func(i int) (RawJob, error) {
+	ids, existing, err := c.submitAll(ctx, len(inputs), append(u.submitDefaults(), opts...), func(i int) (RawJob, error) {
 		input, err := encode(inputs[i])
 		if err != nil {
 			return RawJob{}, fmt.Errorf("%w: input: %w", ErrInvalid, err)
@@ -233,7 +233,7 @@ func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, 
 		if id == "" {
 			continue
 		}
-		jobs[i] = &Job[Out]{id: id, client: c}
+		jobs[i] = &Job[Out]{id: id, client: c, existing: existing[i]}
 		if external {
 			keepExternals(ctx, c, c.log, id, inputs[i])
 		}
@@ -253,14 +253,15 @@ type Submittable[In, Out any] interface {
 // SubmitRawBatch is the untyped form of [SubmitBatch]. ids is in the order of jobs, with "" for a
 // job that was not stored.
 func (c *Client) SubmitRawBatch(ctx context.Context, jobs []RawJob, opts ...SubmitOption) (ids []string, err error) {
-	return c.submitAll(ctx, len(jobs), opts, func(i int) (RawJob, error) { return jobs[i], nil })
+	ids, _, err = c.submitAll(ctx, len(jobs), opts, func(i int) (RawJob, error) { return jobs[i], nil })
+	return ids, err
 }
 
 // submitAll submits n jobs. What is encoded leaves while the rest still is: a leader that waits for a thousand inputs, and a client that
 // waits for a thousand jobs to be stored, would leave half of the processors idle.
-func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job func(int) (RawJob, error)) (ids []string, err error) {
+func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job func(int) (RawJob, error)) (ids []string, existing []bool, err error) {
 	if n == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	var common submitSettings
 	for _, o := range opts {
@@ -270,7 +271,7 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 		common.fail("JobID applies only to a single job: %w", ErrInvalid)
 	}
 	if len(common.errs) > 0 { // of all of them: said once
-		return nil, fmt.Errorf("sdk: submit: %w", errors.Join(common.errs...))
+		return nil, nil, fmt.Errorf("sdk: submit: %w", errors.Join(common.errs...))
 	}
 	all := make([]*submission, n)
 	call := c.submits.begin(ctx, n)
@@ -294,18 +295,18 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 		}
 	}
 	if err := call.wait(all); err != nil {
-		return nil, fmt.Errorf("sdk: submit: %w", err)
+		return nil, nil, fmt.Errorf("sdk: submit: %w", err)
 	}
-	ids = make([]string, n)
+	ids, existing = make([]string, n), make([]bool, n)
 	var errs []error
 	for i, p := range all {
 		if p.err != nil {
 			errs = append(errs, fmt.Errorf("sdk: submit: job %d: %w", i, p.err))
 			continue
 		}
-		ids[i] = p.result.Id
+		ids[i], existing[i] = p.result.Id, p.result.Existing
 	}
-	return ids, errors.Join(errs...)
+	return ids, existing, errors.Join(errs...)
 }
 
 // send makes one message of jobs and delivers the answers, trying again within ctx what can be.

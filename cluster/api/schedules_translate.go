@@ -32,7 +32,7 @@ func (s *server) scheduleOf(p *apiv1.Schedule) (*fsmpb.SetSchedule, error) {
 		return nil, invalid("retain_ms is %d: expected milliseconds up to %d (100 years), or 0 for the default", p.GetRetainMs(), int64(durationMaxMS))
 	}
 	set.Graph, set.RetainMs = p.GetGraph(), p.GetRetainMs()
-	set.Options, err = optionsOf(p.GetOptions(), nil, 0)
+	set.Options, err = optionsOf(p.GetOptions(), nil, s.h.Machine().Version())
 	return set, err
 }
 

@@ -67,7 +67,7 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, 
 			if err := s.graphs.check(p.GetGraph()); err != nil {
 				return nil, "", err
 			}
-			if options, err = optionsOf(p.GetOptions(), nil, 0); err != nil {
+			if options, err = optionsOf(p.GetOptions(), nil, s.h.Machine().Version()); err != nil {
 				return nil, "", err
 			}
 		}

@@ -104,6 +104,9 @@ func (t Tx) JobReopened(j *kernel.Job) {
 	t.Set(key, encodeMember(record.JobRunning))
 	if b.state == record.BatchComplete {
 		b.state, b.finishedMS = record.BatchClosed, 0
+		if b.expiresMS <= t.Now && t.Since(kernel.VersionQueueRules) {
+			b.expiresMS = 0 // the batch had finished in time
+		}
 	}
 	t.setBatch(b)
 }

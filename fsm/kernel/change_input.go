@@ -34,6 +34,7 @@ func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer {
 		return Answer{Refusal: r}
 	}
 	j.alters, j.Dirty = true, true
+	t.followInput(j, c.Step)
 	t.Saw(j)
 	return Answer{Job: j.ID, State: j.State}
 }

@@ -51,7 +51,7 @@ type Job struct {
 	bound  uint32 // number of the version that it is bound to; 0: any worker runs its tasks
 	Dirty  bool   // the header or the first block has to be written
 	Listed bool   // in Tx.Jobs
-	Begun  bool   // JobGranted has seen it
+	Begun  bool   // its unique key knows that it has started
 	Purged bool
 	Plan   *Plan           // derived from graph and namespace
 	groups []*Group        // by step; nil until read

@@ -99,7 +99,8 @@ func (t *Tx) touchPartition(p *partition) {
 	}
 }
 
-// partitionInputMax bounds the input that is read for a task's partition: that of a task with more is "".
+// partitionInputMax limits the input that is read for a signal's subject, and before
+// VersionQueueRules for a task's partition. A larger input yields "".
 const partitionInputMax = 1 << 20
 
 // partitionOf is the partition of a task that becomes runnable: its job's, or, for a plain step that
@@ -124,13 +125,17 @@ type partitionKey struct {
 func (t *Tx) partitionBy(j *Job, ref record.TaskRef, sp *StepPlan) (name string) {
 	e := &sp.Step.Input
 	whole := len(j.Steps) > 1 && (e.Op == dag.OpInput || e.Op == dag.OpStep)
+	most := partitionInputMax
+	if t.Since(VersionQueueRules) {
+		most, whole = BlobMax, whole && !j.alters // a step may have an input of its own
+	}
 	key := partitionKey{e.Op, e.StepID(), sp.Opts.PartitionBy}
 	if whole {
 		if name, ok := t.known(j).partitions[key]; ok {
 			return name
 		}
 	}
-	name, read := scalarOf(j.source(t.M, t), ref, sp.Opts.PartitionBy)
+	name, read := scalarOf(j.source(t.M, t), ref, sp.Opts.PartitionBy, most)
 	t.M.Did.scanned(read)
 	t.Spend(KeyCost + read/pickPerCost)
 	if whole {
@@ -142,13 +147,13 @@ func (t *Tx) partitionBy(j *Job, ref record.TaskRef, sp *StepPlan) (name string)
 // ScalarOfInput reads a scalar from the input of a step, as partitionBy does: "" where none is.
 func (t *Tx) ScalarOfInput(j *Job, i uint32, pointer string) string {
 	t.flushGroups(j)
-	text, read := scalarOf(j.source(t.M, t), j.Ref(i), pointer)
+	text, read := scalarOf(j.source(t.M, t), j.Ref(i), pointer, partitionInputMax)
 	t.Spend(KeyCost + read/pickPerCost)
 	return text
 }
 
-func scalarOf(s source, ref record.TaskRef, pointer string) (text string, read int) {
-	w := &limited{max: partitionInputMax}
+func scalarOf(s source, ref record.TaskRef, pointer string, most int) (text string, read int) {
+	w := &limited{max: most}
 	if s.writeTaskInput(w, ref, nil) == nil {
 		text = dag.PartitionOf(w.buf, pointer)
 	}
@@ -157,7 +162,7 @@ func scalarOf(s source, ref record.TaskRef, pointer string) (text string, read i
 
 // ScalarOfInput is what the transaction of the same name has read.
 func (c *Checker) ScalarOfInput(j *Job, i uint32, pointer string) string {
-	text, _ := scalarOf(source{carried: j.carried, r: c.M.Disk, id: j.ID, graph: j.Plan.Graph}, j.Ref(i), pointer)
+	text, _ := scalarOf(source{carried: j.carried, r: c.M.Disk, id: j.ID, graph: j.Plan.Graph}, j.Ref(i), pointer, partitionInputMax)
 	return text
 }
 

@@ -40,3 +40,14 @@ func (m *Machine) setPause(key pauseKey, old, until int64) {
 	m.pauses[key] = until
 	m.Expiries.ReplaceOrInsert(Expiry{At: until, kind: key.kind, Name: key.partition})
 }
+
+// DropPauses ends the pauses that the handlers of a namespace have asked for.
+func (t *Tx) DropPauses(namespace string) {
+	for key, until := range t.M.pauses { // Order-independent: each pause has its own key and expiry.
+		if t.M.Names.Kinds[key.kind].Namespace == namespace {
+			delete(t.M.pauses, key)
+			t.M.Expiries.Delete(Expiry{At: until, kind: key.kind, Name: key.partition})
+			t.Del(record.KeyPause(key.kind, key.partition))
+		}
+	}
+}

@@ -60,6 +60,10 @@ const VersionRerun = Version5
 // and finally steps.
 const VersionNestedSagas = Version5
 
+// VersionQueueRules is the version from which keys, purges, quotas, catch-up and namespace deletion
+// account for child jobs, duplicates and changed inputs.
+const VersionQueueRules = Version5
+
 // VersionEndOnce is the version from which a job cannot end twice, and wrong job counters are
 // repaired.
 const VersionEndOnce = Version5

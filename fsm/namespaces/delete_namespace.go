@@ -67,6 +67,11 @@ func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 		return kernel.Answer{Existing: true}
 	}
 	n.removal = removal{stage: stageMakers}
+	if s := t.M.Names.Spaces[n.name]; s != nil && t.Since(kernel.VersionQueueRules) {
+		for _, id := range s.Queues { // nothing starts any more; end resumes them
+			queues.In(t.Tx).PauseQueue(&fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.Names.Queues[id].Name})
+		}
+	}
 	t.again(n)
 	return kernel.Answer{}
 }
@@ -217,6 +222,9 @@ func (t Tx) jobs(name string) (all uint64) {
 // end removes what was set, and with it the namespace.
 func (t Tx) end(n *namespace) {
 	queues.In(t.Tx).DropLimits(n.name)
+	if t.Since(kernel.VersionQueueRules) {
+		t.DropPauses(n.name)
+	}
 	if s := t.M.Names.Spaces[n.name]; s != nil {
 		for _, id := range s.Queues {
 			queues.In(t.Tx).Reset(t.M.Names.Queues[id])

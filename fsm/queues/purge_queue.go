@@ -86,7 +86,7 @@ func (t Tx) purgeWaiting(q *kernel.Queue, j *kernel.Job, ref record.TaskRef) {
 	if g := t.GroupOf(j, ref); g != nil {
 		seq = g.Seq
 	}
-	if seq > q.Control.PurgeSeq || !t.onlyWaits(j, q) {
+	if seq > q.Control.PurgeSeq || !t.onlyWaits(j, q) || t.spared(j) {
 		return
 	}
 	j.Reason = kernel.CausePurged
@@ -118,4 +118,22 @@ func (t Tx) onlyWaits(j *kernel.Job, q *kernel.Queue) bool {
 		}
 	}
 	return true
+}
+
+// spared reports whether a purge skips a job although none of its own tasks runs: it compensates
+// another job, or a step of it waits for a child job, a delay or a retry.
+func (t Tx) spared(j *kernel.Job) bool {
+	if !t.Since(kernel.VersionQueueRules) {
+		return false
+	}
+	for i := range j.Steps {
+		state := j.Steps[i].State
+		if state == record.TaskRetry || state == record.TaskScheduled || state == record.TaskWaiting && j.Plan.Steps[i].Step.Child() {
+			return true
+		}
+		if g := t.GroupOf(j, j.Ref(uint32(i))); g != nil && g.Retry > 0 {
+			return true
+		}
+	}
+	return len(j.Opts.UndoOf) > 0
 }

@@ -60,6 +60,10 @@ func (t Tx) FireTick(id ScheduleID) {
 		return
 	}
 	a.due, a.dirty = 0, true
+	if t.catchUpWaits(s, a) {
+		t.armAt(s, a, now+catchUpRecheckMS)
+		return
+	}
 	next := a.next
 	at := t.catchUp(s, a)
 	if at > next && t.goesByWall(s) {
@@ -72,6 +76,9 @@ func (t Tx) FireTick(id ScheduleID) {
 		t.missedTicks(a, at, 1)
 	case !t.overlaps(a), s.overlap == fsmpb.Overlap_OVERLAP_ALLOW:
 		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+	case at <= a.until && a.waiting == 0 && t.Since(kernel.VersionQueueRules):
+		a.waiting = at
+		a.remember(tick{tick: at, at: t.Now, outcome: TickWaiting})
 	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(versionSettled):
 		if !t.replaceRunning(s, a, at) {
 			t.armAt(s, a, now+1)
@@ -214,6 +221,7 @@ func (t Tx) FireRelease(id ScheduleID) {
 	a.waiting = 0
 	s := t.schedule(a.namespace, a.name)
 	t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+	t.continueCatchUp(s, a, at)
 }
 
 // JobRuns notes a job of a schedule that begins, or begins again.

@@ -28,7 +28,7 @@ const mergedMax = 32
 type uniqueKey struct {
 	Holder  record.JobID
 	Next    record.JobID // waits for the holder to release the key; see mayWait
-	started bool         // KEEP_LATEST: a task of the holder was leased
+	started bool         // KEEP_LATEST: the holder has started
 	until   int64        // unix ms: the key is free then
 	since   int64        // DEBOUNCE: unix ms of the first submission
 	merged  []record.JobID
@@ -234,7 +234,7 @@ func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h rec
 		return t.Existing(k.Holder), true
 	}
 	j := t.Job(k.Holder)
-	if j.Graph != graph || string(j.Raw) != string(c.Options) || j.RetainMS != c.RetainMs {
+	if !t.sameSubmission(j, c) {
 		t.replace(k.Holder, id)
 		t.setUnique(h, &uniqueKey{since: k.since}) // for JobCreated, in this entry
 		return kernel.Answer{}, false
@@ -244,6 +244,9 @@ func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h rec
 		return kernel.Answer{Refusal: r}, true
 	}
 	t.ReplaceInput(j, input)
+	if t.Since(kernel.VersionQueueRules) {
+		t.DropTaskInputs(j) // they would hide the new input
+	}
 	if due := debounceDue(t.Now, k.since, u); due > t.Now && j.NotBefore != due {
 		t.ClearTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
 		t.UnwatchTime(j)
@@ -328,8 +331,8 @@ func (t Tx) JobHeld(j *kernel.Job) bool {
 	return false
 }
 
-// JobGranted is called when a task of a job with a key is leased.
-func (t Tx) JobGranted(j *kernel.Job) {
+// JobStarted is called when a task of a job with a key is leased, or a step with child jobs begins.
+func (t Tx) JobStarted(j *kernel.Job) {
 	if j.Begun {
 		return
 	}
