@@ -149,8 +149,9 @@ func serveModule(t *testing.T, proxy string) {
 			return err
 		}
 		name := d.Name()
+		_, noModule := os.Stat(filepath.Join(path, "go.mod")) // a module's archive omits nested modules
 		switch {
-		case d.IsDir() && path != repository && (name == "testdata" || strings.HasPrefix(name, ".")):
+		case d.IsDir() && path != repository && (noModule == nil || name == "testdata" || strings.HasPrefix(name, ".")):
 			return filepath.SkipDir
 		case !d.Type().IsRegular() || strings.HasSuffix(name, "_test.go") || filepath.Ext(name) != ".go" && name != "go.mod" && name != "LICENSE":
 			return nil

@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
 
-func run(m *testing.M) int {
+func run(m *testing.M) (code int) {
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	if path, err := exec.LookPath("initdb"); err == nil {
 		found = append(found, path)
@@ -49,7 +49,13 @@ func run(m *testing.M) int {
 		return m.Run()
 	}
 	dir = must(os.MkdirTemp("", "shop"))
-	defer os.RemoveAll(dir)
+	defer func() {
+		if code == 0 {
+			os.RemoveAll(dir)
+		} else {
+			log.Print("the data and logs of the failed run are in ", dir)
+		}
+	}()
 	if *binary == "" {
 		*binary = filepath.Join(dir, "fanfold")
 		execute(exec.Command("go", "-C", "../../../..", "build", "-o", *binary, "./cmd/fanfold"))
