@@ -28,6 +28,7 @@ type instance struct {
 	rounds    *rounds
 	met       whereabouts
 	transport raft.Transport
+	gate      heartbeatGate
 	peers     *reachability
 
 	conflict chan struct{} // a value: start over
@@ -53,6 +54,8 @@ func (n *Node) startInstance() (*instance, error) {
 	if err != nil {
 		return nil, err
 	}
+	i.gate.follows = i.follows
+	transport = i.gate.guard(transport)
 	if i.transport, err = i.oneCallPerPeer(transport); err == nil {
 		err = i.start()
 	}
@@ -81,7 +84,8 @@ func (i *instance) start() error {
 	if n.logs.bytes == nil && n.cfg.TrailingLogs < keepAll {
 		n.logs.bytes = newLogBytes(n.cfg.LogBytes)
 	}
-	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, &termStore{timedTerms{n.stable, i.votedIn}, i.store}, i.snapshots, i.transport); err != nil {
+	stable := gatedTerms{&termStore{timedTerms{n.stable, i.votedIn}, i.store}, &i.gate}
+	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, stable, i.snapshots, i.transport); err != nil {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
 	i.peers = observePeers(i.raft)
