@@ -13,6 +13,7 @@ import (
 type Progress struct {
 	Done, Total uint64
 	Note        string
+	Awaiting    string // the job that the handler is blocked on
 }
 
 // progressBoard is the latest progress of a session's attempts.

@@ -127,6 +127,13 @@ func (s *Stream) Drain(ctx context.Context) error {
 	return err
 }
 
+// Announce announces a session that was opened before the cluster supported announcements.
+func (s *Stream) Announce(ctx context.Context, c *fsmpb.Announce) error {
+	c.Session = s.Session()
+	_, _, err := s.e.one(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: c}})
+	return err
+}
+
 // prefetchMax bounds the queues of one Prefetch.
 const prefetchMax = 1000
 

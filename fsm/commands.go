@@ -46,6 +46,8 @@ func run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
 		return kernel.DrainSession(t, k.DrainSession), true
 	case *fsmpb.Command_SetPrefetch:
 		return kernel.SetPrefetch(t, k.SetPrefetch), true
+	case *fsmpb.Command_Announce:
+		return kernel.Announce(t, k.Announce), true
 	case *fsmpb.Command_SetConnected:
 		return kernel.SetConnected(t, k.SetConnected), true
 	case *fsmpb.Command_CompleteTask:

@@ -177,6 +177,8 @@ type (
 	StepView = view.StepView
 	// TaskView is one task as users see it.
 	TaskView = view.TaskView
+	// Declarations are the defaults that workers have announced for their tasks.
+	Declarations = kernel.Declarations
 	// SessionView is a worker's session as users see it.
 	SessionView = view.SessionView
 	// QueueSlots are a session's slots in one queue.
@@ -425,6 +427,9 @@ func FoundCluster(id [16]byte, version uint32) []*fsmpb.Command {
 func FinishUpgrade(version uint32) *fsmpb.Command {
 	return kernel.FinishUpgrade(version)
 }
+
+// VersionAnnounce is the cluster version from which workers' announcements may be proposed.
+const VersionAnnounce = kernel.VersionAnnounce
 
 // EachGrant gives every lease a grant of its own: items of a map may come together (Grant.Items).
 func EachGrant(grants []Grant) []Grant {

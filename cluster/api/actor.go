@@ -138,7 +138,7 @@ func (s *server) may(ctx context.Context, msg proto.Message) error {
 	p := permitsOf[msg.ProtoReflect().Descriptor().FullName()]
 	var at *place
 	if p.about == ofNamespace && !a.bound.Whole() {
-		at = s.place(msg, p)
+		at = s.place(a, msg, p)
 	}
 	if r := a.refusal(p, at); r != nil {
 		return r
@@ -146,15 +146,13 @@ func (s *server) may(ctx context.Context, msg proto.Message) error {
 	return nil
 }
 
-// mayAdd refuses a job that a caller may not put where it belongs.
+// mayAdd refuses a job that a caller may not put where it belongs. It may replace the job's graph (pinQueues).
 func (s *server) mayAdd(a *actor, j *apiv1.Job) error {
 	if a == nil || a.bound.Whole() {
 		return nil
 	}
 	at := &place{namespace: namespaceOr(j.GetNamespace())}
-	if len(a.bound.Queues) > 0 {
-		at.queues = s.graphs.queues(j.GetGraph())
-	}
+	at.queues = s.pinQueues(a, at.namespace, &j.Graph)
 	if r := a.refusal(permits[apiv1connect.FanfoldSubmitJobsProcedure], at); r != nil {
 		return r
 	}
@@ -169,7 +167,7 @@ func namespaceOr(name string) string {
 }
 
 // place finds what a call is about. Who only reads is not bounded to queues: a job's tasks may be in several.
-func (s *server) place(msg proto.Message, p permit) *place {
+func (s *server) place(a *actor, msg proto.Message, p permit) *place {
 	at := new(place)
 	switch q := msg.(type) {
 	case *apiv1.SaveTaskRequest, *apiv1.TellJobRequest:
@@ -193,18 +191,24 @@ func (s *server) place(msg proto.Message, p permit) *place {
 	case *apiv1.GetNamespaceRequest:
 		at.namespace = q.GetName()
 	case *apiv1.SetScheduleRequest:
-		at.namespace, at.queues = q.GetSchedule().GetNamespace(), s.graphs.queues(q.GetSchedule().GetGraph())
+		if at.namespace = q.GetSchedule().GetNamespace(); q.Schedule != nil {
+			at.queues = s.pinQueues(a, at.namespace, &q.Schedule.Graph)
+		}
 	case *apiv1.PreviewScheduleRequest:
 		at.namespace = q.GetNamespace()
 		if q.GetSchedule() != nil {
 			at.namespace = q.GetSchedule().GetNamespace()
 		}
 	case *apiv1.SetWebhookRequest:
-		at.namespace, at.queues = q.GetName().GetNamespace(), s.graphs.queues(q.GetSource().GetGraph())
+		if at.namespace = q.GetName().GetNamespace(); q.GetSource() != nil {
+			at.queues = s.pinQueues(a, at.namespace, &q.GetSource().Graph)
+		}
 	case *apiv1.CreateBatchRequest:
 		at.namespace = q.GetNamespace()
 		for _, then := range []*apiv1.BatchCallback{q.GetOnSuccess(), q.GetOnComplete(), q.GetOnDeath()} {
-			at.queues = append(at.queues, s.graphs.queues(then.GetGraph())...)
+			if then != nil {
+				at.queues = append(at.queues, s.pinQueues(a, at.namespace, &then.Graph)...)
+			}
 		}
 	case interface{ GetLimit() *apiv1.Limit }:
 		at.namespace = q.GetLimit().GetNamespace()

@@ -28,7 +28,7 @@ func (s *server) ListWorkers(ctx context.Context, req *connect.Request[apiv1.Lis
 			res := &apiv1.ListWorkersResponse{Index: v.Index()}
 			for i := range all {
 				if all[i].Namespace == ns {
-					res.Workers = append(res.Workers, worker(&all[i]))
+					res.Workers = append(res.Workers, s.withDeclaredQueues(worker(&all[i])))
 				}
 			}
 			return res, nil

@@ -29,7 +29,7 @@ func (s *server) deed(ctx context.Context, msg proto.Message) context.Context {
 	d := &fsmpb.Deed{Who: a.by.noted(), Certificate: a.by.Certificate, From: a.by.From, What: said(msg.ProtoReflect()),
 		Call: strings.TrimSuffix(strings.TrimPrefix(string(name), packageName), "Request")}
 	if p.about == ofNamespace {
-		d.Namespace = s.place(msg, p).namespace
+		d.Namespace = s.place(nil, msg, p).namespace
 	}
 	s.logger.Info("audit event", "call", d.Call, "who", d.Who, "certificate", d.Certificate, "from", d.From, "namespace", d.Namespace, "what", d.What)
 	if s.h.Machine().Version() < fsm.VersionAudit {

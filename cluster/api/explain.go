@@ -56,7 +56,10 @@ func (s *server) explainTask(ctx context.Context, eng *engine.Engine, q *apiv1.E
 	if err != nil {
 		return nil, err
 	}
-	return res, addReasonProgress(ctx, eng, res.GetReasons())
+	if err := addReasonProgress(ctx, eng, res.GetReasons()); err != nil {
+		return nil, err
+	}
+	return res, s.explainAwaits(ctx, eng, q.GetNamespace(), res)
 }
 
 func explainTask(v *fsm.View, q *apiv1.ExplainTaskRequest) (*apiv1.ExplainTaskResponse, error) {

@@ -91,8 +91,10 @@ func (s *server) prepareFork(ctx context.Context, eng *engine.Engine, old fsm.Jo
 	if err != nil {
 		return nil, "", 0, err
 	}
-	if err := s.mayAdd(actorOf(ctx), &apiv1.Job{Namespace: namespace, Graph: f.Graph}); err != nil {
+	job := &apiv1.Job{Namespace: namespace, Graph: f.Graph}
+	if err := s.mayAdd(actorOf(ctx), job); err != nil {
 		return nil, "", 0, err
 	}
+	f.Graph = job.Graph
 	return f, namespace, v.Index(), nil
 }

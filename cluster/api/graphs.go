@@ -24,6 +24,8 @@ type verdict struct {
 	err    error         // what is wrong with it
 	needs  []offers.Need // the first needsMax
 	queues []string      // of its steps
+
+	pinning pinning // the latest
 }
 
 // needsMax bounds what is said about one job.

@@ -48,6 +48,7 @@ func (s *server) submitJobs(ctx context.Context, eng *engine.Engine, req *apiv1.
 		slab[i].Id = id.String()
 		if err == nil {
 			err = s.mayAdd(caller, j)
+			job.Graph = j.GetGraph()
 		}
 		if err != nil {
 			slab[i].Id, slab[i].Error = j.GetId(), s.info(err)

@@ -38,7 +38,12 @@ func (s *server) notesOn(j *apiv1.Job) (notes []string) {
 	if err != nil {
 		return nil
 	}
-	known, _ := s.graphs.lookup(j.GetGraph())
+	graph := j.GetGraph()
+	if d := s.h.Machine().Declarations(); d.Any() {
+		graph = s.graphs.pinned(graph, ns, d)
+		_ = s.graphs.check(graph) // it was accepted; this caches its needs
+	}
+	known, _ := s.graphs.lookup(graph)
 	for _, need := range known.needs {
 		if note := need.Missing(s.offers.in(s, ns)); note != "" {
 			notes = append(notes, note)

@@ -21,6 +21,9 @@ func optionsOf(o *apiv1.JobOptions, input *fsmpb.Value, version uint32) ([]byte,
 	if err := fillHeaders(out, o); err != nil {
 		return nil, err
 	}
+	if version >= fsm.VersionAnnounce {
+		fillNoDefaults(out, o)
+	}
 	var err error
 	if out.Unique, err = uniqueOf(o.GetUnique(), input, version); err != nil {
 		return nil, err

@@ -35,7 +35,7 @@ func progressOf[T attempted](ctx context.Context, eng *engine.Engine, all []T, p
 			continue
 		}
 		if p, ok := said[fenceOf(a.GetFence())]; ok {
-			put(a, &apiv1.Progress{Fence: a.GetFence(), Done: p.Done, Total: p.Total, Note: p.Note})
+			put(a, &apiv1.Progress{Fence: a.GetFence(), Done: p.Done, Total: p.Total, Note: p.Note, Awaiting: p.Awaiting})
 		}
 	}
 	return nil

@@ -84,7 +84,7 @@ func taskError(e *fsm.TaskError) *apiv1.TaskError {
 
 func worker(v *fsm.SessionView) *apiv1.Worker {
 	out := &apiv1.Worker{Session: v.ID, Name: v.Worker, Namespace: v.Namespace, Labels: v.Labels, OpenedMs: v.OpenedMS, Draining: v.Draining, Away: v.Away,
-		Slots: v.Shared, Strict: v.Strict, Version: v.Version}
+		Slots: v.Shared, Strict: v.Strict, Version: v.Version, Stuck: v.Stuck}
 	for _, q := range v.Queues {
 		out.Queues = append(out.Queues, &apiv1.QueueSlots{Queue: q.Queue, Slots: q.Slots})
 		out.Used = append(out.Used, &apiv1.QueueSlots{Queue: q.Queue, Slots: q.Used})

@@ -209,7 +209,7 @@ func openOf(h *apiv1.Hello) (*fsmpb.OpenSession, error) {
 // helloBytes is the text of a greeting. It is in the state of every node, and in each list of workers, for as long as the session lives.
 func helloBytes(h *apiv1.Hello) (n int) {
 	for _, k := range h.GetKinds() {
-		n += len(k.GetName()) + len(k.GetTypes())
+		n += len(k.GetName()) + len(k.GetTypes()) + len(k.GetDefaults())
 	}
 	for name, value := range h.GetLabels() {
 		n += len(name) + len(value)

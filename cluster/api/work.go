@@ -10,6 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -48,6 +49,14 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	if s.steers() != nil {
 		open.Version = "" // nodes with the program before would not know it
 	}
+	announcement, err := announcementOf(ctx, hello)
+	if err != nil {
+		return err
+	}
+	announces := s.announces()
+	if announces {
+		open.Announce = announcement
+	}
 	out, welcome, err := eng.OpenStream(ctx, engine.Hello{Session: s.mayResume(ctx, hello.GetSession()), Held: fencesOf(hello.GetHeld()), Open: open})
 	if err != nil {
 		return err
@@ -55,12 +64,15 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	defer out.Detach()
 	err = stream.Send(&apiv1.WorkResponse{Welcome: &apiv1.Welcome{
 		Session: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
-		Resumed: welcome.Resumed, Drop: fencesTo(welcome.Drop),
+		Resumed: welcome.Resumed, Drop: fencesTo(welcome.Drop), StuckReports: announces,
 	}})
 	if err != nil {
 		return err
 	}
 	w := &working{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
+	if announcement != nil && (!announces || welcome.Resumed && !s.hasAnnounced(welcome.Session)) {
+		w.unannounced = announcement
+	}
 	return duplex(ctx,
 		func(ctx context.Context) error { return w.receive(ctx, stream, first) },
 		func(ctx context.Context) error { return w.send(ctx, stream) })
@@ -92,6 +104,8 @@ type working struct {
 	items   bool          // the worker takes several as one assignment
 	beat    chan struct{} // capacity 1: a heartbeat is to be answered
 	goodbye atomic.Bool   // the worker closed its session: its end is no error
+
+	unannounced *fsmpb.Announce // waits for the cluster's upgrade; nil: nothing does
 }
 
 var errDisconnected = errors.New("cluster: the worker closed the stream")
@@ -115,6 +129,9 @@ func (w *working) receive(ctx context.Context, stream *workStream, msg *apiv1.Wo
 }
 
 func (w *working) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
+	if err := w.announceLate(ctx); err != nil {
+		return err
+	}
 	w.out.LogTask(linesOf(msg.GetLogs())) // before the reports that end their tasks
 	var prefetch []engine.QueueTasks
 	for _, q := range msg.GetPrefetch() {
@@ -127,7 +144,7 @@ func (w *working) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 		return err
 	}
 	for _, p := range msg.GetProgress() {
-		w.out.Progress(fenceOf(p.GetFence()), engine.Progress{Done: p.GetDone(), Total: p.GetTotal(), Note: cut(p.GetNote(), noteMax)})
+		w.out.Progress(fenceOf(p.GetFence()), engine.Progress{Done: p.GetDone(), Total: p.GetTotal(), Note: cut(p.GetNote(), noteMax), Awaiting: awaitedOf(p)})
 	}
 	if msg.GetHeartbeat() {
 		select {
@@ -153,6 +170,11 @@ func (w *working) report(ctx context.Context, reports []*apiv1.Report) error {
 		return nil
 	}
 	cmds, fences, wrong := commandsOf(w.out.Session(), reports)
+	for _, c := range cmds {
+		if f := c.GetFailTask(); f.GetStuck() && !w.s.announces() {
+			f.Stuck = false
+		}
+	}
 	w.out.Answer(wrong)
 	return w.out.Report(ctx, cmds, fences)
 }

@@ -20,6 +20,8 @@ type Turn struct {
 	Number  uint64 // from 1; the first has no record
 	SinceMS int64  // elapsed time
 	round   uint32 // Job.Round at its beginning
+
+	firstInput [16]byte // inputSum of the first run; zero if that ended before VersionRepeats
 }
 
 func (r *Turn) encode() []byte {
@@ -27,6 +29,9 @@ func (r *Turn) encode() []byte {
 	e.Uint(r.Number)
 	e.Int(r.SinceMS)
 	e.Uint(uint64(r.round))
+	if r.firstInput != [16]byte{} {
+		e.Raw(r.firstInput[:])
+	}
 	return e
 }
 
@@ -35,6 +40,9 @@ func TurnOf(r reader, id record.JobID) (run Turn) {
 	if b := r.Get(record.KeyData(id, record.PartRun)); b != nil {
 		d := record.NewDecoder("run", b)
 		run = Turn{Number: d.Uint(), SinceMS: d.Int(), round: d.U32()}
+		if len(d.B) > 0 {
+			copy(run.firstInput[:], d.Raw(len(run.firstInput)))
+		}
 		d.End()
 	}
 	return run
@@ -111,6 +119,9 @@ func (t *Tx) next(j *Job) (input Value, yes bool, err error) {
 // startAnew replaces a finished run by the next one.
 func (t *Tx) startAnew(j *Job, input Value) {
 	run := TurnOf(t, j.ID)
+	if run.Number == 0 && t.Since(VersionRepeats) {
+		run.firstInput = t.inputSum(j)
+	}
 	t.SpendJob(j)
 	t.M.Did.Steps += len(j.Steps)
 	t.TallyOut(j)
@@ -136,7 +147,7 @@ func (t *Tx) startAnew(j *Job, input Value) {
 	default:
 		j.NotBefore = t.Now
 	}
-	run = Turn{Number: run.Number + 1, SinceMS: j.NotBefore, round: j.Round}
+	run = Turn{Number: run.Number + 1, SinceMS: j.NotBefore, round: j.Round, firstInput: run.firstInput}
 	t.Set(record.KeyData(j.ID, record.PartRun), run.encode())
 
 	t.Claim(input, j)

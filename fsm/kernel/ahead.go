@@ -19,6 +19,9 @@ func (j *Job) beginsAtGrant(sp *StepPlan) bool {
 	if ms := attemptLimit(&sp.Opts); ms > 0 && ms < shortAttemptMS || sp.Opts.QueueWaitMS > 0 {
 		return true
 	}
+	if j.once && sp.Retry.CrashLimit == 1 { // the cluster cannot tell whether a prefetched task has run
+		return true
+	}
 	o := j.Opts
 	return o.GetStartByMs() > 0 || o.GetStartWithinMs() > 0 || endsAtStart(o.GetUnique())
 }
@@ -54,8 +57,8 @@ func (t *Tx) ahead(q *Queue) bool {
 }
 
 // exactWaits counts the runnable tasks that have to begin when they are granted. What waits beside the last one may go beyond the slots again.
-func (t *Tx) exactWaits(j *Job, q *Queue, sp *StepPlan, kind uint32, delta int64) {
-	exact := j.beginsAtGrant(sp)
+func (t *Tx) exactWaits(j *Job, q *Queue, sp *StepPlan, kind uint32, sus suspicion, delta int64) {
+	exact := sus == suspected || j.beginsAtGrant(sp)
 	if exact {
 		q.exact = uint64(int64(q.exact) + delta)
 		t.M.Names.TouchQueue(q)

@@ -123,6 +123,9 @@ func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
 	if w, ok := t.M.wakes.Min(); ok {
 		t.Result.NextDueMS = sooner(t.Result.NextDueMS, w.at)
 	}
+	if t.trialWakeMS > 0 {
+		t.Result.NextDueMS = sooner(t.Result.NextDueMS, t.trialWakeMS)
+	}
 	t.Result.Work = m.Did
 	return t.Result
 }

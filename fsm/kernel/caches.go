@@ -12,8 +12,8 @@ import (
 // cache must change neither an entry's effect nor what it spends of its budget.
 
 const (
-	// graphCacheBytes limits each of the three caches of graphs: submitted graphs, plans, and the
-	// graphs of readers.
+	// graphCacheBytes limits each of the caches of graphs: submitted graphs, graphs with task
+	// defaults, plans, and the graphs of readers.
 	graphCacheBytes = 64 << 20
 	// listCacheBytes limits the open lists of maps, folds and child steps.
 	listCacheBytes = 64 << 20
@@ -32,6 +32,9 @@ type caches struct {
 	decoded *lru.Cache[record.GraphHash, *dag.Graph]
 	lists   *lru.Cache[record.TaskRef, *dag.List]
 	floors  floors
+
+	resolutions    *lru.Cache[resolutionKey, *resolution]
+	lastResolution *resolution
 }
 
 func newCaches() caches {
@@ -39,6 +42,8 @@ func newCaches() caches {
 		plans:   lru.New[planKey, *Plan](graphCacheBytes),
 		decoded: lru.New[record.GraphHash, *dag.Graph](graphCacheBytes),
 		lists:   lru.New[record.TaskRef, *dag.List](listCacheBytes),
+
+		resolutions: lru.New[resolutionKey, *resolution](graphCacheBytes),
 	}
 }
 

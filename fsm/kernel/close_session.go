@@ -11,7 +11,7 @@ import (
 // at once. Proposed by the engine when a worker has fallen silent for its TTL (lost: each lease counts
 // as a crash), or when a worker says goodbye (its leases are handed back). What a lost worker held beyond its slots
 // had not begun there, for it begins tasks in the order of their leases: it is handed back. Else a task that kills its
-// workers would take hundreds with it.
+// workers would take hundreds with it. A worker that has announced isolation gets the finer rules of suspect.go.
 //
 // Again: a session that is not there has been closed; nothing changes.
 func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer {
@@ -21,7 +21,12 @@ func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer {
 	}
 	t.loosenAll(func(x *stretch) bool { return x.s == s })
 	held := make(map[uint32]uint32) // by queue: looked up only
-	for _, f := range s.fences() {
+	fences, suspects := s.fences(), c.Lost && s.isolate
+	var verdict loss
+	if suspects {
+		verdict = t.judge(s, fences)
+	}
+	for _, f := range fences {
 		l := s.leases[f]
 		t.op.focus = l.Ref.Job
 		t.dropLease(s, f, l)
@@ -32,9 +37,12 @@ func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer {
 		tk := t.Task(j, l.Ref)
 		held[l.Queue]++
 		begun := s.Shared > 0 || held[l.Queue] <= s.Group(l.Queue).Slots
-		if c.Lost && begun {
+		switch {
+		case suspects && j.crashLimit(l.Ref) > 1:
+			t.suspect(j, l.Ref, tk, s, f, l, verdict)
+		case c.Lost && begun:
 			t.crashed(j, l.Ref, tk, s, f, l)
-		} else {
+		default:
 			t.handBack(j, l.Ref, tk, s, f, l)
 		}
 	}

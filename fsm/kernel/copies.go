@@ -91,6 +91,9 @@ func (t *Tx) copyItems(j *Job, step uint32, g *Group) (next int64) {
 		if tk.State != record.TaskStarted || tk.Saves > 0 || tk.copy.Fence != (record.Fence{}) {
 			return
 		}
+		if t.M.sessions[tk.Session].host.trial == tk.Fence { // a copy could crash a second worker
+			return
+		}
 		due := t.M.sessions[tk.Session].leases[tk.Fence].GrantedMS + slow
 		if due <= t.Now {
 			if t.copyItem(j, ref, tk) {

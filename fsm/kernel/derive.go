@@ -32,6 +32,9 @@ func (t *Tx) Derive(of *Job, id record.JobID, graph, input []byte, o *fsmpb.JobO
 	}
 	o.Version = of.Opts.GetVersion()
 	o.Partition, o.Priority, o.Headers = of.Opts.GetPartition(), of.Opts.GetPriority(), of.Opts.GetHeaders()
+	if t.Since(VersionAnnounce) {
+		o.NoDefaults = of.Opts.GetNoDefaults()
+	}
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
 	record.Must(err)
 	c := &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: value, Options: options}

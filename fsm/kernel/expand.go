@@ -158,13 +158,13 @@ func (t *Tx) queueGroup(j *Job, step uint32, g *Group) {
 	ref := record.TaskRef{Job: j.ID, Step: step, Shard: GroupShard}
 	p := t.partitionOf(j, ref)
 	g.Part = p.number()
-	t.enqueue(j, ref, g.Seq, p)
+	t.enqueue(j, ref, g.Seq, p, 0)
 }
 
 func (t *Tx) unqueueGroup(j *Job, step uint32, g *Group) {
 	if g.Queued {
 		g.Queued, g.dirty = false, true
-		t.dequeue(j, record.TaskRef{Job: j.ID, Step: step, Shard: GroupShard}, g.Seq, g.Part)
+		t.dequeue(j, record.TaskRef{Job: j.ID, Step: step, Shard: GroupShard}, g.Seq, g.Part, 0)
 	}
 }
 

@@ -22,6 +22,9 @@ func FailTask(t *Tx, c *fsmpb.FailTask) Answer {
 	if l == nil {
 		return t.lateFailure(ref, fence)
 	}
+	if c.Stuck && t.Since(VersionAnnounce) {
+		return t.stuck(ref, fence, s, l, c)
+	}
 	t.dropLease(s, fence, l)
 	if l.Revoked {
 		return t.withdrawn(ref, fence, l)
@@ -46,8 +49,21 @@ func FailTask(t *Tx, c *fsmpb.FailTask) Answer {
 	if c.Timeout {
 		a.why = EndTimeout
 	}
+	dead := t.M.State.Dead
 	t.failed(j, ref, tk, s, fence, l, a)
-	return Answer{Job: j.ID, State: j.State}
+	return Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+}
+
+// stuck fails an attempt whose handler ignores its timeout. The lease keeps its slot, and its share
+// of concurrency limits, until the worker reports it again.
+func (t *Tx) stuck(ref record.TaskRef, f record.Fence, s *Session, l *Lease, c *fsmpb.FailTask) Answer {
+	if l.Revoked {
+		return Answer{Job: ref.Job, Duplicate: true}
+	}
+	j, dead := t.Job(ref.Job), t.M.State.Dead
+	t.withdraw(ref, f, s, l, CauseTimeout, "the handler ignored its timeout")
+	t.failed(j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: EndTimeout, err: bounded(c.Error)})
+	return Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 }
 
 // failedAttempt says how an attempt failed, and what its function asked for.

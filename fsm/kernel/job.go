@@ -24,6 +24,7 @@ type Job struct {
 	halts      bool // it has a Halt
 	shows      bool // it has Shown something
 	alters     bool // it has another input than it was submitted with, or a task has one of its own
+	once       bool // its steps with a crash limit of 1 are not prefetched; from VersionAnnounce
 	CreatedMS  int64
 	NotBefore  int64 // unix ms; 0 = at once. An elapsed time, unless ByWall
 	FinishedMS int64
@@ -179,6 +180,7 @@ const (
 	jobHalts  = 1 << 4
 	jobShows  = 1 << 5
 	jobAlters = 1 << 6
+	jobOnce   = 1 << 7
 )
 
 func (j *Job) flags() (f byte) {
@@ -197,12 +199,15 @@ func (j *Job) flags() (f byte) {
 	if j.alters {
 		f |= jobAlters
 	}
+	if j.once {
+		f |= jobOnce
+	}
 	return f
 }
 
 func (j *Job) setFlags(f byte) {
 	j.Logged, j.ByWall, j.halts, j.shows = f&jobLogged != 0, f&jobByWall != 0, f&jobHalts != 0, f&jobShows != 0
-	j.alters = f&jobAlters != 0
+	j.alters, j.once = f&jobAlters != 0, f&jobOnce != 0
 }
 
 func (j *Job) block(n uint32) []Step {

@@ -209,9 +209,9 @@ func (t *Tx) NextSeq() uint64 {
 func SinceMS(seq uint64) int64 { return int64(seq >> seqBits) }
 
 // enqueue makes a task (or a group) runnable at a place of its lane.
-func (t *Tx) enqueue(j *Job, ref record.TaskRef, seq uint64, p *partition) {
+func (t *Tx) enqueue(j *Job, ref record.TaskRef, seq uint64, p *partition, sus suspicion) {
 	sp := &j.Plan.Steps[ref.Step]
-	q, kind, prio := t.M.Names.Queues[sp.Queue], j.laneKind(sp.kindOf(ref)), j.Priority(sp)
+	q, kind, prio := t.M.Names.Queues[sp.Queue], j.laneKind(sp.kindOf(ref))|sus.lane(), j.Priority(sp)
 	l := t.M.class(q, kind, prio).lane(p)
 	t.waits(q, p)
 	t.setNew(record.KeyRunnable(sp.Queue, kind, l.partID(), prio, seq, ref.Shard), record.AppendRef(make([]byte, 0, record.RefBytes), ref))
@@ -220,14 +220,17 @@ func (t *Tx) enqueue(j *Job, ref record.TaskRef, seq uint64, p *partition) {
 	if p != nil {
 		t.settle(l)
 	}
-	t.exactWaits(j, q, sp, kind, 1)
+	if kind&laneTrial != 0 {
+		t.M.noteTrials(q.ID)
+	}
+	t.exactWaits(j, q, sp, kind, sus, 1)
 	t.M.Look(q)
 }
 
 // dequeue takes it out of its lane.
-func (t *Tx) dequeue(j *Job, ref record.TaskRef, seq uint64, part uint64) {
+func (t *Tx) dequeue(j *Job, ref record.TaskRef, seq, part uint64, sus suspicion) {
 	sp := &j.Plan.Steps[ref.Step]
-	kind, prio, p := j.laneKind(sp.kindOf(ref)), j.Priority(sp), t.M.parts[part]
+	kind, prio, p := j.laneKind(sp.kindOf(ref))|sus.lane(), j.Priority(sp), t.M.parts[part]
 	t.Del(record.KeyRunnable(sp.Queue, kind, part, prio, seq, ref.Shard))
 	q := t.M.Names.Queues[sp.Queue]
 	l := t.M.class(q, kind, prio).lane(p)
@@ -237,7 +240,7 @@ func (t *Tx) dequeue(j *Job, ref record.TaskRef, seq uint64, part uint64) {
 		t.waitsNoMore(p)
 		t.settle(l)
 	}
-	t.exactWaits(j, q, sp, kind, -1)
+	t.exactWaits(j, q, sp, kind, sus, -1)
 }
 
 // pending counts runnable tasks of a queue. Those of a paused job are none.

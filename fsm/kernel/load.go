@@ -10,6 +10,7 @@ func (m *Machine) load() {
 		m.State = decodeState(b)
 	}
 	m.loadNames()
+	m.publishDefaults(nil, m.Names.Kinds[1:])
 	m.loadBounds()
 	m.loadPartitions()
 	m.loadLimits()
@@ -66,6 +67,9 @@ func (m *Machine) loadLanes() {
 		l := m.class(m.Names.Queues[p.Queue], p.Kind, p.Prio).lane(m.parts[p.Part])
 		l.w.last = item{a: uint64(p.Prio), b: p.Seq, ref: ref}
 		l.w.more = true
+		if p.Kind&laneTrial != 0 {
+			m.noteTrials(p.Queue)
+		}
 		l.w.tree.ReplaceOrInsert(l.w.last)
 		if l.part != nil {
 			l.in(l.w.last)

@@ -89,6 +89,8 @@ type Machine struct {
 	retried  atomic.Uint64 // see ActionRetried
 	releases releases
 
+	declarations atomic.Pointer[Declarations]
+
 	Graphs graphCache // for readers
 	values *valueCache
 	hashes hashes
@@ -134,6 +136,9 @@ type memory struct {
 	Jobs     map[record.JobID]*Job
 	jobOrder jobOrder
 	caches
+
+	hosts       []*Session // reserved for trials, by id
+	trialQueues []uint32   // in which suspects may wait for a trial, ascending
 
 	epoch uint64 // changes when a class may have gained or lost a worker or a limit
 

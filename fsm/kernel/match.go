@@ -36,6 +36,9 @@ func (m *Machine) Look(q *Queue) {
 func (t *Tx) match() {
 	t.wakeDue()
 	m := t.M
+	if t.trialWakeMS = 0; len(m.hosts)+len(m.trialQueues) > 0 {
+		t.matchTrials()
+	}
 	if len(m.checks) == 0 {
 		return
 	}

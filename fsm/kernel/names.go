@@ -53,6 +53,7 @@ type Kind struct {
 	Name      string
 	Types     string // fingerprint, up to version 1; "" = not known
 	live      uint64 // steps of unfinished jobs
+	defaults  []byte // dag.EncodeDefaults of what workers have declared; nil: nothing
 	dirty     bool
 
 	// What follows is derived.
@@ -117,12 +118,18 @@ func (k *Kind) encode() []byte {
 	e.Str(k.Name)
 	e.Str(k.Types)
 	e.Uint(k.live)
+	if k.defaults != nil {
+		e.Bytes(k.defaults)
+	}
 	return e
 }
 
 func DecodeKind(id uint32, b []byte) *Kind {
 	d := record.NewDecoder("kind", b)
 	k := &Kind{ID: id, Namespace: d.Str(), Name: d.Str(), Types: d.Str(), live: d.Uint()}
+	if len(d.B) > 0 {
+		k.defaults = slices.Clone(d.Bytes())
+	}
 	d.End()
 	return k
 }

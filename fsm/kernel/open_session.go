@@ -36,6 +36,11 @@ func OpenSession(t *Tx, c *fsmpb.OpenSession) Answer {
 	if r := t.M.CheckNames(c.Namespace, queues, kinds); r != nil {
 		return Answer{Refusal: r}
 	}
+	announces := c.Announce != nil && t.Since(VersionAnnounce)
+	defaults, r := parseDefaults(c.Announce)
+	if r != nil && announces {
+		return Answer{Refusal: r}
+	}
 	t.M.State.nextSession++
 	s := &Session{
 		ID: t.M.State.nextSession, Namespace: c.Namespace, Worker: c.Worker, Kinds: c.Kinds, Labels: c.Labels,
@@ -48,6 +53,9 @@ func OpenSession(t *Tx, c *fsmpb.OpenSession) Answer {
 	t.M.attach(s)
 	for _, k := range c.Kinds {
 		t.M.useTypes(t.M.Names.kind(c.Namespace, k.Name), k.Types)
+	}
+	if announces {
+		t.announce(s, c.Announce, defaults)
 	}
 	t.Set(record.KeySession(s.ID), s.encode())
 	t.M.State.SessionsOpened++

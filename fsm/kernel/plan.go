@@ -13,6 +13,7 @@ type Plan struct {
 	namespace string
 	Graph     *dag.Graph
 	Steps     []StepPlan
+	once      bool // some step has a crash limit of 1
 }
 
 type StepPlan struct {
@@ -70,6 +71,7 @@ func (m *Machine) newPlan(key planKey, g *dag.Graph, encoded []byte) *Plan {
 			sp.merge = m.Names.kind(key.namespace, s.Merge).ID
 		}
 		p.Steps[i] = sp
+		p.once = p.once || sp.Retry.CrashLimit == 1
 	}
 	m.plans.Put(key, p, graphBytes(g, encoded))
 	return p

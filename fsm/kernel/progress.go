@@ -97,7 +97,7 @@ func (t *Tx) line(j *Job, ref record.TaskRef, tk *Task) {
 		p = t.partitionOf(j, ref)
 	}
 	tk.Part = p.number()
-	t.enqueue(j, ref, seq, p)
+	t.enqueue(j, ref, seq, p, tk.suspicion)
 	t.pending(j, sp, +1)
 	t.waitBegan(sp, ref, tk)
 }
@@ -112,7 +112,7 @@ func (t *Tx) unqueue(j *Job, ref record.TaskRef, tk *Task) {
 	if !sp.Plain() {
 		seq = t.Group(j, ref.Step).Seq
 	}
-	t.dequeue(j, ref, seq, tk.Part)
+	t.dequeue(j, ref, seq, tk.Part, tk.suspicion)
 	t.pending(j, sp, -1)
 	t.waitOver(ref, tk)
 }

@@ -37,6 +37,7 @@ type Answer struct {
 	Job       record.JobID    // SubmitJob, TriggerSchedule: the job (the older one when Existing)
 	Existing  bool            // SubmitJob, SetSchedule, TriggerSchedule: it was there before; StopRedrive: it had ended before
 	Duplicate bool            // CompleteTask: this very result had been accepted before
+	Dead      bool            // FailTask: the task will not be retried
 	State     record.JobState // SubmitJob, CancelJob, RetryJob, StartJob, CompleteTask: the job's state afterwards
 	Session   uint64          // OpenSession
 	Again     bool            // nothing was done: the budget of the entry was used up. Propose the command again

@@ -23,6 +23,11 @@ type Session struct {
 	nonce     []byte
 	Version   string // of its tasks; "": it has not said
 
+	Announced bool  // see Announce
+	isolate   bool  // if it is lost, its tasks become suspects
+	awayMS    int64 // with isolate: when its connection ended
+	host      hosting
+
 	Shared uint32 // slots that all its queues share; 0 = each queue has its own
 	Strict bool   // shared: the queue of the greatest weight first, always
 	pass   uint64 // shared, not strict: the virtual time of its queues' turns
@@ -56,8 +61,8 @@ func (g *slotGroup) free() uint32 {
 	return g.Slots + g.Prefetch - g.used
 }
 
-// Resting reports whether a session is granted nothing.
-func (s *Session) Resting() bool { return s.Draining || s.Away }
+// Resting reports whether a session is granted nothing, except in trials.
+func (s *Session) Resting() bool { return s.Draining || s.Away || s.host.reserved }
 
 // idle is how many of them would begin at once.
 func (g *slotGroup) idle() uint32 { return g.Slots - min(g.Slots, g.used) }
@@ -123,16 +128,26 @@ func (s *Session) encode() []byte {
 		e.Str(k)
 		e.Str(s.Labels[k])
 	}
-	if s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *slotGroup) bool { return g.Prefetch > 0 }) { // rare, and later than the rest
+	extended := s.Announced || s.host.reserved
+	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *slotGroup) bool { return g.Prefetch > 0 }) { // rare, and later than the rest
 		for _, g := range s.Slots {
 			e.Uint(uint64(g.Prefetch))
 		}
 	}
-	if s.Away || s.Version != "" { // later still
+	if extended || s.Away || s.Version != "" { // later still
 		e.Bool(s.Away)
 	}
-	if s.Version != "" {
+	if extended || s.Version != "" {
 		e.Str(s.Version)
+	}
+	if extended {
+		e.Bool(s.Announced)
+		e.Bool(s.isolate)
+		e.Int(s.awayMS)
+		e.Bool(s.host.reserved)
+		e.Int(s.host.sinceMS)
+		e.Fence(s.host.trial)
+		e.Int(s.host.untilMS)
 	}
 	return e
 }
@@ -162,6 +177,10 @@ func DecodeSession(id uint64, b []byte) *Session {
 	}
 	if len(d.B) > 0 && !d.Bad {
 		s.Version = d.Str()
+	}
+	if len(d.B) > 0 && !d.Bad {
+		s.Announced, s.isolate, s.awayMS = d.Bool(), d.Bool(), d.Int()
+		s.host = hosting{reserved: d.Bool(), sinceMS: d.Int(), trial: d.Fence(), untilMS: d.Int()}
 	}
 	d.End()
 	return s
@@ -215,6 +234,9 @@ func (m *Machine) attach(s *Session) {
 	if s.Shared > 0 {
 		m.sharing = append(m.sharing, s) // ids only grow
 	}
+	if s.host.reserved {
+		m.addHost(s)
+	}
 	m.epoch++
 	m.sessions[s.ID] = s
 	m.nonces[string(s.nonce)] = s.ID
@@ -230,6 +252,7 @@ func (m *Machine) detach(s *Session) {
 		q.slots = slices.DeleteFunc(q.slots, func(x *slotGroup) bool { return x == g })
 	}
 	m.sharing = slices.DeleteFunc(m.sharing, func(x *Session) bool { return x == s })
+	m.hosts = slices.DeleteFunc(m.hosts, func(x *Session) bool { return x == s })
 	m.epoch++
 	delete(m.sessions, s.ID)
 	delete(m.nonces, string(s.nonce))

@@ -19,7 +19,10 @@ func SetConnected(t *Tx, c *fsmpb.SetConnected) Answer {
 	if s.Away != c.Connected {
 		return Answer{Session: s.ID}
 	}
-	s.Away = !c.Connected
+	s.Away, s.awayMS = !c.Connected, 0
+	if s.Away && s.isolate {
+		s.awayMS = t.Now
+	}
 	t.Set(record.KeySession(s.ID), s.encode())
 	t.M.Did.Visits += len(s.Slots)
 	for _, g := range s.Slots {

@@ -14,9 +14,9 @@ import (
 // SubmitJob creates a job and makes its first steps runnable. Proposed for Client.Submit.
 //
 // Refusals: INVALID (id, namespace, key, graph, input), TOO_LARGE, NOT_FOUND (blob), TYPE_MISMATCH,
-// CONFLICT (the id or the key belongs to a job with another graph or input), EXISTS (a unique key is held
+// CONFLICT (the id or the key belongs to a job with another workflow or input), EXISTS (a unique key is held
 // and its policy is to reject). With a unique key the answer may be another job: Existing.
-// Again: the same id, or key, with the same graph and input answers Existing and changes nothing.
+// Again: the same id, or key, with the same workflow and input answers Existing and changes nothing (repeated.go).
 func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	id, ok := record.JobIDOf(c.Job)
 	if !ok {
@@ -56,7 +56,16 @@ func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	if r := t.CheckKinds(graph, c.Namespace); r != nil {
 		return Answer{Refusal: r}
 	}
-	if t.M.plans.Get(planKey{hash, c.Namespace}) == nil { // else its names are there
+	if r := t.resolve(c.Namespace, hash, graph, opts); r != nil {
+		// Callers may keep c to submit it again later, under the defaults of that time.
+		submittedGraph, submittedOptions := c.Graph, c.Options
+		defer func() { c.Graph, c.Options = submittedGraph, submittedOptions }()
+		if c.Options, opts = r.withJobTimeout(c.Options, opts); r.graph != nil {
+			c.Graph, graph, hash = r.encoded, r.graph, r.hash
+		}
+	}
+	plan := t.M.plans.Get(planKey{hash, c.Namespace})
+	if plan == nil { // else its names are there
 		if r := t.M.CheckNames(c.Namespace, QueuesOf(graph), KindsOf(graph)); r != nil {
 			return Answer{Refusal: r}
 		}
@@ -67,7 +76,6 @@ func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	}
 
 	t.Refer(hash, c.Graph)
-	plan := t.M.plans.Get(planKey{hash, c.Namespace})
 	if plan == nil {
 		plan = t.M.newPlan(planKey{hash, c.Namespace}, graph, c.Graph)
 	}
@@ -76,6 +84,7 @@ func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 		ID: id, Namespace: plan.namespace, Graph: hash, State: record.JobRunning, CreatedMS: t.Now,
 		NotBefore: c.NotBeforeMs, RetainMS: c.RetainMs, Key: strings.Clone(c.Key), Raw: bytes.Clone(c.Options), Opts: opts,
 		Bytes: input.Size(), Left: uint32(graph.Len()), Steps: make([]Step, graph.Len()), Dirty: true, Listed: true, Plan: plan,
+		once: plan.once && t.Since(VersionAnnounce),
 	}
 	t.M.Did.Steps += len(j.Steps)
 	t.SpendJob(j)
@@ -98,7 +107,7 @@ func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	t.loaded = append(t.loaded, j)
 	t.SetInput(j, input)
 	t.Claim(input, j)
-	t.RememberKey(c, hash, id)
+	t.rememberKey(c, hash, graph.Name, id)
 	t.M.State.JobsSubmitted++
 	t.Saw(j)
 	t.M.features.JobCreated(t, j)
@@ -115,13 +124,14 @@ func (t *Tx) submitted(id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJo
 	if j == nil {
 		return t.submittedByKey(hash, c)
 	}
+	if t.Since(VersionRepeats) {
+		return t.repeatsJob(j, hash, c), true
+	}
 	same := j.Graph == hash && j.Namespace == c.Namespace
 	// The input of a debounced job is that of its last submission, and a person may have changed it.
 	changed := j.alters || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE
 	if !same || !changed && !j.InputOf(t, j.ID).isThat(c.Input) {
-		return No(CodeConflict, t.StoredText(
-			"job %s already exists with another graph or input: choose a new id",
-			"job %s exists with this id and another graph or input: choose a new one"), j.ID), true
+		return No(CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
 	}
 	return Answer{Job: j.ID, Existing: true, State: j.State}, true
 }
@@ -130,6 +140,9 @@ func (t *Tx) submitted(id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJo
 // price of the sum.
 func (m *Machine) GraphHash(graph []byte) record.GraphHash {
 	if len(graph) == 0 || !bytes.Equal(graph, m.lastGraph) {
+		if r := m.lastResolution; r != nil && r.graph != nil && bytes.Equal(graph, r.encoded) {
+			return r.hash // features see the graph with its defaults
+		}
 		m.lastGraph, m.lastHash = bytes.Clone(graph), GraphHashOf(graph)
 	}
 	return m.lastHash

@@ -16,6 +16,7 @@ type Task struct {
 	Crashes    uint32       // attempts that lost their worker
 	Tries      uint32       // attempts recorded (keepAttempt)
 	Saves      uint32       // slots that it has saved in; only the first may be empty
+	suspicion  suspicion    // RETRY, PENDING: how it runs after a lost worker
 	SavedBytes uint64       // in them, names included
 	Session    uint64       // STARTED: the holder
 	Fence      record.Fence // of the last attempt; kept after it, to recognise its late reports
@@ -36,6 +37,9 @@ func (t *Task) set(ref record.TaskRef, to record.TaskState) {
 	if to != record.TaskPending && to != record.TaskStarted {
 		t.Part = 0
 	}
+	if to != record.TaskPending {
+		t.suspicion = 0
+	}
 	t.State = to
 	t.dirty = true
 }
@@ -43,7 +47,7 @@ func (t *Task) set(ref record.TaskRef, to record.TaskState) {
 func (t *Task) encode(e *record.Encoder) {
 	e.Byte(byte(t.State))
 	e.Uint(uint64(t.Attempts))
-	e.Uint(uint64(t.Crashes))
+	e.Uint(uint64(t.Crashes) | uint64(t.suspicion)<<32)
 	e.Uint(t.Session)
 	e.Fence(t.Fence)
 	e.Uint(t.Seq)
@@ -61,7 +65,8 @@ func (t *Task) encode(e *record.Encoder) {
 func (t *Task) decode(d *record.Decoder) {
 	t.State = record.TaskState(d.Byte())
 	t.Attempts = d.U32()
-	t.Crashes = d.U32()
+	crashes := d.Uint()
+	t.Crashes, t.suspicion = uint32(crashes), suspicion(crashes>>32)
 	t.Session = d.Uint()
 	t.Fence = d.Fence()
 	t.Seq = d.Uint()

@@ -24,9 +24,9 @@ func (p lanePlace) key(shard uint64) []byte {
 	return record.KeyRunnable(p.queue, p.kind, p.part, p.prio, p.seq, shard)
 }
 
-func (j *Job) placeOf(ref record.TaskRef, seq, part uint64) lanePlace {
+func (j *Job) placeOf(ref record.TaskRef, seq, part uint64, sus suspicion) lanePlace {
 	sp := &j.Plan.Steps[ref.Step]
-	return lanePlace{sp.Queue, j.laneKind(sp.kindOf(ref)), part, j.Priority(sp), seq}
+	return lanePlace{sp.Queue, j.laneKind(sp.kindOf(ref)) | sus.lane(), part, j.Priority(sp), seq}
 }
 
 // activeGroup returns the group of a map or fold that is under way, or nil.
@@ -57,7 +57,7 @@ func (t *Tx) intact(j *Job) bool {
 			live++
 			switch tk.State {
 			case record.TaskPending:
-				ok = ok && (j.State == record.JobPaused || t.Get(j.placeOf(ref, seq, tk.Part).key(ref.Shard)) != nil)
+				ok = ok && (j.State == record.JobPaused || t.Get(j.placeOf(ref, seq, tk.Part, tk.suspicion).key(ref.Shard)) != nil)
 			case record.TaskRetry:
 				ok = ok && t.Get(record.KeyTimer(tk.Due, record.DutyTask, ref)) != nil
 			case record.TaskStarted:
@@ -72,7 +72,7 @@ func (t *Tx) intact(j *Job) bool {
 		})
 		if g := t.activeGroup(j, i); g != nil {
 			ref := record.TaskRef{Job: j.ID, Step: i, Shard: GroupShard}
-			ok = ok && g.Live == live && g.Next <= g.Limit && g.Queued == (t.Get(j.placeOf(ref, g.Seq, g.Part).key(GroupShard)) != nil)
+			ok = ok && g.Live == live && g.Next <= g.Limit && g.Queued == (t.Get(j.placeOf(ref, g.Seq, g.Part, 0).key(GroupShard)) != nil)
 		}
 		for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
 			if !Done(j.Steps[d].State) {
@@ -145,7 +145,7 @@ func (t *Tx) tearDownStep(j *Job, step uint32) {
 	t.dropDelay(j, step)
 	g := t.activeGroup(j, step)
 	t.eachUnfinished(j, step, func(ref record.TaskRef, tk *Task, seq uint64) {
-		t.dropRunnable(j.placeOf(ref, seq, tk.Part), ref)
+		t.dropRunnable(j.placeOf(ref, seq, tk.Part, tk.suspicion), ref)
 		if tk.Due > 0 {
 			t.ClearTimer(tk.Due, record.DutyTask, ref)
 			t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
@@ -157,7 +157,7 @@ func (t *Tx) tearDownStep(j *Job, step uint32) {
 		return
 	}
 	ref := record.TaskRef{Job: j.ID, Step: step, Shard: GroupShard}
-	t.dropRunnable(j.placeOf(ref, g.Seq, g.Part), ref)
+	t.dropRunnable(j.placeOf(ref, g.Seq, g.Part, 0), ref)
 	t.lookNoMore(j, step, g)
 	if sp := &j.Plan.Steps[step]; g.Next <= g.Limit {
 		t.pending(j, sp, -int64(min(g.Waiting(), t.M.Names.Queues[sp.Queue].Pending)))
@@ -170,6 +170,7 @@ func (tk *Task) abandon() {
 	if !tk.State.Ended() {
 		tk.State = leftover(tk.State, causeFailed)
 	}
+	tk.suspicion = 0
 	tk.Session, tk.copy.Session, tk.Part, tk.Due, tk.dirty = 0, 0, 0, 0, true
 }
 
@@ -196,7 +197,11 @@ func (t *Tx) dropRunnable(at lanePlace, ref record.TaskRef) {
 	t.M.Names.TouchQueue(q)
 	if q.exact > 0 {
 		if j := t.Job(ref.Job); j != nil && int(ref.Step) < len(j.Steps) {
-			t.exactWaits(j, q, &j.Plan.Steps[ref.Step], at.kind, -1)
+			var sus suspicion
+			if tk := t.Task(j, ref); tk != nil {
+				sus = tk.suspicion
+			}
+			t.exactWaits(j, q, &j.Plan.Steps[ref.Step], at.kind, sus, -1)
 		}
 	}
 }

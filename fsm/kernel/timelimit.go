@@ -109,8 +109,12 @@ func TimeOutTask(t *Tx, c *fsmpb.TimeOutTask) Answer {
 // msText writes milliseconds as people do.
 func msText(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-// waitBegan limits the wait of a plain task for its first attempt.
+// waitBegan limits the wait of a plain task for its first attempt, and of a suspect for its trial.
 func (t *Tx) waitBegan(sp *StepPlan, ref record.TaskRef, tk *Task) {
+	if tk.suspicion.level() == awaitsTrial {
+		tk.Due = t.Now + trialPatienceMS
+		t.SetTimer(tk.Due, record.DutyQueueWait, ref)
+	}
 	if sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{}) {
 		tk.Due = t.Now + sp.Opts.QueueWaitMS
 		t.SetTimer(tk.Due, record.DutyQueueWait, ref)
@@ -156,6 +160,10 @@ func (t *Tx) restoreQueueDeadlines(j *Job, deadlines []queueDeadline) {
 func (t *Tx) FireQueueWait(ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
+	if tk.Suspect() {
+		t.skipTrial(j, ref, tk)
+		return
+	}
 	sp := &j.Plan.Steps[ref.Step]
 	t.unqueue(j, ref, tk)
 	tk.set(ref, record.TaskExpired)

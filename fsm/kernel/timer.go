@@ -110,6 +110,8 @@ func (t *Tx) FireTask(ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
 	t.leaveRetry(j, ref, tk)
-	tk.Seq = 0 // a plain task waits behind those that came meanwhile
+	if !tk.Suspect() {
+		tk.Seq = 0 // a plain task waits behind those that came meanwhile
+	}
 	t.runnable(j, ref, tk)
 }

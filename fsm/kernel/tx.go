@@ -64,6 +64,8 @@ type Tx struct {
 	Retired int              // jobs that retention has purged or listed in this entry
 	slow    []record.TaskRef // maps that may have slow items
 
+	trialWakeMS int64 // when matchTrials has to look again; 0 = never
+
 	hashRequest *fsmpb.HashState // of this entry, or nil
 	endsBatch   bool             // see EndBatch
 	miscounted  bool             // see RepairSoon

@@ -24,7 +24,7 @@ const UserKeyMS = 24 * 3_600_000
 // while the job runs.
 type userKey struct {
 	job   record.JobID
-	sum   [16]byte // of graph and input
+	sum   [16]byte // workflowSum, or submissionSum before VersionRepeats
 	until int64    // unix ms
 }
 
@@ -49,9 +49,13 @@ func decodeUserKey(b []byte) *userKey {
 func userKeyHash(namespace, key string) record.KeyHash { return record.KeyHashOf(namespace, key) }
 
 // submissionSum tells two submissions apart that use the same key.
-func submissionSum(graph record.GraphHash, input *fsmpb.Value) (sum [16]byte) {
+func submissionSum(graph record.GraphHash, input *fsmpb.Value) [16]byte {
 	e := record.NewEncoder(64 + len(input.GetInline()))
 	e.Raw(graph[:])
+	return sumWithInput(e, input)
+}
+
+func sumWithInput(e record.Encoder, input *fsmpb.Value) (sum [16]byte) {
 	if b := input.GetBlob(); b != nil {
 		e.Byte(1)
 		e.Uint(b.Size)
@@ -81,7 +85,11 @@ func (t *Tx) submittedByKey(graph record.GraphHash, c *fsmpb.SubmitJob) (Answer,
 	if k == nil {
 		return Answer{}, false
 	}
-	if k.sum != submissionSum(graph, c.Input) {
+	if t.Since(VersionRepeats) {
+		if !t.repeatsKey(k, graph, c) {
+			return No(CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work", c.Key, k.job), true
+		}
+	} else if k.sum != submissionSum(graph, c.Input) {
 		return No(CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.job), true
 	}
 	if t.lostItsJob(k) {
@@ -111,11 +119,22 @@ func (t *Tx) Existing(id record.JobID) Answer {
 // RememberKey ties a submission's idempotency key to the job that answered it. Precondition: the key is
 // free.
 func (t *Tx) RememberKey(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) {
+	if c.Key != "" {
+		t.rememberKey(c, graph, t.workflowOf(graph, c), id)
+	}
+}
+
+func (t *Tx) rememberKey(c *fsmpb.SubmitJob, graph record.GraphHash, workflow string, id record.JobID) {
 	if c.Key == "" {
 		return
 	}
 	h := userKeyHash(c.Namespace, c.Key)
-	k := &userKey{job: id, sum: submissionSum(graph, c.Input), until: t.Now + UserKeyMS}
+	k := &userKey{job: id, until: t.Now + UserKeyMS}
+	if t.Since(VersionRepeats) {
+		k.sum = workflowSum(workflow, c.Input)
+	} else {
+		k.sum = submissionSum(graph, c.Input)
+	}
 	t.Set(record.KeyUserKey(h), k.encode())
 	t.SetTimer(k.until, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
 }

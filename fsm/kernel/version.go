@@ -64,6 +64,14 @@ const VersionNestedSagas = Version5
 // account for child jobs, duplicates and changed inputs.
 const VersionQueueRules = Version5
 
+// VersionAnnounce is the version from which workers announce task defaults, have their tasks
+// isolated after a crash, and report stuck handlers.
+const VersionAnnounce = Version5
+
+// VersionRepeats is the version from which a repeated submission is compared by workflow name and
+// input.
+const VersionRepeats = Version5
+
 // VersionEndOnce is the version from which a job cannot end twice, and wrong job counters are
 // repaired.
 const VersionEndOnce = Version5

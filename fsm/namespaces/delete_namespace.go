@@ -225,6 +225,7 @@ func (t Tx) end(n *namespace) {
 	if t.Since(kernel.VersionQueueRules) {
 		t.DropPauses(n.name)
 	}
+	t.ForgetDefaults(n.name)
 	if s := t.M.Names.Spaces[n.name]; s != nil {
 		for _, id := range s.Queues {
 			queues.In(t.Tx).Reset(t.M.Names.Queues[id])

@@ -83,6 +83,7 @@ var Moves = []Move{
 	{TaskStarted, "TimeLimit", TaskRetry},
 	{TaskStarted, "TimeLimit", TaskDead},
 	{TaskStarted, "WorkerLost", TaskPending},
+	{TaskStarted, "WorkerLost", TaskRetry},
 	{TaskStarted, "WorkerLost", TaskDead},
 	{TaskRetry, "Due", TaskPending},
 	{TaskPending, "BadInput", TaskDead},

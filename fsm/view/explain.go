@@ -43,6 +43,7 @@ const (
 	WhyChildren    Why = "CHILDREN"     // a fold's node whose values are not all there
 	WhyRunning     Why = "RUNNING"      //
 	WhyKeepLatest  Why = "KEEP_LATEST"  // another job of its key runs, and has to end first
+	WhyIsolation   Why = "ISOLATION"    // it may have crashed workers, and waits for one to itself
 	WhyDebounce    Why = "DEBOUNCE"     // it starts when no other submission of its key has come for a while
 )
 
@@ -181,6 +182,10 @@ func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
 		x.waiting(tk)
 	case record.TaskPending:
 		if x.j.State != record.JobPaused { // else it is in no line
+			if tk.AwaitsTrial() {
+				x.add(Reason{Why: WhyIsolation, Queue: x.sp.Opts.Queue, UntilMS: x.v.State.Shown(tk.Due), Text: fmt.Sprintf(
+					"the task has lost its worker %d times, so it waits to run in isolation from other tasks", tk.Crashes)})
+			}
 			x.pending(ref)
 		}
 	case record.TaskStarted:
@@ -353,7 +358,9 @@ func (x *explainer) held() bool {
 
 func (x *explainer) retry(ref record.TaskRef, tk *kernel.Task) {
 	text := fmt.Sprintf("attempt %d of %d failed%s; waiting to retry", tk.Attempts, x.sp.Retry.MaxAttempts, x.lastError(ref))
-	if tk.Attempts == 0 {
+	if tk.Suspect() {
+		text = "its worker was lost; waiting to run again"
+	} else if tk.Attempts == 0 {
 		text = "the task snoozed itself"
 	}
 	x.add(Reason{Why: WhyRetry, Text: text, UntilMS: x.v.State.Shown(tk.Due)})

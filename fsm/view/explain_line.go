@@ -82,7 +82,7 @@ func limitText(l LimitFull, partition string) string {
 func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
 	all, err := x.v.Sessions()
 	record.Must(err)
-	var serving, elsewhere, draining, away, others []string
+	var serving, elsewhere, draining, away, others, stuck, hosts []string
 	version := x.j.Opts.GetVersion()
 	var slots, left uint64
 	for i := range all {
@@ -102,6 +102,12 @@ func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
 			away = append(away, s.Worker)
 		default:
 			serving = append(serving, s.Worker)
+			if s.Stuck > 0 {
+				stuck = append(stuck, s.Worker)
+			}
+			if s.Hosting {
+				hosts = append(hosts, s.Worker)
+			}
 			slots += uint64(s.Queues[at].Slots)
 			left += uint64(s.Queues[at].Slots - min(s.Queues[at].Slots, s.Queues[at].Used))
 		}
@@ -114,7 +120,8 @@ func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
 		x.add(Reason{Why: WhyNoWorker, Queue: w.Queue, Position: place, Text: noWorkerText(kind, w.Queue, elsewhere, draining, away) + otherVersion(x.j.ID, version, others)})
 	case left == 0:
 		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: place, Text: fmt.Sprintf(
-			"all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue", slots, len(serving), kind, w.Queue, placeText(w))})
+			"all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue", slots, len(serving), kind, w.Queue, placeText(w)) +
+			listed("; workers with handlers that ignore their timeout: ", stuck) + listed("; workers that are isolating a task after a crash: ", hosts)})
 	}
 	return left > 0
 }
@@ -143,6 +150,14 @@ func otherVersion(id record.JobID, version string, others []string) string {
 		text += "; workers on other versions: " + some(others) + ". To use them, run `fanfold job bind " + id.String() + " --to VERSION`"
 	}
 	return text
+}
+
+// listed introduces names, if there are any.
+func listed(intro string, names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return intro + some(names)
 }
 
 // some lists a few of many names.

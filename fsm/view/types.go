@@ -109,6 +109,8 @@ type SessionView struct {
 	Shared    uint32 // slots that all its queues share; those of Queues are weights then. 0 = each queue has its own
 	Strict    bool   // Shared: the queue of the greatest weight goes first, always
 	Version   string // of its tasks; "": it has not said
+	Stuck     uint32 // slots held by attempts that have timed out
+	Hosting   bool   // it is reserved for running suspects in isolation
 }
 
 // Used is how many slots are taken, in all queues.

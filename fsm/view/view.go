@@ -394,7 +394,12 @@ func (v View) session(s *kernel.Session, queues map[uint32]*kernel.Queue) Sessio
 		OpenedMS: v.State.Shown(s.OpenedMS), TTLMS: s.TtlMS, Draining: s.Draining, Away: s.Away, Shared: s.Shared, Strict: s.Strict, Version: s.Version,
 	}
 	used := make(map[uint32]uint32)
-	v.EachLease(s.ID, func(_ record.Fence, l *kernel.Lease) { used[l.Queue]++ })
+	v.EachLease(s.ID, func(_ record.Fence, l *kernel.Lease) {
+		if used[l.Queue]++; l.Revoked && l.Cause == kernel.CauseTimeout {
+			view.Stuck++
+		}
+	})
+	view.Hosting = s.Hosting()
 	for _, g := range s.Slots {
 		view.Queues = append(view.Queues, QueueSlots{Queue: queues[g.Queue].Name, Slots: g.Slots, Prefetch: g.Prefetch, Used: used[g.Queue]})
 	}

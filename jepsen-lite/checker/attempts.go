@@ -15,7 +15,8 @@ type tries struct {
 	held              event // its lease
 	leased            bool
 	attempts, crashes uint32
-	dueMS             int64 // no attempt before
+	excusable         uint32 // of the crashes, those that another task may have been found to cause
+	dueMS             int64  // no attempt before
 	done              bool
 }
 
@@ -33,6 +34,7 @@ func attempts(all []event) []evidence.Verdict {
 	}
 	redrives := false
 	slots := map[uint64]map[string]uint32{} // by session and queue; nil: shared
+	isolates := map[uint64]bool{}
 	for _, e := range all {
 		switch e.what {
 		case completed:
@@ -62,7 +64,7 @@ func attempts(all []event) []evidence.Verdict {
 				}
 			}
 		case opened:
-			slots[e.session] = slotsOf(e.open)
+			slots[e.session], isolates[e.session] = slotsOf(e.open), e.open.GetAnnounce().GetIsolate()
 		case closed:
 			var held []*tries
 			for _, k := range tasks {
@@ -71,7 +73,9 @@ func attempts(all []event) []evidence.Verdict {
 					held = append(held, k)
 				}
 			}
-			if e.lost {
+			if e.lost && isolates[e.session] {
+				suspect(held, graph)
+			} else if e.lost {
 				crash(held, slots[e.session])
 			}
 		case turned:
@@ -92,6 +96,10 @@ func attempts(all []event) []evidence.Verdict {
 			if redrives {
 				continue // a redrive runs jobs again without a command that says so
 			}
+			if c := e.grant.Crashes; c < k.crashes && c >= k.crashes-k.excusable {
+				k.crashes = c
+			}
+			k.excusable = 0
 			charge.Count++
 			early.Count++
 			if e.grant.Attempt != k.attempts+1 || e.grant.Crashes != k.crashes {
@@ -132,6 +140,31 @@ func crash(held []*tries, slots map[string]uint32) {
 		q := k.held.grant.Queue
 		if begun[q]++; slots == nil || begun[q] <= slots[q] {
 			k.crashes++
+		}
+	}
+}
+
+// suspect charges what a lost worker held that isolates crashes. A task's last crash counts only if
+// it is the culprit, which ends it, and then the crash counts for no other task.
+func suspect(held []*tries, graph map[fsm.JobID]*dag.Graph) {
+	var counted []*tries
+	lastRun := false
+	for _, k := range held {
+		limit := uint32(dag.DefaultCrashLimit)
+		if g := graph[k.held.job]; g != nil {
+			limit = g.Step(dag.StepID(k.held.ref.Step)).Options.Retry.WithDefaults().CrashLimit
+		}
+		if limit > 1 && k.crashes+1 >= limit {
+			lastRun = true
+			continue
+		}
+		if k.crashes++; limit > 1 {
+			counted = append(counted, k)
+		}
+	}
+	for _, k := range counted {
+		if lastRun {
+			k.excusable++
 		}
 	}
 }

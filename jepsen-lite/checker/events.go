@@ -174,7 +174,7 @@ func command(e event, c *fsmpb.Command, a fsm.Answer) (_ event, ok bool) {
 		return task(completed, k.CompleteTask.Session, k.CompleteTask.Fence, k.CompleteTask.Task)
 	case *fsmpb.Command_FailTask:
 		e.fail = k.FailTask
-		if !a.Duplicate {
+		if !a.Duplicate && !k.FailTask.Stuck { // a stuck attempt ends by its revocation
 			return task(failed, k.FailTask.Session, k.FailTask.Fence, k.FailTask.Task)
 		}
 	case *fsmpb.Command_TimeOutTask:

@@ -24,7 +24,7 @@ var notGenerated = map[string]string{
 		hash_state note set_token delete_token set_zones set_budget drain_queue undrain_queue
 		set_webhook change_webhook report_delivery replay_delivery put_chunk`,
 	"they only change when and where a task is dispatched, which TestMatch_GrantsEqualTheNaiveModel covers": `
-		drain_session set_prefetch set_connected set_queue set_limit delete_limit`,
+		announce drain_session set_prefetch set_connected set_queue set_limit delete_limit`,
 	"they submit, signal, cancel or purge whole jobs by rules that their packages test": `
 		set_schedule delete_schedule pause_schedule trigger_schedule backfill_schedule receive_webhook
 		create_batch close_batch reopen_batch cancel_batch purge_batch purge_queue set_namespace delete_namespace`,

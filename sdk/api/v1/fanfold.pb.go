@@ -2729,9 +2729,12 @@ type Hello struct {
 	// If positive, all queues share this many slots, and each queue's slots are its weight.
 	Slots uint32 `protobuf:"varint,25,opt,name=slots,proto3" json:"slots,omitempty"`
 	// with slots: always prefer the non-empty queue with the highest weight
-	Strict        bool   `protobuf:"varint,26,opt,name=strict,proto3" json:"strict,omitempty"`
-	Version       string `protobuf:"bytes,80,opt,name=version,proto3" json:"version,omitempty"` // the worker version
-	Items         bool   `protobuf:"varint,90,opt,name=items,proto3" json:"items,omitempty"`    // the worker accepts several map items in one assignment
+	Strict  bool   `protobuf:"varint,26,opt,name=strict,proto3" json:"strict,omitempty"`
+	Version string `protobuf:"bytes,80,opt,name=version,proto3" json:"version,omitempty"` // the worker version
+	Items   bool   `protobuf:"varint,90,opt,name=items,proto3" json:"items,omitempty"`    // the worker accepts several map items in one assignment
+	// The worker never runs a handler without holding its slot. If it is lost, the cluster isolates
+	// the tasks that it held, so that only the one that crashes workers reaches its crash limit.
+	Isolate       bool `protobuf:"varint,91,opt,name=isolate,proto3" json:"isolate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2857,6 +2860,13 @@ func (x *Hello) GetItems() bool {
 	return false
 }
 
+func (x *Hello) GetIsolate() bool {
+	if x != nil {
+		return x.Isolate
+	}
+	return false
+}
+
 type QueueSlots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Queue         string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
@@ -2910,9 +2920,13 @@ func (x *QueueSlots) GetSlots() uint32 {
 }
 
 type TaskKind struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Types         string                 `protobuf:"bytes,2,opt,name=types,proto3" json:"types,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Types string                 `protobuf:"bytes,2,opt,name=types,proto3" json:"types,omitempty"`
+	// In a Hello: the task's declared options, as the JSON object "options" of a graph's step, at most
+	// 8 KiB. They fill in what submissions leave out. "{}" clears them; "" leaves them as they are.
+	// In a Worker: only the queue that the cluster remembers for the task.
+	Defaults      string `protobuf:"bytes,3,opt,name=defaults,proto3" json:"defaults,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2957,6 +2971,13 @@ func (x *TaskKind) GetName() string {
 func (x *TaskKind) GetTypes() string {
 	if x != nil {
 		return x.Types
+	}
+	return ""
+}
+
+func (x *TaskKind) GetDefaults() string {
+	if x != nil {
+		return x.Defaults
 	}
 	return ""
 }
@@ -3093,6 +3114,9 @@ type Failure struct {
 	Snooze       bool                   `protobuf:"varint,4,opt,name=snooze,proto3" json:"snooze,omitempty"`
 	Discard      bool                   `protobuf:"varint,35,opt,name=discard,proto3" json:"discard,omitempty"` // the task is no longer needed: it becomes CANCELED, not DEAD
 	Timeout      bool                   `protobuf:"varint,36,opt,name=timeout,proto3" json:"timeout,omitempty"` // the error is a timeout
+	// The handler is still running. The attempt fails, but keeps its slot until it is reported again.
+	// Requires Welcome.stuck_reports.
+	Stuck bool `protobuf:"varint,37,opt,name=stuck,proto3" json:"stuck,omitempty"`
 	// If positive, this is not a failure. The task keeps its position, and no task of its name starts
 	// in its partition for this long.
 	RateLimitedMs int64 `protobuf:"varint,25,opt,name=rate_limited_ms,json=rateLimitedMs,proto3" json:"rate_limited_ms,omitempty"`
@@ -3168,6 +3192,13 @@ func (x *Failure) GetDiscard() bool {
 func (x *Failure) GetTimeout() bool {
 	if x != nil {
 		return x.Timeout
+	}
+	return false
+}
+
+func (x *Failure) GetStuck() bool {
+	if x != nil {
+		return x.Stuck
 	}
 	return false
 }
@@ -3261,7 +3292,8 @@ type Welcome struct {
 	TtlMs         int64                  `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	HeartbeatMs   int64                  `protobuf:"varint,3,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
 	Resumed       bool                   `protobuf:"varint,4,opt,name=resumed,proto3" json:"resumed,omitempty"`
-	Drop          []*Fence               `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"` // held attempts whose lease the worker has lost
+	Drop          []*Fence               `protobuf:"bytes,5,rep,name=drop,proto3" json:"drop,omitempty"`                                      // held attempts whose lease the worker has lost
+	StuckReports  bool                   `protobuf:"varint,6,opt,name=stuck_reports,json=stuckReports,proto3" json:"stuck_reports,omitempty"` // the cluster supports Failure.stuck
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3329,6 +3361,13 @@ func (x *Welcome) GetDrop() []*Fence {
 		return x.Drop
 	}
 	return nil
+}
+
+func (x *Welcome) GetStuckReports() bool {
+	if x != nil {
+		return x.StuckReports
+	}
+	return false
 }
 
 type Assignment struct {
@@ -3538,6 +3577,7 @@ type Ack struct {
 	Accepted      bool                   `protobuf:"varint,2,opt,name=accepted,proto3" json:"accepted,omitempty"` // also true for a repeat of an accepted report
 	Code          string                 `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`          // STALE, CANCELED, INVALID, TOO_LARGE when not accepted
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	Dead          bool                   `protobuf:"varint,5,opt,name=dead,proto3" json:"dead,omitempty"` // this failure was the task's last attempt
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3598,6 +3638,13 @@ func (x *Ack) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *Ack) GetDead() bool {
+	if x != nil {
+		return x.Dead
+	}
+	return false
 }
 
 type Revoke struct {
@@ -3781,6 +3828,7 @@ type Worker struct {
 	Strict        bool          `protobuf:"varint,21,opt,name=strict,proto3" json:"strict,omitempty"`    // with slots: the queue with the highest weight is always preferred
 	Prefetch      []*QueueSlots `protobuf:"bytes,22,rep,name=prefetch,proto3" json:"prefetch,omitempty"` // tasks that it may hold beyond its slots
 	Away          bool          `protobuf:"varint,23,opt,name=away,proto3" json:"away,omitempty"`        // disconnected: it gets no tasks until it reconnects
+	Stuck         uint32        `protobuf:"varint,24,opt,name=stuck,proto3" json:"stuck,omitempty"`      // slots held by handlers that have timed out and not returned
 	Version       string        `protobuf:"bytes,80,opt,name=version,proto3" json:"version,omitempty"`   // the worker version; "": none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3905,6 +3953,13 @@ func (x *Worker) GetAway() bool {
 		return x.Away
 	}
 	return false
+}
+
+func (x *Worker) GetStuck() uint32 {
+	if x != nil {
+		return x.Stuck
+	}
+	return 0
 }
 
 func (x *Worker) GetVersion() string {
@@ -5810,7 +5865,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12)\n" +
 	"\x05lines\x18\x03 \x03(\v2\x13.fanfold.v1.LogLineR\x05lines\x12\x18\n" +
-	"\adropped\x18\x04 \x01(\rR\adropped\"\xd7\x03\n" +
+	"\adropped\x18\x04 \x01(\rR\adropped\"\xf1\x03\n" +
 	"\x05Hello\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12%\n" +
 	"\x04held\x18\x02 \x03(\v2\x11.fanfold.v1.FenceR\x04held\x12\x1c\n" +
@@ -5824,17 +5879,19 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05slots\x18\x19 \x01(\rR\x05slots\x12\x16\n" +
 	"\x06strict\x18\x1a \x01(\bR\x06strict\x12\x18\n" +
 	"\aversion\x18P \x01(\tR\aversion\x12\x14\n" +
-	"\x05items\x18Z \x01(\bR\x05items\x1a9\n" +
+	"\x05items\x18Z \x01(\bR\x05items\x12\x18\n" +
+	"\aisolate\x18[ \x01(\bR\aisolate\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
 	"\n" +
 	"QueueSlots\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x14\n" +
-	"\x05slots\x18\x02 \x01(\rR\x05slots\"4\n" +
+	"\x05slots\x18\x02 \x01(\rR\x05slots\"P\n" +
 	"\bTaskKind\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05types\x18\x02 \x01(\tR\x05types\"\xf2\x01\n" +
+	"\x05types\x18\x02 \x01(\tR\x05types\x12\x1a\n" +
+	"\bdefaults\x18\x03 \x01(\tR\bdefaults\"\xf2\x01\n" +
 	"\x06Report\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
 	"\x04task\x18\x02 \x01(\v2\x10.fanfold.v1.TaskR\x04task\x12+\n" +
@@ -5842,27 +5899,29 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\afailure\x18\x04 \x01(\v2\x13.fanfold.v1.FailureH\x00R\afailure\x12\x1a\n" +
 	"\arelease\x18\x05 \x01(\bH\x00R\arelease\x12\x14\n" +
 	"\x05items\x18Z \x03(\fR\x05itemsB\t\n" +
-	"\aoutcome\"\xee\x01\n" +
+	"\aoutcome\"\x84\x02\n" +
 	"\aFailure\x12+\n" +
 	"\x05error\x18\x01 \x01(\v2\x15.fanfold.v1.TaskErrorR\x05error\x12\x1c\n" +
 	"\tpermanent\x18\x02 \x01(\bR\tpermanent\x12$\n" +
 	"\x0eretry_after_ms\x18\x03 \x01(\x03R\fretryAfterMs\x12\x16\n" +
 	"\x06snooze\x18\x04 \x01(\bR\x06snooze\x12\x18\n" +
 	"\adiscard\x18# \x01(\bR\adiscard\x12\x18\n" +
-	"\atimeout\x18$ \x01(\bR\atimeout\x12&\n" +
+	"\atimeout\x18$ \x01(\bR\atimeout\x12\x14\n" +
+	"\x05stuck\x18% \x01(\bR\x05stuck\x12&\n" +
 	"\x0frate_limited_ms\x18\x19 \x01(\x03R\rrateLimitedMs\"\xe8\x01\n" +
 	"\fWorkResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.fanfold.v1.WelcomeR\awelcome\x128\n" +
 	"\vassignments\x18\x02 \x03(\v2\x16.fanfold.v1.AssignmentR\vassignments\x12#\n" +
 	"\x04acks\x18\x03 \x03(\v2\x0f.fanfold.v1.AckR\x04acks\x12,\n" +
 	"\arevokes\x18\x04 \x03(\v2\x12.fanfold.v1.RevokeR\arevokes\x12\x1c\n" +
-	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\x9e\x01\n" +
+	"\theartbeat\x18\x05 \x01(\bR\theartbeat\"\xc3\x01\n" +
 	"\aWelcome\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\x03R\x05ttlMs\x12!\n" +
 	"\fheartbeat_ms\x18\x03 \x01(\x03R\vheartbeatMs\x12\x18\n" +
 	"\aresumed\x18\x04 \x01(\bR\aresumed\x12%\n" +
-	"\x04drop\x18\x05 \x03(\v2\x11.fanfold.v1.FenceR\x04drop\"\xf1\x04\n" +
+	"\x04drop\x18\x05 \x03(\v2\x11.fanfold.v1.FenceR\x04drop\x12#\n" +
+	"\rstuck_reports\x18\x06 \x01(\bR\fstuckReports\"\xf1\x04\n" +
 	"\n" +
 	"Assignment\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12$\n" +
@@ -5889,12 +5948,13 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05items\x18Z \x03(\fR\x05items\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"x\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x01\n" +
 	"\x03Ack\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x1a\n" +
 	"\baccepted\x18\x02 \x01(\bR\baccepted\x12\x12\n" +
 	"\x04code\x18\x03 \x01(\tR\x04code\x12\x18\n" +
-	"\amessage\x18\x04 \x01(\tR\amessage\"_\n" +
+	"\amessage\x18\x04 \x01(\tR\amessage\x12\x12\n" +
+	"\x04dead\x18\x05 \x01(\bR\x04dead\"_\n" +
 	"\x06Revoke\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
@@ -5904,7 +5964,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"Y\n" +
 	"\x13ListWorkersResponse\x12,\n" +
 	"\aworkers\x18\x01 \x03(\v2\x12.fanfold.v1.WorkerR\aworkers\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x98\x04\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xae\x04\n" +
 	"\x06Worker\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -5918,7 +5978,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05slots\x18\x14 \x01(\rR\x05slots\x12\x16\n" +
 	"\x06strict\x18\x15 \x01(\bR\x06strict\x122\n" +
 	"\bprefetch\x18\x16 \x03(\v2\x16.fanfold.v1.QueueSlotsR\bprefetch\x12\x12\n" +
-	"\x04away\x18\x17 \x01(\bR\x04away\x12\x18\n" +
+	"\x04away\x18\x17 \x01(\bR\x04away\x12\x14\n" +
+	"\x05stuck\x18\x18 \x01(\rR\x05stuck\x12\x18\n" +
 	"\aversion\x18P \x01(\tR\aversion\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -452,6 +452,9 @@ type JobOptions struct {
 	StartWithinMs int64 `protobuf:"varint,11,opt,name=start_within_ms,json=startWithinMs,proto3" json:"start_within_ms,omitempty"`
 	// a job that runs longer ends in FAILURE; measured like start_within_ms; 0 = none
 	TimeoutMs int64 `protobuf:"varint,12,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	// Step options that are deliberately unset, so that the tasks' defaults do not fill them in:
+	// timeout_ms, hard_timeout_ms, heartbeat_ms, queue_wait_ms, partition_by or retry.deadline_ms.
+	NoDefaults []string `protobuf:"bytes,13,rep,name=no_defaults,json=noDefaults,proto3" json:"no_defaults,omitempty"`
 	// delays the start by this much elapsed time, regardless of wall clocks; overrides not_before_ms
 	StartInMs int64 `protobuf:"varint,19,opt,name=start_in_ms,json=startInMs,proto3" json:"start_in_ms,omitempty"`
 	// Unique jobs and batches: 20-29.
@@ -532,6 +535,13 @@ func (x *JobOptions) GetTimeoutMs() int64 {
 	return 0
 }
 
+func (x *JobOptions) GetNoDefaults() []string {
+	if x != nil {
+		return x.NoDefaults
+	}
+	return nil
+}
+
 func (x *JobOptions) GetStartInMs() int64 {
 	if x != nil {
 		return x.StartInMs
@@ -606,7 +616,7 @@ const file_v1_job_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x0e\n" +
-	"\x02by\x18\x04 \x01(\tR\x02by\"\xab\x04\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\"\xcc\x04\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +
@@ -615,7 +625,9 @@ const file_v1_job_proto_rawDesc = "" +
 	" \x01(\x03R\tstartByMs\x12&\n" +
 	"\x0fstart_within_ms\x18\v \x01(\x03R\rstartWithinMs\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\f \x01(\x03R\ttimeoutMs\x12\x1e\n" +
+	"timeout_ms\x18\f \x01(\x03R\ttimeoutMs\x12\x1f\n" +
+	"\vno_defaults\x18\r \x03(\tR\n" +
+	"noDefaults\x12\x1e\n" +
 	"\vstart_in_ms\x18\x13 \x01(\x03R\tstartInMs\x12*\n" +
 	"\x06unique\x18\x14 \x01(\v2\x12.fanfold.v1.UniqueR\x06unique\x12\x14\n" +
 	"\x05batch\x18\x15 \x01(\tR\x05batch\x12=\n" +

@@ -451,6 +451,15 @@ func (m *JobOptions) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x98
 	}
+	if len(m.NoDefaults) > 0 {
+		for iNdEx := len(m.NoDefaults) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.NoDefaults[iNdEx])
+			copy(dAtA[i:], m.NoDefaults[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.NoDefaults[iNdEx])))
+			i--
+			dAtA[i] = 0x6a
+		}
+	}
 	if m.TimeoutMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TimeoutMs))
 		i--
@@ -636,6 +645,12 @@ func (m *JobOptions) SizeVT() (n int) {
 	}
 	if m.TimeoutMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.TimeoutMs))
+	}
+	if len(m.NoDefaults) > 0 {
+		for _, s := range m.NoDefaults {
+			l = len(s)
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	if m.StartInMs != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.StartInMs))
@@ -1742,6 +1757,38 @@ func (m *JobOptions) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 13:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field NoDefaults", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.NoDefaults = append(m.NoDefaults, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		case 19:
 			if wireType != 0 {
 				return fmt.Errorf("proto: wrong wireType = %d for field StartInMs", wireType)
@@ -2200,6 +2247,11 @@ func (m *JobSignal) ValidUTF8() bool {
 func (m *JobOptions) ValidUTF8() bool {
 	if !utf8.ValidString(m.GetPartition()) {
 		return false
+	}
+	for _, v := range m.GetNoDefaults() {
+		if !utf8.ValidString(v) {
+			return false
+		}
 	}
 	if !m.GetUnique().ValidUTF8() {
 		return false

@@ -84,6 +84,7 @@ type Progress struct {
 	Done          uint64                 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
 	Total         uint64                 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
 	Note          string                 `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
+	Awaiting      string                 `protobuf:"bytes,5,opt,name=awaiting,proto3" json:"awaiting,omitempty"` // the job whose result the handler is blocked on; "": none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -142,6 +143,13 @@ func (x *Progress) GetTotal() uint64 {
 func (x *Progress) GetNote() string {
 	if x != nil {
 		return x.Note
+	}
+	return ""
+}
+
+func (x *Progress) GetAwaiting() string {
+	if x != nil {
+		return x.Awaiting
 	}
 	return ""
 }
@@ -998,7 +1006,8 @@ func (x *ExplainTaskResponse) GetNowMs() int64 {
 type Reason struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// code is stable: NO_QUORUM, JOB_ENDED, DONE, DEAD, CANCELED, SKIPPED, EXPIRED, JOB_PAUSED, SCHEDULED, BLOCKED, RETRY, QUEUE_PAUSED,
-	// RATE_LIMITED, LIMIT_FULL, NO_WORKER, NO_FREE_SLOT, IN_LINE, PARALLEL, NOT_MADE, CHILDREN, RUNNING, KEEP_LATEST, DEBOUNCE.
+	// RATE_LIMITED, LIMIT_FULL, NO_WORKER, NO_FREE_SLOT, IN_LINE, PARALLEL, NOT_MADE, CHILDREN, RUNNING, KEEP_LATEST, DEBOUNCE,
+	// ISOLATION, AWAITING, DEADLOCK.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"` // a sentence
 	// when the wait ends, unix ms; 0 = unknown. RUNNING: when the attempt times out
@@ -1011,7 +1020,7 @@ type Reason struct {
 	Steps         []string  `protobuf:"bytes,9,rep,name=steps,proto3" json:"steps,omitempty"`        // BLOCKED: the unfinished dependencies
 	Fence         *Fence    `protobuf:"bytes,10,opt,name=fence,proto3" json:"fence,omitempty"`       // RUNNING
 	Progress      *Progress `protobuf:"bytes,11,opt,name=progress,proto3" json:"progress,omitempty"` // RUNNING: the worker's latest report
-	Job           string    `protobuf:"bytes,40,opt,name=job,proto3" json:"job,omitempty"`           // KEEP_LATEST: the job that must finish first
+	Job           string    `protobuf:"bytes,40,opt,name=job,proto3" json:"job,omitempty"`           // KEEP_LATEST, AWAITING: the job that must finish first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1627,12 +1636,13 @@ const file_v1_tasks_proto_rawDesc = "" +
 	"fanfold.v1\x1a\fv1/job.proto\"/\n" +
 	"\x05Fence\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x10\n" +
-	"\x03pos\x18\x02 \x01(\rR\x03pos\"q\n" +
+	"\x03pos\x18\x02 \x01(\rR\x03pos\"\x8d\x01\n" +
 	"\bProgress\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x04R\x04done\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x12\x12\n" +
-	"\x04note\x18\x04 \x01(\tR\x04note\"\xf3\x01\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\x12\x1a\n" +
+	"\bawaiting\x18\x05 \x01(\tR\bawaiting\"\xf3\x01\n" +
 	"\x0fSaveTaskRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1f\n" +
 	"\vfence_index\x18\x02 \x01(\x04R\n" +

@@ -92,6 +92,13 @@ func (m *Progress) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Awaiting) > 0 {
+		i -= len(m.Awaiting)
+		copy(dAtA[i:], m.Awaiting)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Awaiting)))
+		i--
+		dAtA[i] = 0x2a
+	}
 	if len(m.Note) > 0 {
 		i -= len(m.Note)
 		copy(dAtA[i:], m.Note)
@@ -205,6 +212,10 @@ func (m *Progress) SizeVT() (n int) {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Total))
 	}
 	l = len(m.Note)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	l = len(m.Awaiting)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
@@ -456,6 +467,38 @@ func (m *Progress) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Note = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 5:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Awaiting", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Awaiting = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -610,6 +653,9 @@ func (m *Fence) ValidUTF8() bool {
 // ValidUTF8 reports whether all strings in the message are UTF-8.
 func (m *Progress) ValidUTF8() bool {
 	if !utf8.ValidString(m.GetNote()) {
+		return false
+	}
+	if !utf8.ValidString(m.GetAwaiting()) {
 		return false
 	}
 	return true

@@ -1,0 +1,152 @@
+package dag
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+)
+
+// MaxDefaults is the maximum size of one task's encoded defaults, in bytes.
+const MaxDefaults = 8 << 10
+
+// OptionalDefaults names the options whose zero value means "none". A graph cannot tell that from
+// an omission, so a submission lists those that defaults must leave alone.
+var OptionalDefaults = []string{"timeout_ms", "hard_timeout_ms", "heartbeat_ms", "queue_wait_ms", "partition_by", "retry.deadline_ms"}
+
+// ParseDefaults reads and validates the options that a worker has declared for a task. It ignores
+// options that cannot be defaults, and unknown ones, which a newer worker may send.
+func ParseDefaults(data []byte) (Options, error) {
+	if len(data) > MaxDefaults {
+		return Options{}, fmt.Errorf("they have %d bytes; the maximum is %d", len(data), MaxDefaults)
+	}
+	var all Options
+	if err := json.Unmarshal(data, &all); err != nil {
+		return Options{}, err
+	}
+	o := Options{
+		Queue: all.Queue, Priority: all.Priority, TimeoutMS: all.TimeoutMS, HardTimeoutMS: all.HardTimeoutMS,
+		HeartbeatMS: all.HeartbeatMS, QueueWaitMS: all.QueueWaitMS, PartitionBy: all.PartitionBy, Retry: all.Retry,
+	}
+	b := NewBuilder("defaults")
+	b.Output(b.Task("defaults", Step{Task: "defaults", Input: Input(), Options: o}))
+	if _, err := b.Build(); err != nil {
+		return Options{}, err
+	}
+	if o.JobTimeoutMS = all.JobTimeoutMS; o.JobTimeoutMS < 0 || o.JobTimeoutMS > MaxDurationMS {
+		return Options{}, fmt.Errorf("job_timeout_ms is not between 0 and %d", int64(MaxDurationMS))
+	}
+	return o, nil
+}
+
+// EncodeDefaults is the inverse of ParseDefaults. Equal options give equal bytes.
+func EncodeDefaults(o Options) []byte {
+	data, _ := json.Marshal(o) // Options holds only strings, integers and booleans
+	return data
+}
+
+// WithTaskDefaults returns the encoded graph in which each step has the declared options of its
+// task wherever it sets none itself, or nil if that changes nothing. unset is a subset of
+// OptionalDefaults. Child jobs and compensations are left for when their own jobs are created.
+func (g *Graph) WithTaskDefaults(declared func(task string) (Options, bool), unset []string) []byte {
+	var filled *Graph
+	for i := range g.Steps {
+		s := &g.Steps[i]
+		d, ok := declared(s.Task)
+		if !ok || s.Waits() {
+			continue
+		}
+		o := s.withDefaults(d, unset)
+		if bytes.Equal(EncodeDefaults(o), EncodeDefaults(s.Options)) {
+			continue
+		}
+		if filled == nil {
+			filled = &Graph{Name: g.Name, Steps: slices.Clone(g.Steps), Output: g.Output, Again: g.Again}
+		}
+		filled.Steps[i].Options = o
+	}
+	if filled == nil {
+		return nil
+	}
+	return Encode(filled)
+}
+
+func (s *Step) withDefaults(d Options, unset []string) Options {
+	o := s.Options
+	open := func(option string) bool { return !slices.Contains(unset, option) }
+	fill(&o.Queue, d.Queue)
+	fill(&o.Priority, d.Priority)
+	// A default must not contradict the other timeout, if the step sets that one.
+	if open("timeout_ms") && (o.HardTimeoutMS == 0 || d.TimeoutMS <= o.HardTimeoutMS) {
+		fill(&o.TimeoutMS, d.TimeoutMS)
+	}
+	if open("hard_timeout_ms") && o.TimeoutMS <= d.HardTimeoutMS {
+		fill(&o.HardTimeoutMS, d.HardTimeoutMS)
+	}
+	if open("heartbeat_ms") {
+		fill(&o.HeartbeatMS, d.HeartbeatMS)
+	}
+	if open("queue_wait_ms") && s.Kind == StepTask {
+		fill(&o.QueueWaitMS, d.QueueWaitMS)
+	}
+	if open("partition_by") && s.Kind == StepTask {
+		fill(&o.PartitionBy, d.PartitionBy)
+	}
+	// Steps with types come from the Go SDK, in which a retry policy replaces the whole policy.
+	if s.Types != "" && !o.Retry.IsZero() {
+		return o
+	}
+	r := &o.Retry
+	fill(&r.MaxAttempts, d.Retry.MaxAttempts)
+	fill(&r.CrashLimit, d.Retry.CrashLimit)
+	fill(&r.FirstMS, d.Retry.FirstMS)
+	fill(&r.FactorMilli, d.Retry.FactorMilli)
+	fill(&r.CapMS, d.Retry.CapMS)
+	fill(&r.JitterPercent, d.Retry.JitterPercent)
+	if open("retry.deadline_ms") {
+		fill(&r.DeadlineMS, d.Retry.DeadlineMS)
+	}
+	if len(r.PermanentOn) == 0 {
+		r.PermanentOn = d.Retry.PermanentOn
+	}
+	if len(r.DiscardOn) == 0 {
+		r.DiscardOn = d.Retry.DiscardOn
+	}
+	return o
+}
+
+// IsZero reports whether the policy sets nothing.
+func (r Retry) IsZero() bool {
+	return r.MaxAttempts == 0 && r.CrashLimit == 0 && r.FirstMS == 0 && r.FactorMilli == 0 && r.CapMS == 0 &&
+		r.JitterPercent == 0 && r.DeadlineMS == 0 && r.PermanentOn == nil && r.DiscardOn == nil
+}
+
+// PinQueues writes a queue into every task of an encoded graph that names none, including
+// compensation tasks and child workflows: the declared one, or else the default queue. Later
+// declarations then cannot move them.
+func PinQueues(encoded []byte, declared func(task string) (Options, bool)) ([]byte, error) {
+	g, err := Decode(encoded)
+	if err != nil {
+		return nil, err
+	}
+	pin := func(queue *string, task string) {
+		d, _ := declared(task)
+		*queue = cmp.Or(*queue, d.Queue, DefaultQueue)
+	}
+	for i := range g.Steps {
+		s := &g.Steps[i]
+		if !s.Waits() {
+			pin(&s.Options.Queue, s.Task)
+		}
+		if s.Undo != nil {
+			pin(&s.Undo.Options.Queue, s.Undo.Task)
+		}
+		if s.Graph != nil {
+			if s.Graph, err = PinQueues(s.Graph, declared); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return Encode(g), nil
+}
