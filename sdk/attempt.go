@@ -29,9 +29,11 @@ type attempt struct {
 	fence   fence
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
-	// over is set by whoever reports the attempt: the function's end, its timeout, or the drain's end.
-	// Only the first does.
+	// over is set by whoever reports the attempt: the function's end, or the drain's end. Only the
+	// first does.
 	over atomic.Bool
+	// settled is set when the function has returned, or when it is too late for its result to count.
+	settled atomic.Bool
 	// said is the last progress, which Heartbeat says again. Guarded by session.mu.
 	said *apiv1.Progress
 	// gone: the server has said that the lease is over. A failure need not be reported.
@@ -44,9 +46,13 @@ type attempt struct {
 	kept  kept      // what the task has saved (save.go)
 	items *items    // it stands for these; nil: for itself
 	of    *items    // it is one of these; nil: it came alone
+
+	watchdog *time.Timer // since its cancellation (stuck.go)
+	stuck    bool
+	awaits   int32 // calls of Await that are blocked
 }
 
-// timeoutGrace is how long after its timeout a function may go on before it is given up.
+// timeoutGrace is how long after its timeout or cancellation a function counts as stuck.
 const timeoutGrace = 10 * time.Second
 
 // run does the work: input, function, report.
@@ -72,7 +78,10 @@ func (a *attempt) run() {
 	}
 	result, err := a.do()
 	finished = true
-	if !a.over.Load() { // else it was given up
+	if a.settled.Swap(true) {
+		result, err = nil, context.DeadlineExceeded
+	}
+	if !a.over.Load() { // else it was released
 		r := a.outcome(result, err) // perhaps an upload, which the slot is taken for too
 		a.then = a.report(r, time.Since(started))
 	}
@@ -82,7 +91,7 @@ func (a *attempt) run() {
 func (a *attempt) do() (result []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = &PanicError{Value: v, Stack: debug.Stack()}
+			err = describe(&PanicError{Value: v, Stack: debug.Stack()})
 		}
 	}()
 	core := a.session.worker.tasks[a.msg.Kind]
@@ -105,7 +114,10 @@ func (a *attempt) do() (result []byte, err error) {
 	if input, err = a.session.worker.client.unseal(input); err != nil {
 		return nil, err // another worker may have the key
 	}
-	return a.session.worker.intercept(core.run)(a.ctx, input)
+	if result, err = a.session.worker.intercept(core.run)(a.ctx, input); err != nil {
+		return nil, describe(err)
+	}
+	return result, nil
 }
 
 var (
@@ -118,13 +130,6 @@ type transferError struct{ err error }
 
 func (e *transferError) Error() string { return e.err.Error() }
 func (e *transferError) Unwrap() error { return e.err }
-
-// abandon reports the failure of a function that does not heed its timeout. It runs on in its goroutine.
-func (a *attempt) abandon() {
-	a.session.log.Warn("task ignored its timeout and was abandoned; its goroutine is still running",
-		"job", a.msg.Job, "step", a.msg.Step, "task", a.msg.Kind, "timeout_ms", a.msg.TimeoutMs)
-	a.handOver(a.outcome(nil, context.DeadlineExceeded), time.Duration(a.msg.TimeoutMs)*time.Millisecond)
-}
 
 // outcome makes the report. nil: there is nothing to say.
 func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
@@ -158,6 +163,7 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 	f := failure(err)
 	f.Timeout = errors.Is(context.Cause(a.ctx), context.DeadlineExceeded)
 	r.Outcome = &apiv1.Report_Failure{Failure: f}
+	a.session.failed(a, f)
 	return r
 }
 
@@ -214,6 +220,9 @@ const (
 
 // failure describes a task's error.
 func failure(err error) *apiv1.Failure {
+	if described, ok := err.(*handlerError); ok {
+		return described.failure
+	}
 	f := &apiv1.Failure{Error: &apiv1.TaskError{
 		Type: clip(errorType(err), maxErrorType), Message: clip(err.Error(), maxErrorMessage),
 	}}

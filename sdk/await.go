@@ -47,6 +47,7 @@ func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error
 	id = strings.ToUpper(id) // as the answer has it
 	w := &waiter{done: make(chan struct{})}
 	a.add(id, w)
+	defer awaiting(ctx, id)()
 	select {
 	case <-w.done:
 		return w.result, nil

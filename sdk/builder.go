@@ -98,6 +98,7 @@ func addStep(in anchor, at string, spec stepSpec) anchor {
 		s.errs = append(s.errs, spec.list)
 	}
 	b.failAll(at, s.errs)
+	b.defaults.unset = append(b.defaults.unset, s.unset...)
 	step := dag.Step{
 		Name: b.stepName(at, s.name, spec.core.name), Kind: spec.kind,
 		Task: spec.core.name, Types: spec.core.types,

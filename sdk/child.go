@@ -66,6 +66,7 @@ func addChild[In, Out any](in anchor, at string, w *Workflow[In, Out], kind dag.
 		}
 	}
 	apply(&s)
+	b.defaults.unset = append(b.defaults.unset, w.unset...)
 	b.failAll(at, s.errs)
 	step := dag.Step{
 		Kind: kind, Name: b.stepName(at, s.name, w.name), Task: w.name, Graph: w.encoded,

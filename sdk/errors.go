@@ -20,7 +20,7 @@ var (
 	ErrNotFound = errors.New("not found")
 	// ErrInvalid means that the request is malformed. Nothing was stored.
 	ErrInvalid = errors.New("invalid")
-	// ErrConflict means that the ID exists with another graph or input, or that the current state
+	// ErrConflict means that the ID exists with another workflow or input, or that the current state
 	// does not allow the call.
 	ErrConflict = errors.New("conflict")
 	// ErrExists means that another job holds the unique key, and the conflict policy is [Reject].
@@ -225,6 +225,9 @@ func (e *delayError) Error() string {
 }
 
 func (e *delayError) Unwrap() error { return e.err }
+
+// Postponed reports whether the attempt does not count as a failure. Package otel asks for it.
+func (e *delayError) Postponed() bool { return e.err == nil || e.limited }
 
 // RetryAfter wraps an error with the delay before the next attempt, overriding the retry policy's
 // backoff. The attempt counts. RetryAfter(nil, d) returns nil.

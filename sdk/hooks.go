@@ -115,7 +115,7 @@ func describeSubmission(unit, opts any) ([]byte, *apiv1.JobOptions, error) {
 
 func listTasks(unit any) (tasks []link.Task) {
 	for _, core := range unit.(Registrable).cores() {
-		task := link.Task{Name: core.name}
+		task := link.Task{Name: core.name, Lossy: core.lossy}
 		if core.run != nil {
 			task.Unit = bound{core}
 		}

@@ -34,6 +34,33 @@ type Submission struct {
 	ID      string            // the job's ID; read only
 	Key     string            // JobKey; read only
 	Headers map[string]string // nil if there are none; handlers read them with Headers
+
+	onDone callbacks
+}
+
+// OnDone registers f to be called once with the outcome of the submission, before Submit returns:
+// the ID of the job, which may be an existing one, or the error. For a job that is only stored to
+// be submitted later, as by a schedule, f is called as soon as the job is encoded.
+func (s *Submission) OnDone(f func(id string, err error)) { s.onDone = append(s.onDone, f) }
+
+type callbacks []func(id string, err error)
+
+func (c callbacks) call(id string, err error) {
+	for _, f := range c {
+		f(id, err)
+	}
+}
+
+// reportDone calls the callbacks of a bulk submission. If the call as a whole has failed, the
+// submissions may still be in flight, and their results must not be read.
+func reportDone(all []*submission, callErr error) {
+	for _, p := range all {
+		if callErr != nil {
+			p.onDone.call("", callErr)
+		} else {
+			p.onDone.call(p.result.GetId(), p.err)
+		}
+	}
 }
 
 // Header adds a header.
@@ -56,7 +83,8 @@ func (c *Client) intercepted(ctx context.Context, job RawJob, s *submitSettings)
 	}
 	sub := &Submission{Job: job, ID: s.job.Id, Key: s.job.Key, Headers: s.job.GetOptions().GetHeaders()}
 	for _, f := range c.cfg.OnSubmit {
-		if err := f(ctx, sub); err != nil {
+		err := f(ctx, sub)
+		if s.sent.onDone = sub.onDone; err != nil {
 			return job, fmt.Errorf("interceptor: %w", err)
 		}
 	}

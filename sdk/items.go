@@ -292,6 +292,7 @@ func (b *items) revoke(f fence, cause error) {
 			s.vacate(b.all)
 		}
 		b.all.cancel(cause)
+		s.watch(b.all)
 	}
 }
 

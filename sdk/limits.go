@@ -118,7 +118,7 @@ func PartitionBy(pointer string) PlainOption {
 			s.fail("PartitionBy(%q): not a JSON pointer: put a slash before each name, as in /customer/id", pointer)
 			return
 		}
-		s.options.PartitionBy = pointer
+		optional(s, "partition_by", &s.options.PartitionBy, pointer)
 	}
 }
 

@@ -90,12 +90,12 @@ func (c *tallies) add(o outcome, took time.Duration) {
 
 // tell writes the text format of Prometheus. Names of tasks have no character that it escapes.
 func (w *Worker) tell(to io.Writer) {
-	var connected, slots int
+	var connected, slots, stuck int
 	tasks, running := map[string]tallies{}, map[string]int{}
 	if s := w.session.Load(); s != nil {
 		slots = s.slots
 		s.mu.Lock()
-		if s.connected {
+		if stuck = s.stuck; s.connected {
 			connected = 1
 		}
 		for name, c := range s.tallies {
@@ -116,6 +116,8 @@ func (w *Worker) tell(to io.Writer) {
 	_, _ = fmt.Fprintf(to, "fanfold_worker_connected %d\n", connected)
 	family("slots", "gauge", "Maximum number of concurrent tasks.")
 	_, _ = fmt.Fprintf(to, "fanfold_worker_slots %d\n", slots)
+	family("stuck_handlers", "gauge", "Handlers that have ignored their timeout or cancellation and are still running.")
+	_, _ = fmt.Fprintf(to, "fanfold_worker_stuck_handlers %d\n", stuck)
 	family("running_attempts", "gauge", "Attempts in progress.")
 	for _, name := range names {
 		_, _ = fmt.Fprintf(to, "fanfold_worker_running_attempts{task=%q} %d\n", name, running[name])

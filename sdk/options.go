@@ -102,6 +102,7 @@ type settings struct {
 	about   *anchor  // About
 	until   *anchor  // DelayUntil
 	job     []JobOption
+	unset   []string // options that were explicitly set to none
 	errs    []error
 }
 
@@ -124,8 +125,9 @@ type RetryPolicy struct {
 	// Jitter shortens each delay by a random fraction of up to this much, 0 to 1. Default 0.1; a
 	// negative value disables it.
 	Jitter float64
-	// CrashLimit is how many times a task may lose its worker, which contains poison pills. Default
-	// 3.
+	// CrashLimit is how many times a task may lose its worker, which contains poison pills. Its
+	// last run is isolated, so that tasks that only ran beside the culprit survive. With 1, a task
+	// never runs again after its worker is lost. Default 3.
 	CrashLimit int
 	// Deadline limits the total time spent retrying: no attempt starts later than this after the
 	// first one started. Default: unlimited.
@@ -139,7 +141,11 @@ type RetryPolicy struct {
 
 // Retry replaces the whole retry policy. Zero fields of p select their defaults.
 func Retry(p RetryPolicy) AnyOption {
-	return func(s *settings) { s.options.Retry = p.convert(s) }
+	return func(s *settings) {
+		if s.options.Retry = p.convert(s); s.options.Retry.IsZero() {
+			s.options.Retry.MaxAttempts = dag.DefaultMaxAttempts // an empty policy would get the task's
+		}
+	}
 }
 
 // NoRetry disables retries after an error. The crash limit keeps its default.
@@ -190,15 +196,15 @@ func milliseconds(d time.Duration) int64 {
 
 // Timeout limits the duration of one attempt. When it expires, the handler's context is canceled
 // with context.DeadlineExceeded. A result returned within the next 10 s still counts. After that
-// the attempt fails, and the handler's goroutine is abandoned. Default: none. The resolution is 1
-// ms.
+// the attempt fails, but the handler keeps its slot until it returns. Default: none. The resolution
+// is 1 ms.
 func Timeout(d time.Duration) AnyOption {
 	return func(s *settings) {
 		if d < 0 {
 			s.fail("Timeout(%v) is negative", d)
 			return
 		}
-		s.options.TimeoutMS = milliseconds(d)
+		optional(s, "timeout_ms", &s.options.TimeoutMS, milliseconds(d))
 	}
 }
 

@@ -18,6 +18,12 @@ func (o AnyOption) submitOption(s *submitSettings) { s.override = append(s.overr
 
 // overridden returns the graph with the options of a submission applied.
 func overridden(graph []byte, opts []func(*settings)) ([]byte, error) {
+	return (&submitSettings{override: opts}).overridden(graph)
+}
+
+// overridden also notes which options the submission sets to none.
+func (sub *submitSettings) overridden(graph []byte) ([]byte, error) {
+	opts := sub.override
 	if len(opts) == 0 {
 		return graph, nil
 	}
@@ -28,6 +34,9 @@ func overridden(graph []byte, opts []func(*settings)) ([]byte, error) {
 	}
 	if len(zero.errs) > 0 {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, errors.Join(zero.errs...))
+	}
+	if len(zero.unset) > 0 {
+		noDefaults(zero.unset)(sub)
 	}
 	// Functions cannot be compared, so the cache key is their effect on empty and on full options.
 	effect, err := json.Marshal([]dag.Options{zero.options, full.options})

@@ -34,6 +34,7 @@ type lane struct {
 	slots   int
 	most    int // prefetch
 	busy    int // attempts that have begun and are not reported yet
+	stuck   int // attempts whose handlers are stuck
 	waiting []*attempt
 	timer   *time.Timer // at the head's time to be handed back; nil: none has ever waited
 
@@ -87,6 +88,7 @@ func (l *lane) take(a *attempt) {
 // next frees the slot of an attempt that is over, and gives it to the one that has waited longest; nil if none
 // does. Precondition: mu is held.
 func (s *session) next(a *attempt, took time.Duration) *attempt {
+	s.unwatch(a)
 	l := a.lane
 	if l == nil || !a.begun {
 		return nil

@@ -41,8 +41,15 @@ func (s *session) acknowledge(ack *apiv1.Ack) {
 	}
 	delete(s.reports, f)
 	delete(s.last, f)
+	if failure := r.GetFailure(); failure != nil {
+		if m := s.failures[f]; m != nil && ack.Dead {
+			s.failureLog.dead(s.log, m, failure)
+		}
+		delete(s.failures, f)
+	}
 	switch {
 	case ack.Accepted:
+	case ack.Code == "STALE" && r.GetFailure().GetTimeout(): // the cluster had timed it out already
 	case ack.Code == "STALE":
 		s.stale++
 		s.log.Warn("report rejected: the lease had expired", "fence", f.String(), "step", r.Task.GetStep(),
@@ -116,6 +123,7 @@ func (s *session) revoke(f fence, cause error) {
 			s.vacate(a)
 		}
 		a.cancel(cause)
+		s.watch(a)
 	case lost:
 		s.dismiss(a, cause)
 	default:

@@ -3,6 +3,7 @@ package sdk
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -23,7 +24,10 @@ type session struct {
 	over   chan struct{} // closed when Run returns
 	wake   chan struct{} // to the sender, capacity 1: there is something to send
 	// quiet, capacity 1, tells drain that nothing runs and nothing is left to report.
-	quiet chan struct{}
+	quiet  chan struct{}
+	giveUp chan error // capacity 1: the worker is stuck, and is to exit
+
+	failureLog failureLog
 
 	mu      sync.Mutex // guards what follows
 	id      uint64
@@ -46,6 +50,10 @@ type session struct {
 	connected      bool                     // the leader has taken the present stream
 	tallies        map[string]*tallies      // by task, for Metrics; the map itself never changes
 
+	failures     map[fence]*apiv1.Assignment // whose failure has no answer yet, to log a dead task
+	stuck        int                         // running attempts that are stuck
+	stuckReports bool                        // the cluster supports Failure.stuck
+
 	ttl, beat time.Duration
 	beatSent  time.Time // of the heartbeat that is not answered yet; zero: none
 	// leaseUntil is when the leader may give this session's tasks to others, at the earliest: the time
@@ -61,13 +69,15 @@ type session struct {
 func newSession(ctx context.Context, w *Worker) *session {
 	s := &session{
 		worker: w, log: w.cfg.Logger.With("worker", w.cfg.Name),
-		base:    context.WithoutCancel(ctx),
-		work:    make(chan *attempt),
-		over:    make(chan struct{}),
-		wake:    make(chan struct{}, 1),
-		quiet:   make(chan struct{}, 1),
-		nonce:   newNonce(),
-		running: map[fence]*attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
+		base:     context.WithoutCancel(ctx),
+		work:     make(chan *attempt),
+		over:     make(chan struct{}),
+		wake:     make(chan struct{}, 1),
+		quiet:    make(chan struct{}, 1),
+		giveUp:   make(chan error, 1),
+		failures: map[fence]*apiv1.Assignment{},
+		nonce:    newNonce(),
+		running:  map[fence]*attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
 		hangUp: func() {}, tallies: make(map[string]*tallies, len(w.tasks)),
 	}
 	for name := range w.tasks {
@@ -109,6 +119,8 @@ func (s *session) run(ctx context.Context) error {
 		return err
 	case <-ctx.Done():
 		return s.drain(failed)
+	case err := <-s.giveUp:
+		return errors.Join(err, s.drain(failed))
 	}
 }
 
@@ -170,9 +182,9 @@ func (s *session) leave() {
 	s.wakeUp()
 }
 
-// checkQuiet tells drain when all is done. Precondition: mu is held.
+// checkQuiet tells drain when all is done, except for stuck handlers. Precondition: mu is held.
 func (s *session) checkQuiet() {
-	if s.draining && len(s.running) == 0 && len(s.reports) == 0 {
+	if s.draining && len(s.running) == s.stuck && len(s.reports) == 0 {
 		select {
 		case s.quiet <- struct{}{}:
 		default:
@@ -314,10 +326,19 @@ func (s *session) finish(a *attempt, r *apiv1.Report, took time.Duration) (next 
 	return next
 }
 
+// failed logs a failure that is about to be reported.
+func (s *session) failed(a *attempt, f *apiv1.Failure) {
+	s.failureLog.attempt(s.log, a.msg, f)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failures[a.fence] = a.msg
+}
+
 func (s *session) progressed(a *attempt, p *apiv1.Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.runs(a) {
+		p.Awaiting = a.said.GetAwaiting()
 		s.progress[a.fence], a.said = p, p
 		s.soon()
 	}

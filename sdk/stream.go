@@ -126,13 +126,14 @@ func (s *session) hello(hangUp context.CancelFunc) *apiv1.Hello {
 	cfg := &s.worker.cfg
 	h := &apiv1.Hello{
 		Namespace: s.worker.client.cfg.Namespace, Worker: cfg.Name, Labels: cfg.Labels, TtlMs: cfg.LeaseTTL.Milliseconds(),
-		Slots: uint32(cfg.Slots), Strict: cfg.Strict, Version: cfg.Version, Items: true,
+		Slots: uint32(cfg.Slots), Strict: cfg.Strict, Version: cfg.Version, Items: true, Isolate: true,
 	}
 	for _, q := range slices.Sorted(maps.Keys(cfg.Queues)) {
 		h.Queues = append(h.Queues, &apiv1.QueueSlots{Queue: q, Slots: uint32(cfg.Queues[q])})
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.worker.tasks)) {
-		h.Kinds = append(h.Kinds, &apiv1.TaskKind{Name: name, Types: s.worker.tasks[name].types})
+		core := s.worker.tasks[name]
+		h.Kinds = append(h.Kinds, &apiv1.TaskKind{Name: name, Types: core.types, Defaults: core.announced()})
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,6 +150,9 @@ func (s *session) hello(hangUp context.CancelFunc) *apiv1.Hello {
 		}
 	}
 	for f, a := range s.running {
+		if a.said.GetAwaiting() != "" { // a new leader does not know, and the handler will not say it again
+			s.progress[f] = a.said
+		}
 		if a.items != nil {
 			h.Held = append(h.Held, a.items.held()...)
 		} else if !a.gone.Load() {
@@ -168,6 +172,7 @@ func (s *session) welcome(w *apiv1.Welcome, sent time.Time) {
 		s.beat = max(s.ttl/3, 100*time.Millisecond)
 	}
 	s.renew(sent)
+	s.stuckReports = w.StuckReports
 	for _, f := range w.Drop {
 		s.revoke(fenceOf(f), ErrLeaseLost)
 	}

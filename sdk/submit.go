@@ -54,7 +54,8 @@ func (s *submitSettings) fail(format string, args ...any) {
 
 // JobID sets the job's ID, a ULID (see [NewJobID]), instead of generating one. An application that
 // records the ID first can safely repeat the submission after a crash. If the ID exists with the
-// same graph and input, Submit returns that job; otherwise it fails with [ErrConflict].
+// same workflow name and input, Submit returns that job, even if options or steps have changed
+// since; otherwise it fails with [ErrConflict].
 func JobID(id string) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if _, err := ulid.ParseStrict(id); err != nil {
@@ -71,8 +72,9 @@ func NewJobID() string { return ulid.MustNew(ulid.Now(), drawn).String() }
 var drawn = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand.Reader, 0)}
 
 // JobKey sets an idempotency key for the submission. For 24 h, and for as long as the job runs, a
-// submission with the same key, graph and input returns the same job, even if it was purged. One
-// with a different graph or input fails with [ErrConflict]. The key is shown with the job.
+// submission with the same key, workflow name and input returns the same job, even if it was purged
+// or if options or steps have changed. One with another workflow or input fails with [ErrConflict].
+// The key is shown with the job.
 func JobKey(key string) SubmitOption {
 	return submitFunc(func(s *submitSettings) { s.job.Key = key })
 }
@@ -133,9 +135,12 @@ type RawJob struct {
 
 // SubmitRaw is the untyped form of Submit. existing reports that the job already existed.
 func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption) (id string, existing bool, err error) {
-	p, err := c.prepare(ctx, job, opts)
+	p, err := c.prepareToSend(ctx, job, opts)
 	if err != nil {
 		return "", false, fmt.Errorf("sdk: submit: %w", err)
+	}
+	if p.onDone != nil {
+		defer func() { p.onDone.call(id, err) }()
 	}
 	one := c.submits.begin(ctx, 1)
 	defer one.end()
@@ -150,8 +155,18 @@ func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption
 	return p.result.Id, p.result.Existing, nil
 }
 
-// prepare makes the message of a job; a large input is uploaded.
+// prepare makes the message of a job that is stored to be submitted later.
 func (c *Client) prepare(ctx context.Context, job RawJob, opts []SubmitOption) (*submission, error) {
+	p, err := c.prepareToSend(ctx, job, opts)
+	if err == nil {
+		p.onDone.call(p.job.Id, nil)
+	}
+	return p, err
+}
+
+// prepareToSend makes the message of a job; a large input is uploaded. Unless it fails, the caller
+// must call the submission's onDone.
+func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOption) (_ *submission, err error) {
 	var s submitSettings
 	for _, o := range opts {
 		o.submitOption(&s)
@@ -162,12 +177,19 @@ func (c *Client) prepare(ctx context.Context, job RawJob, opts []SubmitOption) (
 	if s.job.Id == "" {
 		s.job.Id = NewJobID()
 	}
-	job, err := c.intercepted(ctx, job, &s)
+	job, err = c.intercepted(ctx, job, &s)
+	if s.sent.onDone != nil {
+		defer func() {
+			if err != nil {
+				s.sent.onDone.call("", err)
+			}
+		}()
+	}
 	if err != nil {
 		return nil, err
 	}
 	s.deriveUnique(job.Input)
-	if job.Graph, err = overridden(job.Graph, s.override); err != nil {
+	if job.Graph, err = s.overridden(job.Graph); err != nil {
 		return nil, err
 	}
 	doc, err := c.seal(job.Input)
@@ -280,7 +302,7 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 	for i := range all {
 		raw, err := job(i)
 		if err == nil {
-			all[i], err = c.prepare(ctx, raw, opts)
+			all[i], err = c.prepareToSend(ctx, raw, opts)
 		}
 		if err == nil {
 			ready = append(ready, all[i])
@@ -294,7 +316,11 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 			runtime.Gosched() // what is ready leaves first: another processor would take it up only after a while
 		}
 	}
-	if err := call.wait(all); err != nil {
+	err = call.wait(all)
+	if len(c.cfg.OnSubmit) > 0 {
+		reportDone(all, err)
+	}
+	if err != nil {
 		return nil, nil, fmt.Errorf("sdk: submit: %w", err)
 	}
 	ids, existing = make([]string, n), make([]bool, n)

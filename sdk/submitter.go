@@ -44,6 +44,7 @@ type submission struct {
 	gone   bool                    // its caller was told that nothing was done: no other try takes it along; guarded by flight's mu
 	result *apiv1.SubmitResult     // one of result and err, once call has counted it
 	err    error
+	onDone callbacks
 }
 
 func (p *submission) finish(result *apiv1.SubmitResult, err error) {

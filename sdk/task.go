@@ -42,12 +42,20 @@ type taskCore struct {
 	// bound: made by Bind, it takes the place of the task's own function in a worker.
 	bound bool
 	chore *Chore // of its workers; nil: none
+
+	defaults string // the options of NewTask or Declare, as workers announce them
+	queue    string // of the task that was declared or bound
+	lossy    error  // why its types do not survive JSON; nil: they do
 }
 
 // NewTask declares a task (a background job, or an activity of a workflow) and its handler. The
 // name is stored with every job and identifies the task across applications, so it must not change
 // while jobs are unfinished. NewTask panics on an invalid name or option, and on types that JSON
-// cannot represent.
+// cannot represent. It logs a warning for types that JSON would damage, such as a struct without
+// exported fields.
+//
+// Workers announce the options to the cluster, which applies them to every submission of the task
+// that does not set them itself.
 func NewTask[In, Out any](name string, fn Func[In, Out], opts ...TaskOption) *Task[In, Out] {
 	if fn == nil {
 		panic(fmt.Sprintf("sdk: %s: task %s has no function; use Declare for a task without one", caller(1), name))
@@ -79,6 +87,7 @@ func newTask[In, Out any](name string, fn Func[In, Out], opts []TaskOption, at s
 	if len(bad) > 0 {
 		panic(fmt.Sprintf("sdk: %s: task %s: %s", at, name, strings.Join(bad, "; ")))
 	}
+	t.core.defaults, t.core.queue, t.core.lossy = t.announcement(), t.options.Queue, checkTypes("task", name, at, in, out)
 	if fn != nil {
 		t.fn, t.core.run = fn, runner(fn)
 	}
@@ -89,7 +98,7 @@ func newTask[In, Out any](name string, fn Func[In, Out], opts []TaskOption, at s
 // dependencies. If the task already has a handler, fn replaces it on that worker.
 func (t *Task[In, Out]) Bind(fn Func[In, Out]) Registrable {
 	core := *t.core
-	core.run, core.bound = runner(fn), true
+	core.run, core.bound, core.queue = runner(fn), true, t.options.Queue
 	return bound{&core}
 }
 
@@ -151,7 +160,7 @@ func (t *Task[In, Out]) settle() []error {
 	for _, o := range t.opts {
 		o.taskOption(&s)
 	}
-	t.options, t.defaults = s.options, defaultsOf(s.job)
+	t.options, t.defaults = s.options, s.jobDefaults()
 	return s.errs
 }
 
@@ -207,7 +216,7 @@ type PanicError struct {
 	Stack []byte
 }
 
-func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v", e.Value) }
+func (e *PanicError) Error() string { return "panic: " + sprint(e.Value) }
 
 // encoder returns how T is written. A nil slice becomes [], so that a task which found nothing has
 // produced an empty list and not null, over which nobody can map.

@@ -12,21 +12,21 @@ import (
 // late result is rejected. It must not be shorter than [Timeout]. The default is Timeout plus 20 s,
 // or none without a Timeout.
 func HardTimeout(d time.Duration) AnyOption {
-	return func(s *settings) { s.duration("HardTimeout", d, &s.options.HardTimeoutMS) }
+	return func(s *settings) { s.duration("HardTimeout", "hard_timeout_ms", d, &s.options.HardTimeoutMS) }
 }
 
 // HeartbeatTimeout fails an attempt, like [HardTimeout], if its handler calls neither [Heartbeat]
 // nor [Progress] for d. Use at least a second, because workers batch heartbeats. Default: none.
 func HeartbeatTimeout(d time.Duration) AnyOption {
-	return func(s *settings) { s.duration("HeartbeatTimeout", d, &s.options.HeartbeatMS) }
+	return func(s *settings) { s.duration("HeartbeatTimeout", "heartbeat_ms", d, &s.options.HeartbeatMS) }
 }
 
-func (s *settings) duration(name string, d time.Duration, field *int64) {
+func (s *settings) duration(name, option string, d time.Duration, field *int64) {
 	if d < 0 {
 		s.fail("%s(%v) is negative", name, d)
 		return
 	}
-	*field = milliseconds(d)
+	optional(s, option, field, milliseconds(d))
 }
 
 // submitOption is the option for all steps of the job that have one task.
@@ -36,7 +36,7 @@ func (o PlainOption) submitOption(s *submitSettings) { s.override = append(s.ove
 // attempt. After that the task is EXPIRED and its job CANCELED. Default: none. It is rejected for
 // tasks of an Each or a Fold; [StartBy] applies to a whole job.
 func QueueWait(d time.Duration) PlainOption {
-	return func(s *settings) { s.duration("QueueWait", d, &s.options.QueueWaitMS) }
+	return func(s *settings) { s.duration("QueueWait", "queue_wait_ms", d, &s.options.QueueWaitMS) }
 }
 
 // StartBy sets a job's expiry. If no task has started by t, the job is CANCELED with a reason that
@@ -90,10 +90,12 @@ func (s *session) alive(a *attempt) {
 		return
 	}
 	s.mu.Lock()
-	p := a.said
-	s.mu.Unlock()
-	if p == nil {
-		p = &apiv1.Progress{Fence: a.fence.proto()}
+	defer s.mu.Unlock()
+	if a.said == nil {
+		a.said = &apiv1.Progress{Fence: a.fence.proto()}
 	}
-	s.progressed(a, p)
+	if s.runs(a) {
+		s.progress[a.fence] = a.said
+		s.soon()
+	}
 }

@@ -91,7 +91,7 @@ func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte
 	if len(o.errs) > 0 {
 		return fmt.Errorf("sdk: webhook source %s: %w", s.Name, errors.Join(o.errs...))
 	}
-	graph, err := overridden(graph, o.override)
+	graph, err := o.overridden(graph)
 	if err != nil {
 		return fmt.Errorf("sdk: webhook source %s: %w", s.Name, err)
 	}

@@ -21,6 +21,9 @@ type WorkerConfig struct {
 	// Queues maps each queue to serve to its concurrency: the number of its tasks that this worker
 	// runs at once. If Slots is set, the numbers are weights. Default {"default": 8}.
 	Queues map[string]int
+	// AllQueues also serves the queues of registered tasks that Queues does not list, with 8 slots
+	// each, or a weight of 1 if Slots is set. Without it, Run logs a warning about such tasks.
+	AllQueues bool
 	// Slots is the worker's total concurrency, at most 10,000. Queues with waiting tasks share it
 	// by weight. By default each queue has its own slots.
 	Slots int
@@ -39,14 +42,17 @@ type WorkerConfig struct {
 	// DrainTimeout is the grace period for running tasks at shutdown. Halfway through it their
 	// contexts are canceled, and at its end they are released. Default 25 s.
 	DrainTimeout time.Duration
+	// ExitWhenStuck makes Run shut down and return [ErrStuck] when [Worker.Healthy] would fail. End
+	// the process then, so that its supervisor restarts it: nothing else stops a stuck handler.
+	ExitWhenStuck bool
 	// Version identifies the worker's code, such as a release or commit. Jobs pinned with
 	// [OnVersion] run only on workers of their version; other jobs run on any worker.
 	Version string
 	// Labels are shown in the dashboard and on the command line.
 	Labels map[string]string
-	// Logger receives the worker's state changes and the lines that tasks write with [Log]. By
-	// default the worker's warnings and errors go to slog.Default, and task logs go only to the
-	// cluster.
+	// Logger receives the worker's state changes, failed attempts, panics and dead tasks, and the
+	// lines that tasks write with [Log]. By default the worker's warnings and errors go to
+	// slog.Default, and task logs go only to the cluster.
 	Logger *slog.Logger
 	// TaskLog is the minimum level of task logs that are stored with the job. Default
 	// slog.LevelInfo; NoTaskLog stores none.
@@ -65,6 +71,7 @@ type Worker struct {
 	tasks  map[string]*taskCore
 	// declared: tasks that were registered without a function, and where. Some Bind must bring it.
 	declared map[string]string
+	units    []Registrable
 	errs     []error
 	session  atomic.Pointer[session] // since Run
 }
@@ -90,7 +97,7 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 		cfg.Name = host + "-" + strconv.Itoa(os.Getpid())
 	}
 	if len(cfg.Queues) == 0 {
-		cfg.Queues = map[string]int{"default": 8}
+		cfg.Queues = map[string]int{"default": defaultSlots}
 	}
 	for k, v := range cfg.Labels {
 		if !utf8.ValidString(k + v) {
@@ -148,6 +155,7 @@ func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {
 // Call it before Run. A worker receives only tasks that it has registered.
 func (w *Worker) Register(units ...Registrable) {
 	at := caller(1)
+	w.units = append(w.units, units...)
 	for _, u := range units {
 		cores := u.cores()
 		for _, core := range cores {
@@ -175,7 +183,8 @@ func (w *Worker) Register(units ...Registrable) {
 // returns nil.
 //
 // Run keeps reconnecting while no leader is reachable. It returns an error only if the
-// configuration is invalid or the cluster rejects the worker. It may be called once.
+// configuration is invalid or the cluster rejects the worker, or for ExitWhenStuck. It may be
+// called once.
 func (w *Worker) Run(ctx context.Context) error {
 	for _, name := range slices.Sorted(maps.Keys(w.declared)) {
 		if w.tasks[name] == nil {
@@ -188,6 +197,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	if len(w.errs) > 0 {
 		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, errors.Join(w.errs...))
 	}
+	w.checkQueues()
 	s := newSession(ctx, w)
 	w.session.Store(s)
 	defer w.startChores(ctx)()

@@ -28,6 +28,7 @@ type Workflow[In, Out any] struct {
 	encoded  []byte
 	tasks    []*taskCore
 	defaults []SubmitOption // for every job of the workflow
+	unset    []string       // see settings
 }
 
 // NewWorkflow defines a workflow. It calls build once, immediately; build must only connect steps.
@@ -60,7 +61,7 @@ func buildWorkflow[In, Out any](name string, build func(in Ref[In]) Ref[Out], op
 	if err != nil {
 		return nil, fmt.Errorf("sdk: workflow %s:\n%w", name, err)
 	}
-	return &Workflow[In, Out]{name: name, graph: graph, encoded: encoded, tasks: b.tasks, defaults: defaultsOf(b.defaults.job)}, nil
+	return &Workflow[In, Out]{name: name, graph: graph, encoded: encoded, tasks: b.tasks, defaults: b.defaults.jobDefaults(), unset: b.defaults.unset}, nil
 }
 
 // Name returns the name of the workflow.
@@ -94,6 +95,9 @@ func (w *Workflow[In, Out]) unit(In) (out Out)  { return out }
 func (w *Workflow[In, Out]) cores() []*taskCore { return w.tasks }
 
 func (w *Workflow[In, Out]) addTo(in anchor, at string, opts []StepOption) anchor {
+	if in.b != nil && !in.b.done {
+		in.b.defaults.unset = append(in.b.defaults.unset, w.unset...)
+	}
 	return inline(in, at, w.graph, w.tasks, applyStep(opts))
 }
 

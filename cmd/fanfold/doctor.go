@@ -99,7 +99,7 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 	if newest == nil {
 		return all
 	}
-	return slices.Concat(all, examineStatus(newest), examineIncidents(newest))
+	return slices.Concat(all, examineStatus(newest), examineIncidents(newest), examineQueues(ctx, client))
 }
 
 // withMembers adds to the addresses that were given those of the other members that run.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -13,17 +14,39 @@ import (
 // noteMissing tells on standard error which needs no connected worker meets: the job waits for one, which
 // is right when the workers are yet to come, and a riddle when a name was misspelt. It is a service beside
 // the command: when the workers cannot be asked, it says nothing.
-func (a *app) noteMissing(ctx context.Context, client *remote.Client, namespace string, needs []offers.Need) {
-	if len(needs) == 0 {
+func (a *app) noteMissing(ctx context.Context, client *remote.Client, namespace string, graph *dag.Graph) {
+	if len(offers.Of(graph)) == 0 {
 		return
 	}
 	answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
 	if err != nil {
 		return
 	}
-	for _, n := range needs {
+	for _, n := range offers.Of(withDeclaredQueues(graph, answer.GetWorkers())) {
 		if missing := n.Missing(answer.GetWorkers()); missing != "" {
 			fmt.Fprintln(a.err, "note:", missing)
 		}
 	}
+}
+
+// withDeclaredQueues returns the graph with the queues that the cluster will give its tasks.
+func withDeclaredQueues(graph *dag.Graph, workers []*apiv1.Worker) *dag.Graph {
+	defaults := map[string]string{}
+	for _, worker := range workers {
+		for _, kind := range worker.GetKinds() {
+			defaults[kind.GetName()] = kind.GetDefaults()
+		}
+	}
+	encoded, err := dag.PinQueues(dag.Encode(graph), func(task string) (dag.Options, bool) {
+		o, err := dag.ParseDefaults([]byte(defaults[task]))
+		return o, err == nil
+	})
+	if err != nil {
+		return graph
+	}
+	pinned, err := dag.Decode(encoded)
+	if err != nil {
+		return graph
+	}
+	return pinned
 }

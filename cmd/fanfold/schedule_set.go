@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
@@ -64,6 +63,12 @@ stays paused.`,
 				return err
 			}
 			m.Graph = dag.Encode(graph)
+			if unset := limits.noDefaults(m.GetOptions().GetNoDefaults()); len(unset) > 0 {
+				if m.Options == nil {
+					m.Options = new(apiv1.JobOptions)
+				}
+				m.Options.NoDefaults = unset
+			}
 			if !existing || cmd.Flags().Changed("input") {
 				input, err := a.readInput(job.input)
 				if err != nil {
@@ -78,7 +83,7 @@ stays paused.`,
 			if err != nil {
 				return withCronHint(err, times.cron)
 			}
-			a.noteMissing(cmd.Context(), client, job.namespace, offers.Of(graph))
+			a.noteMissing(cmd.Context(), client, job.namespace, graph)
 			done := "set"
 			if answer.GetExisting() {
 				done = "changed"

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
@@ -55,7 +54,7 @@ outcome.`,
 		},
 	}
 	cmd.Flags().StringVar(&f.task, "task", "", "submit this single task instead of a graph")
-	cmd.Flags().StringVar(&f.queue, "queue", "", `queue for the job's tasks (default: as set in the graph, or "default" with --task)`)
+	cmd.Flags().StringVar(&f.queue, "queue", "", `queue for the job's tasks (default: as set in the graph or declared by the task, or else "default")`)
 	cmd.Flags().StringVarP(&f.input, "input", "i", "null", "job input: JSON, @FILE, or - for stdin")
 	typed.NameVar(cmd.Flags(), &f.id, "id", "", "job ID (a ULID); repeating the command with the same ID returns the same job")
 	typed.NameVar(cmd.Flags(), &f.key, "key", "", "idempotency key: resubmitting within 24 h, or while the job runs, returns the first job")
@@ -128,7 +127,7 @@ func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error
 	if result.GetExisting() && result.GetId() != f.id {
 		fmt.Fprintf(a.err, "note: job %s already has this key; no new job was created\n", result.GetId())
 	}
-	a.noteMissing(ctx, client, f.namespace, offers.Of(graph))
+	a.noteMissing(ctx, client, f.namespace, graph)
 	if !f.wait {
 		return a.printer().Message(result, func(rows *output.Rows) { rows.Add(result.GetId()) })
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -55,9 +56,29 @@ func (f *timeFlags) addOfSteps(cmd *cobra.Command) {
 // options writes what concerns the job itself.
 func (f *timeFlags) options(o *apiv1.JobOptions) error {
 	o.StartWithinMs, o.TimeoutMs = typed.Millis(f.startWithin), typed.Millis(f.jobTimeout)
+	o.NoDefaults = f.noDefaults(nil)
 	var err error
 	o.StartByMs, err = moment("start-by", f.startBy, time.Local)
 	return err
+}
+
+// noDefaults updates the list of options that are disabled with an explicit 0, and that the tasks'
+// declared defaults must therefore not fill in.
+func (f *timeFlags) noDefaults(options []string) []string {
+	for _, o := range []struct {
+		flag, option string
+		value        time.Duration
+	}{
+		{"attempt-timeout", "timeout_ms", f.attemptTimeout},
+		{"heartbeat-timeout", "heartbeat_ms", f.heartbeatTimeout},
+		{"queue-wait", "queue_wait_ms", f.queueWait},
+		{"retry-deadline", "retry.deadline_ms", f.deadline},
+	} {
+		if f.given(o.flag) && o.value == 0 && !slices.Contains(options, o.option) {
+			options = append(options, o.option)
+		}
+	}
+	return options
 }
 
 // override writes what was given into the options of every step.

@@ -82,6 +82,8 @@ func workerState(worker *apiv1.Worker) string {
 		return "away"
 	case worker.GetDraining():
 		return "draining"
+	case worker.GetStuck() > 0:
+		return fmt.Sprintf("%d stuck", worker.GetStuck())
 	}
 	return "open"
 }

@@ -84,7 +84,7 @@ func (a *app) workerExec() *cobra.Command {
 			if allow {
 				worker.Register(filemap.Commands())
 			} else {
-				worker.Register(sdk.NewTask(task, p.Run))
+				worker.Register(sdk.NewTask(task, p.Run).With(sdk.Queue(queue))) // served there, but not declared
 			}
 			err = worker.Run(cmd.Context())
 			p.Wait()

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
 	"github.com/fanfold/fanfold/dag"
@@ -65,7 +64,7 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 			if err != nil {
 				return err
 			}
-			a.noteMissing(cmd.Context(), nodes, job.namespace, offers.Of(graph))
+			a.noteMissing(cmd.Context(), nodes, job.namespace, graph)
 			fmt.Fprintf(a.err, "watching %s; schedule %s remains after this worker exits: remove it with `fanfold schedule delete %s`\n", args[1], args[0], args[0])
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{queue: 1}, Logger: logger})
 			worker.Register(watch)

@@ -7,6 +7,9 @@
 //	client, err := sdk.NewClient(sdk.ClientConfig{OnSubmit: []sdk.SubmitInterceptor{tracer.Submit}})
 //	worker := sdk.NewWorker(client, sdk.WorkerConfig{Interceptors: []sdk.Interceptor{tracer.Run}})
 //
+// Spans have the attributes of OpenTelemetry's messaging conventions. A failed submission, a
+// handler's error and a panic set the span's status to Error; a snooze or a rate limit does not.
+//
 // The trace context is propagated in the job's headers in W3C Trace Context format, so workers in
 // other languages can continue it. The package depends only on the OpenTelemetry API; the
 // application's TracerProvider controls sampling and export. Binaries that do not import it do not
@@ -16,6 +19,9 @@ package otel
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -56,16 +62,21 @@ func New(provider trace.TracerProvider, cfg Config) *Tracer {
 }
 
 // Submit is the interceptor for sdk.ClientConfig.OnSubmit. It adds the job to the submitting
-// context's trace, or starts a new trace.
+// context's trace, or starts a new trace. Its span lasts until the cluster has responded.
 func (t *Tracer) Submit(ctx context.Context, s *sdk.Submission) error {
-	ctx, span := t.tracer.Start(ctx, "submit", trace.WithSpanKind(trace.SpanKindProducer), trace.WithAttributes(attribute.String("fanfold.job", s.ID)))
-	defer span.End()
+	ctx, span := t.tracer.Start(ctx, "submit", trace.WithSpanKind(trace.SpanKindProducer),
+		messaging("send", "submit", s.ID), trace.WithAttributes(attribute.String("fanfold.job", s.ID)))
 	if span.IsRecording() {
-		var graph struct{ Name string }
-		if json.Unmarshal(s.Job.Graph, &graph) == nil {
-			span.SetName("submit " + graph.Name)
-		}
+		describeGraph(span, s.Job.Graph)
 	}
+	s.OnDone(func(id string, err error) {
+		if err != nil {
+			failed(span, errorType(err), err)
+		} else if id != s.ID { // a key has matched an existing job
+			span.SetAttributes(attribute.String("messaging.message.id", id), attribute.String("fanfold.job", id))
+		}
+		span.End()
+	})
 	found := propagation.MapCarrier{}
 	t.carrier.Inject(ctx, found)
 	for name, value := range found {
@@ -74,37 +85,66 @@ func (t *Tracer) Submit(ctx context.Context, s *sdk.Submission) error {
 	return nil
 }
 
+// describeGraph names the span after the workflow. The destination is known only if the graph names it.
+func describeGraph(span trace.Span, encoded []byte) {
+	var graph struct {
+		Name  string
+		Steps []struct{ Options struct{ Queue string } }
+	}
+	if json.Unmarshal(encoded, &graph) != nil {
+		return
+	}
+	span.SetName("submit " + graph.Name)
+	if len(graph.Steps) > 0 && graph.Steps[0].Options.Queue != "" {
+		span.SetAttributes(attribute.String("messaging.destination.name", graph.Steps[0].Options.Queue))
+	}
+}
+
 // Run is the interceptor for sdk.WorkerConfig.Interceptors. It runs each attempt in a span of the
 // job's trace, and passes the span's context to the handler.
-func (t *Tracer) Run(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
+func (t *Tracer) Run(ctx context.Context, input []byte, next sdk.Handler) (result []byte, err error) {
 	ctx = t.carrier.Extract(ctx, propagation.MapCarrier(sdk.Headers(ctx)))
-	info := sdk.Info(ctx)
+	info, began := sdk.Info(ctx), time.Now()
+	var inner context.Context
+	var span trace.Span
 	if info.Shard > 0 && info.Shard >= t.items {
-		return t.quiet(ctx, info, input, next)
+		// The item gets a span only if it fails. Spans of what it calls would have no parent.
+		parent := trace.SpanContextFromContext(ctx)
+		inner = trace.ContextWithRemoteSpanContext(ctx, parent.WithTraceFlags(parent.TraceFlags().WithSampled(false)))
+	} else {
+		inner, span = t.start(ctx, info)
 	}
-	ctx, span := t.start(ctx, info)
-	defer span.End()
-	result, err := next(ctx, input)
-	failed(span, err)
+	// The panic is not recovered here, so that the worker reports it with its original stack. The
+	// methods of a handler's error may panic too, which counts the same.
+	kind, cause := "*sdk.PanicError", errPanicked
+	defer func() {
+		if cause != nil && span == nil {
+			_, span = t.start(ctx, info, trace.WithTimestamp(began))
+		}
+		if span != nil {
+			defer span.End()
+		}
+		if cause != nil {
+			failed(span, kind, cause)
+		}
+	}()
+	result, err = next(inner, input)
+	var delay interface{ Postponed() bool }
+	if err == nil || errors.As(err, &delay) && delay.Postponed() {
+		cause = nil
+	} else {
+		_ = err.Error()
+		kind, cause = errorType(err), err
+	}
 	return result, err
 }
 
-// quiet runs an attempt without a span, and makes one afterwards if it has failed.
-func (t *Tracer) quiet(ctx context.Context, info sdk.TaskInfo, input []byte, next sdk.Handler) ([]byte, error) {
-	began := time.Now()
-	parent := trace.SpanContextFromContext(ctx)
-	// what the function calls would be in the trace, without what it belongs to
-	result, err := next(trace.ContextWithRemoteSpanContext(ctx, parent.WithTraceFlags(parent.TraceFlags().WithSampled(false))), input)
-	if err != nil {
-		_, span := t.start(ctx, info, trace.WithTimestamp(began))
-		failed(span, err)
-		span.End()
-	}
-	return result, err
-}
+var errPanicked = errors.New("the handler panicked; the attempt history has the stack")
 
 func (t *Tracer) start(ctx context.Context, info sdk.TaskInfo, options ...trace.SpanStartOption) (context.Context, trace.Span) {
-	return t.tracer.Start(ctx, info.Task, append(options, trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
+	return t.tracer.Start(ctx, info.Task, append(options, trace.WithSpanKind(trace.SpanKindConsumer), messaging("process", "process", info.Job), trace.WithAttributes(
+		attribute.String("messaging.destination.name", info.Queue),
+		attribute.String("messaging.client.id", info.Worker),
 		attribute.String("fanfold.job", info.Job),
 		attribute.String("fanfold.workflow", info.Workflow),
 		attribute.String("fanfold.step", info.Step),
@@ -115,9 +155,31 @@ func (t *Tracer) start(ctx context.Context, info sdk.TaskInfo, options ...trace.
 	))...)
 }
 
-func failed(span trace.Span, err error) {
-	if err != nil {
-		span.RecordError(err)
-		span.SetStatus(codes.Error, err.Error())
+func messaging(operationType, operationName, job string) trace.SpanStartOption {
+	return trace.WithAttributes(
+		attribute.String("messaging.system", "fanfold"),
+		attribute.String("messaging.operation.type", operationType),
+		attribute.String("messaging.operation.name", operationName),
+		attribute.String("messaging.message.id", job),
+	)
+}
+
+func failed(span trace.Span, kind string, err error) {
+	span.SetAttributes(attribute.String("error.type", kind))
+	span.RecordError(err)
+	span.SetStatus(codes.Error, err.Error())
+}
+
+// errorType is the cluster's error code, or else the outermost type that is not a mere wrapper.
+func errorType(err error) string {
+	if api := (*sdk.APIError)(nil); errors.As(err, &api) {
+		return api.Code
+	}
+	for {
+		name, inner := fmt.Sprintf("%T", err), errors.Unwrap(err)
+		if inner == nil || !strings.HasPrefix(name, "*fmt.") && !strings.HasPrefix(name, "*sdk.") {
+			return name
+		}
+		err = inner
 	}
 }
