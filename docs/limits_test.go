@@ -27,7 +27,7 @@ var inner = map[string]string{
 	"fsm/dead":    "deadMessageMax reasonMax",
 	"fsm/entry":   "packMax packMin",
 	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax maxEpoch partitionInputMax pauseMaxMS " +
-		"maxIdle maxOperationCost maxRecentIncidents maxReleasedJobs maxRunKeys maxSuspects minRecheckMS queuesMax recentMax scansMax",
+		"maxIdle maxOperationCost maxRecentIncidents maxReleasedJobs maxRunKeys maxSuspects minRecheckMS minTrialMS queuesMax recentMax scansMax",
 	"fsm/queues":    "boundMax purgeKeysMax purgeStepsMax retireMax",
 	"fsm/record":    "DutyJobLimit TagLimit",
 	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax zonesMax",
@@ -39,7 +39,7 @@ var inner = map[string]string{
 	"cluster":       "boltDepthMax deliveryErrorMax gapAgeMax maxPendingHashes misreadMax strangersMax",
 	"cluster/api": "answerMax chunksMax deadGroupsMax drainMax durationMaxMS errorTypeMax holdMax instantMinMS noteMax peersMax needsMax previewMax " +
 		"reasonMax rollMax timeMaxMS ttlMaxMS ttlMinMS unknownMax waitMax watchMin",
-	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFlights maxLogMessage maxMessage maxReportBytes maxReports maxSessionLog maxTaskLog missesMax overridesMax",
+	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxWrapped maxFlights maxLogMessage maxMessage maxReportBytes maxReports maxSessionLog maxTaskLog missesMax overridesMax",
 }
 
 // TestLimits_ThePageHasThoseOfTheCode compares each limit of the page with its constants, so that those of the client and of the
