@@ -72,7 +72,7 @@ func startWorker(t *testing.T, cfg sdk.WorkerConfig, tasks ...sdk.Registrable) (
 func (l *leaderScript) next(t *testing.T, resumed bool, drop ...*apiv1.Fence) *leaderStream {
 	t.Helper()
 	s := <-l.streams
-	s.send(&apiv1.WorkResponse{Welcome: &apiv1.Welcome{Session: 7, TtlMs: 15000, HeartbeatMs: 5000, Resumed: resumed, Drop: drop}})
+	s.send(&apiv1.WorkResponse{Welcome: &apiv1.Welcome{Session: 7, TtlMs: 15000, HeartbeatMs: 5000, Resumed: resumed, Drop: drop, StuckReports: true}})
 	return s
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
@@ -33,6 +34,8 @@ type span struct {
 	parent  trace.SpanContext
 	failed  string
 	ended   bool
+
+	attributes map[attribute.Key]string
 }
 
 type recording struct {
@@ -46,7 +49,7 @@ func (r recording) Start(ctx context.Context, name string, o ...trace.SpanStartO
 	return r.recorder.Start(ctx, name, o...)
 }
 
-func (r *recorder) Start(ctx context.Context, name string, _ ...trace.SpanStartOption) (context.Context, trace.Span) {
+func (r *recorder) Start(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
 	parent := trace.SpanContextFromContext(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -55,11 +58,19 @@ func (r *recorder) Start(ctx context.Context, name string, _ ...trace.SpanStartO
 		own.TraceID, own.TraceFlags = trace.TraceID{15: byte(len(r.spans) + 1)}, trace.FlagsSampled
 	}
 	binary.BigEndian.PutUint64(own.SpanID[:], uint64(len(r.spans)+1))
-	s := &span{name: name, context: trace.NewSpanContext(own), parent: parent}
+	s := &span{name: name, context: trace.NewSpanContext(own), parent: parent, attributes: map[attribute.Key]string{}}
+	config := trace.NewSpanStartConfig(options...)
+	s.SetAttributes(config.Attributes()...)
 	if s.context.IsSampled() {
 		r.spans = append(r.spans, s)
 	}
 	return trace.ContextWithSpan(ctx, s), s
+}
+
+func (s *span) SetAttributes(all ...attribute.KeyValue) {
+	for _, a := range all {
+		s.attributes[a.Key] = a.Value.AsString()
+	}
 }
 
 func (s *span) SpanContext() trace.SpanContext        { return s.context }

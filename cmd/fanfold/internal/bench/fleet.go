@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/fanfold/fanfold/sdk"
@@ -47,6 +48,9 @@ func (m *machine) fleet(ctx context.Context, config fleetConfig) (*fleet, error)
 		}
 		cfg := config.worker(i)
 		cfg.DrainTimeout = 5 * time.Second
+		if cfg.Logger == nil && cfg.Queues["default"] == 0 { // each would warn that its tasks name no such queue
+			cfg.Logger = slog.New(slog.DiscardHandler)
+		}
 		worker := sdk.NewWorker(client, cfg)
 		tasks := config.tasks
 		if config.tasksOf != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -70,8 +71,9 @@ func (h *here) work(ctx context.Context, _ string) {
 		return
 	}
 	ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx)) // it finishes what it has begun
-	worker := sdk.NewWorker(h.client, sdk.WorkerConfig{Queues: map[string]int{h.queue: h.parallel}, DrainTimeout: 2 * killAfter, Prefetch: sdk.NoPrefetch})
-	worker.Register(h.task)
+	worker := sdk.NewWorker(h.client, sdk.WorkerConfig{Queues: map[string]int{h.queue: h.parallel}, DrainTimeout: 2 * killAfter, Prefetch: sdk.NoPrefetch,
+		Logger: slog.New(connectionWarnings{slog.Default().Handler()})})
+	worker.Register(h.workflow)
 	go func() { h.worker <- worker.Run(ctx) }()
 }
 

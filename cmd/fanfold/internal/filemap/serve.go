@@ -15,7 +15,9 @@ import (
 )
 
 // Commands is the task that runs the commands of others' command lines. Whoever may submit jobs can do what its worker's user can.
-func Commands() sdk.Registrable { return sdk.NewTask(CommandTask, serve).WithChore(data.Sweeping) }
+func Commands() sdk.Registrable {
+	return sdk.NewTask(CommandTask, serve).WithChore(data.Sweeping).With(sdk.Queue(CommandQueue))
+}
 
 // serve runs a command for one input, in a folder of its own.
 func serve(ctx context.Context, p parcel) (done, error) {
