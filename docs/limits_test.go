@@ -23,7 +23,7 @@ var bound = regexp.MustCompile(`^(max|Max|min)[A-Z]|(Max|Min|Limit)(MS)?$`)
 // that are cut. A new one is here, or on the page.
 var inner = map[string]string{
 	"dag":         "DefaultCrashLimit MaxFactorMilli MaxPriority maxCycleNames maxExprText maxProblems",
-	"fsm/batches": "ForgetMax SweepMax",
+	"fsm/batches": "ForgetMax SweepMax otherBatchesMax",
 	"fsm/dead":    "deadMessageMax reasonMax",
 	"fsm/entry":   "packMax packMin",
 	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax maxEpoch partitionInputMax pauseMaxMS " +
@@ -33,7 +33,7 @@ var inner = map[string]string{
 	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax zonesMax",
 	"fsm/signals":   "maxHintJobs maxPointDeletes",
 	"fsm/tasklog":   "LogChunksMax",
-	"fsm/unique":    "mergedMax",
+	"fsm/unique":    "drainPollMaxMS drainPollMinMS mergedMax",
 	"fsm/view":      "aheadMax",
 	"fsm/webhooks":  "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin timeoutMinMS",
 	"cluster":       "boltDepthMax deliveryErrorMax gapAgeMax maxPendingHashes misreadMax strangersMax",

@@ -12,6 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/signals"
 	"github.com/fanfold/fanfold/fsm/tasklog"
 	"github.com/fanfold/fanfold/fsm/tokens"
+	"github.com/fanfold/fanfold/fsm/unique"
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
@@ -29,7 +30,7 @@ func (joined) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) 
 func run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
 	switch k := c.Kind.(type) {
 	case *fsmpb.Command_SubmitJob:
-		return kernel.SubmitJob(t, k.SubmitJob, kernel.OfCaller), true
+		return batches.In(t).Adopt(k.SubmitJob, kernel.SubmitJob(t, k.SubmitJob, kernel.OfCaller)), true
 	case *fsmpb.Command_CancelJob:
 		return kernel.CancelJob(t, k.CancelJob), true
 	case *fsmpb.Command_RetryJob:
@@ -77,6 +78,9 @@ func run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
 	case *fsmpb.Command_PauseQueue:
 		return queues.In(t).PauseQueue(k.PauseQueue), true
 	case *fsmpb.Command_ResumeQueue:
+		if r := namespaces.In(t).Deleting(k.ResumeQueue.Namespace); r != nil {
+			return kernel.Answer{Refusal: r}, true
+		}
 		return queues.In(t).ResumeQueue(k.ResumeQueue), true
 	case *fsmpb.Command_DrainQueue:
 		return queues.In(t).DrainQueue(k.DrainQueue), true
@@ -163,7 +167,7 @@ func run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
 	case *fsmpb.Command_TellJob:
 		return kernel.TellJob(t, k.TellJob), true
 	case *fsmpb.Command_ChangeInput:
-		return kernel.ChangeInput(t, k.ChangeInput), true
+		return unique.In(t).ChangeInput(k.ChangeInput), true
 	case *fsmpb.Command_CompleteItems:
 		return kernel.CompleteItems(t, k.CompleteItems), true
 	case *fsmpb.Command_SetMap:

@@ -31,8 +31,8 @@ func (joined) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.
 	if r := t.AdmitPartition(c, o); r != nil {
 		return kernel.Answer{Refusal: r}, true
 	}
-	if o.Unique != nil && t.Since(kernel.VersionQueueRules) && unique.In(t).Duplicate(c, o) {
-		from = kernel.OfCluster // it creates no job, so quotas do not apply
+	if o.Unique != nil && t.Since(kernel.VersionQueueRules) {
+		from = unique.In(t).Origin(c, o.Unique, from)
 	}
 	if from != kernel.OfCluster {
 		if r := queues.In(t).OverBudget(c, from); r != nil {
@@ -55,7 +55,8 @@ func (joined) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.
 			return kernel.Answer{Refusal: r}, true
 		}
 		batches.In(t).Joining(o.Batch)
-		if a, done := unique.In(t).Admit(id, c, o.Unique); done {
+		keys := unique.Tx{Tx: t, Superseding: batches.In(t).Supersede}
+		if a, done := keys.Admit(id, c, o.Unique); done {
 			batches.In(t).Joining(nil)
 			return a, true
 		}
@@ -71,6 +72,9 @@ func (joined) JobCreated(t *kernel.Tx, j *kernel.Job) {
 	if len(j.Opts.Batch) > 0 {
 		batches.In(t).JobCreated(j)
 	}
+	if j.Opts.Unique != nil {
+		batches.In(t).Inherit(j)
+	}
 	t.TallyIn(j)
 	schedules.In(t).JobRuns(j)
 	t.WatchTime(j)
@@ -85,7 +89,7 @@ func (joined) JobEnded(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil && t.Notifies(j, "unique key") {
 		unique.In(t).JobEnded(j)
 	}
-	if len(j.Opts.Batch) > 0 && t.Notifies(j, "batch") {
+	if batches.Member(j) && t.Notifies(j, "batch") {
 		batches.In(t).JobEnded(j)
 	}
 	if t.Notifies(j, "queue counters") {
@@ -194,7 +198,7 @@ func (joined) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
 			return r
 		}
 	}
-	if len(j.Opts.Batch) > 0 {
+	if batches.Member(j) {
 		if r := batches.MayReopen(t, j); r != nil {
 			return r
 		}
@@ -219,7 +223,7 @@ func (joined) JobReopened(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil {
 		unique.In(t).JobReopened(j)
 	}
-	if len(j.Opts.Batch) > 0 {
+	if batches.Member(j) {
 		batches.In(t).JobReopened(j)
 	}
 	t.TallyIn(j)
@@ -230,6 +234,7 @@ func (joined) JobReopened(t *kernel.Tx, j *kernel.Job) {
 
 // EndUndone is called when an ended job is removed, or is about to run again; it still has the time of its end.
 func (joined) EndUndone(t *kernel.Tx, j *kernel.Job) {
+	t.KeepEndInKey(j)
 	queues.In(t).EndUndone(j)
 	dead.In(t).EndUndone(j)
 }
@@ -251,6 +256,22 @@ func (joined) JobDue(t *kernel.Tx, j *kernel.Job) (held bool) {
 // JobHeld reports whether a job waits for the end of the one that has its key.
 func (joined) JobHeld(t *kernel.Tx, j *kernel.Job) bool {
 	return j.Opts.Unique != nil && unique.In(t).JobHeld(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobHeld(j)
+}
+
+// AtQuota reports whether the cluster or a namespace has as many unfinished jobs as it may.
+func (joined) AtQuota(t *kernel.Tx, namespace string) bool {
+	return queues.In(t).ClusterAtQuota() || namespaces.In(t).AtQuota(namespace)
+}
+
+// redriveWaits returns what a redrive has to wait for before it retries a job, or "".
+func redriveWaits(t *kernel.Tx, j *kernel.Job) string {
+	switch {
+	case t.AtQuota(j.Namespace) || queues.In(t).Closed(j):
+		return "a quota is reached, or its queue is drained"
+	case unique.In(t).HeldByOlder(j):
+		return "an older job holds its keep-latest key"
+	}
+	return ""
 }
 
 // WallSetBack is called when the wall clock shows an earlier time than in the entry before.

@@ -4,7 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/dag/inputkey"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/kernel"
@@ -27,6 +30,27 @@ func TestQueueRules(t *testing.T) {
 	debounce := &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 1000}
 	keyed := func(job string, g *dag.Graph, input string, u *fsmpb.Unique) *fsmpb.Command {
 		return fsmtest.Unique(fsmtest.Submit(job, g, input), u)
+	}
+	b, latest := fsmtest.JobID("b"), &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_KEEP_LATEST}
+	batch := fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "batch"))
+	member := func(job string, u *fsmpb.Unique) *fsmpb.Command {
+		return fsmtest.With(fsmtest.Submit(job, one, `1`), &fsmpb.JobOptions{Batch: batch.GetCreateBatch().Batch, Unique: u})
+	}
+	idempotent := func(c *fsmpb.Command) *fsmpb.Command {
+		c.GetSubmitJob().Key = "once"
+		return c
+	}
+	quota := func(jobs uint64) *fsmpb.Command {
+		return fsmtest.SetQ(&fsmpb.SetQueue{Queue: "default", Budget: &fsmpb.Budget{Jobs: jobs}})
+	}
+	redrive := &fsmpb.Command{Kind: &fsmpb.Command_StartRedrive{StartRedrive: &fsmpb.StartRedrive{Id: a[:], Namespace: "default"}}}
+	// wait lets time pass in ten entries, and returns what they dispatch.
+	wait := func(h *fsmtest.Harness, ms int64) (grants []kernel.Grant) {
+		for range 10 {
+			h.Now += max(ms/10, 1)
+			grants = append(grants, h.Apply().Grants...)
+		}
+		return grants
 	}
 	for name, holds := range map[string]func(h *fsmtest.Harness) bool{
 		"keep-latest waits for a running child": func(h *fsmtest.Harness) bool {
@@ -100,6 +124,113 @@ func TestQueueRules(t *testing.T) {
 				h.Apply(fsmtest.Complete(r.Grants[0], `1`))
 			}
 			return runs == 5
+		},
+		"a deletion frees keys whose jobs were purged": func(h *fsmtest.Harness) bool {
+			throttle := &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_THROTTLE, PeriodMs: 3_600_000}
+			h.Apply(idempotent(fsmtest.Submit("a", one, `1`)), keyed("b", one, `1`, throttle), fsmtest.Cancel(a), fsmtest.Cancel(b), fsmtest.Purge(a), fsmtest.Purge(b), wipe)
+			wait(h, 10)
+			r := h.Apply(idempotent(fsmtest.Submit("c", one, `1`)), keyed("d", one, `1`, throttle))
+			return !r.Answers[0].Existing && !r.Answers[1].Existing
+		},
+		"a batch waits for the job that answers": func(h *fsmtest.Harness) bool {
+			g := h.Apply(worker, idempotent(fsmtest.Submit("a", one, `1`)), batch, idempotent(member("b", nil)), fsmtest.CloseBatchCmd("batch")).Grants[0]
+			waited := h.Batch("batch").State == record.BatchClosed
+			h.Apply(fsmtest.Complete(g, `1`))
+			return waited && h.Batch("batch").State == record.BatchSuccess
+		},
+		"a batch counts a purged job that failed": func(h *fsmtest.Harness) bool {
+			g := h.Apply(worker, idempotent(fsmtest.Submit("a", one, `1`))).Grants[0]
+			h.Apply(fsmtest.Failure(g, "no", true), fsmtest.Purge(a), batch, idempotent(member("b", nil)), fsmtest.CloseBatchCmd("batch"))
+			return h.Batch("batch").State == record.BatchComplete
+		},
+		"a superseded job does not fail its batch": func(h *fsmtest.Harness) bool {
+			h.Apply(batch, member("a", latest), fsmtest.CloseBatchCmd("batch"), keyed("b", one, `2`, latest))
+			h.Apply(fsmtest.Complete(h.Apply(worker).Grants[0], `1`))
+			return h.Batch("batch").State == record.BatchSuccess
+		},
+		"keep-latest waits until the worker lets go": func(h *fsmtest.Harness) bool {
+			g := h.Apply(worker, keyed("a", one, `1`, latest)).Grants[0]
+			early := len(h.Apply(fsmtest.Cancel(a), fsmtest.Purge(a), keyed("b", one, `2`, latest)).Grants) + len(wait(h, 200))
+			h.Apply(fsmtest.Release(g))
+			return early == 0 && len(wait(h, 100)) == 1
+		},
+		"a repeated debounced call brings no old input back": func(h *fsmtest.Harness) bool {
+			h.Apply(worker, keyed("a", one, `1`, debounce), keyed("b", one, `2`, debounce), keyed("c", one, `3`, debounce))
+			h.Now += 1000
+			h.Apply()
+			return h.Answer(keyed("b", one, `2`, debounce)).Job == a
+		},
+		"a redrive runs the latest input last": func(h *fsmtest.Harness) bool {
+			h.Apply(worker)
+			for _, name := range []string{"a", "b"} {
+				h.Now++
+				h.Apply(fsmtest.Failure(h.Apply(keyed(name, one, `1`, latest)).Grants[0], "no", true))
+			}
+			h.Apply(redrive)
+			h.Apply(fsmtest.Complete(wait(h, 1)[0], `1`))
+			next := wait(h, 300)
+			return len(next) == 1 && next[0].Task.Job == b
+		},
+		"a redrive keeps to a quota": func(h *fsmtest.Harness) bool {
+			for _, g := range h.Apply(worker, fsmtest.Submit("a", one, `1`), fsmtest.Submit("b", one, `1`)).Grants {
+				h.Apply(fsmtest.Failure(g, "no", true))
+			}
+			h.Apply(quota(1), redrive)
+			first := wait(h, 1)
+			h.Apply(fsmtest.Complete(first[0], `1`))
+			return len(first) == 1 && len(wait(h, 300)) == 1
+		},
+		"child jobs keep to a quota": func(h *fsmtest.Harness) bool {
+			each := fsmtest.Build(t, "each", func(b *dag.Builder) { b.Output(b.Jobs("c", one, dag.Step{Input: dag.Input()})) })
+			h.Apply(worker, &fsmpb.Command{Kind: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Budget: &fsmpb.Budget{Jobs: 3}}}})
+			running, most := append(h.Apply(fsmtest.Submit("a", each, `[1,2,3,4]`)).Grants, wait(h, 2)...), 0
+			for len(running) > 0 {
+				most = max(most, len(running))
+				running = append(append(running[1:], h.Apply(fsmtest.Complete(running[0], `1`)).Grants...), wait(h, 2)...)
+			}
+			return most == 2 && h.State("a") == record.JobSuccess
+		},
+		"a replacement passes a quota": func(h *fsmtest.Harness) bool {
+			h.Apply(keyed("a", one, `1`, latest), quota(1))
+			return h.Answer(keyed("b", one, `2`, latest)).Refusal == nil
+		},
+		"a drained queue rejects a child workflow": func(h *fsmtest.Harness) bool {
+			inner := fsmtest.OneStep(t, dag.Options{Queue: "old"})
+			outer := fsmtest.Build(t, "outer", func(b *dag.Builder) { b.Output(b.Job("c", inner, dag.Step{Input: dag.Input()})) })
+			h.Apply(fsmtest.Submit("a", inner, `1`), fsmtest.DrainQ("old"))
+			return h.Answer(fsmtest.Submit("b", outer, `1`)).Refusal != nil
+		},
+		"a derived key follows the input": func(h *fsmtest.Harness) bool {
+			derived := func(job, input string) *fsmpb.Command {
+				return keyed(job, one, input, &fsmpb.Unique{Derived: true, Key: inputkey.OfBytes([]byte(input)), ByValue: inputkey.OfValue([]byte(input))})
+			}
+			r := h.Apply(derived("a", `7`), fsmtest.ChangeInput(a, "", `8`), derived("b", `7`), derived("c", `8`), fsmtest.ChangeInput(a, "", `7`))
+			return !r.Answers[2].Existing && r.Answers[3].Job == a && r.Answers[4].Refusal != nil
+		},
+		"an unreadable input has its job's fairness key": func(h *fsmtest.Harness) bool {
+			sealed := fsmtest.With(fsmtest.Submit("b", byTenant, `"sealed"`), &fsmpb.JobOptions{Partition: "x"})
+			return len(h.Apply(onePerTenant, fsmtest.Submit("a", byTenant, `{"tenant":"x"}`), sealed, worker).Grants) == 1
+		},
+		"shared slots do not starve under a limit": func(h *fsmtest.Harness) bool {
+			limit := proto.CloneOf(onePerTenant)
+			limit.GetSetLimit().Limit.PerPartition = false
+			sharing := fsmtest.OpenWorker("sharing", 1, "t")
+			sharing.GetOpenSession().Queues[0].Queue, sharing.GetOpenSession().Slots = "urgent", 2
+			g := h.Apply(limit, worker, sharing, fsmtest.Submit("c", one, `1`)).Grants[0]
+			h.Apply(fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Queue: "urgent"}), `1`), fsmtest.Submit("b", one, `1`))
+			return h.Apply(fsmtest.Complete(g, `1`)).Grants[0].Task.Job == a
+		},
+		"cancel-old spares a backfill": func(h *fsmtest.Harness) bool {
+			h.Apply(fsmtest.Every(t, "s", 1000, func(c *fsmpb.SetSchedule) { c.Overlap = fsmpb.Overlap_OVERLAP_CANCEL_OLD }))
+			h.Apply(fsmtest.Backfill("s", h.Now-3500, h.Now-500))
+			h.Now += 1000
+			return len(h.Apply().Finished) == 0
+		},
+		"a snooze keeps to the retry deadline": func(h *fsmtest.Harness) bool {
+			g := h.Apply(worker, fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000}}), `1`)).Grants[0]
+			snooze := fsmtest.Failure(g, "later", false)
+			snooze.GetFailTask().Snooze, snooze.GetFailTask().RetryAfterMs = true, 4000
+			return h.Answer(snooze).State == record.JobFailure
 		},
 		"nothing starts during a deletion": func(h *fsmtest.Harness) bool {
 			return len(h.Apply(fsmtest.Submit("a", one, `1`), wipe, worker).Grants) == 0

@@ -74,7 +74,7 @@ func fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
 	case record.DutyBegin:
 		t.FireBegin(ref.Job)
 	case record.DutyRedrive:
-		dead.In(t).FireRedrive(dead.RedriveID(ref.Job))
+		dead.In(t).FireRedrive(dead.RedriveID(ref.Job), redriveWaits)
 	case record.DutyAttempt:
 		t.FireAttempt(ref)
 	case record.DutyQueueWait:

@@ -20,7 +20,7 @@ import (
 // encode it as one value.
 //
 // Unencoded values pass through unchanged: graph constants, inputs of schedules and webhooks, and
-// values stored before the codec was configured. [PartitionBy] cannot read an encoded input.
+// values stored before the codec was configured. A fairness key from [PartitionBy] is not encoded.
 //
 // Encode must be deterministic for a given plaintext, salt and key, because a repeated submission
 // with the same [JobID] or [JobKey] is recognized by comparing bytes.

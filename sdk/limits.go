@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -107,8 +108,8 @@ func (o PlainOption) taskOption(s *settings) { o(s) }
 func (o PlainOption) stepOption(s *settings) { o(s) }
 
 // PartitionBy takes a task's fairness key from its input. pointer is a JSON pointer (RFC 6901) to a
-// string, number or boolean, such as "/customer/id". The partition is "" if that value is missing
-// or the input exceeds 256 KiB.
+// string, number or boolean, such as "/customer/id". If that value is missing, the job's [Partition]
+// applies. With a [Codec], the client reads the value from the job's input and sends it unencrypted.
 //
 // It applies to standalone tasks and to [Then]. Using such a task in an Each or a Fold is a build
 // error, because all items have the job's partition.
@@ -119,6 +120,24 @@ func PartitionBy(pointer string) PlainOption {
 			return
 		}
 		optional(s, "partition_by", &s.options.PartitionBy, pointer)
+	}
+}
+
+// derivePartition sets a job's fairness key from its input, which the cluster cannot read once it
+// is encrypted.
+func (s *submitSettings) derivePartition(job RawJob) {
+	if s.job.Options.GetPartition() != "" || !bytes.Contains(job.Graph, []byte(`"partition_by"`)) {
+		return
+	}
+	g, err := dag.Decode(job.Graph)
+	if err != nil {
+		return // the cluster rejects it
+	}
+	for i := range g.Steps {
+		if step := &g.Steps[i]; step.Options.PartitionBy != "" && step.Input.Op == dag.OpInput {
+			s.options().Partition = dag.PartitionOf(job.Input, step.Options.PartitionBy)
+			return
+		}
 	}
 }
 

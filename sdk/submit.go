@@ -192,6 +192,9 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	if job.Graph, err = s.overridden(job.Graph); err != nil {
 		return nil, err
 	}
+	if c.cfg.Codec != nil {
+		s.derivePartition(job)
+	}
 	doc, err := c.seal(job.Input)
 	if err != nil {
 		return nil, err

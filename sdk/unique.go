@@ -100,8 +100,8 @@ func (s *submitSettings) deriveUnique(input []byte) {
 	}
 }
 
-// InBatch adds the job to a batch; see [Client.NewBatch]. A submission that a unique key resolves
-// to an existing job adds nothing.
+// InBatch adds the job to a batch; see [Client.NewBatch]. If an existing job answers the
+// submission, or a later one supersedes it, the batch waits for that job.
 func InBatch(b *Batch) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
 		if b == nil || b.id == "" {

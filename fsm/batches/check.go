@@ -1,6 +1,8 @@
 package batches
 
 import (
+	"slices"
+
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -71,5 +73,5 @@ func (c Checker) Check() {
 // jobInBatch: a purged job's id may come again outside its batch.
 func jobInBatch(m *kernel.Machine, id record.JobID, batch record.BatchID) bool {
 	j := kernel.ReadJob(m.Disk, id)
-	return j != nil && string(j.Opts.Batch) == string(batch[:])
+	return j != nil && slices.Contains(batchesOf(j), batch)
 }

@@ -33,7 +33,16 @@ func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *kernel.Refusal {
 
 // joined is the batch that a job is being submitted to. It is not decided until the job has joined it: the last job that lives in it may be
 // the one that the new job replaces.
-func (t Tx) joined() *record.BatchID { return t.M.Memory[kernel.MemoryBatches].(*record.BatchID) }
+func (t Tx) joined() *record.BatchID { return &t.submission().joined }
+
+// submission is what batches remember between the admission of a job and its creation.
+type submission struct {
+	joined    record.BatchID
+	successor record.JobID     // the job that is being admitted ...
+	inherited []record.BatchID // ... and the batches of the jobs that it supersedes
+}
+
+func (t Tx) submission() *submission { return t.M.Memory[kernel.MemoryBatches].(*submission) }
 
 func (t Tx) Joining(batch []byte) {
 	b := t.joined()
@@ -41,39 +50,51 @@ func (t Tx) Joining(batch []byte) {
 	copy(b[:], batch)
 }
 
-func Load(m *kernel.Machine) { m.Memory[kernel.MemoryBatches] = new(record.BatchID) }
+func Load(m *kernel.Machine) { m.Memory[kernel.MemoryBatches] = new(submission) }
 
 // JobCreated counts a new job.
 // A job whose id was purged and comes again is the same member.
 func (t Tx) JobCreated(j *kernel.Job) {
 	t.Joining(nil)
 	b := t.batch(record.BatchID(j.Opts.Batch))
-	key := keyMember(b.id, j.ID)
-	if old := t.Get(key); old != nil {
-		*b.count(decodeMember(old))--
-	} else {
+	t.addMember(b, j.ID)
+	t.setBatch(b)
+}
+
+// addMember counts a job as unfinished.
+func (t Tx) addMember(b *batch, id record.JobID) {
+	key := keyMember(b.id, id)
+	switch old := t.Get(key); {
+	case old == nil:
 		b.total++
+	case !decodeMember(old).Ended():
+		return
+	default:
+		*b.count(decodeMember(old))--
 	}
 	b.live++
 	t.Set(key, encodeMember(record.JobRunning))
-	t.setBatch(b)
 }
 
 // JobEnded counts a job that has ended, once: its member key says whether it was counted.
 func (t Tx) JobEnded(j *kernel.Job) {
-	b := t.batch(record.BatchID(j.Opts.Batch))
-	if b == nil {
-		return
+	for _, id := range batchesOf(j) {
+		if b := t.batch(id); b != nil {
+			t.memberEnded(b, j.ID, j.State)
+		}
 	}
-	key := keyMember(b.id, j.ID)
+}
+
+func (t Tx) memberEnded(b *batch, id record.JobID, state record.JobState) {
+	key := keyMember(b.id, id)
 	if raw := t.Get(key); raw == nil || decodeMember(raw).Ended() {
 		return
 	}
-	t.Set(key, encodeMember(j.State))
+	t.Set(key, encodeMember(state))
 	b.live--
-	*b.count(j.State)++
-	if j.State == record.JobFailure && b.died.IsZero() {
-		b.died = j.ID
+	*b.count(state)++
+	if state == record.JobFailure && b.died.IsZero() {
+		b.died = id
 		b.owe(onDeath)
 	}
 	t.decide(b)
@@ -81,8 +102,10 @@ func (t Tx) JobEnded(j *kernel.Job) {
 
 // MayReopen refuses to run a job again whose batch is being canceled.
 func MayReopen(r reader, j *kernel.Job) *kernel.Refusal {
-	if b := readBatch(r, record.BatchID(j.Opts.Batch)); b != nil && b.ending != 0 && !b.state.Ended() {
-		return kernel.Refuse(kernel.CodeConflict, "batch %s of job %s is being canceled: try again when that is done", b.id, j.ID)
+	for _, id := range batchesOf(j) {
+		if b := readBatch(r, id); b != nil && b.ending != 0 && !b.state.Ended() {
+			return kernel.Refuse(kernel.CodeConflict, "batch %s of job %s is being canceled: try again when that is done", b.id, j.ID)
+		}
 	}
 	return nil
 }
@@ -90,10 +113,14 @@ func MayReopen(r reader, j *kernel.Job) *kernel.Refusal {
 // JobReopened: a job that had ended runs again, so the batch is not complete. A batch that was
 // canceled or has expired stays so.
 func (t Tx) JobReopened(j *kernel.Job) {
-	b := t.batch(record.BatchID(j.Opts.Batch))
-	if b == nil {
-		return
+	for _, id := range batchesOf(j) {
+		if b := t.batch(id); b != nil {
+			t.memberReopened(b, j)
+		}
 	}
+}
+
+func (t Tx) memberReopened(b *batch, j *kernel.Job) {
 	key := keyMember(b.id, j.ID)
 	raw := t.Get(key)
 	if raw == nil || !decodeMember(raw).Ended() {

@@ -67,7 +67,7 @@ func (t Tx) FireMany(ref record.TaskRef) {
 // item is left.
 func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 	most := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
-	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < most {
+	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < most && t.mayAdd(j, m) {
 		if t.Spent() {
 			t.AdvanceChildren(ref)
 			return
@@ -93,6 +93,10 @@ func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 		t.finish(j, ref, m)
 	}
 }
+
+// mayAdd reports whether quotas allow another child job. One may always run: its parent counts
+// toward the quota too, and could never finish otherwise.
+func (t Tx) mayAdd(j *kernel.Job, m *Many) bool { return m.Live == 0 || !t.AtQuota(j.Namespace) }
 
 func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
 	doc, err := t.TakeItems(j, ref.Step, m.Total)

@@ -2,6 +2,7 @@ package dead
 
 import (
 	"bytes"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -60,6 +61,8 @@ const (
 	redriveSteps = 20_000
 	// redriveTurnMS is the least time between two turns.
 	redriveTurnMS = 100
+	// redriveRecheckMS is when a redrive that has to wait looks again.
+	redriveRecheckMS = 250
 	// redriveJobsMax bounds the jobs of one period, and so of one turn.
 	redriveJobsMax = 1000
 )
@@ -207,10 +210,11 @@ func (t Tx) fireAgain(d *redrive, due int64) {
 }
 
 // FireRedrive takes a redrive's next jobs. It looks at a bounded number of entries; when few of them match, it
-// goes on at once.
-func (t Tx) FireRedrive(id RedriveID) {
+// goes on at once. It stops before a job for which waits returns a reason, and tries again later.
+func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string) {
 	d := decodeRedrive(id, t.MustGet(keyRedrive(id)))
 	jobs, wait := d.turn()
+	fromMS, fromJob := d.cursorMS, d.cursorJob
 	dead, looked := t.nextDead(d, jobs)
 	steps, cut := 0, false
 	for n, e := range dead {
@@ -221,6 +225,22 @@ func (t Tx) FireRedrive(id RedriveID) {
 		j := t.Job(e.id)
 		if j == nil {
 			continue // purged together with an earlier job of this turn
+		}
+		if !d.start.Discard && t.Since(kernel.VersionQueueRules) {
+			if !j.State.Ended() {
+				continue // its parent has retried it in this turn
+			}
+			if why := waits(t.Tx, j); why != "" {
+				if d.cursorMS, d.cursorJob = fromMS, fromJob; n > 0 {
+					d.cursorMS, d.cursorJob = dead[n-1].finishedMS, dead[n-1].id
+				}
+				d.refusal = "waiting to retry job " + j.ID.String() + ": " + why
+				t.fireAgain(d, t.Now+max(wait, redriveRecheckMS))
+				return
+			}
+			if strings.HasPrefix(d.refusal, "waiting ") {
+				d.refusal = ""
+			}
 		}
 		steps += len(j.Steps)
 		var a kernel.Answer

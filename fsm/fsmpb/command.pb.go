@@ -1947,8 +1947,9 @@ type JobOptions struct {
 	NoDefaults    []string `protobuf:"bytes,13,rep,name=no_defaults,json=noDefaults,proto3" json:"no_defaults,omitempty"`             // step options that task defaults must not fill in; from version 5
 	StartInMs     int64    `protobuf:"varint,19,opt,name=start_in_ms,json=startInMs,proto3" json:"start_in_ms,omitempty"`             // nothing of the job begins before so much time has passed; not_before_ms is ignored then
 	// Unique jobs and batches: 20-29.
-	Unique *Unique `protobuf:"bytes,20,opt,name=unique,proto3" json:"unique,omitempty"`
-	Batch  []byte  `protobuf:"bytes,21,opt,name=batch,proto3" json:"batch,omitempty"` // the batch that the job is in: 16 bytes, or none
+	Unique       *Unique  `protobuf:"bytes,20,opt,name=unique,proto3" json:"unique,omitempty"`
+	Batch        []byte   `protobuf:"bytes,21,opt,name=batch,proto3" json:"batch,omitempty"`                                   // the batch that the job is in: 16 bytes, or none
+	OtherBatches [][]byte `protobuf:"bytes,22,rep,name=other_batches,json=otherBatches,proto3" json:"other_batches,omitempty"` // further batches that wait for it; set by the machine
 	// Schedules: 30-39. Set by the machine on the jobs that a schedule makes, never by a submitter.
 	Schedule   string `protobuf:"bytes,30,opt,name=schedule,proto3" json:"schedule,omitempty"`                       // its name
 	TickMs     int64  `protobuf:"varint,31,opt,name=tick_ms,json=tickMs,proto3" json:"tick_ms,omitempty"`            // the tick that the job is for, unix ms
@@ -2061,6 +2062,13 @@ func (x *JobOptions) GetUnique() *Unique {
 func (x *JobOptions) GetBatch() []byte {
 	if x != nil {
 		return x.Batch
+	}
+	return nil
+}
+
+func (x *JobOptions) GetOtherBatches() [][]byte {
+	if x != nil {
+		return x.OtherBatches
 	}
 	return nil
 }
@@ -7168,7 +7176,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\rnot_before_ms\x18\x05 \x01(\x03R\vnotBeforeMs\x12\x1b\n" +
 	"\tretain_ms\x18\x06 \x01(\x03R\bretainMs\x12\x10\n" +
 	"\x03key\x18\a \x01(\tR\x03key\x12\x18\n" +
-	"\aoptions\x18\b \x01(\fR\aoptions\"\x8c\a\n" +
+	"\aoptions\x18\b \x01(\fR\aoptions\"\xb1\a\n" +
 	"\n" +
 	"JobOptions\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\tR\tpartition\x12\x1a\n" +
@@ -7182,7 +7190,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"noDefaults\x12\x1e\n" +
 	"\vstart_in_ms\x18\x13 \x01(\x03R\tstartInMs\x12.\n" +
 	"\x06unique\x18\x14 \x01(\v2\x16.fanfold.fsm.v1.UniqueR\x06unique\x12\x14\n" +
-	"\x05batch\x18\x15 \x01(\fR\x05batch\x12\x1a\n" +
+	"\x05batch\x18\x15 \x01(\fR\x05batch\x12#\n" +
+	"\rother_batches\x18\x16 \x03(\fR\fotherBatches\x12\x1a\n" +
 	"\bschedule\x18\x1e \x01(\tR\bschedule\x12\x17\n" +
 	"\atick_ms\x18\x1f \x01(\x03R\x06tickMs\x12\x1f\n" +
 	"\vschedule_id\x18  \x01(\fR\n" +

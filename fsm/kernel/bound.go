@@ -240,7 +240,15 @@ func (t *Tx) rebind(j *Job, version string) {
 const (
 	optionVersion    protowire.Number = 100
 	optionAttributes protowire.Number = 101
+	optionUnique     protowire.Number = 20
+	optionBatches    protowire.Number = 22
 )
+
+// SetUnique replaces a job's unique key with an encoded one.
+func (j *Job) SetUnique(encoded []byte) { j.setOption(optionUnique, string(encoded)) }
+
+// SetOtherBatches replaces the IDs of the further batches that wait for a job.
+func (j *Job) SetOtherBatches(ids []string) { j.setOption(optionBatches, ids...) }
 
 // setOption replaces a field of a job's options, which is text or a message. All others stay byte for byte, so that every replica stores the
 // same.

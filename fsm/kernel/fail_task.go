@@ -32,6 +32,13 @@ func FailTask(t *Tx, c *fsmpb.FailTask) Answer {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
 	after := min(c.RetryAfterMs, dag.MaxDurationMS) // the sum must not overflow
+	if t.waitsPastDeadline(j, ref, tk, c) {
+		dead := t.M.State.Dead
+		t.failed(j, ref, tk, s, fence, l, failedAttempt{why: EndError, permanent: true, err: &fsmpb.Error{
+			Type: "fanfold.Timeout", Message: "the task asked to wait beyond its retry deadline",
+		}})
+		return Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+	}
 	if c.Snooze {
 		t.M.State.Snoozes++
 		if t.outlived(j, ref, tk, fence) {
@@ -64,6 +71,16 @@ func (t *Tx) stuck(ref record.TaskRef, f record.Fence, s *Session, l *Lease, c *
 	t.withdraw(ref, f, s, l, CauseTimeout, "the handler ignored its timeout")
 	t.failed(j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: EndTimeout, err: bounded(c.Error)})
 	return Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
+}
+
+// waitsPastDeadline reports whether a snooze or a rate limit would delay a task's next attempt
+// beyond its retry deadline. It does not apply while another copy of the attempt runs.
+func (t *Tx) waitsPastDeadline(j *Job, ref record.TaskRef, tk *Task, c *fsmpb.FailTask) bool {
+	deadline, wait := j.Plan.Steps[ref.Step].Retry.DeadlineMS, min(c.RateLimitedMs, pauseMaxMS)
+	if c.Snooze {
+		wait = max(min(c.RetryAfterMs, dag.MaxDurationMS), 1)
+	}
+	return deadline > 0 && wait > 0 && t.Now+wait > tk.since+deadline && tk.copy.Session == 0 && t.Since(VersionQueueRules)
 }
 
 // failedAttempt says how an attempt failed, and what its function asked for.

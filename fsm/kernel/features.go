@@ -33,6 +33,8 @@ type features interface {
 	JobDue(t *Tx, j *Job) (held bool)
 	// JobHeld says the same at any time.
 	JobHeld(t *Tx, j *Job) bool
+	// AtQuota reports whether the cluster or a namespace has as many unfinished jobs as it may.
+	AtQuota(t *Tx, namespace string) bool
 	// JobGranted is called when a task of a job is leased.
 	JobGranted(t *Tx, j *Job)
 	// TaskDead is called when a task is dead: its attempts or crashes are used up, or its error is permanent.

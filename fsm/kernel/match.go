@@ -133,6 +133,9 @@ func (t *Tx) matchJoint() bool {
 		if best == nil {
 			return true
 		}
+		if t.Since(VersionQueueRules) {
+			best = t.oldestWithShared(best)
+		}
 		if t.grantedEnough() {
 			return false
 		}

@@ -109,7 +109,10 @@ func (t *Tx) partitionOf(j *Job, ref record.TaskRef) *partition {
 	sp := &j.Plan.Steps[ref.Step]
 	name := j.Opts.Partition
 	if sp.Plain() && sp.Opts.PartitionBy != "" {
-		name = t.partitionBy(j, ref, sp)
+		// An encrypted input yields nothing, so its submitter sets the job's partition.
+		if read := t.partitionBy(j, ref, sp); read != "" || !t.Since(VersionQueueRules) {
+			name = read
+		}
 	}
 	return t.partition(t.M.Names.Queues[sp.Queue], name)
 }

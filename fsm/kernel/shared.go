@@ -38,6 +38,20 @@ func (t *Tx) matchShared() bool {
 	return true
 }
 
+// oldestWithShared returns the next task of a session with shared slots if it is ahead of best in
+// line, and best otherwise. Without it, the queues' own slots would use up a limit that queues
+// share before any shared slot is considered.
+func (t *Tx) oldestWithShared(best *pick) *pick {
+	for _, s := range t.openSessions() {
+		if g, l, i := t.nextOf(s); g != nil {
+			if p := (&pick{lane: l, head: i, taker: g, rank: l.rank(i, t.M.Names.Queues[l.queue].Ageing())}); p.before(best) {
+				best = p
+			}
+		}
+	}
+	return best
+}
+
 // openSessions are the sessions with a free shared slot that serve a queue to be looked at, by id. Looking
 // through the queues of all sessions instead costs 10,000 looks for each entry with 40 workers of 250
 // queues.

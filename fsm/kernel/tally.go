@@ -82,3 +82,9 @@ func (v Value) Size() uint64 {
 	}
 	return uint64(len(v.Inline))
 }
+
+// AtQuota reports whether the cluster or a namespace has as many unfinished jobs as it may. Quotas
+// hold back child jobs and redrives from VersionQueueRules on.
+func (t *Tx) AtQuota(namespace string) bool {
+	return t.Since(VersionQueueRules) && t.M.features.AtQuota(t, namespace)
+}

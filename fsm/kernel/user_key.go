@@ -26,6 +26,10 @@ type userKey struct {
 	job   record.JobID
 	sum   [16]byte // workflowSum, or submissionSum before VersionRepeats
 	until int64    // unix ms
+
+	// From VersionQueueRules on:
+	namespace string
+	ended     record.JobState // how the job ended, once it is purged; 0 stands for success
 }
 
 func (k *userKey) encode() []byte {
@@ -33,6 +37,10 @@ func (k *userKey) encode() []byte {
 	e.Raw(k.job[:])
 	e.Raw(k.sum[:])
 	e.Int(k.until)
+	if k.namespace != "" {
+		e.Str(k.namespace)
+		e.Byte(byte(k.ended))
+	}
 	return e
 }
 
@@ -42,6 +50,9 @@ func decodeUserKey(b []byte) *userKey {
 	copy(k.job[:], d.Raw(16))
 	copy(k.sum[:], d.Raw(16))
 	k.until = d.Int()
+	if len(d.B) > 0 {
+		k.namespace, k.ended = d.Str(), record.JobState(d.Byte())
+	}
 	d.End()
 	return k
 }
@@ -130,6 +141,9 @@ func (t *Tx) rememberKey(c *fsmpb.SubmitJob, graph record.GraphHash, workflow st
 	}
 	h := userKeyHash(c.Namespace, c.Key)
 	k := &userKey{job: id, until: t.Now + UserKeyMS}
+	if t.Since(VersionQueueRules) {
+		k.namespace = c.Namespace
+	}
 	if t.Since(VersionRepeats) {
 		k.sum = workflowSum(workflow, c.Input)
 	} else {

@@ -76,3 +76,17 @@ func (t Tx) count(n *namespace) *kernel.Refusal {
 	}
 	return nil
 }
+
+// AtQuota reports whether a namespace has as many unfinished jobs as it may.
+func (t Tx) AtQuota(name string) bool {
+	n, s := t.all()[name], t.M.Names.Spaces[name]
+	return n != nil && s != nil && n.Jobs > 0 && s.Total.Jobs >= n.Jobs
+}
+
+// Deleting rejects a command that would start work in a namespace that is being deleted.
+func (t Tx) Deleting(name string) *kernel.Refusal {
+	if n := t.all()[name]; n != nil && n.stage != 0 && t.Since(kernel.VersionQueueRules) {
+		return n.goes()
+	}
+	return nil
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/fsm/unique"
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
@@ -29,6 +30,9 @@ const (
 	stageMakers  stage = 1 // what makes jobs: schedules, webhooks, redrives
 	stageJobs    stage = 2
 	stageBatches stage = 3
+	// Once nothing else is left: the keys that outlive their jobs.
+	stageUserKeys   stage = 4
+	stageUniqueKeys stage = 5
 )
 
 // removal goes round through all that there is, until a round finds nothing more: what was on its way when it began may have added something.
@@ -160,10 +164,19 @@ func (t Tx) removePiece(n *namespace) {
 		case !next.IsZero():
 		case n.found:
 			n.removal = removal{stage: stageMakers, removed: n.removed}
+		case t.Since(kernel.VersionQueueRules):
+			n.stage = stageUserKeys
 		default:
 			t.end(n)
 			return
 		}
+	}
+	if n.stage == stageUserKeys && t.removeKeys(n, record.TagUserKey, t.DropUserKeyIn) {
+		n.stage = stageUniqueKeys
+	}
+	if n.stage == stageUniqueKeys && t.removeKeys(n, record.TagUnique, unique.In(t.Tx).DropKeyIn) {
+		t.end(n)
+		return
 	}
 	t.again(n)
 }
@@ -192,6 +205,7 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 				t.CancelLive(j, "JOB_CANCELED")
 				t.End(j, record.JobCanceled)
 			}
+			t.dropKeysOf(j)
 			t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
 			t.Purge(j)
 			n.removed++

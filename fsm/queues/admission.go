@@ -40,7 +40,7 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 	if err != nil {
 		return nil // refused before
 	}
-	for i, name := range kernel.QueuesOf(graph) {
+	for i, name := range append(kernel.QueuesOf(graph), t.childQueues(graph)...) {
 		id, ok := n.QueueIDs[[2]string{c.Namespace, name}]
 		if !ok || n.Queues[id].Control == nil {
 			continue
@@ -57,6 +57,33 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 		}
 	}
 	return nil
+}
+
+// childQueues lists the queues that the child workflows of a graph name, at any depth.
+func (t Tx) childQueues(g *dag.Graph) (names []string) {
+	if !g.Parental() || !t.Since(kernel.VersionQueueRules) {
+		return nil
+	}
+	for i := range g.Steps {
+		if encoded := g.Steps[i].Graph; len(encoded) > 0 {
+			if child, err := t.Graph(kernel.GraphHashOf([]byte(encoded)), []byte(encoded)); err == nil {
+				names = append(append(names, kernel.QueuesOf(child)...), t.childQueues(child)...)
+			}
+		}
+	}
+	return names
+}
+
+// ClusterAtQuota reports whether the cluster has as many unfinished jobs as it may.
+func (t Tx) ClusterAtQuota() bool {
+	b := t.M.Names.Budget
+	return b != nil && b.Budget.Jobs > 0 && t.M.Names.Total.Jobs >= b.Budget.Jobs
+}
+
+// Closed reports whether the queue that a job counts for is drained or at its quota of jobs.
+func (t Tx) Closed(j *kernel.Job) bool {
+	q := t.Home(j)
+	return q.Control != nil && (q.Control.Draining || q.Control.Budget.Jobs > 0 && q.Live.Jobs >= q.Control.Budget.Jobs)
 }
 
 func (t Tx) refuses(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kernel.Refusal {

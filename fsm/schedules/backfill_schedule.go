@@ -47,6 +47,7 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) kernel.Answer {
 			ans.Present++
 		default:
 			ans.Made++
+			t.spareBackfill(a, made.Job)
 			steps += len(t.Job(made.Job).Steps)
 		}
 	}

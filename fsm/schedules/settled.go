@@ -45,15 +45,20 @@ func (t Tx) replaceRunning(s *schedule, a *agenda, at int64) bool {
 // cancelRunning cancels a schedule's unfinished jobs, oldest first, and reports whether none is left.
 func (t Tx) cancelRunning(s *schedule, a *agenda) bool {
 	var page []record.JobID
-	add := func(k, _ []byte) {
+	spared := map[record.JobID]bool{}
+	add := func(k, v []byte) {
 		_, id := parseRunning(k)
 		page = append(page, id)
+		spared[id] = len(v) > 0
 	}
 	prefix := keyRunning(a.id, record.JobID{})[:17]
 	t.Head(prefix, cancelMax, add)
 	for canceled := 0; ; {
 		for _, id := range page {
 			t.Spend(kernel.KeyCost)
+			if spared[id] {
+				continue
+			}
 			j := t.Job(id)
 			if j == nil || j.State.Ended() {
 				continue
@@ -69,7 +74,15 @@ func (t Tx) cancelRunning(s *schedule, a *agenda) bool {
 		}
 		low := append(keyRunning(a.id, page[cancelMax-1]), 0)
 		page = nil
+		clear(spared)
 		t.Ascend(low, record.PrefixEnd(prefix), cancelMax, add)
+	}
+}
+
+// spareBackfill marks the job of a backfill, which CANCEL_OLD waits for instead of canceling it.
+func (t Tx) spareBackfill(a *agenda, id record.JobID) {
+	if key := keyRunning(a.id, id); t.Since(kernel.VersionQueueRules) && t.Get(key) != nil {
+		t.Set(key, []byte{1})
 	}
 }
 

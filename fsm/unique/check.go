@@ -64,7 +64,7 @@ func (c Checker) Check() {
 			c.Timers[string(record.KeyTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)}))] = true
 			throttle = len(living[h]) == 0 || living[h][0].Opts.Unique.Mode == fsmpb.Unique_THROTTLE
 		}
-		if !holds && !throttle || !waits {
+		if !holds && !throttle && !k.draining || !waits {
 			c.Bad("unique key %x is held by %s and waited for by %s, which do not live (law 9)", h, k.Holder, k.Next)
 		}
 		return true

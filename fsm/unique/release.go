@@ -25,7 +25,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	case k.Next == j.ID:
 		k.Next = record.JobID{}
 		t.setUnique(h, k)
-	case k.Holder != j.ID:
+	case k.Holder != j.ID || k.draining:
 	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(versionSettled):
 		t.release(h, k)
 	}
@@ -37,7 +37,7 @@ func (t Tx) JobSettled(j *kernel.Job) {
 		return
 	}
 	h := t.uniqueOf(j)
-	if k := t.unique(h); k != nil && k.Holder == j.ID {
+	if k := t.unique(h); k != nil && k.Holder == j.ID && !k.draining && !t.beginDraining(j, h, k) {
 		t.release(h, k)
 	}
 }
@@ -62,6 +62,10 @@ func (t Tx) release(h record.KeyHash, k *uniqueKey) {
 func (t Tx) PeriodOver(h record.KeyHash) {
 	if k := t.unique(h); k != nil {
 		k.until = 0 // this is that timer
+		if k.draining && t.Draining(k.Holder) {
+			t.recheckDraining(h, k)
+			return
+		}
 		t.release(h, k)
 	}
 }

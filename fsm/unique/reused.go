@@ -8,7 +8,7 @@ import (
 // lostItsHolder reports whether the holder's ID now belongs to an unrelated job. Only a throttle
 // can get there, because its window outlives a job that is purged.
 func (t Tx) lostItsHolder(h record.KeyHash, k *uniqueKey) bool {
-	if k.until == 0 || !t.Since(kernel.VersionReusedIDs) {
+	if k.until == 0 || k.draining || !t.Since(kernel.VersionReusedIDs) {
 		return false
 	}
 	j := t.Job(k.Holder)

@@ -32,6 +32,10 @@ type uniqueKey struct {
 	until   int64        // unix ms: the key is free then
 	since   int64        // DEBOUNCE: unix ms of the first submission
 	merged  []record.JobID
+
+	// From VersionQueueRules on:
+	namespace string // of a record that outlives its job
+	draining  bool   // the holder has ended, but a worker still runs it; see drain.go
 }
 
 func (k *uniqueKey) encode() []byte {
@@ -44,6 +48,10 @@ func (k *uniqueKey) encode() []byte {
 	e.Uint(uint64(len(k.merged)))
 	for _, id := range k.merged {
 		e.Raw(id[:])
+	}
+	if k.namespace != "" {
+		e.Str(k.namespace)
+		e.Bool(k.draining)
 	}
 	return e
 }
@@ -65,6 +73,9 @@ func DecodeUniqueKey(b []byte) *uniqueKey {
 		var id record.JobID
 		copy(id[:], d.Raw(16))
 		k.merged = append(k.merged, id)
+	}
+	if len(d.B) > 0 {
+		k.namespace, k.draining = d.Str(), d.Bool()
 	}
 	d.End()
 	return k
@@ -170,6 +181,9 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 	g, err := t.Graph(graph, c.Graph)
 	record.Must(err) // it was decoded before
 	h, k := t.uniqueTaken(c.Namespace, g.Name, u)
+	if holder, ok := t.mergedEarlier(h, u, id); ok {
+		return t.Existing(holder), true
+	}
 	if k == nil {
 		return kernel.Answer{}, false
 	}
@@ -177,7 +191,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 	case fsmpb.Unique_DEBOUNCE:
 		return t.debounce(id, c, u, h, k)
 	case fsmpb.Unique_KEEP_LATEST:
-		if !k.started && !t.Job(k.Holder).State.Ended() {
+		if !k.started && !k.draining && !t.Job(k.Holder).State.Ended() {
 			t.replace(k.Holder, id)
 		} else if !k.Next.IsZero() {
 			t.replace(k.Next, id)
@@ -196,9 +210,12 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 		if !k.Next.IsZero() {
 			t.replace(k.Next, id)
 		}
+		if k.draining {
+			return kernel.Answer{}, false
+		}
 		t.replace(k.Holder, id)
 		if u.ByValue != "" { // one may hold the key of the bytes, and another that of the value
-			if _, k := t.uniqueTaken(c.Namespace, g.Name, u); k != nil {
+			if _, k := t.uniqueTaken(c.Namespace, g.Name, u); k != nil && !k.draining {
 				t.replace(k.Holder, id)
 			}
 		}
@@ -220,6 +237,7 @@ func (t Tx) replace(old, by record.JobID) {
 	if j.State.Ended() && t.Since(versionSettled) { // it is being compensated
 		return
 	}
+	t.Superseding(j, by)
 	t.M.State.Replaced++
 	j.Reason = "replaced by job " + by.String()
 	t.CancelLive(j, "JOB_CANCELED")
@@ -235,6 +253,7 @@ func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h rec
 	}
 	j := t.Job(k.Holder)
 	if !t.sameSubmission(j, c) {
+		t.rememberMerged(h, k, c.Namespace)
 		t.replace(k.Holder, id)
 		t.setUnique(h, &uniqueKey{since: k.since}) // for JobCreated, in this entry
 		return kernel.Answer{}, false
@@ -287,6 +306,9 @@ func (t Tx) JobCreated(j *kernel.Job) {
 		k = &uniqueKey{since: t.Now}
 	}
 	k.Holder = j.ID
+	if u.Mode == fsmpb.Unique_THROTTLE && t.Since(kernel.VersionQueueRules) {
+		k.namespace = j.Namespace
+	}
 	switch u.Mode {
 	case fsmpb.Unique_DEBOUNCE:
 		j.NotBefore = max(debounceDue(t.Now, k.since, u), t.Now+1)
@@ -317,6 +339,7 @@ func (t Tx) JobDue(j *kernel.Job) (held bool) {
 		return false
 	}
 	if u.Mode == fsmpb.Unique_DEBOUNCE && k.Holder == j.ID {
+		t.rememberMerged(h, k, j.Namespace)
 		t.dropUnique(h, k)
 	}
 	return k.Next == j.ID
@@ -361,8 +384,8 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 		return nil
 	}
 	// A job that holds the key itself is being compensated, and is rejected for that reason.
-	if _, k := readTaken(r, j.Namespace, workflow, u); k != nil && k.Holder != j.ID {
-		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.Holder, u.Key)
+	if _, k := readTaken(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
+		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.claimant(), u.Key)
 	}
 	return nil
 }
@@ -375,6 +398,9 @@ func (t Tx) JobReopened(j *kernel.Job) {
 		return
 	}
 	h := t.uniqueOf(j)
+	if old := t.unique(h); old != nil && old.draining {
+		t.dropUnique(h, old)
+	}
 	k := &uniqueKey{Holder: j.ID}
 	t.bound(h, k, u)
 	t.setUnique(h, k)

@@ -387,6 +387,10 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 		t.state = ready
 	case c.Verb == "snooze":
 		t.state, t.dueAt = backoff, w.now+c.N
+		if policy.DeadlineMS > 0 && t.dueAt > t.firstAt+policy.DeadlineMS {
+			t.attempts++
+			s.die(t)
+		}
 	case c.Verb == "lost":
 		t.crashes++
 		if t.state = ready; t.crashes >= cmp.Or(policy.CrashLimit, 3) {

@@ -1,0 +1,114 @@
+package batches
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A batch waits for whichever job does the work of a submission: an existing job that answered it,
+// or a later job that superseded it. Such a job lists the batch in its option other_batches.
+
+// otherBatchesMax limits the further batches that may wait for one job.
+const otherBatchesMax = 100
+
+// Member reports whether a job belongs to any batch.
+func Member(j *kernel.Job) bool { return len(j.Opts.Batch)+len(j.Opts.OtherBatches) > 0 }
+
+func batchesOf(j *kernel.Job) (ids []record.BatchID) {
+	for _, raw := range append([][]byte{j.Opts.Batch}, j.Opts.OtherBatches...) {
+		if id, ok := record.JobIDOf(raw); ok {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Adopt adds the existing job that has answered a submission to the submission's batch.
+//
+// Refusals: those of MayJoin, and TOO_LARGE.
+func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
+	if !a.Existing || len(c.Options) == 0 || !t.Since(kernel.VersionQueueRules) {
+		return a
+	}
+	o, err := kernel.ParseOptions(c.Options)
+	id, ok := record.JobIDOf(o.GetBatch())
+	if err != nil || !ok {
+		return a
+	}
+	b, j := t.batch(id), t.Job(a.Job)
+	if b == nil || j == nil && t.Get(keyMember(id, a.Job)) != nil || j != nil && slices.Contains(batchesOf(j), id) {
+		return a // a repetition
+	}
+	if r := t.MayJoin(c, o.Batch); r != nil {
+		return kernel.Answer{Refusal: r}
+	}
+	state := a.State
+	if j == nil {
+		state = t.EndOfKey(c.Namespace, c.Key)
+	} else if !t.list(j, id) {
+		return kernel.No(kernel.CodeTooLarge, "%d other batches already wait for job %s, which answers this submission: delete some of them", otherBatchesMax, j.ID)
+	}
+	t.addMember(b, a.Job)
+	if state.Ended() {
+		t.memberEnded(b, a.Job, state)
+	} else {
+		t.setBatch(b)
+	}
+	return a
+}
+
+// list notes a further batch in a job, and forgets those that are gone. It fails at the limit.
+func (t Tx) list(j *kernel.Job, id record.BatchID) bool {
+	if slices.Contains(batchesOf(j), id) {
+		return true
+	}
+	var others []string
+	for _, raw := range j.Opts.OtherBatches {
+		t.Spend(kernel.KeyCost)
+		if other, ok := record.JobIDOf(raw); ok && t.batch(other) != nil {
+			others = append(others, string(raw))
+		}
+	}
+	if len(others) >= otherBatchesMax {
+		return false
+	}
+	j.SetOtherBatches(append(others, string(id[:])))
+	return true
+}
+
+// Supersede takes a job that is about to be replaced out of its batches. They go on counting it
+// until Inherit puts the new job in its place, so that none can finish in between.
+func (t Tx) Supersede(old *kernel.Job, by record.JobID) {
+	if !t.Since(kernel.VersionQueueRules) {
+		return
+	}
+	s := t.submission()
+	for _, id := range batchesOf(old) {
+		b, key := t.batch(id), keyMember(id, old.ID)
+		if b != nil && b.ending == 0 && !b.state.Ended() && t.Get(key) != nil && len(s.inherited) < otherBatchesMax {
+			t.Del(key)
+			s.successor, s.inherited = by, append(s.inherited, id)
+		}
+	}
+}
+
+// Inherit puts a new job into the batches of the jobs that it has superseded.
+func (t Tx) Inherit(j *kernel.Job) {
+	s := t.submission()
+	if s.successor != j.ID {
+		return
+	}
+	inherited := s.inherited
+	s.successor, s.inherited = record.JobID{}, nil
+	for _, id := range inherited {
+		b := t.batch(id)
+		t.list(j, id) // Supersede has kept to the limit
+		t.addMember(b, j.ID)
+		b.total--
+		b.live--
+		t.setBatch(b)
+	}
+}

@@ -1,0 +1,52 @@
+package unique
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/dag/inputkey"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// ChangeInput is kernel.ChangeInput, and moves a key that was derived from the job's input to the
+// new input.
+//
+// Refusals, beyond those: EXISTS (another job holds the new key), CONFLICT (the key cannot follow).
+func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
+	j := t.Lookup(c.Job)
+	if j == nil || j.State.Ended() || c.Step != "" || !j.Opts.Unique.GetDerived() || !t.Since(kernel.VersionQueueRules) {
+		return kernel.ChangeInput(t.Tx, c)
+	}
+	from, u := t.uniqueOf(j), proto.CloneOf(j.Opts.Unique)
+	k, old, input := t.unique(from), j.InputOf(t, j.ID), c.Input.GetInline()
+	if k == nil || k.Holder != j.ID && k.Next != j.ID {
+		return kernel.ChangeInput(t.Tx, c) // it has released the key
+	}
+	readable := old.Blob == nil && c.Input.GetBlob() == nil &&
+		(u.Key == inputkey.OfBytes(old.Inline) || u.ByValue != "" && u.ByValue == inputkey.OfValue(old.Inline))
+	if !readable || k.Next == j.ID {
+		return kernel.No(kernel.CodeConflict, "job %s has a unique key derived from its input, which cannot follow a large or encrypted input "+
+			"or change while the job waits for it: cancel the job and submit the new input", j.ID)
+	}
+	u.Key, u.ByValue = inputkey.OfBytes(input), inputkey.OfValue(input)
+	to, taken := t.uniqueTaken(j.Namespace, j.Plan.Graph.Name, u)
+	if taken != nil && to != from {
+		return kernel.No(kernel.CodeExists, "job %s holds the unique key of the new input: wait for it to finish, or cancel one of the two", taken.Holder)
+	}
+	a := kernel.ChangeInput(t.Tx, c)
+	if k = t.unique(from); a.Refusal != nil || j.State.Ended() || to == from || k == nil || k.Holder != j.ID {
+		return a
+	}
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(u)
+	record.Must(err)
+	j.SetUnique(encoded)
+	moved := *k
+	moved.Next = record.JobID{}
+	if moved.until != 0 {
+		t.SetTimer(moved.until, record.DutyUnique, record.TaskRef{Job: record.JobID(to)})
+	}
+	t.setUnique(to, &moved)
+	t.release(from, k)
+	return a
+}

@@ -1,0 +1,57 @@
+package unique
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A job that was canceled or timed out is still running until its workers have let go of it. A key
+// for which the next job can wait stays taken until then, even if the job is purged. The key's
+// timer polls, because a lease does not know which keys depend on it.
+
+// The polling interval is a quarter of the wait so far, within these limits.
+const (
+	drainPollMinMS = 20
+	drainPollMaxMS = 5000
+)
+
+// beginDraining keeps the key of a settled job that a worker still runs, and reports whether it did.
+func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
+	u := j.Opts.Unique
+	if !t.Since(kernel.VersionQueueRules) || !t.mayWait(u) || u.Mode == fsmpb.Unique_KEEP_LATEST && !k.started || !t.Draining(j.ID) {
+		return false
+	}
+	t.dropUnique(h, k) // with the timer of its TTL
+	k.draining, k.namespace, k.since = true, j.Namespace, t.Now
+	t.recheckDraining(h, k)
+	return true
+}
+
+func (t Tx) recheckDraining(h record.KeyHash, k *uniqueKey) {
+	k.until = t.Now + min(max((t.Now-k.since)/4, drainPollMinMS), drainPollMaxMS)
+	t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+	t.setUnique(h, k)
+}
+
+// claimant is the job that has the key, or that gets it as soon as its ended holder has stopped.
+func (k *uniqueKey) claimant() record.JobID {
+	if k.draining && !k.Next.IsZero() {
+		return k.Next
+	}
+	return k.Holder
+}
+
+// HeldByOlder reports whether j is a keep-latest job whose key an older job holds. A redrive waits
+// for that one, so that the newest input runs last.
+func (t Tx) HeldByOlder(j *kernel.Job) bool {
+	if j.Opts.Unique.GetMode() != fsmpb.Unique_KEEP_LATEST {
+		return false
+	}
+	k := t.unique(t.uniqueOf(j))
+	if k == nil || k.Holder == j.ID || !k.Next.IsZero() {
+		return false
+	}
+	holder := t.Job(k.Holder)
+	return holder == nil || holder.CreatedMS < j.CreatedMS || holder.CreatedMS == j.CreatedMS && holder.Round > 0
+}

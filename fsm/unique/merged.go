@@ -1,0 +1,41 @@
+package unique
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A submission that debounce has merged has no job under its own ID. Once the key is free, a
+// repetition would become a new job with an old input. So the merged IDs move to a second record,
+// which lasts as long as an idempotency key.
+
+func mergedHash(h record.KeyHash) record.KeyHash { return record.KeyHashOf("merged", string(h[:])) }
+
+// rememberMerged is called before the record of a debounce key is dropped.
+func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
+	if len(k.merged) == 0 || !t.Since(kernel.VersionQueueRules) {
+		return
+	}
+	h = mergedHash(h)
+	merged := k.merged
+	if old := t.unique(h); old != nil {
+		t.dropUnique(h, old)
+		merged = append(old.merged, merged...)
+	}
+	past := &uniqueKey{Holder: k.Holder, namespace: namespace, merged: merged[max(0, len(merged)-mergedMax):], until: t.Now + kernel.UserKeyMS}
+	t.SetTimer(past.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+	t.setUnique(h, past)
+}
+
+// mergedEarlier finds the job that stands for a submission that was merged before that job was due.
+func (t Tx) mergedEarlier(h record.KeyHash, u *fsmpb.Unique, id record.JobID) (record.JobID, bool) {
+	if u.Mode == fsmpb.Unique_DEBOUNCE && t.Since(kernel.VersionQueueRules) {
+		if past := t.unique(mergedHash(h)); past != nil && slices.Contains(past.merged, id) {
+			return past.Holder, true
+		}
+	}
+	return record.JobID{}, false
+}

@@ -1,0 +1,22 @@
+package unique
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// DropKeyOf ends the throttle window of a job whose namespace is being deleted.
+func (t Tx) DropKeyOf(j *kernel.Job) {
+	h := t.uniqueOf(j)
+	if k := t.unique(h); k != nil && j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
+		t.dropUnique(h, k)
+	}
+}
+
+// DropKeyIn removes the stored key with hash h if it belongs to the namespace, which has no jobs left.
+func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
+	if k := DecodeUniqueKey(stored); k.namespace == namespace {
+		t.dropUnique(h, k)
+	}
+}
