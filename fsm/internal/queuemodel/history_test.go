@@ -1,0 +1,73 @@
+package queuemodel_test
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/fanfold/fanfold/fsm/internal/queuemodel"
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
+
+var (
+	seed      = flag.Uint64("seed", 0, "first seed")
+	histories = flag.Uint64("histories", 200, "number of histories")
+)
+
+// op is a command. Unless it is the last of its entry, the next one shares the entry.
+type op struct {
+	Verb string
+	queuemodel.Submission
+	N    int
+	Last bool
+}
+
+func generate(seed uint64) (ops []op) {
+	r := rand.New(rand.NewPCG(seed, 1))
+	pick := func(from ...string) string { return from[r.IntN(len(from))] }
+	all := []string{"", "unique", "until-start", "reject", "replace", "throttle", "debounce", "keep-latest"}
+	modes := []string{pick(all...), pick(all...)} // few, so that submissions meet
+	for range 80 {
+		o := op{N: r.IntN(4), Last: r.IntN(3) > 0, Verb: pick("submit", "submit", "submit", "submit", "submit", "submit",
+			"succeed", "succeed", "fail", "release", "cancel", "cancel", "retry", "retry", "purge", "purge", "purge", "change", "tick", "tick",
+			pick("pause", "resume", "resume", "quota", "close", "purge-queue", "restart", pick("tick", "delete")))}
+		o.ID, o.Input = pick(ids...), pick("x", "x", "y")
+		if o.Verb == "submit" {
+			o.Key, o.Mode = pick("", "", "", "k1", "k2"), queuemodel.Mode(pick(modes...))
+		}
+		o.Batch = pick("", "b1", "b2")
+		ops = append(ops, o)
+	}
+	return ops
+}
+
+func TestHistories(t *testing.T) {
+	for s := *seed; s < *seed+*histories; s++ {
+		ops := generate(s)
+		if run(t, ops, kernel.Version, s%16 == 0) == nil {
+			continue
+		}
+		for i := len(ops) - 1; i >= 0; i-- {
+			if fewer := slices.Delete(slices.Clone(ops), i, i+1); run(t, fewer, kernel.Version, false) != nil {
+				ops = fewer
+			}
+		}
+		script := ""
+		for _, o := range ops {
+			script += fmt.Sprintf("%+v\n", o)
+		}
+		t.Fatalf("seed %d: %v\n%s", s, run(t, ops, kernel.Version, false), script)
+	}
+}
+
+// Version 4 has faults that the model must notice.
+func TestHistories_DifferAtVersion4(t *testing.T) {
+	for s := range uint64(20) {
+		if run(t, generate(s), kernel.Version4, false) != nil {
+			return
+		}
+	}
+	t.Error("no history differs")
+}

@@ -1,0 +1,167 @@
+// Package queuemodel is a naive model of what the manual says about keys, batches, quotas,
+// concurrency limits, pauses and purges, for jobs of one task. It imports nothing from the state
+// machine, against which its tests run random histories.
+package queuemodel
+
+import (
+	"fmt"
+	"slices"
+)
+
+// States of jobs and batches, as users see them.
+const (
+	Running  = "RUNNING"
+	Success  = "SUCCESS"
+	Failure  = "FAILURE"
+	Canceled = "CANCELED"
+)
+
+// Job is a job that has not been purged.
+type Job struct {
+	Submission
+	State   string
+	Tenant  string // the current input, which is also the fairness key
+	changed bool
+	created int
+	due     int
+	batches []string
+}
+
+// Attempt is a task that a worker has received and not yet reported.
+type Attempt struct {
+	ID, Tenant string
+	Revoked    bool
+}
+
+// Cluster is one namespace with one queue, whose worker has slots for everything. Each tenant may
+// run one attempt at a time.
+type Cluster struct {
+	Jobs     map[string]*Job
+	Batches  map[string]*Batch
+	Attempts []*Attempt
+	Paused   bool
+	Quota    int // of unfinished jobs; 0 is none
+
+	now        int
+	idempotent map[string]*idempotencyKey
+	unique     map[Mode]*uniqueKey // one key for each mode
+	merged     map[string]string   // debounced submission to the job that stands for it
+}
+
+// New returns a cluster with open batches and no jobs.
+func New(batches ...string) *Cluster {
+	c := &Cluster{Jobs: map[string]*Job{}, Batches: map[string]*Batch{}, idempotent: map[string]*idempotencyKey{},
+		unique: map[Mode]*uniqueKey{}, merged: map[string]string{}}
+	for _, name := range batches {
+		c.Batches[name] = &Batch{Members: map[string]string{}}
+	}
+	return c
+}
+
+// Tick lets one unit of time pass.
+func (c *Cluster) Tick() {
+	c.now++
+	for mode, k := range c.unique { // Order-independent: keys do not affect each other.
+		if k.until != 0 && k.until <= c.now || k.stopping && !c.stillRuns(k.holder.ID) {
+			c.rememberMerged(k)
+			c.release(mode)
+		}
+	}
+}
+
+// waiting reports whether a job's task is in the queue.
+func (c *Cluster) waiting(j *Job) bool {
+	k := c.unique[j.Mode]
+	return j.State == Running && j.due <= c.now && (k == nil || k.next != j) && !c.runs(j)
+}
+
+func (c *Cluster) runs(j *Job) bool {
+	return slices.ContainsFunc(c.Attempts, func(a *Attempt) bool { return a.ID == j.ID && !a.Revoked })
+}
+
+func (c *Cluster) stillRuns(id string) bool {
+	return slices.ContainsFunc(c.Attempts, func(a *Attempt) bool { return a.ID == id })
+}
+
+// MayStart reports whether a job's task must be dispatched now.
+func (c *Cluster) MayStart(j *Job) bool {
+	return c.waiting(j) && !c.Paused && !slices.ContainsFunc(c.Attempts, func(a *Attempt) bool { return a.Tenant == j.Tenant })
+}
+
+// Start begins an attempt, or says why it may not begin.
+func (c *Cluster) Start(id, tenant string) error {
+	j := c.Jobs[id]
+	if j == nil || !c.MayStart(j) || j.Tenant != tenant {
+		return fmt.Errorf("job %s starts for tenant %s, but may not", id, tenant)
+	}
+	c.Attempts = append(c.Attempts, &Attempt{ID: id, Tenant: tenant})
+	if k := c.unique[j.Mode]; k != nil && k.holder == j {
+		if k.started = true; j.Mode == UntilStart {
+			c.release(j.Mode)
+		}
+	}
+	return nil
+}
+
+// Report ends the nth attempt with a state. Running stands for a release.
+func (c *Cluster) Report(n int, state string) {
+	a := c.Attempts[n]
+	c.Attempts = slices.Delete(c.Attempts, n, n+1)
+	if !a.Revoked && state != Running {
+		c.end(c.Jobs[a.ID], state)
+	}
+}
+
+func (c *Cluster) end(j *Job, state string) {
+	j.State = state
+	for _, a := range c.Attempts {
+		a.Revoked = a.Revoked || a.ID == j.ID
+	}
+	c.leaveKey(j)
+	c.count(j)
+}
+
+// Cancel cancels a job if it is unfinished.
+func (c *Cluster) Cancel(id string) {
+	if j := c.Jobs[id]; j != nil && j.State == Running {
+		c.end(j, Canceled)
+	}
+}
+
+// Retry runs a failed or canceled job again if it can have its key.
+func (c *Cluster) Retry(id string) {
+	if j := c.Jobs[id]; j != nil && (j.State == Failure || j.State == Canceled) && c.retakeKey(j) {
+		j.State = Running
+		c.count(j)
+	}
+}
+
+// Purge removes a finished job.
+func (c *Cluster) Purge(id string) {
+	if j := c.Jobs[id]; j != nil && j.State != Running {
+		delete(c.Jobs, id)
+		if k := c.idempotent[j.Key]; k != nil && k.job == id {
+			k.outcome = j.State
+		}
+	}
+}
+
+// Change gives a job that is not running another input.
+func (c *Cluster) Change(id, tenant string) {
+	if j := c.Jobs[id]; j != nil && j.State == Running && !c.runs(j) {
+		j.Tenant, j.changed = tenant, true
+	}
+}
+
+// PurgeQueue cancels the jobs that are in the queue now.
+func (c *Cluster) PurgeQueue() {
+	var waiting []*Job
+	for _, j := range c.Jobs { // Order-independent: all are canceled.
+		if c.waiting(j) {
+			waiting = append(waiting, j)
+		}
+	}
+	for _, j := range waiting {
+		c.end(j, Canceled)
+	}
+}
