@@ -57,8 +57,8 @@ func (t *Tx) ahead(q *Queue) bool {
 }
 
 // exactWaits counts the runnable tasks that have to begin when they are granted. What waits beside the last one may go beyond the slots again.
-func (t *Tx) exactWaits(j *Job, q *Queue, sp *StepPlan, kind uint32, sus suspicion, delta int64) {
-	exact := sus == suspected || j.beginsAtGrant(sp)
+func (t *Tx) exactWaits(j *Job, q *Queue, sp *StepPlan, kind uint32, delta int64) {
+	exact := j.beginsAtGrant(sp)
 	if exact {
 		q.exact = uint64(int64(q.exact) + delta)
 		t.M.Names.TouchQueue(q)

@@ -174,9 +174,6 @@ func (c *Checker) task(j *Job, sp *StepPlan, ref record.TaskRef, tk *Task, seq u
 			break
 		}
 		c.waits(j, sp, j.laneKind(sp.kindOf(ref))|tk.suspicion.lane(), ref, seq, tk.Part)
-		if tk.suspicion == suspected && !j.beginsAtGrant(sp) {
-			c.exact[sp.Queue]++
-		}
 		c.pending[sp.Queue]++
 		c.firstWait(sp, ref, tk)
 	case record.TaskRetry:

@@ -223,7 +223,7 @@ func (t *Tx) enqueue(j *Job, ref record.TaskRef, seq uint64, p *partition, sus s
 	if kind&laneTrial != 0 {
 		t.M.noteTrials(q.ID)
 	}
-	t.exactWaits(j, q, sp, kind, sus, 1)
+	t.exactWaits(j, q, sp, kind, 1)
 	t.M.Look(q)
 }
 
@@ -240,7 +240,7 @@ func (t *Tx) dequeue(j *Job, ref record.TaskRef, seq, part uint64, sus suspicion
 		t.waitsNoMore(p)
 		t.settle(l)
 	}
-	t.exactWaits(j, q, sp, kind, sus, -1)
+	t.exactWaits(j, q, sp, kind, -1)
 }
 
 // pending counts runnable tasks of a queue. Those of a paused job are none.

@@ -22,6 +22,8 @@ const (
 	minTrialMS = 5_000
 	// trialPatienceMS is how long a suspect waits for its first trial before it runs without one.
 	trialPatienceMS = 60_000
+	// crashBackoffStepMS rounds the backoff, so that thousands of suspects return in a few entries.
+	crashBackoffStepMS = 100
 )
 
 // crashBackoff is short, because most suspects are innocent. It spreads them out in time and lets a
@@ -33,7 +35,7 @@ var crashBackoff = dag.Retry{FirstMS: 500, CapMS: 2_000, JitterPercent: 80}
 type suspicion uint32
 
 const (
-	suspected     suspicion = 1 // it runs as usual, but is not prefetched
+	suspected     suspicion = 1 // it runs as usual, and keeps its place in the queue
 	awaitsTrial   suspicion = 2 // it waits for a trial, up to trialPatienceMS
 	requiresTrial suspicion = 3 // it runs only in a trial
 
@@ -131,7 +133,7 @@ func (t *Tx) suspect(j *Job, ref record.TaskRef, tk *Task, s *Session, f record.
 	if t.outlived(j, ref, tk, f) {
 		return
 	}
-	delay := crashBackoff.DelayMS(tk.Crashes, jitterSeed(j, ref))
+	delay := crashBackoff.DelayMS(tk.Crashes, jitterSeed(j, ref)) / crashBackoffStepMS * crashBackoffStepMS
 	if f == v.trial {
 		delay = 1 // the prime suspect gets the next empty worker
 	}

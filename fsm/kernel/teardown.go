@@ -197,11 +197,7 @@ func (t *Tx) dropRunnable(at lanePlace, ref record.TaskRef) {
 	t.M.Names.TouchQueue(q)
 	if q.exact > 0 {
 		if j := t.Job(ref.Job); j != nil && int(ref.Step) < len(j.Steps) {
-			var sus suspicion
-			if tk := t.Task(j, ref); tk != nil {
-				sus = tk.suspicion
-			}
-			t.exactWaits(j, q, &j.Plan.Steps[ref.Step], at.kind, sus, -1)
+			t.exactWaits(j, q, &j.Plan.Steps[ref.Step], at.kind, -1)
 		}
 	}
 }
