@@ -66,7 +66,7 @@ func TestGolden_LogHasEveryField(t *testing.T) {
 		look(c.ProtoReflect())
 	}
 	o := new(fsmpb.JobOptions)
-	if err := proto.Unmarshal(slices.Concat(fsmtest.GoldenOptions(), fsmtest.GoldenStartIn(), fsmtest.GoldenByValue(), fsmtest.GoldenUndo(), fsmtest.GoldenChild(), fsmtest.GoldenItem(), fsmtest.GoldenFork()), o); err != nil {
+	if err := proto.Unmarshal(slices.Concat(fsmtest.GoldenOptions(), fsmtest.GoldenStartIn(), fsmtest.GoldenByValue(), fsmtest.GoldenUndo(), fsmtest.GoldenChild(), fsmtest.GoldenItem(), fsmtest.GoldenFork(), fsmtest.GoldenVersion5()), o); err != nil {
 		t.Fatal(err)
 	}
 	look(o.ProtoReflect())
