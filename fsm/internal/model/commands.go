@@ -205,6 +205,10 @@ func (w *world) changeInput(j *job, only *step, input any) {
 		if s.Undo != nil && s.Kind == dag.StepTask && s.owed() != nil && !equal(s.inputOf(s.tasks[0]), s.tasks[0].input) {
 			differ("the input of %s %s is changed, but its compensation needs it", j.name, s.Name)
 		}
+		changed := s == only || only == nil && s.ownInput == nil && slices.ContainsFunc(s.reads(), readsJobInput)
+		if changed && s.Kind == dag.StepTask && len(s.tasks) > 0 {
+			s.tasks[0].saved = false // a checkpoint belongs to the old input
+		}
 		if s.Until != nil && s.state == delayed {
 			s.state, s.dueAt = blocked, 0
 		}

@@ -126,3 +126,7 @@ func subjects(conditions []dag.Condition) (exprs []dag.Expr) {
 func holds(c dag.Condition, v any) bool {
 	return slices.ContainsFunc(c.Is, func(is dag.Raw) bool { return equal(v, decode[any](is)) }) != c.Not
 }
+
+func readsJobInput(e dag.Expr) bool {
+	return e.Op == dag.OpInput || slices.ContainsFunc(operands(e), readsJobInput)
+}
