@@ -123,7 +123,7 @@ func goldenLater(id record.JobID, g kernel.Grant) []*fsmpb.Command {
 		{Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{From: []byte("k"), MaxBytes: 5}}},
 		{Kind: &fsmpb.Command_Announce{Announce: &fsmpb.Announce{Session: 1, Isolate: true, Scoped: true, Defaults: []*fsmpb.TaskDefaults{{Task: "t", Options: []byte("{}")}}}}},
 		{Kind: &fsmpb.Command_OpenSession{OpenSession: &fsmpb.OpenSession{Namespace: "ns", Worker: "w", Announce: &fsmpb.Announce{Isolate: true}}}},
-		{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{Session: 1, Fence: f.Proto(), Task: ref.Proto(), Stuck: true}}},
+		{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{Session: 1, Stuck: true}}},
 		{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: id[:], Namespace: "ns", Graph: []byte("{}"), Input: Inline("1"), Options: GoldenVersion5()}}},
 	}
 }
