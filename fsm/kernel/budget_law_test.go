@@ -308,6 +308,23 @@ var scenes = map[string]scene{
 		w.worker(1, "t")
 		return one(fsmtest.Prefetch(w.Grants[0].Session, w.name("q"), lawSlots))
 	},
+	"announce": func(w *scenery) []*fsmpb.Command {
+		w.jobs(nil)
+		announce, tasks := new(fsmpb.Announce), []string{"t"}
+		for i := range lawSteps {
+			tasks = append(tasks, fmt.Sprint("declared", i, "-"))
+		}
+		for _, task := range tasks {
+			announce.Defaults = append(announce.Defaults, &fsmpb.TaskDefaults{Task: w.name(task), Options: []byte(`{"priority":1}`)})
+		}
+		c := fsmtest.OpenWorker(w.name("announcer"), 1)
+		c.GetOpenSession().Queues[0].Queue = w.name("q")
+		for _, task := range tasks {
+			c.GetOpenSession().Kinds = append(c.GetOpenSession().Kinds, &fsmpb.TaskKind{Name: w.name(task)})
+		}
+		announce.Session = w.Do(c).Answers[0].Session
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: announce}})
+	},
 	"set_connected": func(w *scenery) []*fsmpb.Command {
 		w.worker(lawSlots, "t")
 		session := w.Last.Answers[0].Session
@@ -552,7 +569,8 @@ func (w *scenery) finish(all ...*scenery) {
 		w.all(fsmtest.CloseWorker(id, false))
 	}
 	for _, q := range w.M.Names.Queues {
-		if q != nil && q.Paused { // mixed commands may come in another order
+		// Mixed commands may come in another order. A deletion resumes its namespace's queues itself.
+		if q != nil && q.Paused && q.Namespace == "default" {
 			cmds = append(cmds, fsmtest.ResumeQ(q.Name))
 		}
 	}

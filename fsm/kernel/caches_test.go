@@ -11,11 +11,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-func TestJobCache_EvictsTheLeastRecentlyUsed(t *testing.T) {
+func TestJobCache_KeepsLargeJobsWhenItOverflows(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
 	g := fsmtest.Chain(t, 1)
-	busy := fsmtest.Submit("busy", g, `1`)
+	busy := fsmtest.Submit("busy", fsmtest.Chain(t, 100), `1`)
 	h.Apply(busy, fsmtest.Submit("idle", g, `1`))
 	for range 5000 / fsmtest.BenchBatch {
 		h.Apply(append(fsmtest.BenchSubmits(fsmtest.BenchBatch, dag.Encode(g)), busy)...)
@@ -24,8 +24,8 @@ func TestJobCache_EvictsTheLeastRecentlyUsed(t *testing.T) {
 			t.Fatalf("of %d cached jobs, none is the one that every entry uses, or they are too many", len(h.M.Jobs))
 		}
 	}
-	if h.M.Jobs[fsmtest.JobID("idle")] != nil || len(h.M.Jobs) != 4096 {
-		t.Errorf("%d jobs are cached: want a full cache without the oldest", len(h.M.Jobs))
+	if h.M.Jobs[fsmtest.JobID("idle")] != nil {
+		t.Error("the oldest small job is still cached")
 	}
 }
 

@@ -36,6 +36,9 @@ func cancelBoth(t *testing.T, version uint32) (h *fsmtest.Harness, second record
 		return c
 	}
 	h.Accepted(h.Apply(fsmtest.OpenWorker("w", 1, "t"), set(`[1]`), trigger(first)))
+	if version >= kernel.VersionQueueRules { // otherwise the second job would wait for the worker to let go
+		h.Apply(fsmtest.CloseWorker(h.Last.Answers[0].Session, false))
+	}
 	h.Accepted(h.Apply(set(`[]`), trigger(second)))
 	h.M.Opts.CheckInvariants = version >= kernel.VersionEndOnce
 	h.Now += 60_000

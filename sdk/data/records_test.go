@@ -101,7 +101,7 @@ func TestShuffle_KeepsStructKeysAndValues(t *testing.T) {
 		t.Errorf("got %q, %v", got, err)
 	}
 	// A reader's type may differ from the writer's.
-	rows := data.Table[key, struct{ ID int64 }]{Stored: table.Stored}
+	rows := data.Table[key, struct{ ID int64 }](table)
 	if got := fmt.Sprint(read(t, rows.Source())); strings.Count(got, `{"ID":9007199254740993}`) != 2 {
 		t.Errorf("got %s", got)
 	}

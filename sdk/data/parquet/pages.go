@@ -114,6 +114,7 @@ func (p *pages) next(c *cursor) error {
 	c.entry, c.end, c.value, c.indexed, c.values = 0, entries, 0, false, values{}
 	switch {
 	case entries == 0 || p.leaf.def > 0 && bytes.IndexByte(c.defs, p.leaf.def) < 0:
+	//lint:ignore SA1019 files of older writers use PlainDictionary
 	case encoding == meta.RLEDictionary || encoding == meta.PlainDictionary:
 		c.values, c.indexed = p.dictionary, true
 		c.indexes, err = parquet.RLEDictionary.DecodeInt32(slices.Grow(c.indexes[:0], entries+8), body)

@@ -21,6 +21,7 @@ const (
 
 // writer splits rows into columns of values with definition and repetition levels.
 type writer struct {
+	//lint:ignore SA1019 the schema is known only at run time, and values are written by column
 	file    *parquet.Writer
 	encode  encoder
 	columns [][]parquet.Value // the current batch
