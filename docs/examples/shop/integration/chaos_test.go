@@ -25,10 +25,10 @@ var chaosTime = flag.Duration("chaos", 0, "how long to run the shop under faults
 
 // supervise runs a command of the shop. While killing is not done, it kills and restarts it at
 // random.
-func supervise(t *testing.T, killing context.Context, name string, env []string) {
+func supervise(t *testing.T, killing context.Context, name string, env []string, args ...string) {
 	background(t, func(ctx context.Context) error {
 		for kills := 0; ; kills++ {
-			cmd := exec.Command(filepath.Join(dir, name))
+			cmd := exec.Command(filepath.Join(dir, name), args...)
 			cmd.Env, cmd.Stderr = append(os.Environ(), env...), t.Output()
 			if err := cmd.Start(); err != nil {
 				return err
@@ -66,8 +66,12 @@ func TestShop_UnderChaosEveryCommittedOrderHasOneJob(t *testing.T) {
 	env := []string{"DATABASE_URL=" + databaseURL, "LISTEN_ADDR=" + web, "FANFOLD_ADDR=" + strings.Join(addresses, ",")}
 	load, cancel := context.WithTimeout(t.Context(), *chaosTime)
 	defer cancel()
-	for _, name := range []string{"web", "relay", "relay", "worker", "worker"} {
+	for _, name := range []string{"web", "relay", "relay"} {
 		supervise(t, load, name, env)
+	}
+	for range 2 {
+		// Each new leader restarts the leases, and few leaders here last for the default 15 s.
+		supervise(t, load, "worker", env, "-lease", "3s")
 	}
 	var accepted []string
 	rolledBack := 0

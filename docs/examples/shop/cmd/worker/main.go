@@ -3,6 +3,7 @@ package main
 
 import (
 	"context"
+	"flag"
 	"log"
 	"os"
 	"os/signal"
@@ -15,7 +16,10 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
+var lease = flag.Duration("lease", 15*time.Second, "how long the cluster waits for a silent worker")
+
 func main() {
+	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx); err != nil {
@@ -38,7 +42,7 @@ func run(ctx context.Context) error {
 		return err
 	}
 	h := &handlers.Handlers{Payments: db, Backend: db}
-	worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": 8, "warehouse": 2}})
+	worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": 8, "warehouse": 2}, LeaseTTL: *lease})
 	worker.Register(h.Bindings()...)
 	return worker.Run(ctx)
 }
