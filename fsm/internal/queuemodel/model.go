@@ -80,7 +80,7 @@ func (c *Cluster) runs(j *Job) bool {
 }
 
 func (c *Cluster) stillRuns(id string) bool {
-	return slices.ContainsFunc(c.Attempts, func(a *Attempt) bool { return a.ID == id })
+	return slices.ContainsFunc(c.Attempts, func(a *Attempt) bool { return a.ID == id && a.Revoked })
 }
 
 // MayStart reports whether a job's task must be dispatched now.
