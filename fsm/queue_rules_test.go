@@ -232,6 +232,38 @@ func TestQueueRules(t *testing.T) {
 			snooze.GetFailTask().Snooze, snooze.GetFailTask().RetryAfterMs = true, 4000
 			return h.Answer(snooze).State == record.JobFailure
 		},
+		"a retry keeps to its deadline behind a paused queue": func(h *fsmtest.Harness) bool {
+			g := h.Apply(worker, fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000, FirstMS: 100}}), `1`)).Grants[0]
+			h.Apply(fsmtest.PauseQ("default"), fsmtest.Failure(g, "no", false))
+			wait(h, 1100)
+			return h.State("a") == record.JobFailure && strings.Contains(h.AttemptText(a, 1), "retry deadline")
+		},
+		"a retry keeps to its deadline in a paused job": func(h *fsmtest.Harness) bool {
+			g := h.Apply(worker, fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000, FirstMS: 100}}), `1`)).Grants[0]
+			h.Apply(fsmtest.Pause(a, ""), fsmtest.Failure(g, "no", false))
+			wait(h, 1100)
+			return len(h.Apply(fsmtest.Resume(a)).Grants) == 0 && h.State("a") == record.JobFailure
+		},
+		"a dead job can be pinned": func(h *fsmtest.Harness) bool {
+			g := h.Apply(worker, fsmtest.Submit("a", one, `1`)).Grants[0]
+			h.Apply(fsmtest.Failure(g, "no", true))
+			return h.Answer(fsmtest.Bind(a, "v2")).Refusal == nil && len(h.Apply(fsmtest.Retry(a)).Grants) == 0
+		},
+		"a deletion removes buffered signals": func(h *fsmtest.Harness) bool {
+			signal := fsmtest.Signal(record.JobID{}, "order-7", "once", `1`)
+			h.Apply(signal, wipe)
+			wait(h, 10)
+			return h.Count(record.TagLetter) == 0 && !h.Answer(signal).Existing
+		},
+		"keep-latest waits for the child of a purged job": func(h *fsmtest.Harness) bool {
+			g := h.Apply(worker, keyed("a", parent, `1`, latest)).Grants[0]
+			early := h.Apply(keyed("b", parent, `2`, latest), fsmtest.Cancel(a), fsmtest.Purge(a)).Grants
+			if len(early)+len(wait(h, 1000)) > 0 {
+				return false
+			}
+			h.Apply(fsmtest.Release(g))
+			return len(wait(h, 1000)) == 1
+		},
 		"nothing starts during a deletion": func(h *fsmtest.Harness) bool {
 			return len(h.Apply(fsmtest.Submit("a", one, `1`), wipe, worker).Grants) == 0
 		},

@@ -67,7 +67,7 @@ func (t *Tx) turn(j *Job) {
 	switch {
 	case err != nil:
 		t.fail(j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.BadAgain", Message: t.StoredText("the job cannot continue as new: ", "the job cannot start itself anew: ") + err.Error()})
-	case yes && j.Plan.Graph.Races() && t.Since(VersionNestedSagas) && AwaitsCompensation(t, j.ID):
+	case yes && j.Plan.Graph.Races() && t.Since(VersionNestedSagas) && awaitsCompensation(t, j.ID):
 		// The next run would delete the record of what is still to be compensated.
 		t.fail(j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.CompensationStuck",
 			Message: "the job cannot continue as new, because the compensation of a losing branch is stuck: " + UndoingOf(t, j.ID).Why})

@@ -107,9 +107,12 @@ func (t *Tx) runOf(tk *Task, s *Session, l *Lease) Run {
 // keepAttempt records how the attempt under a lease ended. Precondition: the attempt is not charged yet.
 // A snooze, and an answer that it is too early, are not recorded: they are no failures, may repeat without end, and would push the failures out.
 func (t *Tx) keepAttempt(ref record.TaskRef, tk *Task, s *Session, f record.Fence, l *Lease, why End, e *fsmpb.Error) {
+	t.storeAttempt(ref, tk, attempt{Run: t.runOf(tk, s, l), Fence: f, Why: why, Err: e})
+}
+
+func (t *Tx) storeAttempt(ref record.TaskRef, tk *Task, a attempt) {
 	tk.Tries++
 	tk.dirty = true
-	a := attempt{Run: t.runOf(tk, s, l), Fence: f, Why: why, Err: e}
 	t.Set(record.KeyAttempt(ref, tk.Tries), a.encode())
 	if tk.Tries > AttemptsKept {
 		t.Del(record.KeyAttempt(ref, tk.Tries-AttemptsKept+1))

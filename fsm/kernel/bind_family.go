@@ -42,8 +42,14 @@ func (t *Tx) FireBind(from record.TaskRef) {
 	}
 }
 
-// AwaitsCompensation reports whether the compensation of a job is running or stuck.
-func AwaitsCompensation(r reader, id record.JobID) bool {
+// MayRunAgain reports whether tasks of an ended job may still run: it can be retried, or its
+// compensation is running or stuck.
+func MayRunAgain(r reader, j *Job) bool {
+	return j.State != record.JobSuccess || awaitsCompensation(r, j.ID)
+}
+
+// awaitsCompensation reports whether the compensation of a job is running or stuck.
+func awaitsCompensation(r reader, id record.JobID) bool {
 	u := UndoingOf(r, id)
 	return u != nil && (u.State == UndoRuns || u.State == UndoStuck)
 }

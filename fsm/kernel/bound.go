@@ -190,7 +190,7 @@ func (n *names) flushBounds(t *Tx) {
 // Running tasks finish where they are; all others go to workers of that version. Proposed for
 // Client.Bind and Client.Roll.
 //
-// Refusals: NOT_FOUND, CONFLICT (it has ended and awaits no compensation), INVALID, TOO_LARGE (versions).
+// Refusals: NOT_FOUND, CONFLICT (it has succeeded and awaits no compensation), INVALID, TOO_LARGE (versions).
 // Again: answers the job's state and changes nothing.
 func BindJob(t *Tx, c *fsmpb.BindJob) Answer {
 	j := t.Lookup(c.Job)
@@ -199,7 +199,7 @@ func BindJob(t *Tx, c *fsmpb.BindJob) Answer {
 		return No(CodeInvalid, "pinning jobs to a worker version needs cluster version %d: run `fanfold cluster upgrade finish`", VersionSteer)
 	case j == nil:
 		return UnknownJob(c.Job)
-	case j.State.Ended() && !(t.Since(VersionFamily) && AwaitsCompensation(t, j.ID)):
+	case j.State.Ended() && !(t.Since(VersionFamily) && MayRunAgain(t, j)):
 		return No(CodeConflict, "job %s has ended as %s, so it cannot be pinned to a version", j.ID, j.State)
 	}
 	if r := t.mayBind(j.Namespace, c.Version); r != nil {

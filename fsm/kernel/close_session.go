@@ -91,6 +91,7 @@ func (t *Tx) handBack(j *Job, ref record.TaskRef, tk *Task, s *Session, f record
 	if t.outlived(j, ref, tk, f) {
 		return
 	}
+	t.restartRetryClock(tk, l)
 	t.unhold(j, ref)
 	t.runnable(j, ref, tk)
 }

@@ -51,7 +51,8 @@ func (c *Checker) times(j *Job) {
 
 // firstWait: the timer of a task that waits for its first attempt.
 func (c *Checker) firstWait(sp *StepPlan, ref record.TaskRef, tk *Task) {
-	if limited := sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{}) || tk.suspicion.level() == awaitsTrial; limited != (tk.Due > 0) {
+	limited := sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{}) || tk.suspicion.level() == awaitsTrial
+	if limited != (tk.Due > 0) && (limited || sp.retryExpiry(tk) == 0) { // a retry queued before VersionQueueRules has no timer
 		c.Bad("task %s is PENDING, its wait limited: %v, until %d", ref, limited, tk.Due)
 	}
 	if tk.Due > 0 {

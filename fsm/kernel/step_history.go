@@ -126,7 +126,11 @@ func (j *Job) succeeded(src source, i uint32) bool {
 		return j.ResultOf(src.r, j.Ref(i)) != nil
 	}
 	g := src.group(i)
-	return g.Ok >= step.Options.EnoughOf(g.Total) || !step.Options.RunAll && g.Ok+g.Dead == g.Total
+	missing := g.Dead
+	if step.Options.RunAll { // it tolerates no dead items
+		missing = g.Discarded
+	}
+	return g.Ok >= step.Options.EnoughOf(g.Total) || g.Ok+missing == g.Total
 }
 
 // began reports whether a step was started since it last started clean.

@@ -109,7 +109,8 @@ func TimeOutTask(t *Tx, c *fsmpb.TimeOutTask) Answer {
 // msText writes milliseconds as people do.
 func msText(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
-// waitBegan limits the wait of a plain task for its first attempt, and of a suspect for its trial.
+// waitBegan limits the wait of a plain task for its first attempt, of a suspect for its trial, and
+// of a retry by its deadline.
 func (t *Tx) waitBegan(sp *StepPlan, ref record.TaskRef, tk *Task) {
 	if tk.suspicion.level() == awaitsTrial {
 		tk.Due = t.Now + trialPatienceMS
@@ -119,6 +120,7 @@ func (t *Tx) waitBegan(sp *StepPlan, ref record.TaskRef, tk *Task) {
 		tk.Due = t.Now + sp.Opts.QueueWaitMS
 		t.SetTimer(tk.Due, record.DutyQueueWait, ref)
 	}
+	t.watchRetryDeadline(sp, ref, tk)
 }
 
 // waitOver undoes waitBegan. tk is PENDING.
@@ -160,6 +162,9 @@ func (t *Tx) restoreQueueDeadlines(j *Job, deadlines []queueDeadline) {
 func (t *Tx) FireQueueWait(ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
+	if t.expireRetry(j, ref, tk) {
+		return
+	}
 	if tk.Suspect() {
 		t.skipTrial(j, ref, tk)
 		return

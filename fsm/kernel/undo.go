@@ -233,7 +233,11 @@ func (t *Tx) TakeLosers(j *Job) (lost []bool) {
 
 // Draining reports whether a worker still runs a canceled or timed-out attempt of a job or of one
 // of its child jobs. What such an attempt does must not come after the job's compensation.
-func (t *Tx) Draining(id record.JobID) bool {
+func (t *Tx) Draining(id record.JobID) bool { return len(t.DrainingJobs(id)) > 0 }
+
+// DrainingJobs lists the jobs that make Draining true. Whoever waits for them across a purge has to
+// keep this list, because the link from a child to its parent is purged too.
+func (t *Tx) DrainingJobs(id record.JobID) []record.JobID {
 	var jobs []record.JobID
 	t.M.Did.Visits += len(t.M.sessions)
 	for _, s := range t.M.sessions { // Order-independent: sorted below.
@@ -244,17 +248,17 @@ func (t *Tx) Draining(id record.JobID) bool {
 		}
 	}
 	slices.SortFunc(jobs, func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
-	for _, holder := range slices.Compact(jobs) {
+	return slices.DeleteFunc(slices.Compact(jobs), func(holder record.JobID) bool {
 		if holder == id {
-			return true
+			return false
 		}
 		for j := t.Job(holder); j != nil; j = t.attachedParent(j) {
 			if j.ID == id {
-				return true
+				return false
 			}
 		}
-	}
-	return false
+		return true
+	})
 }
 
 // Loose reports whether a worker still runs a part of a job that has ended.

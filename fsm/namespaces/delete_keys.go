@@ -19,6 +19,9 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 		hashes, records = append(hashes, record.KeyHash(k[1:])), append(records, bytes.Clone(v))
 	})
 	for i, h := range hashes {
+		if i > 0 && t.Spent() {
+			return false
+		}
 		t.Spend(kernel.KeyCost)
 		drop(n.name, h, records[i])
 		n.cursor = h

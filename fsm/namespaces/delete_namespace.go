@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/queues"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/fsm/signals"
 	"github.com/fanfold/fanfold/fsm/unique"
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
@@ -33,6 +34,8 @@ const (
 	// Once nothing else is left: the keys that outlive their jobs.
 	stageUserKeys   stage = 4
 	stageUniqueKeys stage = 5
+	stageSignals    stage = 6
+	stageSignalKeys stage = 7
 )
 
 // removal goes round through all that there is, until a round finds nothing more: what was on its way when it began may have added something.
@@ -175,6 +178,12 @@ func (t Tx) removePiece(n *namespace) {
 		n.stage = stageUniqueKeys
 	}
 	if n.stage == stageUniqueKeys && t.removeKeys(n, record.TagUnique, unique.In(t.Tx).DropKeyIn) {
+		n.stage = stageSignals
+	}
+	if n.stage == stageSignals && t.removeKeys(n, record.TagSubject, signals.In(t.Tx).DropSubjectIn) {
+		n.stage = stageSignalKeys
+	}
+	if n.stage == stageSignalKeys && t.removeKeys(n, record.TagSignalKey, signals.In(t.Tx).DropKeyIn) {
 		t.end(n)
 		return
 	}

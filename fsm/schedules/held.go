@@ -28,6 +28,9 @@ func (t Tx) runningJob(id ScheduleID) (job record.JobID) {
 
 // whoHeld names the job that a tick was left out for.
 func (t Tx) whoHeld(a *agenda) string {
+	if a.running == 0 && len(a.stopping) > 0 {
+		return "a worker was still running job " + a.stopping[0].String()
+	}
 	if !t.Since(kernel.Version2) || a.running == 0 {
 		return ""
 	}

@@ -84,6 +84,9 @@ func (a *agenda) encode() []byte {
 		e.Str(k.reason)
 	}
 	a.encodePasses(&e)
+	for _, id := range a.stopping {
+		e.Raw(id[:])
+	}
 	return e
 }
 
@@ -104,6 +107,9 @@ func decodeAgenda(id ScheduleID, b []byte) *agenda {
 		a.recent = append(a.recent, k)
 	}
 	a.decodePasses(d)
+	for len(d.B) >= len(record.JobID{}) && !d.Bad {
+		a.stopping = append(a.stopping, record.JobID(d.Raw(len(record.JobID{}))))
+	}
 	d.End()
 	return a
 }

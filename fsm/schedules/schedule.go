@@ -94,6 +94,7 @@ type agenda struct {
 	waiting         int64 // QUEUE_ONE, CANCEL_OLD: the tick that waits for the running jobs
 	release         int64
 	running         uint64
+	stopping        []record.JobID // ended jobs that workers may still run
 	fired, skipped  uint64
 	missed, refused uint64
 	recent          []tick // newest first

@@ -114,7 +114,7 @@ func (s *schedule) unlabel(now *kernel.State, ms int64) int64 {
 }
 
 func (a *agenda) encodePasses(e *record.Encoder) {
-	if a.since == 0 && len(a.passes) == 0 {
+	if a.since == 0 && len(a.passes) == 0 && len(a.stopping) == 0 { // nothing follows either
 		return
 	}
 	e.Int(a.since)

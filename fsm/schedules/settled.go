@@ -27,18 +27,18 @@ func (t Tx) JobSettled(j *kernel.Job) {
 }
 
 // replaceRunning is the policy CANCEL_OLD: it cancels the running jobs and starts the scheduled run,
-// or has the run wait for their compensation. It returns false if there are more jobs to cancel.
+// or has the run wait until they have stopped and are compensated.
+// It returns false if there are more jobs to cancel.
 func (t Tx) replaceRunning(s *schedule, a *agenda, at int64) bool {
 	t.dropWaiting(a) // the newest run wins
 	if !t.cancelRunning(s, a) {
 		return false
 	}
-	if a.running == 0 {
+	if !t.busy(a) {
 		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 		return true
 	}
-	a.waiting = at
-	a.remember(tick{tick: at, at: t.Now, outcome: TickWaiting})
+	t.wait(a, at)
 	return true
 }
 

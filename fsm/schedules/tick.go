@@ -77,8 +77,7 @@ func (t Tx) FireTick(id ScheduleID) {
 	case !t.overlaps(a), s.overlap == fsmpb.Overlap_OVERLAP_ALLOW:
 		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 	case at <= a.until && a.waiting == 0 && t.Since(kernel.VersionQueueRules):
-		a.waiting = at
-		a.remember(tick{tick: at, at: t.Now, outcome: TickWaiting})
+		t.wait(a, at)
 	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(versionSettled):
 		if !t.replaceRunning(s, a, at) {
 			t.armAt(s, a, now+1)
@@ -91,8 +90,7 @@ func (t Tx) FireTick(id ScheduleID) {
 		}
 		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 	case s.overlap == fsmpb.Overlap_OVERLAP_QUEUE_ONE && a.waiting == 0:
-		a.waiting = at
-		a.remember(tick{tick: at, at: t.Now, outcome: TickWaiting})
+		t.wait(a, at)
 	default:
 		t.skippedTick(a, at, t.whoHeld(a))
 	}
@@ -134,7 +132,7 @@ func (t Tx) catchUp(s *schedule, a *agenda) int64 {
 	return oldest
 }
 
-func (t Tx) overlaps(a *agenda) bool { return a.running > 0 || a.waiting != 0 }
+func (t Tx) overlaps(a *agenda) bool { return t.busy(a) || a.waiting != 0 }
 
 // makeJob makes the job of a tick, unless it is there. A refusal is noted when the clock asked for the job,
 // and is the answer when a person did.
@@ -217,6 +215,11 @@ func (t Tx) FireRelease(id ScheduleID) {
 	if a.running > 0 {
 		return
 	}
+	if t.busy(a) {
+		a.release = t.Now + stopRecheckMS
+		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
+		return
+	}
 	at := a.waiting
 	a.waiting = 0
 	s := t.schedule(a.namespace, a.name)
@@ -251,6 +254,7 @@ func (t Tx) jobOver(j *kernel.Job) {
 	}
 	a.running--
 	a.dirty = true
+	t.noteStopping(a, j)
 	t.releaseWaiting(a)
 }
 

@@ -121,8 +121,9 @@ func (c Checker) Check() {
 	}
 	c.M.Disk.Scan([]byte{record.TagSubject}, []byte{record.TagSubject + 1}, func(k, v []byte) bool {
 		h := record.KeyHash(k[1:])
-		got := subjectIndex{c.describe(prefixLetters(h)), c.describe(prefixWaits(h))}
-		if want := *decodeSubjectIndex(v); got != want || got == (subjectIndex{}) {
+		want := *decodeSubjectIndex(v)
+		got := subjectIndex{c.describe(prefixLetters(h)), c.describe(prefixWaits(h)), want.namespace}
+		if got != want || got.signals.count+got.waits.count == 0 {
 			c.Bad("subject %x has %+v, and its index says %+v", h, got, want)
 		}
 		return true

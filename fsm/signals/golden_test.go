@@ -13,7 +13,7 @@ func TestGolden_Records(t *testing.T) {
 	back := &letter{name: "yes", value: []byte(`{"at":"x"}`), until: 4, rendered: true}
 	in := &inbox{queues: []queue{{"yes", 300, fifo{4, 5}}}, inherited: 2, origin: golden.ID, originMS: 6, next: golden.ID}
 	r := &receipt{seq: 300, subject: golden.ID, lostRace: 3, returned: true}
-	x := &subjectIndex{fifo{300, 2}, fifo{400, 3}}
+	x := &subjectIndex{signals: fifo{300, 2}, waits: fifo{400, 3}}
 	golden.Test(t, []golden.Record{
 		{Name: "signal", Encode: l.encode, Decode: func(b []byte) any { return string(decodeLetter(b).encode()) }, Want: string(l.encode())},
 		{Name: "link", Encode: k.encode, Decode: func(b []byte) any { return decodeLink(b) }, Want: k},

@@ -22,12 +22,16 @@ func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o once, yes b
 }
 
 // remember keeps the key of a signal, so that its repetition is known.
-func (t Tx) remember(key string, h record.KeyHash) {
+func (t Tx) remember(key string, h record.KeyHash) { t.rememberIn("", key, h) }
+
+// rememberIn is remember for a key that has to be deleted with its namespace, because it is not tied
+// to the ID of one job.
+func (t Tx) rememberIn(namespace, key string, h record.KeyHash) {
 	if key == "" {
 		return
 	}
 	until := t.Now + keptMS
-	t.Set(keyOnce(h), once{until: until}.encode())
+	t.Set(keyOnce(h), once{until: until, namespace: namespace}.encode())
 	t.SetTimer(until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
 }
 
@@ -35,13 +39,18 @@ func (t Tx) remember(key string, h record.KeyHash) {
 type once struct {
 	until int64
 	job   record.JobID // that the signal went to with its submission; zero: it had none
+
+	namespace string // see rememberIn
 }
 
 func (o once) encode() []byte {
 	e := record.NewEncoder(32)
 	e.Uint(uint64(o.until))
-	if !o.job.IsZero() {
+	if !o.job.IsZero() || o.namespace != "" {
 		e.Raw(o.job[:])
+	}
+	if o.namespace != "" {
+		e.Str(o.namespace)
 	}
 	return e
 }
@@ -51,6 +60,9 @@ func decodeOnce(b []byte) (o once) {
 	o.until = int64(d.Uint())
 	if len(d.B) > 0 {
 		copy(o.job[:], d.Raw(len(o.job)))
+	}
+	if len(d.B) > 0 {
+		o.namespace = d.Str()
 	}
 	d.End()
 	return o

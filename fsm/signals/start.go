@@ -43,7 +43,11 @@ func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Ans
 		return kernel.Answer{Refusal: r}
 	}
 	if c.Key != "" {
-		t.Set(keyOnce(h), once{until: t.Now + keptMS, job: j.ID}.encode())
+		o := once{until: t.Now + keptMS, job: j.ID}
+		if t.Since(kernel.VersionSignalBuffers) {
+			o.namespace = c.Namespace
+		}
+		t.Set(keyOnce(h), o.encode())
 	}
 	a.State = j.State
 	a.Existing = a.Existing && from != kernel.OfMessage // whoever sends messages is told whether this one had come before, not whether its job had

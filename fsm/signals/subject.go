@@ -49,8 +49,8 @@ func (t Tx) toSubject(c *fsmpb.SendSignal, l *letter) kernel.Answer {
 	if a := decodeTally(t.Get(keyTally())); (waiter == nil || n > 0) && (n >= unreadMax || a.n >= lettersMax || a.bytes >= lettersBytesMax) {
 		return kernel.No(kernel.CodeTooLarge, "the signal buffer is full (%d signals %s for subject %q, %d for all subjects): start the jobs that wait for them", n, c.Name, c.Subject, a.n)
 	}
-	t.remember(c.Key, once)
-	t.bufferForSubject(h, t.NextSeq(), l)
+	t.rememberIn(c.Namespace, c.Key, once)
+	t.bufferForSubject(c.Namespace, h, t.NextSeq(), l)
 	t.serveSubject(h)
 	if waiter == nil || t.subject(h).signals.count > 0 {
 		return kernel.Answer{}

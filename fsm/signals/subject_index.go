@@ -12,18 +12,25 @@ import (
 // is next used; they all lie below the sequence number that keyIndexedFrom holds.
 type subjectIndex struct {
 	signals, waits fifo
+	namespace      string // set once a signal has been buffered
 }
 
 func (x *subjectIndex) encode() []byte {
 	e := record.NewEncoder(32)
 	x.signals.encode(&e)
 	x.waits.encode(&e)
+	if x.namespace != "" {
+		e.Str(x.namespace)
+	}
 	return e
 }
 
 func decodeSubjectIndex(b []byte) *subjectIndex {
 	d := record.NewDecoder("subject index", b)
-	x := &subjectIndex{decodeFifo(d), decodeFifo(d)}
+	x := &subjectIndex{signals: decodeFifo(d), waits: decodeFifo(d)}
+	if len(d.B) > 0 {
+		x.namespace = d.Str()
+	}
 	d.End()
 	return x
 }
@@ -64,9 +71,10 @@ func (t Tx) saveSubject(h record.KeyHash, x *subjectIndex) {
 }
 
 // bufferForSubject keeps a signal for a week, at the place of its arrival.
-func (t Tx) bufferForSubject(h record.KeyHash, seq uint64, l *letter) {
+func (t Tx) bufferForSubject(namespace string, h record.KeyHash, seq uint64, l *letter) {
 	l.until = t.Now + keptMS
 	b, x := l.encode(), t.subject(h)
+	x.namespace = namespace
 	t.push(&x.signals, prefixLetters(h), seq, b)
 	t.saveSubject(h, x)
 	t.countLetters(+1, len(b))

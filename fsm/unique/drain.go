@@ -1,6 +1,8 @@
 package unique
 
 import (
+	"slices"
+
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -19,13 +21,23 @@ const (
 // beginDraining keeps the key of a settled job that a worker still runs, and reports whether it did.
 func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 	u := j.Opts.Unique
-	if !t.Since(kernel.VersionQueueRules) || !t.mayWait(u) || u.Mode == fsmpb.Unique_KEEP_LATEST && !k.started || !t.Draining(j.ID) {
+	if !t.Since(kernel.VersionQueueRules) || !t.mayWait(u) || u.Mode == fsmpb.Unique_KEEP_LATEST && !k.started {
 		return false
 	}
+	stopping := t.DrainingJobs(j.ID)
+	if len(stopping) == 0 {
+		return false
+	}
+	k.merged = stopping[:min(len(stopping), mergedMax)]
 	t.dropUnique(h, k) // with the timer of its TTL
 	k.draining, k.namespace, k.since = true, j.Namespace, t.Now
 	t.recheckDraining(h, k)
 	return true
+}
+
+// stillDraining reports whether a worker still runs the ended holder of a key, or a child of it.
+func (t Tx) stillDraining(k *uniqueKey) bool {
+	return k.draining && (t.Draining(k.Holder) || slices.ContainsFunc(k.merged, t.Draining))
 }
 
 func (t Tx) recheckDraining(h record.KeyHash, k *uniqueKey) {

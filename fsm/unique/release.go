@@ -62,7 +62,7 @@ func (t Tx) release(h record.KeyHash, k *uniqueKey) {
 func (t Tx) PeriodOver(h record.KeyHash) {
 	if k := t.unique(h); k != nil {
 		k.until = 0 // this is that timer
-		if k.draining && t.Draining(k.Holder) {
+		if t.stillDraining(k) {
 			t.recheckDraining(h, k)
 			return
 		}

@@ -27,11 +27,11 @@ const mergedMax = 32
 // it; until is not 0 exactly while the key has a timer.
 type uniqueKey struct {
 	Holder  record.JobID
-	Next    record.JobID // waits for the holder to release the key; see mayWait
-	started bool         // KEEP_LATEST: the holder has started
-	until   int64        // unix ms: the key is free then
-	since   int64        // DEBOUNCE: unix ms of the first submission
-	merged  []record.JobID
+	Next    record.JobID   // waits for the holder to release the key; see mayWait
+	started bool           // KEEP_LATEST: the holder has started
+	until   int64          // unix ms: the key is free then
+	since   int64          // DEBOUNCE: unix ms of the first submission
+	merged  []record.JobID // DEBOUNCE: the merged submissions; while draining: the jobs that still run
 
 	// From VersionQueueRules on:
 	namespace string // of a record that outlives its job

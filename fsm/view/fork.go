@@ -62,6 +62,9 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	}
 	g := p.pinnedGraph()
 	if len(doc.Steps) == 0 {
+		if g.Again != nil { // a pinned decision would hold for every later run too
+			g = p.graph
+		}
 		f.Graph, f.Input = dag.Encode(g), doc.Input
 		return f, nil
 	}

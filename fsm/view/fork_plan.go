@@ -45,7 +45,8 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 		}
 	}
 	p.actions = g.Rerun(p.history)
-	if from != "" && (newInput || len(results) > 0) {
+	mayChange := newInput || len(results) > 0 || j.Altered()
+	if from != "" && mayChange {
 		if err := p.decideAgainAt(start, decisions); err != nil {
 			return nil, err
 		}
@@ -59,7 +60,7 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 	}
 	p.omitLeftRunning()
 	for _, d := range decisions {
-		p.inherit(d, len(j.Opts.GetForkOf()) > 0, newInput || len(results) > 0 || j.Altered())
+		p.inherit(d, len(j.Opts.GetForkOf()) > 0, mayChange)
 	}
 	p.findLeftOut()
 	return p, nil

@@ -44,10 +44,9 @@ func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse,
 
 // BoundTo lists unfinished jobs that are bound to a version of their tasks ("": to none), the youngest first, from after an id on, at most
 // limit, until the time for it is over. next is where to go on; zero: these were the last.
-// If a workflow is named, its jobs that await compensation are included: their compensation jobs
-// have another workflow name.
+// Ended jobs that may run again are included, or their retry would wait for workers that are gone.
 func (v View) BoundTo(namespace, workflow, version string, after record.JobID, limit int, over func() bool) (ids []record.JobID, next record.JobID, err error) {
-	next, err = v.unfinished(namespace, workflow, after, workflow != "", over, func(j *kernel.Job, _ *dag.Graph) bool {
+	next, err = v.unfinished(namespace, workflow, after, true, over, func(j *kernel.Job, _ *dag.Graph) bool {
 		if j.Opts.GetVersion() == version {
 			ids = append(ids, j.ID)
 		}
@@ -57,8 +56,8 @@ func (v View) BoundTo(namespace, workflow, version string, after record.JobID, l
 }
 
 // unfinished calls f for the jobs that have not ended, the youngest ids first, until it returns false or the time is over. next is where to go
-// on; zero: there are no others. compensating adds the ended jobs that await compensation.
-func (v View) unfinished(namespace, workflow string, after record.JobID, compensating bool, over func() bool, f func(*kernel.Job, *dag.Graph) bool) (next record.JobID, err error) {
+// on; zero: there are no others. rerunnable adds the ended jobs that may run again.
+func (v View) unfinished(namespace, workflow string, after record.JobID, rerunnable bool, over func() bool, f func(*kernel.Job, *dag.Graph) bool) (next record.JobID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
 	defer func() { record.Must(it.Close()) }()
@@ -68,9 +67,9 @@ func (v View) unfinished(namespace, workflow string, after record.JobID, compens
 	}
 	for n := 1; ok; ok = it.Prev() {
 		j := kernel.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
-		if (!j.State.Ended() || compensating) && j.Namespace == namespace {
+		if (!j.State.Ended() || rerunnable) && j.Namespace == namespace {
 			g := v.M.Graphs.Get(v.Disk, j.Graph)
-			if (workflow == "" || g.Name == workflow) && (!j.State.Ended() || kernel.AwaitsCompensation(v.Disk, j.ID)) && !f(j, g) {
+			if (workflow == "" || g.Name == workflow) && (!j.State.Ended() || kernel.MayRunAgain(v.Disk, j)) && !f(j, g) {
 				return j.ID, nil
 			}
 		}

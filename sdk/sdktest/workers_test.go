@@ -85,7 +85,7 @@ func TestWorker_SurvivesAndLogsWhateverAHandlerReturns(t *testing.T) {
 	})
 }
 
-func TestWorker_StuckHandlerKeepsItsSlotAndLimit(t *testing.T) {
+func TestWorker_StuckHandlerKeepsItsSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int32
 		release := make(chan struct{})
@@ -114,6 +114,37 @@ func TestWorker_StuckHandlerKeepsItsSlotAndLimit(t *testing.T) {
 		}
 		stop()
 		<-ended
+	})
+}
+
+func TestWorker_StuckHandlerCountsAgainstConcurrencyLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		release := make(chan struct{})
+		deaf := sdk.NewTask("deaf", func(context.Context, int) (int, error) {
+			calls.Add(1)
+			<-release
+			return 1, nil
+		}, sdk.Timeout(time.Second), sdk.Retry(sdk.RetryPolicy{First: time.Second}))
+		c := sdktest.NewCluster(t, 1)
+		if err := c.Client().SetLimit(t.Context(), sdk.Limit{Scope: sdk.LimitTask, Name: "deaf", Kind: sdk.LimitConcurrency, N: 2}); err != nil {
+			t.Fatal(err)
+		}
+		c.StartWorker(sdk.WorkerConfig{Slots: 10, Logger: new(workerLog).logger()}, deaf)
+		jobs, err := sdk.SubmitBatch(t.Context(), c.Client(), deaf, []int{1, 2, 3})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Minute)
+		if calls.Load() != 2 {
+			t.Errorf("%d handlers run under a limit of 2", calls.Load())
+		}
+		close(release)
+		for _, job := range jobs {
+			if _, err := job.Await(t.Context()); err != nil {
+				t.Error(err)
+			}
+		}
 	})
 }
 

@@ -337,7 +337,7 @@ func (d *driver) lease(g kernel.Grant) *lease {
 
 // finish removes all obstacles and lets every task succeed, until all jobs have ended.
 func (d *driver) finish() {
-	for range 100 {
+	for range 400 {
 		var todo []action
 		for _, l := range d.held() {
 			todo = append(todo, action{Verb: "ok", Job: l.Job, Step: l.Step, Item: l.Shard, N: 2})

@@ -111,6 +111,7 @@ func (w *world) replay(h History) (d *Difference) {
 			w.apply(&r.Commands[i])
 			w.explained++
 			w.settle(true)
+			w.expireRetries()
 		}
 		for entry, grants := range r.Grants {
 			if entry > 0 {
@@ -160,7 +161,7 @@ func (w *world) grant(g *Grant) {
 	t.key, t.input, t.state, t.queueLimit, s.began = g.Key, input, running, 0, true
 	t.firstAt = cmp.Or(t.firstAt, w.now)
 	j.startBy = 0
-	l := &lease{step: s, task: t}
+	l := &lease{step: s, task: t, grantedAt: w.now}
 	if o := s.Options; o.HardTimeoutMS > 0 || o.TimeoutMS > 0 {
 		l.limit = w.now + cmp.Or(o.HardTimeoutMS, o.TimeoutMS+20_000)
 	}

@@ -156,7 +156,7 @@ type task struct {
 type lease struct {
 	step              *step
 	task              *task
-	limit             int64
+	grantedAt, limit  int64
 	returned, revoked bool
 }
 
@@ -294,8 +294,8 @@ func (w *world) advanceJob(j *job) {
 		return
 	}
 	j.begun, j.betweenRuns = true, false
-	hasHolds := len(j.held) > 0
-	if w.advanceSteps(j); hasHolds {
+	mayYield := len(j.held) > 0 || j.hasQuorumRace()
+	if w.advanceSteps(j); mayYield {
 		j.lastPass = true
 		w.advanceSteps(j)
 		j.lastPass = false
@@ -355,14 +355,20 @@ func (w *world) advanceSteps(j *job) {
 }
 
 // yields reports whether a step that is ready lets the others go first. Of a held step and a step
-// with child jobs that become ready together, either may be first.
+// with child jobs that become ready together, either may be first; so may a map and a race that
+// needs several values and fails at once.
 func (w *world) yields(s *step) bool {
 	j := s.job
-	if len(j.held) == 0 || j.lastPass || !s.hasChildren() && !slices.Contains(j.held, s.Name) {
+	held := len(j.held) > 0 && (s.hasChildren() || slices.Contains(j.held, s.Name))
+	if j.lastPass || !held && !(s.hasItems() && j.hasQuorumRace()) {
 		return false
 	}
 	s.yielded = s.yielded || w.choose(j, 2) == 1
 	return s.yielded
+}
+
+func (j *job) hasQuorumRace() bool {
+	return slices.ContainsFunc(j.steps, func(s *step) bool { return s.Kind == dag.StepSome && s.need() > 1 && !s.done() })
 }
 
 // staysPaused reports whether a paused job with nothing left to do waits for its resumption. It ends
@@ -405,7 +411,9 @@ func (w *world) stop(s *step) {
 }
 
 // fireTimers fires what is due, in any order.
-func (w *world) fireTimers() (fired bool) {
+func (w *world) fireTimers() bool { return w.fire(w.timersOf) }
+
+func (w *world) fire(timersOf func(*job, func(at *int64, fire func()))) (fired bool) {
 	for {
 		var due []func()
 		timer := func(at *int64, fire func()) {
@@ -415,7 +423,7 @@ func (w *world) fireTimers() (fired bool) {
 		}
 		for _, j := range w.jobs {
 			if !j.ended() {
-				w.timersOf(j, timer)
+				timersOf(j, timer)
 			}
 		}
 		if len(due) == 0 {
@@ -456,4 +464,19 @@ func (w *world) timersOf(j *job, timer func(at *int64, fire func())) {
 			timer(&t.queueLimit, func() { w.end(j, "CANCELED") })
 		}
 	}
+	w.retryTimersOf(j, timer)
 }
+
+// retryTimersOf lists the retry deadlines of the tasks that wait in their queue.
+func (w *world) retryTimersOf(j *job, timer func(at *int64, fire func())) {
+	for _, s := range j.steps {
+		for _, t := range s.tasks {
+			if deadline := s.Options.Retry.DeadlineMS; deadline > 0 && !j.paused && s.state == active && t.state == ready && t.firstAt != 0 {
+				timer(new(t.firstAt+deadline+1), func() { s.die(t) })
+			}
+		}
+	}
+}
+
+// expireRetries fires the deadlines of the tasks that a command has just returned to their queue.
+func (w *world) expireRetries() { w.fire(w.retryTimersOf) }

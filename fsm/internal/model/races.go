@@ -189,7 +189,7 @@ func (w *world) cancelLosers(s *step, winners []dag.Expr) {
 		d := todo[0]
 		won[d] = won[d] || d.state == succeeded
 		switch {
-		case d.state == succeeded && d.Options.LetRun: // its losers continue
+		case d.state == succeeded && d.Options.LetRun && !d.inherited: // its losers continue
 			for _, a := range j.ancestors(d.reads()...) {
 				won[a] = true
 			}

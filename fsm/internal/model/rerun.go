@@ -39,7 +39,7 @@ func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]
 			if _, replaced := given[d.Name]; replaced && retryKeeps[s] {
 				return true
 			}
-			return d.Kind != dag.StepSome && d.streamsFrom() != s && !stale[d] && !d.compensated && (d.state == succeeded || (d.began || d.tasks != nil) && d.Kind != dag.StepTask)
+			return d.Kind != dag.StepSome && d.streamsFrom() != s && !stale[d] && (!d.compensated || d.hasChildren()) && (d.state == succeeded || (d.began || d.tasks != nil) && d.Kind != dag.StepTask)
 		}
 		var passed func(s *step) bool
 		passed = func(s *step) bool {
@@ -116,6 +116,9 @@ func (w *world) fork(old *job, c *Command) {
 	if c.Value != nil {
 		j.input = c.Value
 	}
+	if old.graph.Again != nil { // such a job is always forked from its start
+		c = &Command{}
+	}
 	from := old.step(c.Step)
 	stale, kept := old.rerun(c.Results, from)
 	j.fixed = maps.Clone(old.fixed)
@@ -171,6 +174,14 @@ func (w *world) fork(old *job, c *Command) {
 			if value, decided := old.decisions[string(text(on.Of))]; decided && s.state == succeeded {
 				j.fixed[string(text(on.Of))] = value
 			}
+		}
+	}
+	for i, s := range slices.Backward(j.steps) { // a skipped step that no remaining step needs is left out
+		o, next := old.steps[i], j.dependents(s)
+		remains := func(d *step) bool { return !d.inherited }
+		if c.Results != nil && o.state == skipped && !stale[o] && !s.inherited && len(next) > 0 && !slices.ContainsFunc(next, remains) &&
+			!slices.Contains(j.refs(j.graph.Output), s) && !slices.ContainsFunc(s.needs, func(d *step) bool { return stale[old.step(d.Name)] || remains(d) && old.step(d.Name).state != skipped }) {
+			s.state, s.inherited = dropped, true
 		}
 	}
 	for i, s := range j.steps { // the new job's workflow has only the steps that run

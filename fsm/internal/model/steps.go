@@ -384,7 +384,9 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 	t.unknown, t.leases = t.unknown || len(t.leases) > 0, nil
 	switch {
 	case c.Verb == "release":
-		t.state = ready
+		if t.state = ready; t.firstAt == l.grantedAt {
+			t.firstAt = 0
+		}
 	case c.Verb == "snooze":
 		t.state, t.dueAt = backoff, w.now+c.N
 		if policy.DeadlineMS > 0 && t.dueAt > t.firstAt+policy.DeadlineMS {

@@ -1,5 +1,6 @@
 // Package queuemodel is a naive model of what the manual says about keys, batches, quotas,
-// concurrency limits, pauses and purges, for jobs of one task. It imports nothing from the state
+// concurrency limits, pauses and purges, for jobs of one task, and about a schedule with a
+// rate limit. It imports nothing from the state
 // machine, against which its tests run random histories.
 package queuemodel
 
