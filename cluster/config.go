@@ -70,6 +70,9 @@ type Config struct {
 	NoAudit bool
 	// NoGivingWay lets a loud namespace fill the log beside calm ones, while this node leads (docs/namespaces.md).
 	NoGivingWay bool
+	// ProxyGrace is how long a worker that is proxied, relayed or polling may take to reconnect
+	// before it counts as lost; 10 s. A directly connected worker has one second.
+	ProxyGrace time.Duration
 	// IgnoreTokens lets everybody in who reaches the API, for a cluster whose admins have lost their tokens.
 	IgnoreTokens bool
 	// OpenFiles is how many files the process may have open; 0: plenty. Connections without a call get half of them, and 16,384 at most.

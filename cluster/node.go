@@ -133,7 +133,7 @@ func (n *Node) open() error {
 	n.http = newHTTPClient(n.cfg, n.secure)
 	n.http.Transport = &wire.Bearer{Token: n.ownToken, By: n.http.Transport}
 	n.closers = append(n.closers, func() error { n.http.CloseIdleConnections(); return nil })
-	n.server = n.newServer(api.New(n, api.Config{Logger: n.logger, Acknowledged: n.cfg.Acknowledged, Client: n.http, Version: n.cfg.Version, Now: n.now, Zones: n.cfg.zones, Metrics: metrics.New(n), Changes: n.changesAfter, BackedUp: n.noteBackup, Pages: dashboard.New, PagesPath: dashboard.Path, IgnoreTokens: n.cfg.IgnoreTokens, NoAudit: n.cfg.NoAudit, People: n.cfg.People}))
+	n.server = n.newServer(api.New(n, api.Config{Logger: n.logger, Acknowledged: n.cfg.Acknowledged, Client: n.http, Address: n.cfg.APIAdvertise, ProxyGrace: n.cfg.ProxyGrace, Version: n.cfg.Version, Now: n.now, Zones: n.cfg.zones, Metrics: metrics.New(n), Changes: n.changesAfter, BackedUp: n.noteBackup, Pages: dashboard.New, PagesPath: dashboard.Path, IgnoreTokens: n.cfg.IgnoreTokens, NoAudit: n.cfg.NoAudit, People: n.cfg.People}))
 	if n.learnClusterID(); n.failed.Load() != nil {
 		return n.failed.Load()
 	}

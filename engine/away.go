@@ -13,15 +13,15 @@ import (
 // back within a fraction of a second. Another leader does not know when a session went away, and gives it its full TTL:
 // when the leader dies, all streams end, and nobody has to hurry.
 
-// reconnectGrace is how long a worker may take to come back.
+// reconnectGrace is how long a directly connected worker may take to come back.
 const reconnectGrace = time.Second
 
 // parted begins the time in which a session has to come back.
-func (e *Engine) parted(one *session) {
+func (e *Engine) parted(one *session, grace time.Duration) {
 	if e.sessions.byID[one.id] != one || one.closing {
 		return
 	}
-	one.backBy = e.mono() + reconnectGrace
+	one.backBy = e.mono() + grace
 	if e.cfg.Machine.Version() >= fsm.VersionConnected {
 		one.away = true
 		e.enqueue(one.namespace, connectedCommand(one.id, false))

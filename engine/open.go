@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -11,9 +12,11 @@ import (
 
 // Hello is what a worker's stream begins with.
 type Hello struct {
-	Session uint64      // resume this session if the state still has it; 0 = open one
-	Held    []fsm.Fence // attempts that the worker is running
-	Open    *fsmpb.OpenSession
+	Session uint64             // resume this session if the state still has it; 0 = open one
+	Held    []fsm.Fence        // attempts that the worker is running
+	Open    *fsmpb.OpenSession // nil: only resume, or fail with ErrSessionClosed
+	// Grace is how long the session survives the loss of this connection. Default: one second.
+	Grace time.Duration
 }
 
 // Welcome is the answer to a Hello.
@@ -28,7 +31,7 @@ type Welcome struct {
 // same session ends with ErrStreamReplaced. The caller reads the stream by Ready and Take, and must
 // Detach it at the end.
 func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, error) {
-	s := &Stream{e: e, ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond}
+	s := &Stream{e: e, ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond, grace: cmp.Or(h.Grace, reconnectGrace)}
 	for _, q := range h.Open.GetQueues() {
 		s.slots += int(q.GetSlots())
 	}
@@ -43,6 +46,9 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 		}
 		resumed = err == nil
 	}
+	if !resumed && h.Open == nil {
+		return nil, Welcome{}, ErrSessionClosed
+	}
 	if !resumed {
 		if err := e.open(ctx, h.Open, s); err != nil {
 			return nil, Welcome{}, err
@@ -55,6 +61,17 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 	}
 	one := s.session.Load()
 	return s, Welcome{Session: one.id, TTL: one.ttl, Resumed: resumed, Drop: drop}, nil
+}
+
+// OpenSender returns a stream for one request of a polling worker. It carries reports and their
+// acknowledgments, but no grants: those stay with the session's poll. It needs no Detach.
+func (e *Engine) OpenSender(ctx context.Context, session uint64) (*Stream, error) {
+	s := &Stream{e: e, ready: make(chan struct{}, 1), sendOnly: true}
+	err := e.resume(ctx, session, s)
+	if errors.Is(err, ErrSessionUnknown) {
+		err = ErrSessionClosed
+	}
+	return s, err
 }
 
 func (e *Engine) open(ctx context.Context, cmd *fsmpb.OpenSession, s *Stream) error {
@@ -99,7 +116,13 @@ func (m *attach) deliver(e *Engine) {
 		m.reply <- ErrSessionUnknown
 		return
 	}
-	e.connect(one, m.stream)
+	if m.stream.sendOnly {
+		one.backBy = 0 // the worker is alive, whatever happened to its poll
+		one.heard.Store(int64(e.mono()))
+		m.stream.session.Store(one)
+	} else {
+		e.connect(one, m.stream)
+	}
 	m.reply <- nil
 }
 

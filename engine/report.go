@@ -76,7 +76,8 @@ type reportReply struct {
 
 func (p *reportReply) settle(r *request, err error) {
 	if err != nil {
-		return // the term is over, and with it the stream: the worker reports again to the next leader
+		p.stream.end(ErrNotLeader) // the term is over: the worker reports again to the next leader
+		return
 	}
 	s := p.stream
 	s.mu.Lock()

@@ -93,7 +93,7 @@ func (s *sessions) silent(now time.Duration, calm bool) (lost []*session) {
 	s.lastBeat = now
 	for _, one := range s.byID {
 		if one.backBy > 0 && gap > reconnectGrace/2 {
-			one.backBy = now + reconnectGrace
+			one.backBy = max(one.backBy, now+reconnectGrace)
 		}
 		switch {
 		case gap > one.ttl/2, calm && one.stream != nil:

@@ -21,8 +21,11 @@ type Stream struct {
 	ready   chan struct{} // capacity 1
 	session atomic.Pointer[session]
 	ttl     time.Duration // of the session to open
+	grace   time.Duration // see Hello.Grace
 	slots   int
-	dirty   bool // the loop's: something is new in this turn
+
+	sendOnly bool // see OpenSender
+	dirty    bool // the loop's: something is new in this turn
 
 	mu    sync.Mutex // guards what follows
 	out   Outgoing
@@ -178,7 +181,7 @@ type detach struct{ stream *Stream }
 func (m *detach) deliver(e *Engine) {
 	if one := m.stream.session.Load(); one != nil && one.stream == m.stream {
 		one.stream = nil
-		e.parted(one)
+		e.parted(one, m.stream.grace)
 	}
 }
 

@@ -2,9 +2,11 @@ package sdk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -105,9 +107,12 @@ func (a *awaiter) run() {
 	var pause backoff
 	for {
 		base, api := c.route.pick(c.life)
-		answered, err := a.stream(c.life, api)
+		answered, err := a.connect(base, api)
 		if a.stop(c.life.Err() != nil) {
 			return
+		}
+		if errors.Is(err, errBetterRoute) {
+			continue
 		}
 		if answered {
 			pause.reset()
@@ -116,6 +121,24 @@ func (a *awaiter) run() {
 		c.log.Debug("reopening the stream of awaited jobs", "node", base, "error", err)
 		pause.wait(c.life, v)
 	}
+}
+
+// connect waits for results through one node until that fails, or there is a better way.
+func (a *awaiter) connect(base string, api apiv1connect.FanfoldClient) (answered bool, err error) {
+	c := a.client
+	polling := !c.route.carriesStreams(base)
+	ctx, cancel := c.route.untilBetter(c.life, base, polling)
+	defer cancel()
+	if began := time.Now(); polling {
+		err = a.poll(ctx, base, api)
+		answered = time.Since(began) > pollWait
+	} else {
+		answered, err = a.stream(ctx, api)
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return answered, err
 }
 
 // stop ends run when there is nothing to do.
@@ -137,7 +160,7 @@ func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (a
 	var sender sync.WaitGroup
 	sender.Go(func() {
 		for a.next(ctx) {
-			for ids := a.take(); len(ids) > 0; ids = a.take() {
+			for ids := a.take(askBatch); len(ids) > 0; ids = a.take(askBatch) {
 				if stream.Send(&apiv1.AwaitJobsRequest{Ids: ids, Namespace: a.client.cfg.Namespace}) != nil {
 					return // Receive says why
 				}
@@ -160,7 +183,7 @@ func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (a
 func (a *awaiter) restart() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.fresh = a.fresh[:0]
+	a.fresh = nil
 	for id := range a.waiting {
 		a.fresh = append(a.fresh, id)
 	}
@@ -178,10 +201,10 @@ func (a *awaiter) next(ctx context.Context) bool {
 }
 
 // take returns the ids of the next message.
-func (a *awaiter) take() []string {
+func (a *awaiter) take(most int) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n := min(len(a.fresh), askBatch)
+	n := min(len(a.fresh), most)
 	ids := a.fresh[:n:n]
 	a.fresh = a.fresh[n:]
 	return ids

@@ -97,7 +97,11 @@ func (c *Client) retry(ctx context.Context, p plan, f func(context.Context, apiv
 	for ctx.Err() == nil {
 		base, api := c.route.pick(ctx)
 		p.watch.set(last, unknown, true)
-		err := c.try(ctx, p.bound, base, api, f)
+		bound := p.bound
+		if bound >= tryTimeout && c.proxyHung.Load() {
+			bound += c.route.shortened(base, pause.n) - tryTimeout
+		}
+		err := c.try(ctx, bound, base, api, f)
 		if err == nil {
 			return nil
 		}
@@ -144,6 +148,9 @@ func (c *Client) try(ctx context.Context, bound time.Duration, base string, api 
 	defer cancel()
 	defer c.route.doubt(own, base, doubtAfter, cancel)()
 	err := f(own, api)
+	if err != nil && errors.Is(own.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
+		c.silent(base)
+	}
 	if errors.Is(err, context.Canceled) && own.Err() != nil && ctx.Err() == nil {
 		return errReplaced
 	}
@@ -191,15 +198,15 @@ func (c *Client) judge(base string, err error) verdict {
 	if errors.As(err, &api) {
 		switch api.Code {
 		case "NOT_LEADER":
-			c.route.forget(base, false)
+			c.route.forget(base)
 			return verdict{err: err, atOnce: api.Leader != "" && c.route.learn(api.Leader)}
 		case "NO_LEADER":
-			c.route.forget(base, false)
+			c.route.forget(base)
 			return verdict{err: err, after: api.RetryAfter}
 		case "OVERLOADED":
 			return verdict{err: err, after: api.RetryAfter}
 		case "OUTCOME_UNKNOWN":
-			c.route.forget(base, false)
+			c.route.forget(base)
 			return verdict{err: err, unknown: true}
 		}
 		return verdict{err: err, final: true}
@@ -210,6 +217,12 @@ func (c *Client) judge(base string, err error) verdict {
 	}
 	if errors.Is(err, ErrClosed) {
 		return verdict{err: err, final: true}
+	}
+	if errors.Is(err, wire.ErrBodyTooLarge) {
+		return verdict{err: &APIError{Code: "TOO_LARGE", Message: wire.ErrBodyTooLarge.Error(), kind: ErrTooLarge}, final: true}
+	}
+	if errors.Is(err, wire.ErrSilent) {
+		c.silent(base)
 	}
 	switch connect.CodeOf(err) {
 	case connect.CodeUnimplemented:
@@ -223,7 +236,7 @@ func (c *Client) judge(base string, err error) verdict {
 	// The transport. What was sent may have arrived, unless there was no connection to send it on.
 	var op *net.OpError
 	unreachable := errors.As(err, &op) && op.Op == "dial"
-	c.route.forget(base, unreachable)
+	c.route.forget(base)
 	return verdict{err: err, unknown: !unreachable}
 }
 

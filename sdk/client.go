@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -19,8 +20,9 @@ import (
 
 // ClientConfig configures a [Client]. The zero value of each field selects its default.
 type ClientConfig struct {
-	// Addresses lists one or more nodes as host:port or http://host:port. One is enough to find the
-	// leader; list all of them to tolerate its failure. Default 127.0.0.1:7400.
+	// Addresses lists nodes or proxies, each as host:port or as a URL, which may have a path prefix.
+	// One is enough; list all nodes, or a load balancer, to tolerate a failure. Default
+	// 127.0.0.1:7400.
 	Addresses []string
 	// Namespace is the namespace of this client's jobs and workers. Default "default".
 	Namespace string
@@ -76,8 +78,10 @@ type Client struct {
 	route   *route
 	submits *submitter
 	awaits  *awaiter
-	life    context.Context // ends with Close
-	end     context.CancelCauseFunc
+
+	proxyHung atomic.Bool     // a try through a proxy has timed out at some time
+	life      context.Context // ends with Close
+	end       context.CancelCauseFunc
 }
 
 // NewClient validates the configuration and returns a client. It does not connect or start
@@ -124,7 +128,7 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	c := &Client{cfg: cfg, http: cfg.HTTPClient, log: cfg.Logger}
 	c.life, c.end = context.WithCancelCause(context.Background())
 	c.reach = &reach{nodes: cfg.Addresses}
-	c.route = newRoute(urls, c.api, c.reach.asked)
+	c.route = newRoute(c.life, urls, c.api, c.reach.asked)
 	if c.http == nil {
 		c.http, c.own = newHTTPClient(c.life, cfg.Dialer, folder, &c.reach.dials, &c.line, c.route), true
 		if cfg.Token != "" {
@@ -135,10 +139,6 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	}
 	c.calls = &wire.Heeding{By: c.http}
 	c.route.secure = folder != nil
-	c.route.barred = func(leader string) {
-		c.log.Warn("the leader is not reachable through this client's https:// addresses, but workers and Await need it; configure the proxy to forward to all nodes, or list an address for each node",
-			"leader", leader, "addresses", urls)
-	}
 	c.submits = &submitter{client: c, streams: submitStreams{life: c.life, idle: map[apiv1connect.FanfoldClient][]*submitStream{}}}
 	c.awaits = &awaiter{client: c, waiting: map[string][]*waiter{}}
 	return c, nil
@@ -159,7 +159,7 @@ const maxMessage = 32 << 20
 
 // api is a stub for one node.
 func (c *Client) api(base string) apiv1connect.FanfoldClient {
-	return newer.Than(apiv1connect.NewFanfoldClient(c.calls, base,
+	return newer.Than(apiv1connect.NewFanfoldClient(requester{c, base}, base,
 		connect.WithCodec(wire.Codec{}),
 		connect.WithReadMaxBytes(maxMessage),
 		// Without this, Connect asks for gzip, and the leader spends its time on it.

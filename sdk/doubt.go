@@ -50,9 +50,8 @@ func (r *route) lookBeside(ctx context.Context, base string) (moved <-chan struc
 			continue
 		}
 		r.looks[i] = now.Add(askTimeout)
-		api := r.of(other)
 		go func() {
-			o := ask(ctx, api, i)
+			o := r.ask(ctx, other, i)
 			r.mu.Lock()
 			r.looks[i] = now.Add(lookEvery)
 			newer := o.term > r.term // else it is the same node by another address, or one that was deposed

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // A stream that goes both ways has a connection to its node for itself, by HTTP/1.1: its two directions need not wait for each other there,
@@ -26,8 +27,6 @@ const (
 	silentAfter = 2 * time.Second        // without a byte from the node: it is asked whether it lives
 	silentFor   = 3 * time.Second        // it did not answer that
 )
-
-var errSilent = errors.New("sdk: the node stopped responding")
 
 // duplex opens a stream, and watches it if it may be silent for long. Its response may come late: with the first message.
 func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*http.Response, error) {
@@ -64,7 +63,7 @@ func (t *transport) ping(ctx context.Context, r *http.Request) error {
 	defer cancel()
 	base, _, _ := strings.Cut(r.URL.String(), "/"+apiv1connect.FanfoldName+"/")
 	defer t.route.doubt(ctx, base, pingLate, cancel)()
-	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, r.URL.Scheme+"://"+r.URL.Host+"/livez", nil)
+	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/livez", nil)
 	if err != nil {
 		return err
 	}
@@ -102,8 +101,8 @@ func (s *duplexBody) Close() error {
 
 // reason is why a stream has ended, if that was our doing.
 func (s *duplexBody) reason(err error) error {
-	if errors.Is(context.Cause(s.ctx), errSilent) {
-		return errSilent
+	if errors.Is(context.Cause(s.ctx), wire.ErrSilent) {
+		return wire.ErrSilent
 	}
 	return err
 }
@@ -135,7 +134,7 @@ func (s *duplexBody) watch(line *line, ping func(context.Context) error) {
 			continue
 		}
 		if ping(s.ctx) != nil {
-			s.hangUp(errSilent)
+			s.hangUp(wire.ErrSilent)
 			return
 		}
 		ticker.Reset(silentAfter)

@@ -142,6 +142,9 @@ func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) erro
 	for stream.Receive() {
 		w.pause.reset()
 		status := stream.Msg().Job
+		if status == nil {
+			continue // a keep-alive message
+		}
 		w.over = !w.yield(status, nil) || State(status.State).Ended()
 		if w.over {
 			return nil

@@ -25,7 +25,7 @@ type LogFilter struct {
 type LogEntry = apiv1.TaskLogEntry
 
 // logWait is how long one call of a follower stays on the server.
-const logWait = 20 * time.Second
+const logWait = 4 * time.Second
 
 // Logs yields the lines that a job's tasks wrote with [Log], in the order stored. It survives
 // failovers. It stops after yielding an error, including that of ctx.

@@ -20,7 +20,9 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 		s.revoke(fenceOf(r.Fence), revokeCause(r.Cause, r.Reason))
 	}
 	if m.Heartbeat && !s.beatSent.IsZero() {
-		s.renew(s.beatSent)
+		if s.beatSent.Add(s.ttl).After(s.leaseUntil) { // a later poll may have been answered first
+			s.renew(s.beatSent)
+		}
 		s.beatSent = time.Time{}
 	}
 	s.fill()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -15,44 +14,45 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// route knows which node to talk to: the leader where it is known, otherwise one of the configured
-// nodes in turn. Any node answers a unary call by passing it on, so a wrong guess costs a hop; only
-// streams must reach the leader itself.
+// route knows which node to call. Any node serves any call by passing it on, so a configured address
+// always works; the leader's own address saves a hop, and is used once it has proved to work.
 type route struct {
-	urls  []string // configured
+	life  context.Context // of the client
+	urls  []string        // configured
 	stub  func(base string) apiv1connect.FanfoldClient
 	asked func(error) // is told of each search whether any node has answered, or why not
-	// barred is told of a leader that the configured addresses do not lead to, and that may not be called by another.
-	barred func(leader string)
-	secure bool // the nodes speak TLS by certificates that we know: those that they name, too
-	misses int  // searches in a row that ended so; of the one search at a time
 
-	mu     sync.Mutex // guards what follows
-	stubs  map[string]apiv1connect.FanfoldClient
-	leader string // base URL; "" = not known
-	next   int    // position in urls
-	// banned: a leader's address that was named and could not be reached from here, such as an address
-	// of another network, until a time. The nodes that we were given are never banned.
-	banned map[string]time.Time
+	secure bool // the nodes speak TLS by certificates that we know: those that they name, too
+
+	mu      sync.Mutex // guards what follows
+	stubs   map[string]apiv1connect.FanfoldClient
+	hosts   map[apiv1connect.FanfoldClient]string // of the stubs
+	paths   map[string]*path                      // by host
+	leader  string                                // base URL of the leader, or of a node that passes calls on; "" = not known
+	next    int                                   // position in urls
+	cluster string                                // the ID that the configured addresses gave last
+	// recheck is when to look again whether leader is the best choice; zero: it is.
+	recheck time.Time
+	// tried holds the advertised addresses that are being tested or have failed, until a time.
+	tried map[string]time.Time
 	// asking is closed when the search for the leader that is on its way is over.
 	asking chan struct{}
 	term   uint64        // of the last node that said of itself that it leads
-	moved  chan struct{} // closed when another leader is learned
+	moved  chan struct{} // closed when another leader, or a better way to it, is learned
 	looks  []time.Time   // by position in urls: when doubt may ask there again
 }
 
 const (
 	askTimeout  = 2 * time.Second        // for the nodes' answers about who leads
 	hearsayTime = 100 * time.Millisecond // for a leader to come forward, once another has named one
-	banTime     = 10 * time.Second       // of an address that cannot be reached
-	missesMax   = 20                     // a proxy before all nodes meets the leader long before
 )
 
-func newRoute(urls []string, stub func(string) apiv1connect.FanfoldClient, asked func(error)) *route {
+func newRoute(life context.Context, urls []string, stub func(string) apiv1connect.FanfoldClient, asked func(error)) *route {
 	// Start anywhere, so that many clients do not all begin at the first address.
 	return &route{
-		urls: urls, stub: stub, asked: asked, barred: func(string) {}, next: rand.IntN(len(urls)),
-		stubs: map[string]apiv1connect.FanfoldClient{}, banned: map[string]time.Time{},
+		life: life, urls: urls, stub: stub, asked: asked, next: rand.IntN(len(urls)),
+		stubs: map[string]apiv1connect.FanfoldClient{}, hosts: map[apiv1connect.FanfoldClient]string{},
+		paths: map[string]*path{}, tried: map[string]time.Time{},
 		moved: make(chan struct{}), looks: make([]time.Time, len(urls)),
 	}
 }
@@ -64,6 +64,10 @@ func (r *route) pick(ctx context.Context) (string, apiv1connect.FanfoldClient) {
 		r.mu.Lock()
 		if r.leader != "" {
 			defer r.mu.Unlock()
+			if !r.recheck.IsZero() && time.Now().After(r.recheck) {
+				r.recheck = time.Now().Add(recheckEvery)
+				go r.review(r.next)
+			}
 			return r.leader, r.of(r.leader)
 		}
 		if r.asking == nil {
@@ -101,12 +105,9 @@ func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClie
 	defer cancel()
 	answers := make(chan opinion, len(r.urls))
 	for i, base := range r.urls {
-		r.mu.Lock()
-		api := r.of(base)
-		r.mu.Unlock()
-		go func() { answers <- ask(ctx, api, i) }()
+		go func() { answers <- r.ask(ctx, base, i) }()
 	}
-	hearsay := ""
+	var hearsay opinion
 	var silence error
 	alive, answered := false, 0
 	for range r.urls {
@@ -129,23 +130,16 @@ func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClie
 			}
 		}
 		if o.leads {
-			r.misses = 0
-			if r.believe(o) {
-				return r.current()
-			}
+			r.believe(o)
+			return r.current()
 		}
-		if o.leader != "" && hearsay == "" {
-			hearsay = o.leader
+		if o.leader != "" && hearsay.leader == "" {
+			hearsay = o
 			time.AfterFunc(hearsayTime, cancel) // for those who hang
 		}
 	}
-	if hearsay != "" {
-		r.learn(hearsay)
-		if _, may := r.follow(hearsay); may {
-			r.misses = 0
-		} else if r.misses++; r.misses == missesMax {
-			r.barred(hearsay)
-		}
+	if hearsay.leader != "" {
+		r.relayThrough(hearsay)
 	}
 	if !alive && caller.Err() == nil {
 		r.asked(silence)
@@ -153,15 +147,24 @@ func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClie
 	return r.current()
 }
 
-// believe is learn for a node that says of itself that it leads.
-func (r *route) believe(o opinion) bool {
-	if _, may := r.follow(o.leader); !may { // it is reached as it was asked
-		o.leader = r.urls[o.url]
-	}
+// believe takes the word of a configured node that it leads.
+func (r *route) believe(o opinion) {
 	r.mu.Lock()
-	r.term = o.term
-	r.mu.Unlock()
-	return r.learn(o.leader)
+	defer r.mu.Unlock()
+	r.term, r.cluster = o.term, o.cluster
+	r.use(r.urls[o.url], !o.proxied)
+	if o.proxied {
+		r.consider(o.leader)
+	}
+}
+
+// relayThrough uses a configured node that has named another as the leader.
+func (r *route) relayThrough(o opinion) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.cluster = o.cluster; !r.consider(o.leader) && r.leader == "" {
+		r.use(r.urls[o.url], false)
+	}
 }
 
 func (r *route) searched() {
@@ -187,15 +190,22 @@ type opinion struct {
 	term   uint64
 	leads  bool   // itself
 	leader string // address, "" where it knows none
+
+	cluster string
+	proxied bool // the request did not go straight to the node
 }
 
-func ask(ctx context.Context, api apiv1connect.FanfoldClient, url int) opinion {
-	res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+func (r *route) ask(ctx context.Context, base string, url int) opinion {
+	r.mu.Lock()
+	api := r.of(base)
+	r.mu.Unlock()
+	res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
 	if err != nil {
 		return opinion{url: url, err: err}
 	}
 	m := res.Msg
-	return opinion{url: url, term: m.Term, leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId}
+	r.notePath(base, m.Proxied)
+	return opinion{url: url, cluster: m.ClusterId, proxied: m.Proxied, term: m.Term, leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId}
 }
 
 // of returns the stub of a node. Precondition: mu is held.
@@ -203,46 +213,44 @@ func (r *route) of(base string) apiv1connect.FanfoldClient {
 	api := r.stubs[base]
 	if api == nil {
 		api = r.stub(base)
-		r.stubs[base] = api
+		r.stubs[base], r.hosts[api] = api, hostOf(base)
 	}
 	return api
 }
 
-// learn takes a node's word for who leads, and reports whether that is news: not what was believed
-// before, and not an address that could not be reached.
+// learn takes a node's word for who leads, and reports whether calls go there from now on.
 func (r *route) learn(address string) bool {
-	base, may := r.follow(address)
-	if !may {
-		return false
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if until, bad := r.banned[base]; bad {
-		if time.Now().Before(until) {
-			return false
-		}
-		delete(r.banned, base)
-	}
-	news := r.leader != base
-	if r.leader = base; news {
-		close(r.moved)
-		r.moved = make(chan struct{})
-	}
-	return news
+	before := r.leader
+	return r.consider(address) && r.leader != before
 }
 
-// forget says that base did not lead, or (unreachable) did not answer.
-func (r *route) forget(base string, unreachable bool) {
+// use sends calls to base from now on. Precondition: mu is held.
+func (r *route) use(base string, best bool) {
+	if r.recheck = (time.Time{}); !best {
+		r.recheck = time.Now().Add(recheckEvery)
+	}
+	if r.leader != base {
+		r.leader = base
+		r.announce()
+	}
+}
+
+// announce wakes those who wait for a better way. Precondition: mu is held.
+func (r *route) announce() {
+	close(r.moved)
+	r.moved = make(chan struct{})
+}
+
+// forget says that base did not lead, or did not answer.
+func (r *route) forget(base string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.leader == base {
 		r.leader = ""
 	}
-	i := slices.Index(r.urls, base)
-	if unreachable && i < 0 {
-		r.banned[base] = time.Now().Add(banTime)
-	}
-	if i == r.next {
+	if base == r.urls[r.next] {
 		r.next = (r.next + 1) % len(r.urls)
 	}
 }

@@ -3,6 +3,8 @@ package sdk
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -10,24 +12,55 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// follower answers that another node leads, by its plain address.
-type follower struct{ apiv1connect.FanfoldClient }
-
-func (follower) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{NodeId: "n1", LeaderId: "n2", LeaderAddress: "10.0.0.2:7400"}), nil
+// statusNode answers with a status, or never if it has none.
+type statusNode struct {
+	apiv1connect.FanfoldClient
+	status *apiv1.ClusterStatusResponse
 }
 
-func TestRoute_ALeaderThatNoGivenAddressLeadsToIsSaidOnce(t *testing.T) {
-	for url, want := range map[string]int{"https://proxy.example": 1, "http://10.0.0.1:7400": 0} {
-		said := 0
-		r := newRoute([]string{url}, func(string) apiv1connect.FanfoldClient { return follower{} }, func(error) {})
-		r.barred = func(string) { said++ }
-		for range 3 * missesMax {
-			base, _ := r.pick(t.Context())
-			r.forget(base, false)
-		}
-		if said != want {
-			t.Errorf("%s: said %d times, want %d", url, said, want)
-		}
+func (n *statusNode) ClusterStatus(ctx context.Context, _ *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	if n.status == nil {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return connect.NewResponse(n.status), nil
+}
+
+func TestRoute_UsesTheLeadersAddressOnlyWhereItWorks(t *testing.T) {
+	const given, advertised = "http://given:1", "http://advertised:1"
+	status := func(cluster, node string) *apiv1.ClusterStatusResponse {
+		return &apiv1.ClusterStatusResponse{ClusterId: cluster, NodeId: node, LeaderId: "n2", LeaderAddress: "advertised:1"}
+	}
+	for name, c := range map[string]struct {
+		there *apiv1.ClusterStatusResponse
+		want  string
+	}{
+		"the leader":      {status("a", "n2"), advertised},
+		"a firewall":      {nil, given},
+		"another cluster": {status("b", "n2"), given},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes := map[string]*statusNode{given: {status: status("a", "n1")}, advertised: {status: c.there}}
+				r := newRoute(t.Context(), []string{given}, func(base string) apiv1connect.FanfoldClient { return nodes[base] }, func(error) {})
+				for i := range 30 {
+					began := time.Now()
+					base, _ := r.pick(t.Context())
+					if waited := time.Since(began); waited > 0 || i > 0 && base != c.want {
+						t.Fatalf("call %d goes to %s after %v, want %s at once", i, base, waited, c.want)
+					}
+					time.Sleep(time.Second)
+				}
+				synctest.Wait()
+				nodes[given].status = status("restored", "n1")
+				for range 15 {
+					r.pick(t.Context())
+					time.Sleep(time.Second)
+				}
+				if base, _ := r.pick(t.Context()); base != given {
+					t.Errorf("calls go to %s after the given address has moved to another cluster", base)
+				}
+			})
+		})
 	}
 }

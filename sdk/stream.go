@@ -7,16 +7,21 @@ import (
 	"maps"
 	"runtime"
 	"slices"
+	"sync"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-type workStream = connect.BidiStreamForClient[apiv1.WorkRequest, apiv1.WorkResponse]
+// workStream is a Work stream, or a polledWork.
+type workStream interface {
+	Send(*apiv1.WorkRequest) error
+	Receive() (*apiv1.WorkResponse, error)
+	CloseRequest() error
+}
 
 // keepConnected opens one stream after another, until ctx ends, goodbye is said, or the cluster refuses
 // the worker as it is.
@@ -29,10 +34,17 @@ func (s *session) keepConnected(ctx context.Context) error {
 	for ctx.Err() == nil {
 		s.outage.begins(s.sayAlone)
 		base, api := c.route.pick(ctx)
-		welcomed, err := s.connect(ctx, api)
-		if s.isGone() || ctx.Err() != nil {
+		polling := !c.route.carriesStreams(base)
+		until, stop := c.route.untilBetter(ctx, base, polling)
+		welcomed, err := s.connect(until, base, api, polling)
+		moved := errors.Is(context.Cause(until), errBetterRoute)
+		if stop(); s.isGone() || ctx.Err() != nil {
 			break
 		}
+		if moved {
+			continue
+		}
+		s.tries.Add(1)
 		s.outage.failed(err)
 		v := c.judge(base, err)
 		// STALE ends a stream whose session was closed for its silence, before this worker could hear of it,
@@ -58,6 +70,8 @@ func (s *session) keepConnected(ctx context.Context) error {
 func (s *session) sayAlone(last error) {
 	if nobody := s.worker.client.reach.nobody(); nobody != nil {
 		last = nobody
+	} else if last == nil {
+		last = errors.New("the first try has had no response yet")
 	}
 	s.log.Warn("worker cannot reach a leader; still retrying", "error", last)
 }
@@ -75,10 +89,15 @@ func (s *session) setGone() {
 }
 
 // connect works on one stream until it ends. welcomed: the leader has taken the worker.
-func (s *session) connect(ctx context.Context, api apiv1connect.FanfoldClient) (welcomed bool, err error) {
+func (s *session) connect(ctx context.Context, base string, api apiv1connect.FanfoldClient, polling bool) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream := api.Work(ctx)
+	var stream workStream
+	if polling {
+		stream = newPolledWork(ctx, s, base, api)
+	} else {
+		stream = api.Work(ctx)
+	}
 	sent := time.Now()
 	// A send that fails says io.EOF; the reason is what Receive says.
 	if err := stream.Send(&apiv1.WorkRequest{Hello: s.hello(cancel)}); err != nil && !errors.Is(err, io.EOF) {
@@ -98,7 +117,8 @@ func (s *session) connect(ctx context.Context, api apiv1connect.FanfoldClient) (
 	s.welcome(first.Welcome, sent)
 	s.receive(first)
 	ended := make(chan error, 1)
-	go func() {
+	var receiver sync.WaitGroup
+	receiver.Go(func() {
 		for {
 			m, err := stream.Receive()
 			if err != nil {
@@ -107,10 +127,13 @@ func (s *session) connect(ctx context.Context, api apiv1connect.FanfoldClient) (
 			}
 			s.receive(m)
 		}
-	}()
+	})
 	err = s.sendAll(stream, ended)
 	s.parted()
 	cancel()
+	if polling {
+		receiver.Wait() // what it still delivers must be in the next hello
+	}
 	return true, err
 }
 
@@ -144,22 +167,32 @@ func (s *session) hello(hangUp context.CancelFunc) *apiv1.Hello {
 	s.waiting, s.later = nil, nil
 	for _, r := range s.reports { // the answers to some were lost with the last stream
 		s.waiting = append(s.waiting, r)
-		h.Held = append(h.Held, r.Fence)
-		for i := range r.Items[min(1, len(r.Items)):] {
-			h.Held = append(h.Held, fenceOf(r.Fence).after(i+1).proto())
-		}
 	}
 	for f, a := range s.running {
 		if a.said.GetAwaiting() != "" { // a new leader does not know, and the handler will not say it again
 			s.progress[f] = a.said
 		}
-		if a.items != nil {
-			h.Held = append(h.Held, a.items.held()...)
-		} else if !a.gone.Load() {
-			h.Held = append(h.Held, f.proto())
+	}
+	h.Held = s.held()
+	return h
+}
+
+// held lists the attempts that run, wait, or have a report without an answer. Precondition: mu is held.
+func (s *session) held() (all []*apiv1.Fence) {
+	for _, r := range s.reports {
+		all = append(all, r.Fence)
+		for i := range r.Items[min(1, len(r.Items)):] {
+			all = append(all, fenceOf(r.Fence).after(i+1).proto())
 		}
 	}
-	return h
+	for f, a := range s.running {
+		if a.items != nil {
+			all = append(all, a.items.held()...)
+		} else if !a.gone.Load() {
+			all = append(all, f.proto())
+		}
+	}
+	return all
 }
 
 // welcome takes the leader's answer to hello, which was sent after the time sent.
@@ -193,7 +226,7 @@ func (s *session) welcome(w *apiv1.Welcome, sent time.Time) {
 }
 
 // sendAll sends what there is to send, in as few messages as go, until the stream ends.
-func (s *session) sendAll(stream *workStream, ended <-chan error) error {
+func (s *session) sendAll(stream workStream, ended <-chan error) error {
 	ticker := time.NewTicker(s.beat)
 	defer ticker.Stop()
 	beat := false

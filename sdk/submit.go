@@ -389,10 +389,22 @@ func understood(ctx context.Context, api apiv1connect.FanfoldClient, all []*subm
 }
 
 // call sends a message on a stream. It makes a call of its own of one that the node may refuse for its size, before it has read it; and where
-// somebody looks at each call, or has a way of his own to the nodes.
+// somebody looks at each call, or has a way of his own to the nodes; and through a proxy, in parts that it accepts.
 func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest, large bool) (*apiv1.SubmitJobsResponse, error) {
-	if !large && s.client.own && len(s.client.cfg.Interceptors) == 0 {
+	proxied := s.client.route.proxied(api)
+	if !large && !proxied && s.client.own && len(s.client.cfg.Interceptors) == 0 {
 		return s.streams.submit(ctx, api, req)
+	}
+	if n := len(req.Jobs) / 2; proxied && n > 0 && req.SizeVT() > requestMax {
+		first, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[:n]}, false)
+		if err != nil {
+			return nil, err
+		}
+		rest, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[n:]}, false)
+		if err != nil { // not its own code, which may say that nothing was stored
+			return nil, fmt.Errorf("a part of the jobs was submitted: %s", plainText(err))
+		}
+		return &apiv1.SubmitJobsResponse{Results: append(first.Results, rest.Results...)}, nil
 	}
 	res, err := api.SubmitJobs(ctx, connect.NewRequest(req))
 	if err != nil {

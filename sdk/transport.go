@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
@@ -23,6 +24,7 @@ import (
 // half of the processor time (docs/decisions/0039-streams-and-prefetch.md). So do streams that go both ways.
 type transport struct {
 	shared, submits, streams *http.Transport
+	plain                    *http.Transport // for hosts that may not speak HTTP/2: proxies, and those that have not answered yet
 	line                     *line
 	route                    *route
 	bodies                   sync.Pool // *[]byte, of submissions that were answered
@@ -56,10 +58,12 @@ func newHTTPClient(life context.Context, open func(context.Context, string, stri
 	// A node never sends a caller elsewhere: only what stands before it could, and to plain HTTP.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	t := &transport{shared: newShared(dial), submits: newOwn(dial, sendBuffer), streams: newOwn(dial, 16<<10), line: line, route: route}
+	t.plain = newOwn(dial, 16<<10)
+	t.plain.MaxIdleConnsPerHost = 2 * maxPolls
 	if folder != nil {
 		t.shared.DialTLSContext = secured(dial, folder, certs.HTTP2)
 		t.submits.DialTLSContext = secured(dial, folder, certs.HTTP1)
-		t.streams.DialTLSContext = t.submits.DialTLSContext
+		t.streams.DialTLSContext, t.plain.DialTLSContext = t.submits.DialTLSContext, t.submits.DialTLSContext
 	}
 	return &http.Client{CheckRedirect: stay, Transport: t}
 }
@@ -137,7 +141,10 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	case is(apiv1connect.FanfoldSubmitStreamProcedure):
 		return t.duplex(r, t.submits, false) // each message is bounded
 	case is(apiv1connect.FanfoldWorkProcedure), is(apiv1connect.FanfoldAwaitJobsProcedure):
-		return t.duplex(r, t.streams, true)
+		return t.duplex(r, t.streams, r.Header.Get(wire.KeepAliveHeader) == "")
+	}
+	if p, known := t.route.pathTo(r.URL.Host); !known || p.proxied {
+		return t.plain.RoundTrip(r)
 	}
 	return t.shared.RoundTrip(r)
 }
@@ -171,4 +178,5 @@ func (t *transport) CloseIdleConnections() {
 	t.shared.CloseIdleConnections()
 	t.submits.CloseIdleConnections()
 	t.streams.CloseIdleConnections()
+	t.plain.CloseIdleConnections()
 }

@@ -179,7 +179,7 @@ func (s *server) place(a *actor, msg proto.Message, p permit) *place {
 			at.namespace, _, _ = s.h.Machine().JobHead(id) // none: as one of another namespace
 		}
 		return at
-	case *apiv1.WorkRequest:
+	case interface{ GetHello() *apiv1.Hello }:
 		at.namespace = namespaceOr(q.GetHello().GetNamespace())
 		for _, lane := range q.GetHello().GetQueues() {
 			at.queues = append(at.queues, lane.GetQueue())

@@ -29,14 +29,23 @@ func (s *server) AwaitJobs(ctx context.Context, stream *awaitStream) error {
 	if err := stream.Send(nil); err != nil { // the header: only then does the client notice it at once when the connection breaks
 		return err
 	}
-	a := &awaiting{s: s, eng: eng, waiter: eng.Await(), added: make(chan struct{}, 1), open: map[fsm.JobID]string{}}
+	a := s.newAwaiting(eng)
 	defer a.waiter.Close()
 	return s.fail(duplex(ctx,
 		func(ctx context.Context) error { return a.receive(ctx, stream) },
 		func(ctx context.Context) error { return a.send(ctx, stream) }))
 }
 
-// awaiting is one AwaitJobs stream.
+// resultSender takes the results of awaited jobs.
+type resultSender interface {
+	Send(*apiv1.AwaitJobsResponse) error
+}
+
+func (s *server) newAwaiting(eng *engine.Engine) *awaiting {
+	return &awaiting{s: s, eng: eng, waiter: eng.Await(), added: make(chan struct{}, 1), open: map[fsm.JobID]string{}}
+}
+
+// awaiting is one AwaitJobs stream, or one PollJobs call.
 type awaiting struct {
 	s      *server
 	eng    *engine.Engine
@@ -123,7 +132,14 @@ func (a *awaiting) listen(ctx context.Context, ids []fsm.JobID) error {
 	return nil
 }
 
-func (a *awaiting) send(ctx context.Context, stream *awaitStream) error {
+func (a *awaiting) send(ctx context.Context, stream resultSender) error {
+	keepAlive, stop := keepAlives(ctx)
+	defer stop()
+	if keepAlive != nil { // at once: clients test with it whether streams pass their proxy
+		if err := stream.Send(new(apiv1.AwaitJobsResponse)); err != nil {
+			return err
+		}
+	}
 	for {
 		if err := a.lookUp(ctx, stream); err != nil {
 			return err
@@ -133,6 +149,10 @@ func (a *awaiting) send(ctx context.Context, stream *awaitStream) error {
 		}
 		select {
 		case <-a.added:
+		case <-keepAlive:
+			if err := stream.Send(new(apiv1.AwaitJobsResponse)); err != nil {
+				return err
+			}
 		case <-a.waiter.Ready():
 			finished, err := a.waiter.Take()
 			if err != nil {
@@ -155,7 +175,7 @@ func (a *awaiting) done() bool {
 }
 
 // lookUp answers those fresh ids whose jobs had ended before, or do not exist.
-func (a *awaiting) lookUp(ctx context.Context, stream *awaitStream) error {
+func (a *awaiting) lookUp(ctx context.Context, stream resultSender) error {
 	a.mu.Lock()
 	fresh, wrong := a.fresh, a.wrong
 	a.fresh, a.wrong = nil, nil
@@ -210,7 +230,7 @@ func (a *awaiting) notRunning(ids []fsm.JobID) (rest []fsm.JobID, err error) {
 
 // tell answers those whose jobs have just ended. Most results came with the news. A job that has failed may run again by now, for
 // somebody retried it: then its next end is waited for.
-func (a *awaiting) tell(ctx context.Context, stream *awaitStream, finished []fsm.Finished) error {
+func (a *awaiting) tell(ctx context.Context, stream resultSender, finished []fsm.Finished) error {
 	out := replies{stream: stream}
 	var rest []fsm.JobID
 	var heard map[fsm.JobID]fsm.Finished
@@ -244,7 +264,7 @@ func (a *awaiting) tell(ctx context.Context, stream *awaitStream, finished []fsm
 
 // answer sends the results of those that have ended, and refuses those that do not exist. Of those that were heard of, a purge takes no
 // more than the state had alone.
-func (a *awaiting) answer(stream *awaitStream, ids []fsm.JobID, heard map[fsm.JobID]fsm.Finished) error {
+func (a *awaiting) answer(stream resultSender, ids []fsm.JobID, heard map[fsm.JobID]fsm.Finished) error {
 	v := a.s.h.Machine().View()
 	defer v.Close()
 	out := replies{stream: stream}
@@ -265,7 +285,7 @@ func (a *awaiting) answer(stream *awaitStream, ids []fsm.JobID, heard map[fsm.Jo
 
 // replies sends answers in messages of about messageTarget.
 type replies struct {
-	stream *awaitStream
+	stream resultSender
 	wait   []*apiv1.JobResult
 	size   int
 }

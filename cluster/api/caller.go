@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -56,7 +57,7 @@ func Guard(next http.Handler) http.Handler {
 }
 
 func openToAll(r *http.Request) bool {
-	return r.URL.Path == "/livez" || r.URL.Path == "/readyz" || strings.HasPrefix(r.URL.Path, wire.AnswerPath) || r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/hooks/")
+	return r.URL.Path == "/livez" || r.URL.Path == "/readyz" || isHealthCheck(r.URL.Path) || strings.HasPrefix(r.URL.Path, wire.AnswerPath) || r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/hooks/")
 }
 
 // PlainRefused answers calls without TLS at a port that speaks it.
@@ -82,6 +83,10 @@ func refuseCall(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.Requ
 	status := http.StatusUnauthorized
 	if code == codeForbidden {
 		status = http.StatusForbidden
+	}
+	if strings.HasPrefix(r.URL.Path, httpapi.Path) {
+		httpapi.WriteError(w, &apiv1.ErrorInfo{Code: code, Message: why})
+		return
 	}
 	http.Error(w, why, status)
 }

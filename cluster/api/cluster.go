@@ -69,10 +69,11 @@ func (s *server) ClusterStatus(ctx context.Context, req *connect.Request[apiv1.C
 		FirstLogIndex: st.FirstLogIndex, LastLogIndex: st.LastLogIndex, LogBytes: st.LogBytes,
 		Version: st.Version, ClusterVersion: st.ClusterVersion, NewestVersion: st.NewestVersion, NowMs: st.ClockMS, ElapsedMs: st.ElapsedMS, WallMs: st.WallMS,
 		MembersIndex: st.MembersIndex, Process: st.Process, Advertised: st.Advertised, Founders: st.Founders, DiskFull: st.DiskFull,
-		Disk:          &apiv1.NodeDisk{FreeBytes: st.Disk.FreeBytes, ReservedBytes: st.Disk.ReservedBytes, Rejecting: st.Disk.Rejecting},
+		Disk:    &apiv1.NodeDisk{FreeBytes: st.Disk.FreeBytes, ReservedBytes: st.Disk.ReservedBytes, Rejecting: st.Disk.Rejecting},
+		Proxied: s.proxied(ctx), AbsentFounders: st.AbsentFounders,
 		VerifiedIndex: st.VerifiedIndex, DivergedIndex: st.DivergedIndex, DisputedIndex: st.DisputedIndex,
 	}
-	if a := actorOf(ctx); !req.Msg.GetBrief() && (a == nil || len(a.bound.Namespaces) == 0) { // they count the jobs of all namespaces
+	if a := actorOf(ctx); !req.Msg.GetBrief() && (a == nil || len(a.bound.Namespaces) == 0 && a.role != fsm.RoleWork) { // they count the jobs of all namespaces
 		v := s.h.Machine().View()
 		res.Counters = counters(v.Counters())
 		res.Disk.StateBytes, res.Disk.KeptBytes = st.Disk.StateBytes, st.Disk.KeptBytes

@@ -97,21 +97,28 @@ func forward[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], 
 		return nil, wireError(s.notLeader())
 	}
 	out := connect.NewRequest(req.Msg)
-	out.Header().Set(forwardedHeader, "1")
+	s.markForwarded(ctx, out.Header())
 	if namespace := req.Header().Get(wire.NamespaceHeader); namespace != "" {
 		out.Header().Set(wire.NamespaceHeader, namespace)
 	}
-	if a := actorOf(ctx); a != nil {
-		out.Header().Set(onBehalfHeader, a.by.String())
-		if a.by.secret != "" {
-			out.Header().Set("Authorization", "Bearer "+a.by.secret)
-		}
-	}
-	res, err := there(s.peers.client(leader), ctx, out)
+	call, cancel := s.untilDeposed(ctx, leader)
+	defer cancel()
+	res, err := there(s.peers.client(leader), call, out)
 	if err != nil {
 		return nil, s.forwardFailed(ctx, leader, err)
 	}
 	return connect.NewResponse(res.Msg), nil
+}
+
+// markForwarded says in a request to another node that it is passed on, and for whom.
+func (s *server) markForwarded(ctx context.Context, h http.Header) {
+	h.Set(forwardedHeader, "1")
+	if a := actorOf(ctx); a != nil {
+		h.Set(onBehalfHeader, a.by.String())
+		if a.by.secret != "" {
+			h.Set("Authorization", "Bearer "+a.by.secret)
+		}
+	}
 }
 
 // forwardFailed passes the leader's own error on as it is. A connection that could not be made means

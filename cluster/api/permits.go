@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -83,9 +84,12 @@ var permits = map[string]permit{
 	apiv1connect.FanfoldPutChunkProcedure:           {submit | work, ofNothing, quiet},
 	apiv1connect.FanfoldReadValueProcedure:          {see | work, ofNamespace, quiet},
 	apiv1connect.FanfoldWorkProcedure:               {work, ofNamespace, quiet},
+	apiv1connect.FanfoldPollWorkProcedure:           {work, ofNamespace, quiet},
+	apiv1connect.FanfoldSendWorkProcedure:           {work, ofNamespace, quiet},
+	apiv1connect.FanfoldPollJobsProcedure:           {see, ofNamespace, quiet},
 	apiv1connect.FanfoldListWorkersProcedure:        {see, ofNamespace, quiet},
 	apiv1connect.FanfoldListQueuesProcedure:         {see, ofNamespace, quiet},
-	apiv1connect.FanfoldClusterStatusProcedure:      {see | backup | join, ofNothing, quiet},
+	apiv1connect.FanfoldClusterStatusProcedure:      {see | work | join, ofNothing, quiet},
 	apiv1connect.FanfoldAddNodeProcedure:            {join, ofCluster, noted},
 	apiv1connect.FanfoldRemoveNodeProcedure:         {admin, ofCluster, noted},
 	apiv1connect.FanfoldTransferLeadershipProcedure: {operate, ofCluster, noted},
@@ -172,6 +176,8 @@ func permitted(r *http.Request, pages string) permit {
 		}
 	case path == "/backup", path == "/backup/changes":
 		return permit{backup, ofCluster, quiet}
+	case strings.HasPrefix(path, httpapi.Path): // it makes calls of the API, which are checked
+		return permit{see | work, ofNothing, quiet}
 	case path == "/metrics":
 		return permit{see, ofCluster, quiet}
 	case pages != "" && strings.HasPrefix(path, pages):
@@ -182,5 +188,5 @@ func permitted(r *http.Request, pages string) permit {
 
 // openToStrangers reports what needs no token: probes, signed messages, and what is the same in every cluster.
 func openToStrangers(r *http.Request, pages string) bool {
-	return openToAll(r) || r.URL.Path == "/" || r.URL.Path == "/openapi.json" || pages != "" && strings.HasPrefix(r.URL.Path, pages+"assets/")
+	return openToAll(r) || r.URL.Path == "/" || r.URL.Path == "/openapi.json" || isReflection(r.URL.Path) || pages != "" && strings.HasPrefix(r.URL.Path, pages+"assets/")
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/find"
+	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	"github.com/fanfold/fanfold/cluster/openapi"
 	"github.com/fanfold/fanfold/cluster/people"
 	"github.com/fanfold/fanfold/cluster/plainjson"
@@ -36,6 +37,11 @@ type Config struct {
 	// Client reaches other nodes' API, for forwarding. It has to speak HTTP/2 without TLS. Default: a
 	// pooled one.
 	Client *http.Client
+	// Address is this node's advertised API address. Calls to any other count as proxied.
+	Address string
+	// ProxyGrace is how long a proxied, relayed or polling worker may take to reconnect. Default:
+	// DefaultProxyGrace.
+	ProxyGrace time.Duration
 	// Version of this binary, for /livez.
 	Version string
 	// Now is the wall clock that webhooks are held against. Default time.Now.
@@ -76,11 +82,14 @@ type server struct {
 
 var _ apiv1connect.FanfoldHandler = (*server)(nil)
 
-// New returns the handler of a node's API port: Connect, gRPC, gRPC-Web, JSON by POST, /livez
-// and /readyz. Streams need HTTP/2.
+// New returns the handler of a node's API port: Connect, gRPC, gRPC-Web, JSON by POST, the
+// plain HTTP API, /livez and /readyz.
 func New(h Host, cfg Config) http.Handler {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.ProxyGrace == 0 {
+		cfg.ProxyGrace = DefaultProxyGrace
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -99,17 +108,19 @@ func New(h Host, cfg Config) http.Handler {
 		connect.WithCompressMinBytes(math.MaxInt32),
 		connect.WithRecover(s.recovered))
 	mux := http.NewServeMux()
-	mux.Handle(path, withTypeNamed(s.withSizeLimit(withReadStop(wire.Duplex(handler)))))
+	mux.Handle(path, withTypeNamed(s.withSizeLimit(s.withConnection(wire.Duplex(s.withRelay(handler))))))
+	mux.Handle(httpapi.Path, httpapi.New(backend{s}))
+	s.addGRPCServices(mux)
 	hooks := newReceiver(s)
 	mux.Handle("POST /hooks/{namespace}/{source...}", hooks)
 	mux.Handle("POST /hooks/{$}", hooks)
 	mux.Handle(wire.AnswerPath+"{link}", newAnswers(s))
 	backups := newBackups(s)
-	mux.Handle("GET /backup", backups)
+	mux.Handle("GET /backup", s.withRelay(backups))
 	if cfg.Changes != nil && cfg.BackedUp != nil {
 		mux.HandleFunc("GET /backup/changes", backups.changes)
 	}
-	mux.Handle("GET /debug/pprof/{name...}", newProfiler())
+	mux.Handle("GET /debug/pprof/{name...}", s.withRelay(newProfiler()))
 	mux.HandleFunc("GET /livez", s.livez)
 	mux.HandleFunc("GET /readyz", s.readyz)
 	document := sync.OnceValue(func() []byte { return openapi.Document(cfg.Version) })
@@ -118,7 +129,7 @@ func New(h Host, cfg Config) http.Handler {
 		_, _ = w.Write(document())
 	})
 	if cfg.Metrics != nil {
-		mux.Handle("GET /metrics", cfg.Metrics)
+		mux.Handle("GET /metrics", s.withRelay(cfg.Metrics))
 	}
 	if cfg.Pages != nil {
 		mux.Handle(cfg.PagesPath, s.pages(cfg.Pages(s)))
@@ -127,7 +138,7 @@ func New(h Host, cfg Config) http.Handler {
 			w.WriteHeader(http.StatusFound)
 		})
 	}
-	return s.authorized(mux)
+	return s.ownClusterOnly(s.authorized(mux))
 }
 
 // livez says that the process answers. It never depends on a quorum: restarting a healthy node
@@ -138,17 +149,20 @@ func (s *server) livez(w http.ResponseWriter, _ *http.Request) {
 
 // readyz says whether calls to this node can succeed: it leads, or knows who does, and nothing ails it.
 func (s *server) readyz(w http.ResponseWriter, _ *http.Request) {
-	if _, leading := s.h.Leading(); !leading {
-		if _, known := s.h.LeaderAPI(); !known {
-			http.Error(w, "no leader known", http.StatusServiceUnavailable)
-			return
-		}
-	}
-	if why := s.h.Unready(); why != "" {
+	if why := s.unready(); why != "" {
 		http.Error(w, why, http.StatusServiceUnavailable)
 		return
 	}
 	_, _ = fmt.Fprintln(w, "ok")
+}
+
+func (s *server) unready() (why string) {
+	if _, leading := s.h.Leading(); !leading {
+		if _, known := s.h.LeaderAPI(); !known {
+			return "no leader known"
+		}
+	}
+	return s.h.Unready()
 }
 
 // recovered answers a call that ended in a panic. One panic is no bug: Pebble's, when a read meets a
@@ -233,18 +247,6 @@ func (s *server) withSizeLimit(next http.Handler) http.Handler {
 	})
 }
 
-// readStopKey holds the function that makes a stream's Receive return.
-type readStopKey struct{}
-
-// withReadStop lets a stream's handler end the receiving direction. Without it a handler whose sending
-// direction is over (the term ended, say) could not return before the client sends something more.
-func withReadStop(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		stop := func() { _ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) }
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), readStopKey{}, stop)))
-	})
-}
-
 // duplex runs both directions of a stream and returns when both have ended. receive's error ends
 // send's context; the end of send ends receive. receive returns nil when the client has no more to
 // say, and send then goes on.
@@ -261,8 +263,8 @@ func duplex(ctx context.Context, receive, send func(context.Context) error) erro
 	}()
 	sent := send(ctx)
 	cancel(errSent)
-	if stop, ok := ctx.Value(readStopKey{}).(func()); ok {
-		stop()
+	if c := connectionOf(ctx); c != nil {
+		c.stopRead() // or the handler could not return before the client sends something more
 	}
 	if err := <-received; err != nil && !errors.Is(context.Cause(ctx), errSent) {
 		return err

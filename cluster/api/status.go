@@ -27,6 +27,7 @@ type Status struct {
 	Process        string   // drawn anew at each start
 	Advertised     string   // ServerAddress of this node
 	Founders       string   // the peers that a node without data waits for
+	AbsentFounders []string // those of them that have not answered yet
 	DiskFull       bool     // this node has no room for new jobs
 	GivingWay      []string // namespaces that this node, as the leader, has slowed down lately
 	BackupFollows  bool     // a continuous backup has contacted this node since it started

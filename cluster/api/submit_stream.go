@@ -26,7 +26,7 @@ func WhileServing(serving context.Context) context.Context {
 	return context.WithValue(context.WithoutCancel(serving), servingKey{}, serving)
 }
 
-// SubmitStream is SubmitJobs for one message after another. Unlike other streams it is answered by any node, as SubmitJobs is.
+// SubmitStream is SubmitJobs for one message after another. A follower forwards each message.
 func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {
 	serving := ctx.Value(servingKey{}).(context.Context)
 	defer stopReading(ctx, serving)()        // it may wait for its next message for long
@@ -49,7 +49,7 @@ func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {
 
 // stopReading makes Receive return when serving ends, until the function that it returns has returned.
 func stopReading(ctx, serving context.Context) (release func()) {
-	stop := ctx.Value(readStopKey{}).(func())
+	stop := connectionOf(ctx).stopRead
 	done := make(chan struct{})
 	cancel := context.AfterFunc(serving, func() {
 		defer close(done)

@@ -55,13 +55,41 @@ func (s *server) ReadValue(ctx context.Context, req *connect.Request[apiv1.ReadV
 	if err := s.may(ctx, req.Msg); err != nil {
 		return s.fail(err)
 	}
-	return s.fail(s.readValue(ctx, req.Msg, stream))
+	return s.fail(s.readValue(ctx, req.Msg, req.Header().Get(forwardedHeader) != "", frames{stream}))
 }
 
-func (s *server) readValue(ctx context.Context, q *apiv1.ReadValueRequest, stream *connect.ServerStream[apiv1.ReadValueResponse]) error {
+// readValueAtLeader is readValue on a follower.
+func (s *server) readValueAtLeader(ctx context.Context, q *apiv1.ReadValueRequest, out io.Writer) error {
+	leader, known := s.h.LeaderAPI()
+	if !known {
+		return engine.ErrNotLeader
+	}
+	call, cancel := s.untilDeposed(ctx, leader)
+	defer cancel()
+	req := connect.NewRequest(q)
+	s.markForwarded(ctx, req.Header())
+	stream, err := s.peers.client(leader).ReadValue(call, req)
+	if err != nil {
+		return s.forwardFailed(ctx, leader, err)
+	}
+	defer stream.Close()
+	for stream.Receive() {
+		if _, err := out.Write(stream.Msg().GetData()); err != nil {
+			return err
+		}
+	}
+	if err := stream.Err(); err != nil {
+		return s.forwardFailed(ctx, leader, err)
+	}
+	return nil
+}
+
+func (s *server) readValue(ctx context.Context, q *apiv1.ReadValueRequest, forwarded bool, out io.Writer) error {
 	if !stale(q.GetConsistency()) {
 		eng, err := s.leading()
-		if err != nil {
+		if err != nil && !forwarded {
+			return s.readValueAtLeader(ctx, q, out)
+		} else if err != nil {
 			return err
 		}
 		if _, err := eng.ReadIndex(ctx); err != nil {
@@ -82,7 +110,7 @@ func (s *server) readValue(ctx context.Context, q *apiv1.ReadValueRequest, strea
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriterSize(frames{stream}, inlineMax)
+	w := bufio.NewWriterSize(out, inlineMax)
 	if err := writeValue(w, v, j, q); err != nil {
 		return err
 	}

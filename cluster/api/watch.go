@@ -45,6 +45,9 @@ func (s *server) watchJob(ctx context.Context, q *apiv1.WatchJobRequest, stream 
 	}
 	timer := time.NewTimer(interval)
 	defer timer.Stop()
+	keepAlive, stop := keepAlives(ctx)
+	defer stop()
+	idle := func() error { return stream.Send(new(apiv1.WatchJobResponse)) }
 	get := &apiv1.GetJobRequest{Id: q.GetId(), Namespace: q.GetNamespace()}
 	var sent *apiv1.JobStatus
 	for {
@@ -65,7 +68,7 @@ func (s *server) watchJob(ctx context.Context, q *apiv1.WatchJobRequest, stream 
 		}
 		for changed := false; !changed; {
 			timer.Reset(interval)
-			if changed, err = untilChanged(ctx, w, timer, anyRuns(res.GetJob())); err != nil {
+			if changed, err = untilChanged(ctx, w, timer, anyRuns(res.GetJob()), keepAlive, idle); err != nil {
 				return err
 			}
 			if !changed {
@@ -101,8 +104,8 @@ func (s *server) progressed(ctx context.Context, eng *engine.Engine, sent *apiv1
 }
 
 // untilChanged waits for a change, and for the interval if the job goes on. With look, it comes back after
-// the interval without a change, too.
-func untilChanged(ctx context.Context, w *engine.Waiter, interval *time.Timer, look bool) (changed bool, err error) {
+// the interval without a change, too. Meanwhile it calls idle for each keepAlive.
+func untilChanged(ctx context.Context, w *engine.Waiter, interval *time.Timer, look bool, keepAlive <-chan time.Time, idle func() error) (changed bool, err error) {
 	var due <-chan time.Time
 	if look {
 		due = interval.C
@@ -115,6 +118,10 @@ func untilChanged(ctx context.Context, w *engine.Waiter, interval *time.Timer, l
 				return true, err
 			}
 			changed, due = true, interval.C
+		case <-keepAlive:
+			if err := idle(); err != nil {
+				return false, err
+			}
 		case <-due:
 			return changed, nil
 		case <-ctx.Done():

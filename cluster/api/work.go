@@ -35,47 +35,61 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 	if err != nil {
 		return err
 	}
-	hello := first.GetHello()
-	if hello == nil {
+	if first.GetHello() == nil {
 		return invalid("the first message on a worker's stream must be a hello")
 	}
 	if err := s.may(ctx, first); err != nil {
 		return err
 	}
-	open, err := openOf(hello)
+	w, welcome, err := s.connectWorker(ctx, eng, first.GetHello(), s.proxied(ctx), false)
 	if err != nil {
 		return err
+	}
+	defer w.out.Detach()
+	if err := stream.Send(&apiv1.WorkResponse{Welcome: welcome}); err != nil {
+		return err
+	}
+	return duplex(ctx,
+		func(ctx context.Context) error { return w.receive(ctx, stream, first) },
+		func(ctx context.Context) error { return w.send(ctx, stream) })
+}
+
+// connectWorker resumes the session of a hello, or opens one unless resumeOnly is set.
+func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *apiv1.Hello, proxied, resumeOnly bool) (*working, *apiv1.Welcome, error) {
+	open, err := openOf(hello)
+	if err != nil {
+		return nil, nil, err
 	}
 	if s.steers() != nil {
 		open.Version = "" // nodes with the program before would not know it
 	}
 	announcement, err := announcementOf(ctx, hello)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	announces := s.announces()
 	if announces {
 		open.Announce = announcement
 	}
-	out, welcome, err := eng.OpenStream(ctx, engine.Hello{Session: s.mayResume(ctx, hello.GetSession()), Held: fencesOf(hello.GetHeld()), Open: open})
-	if err != nil {
-		return err
+	h := engine.Hello{Session: s.mayResume(ctx, hello.GetSession()), Held: fencesOf(hello.GetHeld())}
+	if !resumeOnly {
+		h.Open = open
 	}
-	defer out.Detach()
-	err = stream.Send(&apiv1.WorkResponse{Welcome: &apiv1.Welcome{
-		Session: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
-		Resumed: welcome.Resumed, Drop: fencesTo(welcome.Drop), StuckReports: announces,
-	}})
+	if proxied {
+		h.Grace = s.cfg.ProxyGrace
+	}
+	out, welcome, err := eng.OpenStream(ctx, h)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	w := &working{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
 	if announcement != nil && (!announces || welcome.Resumed && !s.hasAnnounced(welcome.Session)) {
 		w.unannounced = announcement
 	}
-	return duplex(ctx,
-		func(ctx context.Context) error { return w.receive(ctx, stream, first) },
-		func(ctx context.Context) error { return w.send(ctx, stream) })
+	return w, &apiv1.Welcome{
+		Session: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
+		Resumed: welcome.Resumed, Drop: fencesTo(welcome.Drop), StuckReports: announces,
+	}, nil
 }
 
 // mayResume is a session that a worker wants to go on with; 0 if its token is not good for that.
@@ -97,7 +111,7 @@ func (s *server) mayResume(ctx context.Context, session uint64) uint64 {
 	return session
 }
 
-// working is one Work stream after its welcome.
+// working is one Work stream after its welcome, or one request of a polling worker.
 type working struct {
 	s       *server
 	out     *engine.Stream
@@ -181,9 +195,16 @@ func (w *working) report(ctx context.Context, reports []*apiv1.Report) error {
 
 func (w *working) send(ctx context.Context, stream *workStream) error {
 	var o engine.Outgoing
+	keepAlive, stop := keepAlives(ctx)
+	defer stop()
 	for {
 		beat := false
 		select {
+		case <-keepAlive:
+			if err := stream.Send(new(apiv1.WorkResponse)); err != nil {
+				return err
+			}
+			continue
 		case <-w.out.Ready():
 		case <-w.beat:
 			beat = true
@@ -200,7 +221,7 @@ func (w *working) send(ctx context.Context, stream *workStream) error {
 		if err != nil {
 			return err
 		}
-		if err := w.sendAll(stream, &o, beat); err != nil {
+		if err := w.sendAll(stream.Send, &o, beat); err != nil {
 			return err
 		}
 	}
@@ -208,10 +229,10 @@ func (w *working) send(ctx context.Context, stream *workStream) error {
 
 // sendAll sends what was taken, as one message unless the inputs are large. Acknowledgements go first:
 // the worker frees its memory by them.
-func (w *working) sendAll(stream *workStream, o *engine.Outgoing, beat bool) error {
+func (w *working) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Outgoing, beat bool) error {
 	msg := &apiv1.WorkResponse{Heartbeat: beat, Acks: acksTo(o.Acks)}
 	for _, r := range o.Revokes {
-		msg.Revokes = append(msg.Revokes, &apiv1.Revoke{Fence: &apiv1.Fence{Index: r.Fence.Index, Pos: r.Fence.Pos}, Cause: r.Cause, Reason: r.Reason})
+		msg.Revokes = append(msg.Revokes, revokeTo(r))
 	}
 	machine := w.s.h.Machine()
 	if err := machine.LoadInputs(o.Grants, inlineMax); err != nil {
@@ -235,7 +256,7 @@ func (w *working) sendAll(stream *workStream, o *engine.Outgoing, beat bool) err
 			size += len(one)
 		}
 		if size += len(input); size > messageTarget {
-			if err := stream.Send(msg); err != nil {
+			if err := send(msg); err != nil {
 				return err
 			}
 			msg, size = new(apiv1.WorkResponse), 0
@@ -244,7 +265,11 @@ func (w *working) sendAll(stream *workStream, o *engine.Outgoing, beat bool) err
 	if len(msg.Assignments) == 0 && len(msg.Acks) == 0 && len(msg.Revokes) == 0 && !msg.Heartbeat {
 		return nil
 	}
-	return stream.Send(msg)
+	return send(msg)
+}
+
+func revokeTo(r fsm.Revoke) *apiv1.Revoke {
+	return &apiv1.Revoke{Fence: &apiv1.Fence{Index: r.Fence.Index, Pos: r.Fence.Pos}, Cause: r.Cause, Reason: r.Reason}
 }
 
 // assignment is the messages of one assignment in one allocation.

@@ -1,13 +1,16 @@
 // Package openapi describes the API's calls by JSON over HTTP, for tools that make clients or forms from that. It reads the descriptors
-// that the API is made of, so there is nothing to keep in step. Streams are left out: OpenAPI has no word for them.
+// that the API is made of, so there is nothing to keep in step. Streams are left out: OpenAPI has no word for them. The
+// plain HTTP API brings its own description.
 package openapi
 
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/fanfold/fanfold/cluster/internal/httpapi"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -44,12 +47,23 @@ func Document(version string) []byte {
 		"message": schema{"type": "string", "description": "what went wrong and how to fix it"},
 		"details": schema{"type": "array", "items": schema{"type": "object"}, "description": "contains an ErrorInfo with Fanfold's error code"},
 	}}
+	var plain struct{ Paths, Schemas map[string]schema }
+	if err := json.Unmarshal(httpapi.OpenAPI, &plain); err != nil {
+		panic(err) // it is embedded
+	}
+	for path, item := range plain.Paths {
+		paths[path] = item
+	}
+	maps.Copy(schemas, plain.Schemas)
 	data, err := json.Marshal(schema{
-		"openapi": "3.1.0",
+		"openapi":  "3.1.0",
+		"servers":  []schema{{"url": "."}}, // relative: a proxy may have a path before it
+		"security": []schema{{}, {"token": []string{}}},
 		"info": schema{"title": "Fanfold", "version": version,
 			"description": "JSON over HTTP. Any node accepts calls and forwards them to the leader. 64-bit integers are " +
 				"returned as strings, and accepted as strings or numbers."},
-		"paths": paths, "components": schema{"schemas": schemas},
+		"paths":      paths,
+		"components": schema{"schemas": schemas, "securitySchemes": schema{"token": schema{"type": "http", "scheme": "bearer"}}},
 	})
 	if err != nil {
 		panic(err) // it is made of maps and texts
@@ -66,7 +80,7 @@ func add(schemas map[string]schema, m protoreflect.MessageDescriptor) {
 		return
 	}
 	properties := schema{}
-	schemas[name] = schema{"type": "object", "properties": properties, "additionalProperties": false}
+	schemas[name] = schema{"type": "object", "properties": properties}
 	for i := range m.Fields().Len() {
 		f := m.Fields().Get(i)
 		properties[f.JSONName()] = field(schemas, f)
@@ -99,7 +113,7 @@ func value(schemas map[string]schema, f protoreflect.FieldDescriptor) schema {
 	case protoreflect.StringKind:
 		return schema{"type": "string"}
 	case protoreflect.BytesKind:
-		return schema{"type": []string{"string", "object", "array"}, "description": "base64; a JSON object or array may also be given directly"}
+		return schema{"type": []string{"string", "object", "array"}, "additionalProperties": true, "items": schema{}, "description": "base64; a JSON object or array may also be given directly"}
 	case protoreflect.Int64Kind, protoreflect.Uint64Kind, protoreflect.Sint64Kind, protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind:
 		return schema{"type": []string{"string", "integer"}, "format": "int64"}
 	case protoreflect.DoubleKind, protoreflect.FloatKind:

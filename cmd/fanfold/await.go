@@ -18,7 +18,7 @@ import (
 
 // waitStepMS is how long one call waits for a job's end before it is made again. An answer lost in a
 // failover costs at most this.
-const waitStepMS = 10_000
+const waitStepMS = 2000
 
 // awaitJob waits for the end of a job and prints its result. The job's failure is the error.
 func (a *app) awaitJob(ctx context.Context, client *remote.Client, namespace, id string) error {

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -38,14 +40,18 @@ func (a *app) clusterHash() *cobra.Command {
 			}
 			var hashes []*apiv1.NodeHashResponse
 			var missing []error
-			for _, node := range status.GetNodes() {
-				answer, err := client.At(node.GetApiAddress()).NodeHash(ctx, connect.NewRequest(
+			for i, address := range client.Members(ctx, status) {
+				node := status.GetNodes()[i]
+				asking, cancel := context.WithTimeout(ctx, hashWaitMS*time.Millisecond+doctorPatience)
+				answer, err := client.At(address).NodeHash(asking, connect.NewRequest(
 					&apiv1.NodeHashRequest{Index: marker.GetIndex(), WaitMs: hashWaitMS}))
+				if cancel(); err == nil && answer.Msg.GetNodeId() != node.GetId() { // release 0.2 does not relay
+					err = fmt.Errorf("%s cannot be reached from here", node.GetApiAddress())
+				}
 				if err != nil {
 					missing = append(missing, fmt.Errorf("node %s: %w", node.GetId(), err))
 					continue
 				}
-				answer.Msg.NodeId = node.GetId()
 				hashes = append(hashes, answer.Msg)
 			}
 			if err := a.printHashes(hashes); err != nil {

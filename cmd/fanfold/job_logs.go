@@ -17,7 +17,7 @@ import (
 )
 
 // logWaitMS is how long one call of -f waits for lines.
-const logWaitMS = 4000
+const logWaitMS = 2000
 
 func (a *app) jobLogs() *cobra.Command {
 	var request apiv1.ListLogsRequest

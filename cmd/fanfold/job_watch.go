@@ -25,6 +25,9 @@ func (a *app) jobWatch() *cobra.Command {
 					return api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: id, Namespace: f.namespace, IntervalMs: watchIntervalMS}))
 				},
 				func(message *apiv1.WatchJobResponse) error {
+					if message.GetJob() == nil {
+						return nil
+					}
 					last = message.GetJob()
 					display.Show(progress.OfJob("", last)...)
 					return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
@@ -102,6 +103,7 @@ func (a *app) server() *cobra.Command {
 	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false, "disable token authentication, to recover when all admin tokens are lost")
 	signIn.flags(flags)
 	flags.BoolVar(&config.NoAudit, "no-audit", false, "disable the audit log (set on all nodes)")
+	typed.SpanVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace, "how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
 	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "disable throttling of namespaces that flood the cluster (set on all nodes)")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")

@@ -75,7 +75,7 @@ func (w *world) retry(j *job) {
 		for _, d := range j.steps {
 			d.interrupted = d.interrupted && d.lostTo != s
 		}
-		s.afterMap = s.afterMap && s.tasks != nil
+		s.afterMap, s.yielded = s.afterMap && s.tasks != nil, false
 		m := s.streamsFrom()
 		switch {
 		case stale[s] || s.Finally && (s.unwound || s.state == succeeded):

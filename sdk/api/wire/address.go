@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// BaseURL makes http://host:port of a node's address, which may be that already. Errors say how to write one.
+// BaseURL returns the URL under which an address serves the API. The address is host:port, or a URL
+// with an optional port and path prefix.
 func BaseURL(address string) (string, error) {
 	raw := address
 	if !strings.Contains(raw, "://") {
@@ -17,10 +18,11 @@ func BaseURL(address string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("address %q: %w", address, err)
 	}
-	if u.Host == "" || u.Port() == "" || u.Path != "" && u.Path != "/" || u.Scheme != "http" && u.Scheme != "https" {
-		return "", fmt.Errorf("address %q is not host:port or http://host:port", address)
+	bare := raw != address
+	if u.Hostname() == "" || bare && u.Port() == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Scheme != "http" && u.Scheme != "https" {
+		return "", fmt.Errorf("address %q is not host:port or a URL such as https://jobs.example.org/fanfold", address)
 	}
-	return u.Scheme + "://" + u.Host, nil
+	return u.Scheme + "://" + u.Host + strings.TrimRight(u.EscapedPath(), "/"), nil
 }
 
 // SecureURL is BaseURL for who has certificates for the nodes: an address without a scheme is https://.

@@ -54,6 +54,10 @@ func (h *Heeding) Do(r *http.Request) (*http.Response, error) {
 		return nil, b
 	}
 	res, err := h.By.Do(r)
+	if err == nil && res.StatusCode == http.StatusRequestEntityTooLarge {
+		_ = res.Body.Close()
+		return nil, ErrBodyTooLarge
+	}
 	if err != nil || res.StatusCode != http.StatusTooManyRequests && res.StatusCode != http.StatusServiceUnavailable {
 		return res, err
 	}

@@ -9,7 +9,7 @@ from typing import Any
 from ._errors import BulkProgress, Error, OutcomeUnknown, refusal
 
 _MESSAGE_JOBS = 1000
-_MESSAGE_BYTES = 4 << 20
+_MESSAGE_BYTES = 800_000  # stock proxies accept 1 MiB, and JSON adds to the sizes that are counted
 
 Message = dict[str, Any]
 

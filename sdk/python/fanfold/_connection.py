@@ -6,14 +6,17 @@ import logging
 import random
 import threading
 import time
-from collections.abc import Callable
 from typing import Protocol
 
 from ._errors import Error
+from ._polling import Polling
 from ._session import Message, Session
+from ._stream import Stream
 from ._wire import Lost, Nodes, Refused
 
 _log = logging.getLogger("fanfold")
+_DIRECT_WAIT = 0.25  # for the test of the leader's own address, before a proxy or follower is used
+_RETEST_AFTER = 300.0  # whether a proxy passes streams
 
 
 class Channel(Protocol):
@@ -40,12 +43,10 @@ class Channel(Protocol):
 class Connection(threading.Thread):
     """Runs until the session is closed, or sets `error` if the cluster rejects the worker."""
 
-    def __init__(
-        self, session: Session, nodes: Nodes, dial: Callable[[str], Channel], warn_after: float
-    ) -> None:
+    def __init__(self, session: Session, nodes: Nodes, warn_after: float) -> None:
         super().__init__(name="fanfold-connection", daemon=True)
         self.error: Error | None = None
-        self._session, self._nodes, self._dial, self._warn_after = session, nodes, dial, warn_after
+        self._session, self._nodes, self._warn_after = session, nodes, warn_after
         self._channel: Channel | None = None
         self._tries = 0
         self._alone_since: float | None = None
@@ -54,7 +55,8 @@ class Connection(threading.Thread):
         while not self._session.closed:
             node, pause, leader = self._nodes.pick(), 0.0, ""
             try:
-                self._connect(node)
+                node, proxied = self._nodes.survey(node, _DIRECT_WAIT)
+                self._connect(node, proxied)
             except Refused as e:
                 # STALE: the session expired, and the next hello opens a new one.
                 if not self._session.closed and not e.passing and e.error.code != "STALE":
@@ -82,14 +84,26 @@ class Connection(threading.Thread):
             _log.warning("worker %s cannot reach a leader; still retrying: %s", name, why)
             self._alone_since = float("inf")  # once per outage
 
-    def _connect(self, node: str) -> None:
+    def _connect(self, node: str, proxied: bool) -> None:
+        nodes, now = self._nodes, time.monotonic()
+        if proxied and now - nodes.routes.buffered.get(node, -_RETEST_AFTER) < _RETEST_AFTER:
+            self._serve(Polling(nodes, node, self._session), basic=False)
+            return
+        stream = Stream(nodes, node, "Work", proxied)
         try:
-            self._serve(self._dial(node), basic=False)
+            self._serve(stream, basic=False)
+        except Lost:
+            if proxied and not stream.answered:
+                nodes.routes.buffered[node] = now
+            raise
         except Refused as e:
+            if proxied and e.error.code == "HTTP":  # such as 411, for a request without a length
+                nodes.routes.buffered[node] = now
+                return
             # In JSON, an older node rejects the fields that it does not know.
             if e.error.code != "INVALID" or "unknown field" not in str(e):
                 raise
-            self._serve(self._dial(node), basic=True)
+            self._serve(Stream(nodes, node, "Work", proxied), basic=True)
 
     def _serve(self, channel: Channel, basic: bool) -> None:
         session = self._session
@@ -134,7 +148,7 @@ class Connection(threading.Thread):
                     continue
             try:
                 channel.send(message)
-            except (Lost, Refused):
+            except (Lost, Refused, Error, ValueError):
                 channel.hang_up()  # the receiver reports why
                 return
             if message.get("goodbye"):

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _log = logging.getLogger("fanfold")
-_LONG_POLL = 20.0
+_LONG_POLL = 2.0  # short, because a request that has reached a frozen node looks the same
 
 
 def wait_for_result(client: Client, job: str, timeout: Span | None) -> Any:

@@ -29,7 +29,7 @@ class Session:
         self.leaving = False  # say goodbye once all reports are sent
         self.closed = False
         self._work, self._identity, self._ttl = dispatcher, identity, ttl
-        self._id = "0"
+        self.id = "0"
         self._nonce = secrets.token_bytes(16)
         self._next_beat = 0.0
         self._beat_sent: float | None = None  # of the heartbeat that has no answer yet
@@ -41,14 +41,25 @@ class Session:
         work = self._work
         work.outbox.resend_all()
         self._beat_sent, self._drain_sent = None, False
-        held = [a.message["fence"] for a in work.attempts.values() if not (a.gone or a.reported)]
-        held += [r.report["fence"] for r in work.outbox.unsent if r.report["fence"] not in held]
-        resume = {"session": self._id, "nonce": base(self._nonce), "held": held}
+        resume = {"session": self.id, "nonce": base(self._nonce), "held": self.held()}
         hello = {**self._identity, **resume, "ttl_ms": str(int(self._ttl * 1000))}
         if basic:
             del hello["isolate"]
             hello["kinds"] = [{"name": kind["name"]} for kind in hello["kinds"]]
         return {"hello": hello}
+
+    def held(self) -> list[Message]:
+        """The fences of the attempts that run, wait, or have a report without an answer."""
+        work = self._work
+        running = {f: a.message["fence"] for f, a in work.attempts.items() if not (a.gone or a.reported)}
+        reported = {f: r.report["fence"] for f, r in work.outbox.unanswered.items()}
+        return list({**running, **reported}.values())
+
+    def polled(self, lost: list[Message], sent: float) -> None:
+        """Applies what a poll that was sent at the given time says about the session."""
+        self._work.lease_until = max(self._work.lease_until, sent + self._ttl)
+        for fence in lost:
+            self._work.revoke(fence, "lost")
 
     def welcome(self, w: Message, hello_sent: float) -> None:
         work = self._work
@@ -65,8 +76,8 @@ class Session:
             work.revoke(fence, "lost")
         for lane in work.lanes:  # the last change may have been lost with the previous stream
             lane.changed |= self._prefetched
-        self._id = w.get("session", "0")
-        _log.info("worker %s is connected, session %s", self.name, self._id)
+        self.id = w.get("session", "0")
+        _log.info("worker %s is connected, session %s", self.name, self.id)
 
     def receive(self, m: Message) -> bool:
         """Applies a WorkResponse. It returns False if the connection must be dropped."""
@@ -79,12 +90,13 @@ class Session:
         for r in m.get("revokes", ()):
             work.revoke(r["fence"], _CAUSES.get(r.get("cause", ""), "lost"))
         if m.get("heartbeat") and self._beat_sent is not None:
-            work.lease_until, self._beat_sent = self._beat_sent + self._ttl, None
+            work.lease_until = max(work.lease_until, self._beat_sent + self._ttl)
+            self._beat_sent = None
         assignments = m.get("assignments", ())
         if assignments and now > work.lease_until:
             return False  # this process was suspended; the leader resends what is still valid
         for assignment in assignments:
-            work.assign(assignment, self._id, now)
+            work.assign(assignment, self.id, now)
         return True
 
     def next_message(self, now: float) -> Message:

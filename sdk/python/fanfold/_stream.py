@@ -17,6 +17,8 @@ from urllib.parse import urlsplit
 from ._wire import SERVICE, TRY_TIMEOUT, Lost, Nodes, envelope, refused, refused_by
 
 _MESSAGE_MAX = 64 << 20
+_FIRST_RESPONSE = 1.0  # a proxy that takes longer is assumed to buffer the request
+_KEEP_ALIVE_SILENCE = 3.5
 
 
 class _Both(io.RawIOBase):
@@ -85,12 +87,18 @@ class _Both(io.RawIOBase):
 class Stream:
     """Messages to and from a node. One thread sends, one receives."""
 
-    def __init__(self, nodes: Nodes, node: str, method: str) -> None:
+    def __init__(self, nodes: Nodes, node: str, method: str, proxied: bool = False) -> None:
+        """Behind a proxy it asks for keep-alive messages, and expects one within its patience."""
         self._io = _Both(nodes.connection(node, TRY_TIMEOUT).sock)
-        shown = "".join(f"{name}: {value}\r\n" for name, value in nodes.shown.items())
+        headers, url = nodes.headers(node), urlsplit(node)
+        if proxied:
+            headers["Fanfold-Keep-Alive"] = "1"
+            self._io.silent_for = _FIRST_RESPONSE
+        self._kept_alive = False
+        lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
         self._head = (
-            f"POST {SERVICE}{method} HTTP/1.1\r\nHost: {urlsplit(node).netloc}\r\nContent-Type: application/connect+json\r\n"
-            f"{shown}Connect-Protocol-Version: 1\r\nTransfer-Encoding: chunked\r\n\r\n"
+            f"POST {url.path}{SERVICE}{method} HTTP/1.1\r\nHost: {url.netloc}\r\n"
+            f"Content-Type: application/connect+json\r\n{lines}Transfer-Encoding: chunked\r\n\r\n"
         ).encode()
         self._answer: Any = None
 
@@ -117,7 +125,7 @@ class Stream:
                 answer.begin()
                 if answer.status != 200:
                     raise refused(answer.status, answer.getheader("Retry-After") or "", answer.read(64 << 10))
-                self._answer = answer
+                self._answer, self._kept_alive = answer, "Fanfold-Keep-Alive" in answer.headers
             flags, size = struct.unpack(">BI", self._exactly(5))
             if size > _MESSAGE_MAX:
                 raise Lost(ValueError(f"a message of {size} bytes"), True)
@@ -130,6 +138,11 @@ class Stream:
             raise Lost(EOFError("the node closed the stream"), True)
         return message
 
+    @property
+    def answered(self) -> bool:
+        """A response has begun."""
+        return self._answer is not None
+
     def _exactly(self, size: int) -> bytes:
         data = b""
         while len(data) < size:
@@ -141,7 +154,7 @@ class Stream:
 
     def silence(self, seconds: float) -> None:
         """How long the node may say nothing."""
-        self._io.silent_for = seconds
+        self._io.silent_for = min(seconds, _KEEP_ALIVE_SILENCE) if self._kept_alive else seconds
 
     def hang_up(self) -> None:
         self._io.hang_up()

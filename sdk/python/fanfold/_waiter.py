@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import logging
 import os
 import random
@@ -68,7 +69,8 @@ class Waiter:
                     return
             node = self._nodes.pick()
             try:
-                self._read(node)
+                node, proxied = self._nodes.survey(node, 0.0)
+                (self._poll if proxied else self._read)(node)
             except Refused as e:
                 if not e.passing:
                     self._fail_all(e.error)
@@ -91,16 +93,32 @@ class Waiter:
                 self._ask(stream, list(self._futures))
                 self._stream = stream
             while True:
-                for result in stream.receive().get("results", []):
-                    with self._lock:
-                        futures = list(self._futures.get(result.get("id", ""), ()))
-                    for future in futures:
-                        with contextlib.suppress(InvalidStateError):
-                            future.set_result(result)
+                self._deliver(stream.receive())
         finally:
             with self._lock:
                 self._stream = None
             stream.close()
+
+    def _poll(self, node: str) -> None:
+        """Behind a proxy. The waits are short, because a new job joins only the next request."""
+        while True:
+            with self._lock:
+                jobs = [j for j, fs in self._futures.items() if not all(f.done() for f in fs)]
+            if not jobs:
+                return
+            for i in range(0, len(jobs), _IDS_PER_MESSAGE):
+                ids = jobs[i : i + _IDS_PER_MESSAGE]
+                body = json.dumps({"ids": ids, "namespace": self._namespace, "wait_ms": 250})
+                timeout = self._nodes.try_timeout()
+                self._deliver(json.loads(self._nodes.post(node, "PollJobs", body.encode(), timeout)))
+
+    def _deliver(self, response: dict[str, Any]) -> None:
+        for result in response.get("results", []):
+            with self._lock:
+                futures = list(self._futures.get(result.get("id", ""), ()))
+            for future in futures:
+                with contextlib.suppress(InvalidStateError):
+                    future.set_result(result)
 
     def _fail_all(self, error: Error) -> None:
         with self._lock:

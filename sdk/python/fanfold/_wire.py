@@ -19,9 +19,13 @@ from urllib.parse import urlsplit
 
 from ._certs import Folder, target
 from ._errors import Error, Invalid, OutcomeUnknown, Unavailable, refusal
+from ._routes import Routes
 
 SERVICE = "/fanfold.v1.Fanfold/"
 TRY_TIMEOUT = 5.0  # so that a node that hangs does not take all the time of a call
+# After a try has timed out, the next ones are shorter for a while: a proxy may keep sending some
+# requests to a frozen node. Every fourth gets the full time, in case the cluster is only slow.
+_SHORT_TRY, _SUSPECT_FOR = 1.5, 30.0
 _ANSWER_MAX = 128 << 20
 _IDLE_MAX = 8  # connections that are kept, of each node
 _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
@@ -50,14 +54,16 @@ class Lost(Exception):
 
 
 def base_url(address: str, scheme: str = "http") -> str:
-    """http://host:port of an address, which may be that already."""
+    """The URL under which an address, host:port or a URL with a path prefix, serves the API."""
     try:
         u = urlsplit(address if "://" in address else f"{scheme}://{address}")
-        if u.hostname and u.port and u.path in ("", "/") and u.scheme in ("http", "https") and not (u.username or u.query or u.fragment):
-            return f"{u.scheme}://{u.netloc}"
+        complete = u.hostname and (u.port or "://" in address) and u.scheme in ("http", "https")
+        plain = u.path.isascii() and u.path.isprintable() and " " not in u.path
+        if complete and plain and not (u.username or u.query or u.fragment):
+            return f"{u.scheme}://{u.netloc}{u.path.rstrip('/')}"
     except ValueError:
         pass
-    raise Invalid(f"address {address!r} is not host:port or http://host:port")
+    raise Invalid(f"address {address!r} is not host:port or a URL such as https://jobs.example.org/fanfold")
 
 
 class Nodes:
@@ -88,6 +94,8 @@ class Nodes:
         self._lock = threading.Lock()
         self._next = random.randrange(len(self._given))
         self._leader = ""
+        self._timed_out, self._timeouts = -_SUSPECT_FOR, 0
+        self.routes = Routes(self._status, self._use)
         self._idle: dict[str, list[http.client.HTTPConnection]] = {}
         self._closed = False
         if hasattr(os, "register_at_fork"):
@@ -98,8 +106,12 @@ class Nodes:
         with self._lock:
             return self._leader or self._given[self._next]
 
-    def follow(self, leader: str) -> bool:
-        """Go to the leader that a node has named. Who was given https:// goes to no other place than those that were given."""
+    def follow(self, leader: str, wait: float = 0.0) -> bool:
+        """Goes to the leader that a node has named, and says whether that is news.
+
+        An address that was not given is tested first, in the background, for at most `wait`
+        seconds of the caller's time. Who was given https:// goes only to given addresses.
+        """
         try:
             url = base_url(leader, "https" if self._folder else "http")
         except Invalid:
@@ -107,10 +119,57 @@ class Nodes:
         if not self._folder and any(g.startswith("https://") for g in self._given):
             host = url.partition("://")[2]
             url = next((g for g in self._given if g.partition("://")[2] == host), "")
+        before = self.pick()
+        if url in self._given:
+            self._use(url)
+        elif url and url != before:
+            self.routes.test(url, self._given[self._next], wait)
+        return self.pick() != before
+
+    def _use(self, url: str) -> None:
         with self._lock:
-            news = url not in ("", self._leader)
             self._leader = url
-            return news
+
+    def _status(self, node: str) -> dict[str, Any] | None:
+        """A node's status: None if it does not respond, and empty if it keeps it from this token."""
+        try:
+            status: dict[str, Any] = json.loads(self.post(node, "ClusterStatus", b'{"brief":true}', 2.0))
+        except Refused as e:
+            return {} if e.error.code == "FORBIDDEN" else None
+        except (Lost, Error, ValueError):
+            return None
+        return status
+
+    def survey(self, node: str, wait: float) -> tuple[str, bool]:
+        """The node to open a stream to, starting from one, and whether it is behind a proxy."""
+        status = self._status(node)
+        if status is None:
+            return node, self.routes.proxied.get(node, False)
+        proxied = self.routes.proxied[node] = bool(status.get("proxied"))
+        direct = not proxied and status.get("nodeId") == status.get("leaderId")
+        if not direct and self.follow(status.get("leaderAddress", ""), wait):
+            return self.pick(), self.routes.proxied.get(self.pick(), False)
+        return node, proxied
+
+    def headers(self, node: str) -> dict[str, str]:
+        """The headers of every request to a node."""
+        own = {"Connect-Protocol-Version": "1", "Fanfold-Address": urlsplit(node).netloc}
+        if cluster := self.routes.clusters.get(node):  # another may take the address over
+            own["Fanfold-Cluster"] = cluster
+        return {**own, **self.shown}
+
+    def try_timeout(self) -> float:
+        """How long the next try may take."""
+        suspect = time.monotonic() - self._timed_out < _SUSPECT_FOR and self._timeouts % 4
+        return _SHORT_TRY if suspect else TRY_TIMEOUT
+
+    def timed_out(self, node: str) -> None:
+        """Notes a try without a response. Idle connections may lead to the same frozen node."""
+        with self._lock:
+            self._timed_out, self._timeouts = time.monotonic(), self._timeouts + 1
+            idle = self._idle.pop(node, [])
+        for conn in idle:
+            conn.close()
 
     def leave(self, node: str) -> None:
         """This node did not answer, or does not lead."""
@@ -172,16 +231,27 @@ class Nodes:
         """One try of a call."""
         conn = self._take(node, timeout)
         try:
-            conn.request("POST", SERVICE + method, body, {"Content-Type": "application/" + kind, "Connect-Protocol-Version": "1", **self.shown})
+            return self.exchange(conn, node, method, body, kind)
+        finally:
+            self._keep(node, conn)
+
+    def exchange(
+        self, conn: http.client.HTTPConnection, node: str, method: str, body: bytes, kind: str
+    ) -> bytes:
+        """One request on a connection, which is closed if it cannot be used again."""
+        headers = {"Content-Type": "application/" + kind, **self.headers(node)}
+        try:
+            conn.request("POST", urlsplit(node).path + SERVICE + method, body, headers)
             res = conn.getresponse()
             answer = res.read(_ANSWER_MAX + 1)
         except (OSError, http.client.HTTPException) as e:
             conn.close()
+            if isinstance(e, socket.timeout):
+                self.timed_out(node)
             raise Lost(e, True) from e
         if len(answer) > _ANSWER_MAX:
             conn.close()
             raise Refused(Error(f"the response to {method} exceeds {_ANSWER_MAX} bytes: request less data"))
-        self._keep(node, conn)
         if res.status != 200:
             raise refused(res.status, res.getheader("Retry-After") or "", answer)
         return answer
@@ -189,7 +259,7 @@ class Nodes:
     def call(self, method: str, message: dict[str, Any], timeout: float, *, wait: float = 0.0, changes: bool = True) -> dict[str, Any]:
         """A call, repeated after errors that pass. Each call can be repeated: what makes something has its id from here."""
         body = json.dumps(message).encode()
-        answer: dict[str, Any] = self._again(method, timeout, changes, lambda node, left: json.loads(self.post(node, method, body, min(left, wait + TRY_TIMEOUT))))
+        answer: dict[str, Any] = self._again(method, timeout, changes, lambda node, left: json.loads(self.post(node, method, body, min(left, wait + self.try_timeout()))))
         return answer
 
     def read(self, message: dict[str, Any], timeout: float) -> bytes:
@@ -197,7 +267,7 @@ class Nodes:
         body = envelope(json.dumps(message).encode())
 
         def read(node: str, left: float) -> bytes:
-            answer = self.post(node, "ReadValue", body, left, "connect+json")
+            answer = self.post(node, "ReadValue", body, min(left, self.try_timeout()), "connect+json")
             return b"".join(base64.b64decode(m.get("data", "")) for m in messages(answer))
 
         value: bytes = self._again("ReadValue", timeout, False, read)
@@ -253,8 +323,12 @@ def refused(status: int, after: str, body: bytes) -> Refused:
         return refused_by(error)
     if status == 404:
         return Refused(refusal("HTTP", "HTTP 404: the node runs an older version that does not support this call, or this is not a Fanfold node: upgrade the nodes first"))
+    if status == 413:
+        why = "a proxy in front of the nodes rejected the request as too large: raise its limit"
+        return Refused(refusal("TOO_LARGE", why))
     pause = float(after) if after.isdecimal() else 0.0
-    code = "OVERLOADED" if status in (429, 502, 503, 504) else "HTTP"
+    # A proxy that has lost its node may have passed the request on before.
+    code = {429: "OVERLOADED", 503: "OVERLOADED", 502: "OUTCOME_UNKNOWN", 504: "OUTCOME_UNKNOWN"}.get(status, "HTTP")
     return Refused(refusal(code, f"HTTP {status}, which is no answer of a node: {body[:200]!r}", min(pause, 60.0)))
 
 

@@ -23,7 +23,6 @@ from ._pool import Events, Pool
 from ._runner import Runner
 from ._session import Session
 from ._signals import handling
-from ._stream import Stream
 from ._task import HasTask, Task, as_task, step_options
 from ._threads import ThreadPool
 from ._values import Span, count, document, millis, name
@@ -146,9 +145,7 @@ class Worker:
 
     def _serve(self) -> None:
         work, nodes = self._work, self._client.nodes
-        connection = Connection(
-            self._session, nodes, lambda node: Stream(nodes, node, "Work"), _ALONE
-        )
+        connection = Connection(self._session, nodes, _ALONE)
         connection.start()
         while not self._stopping and connection.is_alive() and not work.broken:
             with work.lock:

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -38,7 +39,10 @@ type Client struct {
 	addresses []string
 	secure    bool // the nodes speak TLS by certificates that we know
 	http      *wire.Heeding
-	nodes     sync.Map // by URL: the API of each node that was called
+	nodes     sync.Map // by address: the API of each node that was called
+
+	preferred atomic.Int64 // 1 + the position of the address that answered last; 0: none has
+	answered  atomic.Bool  // a node or a proxy has, so an outage may pass
 }
 
 // Addresses splits the value of --address: node addresses with commas between.
@@ -46,17 +50,16 @@ func Addresses(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// New makes a client of the nodes with the given API addresses, as host:port or http://host:port. It does not connect.
+// New makes a client of the nodes with the given API addresses, as host:port or as URLs. It does not connect.
 func New(addresses []string) *Client { return NewSecure(addresses, nil, "") }
 
 // NewSecure is New with the certificates by which the nodes are called; nil: none, and https:// addresses go by the CAs of the system. token
 // is shown with each call; "": none.
 func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 	protocols := new(http.Protocols)
-	protocols.SetUnencryptedHTTP2(true)
-	protocols.SetHTTP2(true)
+	protocols.SetHTTP1(true)                                                              // every proxy speaks it
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // nodes send nobody elsewhere
-	transport := &http.Transport{Protocols: protocols}
+	transport := &http.Transport{Protocols: protocols, MaxIdleConnsPerHost: 16, IdleConnTimeout: 30 * time.Second, DisableCompression: true}
 	if folder != nil {
 		transport.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, patience)
@@ -65,7 +68,7 @@ func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 			if err != nil {
 				return nil, err
 			}
-			return folder.Dialed(ctx, conn, address, certs.HTTP2)
+			return folder.Dialed(ctx, conn, address, certs.HTTP1)
 		}
 	}
 	shown := &wire.Bearer{Token: func() string { return token }, By: transport}
@@ -96,13 +99,13 @@ func (c *Client) follow(named string) (string, bool) {
 
 // At is the raw API of one node, without any retry.
 func (c *Client) At(address string) apiv1connect.FanfoldClient {
-	base, err := c.baseURL(address)
+	by, base, err := c.requester(address)
 	if err != nil {
 		base = "http://" + address // to be dialled in vain, and named in the error
 	}
-	node, ok := c.nodes.Load(base)
+	node, ok := c.nodes.Load(address)
 	if !ok {
-		node, _ = c.nodes.LoadOrStore(base, newer.Than(apiv1connect.NewFanfoldClient(c.http, base,
+		node, _ = c.nodes.LoadOrStore(address, newer.Than(apiv1connect.NewFanfoldClient(by, base,
 			connect.WithReadMaxBytes(maxMessage),
 			connect.WithAcceptCompression("gzip", nil, nil)))) // asked for gzip, the leader would spend its time on it
 	}
@@ -114,7 +117,7 @@ var ErrGone = errors.New("no longer available")
 
 // Get asks one node for what is not of the API, such as GET /backup. An answer that is not 200 is an error with its text.
 func (c *Client) Get(ctx context.Context, address, path string) (*http.Response, error) {
-	base, err := c.baseURL(address)
+	by, base, err := c.requester(address)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +125,7 @@ func (c *Client) Get(ctx context.Context, address, path string) (*http.Response,
 	if err != nil {
 		return nil, err
 	}
-	answer, err := c.http.Do(request)
+	answer, err := by.Do(request)
 	if err != nil || answer.StatusCode == http.StatusOK {
 		return answer, err
 	}
@@ -142,92 +145,6 @@ func (c *Client) Get(ctx context.Context, address, path string) (*http.Response,
 
 // Close drops idle connections.
 func (c *Client) Close() { c.http.By.CloseIdleConnections() }
-
-// Method is a unary method of the API, written as a method expression.
-type Method[Req, Res any] func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Req]) (*connect.Response[Res], error)
-
-// Call makes a unary call. It goes on to the next node when one cannot be reached, to the leader when
-// told where it is, and tries again for a few seconds while there is none. Only calls that are safe to
-// repeat may be made this way; all of the API's are, given ids chosen by the caller.
-func Call[Req, Res any](ctx context.Context, c *Client, method Method[Req, Res], request *Req) (*Res, error) {
-	var answer *Res
-	err := c.each(ctx, func(address string) error {
-		response, err := method(c.At(address), ctx, connect.NewRequest(request))
-		if err == nil {
-			answer = response.Msg
-		}
-		return err
-	})
-	return answer, err
-}
-
-// each calls do with one address after another until it succeeds, fails for good, or patience ends. When
-// none of the nodes can be reached at all it gives up at once: there is no election to wait for.
-func (c *Client) each(ctx context.Context, do func(address string) error) error {
-	deadline := time.Now().Add(patience)
-	giveUp := deadline.Add(wire.BusyMax) // whatever asks for a pause
-	next, leader := 0, ""
-	var told error // what a node has answered, which says more than that others cannot be reached
-	for {
-		address := leader
-		if address == "" {
-			address = c.addresses[next%len(c.addresses)]
-			next++
-		}
-		err := do(address)
-		if err == nil || !transient(err) || ctx.Err() != nil {
-			return c.explain(ctx, err)
-		}
-		info := Info(err)
-		busy := wire.BusyOf(err)
-		if info != nil || busy != nil {
-			told = err
-		}
-		if to, may := c.follow(info.GetLeader()); may && leader == "" {
-			leader = to
-			continue
-		}
-		leader = ""
-		if next%len(c.addresses) != 0 {
-			continue
-		}
-		if told == nil {
-			return c.explain(ctx, err)
-		}
-		rest := pause
-		if busy != nil {
-			rest += busy.After
-			if deadline = time.Now().Add(rest + patience); deadline.After(giveUp) {
-				deadline = giveUp
-			}
-		}
-		if time.Now().After(deadline) {
-			return c.explain(ctx, told)
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(rest):
-		}
-	}
-}
-
-// Stream reads a server stream to its end, giving each message to take. When the stream breaks for a
-// passing reason it is opened again; open must then ask for what is still missing.
-func Stream[Res any](ctx context.Context, c *Client, open func(apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[Res], error), take func(*Res) error) error {
-	return c.each(ctx, func(address string) error {
-		stream, err := open(c.At(address))
-		if err != nil {
-			return err
-		}
-		defer stream.Close()
-		for stream.Receive() {
-			if err := take(stream.Msg()); err != nil {
-				return err
-			}
-		}
-		return stream.Err()
-	})
-}
 
 // Info returns the ErrorInfo that an error of the API carries, or nil.
 func Info(err error) *apiv1.ErrorInfo {

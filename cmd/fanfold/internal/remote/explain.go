@@ -23,7 +23,7 @@ func transient(err error) bool {
 		}
 		return false
 	}
-	if connect.CodeOf(err) == connect.CodeUnimplemented || unwritable(err) {
+	if connect.CodeOf(err) == connect.CodeUnimplemented || unwritable(err) || errors.Is(err, wire.ErrBodyTooLarge) {
 		return false
 	}
 	// What was not sent by a node comes from the connection: refused, reset, ended.
@@ -57,6 +57,9 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	var failed *connect.Error
 	if !errors.As(err, &failed) {
 		return err
+	}
+	if errors.Is(err, wire.ErrBodyTooLarge) {
+		return exit.With(exit.Usage, "", wire.ErrBodyTooLarge)
 	}
 	if unwritable(err) {
 		return exit.With(exit.Usage, "set the terminal or script to UTF-8", errors.New("an argument is not valid UTF-8"))

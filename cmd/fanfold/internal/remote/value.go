@@ -47,10 +47,10 @@ func (c *Client) Upload(ctx context.Context, namespace string, document []byte, 
 		chunk := document[index*chunkSize : min((index+1)*chunkSize, len(document))]
 		sum := sha256.Sum256(chunk)
 		sums.Write(sum[:])
-		err := c.each(ctx, func(address string) error {
+		err := c.unary(ctx, 0, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 			req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(index), Data: chunk})
 			req.Header().Set(wire.NamespaceHeader, namespace)
-			_, err := c.At(address).PutChunk(ctx, req)
+			_, err := api.PutChunk(ctx, req)
 			return err
 		})
 		if err != nil {

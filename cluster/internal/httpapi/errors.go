@@ -1,0 +1,54 @@
+package httpapi
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+type apiError struct{ info *apiv1.ErrorInfo }
+
+func (e *apiError) Error() string { return e.info.Message }
+
+func invalid(format string, args ...any) error {
+	return &apiError{&apiv1.ErrorInfo{Code: "INVALID", Message: fmt.Sprintf(format, args...)}}
+}
+
+func infoOf(err error) *apiv1.ErrorInfo {
+	if own, ok := errors.AsType[*apiError](err); ok {
+		return own.info
+	}
+	if failed, ok := errors.AsType[*connect.Error](err); ok {
+		for _, detail := range failed.Details() {
+			value, _ := detail.Value()
+			if info, ok := value.(*apiv1.ErrorInfo); ok {
+				return info
+			}
+		}
+	}
+	return &apiv1.ErrorInfo{Code: "OUTCOME_UNKNOWN", Message: "the call was interrupted: it is safe to retry"}
+}
+
+// statuses maps error codes to HTTP. Clients may retry 429 and 5xx; the other codes are conflicts.
+var statuses = map[string]int{
+	"INVALID": http.StatusBadRequest, "UNAUTHENTICATED": http.StatusUnauthorized, "FORBIDDEN": http.StatusForbidden,
+	"NOT_FOUND": http.StatusNotFound, "TOO_LARGE": http.StatusRequestEntityTooLarge,
+	"OVERLOADED": http.StatusTooManyRequests, "OVER_BUDGET": http.StatusTooManyRequests, "INTERNAL": http.StatusInternalServerError,
+	"NOT_LEADER": http.StatusServiceUnavailable, "NO_LEADER": http.StatusServiceUnavailable, "OUTCOME_UNKNOWN": http.StatusServiceUnavailable,
+}
+
+type errorBody struct {
+	Code         string `json:"code"`
+	Message      string `json:"message"`
+	RetryAfterMS int64  `json:"retryAfterMs,omitempty"`
+}
+
+// WriteError responds with an error of the main API.
+func WriteError(w http.ResponseWriter, info *apiv1.ErrorInfo) {
+	write(w, cmp.Or(statuses[info.Code], http.StatusConflict), errorBody{info.Code, info.Message, info.RetryAfterMs})
+}

@@ -1,0 +1,115 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"strconv"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/dag"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// resultWaitMaxMS keeps a wait for a result well below the 60 s after which stock proxies give up.
+const resultWaitMaxMS = 30_000
+
+type submitRequest struct {
+	Task        string          `json:"task"`
+	Input       json.RawMessage `json:"input"`
+	Namespace   string          `json:"namespace"`
+	Key         string          `json:"key"`
+	Queue       string          `json:"queue"`
+	DelayMS     int64           `json:"delayMs"`
+	MaxAttempts uint32          `json:"maxAttempts"`
+	TimeoutMS   int64           `json:"timeoutMs"`
+}
+
+type submitResponse struct {
+	ID       string   `json:"id"`
+	Existing bool     `json:"existing"`
+	Notes    []string `json:"notes,omitempty"`
+}
+
+func (h *handler) submit(ctx context.Context, q *submitRequest) (*submitResponse, error) {
+	if !dag.ValidName(q.Task) {
+		return nil, invalid("task must be a name of 1 to 255 letters, digits and ._/-")
+	}
+	b := dag.NewBuilder(q.Task)
+	b.Output(b.Task(q.Task, dag.Step{Task: q.Task, Input: dag.Input(),
+		Options: dag.Options{Queue: q.Queue, TimeoutMS: q.TimeoutMS, Retry: dag.Retry{MaxAttempts: q.MaxAttempts}}}))
+	graph, err := b.Build()
+	if err != nil {
+		return nil, invalid("%.1000v", err)
+	}
+	input, err := h.value(ctx, q.Namespace, q.Input, false)
+	if err != nil {
+		return nil, err
+	}
+	job := &apiv1.Job{Namespace: q.Namespace, Graph: dag.Encode(graph), Input: input, Key: q.Key, Options: &apiv1.JobOptions{StartInMs: q.DelayMS}}
+	res, err := h.api.SubmitJobs(ctx, connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}}))
+	if err != nil {
+		return nil, err
+	}
+	r := res.Msg.Results[0]
+	if r.Error != nil {
+		return nil, &apiError{r.Error}
+	}
+	return &submitResponse{r.Id, r.Existing, r.Notes}, nil
+}
+
+type jobState struct {
+	State string `json:"state"`
+}
+
+type jobFailure struct {
+	Code    string `json:"code"`
+	Message string `json:"message"`
+	Type    string `json:"type"`
+}
+
+// result responds with a job's result itself. Anything else has another status than 200.
+func (h *handler) result(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	wait, err := strconv.ParseUint(cmp.Or(query.Get("waitMs"), "0"), 10, 63)
+	if err != nil {
+		WriteError(w, infoOf(invalid("waitMs must be a number of milliseconds")))
+		return
+	}
+	q := &apiv1.GetJobRequest{Id: r.PathValue("id"), Namespace: query.Get("namespace"), WaitMs: int64(min(wait, resultWaitMaxMS)), WithResult: true}
+	res, err := h.api.GetJob(r.Context(), connect.NewRequest(q))
+	if err != nil {
+		WriteError(w, infoOf(err))
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	switch end := res.Msg.Result; {
+	case end == nil:
+		write(w, http.StatusAccepted, jobState{res.Msg.Job.GetState()})
+	case end.State != "SUCCESS":
+		write(w, http.StatusUnprocessableEntity, jobFailure{end.State, end.Error.GetMessage(), end.Error.GetType()})
+	case !end.Large:
+		_, _ = w.Write(end.Result)
+	default:
+		out := &startedWriter{ResponseWriter: w}
+		err := h.api.CopyValue(r.Context(), &apiv1.ReadValueRequest{Id: q.Id, Namespace: q.Namespace, What: &apiv1.ReadValueRequest_Result{Result: true}}, out)
+		if err != nil && out.started {
+			panic(http.ErrAbortHandler) // the client must not take a part for the whole
+		} else if err != nil {
+			WriteError(w, infoOf(err))
+		}
+	}
+}
+
+type startedWriter struct {
+	http.ResponseWriter
+	started bool
+}
+
+func (w *startedWriter) Write(p []byte) (int, error) {
+	w.started = true
+	return w.ResponseWriter.Write(p)
+}

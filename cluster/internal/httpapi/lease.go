@@ -1,0 +1,64 @@
+package httpapi
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// lease identifies an attempt. Workers see it as an opaque string, which survives languages whose
+// numbers have 53 bits.
+type lease struct {
+	Job   [16]byte
+	Step  uint32
+	Shard uint64
+	Index uint64
+	Pos   uint32
+}
+
+func leaseOf(a *apiv1.Assignment) lease {
+	return lease{[16]byte(a.Task.Job), a.Task.Step, a.Task.Shard, a.Fence.Index, a.Fence.Pos}
+}
+
+func (l lease) MarshalText() ([]byte, error) {
+	raw, err := binary.Append(nil, binary.BigEndian, l)
+	return base64.RawURLEncoding.AppendEncode(nil, raw), err
+}
+
+func (l *lease) UnmarshalText(text []byte) error {
+	raw, err := base64.RawURLEncoding.AppendDecode(nil, text)
+	if err != nil || len(raw) != binary.Size(l) {
+		return invalid("%.80q is not the lease of a task", text)
+	}
+	_, err = binary.Decode(raw, binary.BigEndian, l)
+	return err
+}
+
+func (l lease) fence() *apiv1.Fence { return &apiv1.Fence{Index: l.Index, Pos: l.Pos} }
+
+func (l lease) task() *apiv1.Task { return &apiv1.Task{Job: l.Job[:], Step: l.Step, Shard: l.Shard} }
+
+type fenceKey struct {
+	index uint64
+	pos   uint32
+}
+
+// leases finds leases by their fence.
+type leases map[fenceKey]lease
+
+func indexLeases(all []lease) (leases, []*apiv1.Fence) {
+	index, fences := make(leases, len(all)), make([]*apiv1.Fence, len(all))
+	for i, l := range all {
+		index[fenceKey{l.Index, l.Pos}], fences[i] = l, l.fence()
+	}
+	return index, fences
+}
+
+// pick appends the lease of a fence to a list, if it is known.
+func (ls leases) pick(list []lease, f *apiv1.Fence) []lease {
+	if l, ok := ls[fenceKey{f.GetIndex(), f.GetPos()}]; ok {
+		return append(list, l)
+	}
+	return list
+}

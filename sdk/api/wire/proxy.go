@@ -1,0 +1,81 @@
+package wire
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"time"
+)
+
+// Request headers for clients that may not reach the nodes directly.
+const (
+	// AddressHeader is the host that the client connected to. Proxies often rewrite Host itself.
+	AddressHeader = "Fanfold-Address"
+	// ClusterHeader is the cluster that a request is meant for. Nodes of other clusters reject it.
+	ClusterHeader = "Fanfold-Cluster"
+	// NodeHeader asks the receiving node to relay the request to the member with this ID.
+	NodeHeader = "Fanfold-Node"
+	// KeepAliveHeader asks for an empty message every second on a stream. A node that will send
+	// them repeats the header in its response.
+	KeepAliveHeader = "Fanfold-Keep-Alive"
+)
+
+// streamSilence is how long a stream with keep-alive messages may deliver nothing.
+const streamSilence = 3500 * time.Millisecond
+
+// ErrSilent ends a stream that has stopped delivering keep-alive messages.
+var ErrSilent = errors.New("the node stopped responding")
+
+// ErrBodyTooLarge is a proxy's response 413. Nodes never send that status to a call.
+var ErrBodyTooLarge = errors.New("a proxy in front of the nodes rejected the request as too large: raise its limit, such as nginx's client_max_body_size")
+
+// KeepAlive opens a stream with do, and fails it with ErrSilent when the node stops responding.
+// Behind a load balancer, only the stream's own connection can tell: any other may reach another node.
+func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request) (*http.Response, error) {
+	ctx, cancel := context.WithCancelCause(r.Context())
+	r = r.Clone(ctx)
+	r.Header.Set(KeepAliveHeader, "1")
+	timer := time.AfterFunc(streamSilence, func() { cancel(ErrSilent) })
+	res, err := do(r)
+	timer.Stop()
+	body := &watchedBody{ctx: ctx, cancel: cancel}
+	if err != nil {
+		defer cancel(nil)
+		return nil, body.reason(err)
+	}
+	if res.Header.Get(KeepAliveHeader) != "" {
+		body.timer = timer
+	}
+	body.ReadCloser, res.Body = res.Body, body
+	return res, nil
+}
+
+// watchedBody runs its timer only during a read, so that a slow reader is not taken for a silent node.
+type watchedBody struct {
+	io.ReadCloser
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	timer  *time.Timer // nil: the node sends no keep-alive messages
+}
+
+func (b *watchedBody) Read(p []byte) (int, error) {
+	if b.timer != nil {
+		b.timer.Reset(streamSilence)
+		defer b.timer.Stop()
+	}
+	n, err := b.ReadCloser.Read(p)
+	return n, b.reason(err)
+}
+
+func (b *watchedBody) Close() error {
+	b.cancel(nil)
+	return b.ReadCloser.Close()
+}
+
+func (b *watchedBody) reason(err error) error {
+	if err != nil && !errors.Is(err, io.EOF) && errors.Is(context.Cause(b.ctx), ErrSilent) {
+		return ErrSilent
+	}
+	return err
+}

@@ -1,0 +1,166 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+// Behind a proxy the client assumes the least: HTTP/1.1, complete requests, and any request may reach
+// any node, a frozen one too. It uses streams only after a test has shown that they pass.
+
+const (
+	streamRetestAfter = time.Minute
+	// After a try through a proxy has timed out, the next ones get shortTryTimeout for suspectFor,
+	// because the proxy may keep sending some requests to a frozen node. Every fourth still gets the
+	// full time, in case the cluster is only slow.
+	shortTryTimeout = 1500 * time.Millisecond
+	suspectFor      = 30 * time.Second
+	// pollWait is how long a poll waits at the node. It is short because a request that has reached a
+	// frozen node looks the same until the wait is over.
+	pollWait = 2 * time.Second
+)
+
+// path is what the client knows of the way to a host. A nil path has not answered yet.
+type path struct {
+	proxied  bool
+	streams  bool // they pass the proxy
+	testedAt time.Time
+	timedOut time.Time // when a try last did
+}
+
+func (p *path) carriesStreams() bool { return p == nil || !p.proxied || p.streams }
+
+func hostOf(base string) string {
+	_, rest, _ := strings.Cut(base, "://")
+	host, _, _ := strings.Cut(rest, "/")
+	return host
+}
+
+// pathTo returns a copy of the path to a host, and whether the host has answered.
+func (r *route) pathTo(host string) (path, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p := r.paths[host]; p != nil {
+		return *p, true
+	}
+	return path{}, false
+}
+
+func (r *route) carriesStreams(base string) bool {
+	p, _ := r.pathTo(hostOf(base))
+	return p.carriesStreams()
+}
+
+// proxied reports whether the calls of a stub go through a proxy.
+func (r *route) proxied(api apiv1connect.FanfoldClient) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.paths[r.hosts[api]]
+	return p != nil && p.proxied
+}
+
+// notePath records what a node has said about the way that a request came.
+func (r *route) notePath(base string, proxied bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.paths[hostOf(base)]
+	if p == nil {
+		p = new(path)
+		r.paths[hostOf(base)] = p
+	}
+	if p.proxied = proxied; !p.carriesStreams() && time.Since(p.testedAt) > streamRetestAfter {
+		p.testedAt = time.Now()
+		go r.testStreams(r.of(base), p)
+	}
+}
+
+// testStreams opens a stream and leaves its request unfinished. Any word from a node, even a
+// rejection, shows that the proxy did not wait for the rest.
+func (r *route) testStreams(api apiv1connect.FanfoldClient, p *path) {
+	ctx, cancel := context.WithTimeout(r.life, askTimeout)
+	defer cancel()
+	stream := api.AwaitJobs(ctx)
+	err := stream.Send(new(apiv1.AwaitJobsRequest))
+	if err == nil || errors.Is(err, io.EOF) {
+		_, err = stream.Receive()
+	}
+	if err == nil || connect.IsWireError(err) && connect.CodeOf(err) != connect.CodeDeadlineExceeded {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		p.streams = true
+		r.announce()
+	}
+}
+
+// noteSilence records that a request to a host got no response in time, and reports whether it went
+// through a proxy. Streams are tested again, in case the proxy has been replaced.
+func (r *route) noteSilence(host string) (proxied bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.paths[host]
+	if p == nil || !p.proxied {
+		return false
+	}
+	if p.timedOut = time.Now(); p.streams {
+		p.streams, p.testedAt = false, time.Time{}
+	}
+	return true
+}
+
+// shortened returns the time that the nth try of a call to base gets, instead of tryTimeout.
+func (r *route) shortened(base string, n int) time.Duration {
+	if p, _ := r.pathTo(hostOf(base)); p.proxied && n%4 != 3 && time.Since(p.timedOut) < suspectFor {
+		return shortTryTimeout
+	}
+	return tryTimeout
+}
+
+// silent is called when a try has timed out. Other idle connections through the same proxy may lead
+// to the same frozen node.
+func (c *Client) silent(base string) {
+	if !c.route.noteSilence(hostOf(base)) {
+		return
+	}
+	if c.proxyHung.Store(true); c.own {
+		c.http.CloseIdleConnections()
+	}
+}
+
+// requester sends the requests for one base URL.
+type requester struct {
+	client *Client
+	base   string
+}
+
+// Do implements connect.HTTPClient.
+func (c requester) Do(r *http.Request) (*http.Response, error) {
+	route := c.client.route
+	is := func(procedure string) bool { return strings.HasSuffix(r.URL.Path, procedure) }
+	if is(apiv1connect.FanfoldClusterStatusProcedure) {
+		r.Header.Set(wire.AddressHeader, r.URL.Host)
+		return c.client.calls.Do(r)
+	}
+	route.mu.Lock()
+	p := route.paths[r.URL.Host]
+	proxied := p != nil && p.proxied
+	if c.base == route.leader && route.cluster != "" && !slices.Contains(route.urls, c.base) {
+		r.Header.Set(wire.ClusterHeader, route.cluster) // another cluster may have taken the address since its test
+	}
+	route.mu.Unlock()
+	if proxied && (is(apiv1connect.FanfoldWorkProcedure) || is(apiv1connect.FanfoldAwaitJobsProcedure) ||
+		is(apiv1connect.FanfoldWatchJobProcedure) || is(apiv1connect.FanfoldReadValueProcedure)) {
+		return wire.KeepAlive(c.client.calls.Do, r)
+	}
+	return c.client.calls.Do(r)
+}

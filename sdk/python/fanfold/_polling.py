@@ -1,0 +1,92 @@
+"""A worker's channel of plain requests, for proxies that do not pass streams."""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import json
+import socket
+import time
+
+from ._session import Message, Session
+from ._wire import Lost, Nodes
+
+POLL_WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
+_REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
+
+
+class Polling:
+    """`receive` polls, and `send` delivers its own response to the session.
+
+    A failed request breaks it like a stream, and the next hello repeats whatever was lost.
+    """
+
+    def __init__(self, nodes: Nodes, node: str, session: Session) -> None:
+        self._nodes, self._node, self._session = nodes, node, session
+        self._connections: dict[str, http.client.HTTPConnection] = {}  # by method
+        self._hello: Message = {}
+        self._opened = self._over = False
+        self._revoked: list[Message] = []
+
+    def send(self, message: Message) -> None:
+        if "hello" in message:
+            self._hello = message["hello"]
+            return
+        session = self._session
+        request = {"session": session.id, "namespace": self._hello["namespace"], "work": message}
+        body = json.dumps(request).encode()
+        logs, reports = message.get("logs", []), message.get("reports", [])
+        if len(body) > _REQUEST_MAX and len(logs) + len(reports) > 1:
+            part, items = ("logs", logs) if logs else ("reports", reports)  # logs come first
+            half = (len(items) + 1) // 2
+            self.send({part: items[:half]})
+            self.send({**message, part: items[half:]})
+            return
+        response = self._call("SendWork", body, 0.0)
+        with session.lock:
+            session.receive(response)
+
+    def receive(self) -> Message:
+        """The caller must have given the previous result to the session, or it comes again."""
+        session, request, wait = self._session, {"hello": self._hello}, 0.0
+        if self._opened:
+            wait = POLL_WAIT
+            with session.lock:
+                request["hello"] = {**self._hello, "session": session.id, "held": session.held()}
+        options = {"resume_only": self._opened, "revoked": self._revoked, "wait_ms": int(wait * 1e3)}
+        sent = time.monotonic()
+        response = self._call("PollWork", json.dumps({**request, **options}).encode(), wait)
+        lost = response.get("welcome", {}).get("drop", [])
+        if self._opened:
+            with session.lock:
+                session.polled(lost, sent)
+        self._opened = True
+        self._revoked = lost + [r["fence"] for r in response.get("revokes", [])]
+        return response
+
+    def _call(self, method: str, body: bytes, wait: float) -> Message:
+        timeout = wait + min(self._nodes.try_timeout(), 3.0)
+        conn = self._connections.get(method)
+        if conn is None or conn.sock is None:
+            conn = self._connections[method] = self._nodes.connection(self._node, timeout)
+        if self._over:
+            raise Lost(EOFError("the channel is closed"), False)
+        conn.sock.settimeout(timeout)
+        response: Message = json.loads(self._nodes.exchange(conn, self._node, method, body, "json"))
+        return response
+
+    def silence(self, seconds: float) -> None:
+        """Each request has its own timeout."""
+
+    def end(self) -> None:
+        self.hang_up()
+
+    def hang_up(self) -> None:
+        self._over = True
+        for conn in list(self._connections.values()):
+            with contextlib.suppress(OSError, AttributeError):  # it is closed already
+                conn.sock.shutdown(socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        for conn in self._connections.values():
+            conn.close()
