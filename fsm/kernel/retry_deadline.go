@@ -42,7 +42,7 @@ func (t *Tx) expireRetry(j *Job, ref record.TaskRef, tk *Task) bool {
 	tk.set(ref, record.TaskStarted) // only a running task can die
 	t.stepStarted(j, ref)
 	e := &fsmpb.Error{Type: "fanfold.Timeout", Message: "the retry deadline passed while the task waited in its queue"}
-	t.storeAttempt(ref, tk, attempt{Run: Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: EndTimeout, Err: e})
+	t.storeAttempt(ref, tk, attempt{Run: Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: EndError, Err: e})
 	t.dead(j, ref, tk, e)
 	return true
 }
