@@ -28,6 +28,9 @@ const staircase = `
 	dag, fsm/fsmpb                      <  fsm
 	fsm                                 <  engine
 	sdk/api/v1                          <  sdk/api/v1/apiv1connect
+	sdk/api/v1                          <  sdk/api/mrstats
+	sdk/api/mrstats                     <  cluster
+	sdk/api/mrstats                     <  sdk
 	engine, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire  <  cluster
 	dag, sdk/webhook, sdk/api/v1/apiv1connect, sdk/api/wire     <  sdk
 	sdk, cluster                        <  sdk/sdktest

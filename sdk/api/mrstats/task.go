@@ -1,0 +1,76 @@
+// Package mrstats defines the statistics of map-reduce jobs, and assembles them into the report
+// that the command line and the dashboard show. Applications read data.Table.Counters instead.
+//
+// Each map and reduce task returns its statistics as part of its result. The cluster records
+// exactly one result per task, so a sum over results counts every record once, whatever was retried
+// or ran twice.
+package mrstats
+
+import (
+	"maps"
+	"slices"
+)
+
+// Counters are the totals of a task or of a job. Only successful attempts count.
+type Counters struct {
+	FilesRead      int64 `json:"files_read,omitempty"`
+	BytesRead      int64 `json:"bytes_read,omitempty"`   // as stored, before decompression
+	RecordsRead    int64 `json:"records_read,omitempty"` // including skipped ones
+	RecordsSkipped int64 `json:"records_skipped,omitempty"`
+	RecordsEmitted int64 `json:"records_emitted,omitempty"` // by the mapper, before any combiner
+	RecordsWritten int64 `json:"records_written,omitempty"` // by the reducer
+	BytesWritten   int64 `json:"bytes_written,omitempty"`   // of those records, uncompressed
+	// User holds the counters that mappers and reducers have added.
+	User map[string]int64 `json:"user,omitempty"`
+}
+
+// Add adds other counters to c.
+func (c *Counters) Add(other Counters) {
+	c.FilesRead += other.FilesRead
+	c.BytesRead += other.BytesRead
+	c.RecordsRead += other.RecordsRead
+	c.RecordsSkipped += other.RecordsSkipped
+	c.RecordsEmitted += other.RecordsEmitted
+	c.RecordsWritten += other.RecordsWritten
+	c.BytesWritten += other.BytesWritten
+	if c.User == nil && len(other.User) > 0 {
+		c.User = map[string]int64{}
+	}
+	for name, n := range other.User {
+		c.User[name] += n
+	}
+}
+
+// Counter is a counter with its display name.
+type Counter struct {
+	Name  string // chosen by the job's code if User is set: escape it for display
+	Value int64
+	Bytes bool // Value is a size
+	User  bool
+}
+
+// List returns the built-in counters in processing order, then the user's by name.
+func (c Counters) List() []Counter {
+	list := []Counter{
+		{Name: "files read", Value: c.FilesRead},
+		{Name: "bytes read", Value: c.BytesRead, Bytes: true},
+		{Name: "records read", Value: c.RecordsRead},
+		{Name: "records skipped", Value: c.RecordsSkipped},
+		{Name: "records emitted", Value: c.RecordsEmitted},
+		{Name: "records written", Value: c.RecordsWritten},
+		{Name: "bytes written", Value: c.BytesWritten, Bytes: true},
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.User)) {
+		list = append(list, Counter{Name: name, Value: c.User[name], User: true})
+	}
+	return list
+}
+
+// Task is the member "stats" of a map or reduce task's result.
+type Task struct {
+	Counters  Counters `json:"counters,omitzero"`
+	Input     string   `json:"input,omitempty"` // describes a map task's split
+	Worker    string   `json:"worker,omitempty"`
+	StartedMS int64    `json:"started_ms,omitempty"` // Unix time on the worker's clock
+	TookMS    int64    `json:"took_ms,omitempty"`
+}
