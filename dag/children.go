@@ -1,5 +1,7 @@
 package dag
 
+import "slices"
+
 // childOptions checks the options that only a step with child jobs may have.
 func (c *checker) childOptions(s *Step) {
 	o := &s.Options
@@ -9,6 +11,9 @@ func (c *checker) childOptions(s *Step) {
 	}
 	if o.PlanQueue != "" && s.Kind != StepExpand {
 		c.addf("plan_queue applies only to the kind %s: remove it", StepExpand)
+	}
+	if o.PlanScope != nil && (s.Kind != StepExpand || len(o.PlanScope) == 0 || len(o.PlanScope) > maxScope || slices.ContainsFunc(o.PlanScope, func(q string) bool { return !ValidName(q) })) {
+		c.addf("plan_scope applies only to the kind %s, and lists 1 to %d queues", StepExpand, maxScope)
 	}
 	if o.PlanQueue != "" && !ValidName(o.PlanQueue) {
 		c.addf("plan_queue is %.80q: %s", o.PlanQueue, nameRule)

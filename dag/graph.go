@@ -141,6 +141,9 @@ type Options struct {
 	// PlanQueue is the queue of those planned steps of an expand step that name none. Requires
 	// cluster version 5.
 	PlanQueue string `json:"plan_queue,omitempty"`
+	// PlanScope lists the only queues that the plan of an expand step may use, at any depth. The
+	// cluster sets it for a token that is scoped to queues. Requires cluster version 5.
+	PlanScope []string `json:"plan_scope,omitempty"`
 	// Need is how many values a step of the kind some takes. Default 1. LetRun has the steps go on that nobody needs then. Default: they are
 	// canceled. A map that has Need, or NeedMilli, which is a share of its items in thousandths, is done with so many results; the other
 	// items are canceled, and missing in the list. From version 3 of the cluster.

@@ -61,7 +61,7 @@ var fieldsSince = map[string]uint32{
 	"any":     3, "at": 3, "copy_slow": 3, "delay_ms": 3, "detached": 3, "graph": 3, "is": 3, "late_fails": 3, "let_run": 3, "need": 3, "need_milli": 3, "not": 3, "subject": 3, "undo": 3, "until": 3, "when": 3, "within_ms": 3,
 	"tolerate_milli": 4,
 	"finally":        5,
-	"job_timeout_ms": 5, "plan_queue": 5,
+	"job_timeout_ms": 5, "plan_queue": 5, "plan_scope": 5,
 }
 
 const upgradeRule = "when all nodes run this release, say `fanfold cluster upgrade finish`"

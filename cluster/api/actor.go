@@ -72,6 +72,9 @@ func (who identity) with(t fsm.Token) *actor {
 	return &actor{by: who, asked: true, role: t.Role, bound: t.Bound}
 }
 
+// unlimited reports whether the role alone decides what the actor may do.
+func (a *actor) unlimited() bool { return a.bound.Whole() && a.role != fsm.RoleBackup }
+
 type actorKey struct{}
 
 func actorOf(ctx context.Context) *actor {
@@ -87,6 +90,7 @@ func (a *actor) in(r *http.Request) *http.Request {
 type place struct {
 	namespace string
 	queues    []string // that it changes, serves or puts jobs into
+	tasks     []string // that it runs
 	id        string   // of a job or a batch: to who may not see it, it is not there
 }
 
@@ -107,6 +111,8 @@ func (a *actor) refusal(p permit, at *place) *fsm.Refusal {
 		return refuse(fsm.CodeNotFound, fmt.Sprintf("no %s in namespace %.64s: %s is scoped to %s", at.id, at.namespace, a.by.name(), some("namespace", a.bound.Namespaces)))
 	case !a.bound.HasNamespace(at.namespace):
 		return no("is scoped to %s, not %.64s: specify one of those", some("namespace", a.bound.Namespaces), cmp.Or(at.namespace, "all"))
+	case a.role == fsm.RoleBackup && slices.ContainsFunc(at.tasks, func(task string) bool { return !isBackupTask(task) }):
+		return no("has the role backup, which runs only tasks named backup or backup.*")
 	default:
 		if i := slices.IndexFunc(at.queues, func(q string) bool { return !a.bound.HasQueue(q) }); i >= 0 {
 			return no("is scoped to %s, not %.64s", some("queue", a.bound.Queues), at.queues[i])
@@ -137,8 +143,10 @@ func (s *server) may(ctx context.Context, msg proto.Message) error {
 	}
 	p := permitsOf[msg.ProtoReflect().Descriptor().FullName()]
 	var at *place
-	if p.about == ofNamespace && !a.bound.Whole() {
-		at = s.place(a, msg, p)
+	if p.about == ofNamespace && !a.unlimited() {
+		if at = s.place(a, msg, p); at != nil {
+			at.queues = append(at.queues, s.reachedQueues(a, at.namespace, msg)...)
+		}
 	}
 	if r := a.refusal(p, at); r != nil {
 		return r
@@ -152,7 +160,7 @@ func (s *server) mayAdd(a *actor, j *apiv1.Job) error {
 		return nil
 	}
 	at := &place{namespace: namespaceOr(j.GetNamespace())}
-	at.queues = s.pinQueues(a, at.namespace, &j.Graph)
+	at.queues = slices.Concat(s.pinQueues(a, at.namespace, &j.Graph), s.reachedQueues(a, at.namespace, j))
 	if r := a.refusal(permits[apiv1connect.FanfoldSubmitJobsProcedure], at); r != nil {
 		return r
 	}
@@ -184,6 +192,9 @@ func (s *server) place(a *actor, msg proto.Message, p permit) *place {
 		for _, lane := range q.GetHello().GetQueues() {
 			at.queues = append(at.queues, lane.GetQueue())
 		}
+		for _, kind := range q.GetHello().GetKinds() {
+			at.tasks = append(at.tasks, kind.GetName())
+		}
 		return at
 	case *apiv1.ListAuditRequest:
 		at.namespace = q.GetNamespace() // none: of all
@@ -192,7 +203,7 @@ func (s *server) place(a *actor, msg proto.Message, p permit) *place {
 		at.namespace = q.GetName()
 	case *apiv1.SetScheduleRequest:
 		if at.namespace = q.GetSchedule().GetNamespace(); q.Schedule != nil {
-			at.queues = s.pinQueues(a, at.namespace, &q.Schedule.Graph)
+			at.queues = slices.Clip(s.pinQueues(a, at.namespace, &q.Schedule.Graph))
 		}
 	case *apiv1.PreviewScheduleRequest:
 		at.namespace = q.GetNamespace()
@@ -201,7 +212,7 @@ func (s *server) place(a *actor, msg proto.Message, p permit) *place {
 		}
 	case *apiv1.SetWebhookRequest:
 		if at.namespace = q.GetName().GetNamespace(); q.GetSource() != nil {
-			at.queues = s.pinQueues(a, at.namespace, &q.GetSource().Graph)
+			at.queues = slices.Clip(s.pinQueues(a, at.namespace, &q.GetSource().Graph))
 		}
 	case *apiv1.CreateBatchRequest:
 		at.namespace = q.GetNamespace()

@@ -83,6 +83,11 @@ func (s *server) pinQueues(a *actor, namespace string, graph *[]byte) []string {
 	}
 	if s.announces() {
 		*graph = s.graphs.pinned(*graph, namespaceOr(namespace), s.h.Machine().Declarations())
+		if s.graphs.check(*graph) == nil {
+			if v, _ := s.graphs.lookup(*graph); v.open {
+				*graph, _ = dag.ScopePlans(*graph, a.bound.Queues) // it has just been decoded
+			}
+		}
 	}
 	return s.graphs.queues(*graph)
 }

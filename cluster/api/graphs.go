@@ -24,6 +24,7 @@ type verdict struct {
 	err    error         // what is wrong with it
 	needs  []offers.Need // the first needsMax
 	queues []string      // of its steps
+	open   bool          // it has an expand step without a scope
 
 	pinning pinning // the latest
 }
@@ -61,11 +62,8 @@ func (c *graphCache) check(graph []byte) error {
 	} else {
 		needs := offers.Of(g)
 		v.needs = slices.Clone(needs[:min(len(needs), needsMax)])
-		for _, need := range needs {
-			if !slices.Contains(v.queues, need.Queue) {
-				v.queues = append(v.queues, need.Queue)
-			}
-		}
+		queues, open := g.Reach()
+		v.queues, v.open = queues, open != ""
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

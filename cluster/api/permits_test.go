@@ -34,6 +34,9 @@ var calls = map[string]struct{ roles, elsewhere string }{
 	"SubmitJobs":         {"submit operate", codeForbidden},
 	"SubmitStream":       {"submit operate", codeForbidden},
 	"AwaitJobs":          {"read submit operate", codeForbidden},
+	"PollJobs":           {"read submit operate", codeForbidden},
+	"PollWork":           {"work backup", codeForbidden},
+	"SendWork":           {"work backup", codeForbidden},
 	"GetJob":             {"read submit operate", codeNotFound},
 	"ListJobs":           {"read submit operate", codeForbidden},
 	"ListTasks":          {"read submit operate", codeNotFound},
@@ -59,7 +62,7 @@ var calls = map[string]struct{ roles, elsewhere string }{
 	"Work":               {"work backup", codeForbidden},
 	"ListWorkers":        {"read submit operate", codeForbidden},
 	"ListQueues":         {"read submit operate", codeForbidden},
-	"ClusterStatus":      {"read submit operate backup", ""},
+	"ClusterStatus":      {"read submit operate work backup", ""},
 	"AddNode":            {"", codeForbidden},
 	"RemoveNode":         {"", codeForbidden},
 	"TransferLeadership": {"operate", codeForbidden},
@@ -160,9 +163,6 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 				client := clientAs(address, role.String())
 				elsewhere := callCode(t, client, name, requestIn(service.Methods().Get(i), "theirs", theirs))
 				here := callCode(t, client, name, requestIn(service.Methods().Get(i), "mine", theirs))
-				if at == "follower" && here == codeNotLeader { // of a stream
-					continue
-				}
 				want := row.elsewhere
 				if !may {
 					want = codeForbidden
@@ -285,7 +285,7 @@ func callCode(t *testing.T, client apiv1connect.FanfoldClient, name string, q pr
 		_ = errors.Join(stream.Send(q), stream.CloseRequest())
 		_, err = stream.Receive()
 	case *apiv1.WorkRequest:
-		q.Hello.Worker, q.Hello.Queues, q.Hello.Kinds = "w", []*apiv1.QueueSlots{{Queue: "default", Slots: 1}}, []*apiv1.TaskKind{{Name: "z"}}
+		q.Hello.Worker, q.Hello.Queues, q.Hello.Kinds = "w", []*apiv1.QueueSlots{{Queue: "default", Slots: 1}}, []*apiv1.TaskKind{{Name: "backup"}}
 		stream := client.Work(ctx)
 		_ = stream.Send(q)
 		_, err = stream.Receive()

@@ -95,7 +95,7 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 // mayResume is a session that a worker wants to go on with; 0 if its token is not good for that.
 func (s *server) mayResume(ctx context.Context, session uint64) uint64 {
 	a := actorOf(ctx)
-	if session == 0 || a == nil || a.bound.Whole() {
+	if session == 0 || a == nil || a.unlimited() {
 		return session
 	}
 	v := s.h.Machine().View()
@@ -104,6 +104,9 @@ func (s *server) mayResume(ctx context.Context, session uint64) uint64 {
 	at := &place{namespace: of.Namespace}
 	for _, q := range of.Queues {
 		at.queues = append(at.queues, q.Queue)
+	}
+	for _, k := range of.Kinds {
+		at.tasks = append(at.tasks, k.GetName())
 	}
 	if err != nil || a.refusal(permits[apiv1connect.FanfoldWorkProcedure], at) != nil {
 		return 0

@@ -120,3 +120,15 @@ func (v View) BatchJobs(id record.BatchID, state record.JobState, after record.J
 	})
 	return all, next, nil
 }
+
+// Callbacks returns the graphs of a batch's callbacks.
+func (v View) Callbacks(id record.BatchID) (graphs [][]byte) {
+	if raw := v.Disk.Get(keyBatchCallbacks(id)); raw != nil {
+		for _, cb := range decodeCallbacks(raw) {
+			if cb != nil {
+				graphs = append(graphs, cb.Graph)
+			}
+		}
+	}
+	return graphs
+}

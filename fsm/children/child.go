@@ -3,6 +3,7 @@ package children
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
@@ -63,6 +64,9 @@ func (t Tx) submit(j *kernel.Job, i uint32) error {
 			return fmt.Errorf("the plan is not {\"graph\": ..., \"input\": ...}: %.100s", input)
 		}
 		graph, input = t.withQueue(plan.Graph, s.Options.PlanQueue), plan.Input
+		if graph, err = t.confine(j.Namespace, graph, s.Options.PlanScope); err != nil {
+			return err
+		}
 	}
 	return t.derive(j, j.Ref(i), graph, input)
 }
@@ -79,6 +83,34 @@ func (t Tx) withQueue(plan []byte, queue string) []byte {
 		return plan
 	}
 	return s.Graph
+}
+
+// confine rejects a plan that uses a queue outside a scope, and passes the scope on to its own plans.
+// It returns an invalid plan unchanged, for the submission to reject.
+func (t Tx) confine(namespace string, plan []byte, scope []string) ([]byte, error) {
+	if scope == nil {
+		return plan, nil
+	}
+	t.Spend(3 * len(plan) / planBytesPerCost)
+	if _, err := dag.Decode(plan); err != nil {
+		return plan, nil
+	}
+	plan, err := dag.PinQueues(plan, t.M.Declarations().In(namespace))
+	if err == nil {
+		plan, err = dag.ScopePlans(plan, scope)
+	}
+	var g *dag.Graph
+	if err == nil {
+		g, err = dag.Decode(plan)
+	}
+	if err != nil {
+		return nil, err
+	}
+	queues, _ := g.Reach()
+	if i := slices.IndexFunc(queues, func(q string) bool { return !slices.Contains(scope, q) }); i >= 0 {
+		return nil, fmt.Errorf("the plan uses the queue %s, which is outside the scope of the token that submitted the job", queues[i])
+	}
+	return plan, nil
 }
 
 // planBytesPerCost is how many bytes of a plan are decoded and encoded per unit of entry budget.

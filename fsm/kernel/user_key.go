@@ -162,6 +162,14 @@ func (t *Tx) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
 	return k.job, true
 }
 
+// JobOfKey returns the job that was last submitted with an idempotency key. It may be purged.
+func (v *View) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
+	if b := v.Disk.Get(record.KeyUserKey(userKeyHash(namespace, key))); b != nil {
+		return decodeUserKey(b).job, true
+	}
+	return id, false
+}
+
 // FireUserKey ends a key's 24 h.
 func (t *Tx) FireUserKey(h record.KeyHash) {
 	k := t.userKey(h)

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/unique"
 )
 
 // Listener is the graph of the job to which a signal would go now, if it names that or a subject; nil: there is none, or nobody knows yet.
@@ -46,4 +47,15 @@ func (v View) Buffered(id record.JobID) (n uint64, next record.JobID) {
 	low := record.KeyData(id, record.PartSignal)
 	v.Disk.Scan(low, record.PrefixEnd(low), func(_, _ []byte) bool { n++; return true })
 	return n, next
+}
+
+// Holders lists the jobs that a signal for a unique key of a workflow can reach.
+func (v View) Holders(namespace, workflow, key string) (all []record.JobID) {
+	for mode := fsmpb.Unique_UNIQUE; mode <= fsmpb.Unique_KEEP_LATEST; mode++ {
+		h := unique.UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: mode, Key: key})
+		if b := v.Disk.Get(unique.KeyUnique(h)); b != nil {
+			all = append(all, unique.DecodeUniqueKey(b).Holder)
+		}
+	}
+	return all
 }

@@ -19,7 +19,8 @@ import (
 // notGenerated lists what histories never contain, by the reason. Everything else that package dag
 // or the log can express must occur, so a new feature needs a rule in the model or a line here.
 var notGenerated = map[string]string{
-	"only the cluster creates such steps, which it does in the histories": "StepKind.compensate",
+	"only the cluster creates such steps, which it does in the histories":        "StepKind.compensate",
+	"it only rejects plans, which TestScope_HoldsForPlans in cluster/api covers": "Options.PlanScope",
 	"they do not act on a job that exists": `
 		hash_state note set_token delete_token set_zones set_budget drain_queue undrain_queue
 		set_webhook change_webhook report_delivery replay_delivery put_chunk`,
