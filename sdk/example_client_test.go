@@ -21,7 +21,7 @@ func ExampleNewClient() {
 	defer client.Close()
 	_, err = sdk.NewClient(sdk.ClientConfig{Addresses: []string{"no-port"}})
 	fmt.Println(err)
-	// Output: sdk: client configuration: address "no-port" is not host:port or http://host:port
+	// Output: sdk: client configuration: address "no-port" is not host:port or a URL such as https://jobs.example.org/fanfold
 }
 
 // A program that takes its address from FANFOLD_ADDR runs against any cluster, and without the variable against

@@ -28,6 +28,7 @@ import (
 type scripted struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	leader    string
+	address   string // set by serve
 	submit    func(ctx context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error)
 	submitted func() // a stream of submissions has ended; may be nil
 	await     func(ctx context.Context, s *awaitStream) error
@@ -45,7 +46,7 @@ type (
 )
 
 func (s *scripted) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	return connect.NewResponse(&apiv1.ClusterStatusResponse{LeaderAddress: s.leader}), nil
+	return connect.NewResponse(&apiv1.ClusterStatusResponse{NodeId: s.address, LeaderId: s.leader, LeaderAddress: s.leader}), nil
 }
 
 func (s *scripted) SubmitJobs(ctx context.Context, r *connect.Request[apiv1.SubmitJobsRequest]) (*connect.Response[apiv1.SubmitJobsResponse], error) {
@@ -152,6 +153,7 @@ func serveSeen(t *testing.T, n *pipenet.Network, address string, s *scripted, se
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.address = address
 	mux := http.NewServeMux()
 	path, handler := apiv1connect.NewFanfoldHandler(s)
 	mux.Handle(path, wire.Duplex(handler))

@@ -24,11 +24,13 @@ type counted struct {
 	net.Conn
 	writes atomic.Int64
 	http1  atomic.Bool
+	status atomic.Bool
 }
 
 func (c *counted) Write(p []byte) (int, error) {
 	if c.writes.Add(1) == 1 {
 		c.http1.Store(bytes.HasPrefix(p, []byte("POST ")))
+		c.status.Store(bytes.Contains(p, []byte("/ClusterStatus HTTP/1.1")))
 	}
 	return c.Conn.Write(p)
 }
@@ -56,6 +58,7 @@ func TestTransport_ASubmissionIsOnePacket(t *testing.T) {
 		defer mu.Unlock()
 		for _, c := range conns {
 			switch {
+			case c.status.Load(): // the first contact, which any proxy must understand
 			case c.http1.Load():
 				http1 = append(http1, c)
 			case c.writes.Load() > 0:

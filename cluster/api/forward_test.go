@@ -1,8 +1,6 @@
 package api
 
 import (
-	"errors"
-	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -60,19 +58,28 @@ func TestForward_ACallIsPassedOnOnce(t *testing.T) {
 	wantCode(t, err, "NOT_LEADER")
 }
 
-func TestForward_StreamsOnAFollowerNameTheLeader(t *testing.T) {
+func TestForward_AFollowerRelaysStreams(t *testing.T) {
 	w := newServerWorld(t)
-	s := w.other.Work(t.Context())
-	if err := s.Send(&apiv1.WorkRequest{Hello: testHello(1)}); err != nil && !errors.Is(err, io.EOF) {
+	worker := &testWorker{t: t, stream: w.other.Work(t.Context())}
+	worker.send(&apiv1.WorkRequest{Hello: testHello(1)})
+	if worker.receive().GetWelcome().GetSession() == 0 {
+		t.Fatal("no welcome")
+	}
+	id := w.submit(w.other, `1`)
+	results := await(t, w.other, id)
+	worker.send(result(worker.assignment(), `2`))
+	if res, err := results.Receive(); err != nil || string(res.GetResults()[0].GetResult()) != `2` {
+		t.Fatalf("%v, %v", res, err)
+	}
+	if err := receiveAll(w.other.ReadValue(t.Context(), connect.NewRequest(&apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Result{Result: true}}))); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.Receive()
-	if info := wantCode(t, err, "NOT_LEADER"); info.GetLeader() != w.leader.url[len("http://"):] {
-		t.Fatal(info)
+	w.endTerm()
+	_, err := worker.stream.Receive()
+	for err == nil {
+		_, err = worker.stream.Receive()
 	}
-	_, err = await(t, w.other, "x").Receive()
-	wantCode(t, err, "NOT_LEADER")
-	wantCode(t, receiveAll(w.other.ReadValue(t.Context(), connect.NewRequest(&apiv1.ReadValueRequest{}))), "NOT_LEADER")
+	wantCode(t, err, "NO_LEADER")
 }
 
 func TestForward_StaleReadsAreAnsweredWhereTheyAreAsked(t *testing.T) {

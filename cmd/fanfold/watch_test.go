@@ -40,7 +40,7 @@ func TestWatch_KeepsOneConnection(t *testing.T) {
 	var connections atomic.Int32
 	node := httptest.NewUnstartedServer(mux)
 	node.Config.Protocols = new(http.Protocols)
-	node.Config.Protocols.SetUnencryptedHTTP2(true)
+	node.Config.Protocols.SetHTTP1(true)
 	node.Config.ConnState = func(_ net.Conn, state http.ConnState) {
 		if state == http.StateNew {
 			connections.Add(1)

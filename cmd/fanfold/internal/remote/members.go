@@ -39,13 +39,11 @@ func (c *Client) responsive(ctx context.Context) int {
 		if i := next; i < len(c.addresses) {
 			next, pending, later = next+1, pending+1, time.After(headStart)
 			go func() {
-				res, err := c.Get(ctx, c.addresses[i], "/livez")
-				if err != nil {
+				if c.lives(ctx, c.addresses[i]) {
+					answers <- i
+				} else {
 					answers <- -1
-					return
 				}
-				_ = res.Body.Close()
-				answers <- i
 			}()
 		}
 		select {
@@ -57,6 +55,17 @@ func (c *Client) responsive(ctx context.Context) int {
 		}
 	}
 	return 0
+}
+
+// lives reports whether an address responds at all.
+func (c *Client) lives(ctx context.Context, address string) bool {
+	base, _ := c.baseURL(address)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/livez", nil)
+	if err != nil {
+		return false
+	}
+	res, err := c.http.Do(request)
+	return err == nil && res.Body.Close() == nil
 }
 
 func (c *Client) status(ctx context.Context, address string) *apiv1.ClusterStatusResponse {

@@ -22,12 +22,17 @@ import (
 type node struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	address string
+	cluster string
 
 	mu     sync.Mutex
 	calls  int
 	answer func(call int) error // of GetJob and ReadValue; nil: success
 	chunks [][]byte             // of ReadValue
 	upload map[uint32][]byte
+}
+
+func (n *node) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	return connect.NewResponse(&apiv1.ClusterStatusResponse{ClusterId: n.cluster}), nil
 }
 
 func (n *node) next() error {
@@ -77,7 +82,7 @@ func serve(t *testing.T, n *node) *node {
 	n.address, n.upload = listener.Addr().String(), make(map[uint32][]byte)
 	_, handler := apiv1connect.NewFanfoldHandler(n)
 	server := &http.Server{Handler: handler, Protocols: new(http.Protocols)}
-	server.Protocols.SetUnencryptedHTTP2(true)
+	server.Protocols.SetHTTP1(true)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -104,6 +109,31 @@ func answered(code, leader string) error {
 func getJob(c *Client) (string, error) {
 	answer, err := Call(context.Background(), c, apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{})
 	return answer.GetJob().GetId(), err
+}
+
+func TestCall_NeverFollowsIntoAnotherCluster(t *testing.T) {
+	stranger := serve(t, &node{cluster: "other"})
+	given := serve(t, &node{answer: func(call int) error {
+		if call == 1 {
+			return answered("NOT_LEADER", stranger.address)
+		}
+		return nil
+	}})
+	if got, err := getJob(New([]string{given.address})); err != nil || got != given.address {
+		t.Errorf("answered by %q, %v; want %q", got, err, given.address)
+	}
+}
+
+func TestCall_LeavesAFrozenFirstAddress(t *testing.T) {
+	frozen, err := net.Listen("tcp", "127.0.0.1:0") // connections succeed, and nobody reads them
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	alive := serve(t, &node{})
+	if got, err := getJob(New([]string{frozen.Addr().String(), alive.address})); err != nil || got != alive.address {
+		t.Errorf("answered by %q, %v; want %q", got, err, alive.address)
+	}
 }
 
 func TestCall_FollowsTheLeader(t *testing.T) {
