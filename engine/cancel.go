@@ -22,6 +22,12 @@ func (e *Engine) Retry(ctx context.Context, job fsm.JobID) (fsm.JobState, uint64
 	return a.State, index, err
 }
 
+// RetryNow ends the backoff of a job's tasks in RETRY, and returns how many there were.
+func (e *Engine) RetryNow(ctx context.Context, id fsm.JobID) (tasks uint32, index uint64, err error) {
+	a, index, err := e.one(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: id[:], Retries: true}}})
+	return a.Count, index, err
+}
+
 // Start begins a job that waits for its start time now, or at another time (fsmpb.StartJob).
 func (e *Engine) Start(ctx context.Context, c *fsmpb.StartJob) (fsm.JobState, uint64, error) {
 	a, index, err := e.one(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})

@@ -129,6 +129,31 @@ type (
 	// Role is what the holder of a token may do.
 	Role = tokens.Role
 
+	// Route names a task in a queue.
+	Route = kernel.Route
+	// Reading is what the meters have counted.
+	Reading = kernel.Reading
+	// Sample is what happened on a route in an interval.
+	Sample = kernel.Sample
+	// Histogram counts durations.
+	Histogram = kernel.Histogram
+	// Arrival is a worker that has declared a version.
+	Arrival = kernel.Arrival
+	// Feed lists the jobs that have changed.
+	Feed = kernel.Feed
+	// Throttle is what holds back a waiting task.
+	Throttle = kernel.Throttle
+	// Activity is what a job is doing.
+	Activity = view.Activity
+	// ActivityView describes it.
+	ActivityView = view.ActivityView
+	// Summary is what filters and counts need to know of a job.
+	Summary = view.Summary
+	// StepActivity is an activity of a step.
+	StepActivity = view.Doing
+	// RetryView is a task that waits out its backoff.
+	RetryView = view.RetryView
+
 	// RerunStep says what a retry or a fork would do with a step.
 	RerunStep = view.RerunStep
 	// Fork is a new job that continues from a step of another.
@@ -237,6 +262,7 @@ const (
 	BlobMax           = kernel.BlobMax
 	VersionConnected  = kernel.VersionConnected
 	VersionStartJob   = kernel.VersionStartJob
+	VersionRetryNow   = kernel.VersionRetryNow
 	VersionSteer      = kernel.VersionSteer
 	VersionSignals    = kernel.VersionSignals
 	VersionTokens     = kernel.VersionTokens

@@ -2871,6 +2871,7 @@ type StartJob struct {
 	Job           []byte                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	NotBeforeMs   int64                  `protobuf:"varint,2,opt,name=not_before_ms,json=notBeforeMs,proto3" json:"not_before_ms,omitempty"`
 	StartInMs     int64                  `protobuf:"varint,3,opt,name=start_in_ms,json=startInMs,proto3" json:"start_in_ms,omitempty"`
+	Retries       bool                   `protobuf:"varint,4,opt,name=retries,proto3" json:"retries,omitempty"` // instead, end the backoff of the job's tasks in RETRY; from version 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2924,6 +2925,13 @@ func (x *StartJob) GetStartInMs() int64 {
 		return x.StartInMs
 	}
 	return 0
+}
+
+func (x *StartJob) GetRetries() bool {
+	if x != nil {
+		return x.Retries
+	}
+	return false
 }
 
 // PauseJob pauses a job, or lets it go on: of a paused one nothing begins, and what runs ends. From version 3 of the cluster.
@@ -7270,11 +7278,12 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\bRetryJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\"\x1c\n" +
 	"\bPurgeJob\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\fR\x03job\"`\n" +
+	"\x03job\x18\x01 \x01(\fR\x03job\"z\n" +
 	"\bStartJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\"\n" +
 	"\rnot_before_ms\x18\x02 \x01(\x03R\vnotBeforeMs\x12\x1e\n" +
-	"\vstart_in_ms\x18\x03 \x01(\x03R\tstartInMs\"d\n" +
+	"\vstart_in_ms\x18\x03 \x01(\x03R\tstartInMs\x12\x18\n" +
+	"\aretries\x18\x04 \x01(\bR\aretries\"d\n" +
 	"\bPauseJob\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\fR\x03job\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\tR\x06before\x12\x16\n" +

@@ -94,6 +94,7 @@ func goldenLater(id record.JobID, g kernel.Grant) []*fsmpb.Command {
 		{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: id[:], Namespace: "ns", Graph: []byte("{}"), Input: Inline("1"), Options: GoldenStartIn()}}},
 		{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: id[:], Namespace: "ns", Graph: []byte("{}"), Input: Inline("1"), Options: GoldenByValue()}}},
 		Start(id, 5, 6),
+		RetryNow(id),
 		{Kind: &fsmpb.Command_SetToken{SetToken: &fsmpb.SetToken{Name: "n", Sha256: bytes.Repeat([]byte{7}, 32), Role: 2, ExpiresMs: 3}}},
 		{Kind: &fsmpb.Command_DeleteToken{DeleteToken: &fsmpb.DeleteToken{Name: "n"}}},
 		{Kind: &fsmpb.Command_SetToken{SetToken: &fsmpb.SetToken{Name: "n", Sha256: bytes.Repeat([]byte{7}, 32), Role: 2, Namespaces: []string{"ns"}, Queues: []string{"q"}}}},

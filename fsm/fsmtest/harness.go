@@ -229,6 +229,11 @@ func Start(job record.JobID, at, in int64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: job[:], NotBeforeMs: at, StartInMs: in}}}
 }
 
+// RetryNow ends the backoffs of a job.
+func RetryNow(job record.JobID) *fsmpb.Command {
+	return &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: job[:], Retries: true}}}
+}
+
 func Retry(job record.JobID) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: &fsmpb.RetryJob{Job: job[:]}}}
 }

@@ -527,6 +527,10 @@ func (s *Script) Start(t *rapid.T) {
 	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version2 {
 		t.Skip()
 	}
+	if s.H.M.Version() >= kernel.VersionRetryNow && rapid.Bool().Draw(t, "retries") {
+		s.Apply(RetryNow(rapid.SampledFrom(s.jobs).Draw(t, "job")))
+		return
+	}
 	at, in := int64(0), rapid.SampledFrom([]int64{0, 0, 200, 900}).Draw(t, "in")
 	if in > 0 && rapid.Bool().Draw(t, "date") {
 		at, in = s.H.Wall()+in, 0

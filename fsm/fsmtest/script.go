@@ -126,6 +126,8 @@ func (r *Runner) command(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 		return Cancel(id)
 	case "retry":
 		return Retry(id)
+	case "retry-now":
+		return RetryNow(id)
 	case "start":
 		at := number(d, "at")
 		if at != 0 {

@@ -108,6 +108,7 @@ func (t *Tx) runOf(tk *Task, s *Session, l *Lease) Run {
 // A snooze, and an answer that it is too early, are not recorded: they are no failures, may repeat without end, and would push the failures out.
 func (t *Tx) keepAttempt(ref record.TaskRef, tk *Task, s *Session, f record.Fence, l *Lease, why End, e *fsmpb.Error) {
 	t.storeAttempt(ref, tk, attempt{Run: t.runOf(tk, s, l), Fence: f, Why: why, Err: e})
+	t.meterEnd(t.M.Jobs[l.Ref.Job], ref, why, l.GrantedMS, 1) // runOf has loaded the job
 }
 
 func (t *Tx) storeAttempt(ref record.TaskRef, tk *Task, a attempt) {

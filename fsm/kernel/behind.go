@@ -137,12 +137,16 @@ func (m *Machine) Settle() {
 }
 
 // catchUp is Settle for those who can pass an error on.
-func (m *Machine) catchUp() (err error) {
+func (m *Machine) catchUp() error {
 	if !m.behind.Load() {
 		return nil
 	}
 	m.applying.Lock()
 	defer m.applying.Unlock()
+	return m.catchUpLocked()
+}
+
+func (m *Machine) catchUpLocked() (err error) {
 	if m.broken != nil {
 		return m.broken
 	}

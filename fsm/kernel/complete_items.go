@@ -113,6 +113,7 @@ func (t *Tx) completeStretch(x *stretch, results [][]byte) Answer {
 	}
 	t.chargeBytes(j, uint64(size))
 	t.M.State.Completions += uint64(n)
+	t.meterEnd(j, x.ref, EndSuccess, x.granted, n)
 	t.Saw(j)
 
 	g := t.Group(j, x.ref.Step)

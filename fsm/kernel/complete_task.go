@@ -40,6 +40,7 @@ func CompleteTask(t *Tx, c *fsmpb.CompleteTask) Answer {
 	t.Claim(v, j)
 	t.charge(j, v)
 	t.M.State.Completions++
+	t.meterEnd(j, ref, EndSuccess, l.GrantedMS, 1)
 	t.Saw(j)
 	if j.Plan.Steps[ref.Step].Plain() {
 		t.stepDone(j, ref.Step)

@@ -250,6 +250,9 @@ func (t *Tx) pending(j *Job, sp *StepPlan, delta int64) {
 	}
 	q := t.M.Names.Queues[sp.Queue]
 	q.Pending = uint64(int64(q.Pending) + delta)
+	if sp.meter != nil {
+		sp.meter.waiting += delta
+	}
 	t.M.Names.TouchQueue(q)
 }
 

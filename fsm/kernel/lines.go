@@ -12,9 +12,10 @@ type Line struct {
 	Slots            uint64 // of the workers that serve it; what they share among queues counts for each
 	Paused           bool
 	Begun            uint64 // leases since this replica was opened
-	// OldestMS is since when the first task in line waits, by the elapsed time (View.NowMS); 0: none does. Partitions that a limit
-	// holds back are left out.
+	// OldestMS is since when the first task in line waits, by the elapsed time (View.NowMS); 0: none does.
 	OldestMS int64
+	// ThrottledMS is OldestMS among the tasks that a limit holds back.
+	ThrottledMS int64
 	// Full is the part of the queue's budget that is used: from 1 on it takes no jobs. 0: it has none.
 	Full float64
 }
@@ -36,6 +37,8 @@ func (m *Machine) Lines() []Line {
 		if first := q.first(); first != 0 {
 			l.OldestMS = SinceMS(first)
 		}
+		l.ThrottledMS = SinceMS(m.firstThrottled(q))
+		l.OldestMS = sooner(l.OldestMS, l.ThrottledMS)
 		if q.Control != nil {
 			l.Full = q.Control.Budget.full(q.Live)
 		}

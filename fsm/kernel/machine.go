@@ -88,6 +88,8 @@ type Machine struct {
 
 	retried  atomic.Uint64 // see ActionRetried
 	releases releases
+	meters   meters // guarded by applying
+	feed     atomic.Pointer[Feed]
 
 	declarations atomic.Pointer[Declarations]
 
@@ -213,6 +215,9 @@ func (m *Machine) commit() {
 	}
 	record.Must(b.Set(record.KeyState(), m.State.encode(), nil))
 	record.Must(m.write(b))
+	if f := m.feed.Load(); f != nil {
+		f.note(t)
+	}
 	m.trimJobs(t)
 	t.done()
 	m.publish()

@@ -242,6 +242,7 @@ func (t *Tx) lease(j *Job, ref record.TaskRef, tk *Task, h holder, g *slotGroup,
 	t.keepLease(h.Session, h.Fence, l)
 	q.Started++
 	q.begun++
+	t.meterStart(j, ref, 1)
 	t.M.Names.TouchQueue(q)
 	name := ""
 	if part != nil {

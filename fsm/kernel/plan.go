@@ -25,6 +25,8 @@ type StepPlan struct {
 	Opts     dag.Options
 	Retry    dag.Retry
 	Open     bool // a condition looks at the result
+
+	meter, mergeMeter *meter
 }
 
 func (s *StepPlan) Plain() bool { return s.Step.Single() }
@@ -69,6 +71,11 @@ func (m *Machine) newPlan(key planKey, g *dag.Graph, encoded []byte) *Plan {
 		sp.merge = sp.kind
 		if s.Merge != "" {
 			sp.merge = m.Names.kind(key.namespace, s.Merge).ID
+		}
+		if !s.Waits() {
+			queue := m.Names.Queues[sp.Queue]
+			sp.meter = m.meters.of(Route{queue.Namespace, queue.Name, m.Names.Kinds[sp.kind].Name})
+			sp.mergeMeter = m.meters.of(Route{queue.Namespace, queue.Name, m.Names.Kinds[sp.merge].Name})
 		}
 		p.Steps[i] = sp
 		p.once = p.once || sp.Retry.CrashLimit == 1

@@ -44,7 +44,7 @@ type Answer struct {
 
 	Created  bool               // SetWebhook: there was none of this name
 	Delivery record.DeliveryRef // ChangeWebhook (a test), ReplayDelivery (one)
-	Count    uint32             // ReplayDelivery: how many
+	Count    uint32             // ReplayDelivery, StartJob with retries: how many
 	Made     uint64             // BackfillSchedule: jobs made
 	Present  uint64             // BackfillSchedule: ticks whose job was there before
 	NextMS   int64              // BackfillSchedule: where to go on, unix ms; 0 = done

@@ -68,6 +68,7 @@ func inStore() bool {
 // recoverEntry applies an entry whose first run has ended with first. It panics if no remedy helps.
 func (m *Machine) recoverEntry(e LogEntry, first *failure) *Result {
 	begun := m.begunByQueue()
+	m.meters.after = max(m.meters.after, e.Index-1) // the journal is about to be replayed
 	m.rollBack()
 	_, decoded := decodeEntry(e)
 	r := new(recovery)

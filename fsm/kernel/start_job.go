@@ -19,6 +19,8 @@ func StartJob(t *Tx, c *fsmpb.StartJob) Answer {
 	switch {
 	case j == nil:
 		return UnknownJob(c.Job)
+	case c.Retries && t.Since(VersionRetryNow):
+		return t.retryNow(j)
 	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || c.NotBeforeMs > 0 && c.StartInMs > 0:
 		return No(CodeInvalid, "give either a start time or a delay from 0 to %d ms", int64(dag.MaxDurationMS))
 	}

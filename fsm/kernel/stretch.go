@@ -116,6 +116,7 @@ func (t *Tx) grantStretch(q *Queue, j *Job, head item, g *slotGroup) bool {
 	g.used += n
 	q.Started += uint64(n)
 	q.begun += uint64(n)
+	t.meterStart(j, x.ref, n)
 	t.M.Names.TouchQueue(q)
 	t.M.State.Grants += uint64(n)
 	t.M.keepStretch(x)

@@ -68,6 +68,9 @@ const VersionQueueRules = Version5
 // isolated after a crash, and report stuck handlers.
 const VersionAnnounce = Version5
 
+// VersionRetryNow is the version from which StartJob can end backoffs.
+const VersionRetryNow = Version5
+
 // VersionRepeats is the version from which a repeated submission is compared by workflow name and
 // input.
 const VersionRepeats = Version5

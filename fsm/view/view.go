@@ -46,6 +46,11 @@ func (v View) JobHead(id record.JobID) (namespace string, s record.JobState, err
 // Jobs lists jobs, the youngest ids first, from after the given id on (zero: from the start), at most limit
 // of them. next is where the following page begins; zero when this is the last one.
 func (v View) Jobs(f JobFilter, after record.JobID, limit int) (jobs []*JobView, next record.JobID, err error) {
+	return v.JobsThat(f, func(record.JobID) (bool, error) { return true, nil }, after, limit)
+}
+
+// JobsThat is Jobs with a further test for the jobs that pass the filter.
+func (v View) JobsThat(f JobFilter, keep func(record.JobID) (bool, error), after record.JobID, limit int) (jobs []*JobView, next record.JobID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
 	defer func() { record.Must(it.Close()) }()
@@ -59,6 +64,11 @@ func (v View) Jobs(f JobFilter, after record.JobID, limit int) (jobs []*JobView,
 			continue
 		}
 		if g := v.M.Graphs.Get(v.Disk, j.Graph); f.Workflow != "" && f.Workflow != g.Name {
+			continue
+		}
+		if kept, err := keep(j.ID); err != nil {
+			return nil, record.JobID{}, err
+		} else if !kept {
 			continue
 		}
 		if len(jobs) == limit {

@@ -1,0 +1,155 @@
+package view
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/children"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// ActivityView describes what a job is doing.
+type ActivityView struct {
+	Activity Activity // 0: the job has finished
+	Detail   string
+	// The step that the activity comes from. Without one, Route and Partition are the job's first.
+	kernel.Route
+	Step, Partition      string
+	Attempt, MaxAttempts uint32
+	SinceMS, UntilMS     int64
+	Limit                *fsmpb.Limit
+	Signal, Worker       string
+	Job                  record.JobID
+	LastError            string
+}
+
+// Activity describes a job by its steps in a queue and of a task ("" = any), or by all steps if
+// none of those is active. It returns ErrNotFound for an unknown job.
+func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err error) {
+	defer record.Catch(&err)
+	j := kernel.ReadJob(v.Disk, id)
+	if j == nil {
+		return a, kernel.ErrNotFound
+	}
+	s := v.Summarizer().summarize(j)
+	throttles := map[uint32]kernel.Throttle{}
+	held := func(d *Doing) bool {
+		throttles[d.Step] = v.M.ThrottleOf(d.Route, d.Partition)
+		return throttles[d.Step].Held
+	}
+	var at int
+	if a.Activity, at = s.Current(queue, task, held); a.Activity == 0 {
+		a.Activity, at = s.Current("", "", held)
+	}
+	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	if a.Partition = s.Partition; len(s.Routes) > 0 {
+		a.Route = s.Routes[0]
+	}
+	switch {
+	case at >= 0:
+		d := &s.Doing[at]
+		a.Step, a.Partition = g.Steps[d.Step].Name, d.Partition
+		a.Route = cmp.Or(d.Route, kernel.Route{Namespace: j.Namespace, Queue: a.Queue})
+		v.describe(&a, j, g, d.Step, throttles[d.Step])
+	case a.Activity == ActivityPaused:
+		h := v.halt(j, g)
+		a.Step, a.SinceMS, a.Detail = h.At, h.SinceMS, "paused"+kernel.Because(h.Reason)
+	case a.Activity == ActivityCompensating:
+		a.Job = kernel.UndoingOf(v.Disk, id).By
+		a.Detail = "job " + a.Job.String() + " is running its compensation"
+	}
+	return a, nil
+}
+
+// describe adds the details of a step's activity.
+func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t kernel.Throttle) {
+	s, tk := &g.Steps[i], &j.Steps[i].Task
+	group, seq := v.group(j, s, i), tk.Seq
+	if group != nil {
+		seq = group.Seq
+	} else if s.Kind == dag.StepTask {
+		a.Attempt, a.MaxAttempts = tk.Attempts+1, s.Options.WithDefaults().Retry.WithDefaults().MaxAttempts
+		if tk.Tries > 0 {
+			a.LastError = kernel.Truncate(v.lastError(j.Ref(i)).GetMessage(), knownError)
+		}
+	}
+	if seq != 0 && a.Activity != ActivityRetry {
+		a.SinceMS = v.State.Shown(kernel.SinceMS(seq))
+	}
+	switch a.Activity {
+	case ActivityStarted:
+		if group != nil {
+			a.Detail = fmt.Sprintf("step %s: %d running, %d done", s.Name, group.Held, group.Ok)
+			break
+		}
+		a.Worker = v.worker(tk.Session)
+		a.Detail = "running on " + a.Worker
+		if b := v.Disk.Get(record.KeyLease(tk.Session, tk.Fence)); b != nil {
+			a.SinceMS = v.State.Shown(kernel.DecodeLease(bytes.Clone(b)).GrantedMS)
+		}
+	case ActivityRetry:
+		v.eachRetry(j, g, i, func(r RetryView) bool {
+			a.UntilMS, a.LastError = r.DueMS, r.Message
+			return false
+		})
+		a.Detail = fmt.Sprintf("backing off before attempt %d of %d", a.Attempt, a.MaxAttempts)
+		if group != nil {
+			a.Detail = fmt.Sprintf("step %s: %d backing off, %d done", s.Name, group.Retry, group.Ok)
+		}
+	case ActivityThrottled:
+		a.Limit, a.UntilMS = t.Limit, t.UntilMS
+		a.Detail = "a handler of task " + a.Task + " reported a rate limit" + inPartition(a.Partition)
+		if t.Limit != nil {
+			a.Detail = limitText(LimitFull{Limit: t.Limit}, a.Partition)
+		}
+	case ActivityPending:
+		if a.Detail = "queued in " + a.Queue; t.QueuePaused {
+			a.Detail += ", which is paused"
+		}
+	default:
+		v.describeWait(a, j, i)
+	}
+}
+
+// describeWait covers WAITING and SCHEDULED, in the words of Explain.
+func (v View) describeWait(a *ActivityView, j *kernel.Job, i uint32) {
+	j.Plan = v.plan(j)
+	x := &explainer{v: v, j: j, step: i, sp: &j.Plan.Steps[i]}
+	switch tk := &j.Steps[i].Task; {
+	case tk.State == record.TaskWaiting && x.sp.Step.Kind == dag.StepJobs:
+		// Explain looks for the first running child, which can take as long as there are items.
+		if m := children.ManyOf(v.Disk, j.Ref(i)); m != nil {
+			x.add(Reason{Text: fmt.Sprintf("waiting for %d child jobs; %d of %d items have started", m.Live, m.Next, m.Total)})
+		}
+	case tk.State == record.TaskWaiting || tk.State == record.TaskScheduled:
+		x.task(j.Ref(i), tk)
+	case !x.held():
+		x.add(Reason{Text: "about to continue"})
+	}
+	if len(x.e.Reasons) > 0 {
+		r := x.e.Reasons[0]
+		a.Detail, a.Job, a.UntilMS = r.Text, r.Job, r.UntilMS
+	}
+	if a.Activity == ActivityWaiting && x.sp.Step.Kind == dag.StepSignal {
+		a.Signal = x.sp.Step.Task
+	}
+}
+
+func (v View) lastError(ref record.TaskRef) *fsmpb.Error {
+	return v.Disk.LastError(ref, record.KeyAttempt(ref, kernel.StepErrorNumber))
+}
+
+// InputPreview returns up to n bytes from the start of a job's input, and "" if that is a blob.
+func (v View) InputPreview(id record.JobID, n int) (text string, err error) {
+	defer record.Catch(&err)
+	b := v.Disk.Get(record.KeyJob(id))
+	if b == nil {
+		return "", kernel.ErrNotFound
+	}
+	inline := kernel.DecodeJob(id, b).InputOf(v.Disk, id).Inline
+	return string(bytes.ToValidUTF8(inline[:min(len(inline), n)], nil)), nil
+}

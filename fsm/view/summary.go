@@ -1,0 +1,297 @@
+package view
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Activity is what a job is doing. When its steps differ, the lowest value describes the job.
+type Activity uint8
+
+const (
+	ActivityPaused Activity = iota + 1
+	ActivityCompensating
+	ActivityStarted
+	ActivityRetry
+	ActivityThrottled
+	ActivityPending
+	ActivityWaiting
+	ActivityScheduled
+)
+
+var activityNames = []string{"", "PAUSED", "COMPENSATING", "STARTED", "RETRY", "THROTTLED", "PENDING", "WAITING", "SCHEDULED"}
+
+// String returns the name that users see, and "" for none.
+func (a Activity) String() string { return activityNames[a] }
+
+// ParseActivity reads a name as String prints it.
+func ParseActivity(name string) (Activity, bool) {
+	i := slices.Index(activityNames, name)
+	return Activity(max(i, 0)), i > 0
+}
+
+// Doing is an activity of a step. A map can have several at once. It is never THROTTLED: that
+// changes without the job, so Summary.Current derives it.
+type Doing struct {
+	kernel.Route // without queue and task if the step needs no worker
+	Activity     Activity
+	Partition    string
+	Step         uint32
+}
+
+// Summary is what filters and counts need to know of a job.
+type Summary struct {
+	ID                    record.JobID
+	Namespace, Workflow   string
+	State                 record.JobState
+	Whole                 Activity // PAUSED or COMPENSATING, which override those of the steps
+	Errors                bool     // the job or one of its attempts has failed
+	CreatedMS, FinishedMS int64
+	Partition             string         // the job's, or that of its first step with PartitionBy
+	Routes                []kernel.Route // of all steps, without repeats; shared, read only
+	Doing                 []Doing
+}
+
+// Current returns the job's activity among its steps in a queue and of a task ("" = any), and
+// the place in Doing that it comes from, or -1. held reports whether a limit holds back a task.
+func (s *Summary) Current(queue, task string, held func(*Doing) bool) (best Activity, at int) {
+	if s.Whole != 0 {
+		return s.Whole, -1
+	}
+	at = -1
+	for i := range s.Doing {
+		d := &s.Doing[i]
+		if queue != "" && d.Queue != queue || task != "" && d.Task != task {
+			continue
+		}
+		a := d.Activity
+		if a == ActivityPending && (best == 0 || best > ActivityThrottled) && held(d) {
+			a = ActivityThrottled
+		}
+		if best == 0 || a < best {
+			best, at = a, i
+		}
+	}
+	return best, at
+}
+
+// Summarizer reads summaries from a view. Each is valid until the next call.
+type Summarizer struct {
+	v       View
+	shapes  map[shapeKey]*shape
+	summary Summary
+}
+
+type shapeKey struct {
+	graph     record.GraphHash
+	namespace string
+}
+
+// shape is what the jobs of one graph have in common.
+type shape struct {
+	graph  *dag.Graph
+	steps  []kernel.Route
+	routes []kernel.Route
+	keyed  int // the first step with PartitionBy; -1: none
+}
+
+const (
+	// maxShapes limits the graphs that a Summarizer keeps alive.
+	maxShapes = 1024
+	// maxKeyedInput limits the input that is read to find the partition of a task that is in no lane.
+	maxKeyedInput = kernel.InlineMax
+)
+
+// Summarizer returns a reader of summaries.
+func (v View) Summarizer() *Summarizer { return &Summarizer{v: v, shapes: map[shapeKey]*shape{}} }
+
+// Of returns the summary of a job, or ErrNotFound.
+func (z *Summarizer) Of(id record.JobID) (s *Summary, err error) {
+	defer record.Catch(&err)
+	j := kernel.ReadJob(z.v.Disk, id)
+	if j == nil {
+		return nil, kernel.ErrNotFound
+	}
+	return z.summarize(j), nil
+}
+
+// Each calls f for the jobs with IDs below after (zero: all), newest first, until f returns false.
+func (z *Summarizer) Each(after record.JobID, f func(*Summary) bool) (err error) {
+	defer record.Catch(&err)
+	it := z.v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
+	defer func() { record.Must(it.Close()) }()
+	ok := it.Last()
+	if !after.IsZero() {
+		ok = it.SeekLT(record.KeyJob(after))
+	}
+	for ok && f(z.decode(record.ParseJobKey(it.Key()), it.Value())) {
+		ok = it.Prev()
+	}
+	return nil
+}
+
+// These calls f for each of ids, which ascend, with nil for a job that does not exist.
+func (z *Summarizer) These(ids []record.JobID, f func(record.JobID, *Summary)) (err error) {
+	defer record.Catch(&err)
+	it := z.v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
+	defer func() { record.Must(it.Close()) }()
+	for _, id := range ids {
+		if key := record.KeyJob(id); it.SeekGE(key) && bytes.Equal(it.Key(), key) {
+			f(id, z.decode(id, it.Value()))
+		} else {
+			f(id, nil)
+		}
+	}
+	return nil
+}
+
+func (z *Summarizer) decode(id record.JobID, b []byte) *Summary {
+	return z.summarize(z.whole(kernel.DecodeJob(id, b)))
+}
+
+// whole completes a decoded job whose later steps have records of their own.
+func (z *Summarizer) whole(j *kernel.Job) *kernel.Job {
+	if n := len(j.Steps); n > 0 && j.Steps[n-1].State == 0 {
+		return kernel.ReadJob(z.v.Disk, j.ID)
+	}
+	return j
+}
+
+func (z *Summarizer) shape(j *kernel.Job) *shape {
+	key := shapeKey{j.Graph, j.Namespace}
+	if sh := z.shapes[key]; sh != nil {
+		return sh
+	}
+	g := z.v.M.Graphs.Get(z.v.Disk, j.Graph)
+	sh, seen := &shape{graph: g, steps: make([]kernel.Route, g.Len()), keyed: -1}, map[kernel.Route]bool{}
+	for i := range g.Steps {
+		s := &g.Steps[i]
+		if s.Waits() {
+			continue
+		}
+		r := kernel.Route{Namespace: j.Namespace, Queue: s.Options.WithDefaults().Queue, Task: s.Task}
+		sh.steps[i] = r
+		for _, r.Task = range [...]string{s.Task, s.Merge} {
+			if r.Task != "" && !seen[r] {
+				seen[r], sh.routes = true, append(sh.routes, r)
+			}
+		}
+		if sh.keyed < 0 && s.Single() && s.Options.PartitionBy != "" {
+			sh.keyed = i
+		}
+	}
+	if len(z.shapes) == maxShapes {
+		clear(z.shapes)
+	}
+	z.shapes[key] = sh
+	return sh
+}
+
+func (z *Summarizer) summarize(j *kernel.Job) *Summary {
+	v, sh, s := z.v, z.shape(j), &z.summary
+	*s = Summary{
+		ID: j.ID, Namespace: j.Namespace, Workflow: sh.graph.Name, State: j.State, Errors: j.State == record.JobFailure,
+		CreatedMS: v.State.Shown(j.CreatedMS), FinishedMS: v.State.Shown(j.FinishedMS),
+		Partition: j.Opts.GetPartition(), Routes: sh.routes, Doing: s.Doing[:0],
+	}
+	if sh.keyed >= 0 {
+		s.Partition = v.partitionOf(j, sh.graph, uint32(sh.keyed))
+	}
+	if j.State == record.JobPaused {
+		s.Whole = ActivityPaused
+	} else if sh.graph.Compensable() {
+		if u := kernel.UndoingOf(v.Disk, j.ID); u != nil && u.State == kernel.UndoRuns {
+			s.Whole = ActivityCompensating
+		}
+	}
+	for i := range j.Steps {
+		s.Errors = s.Errors || v.hasFailed(j, &sh.graph.Steps[i], uint32(i))
+		if j.State == record.JobRunning {
+			z.addDoing(j, sh, uint32(i))
+		}
+	}
+	if j.State == record.JobRunning && len(s.Doing) == 0 && len(j.Steps) > 0 { // its start time or its unique key holds it back
+		d := Doing{Activity: ActivityWaiting, Partition: s.Partition}
+		if j.Waits(&v.State) {
+			d.Activity = ActivityScheduled
+		}
+		d.Route = sh.steps[0]
+		s.Doing = append(s.Doing, d)
+	}
+	return s
+}
+
+var stepActivities = [record.TaskUndone + 1]Activity{
+	record.TaskScheduled: ActivityScheduled, record.TaskPending: ActivityPending, record.TaskStarted: ActivityStarted,
+	record.TaskRetry: ActivityRetry, record.TaskWaiting: ActivityWaiting,
+}
+
+func (z *Summarizer) addDoing(j *kernel.Job, sh *shape, i uint32) {
+	s := &z.summary
+	d := Doing{Route: sh.steps[i], Activity: stepActivities[j.Steps[i].State], Partition: s.Partition, Step: i}
+	if d.Activity == 0 {
+		return
+	}
+	if int(i) != sh.keyed {
+		d.Partition = z.v.partitionOf(j, sh.graph, i)
+	}
+	g := z.v.group(j, &sh.graph.Steps[i], i)
+	if g == nil {
+		s.Doing = append(s.Doing, d)
+		return
+	}
+	for a, n := range [...]uint64{ActivityStarted: uint64(g.Held), ActivityRetry: uint64(g.Retry), ActivityPending: runnable(g)} {
+		if d.Activity = Activity(a); n > 0 && (d.Activity != ActivityPending || g.Queued || g.Live > g.Held+g.Retry) {
+			s.Doing = append(s.Doing, d)
+		}
+	}
+}
+
+// runnable is how many tasks of a group its queue counts as waiting.
+func runnable(g *kernel.Group) uint64 { return g.Waiting() + uint64(g.Live-g.Held-g.Retry) }
+
+// group returns the group of a map or fold step that is under way, and nil for any other step.
+func (v View) group(j *kernel.Job, s *dag.Step, i uint32) *kernel.Group {
+	if state := j.Steps[i].State; s.Single() || state != record.TaskPending && state != record.TaskStarted {
+		return nil
+	}
+	if b := v.Disk.Get(record.KeyGroup(j.ID, i)); b != nil {
+		return kernel.DecodeGroup(b)
+	}
+	return nil
+}
+
+// partitionOf is the fairness key of a step's tasks, as far as it is known yet.
+func (v View) partitionOf(j *kernel.Job, g *dag.Graph, i uint32) string {
+	s, tk := &g.Steps[i], &j.Steps[i]
+	switch {
+	case s.Options.PartitionBy == "" || !s.Single():
+	case tk.Part != 0:
+		return v.partName(tk.Part)
+	case s.Input.Op == dag.OpInput || tk.Attempts > 0 && (tk.State == record.TaskRetry || tk.State == record.TaskDead || tk.State == record.TaskSuccess):
+		if doc := (&bounded{left: maxKeyedInput}); v.TaskInput(doc, j.Ref(i)) == nil {
+			return cmp.Or(dag.PartitionOf(doc.Bytes(), s.Options.PartitionBy), j.Opts.GetPartition())
+		}
+	}
+	return j.Opts.GetPartition()
+}
+
+// hasFailed reports whether an attempt of a step has failed or lost its worker.
+func (v View) hasFailed(j *kernel.Job, s *dag.Step, i uint32) (failed bool) {
+	tk := &j.Steps[i]
+	if s.Single() {
+		return tk.Crashes > 0 || tk.Tries > 0 && (tk.Attempts > 1 || tk.Attempts == 1 && tk.State != record.TaskSuccess)
+	}
+	prefix := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartAttempt), i)
+	seen := 0
+	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(_, b []byte) bool {
+		failed, seen = kernel.DecodeAttempt(b).Why <= kernel.EndWorkerLost, seen+1
+		return !failed && seen < kernel.AttemptsKept
+	})
+	return failed
+}
