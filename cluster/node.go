@@ -17,6 +17,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/dashboard"
+	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/metrics"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -29,6 +30,7 @@ type Node struct {
 	cfg        Config
 	logger     *slog.Logger
 	replica    *replica
+	history    history.Recorder
 	logs       *guardedLog
 	stable     *guardedStable
 	watch      *watchdog
@@ -130,10 +132,11 @@ func (n *Node) open() error {
 	if err := n.changeIdentity(func(id *identity) { id.Node = n.cfg.NodeID }); err != nil {
 		return err
 	}
+	n.openHistory()
 	n.http = newHTTPClient(n.cfg, n.secure)
 	n.http.Transport = &wire.Bearer{Token: n.ownToken, By: n.http.Transport}
 	n.closers = append(n.closers, func() error { n.http.CloseIdleConnections(); return nil })
-	n.server = n.newServer(api.New(n, api.Config{Logger: n.logger, Acknowledged: n.cfg.Acknowledged, Client: n.http, Address: n.cfg.APIAdvertise, ProxyGrace: n.cfg.ProxyGrace, Version: n.cfg.Version, Now: n.now, Zones: n.cfg.zones, Metrics: metrics.New(n), Changes: n.changesAfter, BackedUp: n.noteBackup, Pages: dashboard.New, PagesPath: dashboard.Path, IgnoreTokens: n.cfg.IgnoreTokens, NoAudit: n.cfg.NoAudit, People: n.cfg.People}))
+	n.server = n.newServer(api.New(n, api.Config{Logger: n.logger, Acknowledged: n.cfg.Acknowledged, Client: n.http, Address: n.cfg.APIAdvertise, ProxyGrace: n.cfg.ProxyGrace, Version: n.cfg.Version, Now: n.now, Zones: n.cfg.zones, Metrics: metrics.New(n), History: n.history.Store, Changes: n.changesAfter, BackedUp: n.noteBackup, Pages: dashboard.New, PagesPath: dashboard.Path, IgnoreTokens: n.cfg.IgnoreTokens, NoAudit: n.cfg.NoAudit, People: n.cfg.People}))
 	if n.learnClusterID(); n.failed.Load() != nil {
 		return n.failed.Load()
 	}
@@ -218,6 +221,7 @@ func (n *Node) Run(ctx context.Context) error {
 	back.Go(func() error { return n.secure.watch(background, n.isListed) }) // ends connections whose certificates do not count any more
 	back.Go(func() error { return n.askNeighbours(background) })
 	back.Go(func() error { return n.reclaimSpace(background) })
+	back.Go(func() error { return n.recordHistory(background) })
 	back.Go(func() error { return n.becomeCurrent(background) })
 	back.Go(func() error { return n.warnOfSchedules(background) })
 	back.Go(func() error { return n.requestStateChecks(background) })

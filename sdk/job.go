@@ -21,6 +21,18 @@ const (
 	Canceled State = "CANCELED"
 )
 
+// Activities of a job, as JobStatus.Activity reports them and [JobFilter] selects them. The job's
+// State stays Running, except that a job which is Compensating has usually failed or been canceled.
+const (
+	Pending      State = "PENDING"      // queued
+	Throttled    State = "THROTTLED"    // queued, and held back by a limit
+	Started      State = "STARTED"      // on a worker
+	Retrying     State = "RETRY"        // backing off after a failed attempt
+	Scheduled    State = "SCHEDULED"    // waiting for its start time or a delay
+	Waiting      State = "WAITING"      // for a signal or another job
+	Compensating State = "COMPENSATING" // its compensation is running
+)
+
 // Ended reports whether a job's state is final.
 func (s State) Ended() bool { return s == Success || s == Failure || s == Canceled }
 

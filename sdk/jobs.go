@@ -215,8 +215,14 @@ func (c *Client) change(ctx context.Context, what string, f func(context.Context
 
 // JobFilter selects jobs for List. Empty fields select all.
 type JobFilter struct {
+	// State is a job state, or an activity such as [Pending] or [Retrying]. With Queue or Task, only
+	// the steps that match them count for the activity.
 	State    State
 	Workflow string
+	// Queue and Task select the jobs that have such a step, and Partition those with this fairness key.
+	Queue, Task, Partition string
+	// Since and Until select the jobs that were created at or after Since, and before Until.
+	Since, Until time.Time
 	// Scheduled selects the jobs that wait for their start time; their State is Running.
 	Scheduled bool
 	// Text selects the jobs that mention it, in any case: in their id, key, headers, schedule, batch, names and errors, or in the
@@ -238,10 +244,18 @@ func (c *Client) List(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 	if f.Where != nil {
 		where = *f.Where
 	}
+	var created *apiv1.JobTime
+	if !f.Since.IsZero() || !f.Until.IsZero() {
+		created = &apiv1.JobTime{SinceMs: max(0, f.Since.UnixMilli())}
+		if !f.Until.IsZero() {
+			created.UntilMs = max(1, f.Until.UnixMilli())
+		}
+	}
 	return pages(ctx, c, "list jobs",
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*JobStatus, string, error) {
 			res, err := api.ListJobs(ctx, connect.NewRequest(&apiv1.ListJobsRequest{
 				Namespace: c.cfg.Namespace, State: string(f.State), Workflow: f.Workflow, Scheduled: f.Scheduled, Text: f.Text, Where: where, PartOf: f.PartOf, PageToken: token,
+				Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: created,
 			}))
 			if err != nil {
 				return nil, "", err

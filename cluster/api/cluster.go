@@ -27,9 +27,16 @@ func (s *server) ListWorkers(ctx context.Context, req *connect.Request[apiv1.Lis
 			}
 			res := &apiv1.ListWorkersResponse{Index: v.Index()}
 			for i := range all {
-				if all[i].Namespace == ns {
-					res.Workers = append(res.Workers, s.withDeclaredQueues(worker(&all[i])))
+				if all[i].Namespace != ns {
+					continue
 				}
+				w := s.withDeclaredQueues(worker(&all[i]))
+				if q.GetWithRunning() {
+					if err := addRunning(w, v); err != nil {
+						return nil, err
+					}
+				}
+				res.Workers = append(res.Workers, w)
 			}
 			return res, nil
 		})

@@ -95,6 +95,11 @@ func readJob(v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error)
 		return nil, err
 	}
 	res := &apiv1.GetJobResponse{Job: jobStatus(j), Index: v.Index()}
+	if q.GetWaitMs() == 0 { // a caller that waits wants the result, and should not pay for this
+		if err := addActivity(res.GetJob(), v, id, "", ""); err != nil {
+			return nil, err
+		}
+	}
 	if q.GetWithResult() && j.State.Ended() {
 		res.Result, err = jobResult(v, j)
 	}

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/cluster/find"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -206,56 +204,6 @@ func (s *server) PurgeJob(ctx context.Context, req *connect.Request[apiv1.PurgeJ
 
 func stale(c apiv1.Consistency) bool {
 	return c == apiv1.Consistency_CONSISTENCY_STALE
-}
-
-func (s *server) ListJobs(ctx context.Context, req *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListJobs, s.listJobs)
-}
-
-// textMax bounds what is searched for, as names.
-const textMax = 255
-
-func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
-	ns, size, after, err := pageOf(q, jobIDOf)
-	if err != nil {
-		return nil, err
-	}
-	filter := fsm.JobFilter{Namespace: ns, Workflow: q.GetWorkflow(), Scheduled: q.GetScheduled(), Where: (*fsm.Having)(&q.Where)}
-	if q.GetPartOf() != "" {
-		if filter.PartOf, err = jobIDOf(q.GetPartOf()); err != nil {
-			return nil, err
-		}
-	}
-	if q.GetState() != "" {
-		state, ok := fsm.ParseJobState(q.GetState())
-		if !ok {
-			return nil, invalid("invalid state %.32q: use RUNNING, PAUSED, SUCCESS, FAILURE or CANCELED", q.GetState())
-		}
-		filter.State = state
-	}
-	if len(q.GetText()) > textMax || strings.ContainsRune(q.GetText(), 0) {
-		return nil, invalid("text: the search text must be 1 to %d bytes, without NUL", textMax)
-	}
-	res := &apiv1.ListJobsResponse{Index: v.Index()}
-	var jobs []*fsm.JobView
-	var next fsm.JobID
-	if q.GetText() == "" {
-		jobs, next, err = v.Jobs(filter, after, size)
-	} else {
-		var found find.Found
-		found, err = s.finder.Find(v, find.Query{JobFilter: filter, Text: q.GetText(), After: after, Limit: size})
-		jobs, next, res.Searched = found.Jobs, found.Next, found.Searched
-	}
-	if err != nil {
-		return nil, err
-	}
-	for _, j := range jobs {
-		res.Jobs = append(res.Jobs, jobStatus(j))
-	}
-	if !next.IsZero() {
-		res.NextPageToken = next.String()
-	}
-	return res, nil
 }
 
 // ListTasks shows, on the leader, the progress of running tasks too.

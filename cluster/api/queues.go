@@ -107,13 +107,17 @@ func (s *server) GetQueue(ctx context.Context, req *connect.Request[apiv1.GetQue
 
 // addWaits says for how long the first task of each queue has waited.
 func (s *server) addWaits(queues ...*apiv1.Queue) {
-	now, since := s.h.Status().ElapsedMS, map[[2]string]int64{}
+	now, since := s.h.Status().ElapsedMS, map[[2]string]fsm.Line{}
 	for _, l := range s.h.Machine().Lines() {
-		since[[2]string{l.Namespace, l.Name}] = l.OldestMS
+		since[[2]string{l.Namespace, l.Name}] = l
 	}
 	for _, q := range queues {
-		if oldest := since[[2]string{q.GetNamespace(), q.GetName()}]; oldest != 0 && now != 0 {
-			q.OldestWaitMs = max(0, now-oldest)
+		l := since[[2]string{q.GetNamespace(), q.GetName()}]
+		if l.OldestMS != 0 && now != 0 {
+			q.OldestWaitMs = max(0, now-l.OldestMS)
+		}
+		if l.ThrottledMS != 0 && now != 0 {
+			q.ThrottledWaitMs = max(0, now-l.ThrottledMS)
 		}
 	}
 }

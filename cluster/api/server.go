@@ -17,7 +17,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/find"
+	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
+	"github.com/fanfold/fanfold/cluster/internal/jobindex"
 	"github.com/fanfold/fanfold/cluster/openapi"
 	"github.com/fanfold/fanfold/cluster/people"
 	"github.com/fanfold/fanfold/cluster/plainjson"
@@ -50,6 +52,8 @@ type Config struct {
 	Zones func() zones.Database
 	// Metrics answers GET /metrics; nil: nothing does.
 	Metrics http.Handler
+	// History is the node's metrics history. Default: an empty one.
+	History *history.Store
 	// Changes returns applied entries of the log that follow an index, as backup.Change has them, or ErrLogCut. BackedUp is told until where a backup has
 	// them. Without both nobody can follow the log.
 	Changes  func(after uint64) ([]byte, error)
@@ -78,6 +82,7 @@ type server struct {
 	peers  *peers
 	offers connected
 	finder *find.Finder
+	jobs   *jobindex.Index
 }
 
 var _ apiv1connect.FanfoldHandler = (*server)(nil)
@@ -94,10 +99,14 @@ func New(h Host, cfg Config) http.Handler {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
+	if cfg.History == nil {
+		cfg.History = history.New()
+	}
 	if cfg.Zones == nil {
 		cfg.Zones = zones.Newest
 	}
 	s := &server{h: h, cfg: cfg, logger: cfg.Logger, graphs: newGraphCache(), peers: newPeers(cfg.Client), finder: find.New(func() *fsm.View { return h.Machine().View() })}
+	s.jobs = jobindex.New(h.Machine)
 	json := plainjson.Codecs()
 	path, handler := apiv1connect.NewFanfoldHandler(s,
 		connect.WithCodec(wire.Codec{}),

@@ -53,8 +53,10 @@ func New(open func() *fsm.View) *Finder { return &Finder{open: open, room: index
 type Query struct {
 	fsm.JobFilter        // has a namespace
 	Text          string // in any case
-	After         fsm.JobID
-	Limit         int
+	// Keep, unless it is nil, is a further test for the jobs that match.
+	Keep  func(fsm.JobID) (bool, error)
+	After fsm.JobID
+	Limit int
 }
 
 // Found is a page of jobs, the youngest ids first.
@@ -136,6 +138,11 @@ func (s *search) take(id fsm.JobID) (full bool, err error) {
 	}
 	if err != nil || !s.selects(j) {
 		return false, err
+	}
+	if s.q.Keep != nil {
+		if kept, err := s.q.Keep(id); !kept {
+			return false, err
+		}
 	}
 	if len(s.found.Jobs) == s.q.Limit {
 		s.found.Next = s.found.Jobs[len(s.found.Jobs)-1].ID

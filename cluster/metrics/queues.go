@@ -17,7 +17,8 @@ var (
 	queueWaiting = describe("queue_waiting_tasks", "Tasks that are ready to run and waiting for a slot (queue depth).", "namespace", "queue")
 	queueRunning = describe("queue_running_tasks", "Tasks leased to workers.", "namespace", "queue")
 	queueSlots   = describe("queue_slots", "Total slots of the workers that serve the queue.", "namespace", "queue")
-	queueOldest  = describe("queue_oldest_wait_seconds", "How long the task at the head of the queue has waited.", "namespace", "queue")
+	queueOldest  = describe("queue_oldest_wait_seconds", "How long the oldest waiting task has waited, throttled or not.", "namespace", "queue")
+	queueHeld    = describe("queue_throttled_wait_seconds", "How long the oldest task that a limit holds back has waited.", "namespace", "queue")
 	queueBegun   = describe("queue_begun_tasks_total", "Attempts dispatched to workers since this node started.", "namespace", "queue")
 	queueFull    = describe("queue_budget_used_ratio", "Fraction of the queue's quota in use; at 1, submissions are rejected. 0 without a quota.", "namespace", "queue")
 	budgetFull   = describe("budget_used_ratio", "Fraction of the cluster's quota in use.")
@@ -28,7 +29,7 @@ var (
 type queues struct{ *current }
 
 func (queues) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{queueCount, queueWaiting, queueRunning, queueSlots, queueOldest, queueBegun, queuePaused, queueFull, budgetFull} {
+	for _, d := range []*prometheus.Desc{queueCount, queueWaiting, queueRunning, queueSlots, queueOldest, queueHeld, queueBegun, queuePaused, queueFull, budgetFull} {
 		to <- d
 	}
 }
@@ -54,6 +55,10 @@ func (n queues) Collect(to chan<- prometheus.Metric) {
 			wait = max(0, now-q.OldestMS)
 		}
 		gauge(to, queueOldest, float64(wait)/1000, q.Namespace, q.Name)
+		if wait = 0; q.ThrottledMS != 0 {
+			wait = max(0, now-q.ThrottledMS)
+		}
+		gauge(to, queueHeld, float64(wait)/1000, q.Namespace, q.Name)
 		counter(to, queueBegun, q.Begun, q.Namespace, q.Name)
 		gauge(to, queuePaused, yes(q.Paused), q.Namespace, q.Name)
 		gauge(to, queueFull, q.Full, q.Namespace, q.Name)

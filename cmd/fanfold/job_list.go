@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -20,6 +21,7 @@ func (a *app) jobList() *cobra.Command {
 	var request apiv1.ListJobsRequest
 	var stale bool
 	var where []string
+	var since, until string
 	cmd := &cobra.Command{
 		Use: "list", Short: "List jobs, newest first", Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -34,8 +36,8 @@ func (a *app) jobList() *cobra.Command {
 				return err
 			}
 			request.State = strings.ToUpper(request.State)
-			if request.State == glance.Scheduled {
-				request.State, request.Scheduled = "", true
+			if request.Time, err = createdBetween(since, until); err != nil {
+				return err
 			}
 			answer, err := listJobs(cmd.Context(), client, &request)
 			if err != nil {
@@ -45,15 +47,22 @@ func (a *app) jobList() *cobra.Command {
 				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
 			}
 			return a.printer().Message(answer, func(rows *output.Rows) {
-				rows.Add("ID", "WORKFLOW", "STATE", "AGE", "DURATION")
+				rows.Add("ID", "WORKFLOW", "STATE", "AGE", "DURATION", "QUEUE", "ACTIVITY")
 				for _, job := range answer.GetJobs() {
-					rows.Add(job.GetId(), job.GetWorkflow(), glance.State(job), output.Age(job.GetCreatedMs(), time.Now()), took(job))
+					rows.Add(job.GetId(), job.GetWorkflow(), glance.State(job), output.Age(job.GetCreatedMs(), time.Now()), took(job),
+						cmp.Or(job.GetQueue(), "-"), cmp.Or(activityText(job.GetActivity()), "-"))
 				}
 			})
 		},
 	}
 	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
-	cmd.Flags().StringVar(&request.State, "state", "", "only jobs in this state: SCHEDULED, RUNNING (includes SCHEDULED), PAUSED, SUCCESS, FAILURE or CANCELED")
+	cmd.Flags().StringVar(&request.State, "state", "", "only jobs in this state (RUNNING, PAUSED, SUCCESS, FAILURE, CANCELED) or with "+
+		"this activity (PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING, COMPENSATING)")
+	typed.NameVar(cmd.Flags(), &request.Queue, "queue", "", "only jobs with a step in this queue")
+	typed.NameVar(cmd.Flags(), &request.Task, "task", "", "only jobs with a step that runs this task")
+	typed.NameVar(cmd.Flags(), &request.Partition, "partition", "", "only jobs with this fairness key")
+	typed.NameVar(cmd.Flags(), &since, "since", "", "only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	typed.NameVar(cmd.Flags(), &until, "until", "", "only jobs created before this time (same formats as --since)")
 	cmd.Flags().StringVar(&request.Workflow, "workflow", "", "only jobs of this workflow")
 	typed.NameVar(cmd.Flags(), &request.Text, "text", "", "search for this text in the ID, key, workflow, task "+
 		"names, errors, headers, schedule, batch and first 128 bytes of input")
@@ -63,6 +72,31 @@ func (a *app) jobList() *cobra.Command {
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd
+}
+
+// createdBetween reads --since and --until. It returns nil without either.
+func createdBetween(since, until string) (t *apiv1.JobTime, err error) {
+	if since == "" && until == "" {
+		return nil, nil
+	}
+	t = new(apiv1.JobTime)
+	if t.SinceMs, err = deadTime("--since", since); err != nil {
+		return nil, err
+	}
+	t.UntilMs, err = deadTime("--until", until)
+	return t, err
+}
+
+// activityText says in one line what a job is doing; "" for a job that has finished.
+func activityText(a *apiv1.Activity) string {
+	if a == nil {
+		return ""
+	}
+	text := a.GetState() + ": " + a.GetDetail()
+	if left := time.Until(time.UnixMilli(a.GetUntilMs())); left > 0 {
+		text += " (" + output.Duration(left) + " left)"
+	}
+	return text
 }
 
 // listJobs asks again as long as a search has not gone over all jobs, for the node answers each call soon.

@@ -31,6 +31,9 @@ func jobTable(rows *output.Rows, job *apiv1.JobStatus) {
 	rows.Add("job", job.GetId())
 	rows.Add("workflow", job.GetWorkflow())
 	rows.Add("state", glance.State(job))
+	if text := activityText(job.GetActivity()); text != "" {
+		rows.Add("activity", text)
+	}
 	rows.Add("created", time.UnixMilli(job.GetCreatedMs()).UTC().Format(time.RFC3339))
 	if job.GetStartsMs() != 0 {
 		rows.Add("starts", time.UnixMilli(job.GetStartsMs()).UTC().Format(time.RFC3339))

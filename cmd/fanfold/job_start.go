@@ -38,3 +38,10 @@ func (a *app) jobStart() *cobra.Command {
 	typed.SpanVar(cmd.Flags(), &runIn, "run-in", 0, "new start time, as a delay from now")
 	return cmd
 }
+
+func (a *app) jobRetryNow() *cobra.Command {
+	return a.onJob("retry-now ID", "End the backoff of a job's tasks that wait to retry", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryNow, &apiv1.RetryNowRequest{Id: id, Namespace: f.namespace})
+		return a.done(err, "job %s: tasks that were backing off and are queued again: %d", id, answer.GetTasks())
+	})
+}

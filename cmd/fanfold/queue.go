@@ -56,7 +56,11 @@ func longestWait(q *apiv1.Queue) string {
 	if q.GetOldestWaitMs() == 0 {
 		return "-"
 	}
-	return output.Duration(time.Duration(q.GetOldestWaitMs()) * time.Millisecond)
+	text := output.Duration(time.Duration(q.GetOldestWaitMs()) * time.Millisecond)
+	if q.GetThrottledWaitMs() == q.GetOldestWaitMs() {
+		return text + " (throttled)"
+	}
+	return text
 }
 
 // queueState is what keeps a queue from working as usual.
@@ -64,6 +68,9 @@ func queueState(q *apiv1.Queue) string {
 	var states []string
 	if q.GetPaused() {
 		states = append(states, "paused")
+	}
+	if q.GetThrottledWaitMs() > 0 {
+		states = append(states, "throttled")
 	}
 	if q.GetDraining() {
 		states = append(states, "draining")

@@ -18,9 +18,12 @@ import (
 // since is the version of the programs that know all fields below (docs/formats.md).
 const since = 3
 
+// sinceJobFilters is the version that filters jobs by queue, task, fairness key and time.
+const sinceJobFilters = 5
+
 type node struct {
 	apiv1connect.FanfoldClient
-	knows atomic.Bool // it has said so; one that did not is asked again, for it may have been upgraded
+	version atomic.Uint32 // the newest that it has reported; if too old, it is asked again, for it may have been upgraded
 }
 
 // Than is the API of one node, which refuses with CONFLICT what the node would misunderstand. Who submits by a stream calls CheckJob and Explain.
@@ -59,7 +62,11 @@ func Explain(ctx context.Context, api apiv1connect.FanfoldClient, results []*api
 }
 
 func (n *node) need(ctx context.Context, used bool, what string) error {
-	if !used || n.knows.Load() {
+	return n.needVersion(ctx, since, used, what)
+}
+
+func (n *node) needVersion(ctx context.Context, version uint32, used bool, what string) error {
+	if !used || n.version.Load() >= version {
 		return nil
 	}
 	status, err := n.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
@@ -67,7 +74,7 @@ func (n *node) need(ctx context.Context, used bool, what string) error {
 	case connect.CodeOf(err) == connect.CodePermissionDenied: // not for this token: the call itself may be
 	case err != nil:
 		return err
-	case status.Msg.GetNewestVersion() < since:
+	case status.Msg.GetNewestVersion() < version:
 		text := "node " + status.Msg.GetNodeId() + " runs an older version that does not support " + what + ": upgrade the nodes first"
 		refusal := connect.NewError(connect.CodeFailedPrecondition, errors.New(text))
 		if detail, err := connect.NewErrorDetail(&apiv1.ErrorInfo{Code: "CONFLICT", Message: text}); err == nil {
@@ -75,7 +82,10 @@ func (n *node) need(ctx context.Context, used bool, what string) error {
 		}
 		return refusal
 	}
-	n.knows.Store(true)
+	if err == nil {
+		version = status.Msg.GetNewestVersion()
+	}
+	n.version.Store(version)
 	return nil
 }
 
@@ -114,6 +124,10 @@ func (n *node) ListJobs(ctx context.Context, r *connect.Request[apiv1.ListJobsRe
 	q := r.Msg
 	filtered := q.GetScheduled() || len(q.GetWhere()) > 0 || q.GetText() != "" || q.GetPartOf() != ""
 	if err := n.need(ctx, filtered, "lists of jobs by attribute, text, parent or start time"); err != nil {
+		return nil, err
+	}
+	filtered = q.GetQueue() != "" || q.GetTask() != "" || q.GetPartition() != "" || q.GetTime() != nil || q.GetWithErrors()
+	if err := n.needVersion(ctx, sinceJobFilters, filtered, "lists of jobs by queue, task, fairness key, time or errors"); err != nil {
 		return nil, err
 	}
 	return n.FanfoldClient.ListJobs(ctx, r)

@@ -687,8 +687,13 @@ type JobStatus struct {
 	PartOf          string            `protobuf:"bytes,104,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                                                                     // the parent job
 	PartStep        string            `protobuf:"bytes,105,opt,name=part_step,json=partStep,proto3" json:"part_step,omitempty"`                                                               // the parent's step
 	PartItem        uint64            `protobuf:"varint,106,opt,name=part_item,json=partItem,proto3" json:"part_item,omitempty"`                                                              // the item, from 1, if that step starts one child job per item
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The next three are set by ListJobs, and by GetJob without wait_ms.
+	Activity      *Activity `protobuf:"bytes,110,opt,name=activity,proto3" json:"activity,omitempty"`                             // absent once the job and its compensation have finished
+	Queue         string    `protobuf:"bytes,111,opt,name=queue,proto3" json:"queue,omitempty"`                                   // of the activity, or else of the job's first task
+	Partition     string    `protobuf:"bytes,112,opt,name=partition,proto3" json:"partition,omitempty"`                           // the fairness key, likewise
+	InputPreview  string    `protobuf:"bytes,113,opt,name=input_preview,json=inputPreview,proto3" json:"input_preview,omitempty"` // ListJobs with with_input: the first 128 bytes of an inline input
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobStatus) Reset() {
@@ -929,6 +934,34 @@ func (x *JobStatus) GetPartItem() uint64 {
 		return x.PartItem
 	}
 	return 0
+}
+
+func (x *JobStatus) GetActivity() *Activity {
+	if x != nil {
+		return x.Activity
+	}
+	return nil
+}
+
+func (x *JobStatus) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *JobStatus) GetPartition() string {
+	if x != nil {
+		return x.Partition
+	}
+	return ""
+}
+
+func (x *JobStatus) GetInputPreview() string {
+	if x != nil {
+		return x.InputPreview
+	}
+	return ""
 }
 
 // UndoStatus is the progress of a job's compensation.
@@ -1206,19 +1239,27 @@ func (x *StepStatus) GetTolerate() uint64 {
 }
 
 type ListJobsRequest struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Namespace   string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	State       string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
-	Workflow    string                 `protobuf:"bytes,3,opt,name=workflow,proto3" json:"workflow,omitempty"`
-	PageSize    uint32                 `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
-	PageToken   string                 `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	Consistency Consistency            `protobuf:"varint,6,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
-	Scheduled   bool                   `protobuf:"varint,7,opt,name=scheduled,proto3" json:"scheduled,omitempty"` // only jobs that are waiting for their start time
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// A job state, or an Activity.state. With queue or task, only the steps that match them count
+	// for the activity.
+	State       string      `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
+	Workflow    string      `protobuf:"bytes,3,opt,name=workflow,proto3" json:"workflow,omitempty"`
+	PageSize    uint32      `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	PageToken   string      `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	Consistency Consistency `protobuf:"varint,6,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	Scheduled   bool        `protobuf:"varint,7,opt,name=scheduled,proto3" json:"scheduled,omitempty"` // only jobs that are waiting for their start time
 	// Only jobs that contain this text, ignoring case, in their ID, key, headers, schedule, batch,
 	// names or errors, or at the start of their input.
 	Text          string            `protobuf:"bytes,8,opt,name=text,proto3" json:"text,omitempty"`
 	Where         map[string]string `protobuf:"bytes,100,rep,name=where,proto3" json:"where,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // only jobs with these search attributes
 	PartOf        string            `protobuf:"bytes,101,opt,name=part_of,json=partOf,proto3" json:"part_of,omitempty"`                                                           // only child jobs of this job
+	Queue         string            `protobuf:"bytes,110,opt,name=queue,proto3" json:"queue,omitempty"`                                                                           // only jobs with a step in this queue
+	Task          string            `protobuf:"bytes,111,opt,name=task,proto3" json:"task,omitempty"`                                                                             // only jobs with a step that runs this task
+	Partition     string            `protobuf:"bytes,112,opt,name=partition,proto3" json:"partition,omitempty"`                                                                   // only jobs with this fairness key
+	Time          *JobTime          `protobuf:"bytes,113,opt,name=time,proto3" json:"time,omitempty"`
+	WithErrors    bool              `protobuf:"varint,114,opt,name=with_errors,json=withErrors,proto3" json:"with_errors,omitempty"` // only jobs that have failed, or have had a failed attempt
+	WithInput     bool              `protobuf:"varint,115,opt,name=with_input,json=withInput,proto3" json:"with_input,omitempty"`    // set JobStatus.input_preview
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1321,6 +1362,48 @@ func (x *ListJobsRequest) GetPartOf() string {
 		return x.PartOf
 	}
 	return ""
+}
+
+func (x *ListJobsRequest) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetTask() string {
+	if x != nil {
+		return x.Task
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetPartition() string {
+	if x != nil {
+		return x.Partition
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetTime() *JobTime {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *ListJobsRequest) GetWithErrors() bool {
+	if x != nil {
+		return x.WithErrors
+	}
+	return false
+}
+
+func (x *ListJobsRequest) GetWithInput() bool {
+	if x != nil {
+		return x.WithInput
+	}
+	return false
 }
 
 type ListJobsResponse struct {
@@ -3909,6 +3992,7 @@ type ListWorkersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Consistency   Consistency            `protobuf:"varint,2,opt,name=consistency,proto3,enum=fanfold.v1.Consistency" json:"consistency,omitempty"`
+	WithRunning   bool                   `protobuf:"varint,10,opt,name=with_running,json=withRunning,proto3" json:"with_running,omitempty"` // set Worker.running
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3955,6 +4039,13 @@ func (x *ListWorkersRequest) GetConsistency() Consistency {
 		return x.Consistency
 	}
 	return Consistency_CONSISTENCY_UNSPECIFIED
+}
+
+func (x *ListWorkersRequest) GetWithRunning() bool {
+	if x != nil {
+		return x.WithRunning
+	}
+	return false
 }
 
 type ListWorkersResponse struct {
@@ -4022,12 +4113,13 @@ type Worker struct {
 	Draining  bool                   `protobuf:"varint,9,opt,name=draining,proto3" json:"draining,omitempty"`
 	// Slots that all queues share, in which case each queue's slots are its weight. 0: each queue has
 	// its own.
-	Slots         uint32        `protobuf:"varint,20,opt,name=slots,proto3" json:"slots,omitempty"`
-	Strict        bool          `protobuf:"varint,21,opt,name=strict,proto3" json:"strict,omitempty"`    // with slots: the queue with the highest weight is always preferred
-	Prefetch      []*QueueSlots `protobuf:"bytes,22,rep,name=prefetch,proto3" json:"prefetch,omitempty"` // tasks that it may hold beyond its slots
-	Away          bool          `protobuf:"varint,23,opt,name=away,proto3" json:"away,omitempty"`        // disconnected: it gets no tasks until it reconnects
-	Stuck         uint32        `protobuf:"varint,24,opt,name=stuck,proto3" json:"stuck,omitempty"`      // slots held by handlers that have timed out and not returned
-	Version       string        `protobuf:"bytes,80,opt,name=version,proto3" json:"version,omitempty"`   // the worker version; "": none
+	Slots         uint32         `protobuf:"varint,20,opt,name=slots,proto3" json:"slots,omitempty"`
+	Strict        bool           `protobuf:"varint,21,opt,name=strict,proto3" json:"strict,omitempty"`    // with slots: the queue with the highest weight is always preferred
+	Prefetch      []*QueueSlots  `protobuf:"bytes,22,rep,name=prefetch,proto3" json:"prefetch,omitempty"` // tasks that it may hold beyond its slots
+	Away          bool           `protobuf:"varint,23,opt,name=away,proto3" json:"away,omitempty"`        // disconnected: it gets no tasks until it reconnects
+	Stuck         uint32         `protobuf:"varint,24,opt,name=stuck,proto3" json:"stuck,omitempty"`      // slots held by handlers that have timed out and not returned
+	Version       string         `protobuf:"bytes,80,opt,name=version,proto3" json:"version,omitempty"`   // the worker version; "": none
+	Running       []*RunningTask `protobuf:"bytes,110,rep,name=running,proto3" json:"running,omitempty"`  // with with_running: the 10 oldest attempts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4165,6 +4257,13 @@ func (x *Worker) GetVersion() string {
 		return x.Version
 	}
 	return ""
+}
+
+func (x *Worker) GetRunning() []*RunningTask {
+	if x != nil {
+		return x.Running
+	}
+	return nil
 }
 
 type ListQueuesRequest struct {
@@ -5845,7 +5944,7 @@ var File_v1_fanfold_proto protoreflect.FileDescriptor
 const file_v1_fanfold_proto_rawDesc = "" +
 	"\n" +
 	"\x10v1/fanfold.proto\x12\n" +
-	"fanfold.v1\x1a\x0ev1/audit.proto\x1a\x10v1/batches.proto\x1a\fv1/job.proto\x1a\x13v1/namespaces.proto\x1a\rv1/dead.proto\x1a\x0fv1/queues.proto\x1a\x10v1/signals.proto\x1a\x0ev1/steer.proto\x1a\x0ev1/tasks.proto\x1a\x0fv1/tokens.proto\x1a\x11v1/versions.proto\x1a\x11v1/webhooks.proto\x1a\x12v1/schedules.proto\"8\n" +
+	"fanfold.v1\x1a\x0ev1/audit.proto\x1a\x10v1/batches.proto\x1a\fv1/job.proto\x1a\x10v1/monitor.proto\x1a\x13v1/namespaces.proto\x1a\rv1/dead.proto\x1a\x0fv1/queues.proto\x1a\x10v1/signals.proto\x1a\x0ev1/steer.proto\x1a\x0ev1/tasks.proto\x1a\x0fv1/tokens.proto\x1a\x11v1/versions.proto\x1a\x11v1/webhooks.proto\x1a\x12v1/schedules.proto\"8\n" +
 	"\x11SubmitJobsRequest\x12#\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0f.fanfold.v1.JobR\x04jobs\"^\n" +
 	"\x12SubmitJobsResponse\x122\n" +
@@ -5889,7 +5988,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x0eGetJobResponse\x12'\n" +
 	"\x03job\x18\x01 \x01(\v2\x15.fanfold.v1.JobStatusR\x03job\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12-\n" +
-	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xea\b\n" +
+	"\x06result\x18\x03 \x01(\v2\x15.fanfold.v1.JobResultR\x06result\"\xf5\t\n" +
 	"\tJobStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x1a\n" +
@@ -5926,7 +6025,11 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tfork_step\x18g \x01(\tR\bforkStep\x12\x17\n" +
 	"\apart_of\x18h \x01(\tR\x06partOf\x12\x1b\n" +
 	"\tpart_step\x18i \x01(\tR\bpartStep\x12\x1b\n" +
-	"\tpart_item\x18j \x01(\x04R\bpartItem\x1a:\n" +
+	"\tpart_item\x18j \x01(\x04R\bpartItem\x120\n" +
+	"\bactivity\x18n \x01(\v2\x14.fanfold.v1.ActivityR\bactivity\x12\x14\n" +
+	"\x05queue\x18o \x01(\tR\x05queue\x12\x1c\n" +
+	"\tpartition\x18p \x01(\tR\tpartition\x12#\n" +
+	"\rinput_preview\x18q \x01(\tR\finputPreview\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
@@ -5962,7 +6065,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05fence\x184 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x1c\n" +
 	"\tdiscarded\x18# \x01(\x04R\tdiscarded\x12!\n" +
 	"\fmax_parallel\x18Z \x01(\rR\vmaxParallel\x12\x1a\n" +
-	"\btolerate\x18[ \x01(\x04R\btolerate\"\x9b\x03\n" +
+	"\btolerate\x18[ \x01(\x04R\btolerate\"\xcc\x04\n" +
 	"\x0fListJobsRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x1a\n" +
@@ -5974,7 +6077,15 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tscheduled\x18\a \x01(\bR\tscheduled\x12\x12\n" +
 	"\x04text\x18\b \x01(\tR\x04text\x12<\n" +
 	"\x05where\x18d \x03(\v2&.fanfold.v1.ListJobsRequest.WhereEntryR\x05where\x12\x17\n" +
-	"\apart_of\x18e \x01(\tR\x06partOf\x1a8\n" +
+	"\apart_of\x18e \x01(\tR\x06partOf\x12\x14\n" +
+	"\x05queue\x18n \x01(\tR\x05queue\x12\x12\n" +
+	"\x04task\x18o \x01(\tR\x04task\x12\x1c\n" +
+	"\tpartition\x18p \x01(\tR\tpartition\x12'\n" +
+	"\x04time\x18q \x01(\v2\x13.fanfold.v1.JobTimeR\x04time\x12\x1f\n" +
+	"\vwith_errors\x18r \x01(\bR\n" +
+	"withErrors\x12\x1d\n" +
+	"\n" +
+	"with_input\x18s \x01(\bR\twithInput\x1a8\n" +
 	"\n" +
 	"WhereEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -6188,13 +6299,15 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x06Revoke\x12'\n" +
 	"\x05fence\x18\x01 \x01(\v2\x11.fanfold.v1.FenceR\x05fence\x12\x14\n" +
 	"\x05cause\x18\x02 \x01(\tR\x05cause\x12\x16\n" +
-	"\x06reason\x182 \x01(\tR\x06reason\"m\n" +
+	"\x06reason\x182 \x01(\tR\x06reason\"\x90\x01\n" +
 	"\x12ListWorkersRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x129\n" +
-	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\"Y\n" +
+	"\vconsistency\x18\x02 \x01(\x0e2\x17.fanfold.v1.ConsistencyR\vconsistency\x12!\n" +
+	"\fwith_running\x18\n" +
+	" \x01(\bR\vwithRunning\"Y\n" +
 	"\x13ListWorkersResponse\x12,\n" +
 	"\aworkers\x18\x01 \x03(\v2\x12.fanfold.v1.WorkerR\aworkers\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xae\x04\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xe1\x04\n" +
 	"\x06Worker\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -6210,7 +6323,8 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\bprefetch\x18\x16 \x03(\v2\x16.fanfold.v1.QueueSlotsR\bprefetch\x12\x12\n" +
 	"\x04away\x18\x17 \x01(\bR\x04away\x12\x14\n" +
 	"\x05stuck\x18\x18 \x01(\rR\x05stuck\x12\x18\n" +
-	"\aversion\x18P \x01(\tR\aversion\x1a9\n" +
+	"\aversion\x18P \x01(\tR\aversion\x121\n" +
+	"\arunning\x18n \x03(\v2\x17.fanfold.v1.RunningTaskR\arunning\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +
@@ -6367,7 +6481,7 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x14\n" +
 	"\x05known\x18\x03 \x01(\bR\x05known\x12\x17\n" +
-	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\xde8\n" +
+	"\anode_id\x18\x04 \x01(\tR\x06nodeId2\x8c;\n" +
 	"\aFanfold\x12K\n" +
 	"\n" +
 	"SubmitJobs\x12\x1d.fanfold.v1.SubmitJobsRequest\x1a\x1e.fanfold.v1.SubmitJobsResponse\x12Q\n" +
@@ -6375,10 +6489,15 @@ const file_v1_fanfold_proto_rawDesc = "" +
 	"\tAwaitJobs\x12\x1c.fanfold.v1.AwaitJobsRequest\x1a\x1d.fanfold.v1.AwaitJobsResponse(\x010\x01\x12?\n" +
 	"\x06GetJob\x12\x19.fanfold.v1.GetJobRequest\x1a\x1a.fanfold.v1.GetJobResponse\x12E\n" +
 	"\bListJobs\x12\x1b.fanfold.v1.ListJobsRequest\x1a\x1c.fanfold.v1.ListJobsResponse\x12H\n" +
+	"\tCountJobs\x12\x1c.fanfold.v1.CountJobsRequest\x1a\x1d.fanfold.v1.CountJobsResponse\x12N\n" +
+	"\vListRetries\x12\x1e.fanfold.v1.ListRetriesRequest\x1a\x1f.fanfold.v1.ListRetriesResponse\x12K\n" +
+	"\n" +
+	"GetHistory\x12\x1d.fanfold.v1.GetHistoryRequest\x1a\x1e.fanfold.v1.GetHistoryResponse\x12H\n" +
 	"\tListTasks\x12\x1c.fanfold.v1.ListTasksRequest\x1a\x1d.fanfold.v1.ListTasksResponse\x12G\n" +
 	"\bWatchJob\x12\x1b.fanfold.v1.WatchJobRequest\x1a\x1c.fanfold.v1.WatchJobResponse0\x01\x12H\n" +
 	"\tCancelJob\x12\x1c.fanfold.v1.CancelJobRequest\x1a\x1d.fanfold.v1.CancelJobResponse\x12E\n" +
 	"\bRetryJob\x12\x1b.fanfold.v1.RetryJobRequest\x1a\x1c.fanfold.v1.RetryJobResponse\x12E\n" +
+	"\bRetryNow\x12\x1b.fanfold.v1.RetryNowRequest\x1a\x1c.fanfold.v1.RetryNowResponse\x12E\n" +
 	"\bStartJob\x12\x1b.fanfold.v1.StartJobRequest\x1a\x1c.fanfold.v1.StartJobResponse\x12E\n" +
 	"\bPauseJob\x12\x1b.fanfold.v1.PauseJobRequest\x1a\x1c.fanfold.v1.PauseJobResponse\x12H\n" +
 	"\tResumeJob\x12\x1c.fanfold.v1.ResumeJobRequest\x1a\x1d.fanfold.v1.ResumeJobResponse\x12N\n" +
@@ -6573,145 +6692,156 @@ var file_v1_fanfold_proto_goTypes = []any{
 	(Consistency)(0),                   // 79: fanfold.v1.Consistency
 	(*UniqueStatus)(nil),               // 80: fanfold.v1.UniqueStatus
 	(*PauseStatus)(nil),                // 81: fanfold.v1.PauseStatus
-	(*Progress)(nil),                   // 82: fanfold.v1.Progress
-	(*Fence)(nil),                      // 83: fanfold.v1.Fence
-	(*LogLine)(nil),                    // 84: fanfold.v1.LogLine
-	(*Value)(nil),                      // 85: fanfold.v1.Value
-	(*Queue)(nil),                      // 86: fanfold.v1.Queue
-	(*PauseJobRequest)(nil),            // 87: fanfold.v1.PauseJobRequest
-	(*ResumeJobRequest)(nil),           // 88: fanfold.v1.ResumeJobRequest
-	(*ChangeInputRequest)(nil),         // 89: fanfold.v1.ChangeInputRequest
-	(*ForkJobRequest)(nil),             // 90: fanfold.v1.ForkJobRequest
-	(*PreviewRerunRequest)(nil),        // 91: fanfold.v1.PreviewRerunRequest
-	(*BindJobRequest)(nil),             // 92: fanfold.v1.BindJobRequest
-	(*RollJobsRequest)(nil),            // 93: fanfold.v1.RollJobsRequest
-	(*ListVersionsRequest)(nil),        // 94: fanfold.v1.ListVersionsRequest
-	(*SetMapRequest)(nil),              // 95: fanfold.v1.SetMapRequest
-	(*SendSignalRequest)(nil),          // 96: fanfold.v1.SendSignalRequest
-	(*CreateLinkRequest)(nil),          // 97: fanfold.v1.CreateLinkRequest
-	(*GetQueueRequest)(nil),            // 98: fanfold.v1.GetQueueRequest
-	(*SetQueueRequest)(nil),            // 99: fanfold.v1.SetQueueRequest
-	(*PauseQueueRequest)(nil),          // 100: fanfold.v1.PauseQueueRequest
-	(*ResumeQueueRequest)(nil),         // 101: fanfold.v1.ResumeQueueRequest
-	(*DrainQueueRequest)(nil),          // 102: fanfold.v1.DrainQueueRequest
-	(*UndrainQueueRequest)(nil),        // 103: fanfold.v1.UndrainQueueRequest
-	(*PurgeQueueRequest)(nil),          // 104: fanfold.v1.PurgeQueueRequest
-	(*ListLimitsRequest)(nil),          // 105: fanfold.v1.ListLimitsRequest
-	(*SetLimitRequest)(nil),            // 106: fanfold.v1.SetLimitRequest
-	(*DeleteLimitRequest)(nil),         // 107: fanfold.v1.DeleteLimitRequest
-	(*SetBudgetRequest)(nil),           // 108: fanfold.v1.SetBudgetRequest
-	(*GetBudgetRequest)(nil),           // 109: fanfold.v1.GetBudgetRequest
-	(*SetScheduleRequest)(nil),         // 110: fanfold.v1.SetScheduleRequest
-	(*DeleteScheduleRequest)(nil),      // 111: fanfold.v1.DeleteScheduleRequest
-	(*PauseScheduleRequest)(nil),       // 112: fanfold.v1.PauseScheduleRequest
-	(*ResumeScheduleRequest)(nil),      // 113: fanfold.v1.ResumeScheduleRequest
-	(*TriggerScheduleRequest)(nil),     // 114: fanfold.v1.TriggerScheduleRequest
-	(*BackfillScheduleRequest)(nil),    // 115: fanfold.v1.BackfillScheduleRequest
-	(*PreviewScheduleRequest)(nil),     // 116: fanfold.v1.PreviewScheduleRequest
-	(*GetScheduleRequest)(nil),         // 117: fanfold.v1.GetScheduleRequest
-	(*ListSchedulesRequest)(nil),       // 118: fanfold.v1.ListSchedulesRequest
-	(*ListAttemptsRequest)(nil),        // 119: fanfold.v1.ListAttemptsRequest
-	(*ListDeadRequest)(nil),            // 120: fanfold.v1.ListDeadRequest
-	(*ListDeadGroupsRequest)(nil),      // 121: fanfold.v1.ListDeadGroupsRequest
-	(*StartRedriveRequest)(nil),        // 122: fanfold.v1.StartRedriveRequest
-	(*StopRedriveRequest)(nil),         // 123: fanfold.v1.StopRedriveRequest
-	(*ListRedrivesRequest)(nil),        // 124: fanfold.v1.ListRedrivesRequest
-	(*DiscardJobRequest)(nil),          // 125: fanfold.v1.DiscardJobRequest
-	(*CreateBatchRequest)(nil),         // 126: fanfold.v1.CreateBatchRequest
-	(*CloseBatchRequest)(nil),          // 127: fanfold.v1.CloseBatchRequest
-	(*ReopenBatchRequest)(nil),         // 128: fanfold.v1.ReopenBatchRequest
-	(*CancelBatchRequest)(nil),         // 129: fanfold.v1.CancelBatchRequest
-	(*PurgeBatchRequest)(nil),          // 130: fanfold.v1.PurgeBatchRequest
-	(*GetBatchRequest)(nil),            // 131: fanfold.v1.GetBatchRequest
-	(*ListBatchesRequest)(nil),         // 132: fanfold.v1.ListBatchesRequest
-	(*ListBatchJobsRequest)(nil),       // 133: fanfold.v1.ListBatchJobsRequest
-	(*SetWebhookRequest)(nil),          // 134: fanfold.v1.SetWebhookRequest
-	(*ChangeWebhookRequest)(nil),       // 135: fanfold.v1.ChangeWebhookRequest
-	(*ListWebhooksRequest)(nil),        // 136: fanfold.v1.ListWebhooksRequest
-	(*ListDeliveriesRequest)(nil),      // 137: fanfold.v1.ListDeliveriesRequest
-	(*ReplayDeliveryRequest)(nil),      // 138: fanfold.v1.ReplayDeliveryRequest
-	(*SaveTaskRequest)(nil),            // 139: fanfold.v1.SaveTaskRequest
-	(*TellJobRequest)(nil),             // 140: fanfold.v1.TellJobRequest
-	(*KnownJobsRequest)(nil),           // 141: fanfold.v1.KnownJobsRequest
-	(*ListShownRequest)(nil),           // 142: fanfold.v1.ListShownRequest
-	(*ListSavedRequest)(nil),           // 143: fanfold.v1.ListSavedRequest
-	(*ListLogsRequest)(nil),            // 144: fanfold.v1.ListLogsRequest
-	(*ExplainTaskRequest)(nil),         // 145: fanfold.v1.ExplainTaskRequest
-	(*CreateTokenRequest)(nil),         // 146: fanfold.v1.CreateTokenRequest
-	(*ListTokensRequest)(nil),          // 147: fanfold.v1.ListTokensRequest
-	(*DeleteTokenRequest)(nil),         // 148: fanfold.v1.DeleteTokenRequest
-	(*ListAuditRequest)(nil),           // 149: fanfold.v1.ListAuditRequest
-	(*SetNamespaceRequest)(nil),        // 150: fanfold.v1.SetNamespaceRequest
-	(*GetNamespaceRequest)(nil),        // 151: fanfold.v1.GetNamespaceRequest
-	(*ListNamespacesRequest)(nil),      // 152: fanfold.v1.ListNamespacesRequest
-	(*DeleteNamespaceRequest)(nil),     // 153: fanfold.v1.DeleteNamespaceRequest
-	(*PauseJobResponse)(nil),           // 154: fanfold.v1.PauseJobResponse
-	(*ResumeJobResponse)(nil),          // 155: fanfold.v1.ResumeJobResponse
-	(*ChangeInputResponse)(nil),        // 156: fanfold.v1.ChangeInputResponse
-	(*ForkJobResponse)(nil),            // 157: fanfold.v1.ForkJobResponse
-	(*PreviewRerunResponse)(nil),       // 158: fanfold.v1.PreviewRerunResponse
-	(*BindJobResponse)(nil),            // 159: fanfold.v1.BindJobResponse
-	(*RollJobsResponse)(nil),           // 160: fanfold.v1.RollJobsResponse
-	(*ListVersionsResponse)(nil),       // 161: fanfold.v1.ListVersionsResponse
-	(*SetMapResponse)(nil),             // 162: fanfold.v1.SetMapResponse
-	(*SendSignalResponse)(nil),         // 163: fanfold.v1.SendSignalResponse
-	(*CreateLinkResponse)(nil),         // 164: fanfold.v1.CreateLinkResponse
-	(*GetQueueResponse)(nil),           // 165: fanfold.v1.GetQueueResponse
-	(*SetQueueResponse)(nil),           // 166: fanfold.v1.SetQueueResponse
-	(*PauseQueueResponse)(nil),         // 167: fanfold.v1.PauseQueueResponse
-	(*ResumeQueueResponse)(nil),        // 168: fanfold.v1.ResumeQueueResponse
-	(*DrainQueueResponse)(nil),         // 169: fanfold.v1.DrainQueueResponse
-	(*UndrainQueueResponse)(nil),       // 170: fanfold.v1.UndrainQueueResponse
-	(*PurgeQueueResponse)(nil),         // 171: fanfold.v1.PurgeQueueResponse
-	(*ListLimitsResponse)(nil),         // 172: fanfold.v1.ListLimitsResponse
-	(*SetLimitResponse)(nil),           // 173: fanfold.v1.SetLimitResponse
-	(*DeleteLimitResponse)(nil),        // 174: fanfold.v1.DeleteLimitResponse
-	(*SetBudgetResponse)(nil),          // 175: fanfold.v1.SetBudgetResponse
-	(*GetBudgetResponse)(nil),          // 176: fanfold.v1.GetBudgetResponse
-	(*SetScheduleResponse)(nil),        // 177: fanfold.v1.SetScheduleResponse
-	(*DeleteScheduleResponse)(nil),     // 178: fanfold.v1.DeleteScheduleResponse
-	(*PauseScheduleResponse)(nil),      // 179: fanfold.v1.PauseScheduleResponse
-	(*ResumeScheduleResponse)(nil),     // 180: fanfold.v1.ResumeScheduleResponse
-	(*TriggerScheduleResponse)(nil),    // 181: fanfold.v1.TriggerScheduleResponse
-	(*BackfillScheduleResponse)(nil),   // 182: fanfold.v1.BackfillScheduleResponse
-	(*PreviewScheduleResponse)(nil),    // 183: fanfold.v1.PreviewScheduleResponse
-	(*GetScheduleResponse)(nil),        // 184: fanfold.v1.GetScheduleResponse
-	(*ListSchedulesResponse)(nil),      // 185: fanfold.v1.ListSchedulesResponse
-	(*ListAttemptsResponse)(nil),       // 186: fanfold.v1.ListAttemptsResponse
-	(*ListDeadResponse)(nil),           // 187: fanfold.v1.ListDeadResponse
-	(*ListDeadGroupsResponse)(nil),     // 188: fanfold.v1.ListDeadGroupsResponse
-	(*StartRedriveResponse)(nil),       // 189: fanfold.v1.StartRedriveResponse
-	(*StopRedriveResponse)(nil),        // 190: fanfold.v1.StopRedriveResponse
-	(*ListRedrivesResponse)(nil),       // 191: fanfold.v1.ListRedrivesResponse
-	(*DiscardJobResponse)(nil),         // 192: fanfold.v1.DiscardJobResponse
-	(*CreateBatchResponse)(nil),        // 193: fanfold.v1.CreateBatchResponse
-	(*CloseBatchResponse)(nil),         // 194: fanfold.v1.CloseBatchResponse
-	(*ReopenBatchResponse)(nil),        // 195: fanfold.v1.ReopenBatchResponse
-	(*CancelBatchResponse)(nil),        // 196: fanfold.v1.CancelBatchResponse
-	(*PurgeBatchResponse)(nil),         // 197: fanfold.v1.PurgeBatchResponse
-	(*GetBatchResponse)(nil),           // 198: fanfold.v1.GetBatchResponse
-	(*ListBatchesResponse)(nil),        // 199: fanfold.v1.ListBatchesResponse
-	(*ListBatchJobsResponse)(nil),      // 200: fanfold.v1.ListBatchJobsResponse
-	(*SetWebhookResponse)(nil),         // 201: fanfold.v1.SetWebhookResponse
-	(*ChangeWebhookResponse)(nil),      // 202: fanfold.v1.ChangeWebhookResponse
-	(*ListWebhooksResponse)(nil),       // 203: fanfold.v1.ListWebhooksResponse
-	(*ListDeliveriesResponse)(nil),     // 204: fanfold.v1.ListDeliveriesResponse
-	(*ReplayDeliveryResponse)(nil),     // 205: fanfold.v1.ReplayDeliveryResponse
-	(*SaveTaskResponse)(nil),           // 206: fanfold.v1.SaveTaskResponse
-	(*TellJobResponse)(nil),            // 207: fanfold.v1.TellJobResponse
-	(*KnownJobsResponse)(nil),          // 208: fanfold.v1.KnownJobsResponse
-	(*ListShownResponse)(nil),          // 209: fanfold.v1.ListShownResponse
-	(*ListSavedResponse)(nil),          // 210: fanfold.v1.ListSavedResponse
-	(*ListLogsResponse)(nil),           // 211: fanfold.v1.ListLogsResponse
-	(*ExplainTaskResponse)(nil),        // 212: fanfold.v1.ExplainTaskResponse
-	(*CreateTokenResponse)(nil),        // 213: fanfold.v1.CreateTokenResponse
-	(*ListTokensResponse)(nil),         // 214: fanfold.v1.ListTokensResponse
-	(*DeleteTokenResponse)(nil),        // 215: fanfold.v1.DeleteTokenResponse
-	(*ListAuditResponse)(nil),          // 216: fanfold.v1.ListAuditResponse
-	(*SetNamespaceResponse)(nil),       // 217: fanfold.v1.SetNamespaceResponse
-	(*GetNamespaceResponse)(nil),       // 218: fanfold.v1.GetNamespaceResponse
-	(*ListNamespacesResponse)(nil),     // 219: fanfold.v1.ListNamespacesResponse
-	(*DeleteNamespaceResponse)(nil),    // 220: fanfold.v1.DeleteNamespaceResponse
+	(*Activity)(nil),                   // 82: fanfold.v1.Activity
+	(*Progress)(nil),                   // 83: fanfold.v1.Progress
+	(*Fence)(nil),                      // 84: fanfold.v1.Fence
+	(*JobTime)(nil),                    // 85: fanfold.v1.JobTime
+	(*LogLine)(nil),                    // 86: fanfold.v1.LogLine
+	(*Value)(nil),                      // 87: fanfold.v1.Value
+	(*RunningTask)(nil),                // 88: fanfold.v1.RunningTask
+	(*Queue)(nil),                      // 89: fanfold.v1.Queue
+	(*CountJobsRequest)(nil),           // 90: fanfold.v1.CountJobsRequest
+	(*ListRetriesRequest)(nil),         // 91: fanfold.v1.ListRetriesRequest
+	(*GetHistoryRequest)(nil),          // 92: fanfold.v1.GetHistoryRequest
+	(*RetryNowRequest)(nil),            // 93: fanfold.v1.RetryNowRequest
+	(*PauseJobRequest)(nil),            // 94: fanfold.v1.PauseJobRequest
+	(*ResumeJobRequest)(nil),           // 95: fanfold.v1.ResumeJobRequest
+	(*ChangeInputRequest)(nil),         // 96: fanfold.v1.ChangeInputRequest
+	(*ForkJobRequest)(nil),             // 97: fanfold.v1.ForkJobRequest
+	(*PreviewRerunRequest)(nil),        // 98: fanfold.v1.PreviewRerunRequest
+	(*BindJobRequest)(nil),             // 99: fanfold.v1.BindJobRequest
+	(*RollJobsRequest)(nil),            // 100: fanfold.v1.RollJobsRequest
+	(*ListVersionsRequest)(nil),        // 101: fanfold.v1.ListVersionsRequest
+	(*SetMapRequest)(nil),              // 102: fanfold.v1.SetMapRequest
+	(*SendSignalRequest)(nil),          // 103: fanfold.v1.SendSignalRequest
+	(*CreateLinkRequest)(nil),          // 104: fanfold.v1.CreateLinkRequest
+	(*GetQueueRequest)(nil),            // 105: fanfold.v1.GetQueueRequest
+	(*SetQueueRequest)(nil),            // 106: fanfold.v1.SetQueueRequest
+	(*PauseQueueRequest)(nil),          // 107: fanfold.v1.PauseQueueRequest
+	(*ResumeQueueRequest)(nil),         // 108: fanfold.v1.ResumeQueueRequest
+	(*DrainQueueRequest)(nil),          // 109: fanfold.v1.DrainQueueRequest
+	(*UndrainQueueRequest)(nil),        // 110: fanfold.v1.UndrainQueueRequest
+	(*PurgeQueueRequest)(nil),          // 111: fanfold.v1.PurgeQueueRequest
+	(*ListLimitsRequest)(nil),          // 112: fanfold.v1.ListLimitsRequest
+	(*SetLimitRequest)(nil),            // 113: fanfold.v1.SetLimitRequest
+	(*DeleteLimitRequest)(nil),         // 114: fanfold.v1.DeleteLimitRequest
+	(*SetBudgetRequest)(nil),           // 115: fanfold.v1.SetBudgetRequest
+	(*GetBudgetRequest)(nil),           // 116: fanfold.v1.GetBudgetRequest
+	(*SetScheduleRequest)(nil),         // 117: fanfold.v1.SetScheduleRequest
+	(*DeleteScheduleRequest)(nil),      // 118: fanfold.v1.DeleteScheduleRequest
+	(*PauseScheduleRequest)(nil),       // 119: fanfold.v1.PauseScheduleRequest
+	(*ResumeScheduleRequest)(nil),      // 120: fanfold.v1.ResumeScheduleRequest
+	(*TriggerScheduleRequest)(nil),     // 121: fanfold.v1.TriggerScheduleRequest
+	(*BackfillScheduleRequest)(nil),    // 122: fanfold.v1.BackfillScheduleRequest
+	(*PreviewScheduleRequest)(nil),     // 123: fanfold.v1.PreviewScheduleRequest
+	(*GetScheduleRequest)(nil),         // 124: fanfold.v1.GetScheduleRequest
+	(*ListSchedulesRequest)(nil),       // 125: fanfold.v1.ListSchedulesRequest
+	(*ListAttemptsRequest)(nil),        // 126: fanfold.v1.ListAttemptsRequest
+	(*ListDeadRequest)(nil),            // 127: fanfold.v1.ListDeadRequest
+	(*ListDeadGroupsRequest)(nil),      // 128: fanfold.v1.ListDeadGroupsRequest
+	(*StartRedriveRequest)(nil),        // 129: fanfold.v1.StartRedriveRequest
+	(*StopRedriveRequest)(nil),         // 130: fanfold.v1.StopRedriveRequest
+	(*ListRedrivesRequest)(nil),        // 131: fanfold.v1.ListRedrivesRequest
+	(*DiscardJobRequest)(nil),          // 132: fanfold.v1.DiscardJobRequest
+	(*CreateBatchRequest)(nil),         // 133: fanfold.v1.CreateBatchRequest
+	(*CloseBatchRequest)(nil),          // 134: fanfold.v1.CloseBatchRequest
+	(*ReopenBatchRequest)(nil),         // 135: fanfold.v1.ReopenBatchRequest
+	(*CancelBatchRequest)(nil),         // 136: fanfold.v1.CancelBatchRequest
+	(*PurgeBatchRequest)(nil),          // 137: fanfold.v1.PurgeBatchRequest
+	(*GetBatchRequest)(nil),            // 138: fanfold.v1.GetBatchRequest
+	(*ListBatchesRequest)(nil),         // 139: fanfold.v1.ListBatchesRequest
+	(*ListBatchJobsRequest)(nil),       // 140: fanfold.v1.ListBatchJobsRequest
+	(*SetWebhookRequest)(nil),          // 141: fanfold.v1.SetWebhookRequest
+	(*ChangeWebhookRequest)(nil),       // 142: fanfold.v1.ChangeWebhookRequest
+	(*ListWebhooksRequest)(nil),        // 143: fanfold.v1.ListWebhooksRequest
+	(*ListDeliveriesRequest)(nil),      // 144: fanfold.v1.ListDeliveriesRequest
+	(*ReplayDeliveryRequest)(nil),      // 145: fanfold.v1.ReplayDeliveryRequest
+	(*SaveTaskRequest)(nil),            // 146: fanfold.v1.SaveTaskRequest
+	(*TellJobRequest)(nil),             // 147: fanfold.v1.TellJobRequest
+	(*KnownJobsRequest)(nil),           // 148: fanfold.v1.KnownJobsRequest
+	(*ListShownRequest)(nil),           // 149: fanfold.v1.ListShownRequest
+	(*ListSavedRequest)(nil),           // 150: fanfold.v1.ListSavedRequest
+	(*ListLogsRequest)(nil),            // 151: fanfold.v1.ListLogsRequest
+	(*ExplainTaskRequest)(nil),         // 152: fanfold.v1.ExplainTaskRequest
+	(*CreateTokenRequest)(nil),         // 153: fanfold.v1.CreateTokenRequest
+	(*ListTokensRequest)(nil),          // 154: fanfold.v1.ListTokensRequest
+	(*DeleteTokenRequest)(nil),         // 155: fanfold.v1.DeleteTokenRequest
+	(*ListAuditRequest)(nil),           // 156: fanfold.v1.ListAuditRequest
+	(*SetNamespaceRequest)(nil),        // 157: fanfold.v1.SetNamespaceRequest
+	(*GetNamespaceRequest)(nil),        // 158: fanfold.v1.GetNamespaceRequest
+	(*ListNamespacesRequest)(nil),      // 159: fanfold.v1.ListNamespacesRequest
+	(*DeleteNamespaceRequest)(nil),     // 160: fanfold.v1.DeleteNamespaceRequest
+	(*CountJobsResponse)(nil),          // 161: fanfold.v1.CountJobsResponse
+	(*ListRetriesResponse)(nil),        // 162: fanfold.v1.ListRetriesResponse
+	(*GetHistoryResponse)(nil),         // 163: fanfold.v1.GetHistoryResponse
+	(*RetryNowResponse)(nil),           // 164: fanfold.v1.RetryNowResponse
+	(*PauseJobResponse)(nil),           // 165: fanfold.v1.PauseJobResponse
+	(*ResumeJobResponse)(nil),          // 166: fanfold.v1.ResumeJobResponse
+	(*ChangeInputResponse)(nil),        // 167: fanfold.v1.ChangeInputResponse
+	(*ForkJobResponse)(nil),            // 168: fanfold.v1.ForkJobResponse
+	(*PreviewRerunResponse)(nil),       // 169: fanfold.v1.PreviewRerunResponse
+	(*BindJobResponse)(nil),            // 170: fanfold.v1.BindJobResponse
+	(*RollJobsResponse)(nil),           // 171: fanfold.v1.RollJobsResponse
+	(*ListVersionsResponse)(nil),       // 172: fanfold.v1.ListVersionsResponse
+	(*SetMapResponse)(nil),             // 173: fanfold.v1.SetMapResponse
+	(*SendSignalResponse)(nil),         // 174: fanfold.v1.SendSignalResponse
+	(*CreateLinkResponse)(nil),         // 175: fanfold.v1.CreateLinkResponse
+	(*GetQueueResponse)(nil),           // 176: fanfold.v1.GetQueueResponse
+	(*SetQueueResponse)(nil),           // 177: fanfold.v1.SetQueueResponse
+	(*PauseQueueResponse)(nil),         // 178: fanfold.v1.PauseQueueResponse
+	(*ResumeQueueResponse)(nil),        // 179: fanfold.v1.ResumeQueueResponse
+	(*DrainQueueResponse)(nil),         // 180: fanfold.v1.DrainQueueResponse
+	(*UndrainQueueResponse)(nil),       // 181: fanfold.v1.UndrainQueueResponse
+	(*PurgeQueueResponse)(nil),         // 182: fanfold.v1.PurgeQueueResponse
+	(*ListLimitsResponse)(nil),         // 183: fanfold.v1.ListLimitsResponse
+	(*SetLimitResponse)(nil),           // 184: fanfold.v1.SetLimitResponse
+	(*DeleteLimitResponse)(nil),        // 185: fanfold.v1.DeleteLimitResponse
+	(*SetBudgetResponse)(nil),          // 186: fanfold.v1.SetBudgetResponse
+	(*GetBudgetResponse)(nil),          // 187: fanfold.v1.GetBudgetResponse
+	(*SetScheduleResponse)(nil),        // 188: fanfold.v1.SetScheduleResponse
+	(*DeleteScheduleResponse)(nil),     // 189: fanfold.v1.DeleteScheduleResponse
+	(*PauseScheduleResponse)(nil),      // 190: fanfold.v1.PauseScheduleResponse
+	(*ResumeScheduleResponse)(nil),     // 191: fanfold.v1.ResumeScheduleResponse
+	(*TriggerScheduleResponse)(nil),    // 192: fanfold.v1.TriggerScheduleResponse
+	(*BackfillScheduleResponse)(nil),   // 193: fanfold.v1.BackfillScheduleResponse
+	(*PreviewScheduleResponse)(nil),    // 194: fanfold.v1.PreviewScheduleResponse
+	(*GetScheduleResponse)(nil),        // 195: fanfold.v1.GetScheduleResponse
+	(*ListSchedulesResponse)(nil),      // 196: fanfold.v1.ListSchedulesResponse
+	(*ListAttemptsResponse)(nil),       // 197: fanfold.v1.ListAttemptsResponse
+	(*ListDeadResponse)(nil),           // 198: fanfold.v1.ListDeadResponse
+	(*ListDeadGroupsResponse)(nil),     // 199: fanfold.v1.ListDeadGroupsResponse
+	(*StartRedriveResponse)(nil),       // 200: fanfold.v1.StartRedriveResponse
+	(*StopRedriveResponse)(nil),        // 201: fanfold.v1.StopRedriveResponse
+	(*ListRedrivesResponse)(nil),       // 202: fanfold.v1.ListRedrivesResponse
+	(*DiscardJobResponse)(nil),         // 203: fanfold.v1.DiscardJobResponse
+	(*CreateBatchResponse)(nil),        // 204: fanfold.v1.CreateBatchResponse
+	(*CloseBatchResponse)(nil),         // 205: fanfold.v1.CloseBatchResponse
+	(*ReopenBatchResponse)(nil),        // 206: fanfold.v1.ReopenBatchResponse
+	(*CancelBatchResponse)(nil),        // 207: fanfold.v1.CancelBatchResponse
+	(*PurgeBatchResponse)(nil),         // 208: fanfold.v1.PurgeBatchResponse
+	(*GetBatchResponse)(nil),           // 209: fanfold.v1.GetBatchResponse
+	(*ListBatchesResponse)(nil),        // 210: fanfold.v1.ListBatchesResponse
+	(*ListBatchJobsResponse)(nil),      // 211: fanfold.v1.ListBatchJobsResponse
+	(*SetWebhookResponse)(nil),         // 212: fanfold.v1.SetWebhookResponse
+	(*ChangeWebhookResponse)(nil),      // 213: fanfold.v1.ChangeWebhookResponse
+	(*ListWebhooksResponse)(nil),       // 214: fanfold.v1.ListWebhooksResponse
+	(*ListDeliveriesResponse)(nil),     // 215: fanfold.v1.ListDeliveriesResponse
+	(*ReplayDeliveryResponse)(nil),     // 216: fanfold.v1.ReplayDeliveryResponse
+	(*SaveTaskResponse)(nil),           // 217: fanfold.v1.SaveTaskResponse
+	(*TellJobResponse)(nil),            // 218: fanfold.v1.TellJobResponse
+	(*KnownJobsResponse)(nil),          // 219: fanfold.v1.KnownJobsResponse
+	(*ListShownResponse)(nil),          // 220: fanfold.v1.ListShownResponse
+	(*ListSavedResponse)(nil),          // 221: fanfold.v1.ListSavedResponse
+	(*ListLogsResponse)(nil),           // 222: fanfold.v1.ListLogsResponse
+	(*ExplainTaskResponse)(nil),        // 223: fanfold.v1.ExplainTaskResponse
+	(*CreateTokenResponse)(nil),        // 224: fanfold.v1.CreateTokenResponse
+	(*ListTokensResponse)(nil),         // 225: fanfold.v1.ListTokensResponse
+	(*DeleteTokenResponse)(nil),        // 226: fanfold.v1.DeleteTokenResponse
+	(*ListAuditResponse)(nil),          // 227: fanfold.v1.ListAuditResponse
+	(*SetNamespaceResponse)(nil),       // 228: fanfold.v1.SetNamespaceResponse
+	(*GetNamespaceResponse)(nil),       // 229: fanfold.v1.GetNamespaceResponse
+	(*ListNamespacesResponse)(nil),     // 230: fanfold.v1.ListNamespacesResponse
+	(*DeleteNamespaceResponse)(nil),    // 231: fanfold.v1.DeleteNamespaceResponse
 }
 var file_v1_fanfold_proto_depIdxs = []int32{
 	77,  // 0: fanfold.v1.SubmitJobsRequest.jobs:type_name -> fanfold.v1.Job
@@ -6731,256 +6861,267 @@ var file_v1_fanfold_proto_depIdxs = []int32{
 	11,  // 14: fanfold.v1.JobStatus.undo:type_name -> fanfold.v1.UndoStatus
 	81,  // 15: fanfold.v1.JobStatus.pause:type_name -> fanfold.v1.PauseStatus
 	72,  // 16: fanfold.v1.JobStatus.attributes:type_name -> fanfold.v1.JobStatus.AttributesEntry
-	7,   // 17: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
-	82,  // 18: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
-	83,  // 19: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
-	79,  // 20: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
-	73,  // 21: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
-	10,  // 22: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
-	79,  // 23: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
-	17,  // 24: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
-	7,   // 25: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
-	82,  // 26: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
-	83,  // 27: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
-	10,  // 28: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
-	32,  // 29: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
-	79,  // 30: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
-	37,  // 31: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
-	40,  // 32: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
-	82,  // 33: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
-	38,  // 34: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
-	36,  // 35: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
-	37,  // 36: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
-	83,  // 37: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
-	33,  // 38: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
-	83,  // 39: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
-	83,  // 40: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
-	32,  // 41: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
-	84,  // 42: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
-	83,  // 43: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
-	38,  // 44: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
-	39,  // 45: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
-	74,  // 46: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
-	83,  // 47: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
-	32,  // 48: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
-	85,  // 49: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
-	41,  // 50: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
-	7,   // 51: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
-	43,  // 52: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
-	44,  // 53: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
-	45,  // 54: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
-	46,  // 55: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
-	83,  // 56: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
-	83,  // 57: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
-	32,  // 58: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
-	75,  // 59: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
-	83,  // 60: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
-	83,  // 61: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
-	79,  // 62: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
-	49,  // 63: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
-	38,  // 64: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
-	38,  // 65: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
-	39,  // 66: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
-	76,  // 67: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
-	38,  // 68: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
-	79,  // 69: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
-	86,  // 70: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
-	57,  // 71: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
-	58,  // 72: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
-	53,  // 73: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
-	55,  // 74: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
-	56,  // 75: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
-	0,   // 76: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
-	0,   // 77: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
-	3,   // 78: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
-	8,   // 79: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
-	13,  // 80: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
-	15,  // 81: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
-	18,  // 82: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
-	20,  // 83: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
-	22,  // 84: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
-	24,  // 85: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
-	87,  // 86: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
-	88,  // 87: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
-	89,  // 88: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
-	90,  // 89: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
-	91,  // 90: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
-	92,  // 91: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
-	93,  // 92: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
-	94,  // 93: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
-	95,  // 94: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
-	96,  // 95: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
-	97,  // 96: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
-	26,  // 97: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
-	28,  // 98: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
-	30,  // 99: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
-	33,  // 100: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
-	34,  // 101: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
-	35,  // 102: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
-	4,   // 103: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
-	47,  // 104: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
-	50,  // 105: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
-	52,  // 106: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
-	59,  // 107: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
-	61,  // 108: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
-	63,  // 109: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
-	65,  // 110: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
-	67,  // 111: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
-	69,  // 112: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
-	98,  // 113: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
-	99,  // 114: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
-	100, // 115: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
-	101, // 116: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
-	102, // 117: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
-	103, // 118: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
-	104, // 119: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
-	105, // 120: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
-	106, // 121: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
-	107, // 122: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
-	108, // 123: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
-	109, // 124: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
-	110, // 125: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
-	111, // 126: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
-	112, // 127: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
-	113, // 128: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
-	114, // 129: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
-	115, // 130: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
-	116, // 131: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
-	117, // 132: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
-	118, // 133: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
-	119, // 134: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
-	120, // 135: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
-	121, // 136: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
-	122, // 137: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
-	123, // 138: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
-	124, // 139: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
-	125, // 140: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
-	126, // 141: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
-	127, // 142: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
-	128, // 143: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
-	129, // 144: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
-	130, // 145: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
-	131, // 146: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
-	132, // 147: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
-	133, // 148: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
-	134, // 149: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
-	135, // 150: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
-	136, // 151: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
-	137, // 152: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
-	138, // 153: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
-	139, // 154: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
-	140, // 155: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
-	141, // 156: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
-	142, // 157: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
-	143, // 158: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
-	144, // 159: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
-	145, // 160: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
-	146, // 161: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
-	147, // 162: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
-	148, // 163: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
-	149, // 164: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
-	150, // 165: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
-	151, // 166: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
-	152, // 167: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
-	153, // 168: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
-	1,   // 169: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
-	1,   // 170: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
-	5,   // 171: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	9,   // 172: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
-	14,  // 173: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
-	16,  // 174: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
-	19,  // 175: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
-	21,  // 176: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
-	23,  // 177: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
-	25,  // 178: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
-	154, // 179: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
-	155, // 180: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
-	156, // 181: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
-	157, // 182: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
-	158, // 183: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
-	159, // 184: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
-	160, // 185: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
-	161, // 186: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
-	162, // 187: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
-	163, // 188: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
-	164, // 189: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
-	27,  // 190: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
-	29,  // 191: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
-	31,  // 192: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
-	42,  // 193: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
-	42,  // 194: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
-	42,  // 195: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
-	5,   // 196: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
-	48,  // 197: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
-	51,  // 198: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
-	54,  // 199: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
-	60,  // 200: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
-	62,  // 201: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
-	64,  // 202: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
-	66,  // 203: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
-	68,  // 204: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
-	70,  // 205: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
-	165, // 206: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
-	166, // 207: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
-	167, // 208: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
-	168, // 209: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
-	169, // 210: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
-	170, // 211: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
-	171, // 212: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
-	172, // 213: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
-	173, // 214: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
-	174, // 215: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
-	175, // 216: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
-	176, // 217: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
-	177, // 218: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
-	178, // 219: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
-	179, // 220: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
-	180, // 221: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
-	181, // 222: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
-	182, // 223: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
-	183, // 224: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
-	184, // 225: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
-	185, // 226: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
-	186, // 227: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
-	187, // 228: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
-	188, // 229: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
-	189, // 230: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
-	190, // 231: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
-	191, // 232: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
-	192, // 233: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
-	193, // 234: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
-	194, // 235: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
-	195, // 236: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
-	196, // 237: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
-	197, // 238: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
-	198, // 239: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
-	199, // 240: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
-	200, // 241: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
-	201, // 242: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
-	202, // 243: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
-	203, // 244: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
-	204, // 245: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
-	205, // 246: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
-	206, // 247: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
-	207, // 248: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
-	208, // 249: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
-	209, // 250: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
-	210, // 251: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
-	211, // 252: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
-	212, // 253: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
-	213, // 254: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
-	214, // 255: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
-	215, // 256: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
-	216, // 257: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
-	217, // 258: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
-	218, // 259: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
-	219, // 260: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
-	220, // 261: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
-	169, // [169:262] is the sub-list for method output_type
-	76,  // [76:169] is the sub-list for method input_type
-	76,  // [76:76] is the sub-list for extension type_name
-	76,  // [76:76] is the sub-list for extension extendee
-	0,   // [0:76] is the sub-list for field type_name
+	82,  // 17: fanfold.v1.JobStatus.activity:type_name -> fanfold.v1.Activity
+	7,   // 18: fanfold.v1.StepStatus.error:type_name -> fanfold.v1.TaskError
+	83,  // 19: fanfold.v1.StepStatus.progress:type_name -> fanfold.v1.Progress
+	84,  // 20: fanfold.v1.StepStatus.fence:type_name -> fanfold.v1.Fence
+	79,  // 21: fanfold.v1.ListJobsRequest.consistency:type_name -> fanfold.v1.Consistency
+	73,  // 22: fanfold.v1.ListJobsRequest.where:type_name -> fanfold.v1.ListJobsRequest.WhereEntry
+	85,  // 23: fanfold.v1.ListJobsRequest.time:type_name -> fanfold.v1.JobTime
+	10,  // 24: fanfold.v1.ListJobsResponse.jobs:type_name -> fanfold.v1.JobStatus
+	79,  // 25: fanfold.v1.ListTasksRequest.consistency:type_name -> fanfold.v1.Consistency
+	17,  // 26: fanfold.v1.ListTasksResponse.tasks:type_name -> fanfold.v1.TaskStatus
+	7,   // 27: fanfold.v1.TaskStatus.error:type_name -> fanfold.v1.TaskError
+	83,  // 28: fanfold.v1.TaskStatus.progress:type_name -> fanfold.v1.Progress
+	84,  // 29: fanfold.v1.TaskStatus.fence:type_name -> fanfold.v1.Fence
+	10,  // 30: fanfold.v1.WatchJobResponse.job:type_name -> fanfold.v1.JobStatus
+	32,  // 31: fanfold.v1.ReadValueRequest.task:type_name -> fanfold.v1.Task
+	79,  // 32: fanfold.v1.ReadValueRequest.consistency:type_name -> fanfold.v1.Consistency
+	37,  // 33: fanfold.v1.WorkRequest.hello:type_name -> fanfold.v1.Hello
+	40,  // 34: fanfold.v1.WorkRequest.reports:type_name -> fanfold.v1.Report
+	83,  // 35: fanfold.v1.WorkRequest.progress:type_name -> fanfold.v1.Progress
+	38,  // 36: fanfold.v1.WorkRequest.prefetch:type_name -> fanfold.v1.QueueSlots
+	36,  // 37: fanfold.v1.WorkRequest.logs:type_name -> fanfold.v1.TaskLog
+	37,  // 38: fanfold.v1.PollWorkRequest.hello:type_name -> fanfold.v1.Hello
+	84,  // 39: fanfold.v1.PollWorkRequest.revoked:type_name -> fanfold.v1.Fence
+	33,  // 40: fanfold.v1.SendWorkRequest.work:type_name -> fanfold.v1.WorkRequest
+	84,  // 41: fanfold.v1.SendWorkRequest.held:type_name -> fanfold.v1.Fence
+	84,  // 42: fanfold.v1.TaskLog.fence:type_name -> fanfold.v1.Fence
+	32,  // 43: fanfold.v1.TaskLog.task:type_name -> fanfold.v1.Task
+	86,  // 44: fanfold.v1.TaskLog.lines:type_name -> fanfold.v1.LogLine
+	84,  // 45: fanfold.v1.Hello.held:type_name -> fanfold.v1.Fence
+	38,  // 46: fanfold.v1.Hello.queues:type_name -> fanfold.v1.QueueSlots
+	39,  // 47: fanfold.v1.Hello.kinds:type_name -> fanfold.v1.TaskKind
+	74,  // 48: fanfold.v1.Hello.labels:type_name -> fanfold.v1.Hello.LabelsEntry
+	84,  // 49: fanfold.v1.Report.fence:type_name -> fanfold.v1.Fence
+	32,  // 50: fanfold.v1.Report.task:type_name -> fanfold.v1.Task
+	87,  // 51: fanfold.v1.Report.result:type_name -> fanfold.v1.Value
+	41,  // 52: fanfold.v1.Report.failure:type_name -> fanfold.v1.Failure
+	7,   // 53: fanfold.v1.Failure.error:type_name -> fanfold.v1.TaskError
+	43,  // 54: fanfold.v1.WorkResponse.welcome:type_name -> fanfold.v1.Welcome
+	44,  // 55: fanfold.v1.WorkResponse.assignments:type_name -> fanfold.v1.Assignment
+	45,  // 56: fanfold.v1.WorkResponse.acks:type_name -> fanfold.v1.Ack
+	46,  // 57: fanfold.v1.WorkResponse.revokes:type_name -> fanfold.v1.Revoke
+	84,  // 58: fanfold.v1.Welcome.drop:type_name -> fanfold.v1.Fence
+	84,  // 59: fanfold.v1.Assignment.fence:type_name -> fanfold.v1.Fence
+	32,  // 60: fanfold.v1.Assignment.task:type_name -> fanfold.v1.Task
+	75,  // 61: fanfold.v1.Assignment.headers:type_name -> fanfold.v1.Assignment.HeadersEntry
+	84,  // 62: fanfold.v1.Ack.fence:type_name -> fanfold.v1.Fence
+	84,  // 63: fanfold.v1.Revoke.fence:type_name -> fanfold.v1.Fence
+	79,  // 64: fanfold.v1.ListWorkersRequest.consistency:type_name -> fanfold.v1.Consistency
+	49,  // 65: fanfold.v1.ListWorkersResponse.workers:type_name -> fanfold.v1.Worker
+	38,  // 66: fanfold.v1.Worker.queues:type_name -> fanfold.v1.QueueSlots
+	38,  // 67: fanfold.v1.Worker.used:type_name -> fanfold.v1.QueueSlots
+	39,  // 68: fanfold.v1.Worker.kinds:type_name -> fanfold.v1.TaskKind
+	76,  // 69: fanfold.v1.Worker.labels:type_name -> fanfold.v1.Worker.LabelsEntry
+	38,  // 70: fanfold.v1.Worker.prefetch:type_name -> fanfold.v1.QueueSlots
+	88,  // 71: fanfold.v1.Worker.running:type_name -> fanfold.v1.RunningTask
+	79,  // 72: fanfold.v1.ListQueuesRequest.consistency:type_name -> fanfold.v1.Consistency
+	89,  // 73: fanfold.v1.ListQueuesResponse.queues:type_name -> fanfold.v1.Queue
+	57,  // 74: fanfold.v1.ClusterStatusResponse.nodes:type_name -> fanfold.v1.Node
+	58,  // 75: fanfold.v1.ClusterStatusResponse.counters:type_name -> fanfold.v1.Counters
+	53,  // 76: fanfold.v1.ClusterStatusResponse.disk:type_name -> fanfold.v1.NodeDisk
+	55,  // 77: fanfold.v1.ClusterStatusResponse.internal_errors:type_name -> fanfold.v1.InternalError
+	56,  // 78: fanfold.v1.ClusterStatusResponse.released_tasks:type_name -> fanfold.v1.ReleasedTask
+	0,   // 79: fanfold.v1.Fanfold.SubmitJobs:input_type -> fanfold.v1.SubmitJobsRequest
+	0,   // 80: fanfold.v1.Fanfold.SubmitStream:input_type -> fanfold.v1.SubmitJobsRequest
+	3,   // 81: fanfold.v1.Fanfold.AwaitJobs:input_type -> fanfold.v1.AwaitJobsRequest
+	8,   // 82: fanfold.v1.Fanfold.GetJob:input_type -> fanfold.v1.GetJobRequest
+	13,  // 83: fanfold.v1.Fanfold.ListJobs:input_type -> fanfold.v1.ListJobsRequest
+	90,  // 84: fanfold.v1.Fanfold.CountJobs:input_type -> fanfold.v1.CountJobsRequest
+	91,  // 85: fanfold.v1.Fanfold.ListRetries:input_type -> fanfold.v1.ListRetriesRequest
+	92,  // 86: fanfold.v1.Fanfold.GetHistory:input_type -> fanfold.v1.GetHistoryRequest
+	15,  // 87: fanfold.v1.Fanfold.ListTasks:input_type -> fanfold.v1.ListTasksRequest
+	18,  // 88: fanfold.v1.Fanfold.WatchJob:input_type -> fanfold.v1.WatchJobRequest
+	20,  // 89: fanfold.v1.Fanfold.CancelJob:input_type -> fanfold.v1.CancelJobRequest
+	22,  // 90: fanfold.v1.Fanfold.RetryJob:input_type -> fanfold.v1.RetryJobRequest
+	93,  // 91: fanfold.v1.Fanfold.RetryNow:input_type -> fanfold.v1.RetryNowRequest
+	24,  // 92: fanfold.v1.Fanfold.StartJob:input_type -> fanfold.v1.StartJobRequest
+	94,  // 93: fanfold.v1.Fanfold.PauseJob:input_type -> fanfold.v1.PauseJobRequest
+	95,  // 94: fanfold.v1.Fanfold.ResumeJob:input_type -> fanfold.v1.ResumeJobRequest
+	96,  // 95: fanfold.v1.Fanfold.ChangeInput:input_type -> fanfold.v1.ChangeInputRequest
+	97,  // 96: fanfold.v1.Fanfold.ForkJob:input_type -> fanfold.v1.ForkJobRequest
+	98,  // 97: fanfold.v1.Fanfold.PreviewRerun:input_type -> fanfold.v1.PreviewRerunRequest
+	99,  // 98: fanfold.v1.Fanfold.BindJob:input_type -> fanfold.v1.BindJobRequest
+	100, // 99: fanfold.v1.Fanfold.RollJobs:input_type -> fanfold.v1.RollJobsRequest
+	101, // 100: fanfold.v1.Fanfold.ListVersions:input_type -> fanfold.v1.ListVersionsRequest
+	102, // 101: fanfold.v1.Fanfold.SetMap:input_type -> fanfold.v1.SetMapRequest
+	103, // 102: fanfold.v1.Fanfold.SendSignal:input_type -> fanfold.v1.SendSignalRequest
+	104, // 103: fanfold.v1.Fanfold.CreateLink:input_type -> fanfold.v1.CreateLinkRequest
+	26,  // 104: fanfold.v1.Fanfold.PurgeJob:input_type -> fanfold.v1.PurgeJobRequest
+	28,  // 105: fanfold.v1.Fanfold.PutChunk:input_type -> fanfold.v1.PutChunkRequest
+	30,  // 106: fanfold.v1.Fanfold.ReadValue:input_type -> fanfold.v1.ReadValueRequest
+	33,  // 107: fanfold.v1.Fanfold.Work:input_type -> fanfold.v1.WorkRequest
+	34,  // 108: fanfold.v1.Fanfold.PollWork:input_type -> fanfold.v1.PollWorkRequest
+	35,  // 109: fanfold.v1.Fanfold.SendWork:input_type -> fanfold.v1.SendWorkRequest
+	4,   // 110: fanfold.v1.Fanfold.PollJobs:input_type -> fanfold.v1.PollJobsRequest
+	47,  // 111: fanfold.v1.Fanfold.ListWorkers:input_type -> fanfold.v1.ListWorkersRequest
+	50,  // 112: fanfold.v1.Fanfold.ListQueues:input_type -> fanfold.v1.ListQueuesRequest
+	52,  // 113: fanfold.v1.Fanfold.ClusterStatus:input_type -> fanfold.v1.ClusterStatusRequest
+	59,  // 114: fanfold.v1.Fanfold.AddNode:input_type -> fanfold.v1.AddNodeRequest
+	61,  // 115: fanfold.v1.Fanfold.RemoveNode:input_type -> fanfold.v1.RemoveNodeRequest
+	63,  // 116: fanfold.v1.Fanfold.TransferLeadership:input_type -> fanfold.v1.TransferLeadershipRequest
+	65,  // 117: fanfold.v1.Fanfold.FinishUpgrade:input_type -> fanfold.v1.FinishUpgradeRequest
+	67,  // 118: fanfold.v1.Fanfold.HashState:input_type -> fanfold.v1.HashStateRequest
+	69,  // 119: fanfold.v1.Fanfold.NodeHash:input_type -> fanfold.v1.NodeHashRequest
+	105, // 120: fanfold.v1.Fanfold.GetQueue:input_type -> fanfold.v1.GetQueueRequest
+	106, // 121: fanfold.v1.Fanfold.SetQueue:input_type -> fanfold.v1.SetQueueRequest
+	107, // 122: fanfold.v1.Fanfold.PauseQueue:input_type -> fanfold.v1.PauseQueueRequest
+	108, // 123: fanfold.v1.Fanfold.ResumeQueue:input_type -> fanfold.v1.ResumeQueueRequest
+	109, // 124: fanfold.v1.Fanfold.DrainQueue:input_type -> fanfold.v1.DrainQueueRequest
+	110, // 125: fanfold.v1.Fanfold.UndrainQueue:input_type -> fanfold.v1.UndrainQueueRequest
+	111, // 126: fanfold.v1.Fanfold.PurgeQueue:input_type -> fanfold.v1.PurgeQueueRequest
+	112, // 127: fanfold.v1.Fanfold.ListLimits:input_type -> fanfold.v1.ListLimitsRequest
+	113, // 128: fanfold.v1.Fanfold.SetLimit:input_type -> fanfold.v1.SetLimitRequest
+	114, // 129: fanfold.v1.Fanfold.DeleteLimit:input_type -> fanfold.v1.DeleteLimitRequest
+	115, // 130: fanfold.v1.Fanfold.SetBudget:input_type -> fanfold.v1.SetBudgetRequest
+	116, // 131: fanfold.v1.Fanfold.GetBudget:input_type -> fanfold.v1.GetBudgetRequest
+	117, // 132: fanfold.v1.Fanfold.SetSchedule:input_type -> fanfold.v1.SetScheduleRequest
+	118, // 133: fanfold.v1.Fanfold.DeleteSchedule:input_type -> fanfold.v1.DeleteScheduleRequest
+	119, // 134: fanfold.v1.Fanfold.PauseSchedule:input_type -> fanfold.v1.PauseScheduleRequest
+	120, // 135: fanfold.v1.Fanfold.ResumeSchedule:input_type -> fanfold.v1.ResumeScheduleRequest
+	121, // 136: fanfold.v1.Fanfold.TriggerSchedule:input_type -> fanfold.v1.TriggerScheduleRequest
+	122, // 137: fanfold.v1.Fanfold.BackfillSchedule:input_type -> fanfold.v1.BackfillScheduleRequest
+	123, // 138: fanfold.v1.Fanfold.PreviewSchedule:input_type -> fanfold.v1.PreviewScheduleRequest
+	124, // 139: fanfold.v1.Fanfold.GetSchedule:input_type -> fanfold.v1.GetScheduleRequest
+	125, // 140: fanfold.v1.Fanfold.ListSchedules:input_type -> fanfold.v1.ListSchedulesRequest
+	126, // 141: fanfold.v1.Fanfold.ListAttempts:input_type -> fanfold.v1.ListAttemptsRequest
+	127, // 142: fanfold.v1.Fanfold.ListDead:input_type -> fanfold.v1.ListDeadRequest
+	128, // 143: fanfold.v1.Fanfold.ListDeadGroups:input_type -> fanfold.v1.ListDeadGroupsRequest
+	129, // 144: fanfold.v1.Fanfold.StartRedrive:input_type -> fanfold.v1.StartRedriveRequest
+	130, // 145: fanfold.v1.Fanfold.StopRedrive:input_type -> fanfold.v1.StopRedriveRequest
+	131, // 146: fanfold.v1.Fanfold.ListRedrives:input_type -> fanfold.v1.ListRedrivesRequest
+	132, // 147: fanfold.v1.Fanfold.DiscardJob:input_type -> fanfold.v1.DiscardJobRequest
+	133, // 148: fanfold.v1.Fanfold.CreateBatch:input_type -> fanfold.v1.CreateBatchRequest
+	134, // 149: fanfold.v1.Fanfold.CloseBatch:input_type -> fanfold.v1.CloseBatchRequest
+	135, // 150: fanfold.v1.Fanfold.ReopenBatch:input_type -> fanfold.v1.ReopenBatchRequest
+	136, // 151: fanfold.v1.Fanfold.CancelBatch:input_type -> fanfold.v1.CancelBatchRequest
+	137, // 152: fanfold.v1.Fanfold.PurgeBatch:input_type -> fanfold.v1.PurgeBatchRequest
+	138, // 153: fanfold.v1.Fanfold.GetBatch:input_type -> fanfold.v1.GetBatchRequest
+	139, // 154: fanfold.v1.Fanfold.ListBatches:input_type -> fanfold.v1.ListBatchesRequest
+	140, // 155: fanfold.v1.Fanfold.ListBatchJobs:input_type -> fanfold.v1.ListBatchJobsRequest
+	141, // 156: fanfold.v1.Fanfold.SetWebhook:input_type -> fanfold.v1.SetWebhookRequest
+	142, // 157: fanfold.v1.Fanfold.ChangeWebhook:input_type -> fanfold.v1.ChangeWebhookRequest
+	143, // 158: fanfold.v1.Fanfold.ListWebhooks:input_type -> fanfold.v1.ListWebhooksRequest
+	144, // 159: fanfold.v1.Fanfold.ListDeliveries:input_type -> fanfold.v1.ListDeliveriesRequest
+	145, // 160: fanfold.v1.Fanfold.ReplayDelivery:input_type -> fanfold.v1.ReplayDeliveryRequest
+	146, // 161: fanfold.v1.Fanfold.SaveTask:input_type -> fanfold.v1.SaveTaskRequest
+	147, // 162: fanfold.v1.Fanfold.TellJob:input_type -> fanfold.v1.TellJobRequest
+	148, // 163: fanfold.v1.Fanfold.KnownJobs:input_type -> fanfold.v1.KnownJobsRequest
+	149, // 164: fanfold.v1.Fanfold.ListShown:input_type -> fanfold.v1.ListShownRequest
+	150, // 165: fanfold.v1.Fanfold.ListSaved:input_type -> fanfold.v1.ListSavedRequest
+	151, // 166: fanfold.v1.Fanfold.ListLogs:input_type -> fanfold.v1.ListLogsRequest
+	152, // 167: fanfold.v1.Fanfold.ExplainTask:input_type -> fanfold.v1.ExplainTaskRequest
+	153, // 168: fanfold.v1.Fanfold.CreateToken:input_type -> fanfold.v1.CreateTokenRequest
+	154, // 169: fanfold.v1.Fanfold.ListTokens:input_type -> fanfold.v1.ListTokensRequest
+	155, // 170: fanfold.v1.Fanfold.DeleteToken:input_type -> fanfold.v1.DeleteTokenRequest
+	156, // 171: fanfold.v1.Fanfold.ListAudit:input_type -> fanfold.v1.ListAuditRequest
+	157, // 172: fanfold.v1.Fanfold.SetNamespace:input_type -> fanfold.v1.SetNamespaceRequest
+	158, // 173: fanfold.v1.Fanfold.GetNamespace:input_type -> fanfold.v1.GetNamespaceRequest
+	159, // 174: fanfold.v1.Fanfold.ListNamespaces:input_type -> fanfold.v1.ListNamespacesRequest
+	160, // 175: fanfold.v1.Fanfold.DeleteNamespace:input_type -> fanfold.v1.DeleteNamespaceRequest
+	1,   // 176: fanfold.v1.Fanfold.SubmitJobs:output_type -> fanfold.v1.SubmitJobsResponse
+	1,   // 177: fanfold.v1.Fanfold.SubmitStream:output_type -> fanfold.v1.SubmitJobsResponse
+	5,   // 178: fanfold.v1.Fanfold.AwaitJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	9,   // 179: fanfold.v1.Fanfold.GetJob:output_type -> fanfold.v1.GetJobResponse
+	14,  // 180: fanfold.v1.Fanfold.ListJobs:output_type -> fanfold.v1.ListJobsResponse
+	161, // 181: fanfold.v1.Fanfold.CountJobs:output_type -> fanfold.v1.CountJobsResponse
+	162, // 182: fanfold.v1.Fanfold.ListRetries:output_type -> fanfold.v1.ListRetriesResponse
+	163, // 183: fanfold.v1.Fanfold.GetHistory:output_type -> fanfold.v1.GetHistoryResponse
+	16,  // 184: fanfold.v1.Fanfold.ListTasks:output_type -> fanfold.v1.ListTasksResponse
+	19,  // 185: fanfold.v1.Fanfold.WatchJob:output_type -> fanfold.v1.WatchJobResponse
+	21,  // 186: fanfold.v1.Fanfold.CancelJob:output_type -> fanfold.v1.CancelJobResponse
+	23,  // 187: fanfold.v1.Fanfold.RetryJob:output_type -> fanfold.v1.RetryJobResponse
+	164, // 188: fanfold.v1.Fanfold.RetryNow:output_type -> fanfold.v1.RetryNowResponse
+	25,  // 189: fanfold.v1.Fanfold.StartJob:output_type -> fanfold.v1.StartJobResponse
+	165, // 190: fanfold.v1.Fanfold.PauseJob:output_type -> fanfold.v1.PauseJobResponse
+	166, // 191: fanfold.v1.Fanfold.ResumeJob:output_type -> fanfold.v1.ResumeJobResponse
+	167, // 192: fanfold.v1.Fanfold.ChangeInput:output_type -> fanfold.v1.ChangeInputResponse
+	168, // 193: fanfold.v1.Fanfold.ForkJob:output_type -> fanfold.v1.ForkJobResponse
+	169, // 194: fanfold.v1.Fanfold.PreviewRerun:output_type -> fanfold.v1.PreviewRerunResponse
+	170, // 195: fanfold.v1.Fanfold.BindJob:output_type -> fanfold.v1.BindJobResponse
+	171, // 196: fanfold.v1.Fanfold.RollJobs:output_type -> fanfold.v1.RollJobsResponse
+	172, // 197: fanfold.v1.Fanfold.ListVersions:output_type -> fanfold.v1.ListVersionsResponse
+	173, // 198: fanfold.v1.Fanfold.SetMap:output_type -> fanfold.v1.SetMapResponse
+	174, // 199: fanfold.v1.Fanfold.SendSignal:output_type -> fanfold.v1.SendSignalResponse
+	175, // 200: fanfold.v1.Fanfold.CreateLink:output_type -> fanfold.v1.CreateLinkResponse
+	27,  // 201: fanfold.v1.Fanfold.PurgeJob:output_type -> fanfold.v1.PurgeJobResponse
+	29,  // 202: fanfold.v1.Fanfold.PutChunk:output_type -> fanfold.v1.PutChunkResponse
+	31,  // 203: fanfold.v1.Fanfold.ReadValue:output_type -> fanfold.v1.ReadValueResponse
+	42,  // 204: fanfold.v1.Fanfold.Work:output_type -> fanfold.v1.WorkResponse
+	42,  // 205: fanfold.v1.Fanfold.PollWork:output_type -> fanfold.v1.WorkResponse
+	42,  // 206: fanfold.v1.Fanfold.SendWork:output_type -> fanfold.v1.WorkResponse
+	5,   // 207: fanfold.v1.Fanfold.PollJobs:output_type -> fanfold.v1.AwaitJobsResponse
+	48,  // 208: fanfold.v1.Fanfold.ListWorkers:output_type -> fanfold.v1.ListWorkersResponse
+	51,  // 209: fanfold.v1.Fanfold.ListQueues:output_type -> fanfold.v1.ListQueuesResponse
+	54,  // 210: fanfold.v1.Fanfold.ClusterStatus:output_type -> fanfold.v1.ClusterStatusResponse
+	60,  // 211: fanfold.v1.Fanfold.AddNode:output_type -> fanfold.v1.AddNodeResponse
+	62,  // 212: fanfold.v1.Fanfold.RemoveNode:output_type -> fanfold.v1.RemoveNodeResponse
+	64,  // 213: fanfold.v1.Fanfold.TransferLeadership:output_type -> fanfold.v1.TransferLeadershipResponse
+	66,  // 214: fanfold.v1.Fanfold.FinishUpgrade:output_type -> fanfold.v1.FinishUpgradeResponse
+	68,  // 215: fanfold.v1.Fanfold.HashState:output_type -> fanfold.v1.HashStateResponse
+	70,  // 216: fanfold.v1.Fanfold.NodeHash:output_type -> fanfold.v1.NodeHashResponse
+	176, // 217: fanfold.v1.Fanfold.GetQueue:output_type -> fanfold.v1.GetQueueResponse
+	177, // 218: fanfold.v1.Fanfold.SetQueue:output_type -> fanfold.v1.SetQueueResponse
+	178, // 219: fanfold.v1.Fanfold.PauseQueue:output_type -> fanfold.v1.PauseQueueResponse
+	179, // 220: fanfold.v1.Fanfold.ResumeQueue:output_type -> fanfold.v1.ResumeQueueResponse
+	180, // 221: fanfold.v1.Fanfold.DrainQueue:output_type -> fanfold.v1.DrainQueueResponse
+	181, // 222: fanfold.v1.Fanfold.UndrainQueue:output_type -> fanfold.v1.UndrainQueueResponse
+	182, // 223: fanfold.v1.Fanfold.PurgeQueue:output_type -> fanfold.v1.PurgeQueueResponse
+	183, // 224: fanfold.v1.Fanfold.ListLimits:output_type -> fanfold.v1.ListLimitsResponse
+	184, // 225: fanfold.v1.Fanfold.SetLimit:output_type -> fanfold.v1.SetLimitResponse
+	185, // 226: fanfold.v1.Fanfold.DeleteLimit:output_type -> fanfold.v1.DeleteLimitResponse
+	186, // 227: fanfold.v1.Fanfold.SetBudget:output_type -> fanfold.v1.SetBudgetResponse
+	187, // 228: fanfold.v1.Fanfold.GetBudget:output_type -> fanfold.v1.GetBudgetResponse
+	188, // 229: fanfold.v1.Fanfold.SetSchedule:output_type -> fanfold.v1.SetScheduleResponse
+	189, // 230: fanfold.v1.Fanfold.DeleteSchedule:output_type -> fanfold.v1.DeleteScheduleResponse
+	190, // 231: fanfold.v1.Fanfold.PauseSchedule:output_type -> fanfold.v1.PauseScheduleResponse
+	191, // 232: fanfold.v1.Fanfold.ResumeSchedule:output_type -> fanfold.v1.ResumeScheduleResponse
+	192, // 233: fanfold.v1.Fanfold.TriggerSchedule:output_type -> fanfold.v1.TriggerScheduleResponse
+	193, // 234: fanfold.v1.Fanfold.BackfillSchedule:output_type -> fanfold.v1.BackfillScheduleResponse
+	194, // 235: fanfold.v1.Fanfold.PreviewSchedule:output_type -> fanfold.v1.PreviewScheduleResponse
+	195, // 236: fanfold.v1.Fanfold.GetSchedule:output_type -> fanfold.v1.GetScheduleResponse
+	196, // 237: fanfold.v1.Fanfold.ListSchedules:output_type -> fanfold.v1.ListSchedulesResponse
+	197, // 238: fanfold.v1.Fanfold.ListAttempts:output_type -> fanfold.v1.ListAttemptsResponse
+	198, // 239: fanfold.v1.Fanfold.ListDead:output_type -> fanfold.v1.ListDeadResponse
+	199, // 240: fanfold.v1.Fanfold.ListDeadGroups:output_type -> fanfold.v1.ListDeadGroupsResponse
+	200, // 241: fanfold.v1.Fanfold.StartRedrive:output_type -> fanfold.v1.StartRedriveResponse
+	201, // 242: fanfold.v1.Fanfold.StopRedrive:output_type -> fanfold.v1.StopRedriveResponse
+	202, // 243: fanfold.v1.Fanfold.ListRedrives:output_type -> fanfold.v1.ListRedrivesResponse
+	203, // 244: fanfold.v1.Fanfold.DiscardJob:output_type -> fanfold.v1.DiscardJobResponse
+	204, // 245: fanfold.v1.Fanfold.CreateBatch:output_type -> fanfold.v1.CreateBatchResponse
+	205, // 246: fanfold.v1.Fanfold.CloseBatch:output_type -> fanfold.v1.CloseBatchResponse
+	206, // 247: fanfold.v1.Fanfold.ReopenBatch:output_type -> fanfold.v1.ReopenBatchResponse
+	207, // 248: fanfold.v1.Fanfold.CancelBatch:output_type -> fanfold.v1.CancelBatchResponse
+	208, // 249: fanfold.v1.Fanfold.PurgeBatch:output_type -> fanfold.v1.PurgeBatchResponse
+	209, // 250: fanfold.v1.Fanfold.GetBatch:output_type -> fanfold.v1.GetBatchResponse
+	210, // 251: fanfold.v1.Fanfold.ListBatches:output_type -> fanfold.v1.ListBatchesResponse
+	211, // 252: fanfold.v1.Fanfold.ListBatchJobs:output_type -> fanfold.v1.ListBatchJobsResponse
+	212, // 253: fanfold.v1.Fanfold.SetWebhook:output_type -> fanfold.v1.SetWebhookResponse
+	213, // 254: fanfold.v1.Fanfold.ChangeWebhook:output_type -> fanfold.v1.ChangeWebhookResponse
+	214, // 255: fanfold.v1.Fanfold.ListWebhooks:output_type -> fanfold.v1.ListWebhooksResponse
+	215, // 256: fanfold.v1.Fanfold.ListDeliveries:output_type -> fanfold.v1.ListDeliveriesResponse
+	216, // 257: fanfold.v1.Fanfold.ReplayDelivery:output_type -> fanfold.v1.ReplayDeliveryResponse
+	217, // 258: fanfold.v1.Fanfold.SaveTask:output_type -> fanfold.v1.SaveTaskResponse
+	218, // 259: fanfold.v1.Fanfold.TellJob:output_type -> fanfold.v1.TellJobResponse
+	219, // 260: fanfold.v1.Fanfold.KnownJobs:output_type -> fanfold.v1.KnownJobsResponse
+	220, // 261: fanfold.v1.Fanfold.ListShown:output_type -> fanfold.v1.ListShownResponse
+	221, // 262: fanfold.v1.Fanfold.ListSaved:output_type -> fanfold.v1.ListSavedResponse
+	222, // 263: fanfold.v1.Fanfold.ListLogs:output_type -> fanfold.v1.ListLogsResponse
+	223, // 264: fanfold.v1.Fanfold.ExplainTask:output_type -> fanfold.v1.ExplainTaskResponse
+	224, // 265: fanfold.v1.Fanfold.CreateToken:output_type -> fanfold.v1.CreateTokenResponse
+	225, // 266: fanfold.v1.Fanfold.ListTokens:output_type -> fanfold.v1.ListTokensResponse
+	226, // 267: fanfold.v1.Fanfold.DeleteToken:output_type -> fanfold.v1.DeleteTokenResponse
+	227, // 268: fanfold.v1.Fanfold.ListAudit:output_type -> fanfold.v1.ListAuditResponse
+	228, // 269: fanfold.v1.Fanfold.SetNamespace:output_type -> fanfold.v1.SetNamespaceResponse
+	229, // 270: fanfold.v1.Fanfold.GetNamespace:output_type -> fanfold.v1.GetNamespaceResponse
+	230, // 271: fanfold.v1.Fanfold.ListNamespaces:output_type -> fanfold.v1.ListNamespacesResponse
+	231, // 272: fanfold.v1.Fanfold.DeleteNamespace:output_type -> fanfold.v1.DeleteNamespaceResponse
+	176, // [176:273] is the sub-list for method output_type
+	79,  // [79:176] is the sub-list for method input_type
+	79,  // [79:79] is the sub-list for extension type_name
+	79,  // [79:79] is the sub-list for extension extendee
+	0,   // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_v1_fanfold_proto_init() }
@@ -6991,6 +7132,7 @@ func file_v1_fanfold_proto_init() {
 	file_v1_audit_proto_init()
 	file_v1_batches_proto_init()
 	file_v1_job_proto_init()
+	file_v1_monitor_proto_init()
 	file_v1_namespaces_proto_init()
 	file_v1_dead_proto_init()
 	file_v1_queues_proto_init()

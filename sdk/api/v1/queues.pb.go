@@ -1059,21 +1059,21 @@ func (x *JobTally) GetBytes() uint64 {
 }
 
 type Queue struct {
-	state     protoimpl.MessageState `protogen:"open.v1"`
-	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Namespace string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
-	Pending   uint64                 `protobuf:"varint,3,opt,name=pending,proto3" json:"pending,omitempty"`
-	Started   uint64                 `protobuf:"varint,4,opt,name=started,proto3" json:"started,omitempty"`
-	Slots     uint64                 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
-	Free      uint64                 `protobuf:"varint,6,opt,name=free,proto3" json:"free,omitempty"`
-	Paused    bool                   `protobuf:"varint,25,opt,name=paused,proto3" json:"paused,omitempty"`     // dispatches no tasks
-	Draining  bool                   `protobuf:"varint,26,opt,name=draining,proto3" json:"draining,omitempty"` // rejects new jobs
-	Settings  *QueueSettings         `protobuf:"bytes,27,opt,name=settings,proto3" json:"settings,omitempty"`
-	Jobs      *QueueJobs             `protobuf:"bytes,28,opt,name=jobs,proto3" json:"jobs,omitempty"`
-	// how long the next task has waited, ignoring tasks that a limit blocks
-	OldestWaitMs  int64 `protobuf:"varint,29,opt,name=oldest_wait_ms,json=oldestWaitMs,proto3" json:"oldest_wait_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Name            string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Namespace       string                 `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Pending         uint64                 `protobuf:"varint,3,opt,name=pending,proto3" json:"pending,omitempty"`
+	Started         uint64                 `protobuf:"varint,4,opt,name=started,proto3" json:"started,omitempty"`
+	Slots           uint64                 `protobuf:"varint,5,opt,name=slots,proto3" json:"slots,omitempty"`
+	Free            uint64                 `protobuf:"varint,6,opt,name=free,proto3" json:"free,omitempty"`
+	Paused          bool                   `protobuf:"varint,25,opt,name=paused,proto3" json:"paused,omitempty"`     // dispatches no tasks
+	Draining        bool                   `protobuf:"varint,26,opt,name=draining,proto3" json:"draining,omitempty"` // rejects new jobs
+	Settings        *QueueSettings         `protobuf:"bytes,27,opt,name=settings,proto3" json:"settings,omitempty"`
+	Jobs            *QueueJobs             `protobuf:"bytes,28,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	OldestWaitMs    int64                  `protobuf:"varint,29,opt,name=oldest_wait_ms,json=oldestWaitMs,proto3" json:"oldest_wait_ms,omitempty"`          // how long the oldest waiting task has waited, throttled or not
+	ThrottledWaitMs int64                  `protobuf:"varint,30,opt,name=throttled_wait_ms,json=throttledWaitMs,proto3" json:"throttled_wait_ms,omitempty"` // the same among the tasks that a limit holds back
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Queue) Reset() {
@@ -1179,6 +1179,13 @@ func (x *Queue) GetJobs() *QueueJobs {
 func (x *Queue) GetOldestWaitMs() int64 {
 	if x != nil {
 		return x.OldestWaitMs
+	}
+	return 0
+}
+
+func (x *Queue) GetThrottledWaitMs() int64 {
+	if x != nil {
+		return x.ThrottledWaitMs
 	}
 	return 0
 }
@@ -1910,7 +1917,7 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\x06purged\x18\x06 \x01(\x04R\x06purged\"4\n" +
 	"\bJobTally\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x04R\x04jobs\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xd3\x02\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xff\x02\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
 	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x18\n" +
@@ -1922,7 +1929,8 @@ const file_v1_queues_proto_rawDesc = "" +
 	"\bdraining\x18\x1a \x01(\bR\bdraining\x125\n" +
 	"\bsettings\x18\x1b \x01(\v2\x19.fanfold.v1.QueueSettingsR\bsettings\x12)\n" +
 	"\x04jobs\x18\x1c \x01(\v2\x15.fanfold.v1.QueueJobsR\x04jobs\x12$\n" +
-	"\x0eoldest_wait_ms\x18\x1d \x01(\x03R\foldestWaitMs\"\xc9\x01\n" +
+	"\x0eoldest_wait_ms\x18\x1d \x01(\x03R\foldestWaitMs\x12*\n" +
+	"\x11throttled_wait_ms\x18\x1e \x01(\x03R\x0fthrottledWaitMs\"\xc9\x01\n" +
 	"\x05Limit\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x12\n" +

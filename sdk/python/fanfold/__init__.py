@@ -31,7 +31,7 @@ from ._errors import (
 )
 from ._graph import Workflow
 from ._hooks import Hooks
-from ._job import Job, JobStatus, StepStatus
+from ._job import Activity, Job, JobStatus, StepStatus
 from ._queues import Limit, QueueStatus
 from ._retry import Retry
 from ._schedules import ScheduleStatus
@@ -42,6 +42,7 @@ from ._values import new_id
 from ._worker import Worker
 
 __all__ = [
+    "Activity",
     "App",
     "AppTask",
     "AsyncClient",

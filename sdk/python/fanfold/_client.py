@@ -7,6 +7,7 @@ import hashlib
 import secrets
 import ssl
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
 from typing import Any, overload
 
 from ._batches import Batches
@@ -21,7 +22,7 @@ from ._results import wait_for_result
 from ._schedules import Schedules
 from ._submission import Decoder, Unit, decoder_of, input_of, job_message
 from ._task import HasTask, In, Out, Task
-from ._values import INLINE_MAX, Span, base, document, millis, name, new_id, value_of
+from ._values import INLINE_MAX, Span, base, document, instant, millis, name, new_id, value_of
 from ._wire import Nodes
 
 
@@ -123,9 +124,22 @@ class Client:
         workflow: str = "",
         where: Mapping[str, str] | None = None,
         text: str = "",
+        queue: str = "",
+        task: str = "",
+        partition: str = "",
+        since: datetime | None = None,
+        until: datetime | None = None,
     ) -> Iterator[JobStatus]:
-        """Lists jobs, newest first. `where` matches search attributes, and `text` anything."""
+        """Lists jobs, newest first.
+
+        `state` is a job state or an Activity.state. `where` matches search attributes, `text`
+        anything, `partition` the fairness key, and `since` and `until` the time of creation.
+        """
         ask = {"state": state, "workflow": workflow, "where": dict(where or {}), "text": text}
+        times = {"since": since, "until": until}
+        created = {f"{what}_ms": instant(at, what) for what, at in times.items() if at is not None}
+        newer = {"queue": queue, "task": task, "partition": partition, "time": created}
+        ask.update({key: value for key, value in newer.items() if value})  # older nodes reject them
         return map(status_of, self._pages("ListJobs", ask, "jobs"))
 
     def get(self, job_id: str) -> JobStatus:

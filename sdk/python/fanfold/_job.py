@@ -31,6 +31,19 @@ class StepStatus:
 
 
 @dataclass(frozen=True)
+class Activity:
+    """What a job is doing now."""
+
+    # PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING, PAUSED or COMPENSATING
+    state: str
+    detail: str  # a phrase for people, such as "waiting for signal approved"
+    step: str
+    attempt: int  # that runs, or runs next; 0 for a map
+    until: datetime | None  # the next try, the start, or when a limit has room
+    last_error: str
+
+
+@dataclass(frozen=True)
 class JobStatus:
     """A job at the time of the request."""
 
@@ -44,10 +57,18 @@ class JobStatus:
     headers: Mapping[str, str]
     steps: Sequence[StepStatus]
     attributes: Mapping[str, str] = field(default_factory=dict)
+    activity: Activity | None = None  # None once the job and its compensation have finished
+    queue: str = ""
+    partition: str = ""  # the fairness key
 
     @property
     def ended(self) -> bool:
         return self.state in FINAL_STATES
+
+
+def _activity_of(a: dict[str, Any]) -> Activity:
+    detail, step, error = (a.get(key, "") for key in ("detail", "step", "lastError"))
+    return Activity(a["state"], detail, step, a.get("attempt", 0), moment(a.get("untilMs")), error)
 
 
 def status_of(job: dict[str, Any]) -> JobStatus:
@@ -70,6 +91,9 @@ def status_of(job: dict[str, Any]) -> JobStatus:
         job.get("headers", {}),
         steps,
         job.get("attributes", {}),
+        _activity_of(job["activity"]) if job.get("activity") else None,
+        job.get("queue", ""),
+        job.get("partition", ""),
     )
 
 

@@ -49,6 +49,12 @@ const (
 	FanfoldGetJobProcedure = "/fanfold.v1.Fanfold/GetJob"
 	// FanfoldListJobsProcedure is the fully-qualified name of the Fanfold's ListJobs RPC.
 	FanfoldListJobsProcedure = "/fanfold.v1.Fanfold/ListJobs"
+	// FanfoldCountJobsProcedure is the fully-qualified name of the Fanfold's CountJobs RPC.
+	FanfoldCountJobsProcedure = "/fanfold.v1.Fanfold/CountJobs"
+	// FanfoldListRetriesProcedure is the fully-qualified name of the Fanfold's ListRetries RPC.
+	FanfoldListRetriesProcedure = "/fanfold.v1.Fanfold/ListRetries"
+	// FanfoldGetHistoryProcedure is the fully-qualified name of the Fanfold's GetHistory RPC.
+	FanfoldGetHistoryProcedure = "/fanfold.v1.Fanfold/GetHistory"
 	// FanfoldListTasksProcedure is the fully-qualified name of the Fanfold's ListTasks RPC.
 	FanfoldListTasksProcedure = "/fanfold.v1.Fanfold/ListTasks"
 	// FanfoldWatchJobProcedure is the fully-qualified name of the Fanfold's WatchJob RPC.
@@ -57,6 +63,8 @@ const (
 	FanfoldCancelJobProcedure = "/fanfold.v1.Fanfold/CancelJob"
 	// FanfoldRetryJobProcedure is the fully-qualified name of the Fanfold's RetryJob RPC.
 	FanfoldRetryJobProcedure = "/fanfold.v1.Fanfold/RetryJob"
+	// FanfoldRetryNowProcedure is the fully-qualified name of the Fanfold's RetryNow RPC.
+	FanfoldRetryNowProcedure = "/fanfold.v1.Fanfold/RetryNow"
 	// FanfoldStartJobProcedure is the fully-qualified name of the Fanfold's StartJob RPC.
 	FanfoldStartJobProcedure = "/fanfold.v1.Fanfold/StartJob"
 	// FanfoldPauseJobProcedure is the fully-qualified name of the Fanfold's PauseJob RPC.
@@ -243,6 +251,13 @@ type FanfoldClient interface {
 	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
 	// ListJobs lists jobs, newest first, a page at a time.
 	ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error)
+	// CountJobs counts jobs by state and activity, in all or for each queue, task or fairness key.
+	CountJobs(context.Context, *connect.Request[v1.CountJobsRequest]) (*connect.Response[v1.CountJobsResponse], error)
+	// ListRetries lists the tasks that are backing off, grouped by error.
+	ListRetries(context.Context, *connect.Request[v1.ListRetriesRequest]) (*connect.Response[v1.ListRetriesResponse], error)
+	// GetHistory returns throughput, failures, backlog, and wait and run times, as the responding
+	// node has recorded them.
+	GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error)
 	// ListTasks lists a job's active, dead and canceled tasks, or the items of one map step, a page
 	// at a time.
 	ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error)
@@ -254,6 +269,8 @@ type FanfoldClient interface {
 	// RetryJob resumes a failed or canceled job. A step that succeeded is kept, unless it was
 	// compensated or depends on a step that runs again.
 	RetryJob(context.Context, *connect.Request[v1.RetryJobRequest]) (*connect.Response[v1.RetryJobResponse], error)
+	// RetryNow ends the backoff of a job's tasks in RETRY. It requires cluster version 5.
+	RetryNow(context.Context, *connect.Request[v1.RetryNowRequest]) (*connect.Response[v1.RetryNowResponse], error)
 	// StartJob starts a scheduled job now, or changes its start time.
 	StartJob(context.Context, *connect.Request[v1.StartJobRequest]) (*connect.Response[v1.StartJobResponse], error)
 	// PauseJob stops a job from starting tasks, now or before a given step. Running tasks finish.
@@ -461,6 +478,24 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			connect.WithSchema(fanfoldMethods.ByName("ListJobs")),
 			connect.WithClientOptions(opts...),
 		),
+		countJobs: connect.NewClient[v1.CountJobsRequest, v1.CountJobsResponse](
+			httpClient,
+			baseURL+FanfoldCountJobsProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("CountJobs")),
+			connect.WithClientOptions(opts...),
+		),
+		listRetries: connect.NewClient[v1.ListRetriesRequest, v1.ListRetriesResponse](
+			httpClient,
+			baseURL+FanfoldListRetriesProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("ListRetries")),
+			connect.WithClientOptions(opts...),
+		),
+		getHistory: connect.NewClient[v1.GetHistoryRequest, v1.GetHistoryResponse](
+			httpClient,
+			baseURL+FanfoldGetHistoryProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("GetHistory")),
+			connect.WithClientOptions(opts...),
+		),
 		listTasks: connect.NewClient[v1.ListTasksRequest, v1.ListTasksResponse](
 			httpClient,
 			baseURL+FanfoldListTasksProcedure,
@@ -483,6 +518,12 @@ func NewFanfoldClient(httpClient connect.HTTPClient, baseURL string, opts ...con
 			httpClient,
 			baseURL+FanfoldRetryJobProcedure,
 			connect.WithSchema(fanfoldMethods.ByName("RetryJob")),
+			connect.WithClientOptions(opts...),
+		),
+		retryNow: connect.NewClient[v1.RetryNowRequest, v1.RetryNowResponse](
+			httpClient,
+			baseURL+FanfoldRetryNowProcedure,
+			connect.WithSchema(fanfoldMethods.ByName("RetryNow")),
 			connect.WithClientOptions(opts...),
 		),
 		startJob: connect.NewClient[v1.StartJobRequest, v1.StartJobResponse](
@@ -999,10 +1040,14 @@ type fanfoldClient struct {
 	awaitJobs          *connect.Client[v1.AwaitJobsRequest, v1.AwaitJobsResponse]
 	getJob             *connect.Client[v1.GetJobRequest, v1.GetJobResponse]
 	listJobs           *connect.Client[v1.ListJobsRequest, v1.ListJobsResponse]
+	countJobs          *connect.Client[v1.CountJobsRequest, v1.CountJobsResponse]
+	listRetries        *connect.Client[v1.ListRetriesRequest, v1.ListRetriesResponse]
+	getHistory         *connect.Client[v1.GetHistoryRequest, v1.GetHistoryResponse]
 	listTasks          *connect.Client[v1.ListTasksRequest, v1.ListTasksResponse]
 	watchJob           *connect.Client[v1.WatchJobRequest, v1.WatchJobResponse]
 	cancelJob          *connect.Client[v1.CancelJobRequest, v1.CancelJobResponse]
 	retryJob           *connect.Client[v1.RetryJobRequest, v1.RetryJobResponse]
+	retryNow           *connect.Client[v1.RetryNowRequest, v1.RetryNowResponse]
 	startJob           *connect.Client[v1.StartJobRequest, v1.StartJobResponse]
 	pauseJob           *connect.Client[v1.PauseJobRequest, v1.PauseJobResponse]
 	resumeJob          *connect.Client[v1.ResumeJobRequest, v1.ResumeJobResponse]
@@ -1114,6 +1159,21 @@ func (c *fanfoldClient) ListJobs(ctx context.Context, req *connect.Request[v1.Li
 	return c.listJobs.CallUnary(ctx, req)
 }
 
+// CountJobs calls fanfold.v1.Fanfold.CountJobs.
+func (c *fanfoldClient) CountJobs(ctx context.Context, req *connect.Request[v1.CountJobsRequest]) (*connect.Response[v1.CountJobsResponse], error) {
+	return c.countJobs.CallUnary(ctx, req)
+}
+
+// ListRetries calls fanfold.v1.Fanfold.ListRetries.
+func (c *fanfoldClient) ListRetries(ctx context.Context, req *connect.Request[v1.ListRetriesRequest]) (*connect.Response[v1.ListRetriesResponse], error) {
+	return c.listRetries.CallUnary(ctx, req)
+}
+
+// GetHistory calls fanfold.v1.Fanfold.GetHistory.
+func (c *fanfoldClient) GetHistory(ctx context.Context, req *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error) {
+	return c.getHistory.CallUnary(ctx, req)
+}
+
 // ListTasks calls fanfold.v1.Fanfold.ListTasks.
 func (c *fanfoldClient) ListTasks(ctx context.Context, req *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error) {
 	return c.listTasks.CallUnary(ctx, req)
@@ -1132,6 +1192,11 @@ func (c *fanfoldClient) CancelJob(ctx context.Context, req *connect.Request[v1.C
 // RetryJob calls fanfold.v1.Fanfold.RetryJob.
 func (c *fanfoldClient) RetryJob(ctx context.Context, req *connect.Request[v1.RetryJobRequest]) (*connect.Response[v1.RetryJobResponse], error) {
 	return c.retryJob.CallUnary(ctx, req)
+}
+
+// RetryNow calls fanfold.v1.Fanfold.RetryNow.
+func (c *fanfoldClient) RetryNow(ctx context.Context, req *connect.Request[v1.RetryNowRequest]) (*connect.Response[v1.RetryNowResponse], error) {
+	return c.retryNow.CallUnary(ctx, req)
 }
 
 // StartJob calls fanfold.v1.Fanfold.StartJob.
@@ -1568,6 +1633,13 @@ type FanfoldHandler interface {
 	GetJob(context.Context, *connect.Request[v1.GetJobRequest]) (*connect.Response[v1.GetJobResponse], error)
 	// ListJobs lists jobs, newest first, a page at a time.
 	ListJobs(context.Context, *connect.Request[v1.ListJobsRequest]) (*connect.Response[v1.ListJobsResponse], error)
+	// CountJobs counts jobs by state and activity, in all or for each queue, task or fairness key.
+	CountJobs(context.Context, *connect.Request[v1.CountJobsRequest]) (*connect.Response[v1.CountJobsResponse], error)
+	// ListRetries lists the tasks that are backing off, grouped by error.
+	ListRetries(context.Context, *connect.Request[v1.ListRetriesRequest]) (*connect.Response[v1.ListRetriesResponse], error)
+	// GetHistory returns throughput, failures, backlog, and wait and run times, as the responding
+	// node has recorded them.
+	GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error)
 	// ListTasks lists a job's active, dead and canceled tasks, or the items of one map step, a page
 	// at a time.
 	ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error)
@@ -1579,6 +1651,8 @@ type FanfoldHandler interface {
 	// RetryJob resumes a failed or canceled job. A step that succeeded is kept, unless it was
 	// compensated or depends on a step that runs again.
 	RetryJob(context.Context, *connect.Request[v1.RetryJobRequest]) (*connect.Response[v1.RetryJobResponse], error)
+	// RetryNow ends the backoff of a job's tasks in RETRY. It requires cluster version 5.
+	RetryNow(context.Context, *connect.Request[v1.RetryNowRequest]) (*connect.Response[v1.RetryNowResponse], error)
 	// StartJob starts a scheduled job now, or changes its start time.
 	StartJob(context.Context, *connect.Request[v1.StartJobRequest]) (*connect.Response[v1.StartJobResponse], error)
 	// PauseJob stops a job from starting tasks, now or before a given step. Running tasks finish.
@@ -1782,6 +1856,24 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		connect.WithSchema(fanfoldMethods.ByName("ListJobs")),
 		connect.WithHandlerOptions(opts...),
 	)
+	fanfoldCountJobsHandler := connect.NewUnaryHandler(
+		FanfoldCountJobsProcedure,
+		svc.CountJobs,
+		connect.WithSchema(fanfoldMethods.ByName("CountJobs")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldListRetriesHandler := connect.NewUnaryHandler(
+		FanfoldListRetriesProcedure,
+		svc.ListRetries,
+		connect.WithSchema(fanfoldMethods.ByName("ListRetries")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldGetHistoryHandler := connect.NewUnaryHandler(
+		FanfoldGetHistoryProcedure,
+		svc.GetHistory,
+		connect.WithSchema(fanfoldMethods.ByName("GetHistory")),
+		connect.WithHandlerOptions(opts...),
+	)
 	fanfoldListTasksHandler := connect.NewUnaryHandler(
 		FanfoldListTasksProcedure,
 		svc.ListTasks,
@@ -1804,6 +1896,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 		FanfoldRetryJobProcedure,
 		svc.RetryJob,
 		connect.WithSchema(fanfoldMethods.ByName("RetryJob")),
+		connect.WithHandlerOptions(opts...),
+	)
+	fanfoldRetryNowHandler := connect.NewUnaryHandler(
+		FanfoldRetryNowProcedure,
+		svc.RetryNow,
+		connect.WithSchema(fanfoldMethods.ByName("RetryNow")),
 		connect.WithHandlerOptions(opts...),
 	)
 	fanfoldStartJobHandler := connect.NewUnaryHandler(
@@ -2322,6 +2420,12 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldGetJobHandler.ServeHTTP(w, r)
 		case FanfoldListJobsProcedure:
 			fanfoldListJobsHandler.ServeHTTP(w, r)
+		case FanfoldCountJobsProcedure:
+			fanfoldCountJobsHandler.ServeHTTP(w, r)
+		case FanfoldListRetriesProcedure:
+			fanfoldListRetriesHandler.ServeHTTP(w, r)
+		case FanfoldGetHistoryProcedure:
+			fanfoldGetHistoryHandler.ServeHTTP(w, r)
 		case FanfoldListTasksProcedure:
 			fanfoldListTasksHandler.ServeHTTP(w, r)
 		case FanfoldWatchJobProcedure:
@@ -2330,6 +2434,8 @@ func NewFanfoldHandler(svc FanfoldHandler, opts ...connect.HandlerOption) (strin
 			fanfoldCancelJobHandler.ServeHTTP(w, r)
 		case FanfoldRetryJobProcedure:
 			fanfoldRetryJobHandler.ServeHTTP(w, r)
+		case FanfoldRetryNowProcedure:
+			fanfoldRetryNowHandler.ServeHTTP(w, r)
 		case FanfoldStartJobProcedure:
 			fanfoldStartJobHandler.ServeHTTP(w, r)
 		case FanfoldPauseJobProcedure:
@@ -2527,6 +2633,18 @@ func (UnimplementedFanfoldHandler) ListJobs(context.Context, *connect.Request[v1
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListJobs is not implemented"))
 }
 
+func (UnimplementedFanfoldHandler) CountJobs(context.Context, *connect.Request[v1.CountJobsRequest]) (*connect.Response[v1.CountJobsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.CountJobs is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) ListRetries(context.Context, *connect.Request[v1.ListRetriesRequest]) (*connect.Response[v1.ListRetriesResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListRetries is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) GetHistory(context.Context, *connect.Request[v1.GetHistoryRequest]) (*connect.Response[v1.GetHistoryResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.GetHistory is not implemented"))
+}
+
 func (UnimplementedFanfoldHandler) ListTasks(context.Context, *connect.Request[v1.ListTasksRequest]) (*connect.Response[v1.ListTasksResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.ListTasks is not implemented"))
 }
@@ -2541,6 +2659,10 @@ func (UnimplementedFanfoldHandler) CancelJob(context.Context, *connect.Request[v
 
 func (UnimplementedFanfoldHandler) RetryJob(context.Context, *connect.Request[v1.RetryJobRequest]) (*connect.Response[v1.RetryJobResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RetryJob is not implemented"))
+}
+
+func (UnimplementedFanfoldHandler) RetryNow(context.Context, *connect.Request[v1.RetryNowRequest]) (*connect.Response[v1.RetryNowResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("fanfold.v1.Fanfold.RetryNow is not implemented"))
 }
 
 func (UnimplementedFanfoldHandler) StartJob(context.Context, *connect.Request[v1.StartJobRequest]) (*connect.Response[v1.StartJobResponse], error) {

@@ -1,0 +1,73 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/internal/history"
+)
+
+const (
+	historyFile = "history"
+	// historyInterval is shorter than the finest step of the history, so every step sees the backlog.
+	historyInterval     = 2 * time.Second
+	historySaveInterval = time.Minute
+)
+
+// openHistory loads the metrics history. It is only statistics, so the node starts without it too.
+func (n *Node) openHistory() {
+	n.history.Store = history.New()
+	if n.cfg.Calm != nil { // a test may sleep for years of virtual time
+		return
+	}
+	m := n.replica.machine()
+	f, err := n.cfg.FS.Open(n.cfg.FS.PathJoin(n.cfg.DataDir, historyFile))
+	if err == nil {
+		defer f.Close()
+		var loaded *history.Store
+		if loaded, err = history.Decode(f, m.ClusterID()); err == nil {
+			n.history.Store = loaded
+		}
+	}
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		n.logger.Warn("cannot read the metrics history; starting an empty one", "error", err.Error())
+	}
+	last, _ := n.logs.LastIndex() // the log may have been replaced by a shorter one
+	n.history.Follow(m, min(n.history.Store.Index(), last))
+}
+
+// recordHistory adds to the metrics history until ctx is done, and saves it.
+func (n *Node) recordHistory(ctx context.Context) error {
+	if n.cfg.Calm != nil {
+		return nil
+	}
+	ticker := time.NewTicker(historyInterval)
+	defer ticker.Stop()
+	saved, unsaved := time.Now(), false
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-ticker.C:
+		}
+		if n.failed.Load() != nil { // Apply or the disk may hang
+			return nil
+		}
+		s := n.Status()
+		unsaved = n.history.Record(history.Moment{WallMS: cmp.Or(s.WallMS, s.ClockMS), Cluster: s.ClusterID, Leader: s.LeaderID, Term: s.Term}) || unsaved
+		n.history.Follow(n.replica.machine(), 0) // a snapshot replaces the machine
+		if !unsaved || ctx.Err() == nil && time.Since(saved) < historySaveInterval {
+			continue
+		}
+		content, err := n.history.Store.Encode()
+		if err == nil {
+			err = writeFile(n.cfg.FS, n.cfg.DataDir, historyFile, content)
+		}
+		if saved, unsaved = time.Now(), err != nil; unsaved {
+			n.logger.Warn("cannot save the metrics history; will retry", "error", err.Error())
+		}
+	}
+	return nil
+}

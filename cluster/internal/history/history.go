@@ -1,0 +1,196 @@
+// Package history keeps the throughput, failures, backlog, and wait and run times of the cluster
+// and of each namespace, queue and task for 30 days.
+//
+// It is not replicated. Every node applies every log entry, and samples carry the log's time, so
+// all nodes record the same counts and a failover leaves no gap. A node that catches up from a
+// snapshot lacks the entries that it skipped, and backlog is known only while the node runs.
+package history
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fanfold/fanfold/fsm"
+)
+
+const (
+	// maxSeries limits the history to about 30 MB of memory.
+	maxSeries = 1000
+	// evictAfter is how long a series must have been idle to give its place to a new one.
+	evictAfter = time.Hour
+)
+
+// Key names a series: a queue, a task, a namespace (neither), or the cluster (the zero Key).
+type Key = fsm.Route
+
+// Store is the history of one node. It is safe for concurrent use.
+type Store struct {
+	mu   sync.Mutex
+	data data
+	full bool // no series could be evicted in the current call of add
+}
+
+// data is what the file holds.
+type data struct {
+	Cluster string // its ID
+	Index   uint64 // of the last log entry that is included
+	Term    uint64 // of the last leader seen
+	Series  map[Key]*series
+}
+
+// New returns an empty history.
+func New() *Store { return &Store{data: data{Series: map[Key]*series{{}: {}}}} }
+
+// series finds or adds a series, or returns nil if there is no room.
+func (s *Store) series(k Key, nowMS int64) *series {
+	all := s.data.Series
+	if found := all[k]; found != nil {
+		return found
+	}
+	if len(all) >= maxSeries {
+		if s.full {
+			return nil
+		}
+		victim, idleSince := Key{}, nowMS-evictAfter.Milliseconds()
+		for key, other := range all {
+			if key != (Key{}) && other.LastMS < idleSince {
+				victim, idleSince = key, other.LastMS
+			}
+		}
+		if s.full = victim == (Key{}); s.full {
+			return nil
+		}
+		delete(all, victim)
+	}
+	all[k] = &series{LastMS: nowMS}
+	return all[k]
+}
+
+// keysOf lists the series in which a route counts.
+func keysOf(r fsm.Route) []Key {
+	if r == (fsm.Route{}) {
+		return []Key{{}}
+	}
+	return []Key{{}, {Namespace: r.Namespace}, {Namespace: r.Namespace, Queue: r.Queue}, {Namespace: r.Namespace, Task: r.Task}}
+}
+
+// add records a reading. backlog has the waiting tasks of each series.
+func (s *Store) add(now Moment, r *fsm.Reading, backlog map[Key]int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.full, s.data.Index, s.data.Cluster = false, r.Index, cmp.Or(now.Cluster, s.data.Cluster)
+	with := func(k Key, do func(*series)) {
+		if found := s.series(k, now.WallMS); found != nil {
+			do(found)
+		}
+	}
+	for _, sample := range r.Samples {
+		for _, k := range keysOf(sample.Route) {
+			with(k, func(to *series) { to.add(sample) })
+		}
+	}
+	for k, tasks := range backlog {
+		if tasks > 0 {
+			with(k, func(to *series) { to.setBacklog(now.WallMS, uint64(tasks)) })
+		}
+	}
+	slices.SortFunc(r.Workers, func(a, b fsm.Arrival) int { return cmp.Compare(a.Session, b.Session) })
+	for _, w := range r.Workers {
+		mark := func(to *series) { to.markVersion(w.Version, w.WallMS) }
+		with(Key{}, mark)
+		with(Key{Namespace: w.Namespace}, mark)
+		for _, name := range w.Queues {
+			with(Key{Namespace: w.Namespace, Queue: name}, mark)
+		}
+		for _, name := range w.Tasks {
+			with(Key{Namespace: w.Namespace, Task: name}, mark)
+		}
+	}
+	if now.Leader != "" && now.Term != s.data.Term {
+		if s.data.Term != 0 {
+			s.data.Series[Key{}].mark(Mark{now.WallMS, Leader, now.Leader})
+		}
+		s.data.Term = now.Term
+	}
+	for k, one := range s.data.Series {
+		if !one.trim(now.WallMS) && k != (Key{}) {
+			delete(s.data.Series, k)
+		}
+	}
+}
+
+// Range is a series over a span of time.
+type Range struct {
+	StartMS, StepMS int64
+	Points          []Point // one for each step; the last is still under way
+	Marks           []Mark
+	Untracked       bool // there is no room for the series
+}
+
+// Get returns a series at the finest resolution that covers span. With span 0 that is an hour, or
+// ten minutes if the history has nothing older.
+func (s *Store) Get(k Key, span time.Duration, nowMS int64) Range {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	cluster := s.data.Series[Key{}]
+	if old := cluster.Tracks[1].Points; span == 0 && len(old) > 0 && old[0].Slot < tiers[1].slot(nowMS-tiers[0].span().Milliseconds()) {
+		span = tiers[1].span()
+	}
+	i := 0
+	for i < len(tiers)-1 && tiers[i].span() < span {
+		i++
+	}
+	first, step := tiers[i].slot(nowMS)-tiers[i].points+1, tiers[i].step.Milliseconds()
+	r := Range{StartMS: first * step, StepMS: step, Points: make([]Point, tiers[i].points)}
+	found := s.data.Series[k]
+	if found == nil {
+		r.Untracked, found = len(s.data.Series) >= maxSeries, new(series)
+	}
+	for _, p := range found.Tracks[i].Points {
+		if at := p.Slot - first; at >= 0 && at < tiers[i].points {
+			r.Points[at] = p
+		}
+	}
+	for _, m := range found.Marks {
+		if m.Kind == Version && m.AtMS >= r.StartMS {
+			r.Marks = append(r.Marks, m)
+		}
+	}
+	for _, m := range cluster.Marks {
+		if m.Kind == Leader && m.AtMS >= r.StartMS {
+			r.Marks = append(r.Marks, m)
+		}
+	}
+	slices.SortStableFunc(r.Marks, func(a, b Mark) int { return cmp.Compare(a.AtMS, b.AtMS) })
+	return r
+}
+
+// Total sums up the last ten minutes of a series. Backlog and percentiles are the highest seen.
+type Total struct {
+	Key
+	Point
+	Version Mark // the latest
+}
+
+// Totals returns those of the queues and tasks of a namespace, by name.
+func (s *Store) Totals(namespace string) (all []Total) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for k, one := range s.data.Series {
+		if k.Namespace != namespace || k.Queue == "" && k.Task == "" {
+			continue
+		}
+		t := Total{Key: k, Version: one.latest(Version)}
+		for _, p := range one.Tracks[0].Points {
+			t.Started, t.Succeeded, t.Failed = t.Started+p.Started, t.Succeeded+p.Succeeded, t.Failed+p.Failed
+			t.Backlog = max(t.Backlog, p.Backlog)
+			t.WaitP50, t.WaitP99 = max(t.WaitP50, p.WaitP50), max(t.WaitP99, p.WaitP99)
+			t.RunP50, t.RunP99 = max(t.RunP50, p.RunP50), max(t.RunP99, p.RunP99)
+		}
+		all = append(all, t)
+	}
+	slices.SortFunc(all, func(a, b Total) int { return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Task, b.Task)) })
+	return all
+}

@@ -1,0 +1,171 @@
+// Package jobindex lists and counts jobs by state, activity, queue, task, fairness key and time.
+//
+// The replicated state has no such index, because every job would pay for it. The node that is
+// asked builds one in memory, newest job first, as far back as queries need. A feed of changed jobs
+// keeps it exact: each query first rereads what has changed since the previous one. After ten
+// minutes without a query the index and its feed are dropped, and jobs cost nothing again.
+package jobindex
+
+import (
+	"bytes"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"time"
+	"unique"
+
+	"github.com/google/btree"
+
+	"github.com/fanfold/fanfold/fsm"
+)
+
+const (
+	// maxBytes limits the index. It is lowered to an eighth of the Go memory limit.
+	maxBytes = 192 << 20
+	// entryBytes is an entry and its share of the tree.
+	entryBytes = 72
+	// growBy is how many jobs are added between looks at the clock or at the page.
+	growBy   = 4096
+	idleTime = 10 * time.Minute
+)
+
+// Index answers queries about the jobs of one node. It is safe for concurrent use.
+type Index struct {
+	machine   func() *fsm.Machine
+	room      int // bytes; 0: the default
+	scanFirst int
+
+	mu   sync.Mutex
+	t    *table // nil: there is none
+	idle *time.Timer
+}
+
+// New returns an empty index. machine returns the node's current state machine.
+func New(machine func() *fsm.Machine) *Index { return &Index{machine: machine, scanFirst: scanFirst} }
+
+// entry is a job. What many jobs have in common is in their class, so a filter is evaluated once
+// for each class and a million entries take milliseconds.
+type entry struct {
+	id                    fsm.JobID
+	createdMS, finishedMS int64
+	key                   unique.Handle[string] // zero: no fairness key
+	class                 int
+}
+
+func (e *entry) partition() string {
+	if e.key == (unique.Handle[string]{}) {
+		return ""
+	}
+	return e.key.Value()
+}
+
+// table holds every job whose ID is at least floor.
+type table struct {
+	m       *fsm.Machine
+	feed    *fsm.Feed
+	entries *btree.BTreeG[entry]
+	floor   fsm.JobID // zero: the table has no job yet
+	whole   bool      // there is no job below floor
+	classes classes
+	keyed   int // bytes of fairness keys, counted as if none were shared
+	room    int
+}
+
+func compare(a, b fsm.JobID) int { return bytes.Compare(a[:], b[:]) }
+
+func (t *table) bytes() int { return t.entries.Len()*entryBytes + t.keyed + t.classes.bytes }
+
+// open returns a table that is up to date, and a view that is at least as new. The caller holds mu
+// and closes the view.
+func (x *Index) open() (*table, *fsm.View, error) {
+	if x.idle == nil {
+		x.idle = time.AfterFunc(idleTime, x.expire)
+	}
+	x.idle.Reset(idleTime)
+	m := x.machine()
+	var changed []fsm.JobID
+	if t := x.t; t != nil {
+		var ok bool
+		// New jobs make a full table grow; starting over drops the oldest.
+		if changed, ok = t.feed.Take(); !ok || t.m != m || t.bytes() > t.room+t.room/4 {
+			x.drop()
+			changed = nil
+		}
+	}
+	if x.t == nil {
+		x.t = &table{m: m, feed: m.NewFeed(), room: x.room, entries: btree.NewG(64, func(a, b entry) bool { return compare(a.id, b.id) < 0 })}
+		if x.room == 0 {
+			x.t.room = int(min(maxBytes, debug.SetMemoryLimit(-1)/8))
+		}
+	}
+	v := m.View()
+	if err := x.t.update(v, changed); err != nil {
+		x.drop()
+		_ = v.Close()
+		return nil, nil, err
+	}
+	return x.t, v, nil
+}
+
+func (x *Index) drop() {
+	if x.t != nil {
+		x.t.feed.Close()
+		x.t = nil
+	}
+}
+
+func (x *Index) expire() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.drop()
+}
+
+// update rereads jobs that have changed. Those below the floor are read when the table gets there.
+func (t *table) update(v *fsm.View, changed []fsm.JobID) error {
+	if !t.whole {
+		changed = slices.DeleteFunc(changed, func(id fsm.JobID) bool { return t.floor.IsZero() || compare(id, t.floor) < 0 })
+	}
+	slices.SortFunc(changed, compare)
+	return v.Summarizer().These(slices.Compact(changed), t.put)
+}
+
+// put stores a job, or removes it if s is nil.
+func (t *table) put(id fsm.JobID, s *fsm.Summary) {
+	var old entry
+	if s == nil {
+		old, _ = t.entries.Delete(entry{id: id})
+	} else {
+		e := entry{id: id, createdMS: s.CreatedMS, finishedMS: s.FinishedMS, class: t.classes.of(s)}
+		if s.Partition != "" {
+			e.key = unique.Make(s.Partition)
+		}
+		old, _ = t.entries.ReplaceOrInsert(e)
+		t.keyed += len(s.Partition)
+	}
+	t.keyed -= len(old.partition())
+}
+
+// grow adds older jobs, and reports false if there are none or there is no room.
+func (t *table) grow(v *fsm.View) (grew bool, err error) {
+	if t.whole || t.bytes() >= t.room {
+		return false, nil
+	}
+	left, stopped := growBy, false
+	err = v.Summarizer().Each(t.floor, func(s *fsm.Summary) bool {
+		t.put(s.ID, s)
+		t.floor, left = s.ID, left-1
+		stopped = left == 0 || t.bytes() >= t.room
+		return !stopped
+	})
+	t.whole = err == nil && !stopped
+	return err == nil, err
+}
+
+// descend calls f for the entries below after (zero: all), newest first, until f returns false.
+func (t *table) descend(after fsm.JobID, f func(entry) bool) {
+	if after.IsZero() {
+		t.entries.Descend(f)
+		return
+	}
+	t.entries.DescendLessOrEqual(entry{id: after}, func(e entry) bool { return e.id == after || f(e) })
+}
