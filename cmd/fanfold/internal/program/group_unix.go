@@ -17,11 +17,13 @@ func runGroup(cmd *exec.Cmd, told func()) error {
 		told()
 		return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
 	}
+	guard := watchdog()    // started first, so that the command is registered without delay
 	runtime.LockOSThread() // Linux ends the command with the thread that has started it
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+	defer watch(guard, cmd.Process.Pid)()
 	err := cmd.Wait()
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	return err
