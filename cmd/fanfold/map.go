@@ -6,13 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"github.com/fanfold/fanfold/cluster"
@@ -33,33 +29,38 @@ import (
 func (a *app) mapFiles() *cobra.Command {
 	var c filemap.Config
 	var reuse data.Reuse
+	var parallel parallelFlags
 	var again bool
 	var most, need string
 	cmd := &cobra.Command{
-		Use:   "map [--input PATTERN | --lines FILE] [--output DIR] -- COMMAND [ARGUMENT]...",
+		Use:   "map [--input PATTERN | --lines FILE] [--output DIR] -- COMMAND [ARGUMENT]... [::: VALUE... | :::: FILE...]...",
 		Short: "Run a command over many files or lines, in parallel and resumably",
-		Long: `Runs a command in parallel on this machine, once for each file that matches a pattern or each
-line of a file (- for stdin). Progress is durable: after Ctrl-C, a crash or a reboot, the same
-command line resumes, and after failures it reruns only what failed. Progress is stored in an
-embedded node until the work is complete, or in the cluster selected by --address, --context or
-the environment.
+		Long: `Runs a command in parallel on this machine, once for each file that matches a pattern, each line
+of a file (- for stdin), or each combination of the values after ::: and the lines of the files
+after ::::. Progress is durable: after Ctrl-C, a crash or a reboot, the same command line resumes,
+and after failures it reruns only what failed or changed. The job runs on an embedded node, or on
+the cluster selected by --address, --context or the environment.
 
 Placeholders in the arguments: {in} or {} is the input, {.} the input without its extension, {/}
-its base name, {//} its directory, {/.} its base name without the extension, and {#} its number.
+its base name, {//} its directory, {/.} its base name without the extension, {#} its number and
+{%} its job slot. With :::, ::::, -a or --colsep, {1}, {2.} and so on select a source or column.
 Without a placeholder, the input is appended as the last argument. {out} is the file to write,
 which is moved to --output when the command succeeds; without {out}, the command's stdout is
 used. A single argument that contains spaces is run by sh, with the inputs quoted.
 
-If the command exits with 75, it runs again later. 65 fails the input permanently. Any other
-nonzero code is a failure that is retried.`,
+Only the stdout of successful attempts is printed. If the command exits with 75, it runs again
+later. 65 fails the input permanently. Any other nonzero code is a failure that is retried.`,
 		Args:                  arguments(cobra.MinimumNArgs(1)),
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if c.Pattern != "" && cmd.Flags().Changed("lines") {
 				return exit.Usagef("--input (files) and --lines are mutually exclusive")
 			}
-			if c.Pattern == "" && c.Lines == "-" && isTerminal(a.in) {
-				return exit.Usagef("no inputs: give files with --input, or lines with --lines or on standard input")
+			if err := parallel.apply(cmd.Flags(), args, &c); err != nil {
+				return err
+			}
+			if c.Pattern == "" && len(c.Sources) == 0 && c.Lines == "-" && isTerminal(a.in) {
+				return exit.Usagef("no inputs: give files with --input, values after :::, or lines with --lines or on standard input")
 			}
 			if c.Ext != "" && c.Output == "" {
 				return exit.Usagef("--ext requires --output")
@@ -82,19 +83,19 @@ nonzero code is a failure that is retried.`,
 					return exit.Usagef("--need and --reuse are mutually exclusive")
 				}
 				var err error
-				if c.Need, err = needed(need); err != nil {
-					return err
+				if c.Need, err = filemap.ParseAmount(need); err != nil {
+					return exit.Usagef("invalid --need %.40q: %v", need, err)
 				}
 			}
 			config, err := a.clientConfig()
 			if err != nil {
 				return err
 			}
-			c.Command, c.In, c.Out, c.Err = args, a.in, a.out, a.err
+			c.In, c.Out, c.Err = a.in, a.out, a.err
 			if c.Cluster, c.Connect = a.address, reach(config); !a.target.named {
 				c.Cluster, c.Connect = "", a.ownNode
 			}
-			if c.Remote {
+			if c.Remote && !c.DryRun {
 				if err := a.beforeRemote(cmd, &c); err != nil {
 					return err
 				}
@@ -102,15 +103,14 @@ nonzero code is a failure that is retried.`,
 			return filemap.Run(cmd.Context(), c)
 		},
 	}
+	cmd.SetFlagErrorFunc(mapFlagError)
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // what comes after the command is its own
-	flags.StringVar(&c.Pattern, "input", "", "input files: a quoted glob such as 'scans/**/*.png', or a directory")
-	flags.StringVar(&c.Lines, "lines", "-", "file with one input per line; - is stdin")
-	flags.StringVar(&c.Output, "output", "", "directory for the output of each input (default: stdout)")
+	flags.StringVar(&c.Pattern, "input", "", "input files: a quoted glob such as 'scans/**/*.png' or a directory, on disk or in a bucket")
+	typed.NameVar(flags, &c.Lines, "lines", "-", "file with one input per line; - is stdin")
+	flags.StringVar(&c.Output, "output", "", "directory or s3:// prefix for the output of each input (default: stdout)")
 	flags.StringVar(&c.Ext, "ext", "", "extension of the files in --output (default: the input's extension)")
-	jobs := pflag.NewFlagSet("", pflag.ContinueOnError)
-	typed.CountVar(jobs, &c.Parallel, "jobs", runtime.NumCPU(), "omit the flag for one command per CPU", "number of commands to run concurrently (default: the number of CPUs)")
-	jobs.VisitAll(func(f *pflag.Flag) { f.Shorthand = "j"; flags.AddFlag(f) })
+	parallel.define(flags, &c)
 	typed.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per input")
 	flags.BoolVar(&c.CopySlow, "copy-slow", false, "speculative execution: start a second copy of the last commands if they run much longer than the rest")
 	flags.StringVar(&need, "need", "", "stop after this many commands have succeeded, as a count or percentage: 10, 90%")
@@ -121,18 +121,6 @@ nonzero code is a failure that is retried.`,
 	typed.LastingVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing", "how long a cached result is kept after its last use")
 	flags.StringVar(&most, "reuse-size", "10GB", "maximum total size of the cache")
 	return cmd
-}
-
-// needed reads how many results are enough: 10, or 90%.
-func needed(text string) (sdk.EachOption, error) {
-	if share, ok := strings.CutSuffix(text, "%"); ok {
-		if n, err := strconv.ParseFloat(share, 64); err == nil && n >= 0.1 && n <= 100 {
-			return sdk.NeedShare(n / 100), nil
-		}
-	} else if n, err := strconv.ParseUint(text, 10, 32); err == nil && n > 0 {
-		return sdk.Need(int(n)), nil
-	}
-	return nil, exit.Usagef("invalid --need %.40q: expected a count of at least 1, or a percentage from 0.1%% to 100%%", text)
 }
 
 // beforeRemote is for commands that run on other workers.

@@ -1,13 +1,15 @@
 package filemap
 
 import (
-	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,49 +18,70 @@ import (
 )
 
 const (
-	killAfter = 5 * time.Second
-	again     = 10 * time.Second // after the exit code for it
+	killAfter  = 5 * time.Second
+	again      = 10 * time.Second // after the exit code for it
+	notStarted = 127              // the exit code that shells use
 )
 
-// ending is how a command has ended.
+// ending is how an attempt ended.
 type ending struct {
 	Started time.Time     `json:"started"`
 	Took    time.Duration `json:"took"`
 	Code    int           `json:"code"`
 	Signal  int           `json:"signal,omitempty"`
-	State   string        `json:"state"`          // for people
-	Said    string        `json:"said,omitempty"` // to standard error
-	Printed int64         `json:"printed"`        // bytes, to standard output
-	told    bool          // to end
+	State   string        `json:"state"`           // for people
+	Said    string        `json:"said,omitempty"`  // to standard error
+	Printed int64         `json:"printed"`         // bytes, to standard output
+	Final   bool          `json:"final,omitempty"` // the command could not be started
+	told    bool          // to end, because the task was canceled
 }
 
-// execute runs a command whose standard output goes to a file.
-func execute(ctx context.Context, args []string, out *os.File) (ending, error) {
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+// execute runs a command whose standard output goes to a file. A timeout of 0 is none.
+func execute(ctx context.Context, t template, b binding, timeout time.Duration, out *os.File) (args []string, end ending) {
+	b.slot = slots.take()
+	defer slots.release(b.slot)
+	end.Started = time.Now()
+	args, err := t.fill(b)
+	if err != nil {
+		end.Code, end.Final, end.State = notStarted, true, err.Error()
+		return t.args, end
+	}
+	limited := ctx
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	cmd := exec.CommandContext(limited, args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "FANFOLD_KEY="+sdk.Key(ctx))
 	cmd.WaitDelay = killAfter
-	var said bytes.Buffer
-	cmd.Stdout, cmd.Stderr = out, &limited{to: &said}
-	end := ending{Started: time.Now()}
-	var told atomic.Bool
-	err := program.RunGroup(cmd, func() { told.Store(true) })
-	end.Took, end.told = time.Since(end.Started), told.Load()
+	var said excerpt
+	cmd.Stdout, cmd.Stderr = out, &said
+	var stopped atomic.Bool
+	err = program.RunGroup(cmd, func() { stopped.Store(true) })
+	end.Took = time.Since(end.Started)
 	if cmd.ProcessState == nil {
-		return end, sdk.Permanent(fmt.Errorf("cannot start the command: %w", err))
+		end.Code, end.Final, end.State, end.told = notStarted, true, "cannot start the command: "+err.Error(), ctx.Err() != nil
+		return args, end
 	}
-	end.Printed, _ = out.Seek(0, io.SeekCurrent)
+	if info, err := out.Stat(); err == nil { // not the offset: the command may have reopened /dev/stdout
+		end.Printed = info.Size()
+	}
 	end.Code, end.Signal, end.State, end.Said = cmd.ProcessState.ExitCode(), signalOf(cmd.ProcessState), cmd.ProcessState.String(), said.String()
-	return end, nil
+	if end.told = stopped.Load() && ctx.Err() != nil; stopped.Load() && !end.told {
+		end.Code, end.State = -1, fmt.Sprintf("timed out after %v", timeout) // even if it caught the signal and exited with 0
+	}
+	return args, end
 }
 
-// verdict is what a task whose command has ended so returns.
+// verdict is the task's error for this ending.
 func (e *ending) verdict(ctx context.Context) error {
 	switch {
 	case e.told:
 		return context.Cause(ctx)
 	case e.Code == program.Again:
 		return sdk.Snooze(again)
-	case e.Code == program.Never:
+	case e.permanent():
 		return sdk.Permanent(e.failure())
 	case e.Code != 0:
 		return e.failure()
@@ -66,17 +89,9 @@ func (e *ending) verdict(ctx context.Context) error {
 	return nil
 }
 
-func (e *ending) failure() error { return fmt.Errorf("%s%s", lastLine(e.Said), e.State) }
+func (e *ending) permanent() bool { return e.Final || e.Code == program.Never }
 
-// saidMax is how much of a command's standard error is kept: its end is dropped, for the beginning most often says what is wrong.
-const saidMax = 64 << 10
-
-type limited struct{ to *bytes.Buffer }
-
-func (l *limited) Write(b []byte) (int, error) {
-	l.to.Write(b[:min(len(b), saidMax-min(saidMax, l.to.Len()))])
-	return len(b), nil
-}
+func (e *ending) failure() error { return errors.New(lastLine(e.Said) + e.State) }
 
 func lastLine(said string) string {
 	said = strings.TrimSpace(said)
@@ -84,4 +99,67 @@ func lastLine(said string) string {
 		return ""
 	}
 	return strings.TrimSpace(said[strings.LastIndexByte(said, '\n')+1:]) + ": "
+}
+
+// How much of the start and of the end of a long diagnostic output is kept.
+const (
+	excerptHead = 64 << 10
+	excerptTail = 16 << 10
+)
+
+// excerpt keeps the start and the end of what is written to it.
+type excerpt struct {
+	head, tail []byte
+	size       int64
+}
+
+func (e *excerpt) Write(b []byte) (int, error) {
+	e.size += int64(len(b))
+	n := min(len(b), excerptHead-len(e.head))
+	e.head, e.tail = append(e.head, b[:n]...), append(e.tail, b[n:]...)
+	e.tail = e.tail[max(0, len(e.tail)-excerptTail):]
+	return len(b), nil
+}
+
+func (e *excerpt) String() string {
+	if omitted := e.size - int64(len(e.head)+len(e.tail)); omitted > 0 {
+		return fmt.Sprintf("%s\n[fanfold: %d bytes omitted]\n%s", e.head, omitted, e.tail)
+	}
+	return string(e.head) + string(e.tail)
+}
+
+// excerptOf returns the start and the end of the first size bytes of a file.
+func excerptOf(file *os.File, size int64) string {
+	var e excerpt
+	_, _ = io.CopyN(&e, io.NewSectionReader(file, 0, size), excerptHead)
+	from := max(e.size, size-excerptTail)
+	e.size = from
+	_, _ = io.Copy(&e, io.NewSectionReader(file, from, size-from))
+	return e.String()
+}
+
+// slots numbers the commands that run in this process, for {%}.
+var slots slotPool
+
+type slotPool struct {
+	mu   sync.Mutex
+	busy []bool
+}
+
+// take returns the lowest free number, from 1.
+func (p *slotPool) take() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.Index(p.busy, false)
+	if i < 0 {
+		i, p.busy = len(p.busy), append(p.busy, false)
+	}
+	p.busy[i] = true
+	return i + 1
+}
+
+func (p *slotPool) release(slot int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.busy[slot-1] = false
 }

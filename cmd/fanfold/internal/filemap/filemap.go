@@ -1,16 +1,21 @@
-// Package filemap runs a command for each of many files or lines, as a job that outlives this process, its machine's restart and
-// the loss of nodes. The commands run on the machine on which the command line was typed.
+// Package filemap runs a command for each of many files or lines, as a job that survives this
+// process, a reboot and the loss of nodes.
+//
+// The job schedules and retries the commands. A local journal records what each successful command
+// read and produced; it decides what a resumed run still has to do.
 package filemap
 
 import (
-	"bytes"
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
+	"io/fs"
 	"os"
-	"slices"
+	"regexp"
+	"strings"
+	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -21,292 +26,172 @@ import (
 
 // Config is a command line.
 type Config struct {
-	Command  []string
-	Pattern  string // of files; or
-	Lines    string // a file with lines, or -
-	In       io.Reader
-	Output   string // folder; "": standard output
-	Ext      string // of the files there; "": that of the input
+	Command []string
+
+	// The inputs are the files that match Pattern, or else the combinations of Sources, or else
+	// the lines of the file Lines, where - is In.
+	Pattern   string
+	Sources   []Source
+	Lines     string
+	In        io.Reader
+	Delimiter string         // between lines; "" is a newline
+	Columns   *regexp.Regexp // splits each line into values
+	Link      bool           // pair the sources instead of combining them
+	SkipEmpty bool
+
+	Output    string // directory or bucket; "" is standard output
+	Ext       string // of the files in Output; "" is that of the input
+	KeepOrder bool
+	Tag       bool
+	JobLog    string
+	Out, Err  io.Writer
+
 	Parallel int
 	Attempts int
-	JobLog   string
-	Fresh    bool // do not go on with an earlier job
-	CopySlow bool // run the last items twice if they are slow
-	// Need says how many results are enough; nil: all.
-	Need sdk.EachOption
-	// Reuse takes what the same command has made of the same input before, and keeps what it makes. nil: it does not.
-	Reuse *data.Reuse
-	// Remote runs the commands on workers that allow them, and not here.
-	Remote   bool
-	Out, Err io.Writer
-	// Cluster is the address of the cluster that remembers what is done; "" is a node of this command line's own, with its data in
-	// the folder that Connect gets.
+	Timeout  time.Duration // of an attempt; 0 is none
+	Halt     Halt
+	Need     Amount      // how many results are enough; zero is all
+	DryRun   bool        // only print the commands
+	Fresh    bool        // ignore earlier progress
+	CopySlow bool        // run the last items twice if they are slow
+	Reuse    *data.Reuse // cache results; nil is no cache
+	Remote   bool        // run the commands on workers that allow them
+
+	// Cluster is the address of the cluster that runs the job. If it is "", Connect starts an
+	// embedded node with its data in dir.
 	Cluster string
 	Connect func(ctx context.Context, dir string) (client *sdk.Client, stop func() error, err error)
 }
 
-// Run runs the command for everything that no earlier run of the same command line has done.
+func (c *Config) stderr() io.Writer { return output.Behind(c.Err) }
+
+// Run runs the command for every input that has no valid result from an unfinished earlier run of
+// the same command line.
 func Run(ctx context.Context, c Config) (err error) {
+	c.Pattern, c.Output = withoutFileScheme(c.Pattern), withoutFileScheme(c.Output)
+	if _, _, err := locate(c.Output); err != nil {
+		return exit.With(exit.Usage, "", fmt.Errorf("--output: %w", err))
+	}
 	in, err := c.inputs(ctx)
 	if err != nil {
 		return err
+	}
+	r := &runner{Config: c, command: newTemplate(c.Command, in.columns), in: in, display: progress.New(c.stderr())}
+	if info := regularFile(c.Out); info != nil {
+		r.stdout = position{fileID(info), info.Size()}
+	}
+	if r.command.writesOut() && c.Output == "" {
+		return exit.Usagef("{out} requires --output")
+	}
+	if c.DryRun {
+		return r.dryRun(ctx)
 	}
 	note, err := c.note(in)
 	if err != nil {
 		return err
 	}
-	r := &runner{command: newTemplate(c.Command), in: in, out: c.Out, err: c.Err, display: progress.New(output.Behind(c.Err)), failed: map[string]error{}}
-	if c.JobLog != "" {
-		if r.log, err = openLog(c.JobLog); err != nil {
+	if r.journal, err = openJournal(note.path+".run", c.Fresh); err != nil {
+		return err
+	}
+	if err = r.check(ctx); err == nil {
+		err = r.connectAndRun(ctx, note)
+	}
+	if err == nil { // there is nothing left to resume
+		if err = os.Remove(note.path); errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+		err = errors.Join(err, os.RemoveAll(note.path+".node"))
+	}
+	return errors.Join(err, r.journal.close(err == nil))
+}
+
+func withoutFileScheme(path string) string {
+	if rest, ok := strings.CutPrefix(path, "file:///"); ok {
+		return "/" + rest
+	}
+	return path
+}
+
+// settleInputs fixes the list of inputs and their targets.
+func (r *runner) settleInputs(ctx context.Context, earlier map[string]*record) error {
+	if err := r.excludeOutputs(ctx, r.in, earlier); err != nil {
+		return err
+	}
+	r.in.index()
+	return r.assignTargets(r.in)
+}
+
+func (r *runner) dryRun(ctx context.Context) error {
+	if err := r.settleInputs(ctx, nil); err != nil {
+		return err
+	}
+	if err := checkOverwrites(r.in); err != nil {
+		return err
+	}
+	out := bufio.NewWriter(r.Out)
+	for i, in := range r.in.list {
+		args, err := r.command.fill(binding{values: in.values, out: in.target, number: in.number, slot: i%max(r.Parallel, 1) + 1})
+		if err != nil {
+			return errors.Join(out.Flush(), exit.With(exit.Usage, "", err))
+		}
+		line := shellJoin(args)
+		if r.command.shell {
+			line = args[2]
+		}
+		if output.Terminal(r.Out) {
+			line = output.Plain(line)
+		}
+		fmt.Fprintln(out, line)
+	}
+	return out.Flush()
+}
+
+func (r *runner) connectAndRun(ctx context.Context, n note) (err error) {
+	if r.JobLog != "" {
+		if r.log, err = openLog(r.JobLog); err != nil {
 			return exit.With(exit.Usage, "", err)
 		}
 		defer func() { err = errors.Join(err, r.log.close()) }()
 	}
-	if c.Reuse != nil {
-		if r.memory, err = remember(ctx, *c.Reuse, r.command, in); err != nil {
+	if r.Reuse != nil {
+		if r.memory, err = remember(ctx, *r.Reuse, r.command, r.in); err != nil {
 			return err
 		}
 	}
-	node := note.path + ".node"
-	client, stop, err := c.Connect(ctx, node)
+	client, stop, err := r.Connect(ctx, n.path+".node")
 	if err != nil {
 		return err
 	}
-	defer func() {
-		ended := err == nil
-		if err = errors.Join(err, stop()); ended && err == nil && c.Cluster == "" { // there is nothing left to remember
-			err = errors.Join(os.RemoveAll(node), os.Remove(note.path))
-		}
-	}()
-	m := &mapping{Config: c, client: client, note: note, runner: r}
-	if c.Remote {
-		m.place, err = newElsewhere(client, r, note, c)
-	} else {
-		m.place = newHere(client, r, note, c)
-	}
-	if err != nil {
+	defer func() { err = errors.Join(err, stop()) }()
+	m := &mapping{runner: r, client: client, note: n}
+	if !r.Remote {
+		m.place = newHere(client, r, n)
+	} else if m.place, err = newElsewhere(client, r); err != nil {
 		return err
 	}
 	return m.run(ctx)
 }
 
-// note tells command lines apart by all that makes their results. Lines count themselves, files by their pattern: new ones may come.
-func (c *Config) note(in *inputs) (note, error) {
+// note tells command lines apart by everything that affects their results. Files count by their
+// pattern, because they may come and go between runs.
+func (c *Config) note(all *inputs) (note, error) {
 	dir, err := os.Getwd()
 	if err != nil {
 		return note{}, err
 	}
-	place := ""
+	place, columns := "", ""
 	if c.Remote {
 		place = "elsewhere"
 	}
-	parts := append([]string{c.Cluster + place, dir, c.Pattern, c.Output, c.Ext, ""}, c.Command...)
-	if c.Pattern == "" {
-		parts = append(append(parts, ""), in.list...)
+	if all.columns > 0 {
+		columns = "columns"
+	}
+	parts := append([]string{c.Cluster + place, dir, c.Pattern, c.Output, c.Ext, columns}, c.Command...)
+	if !all.files {
+		parts = append(parts, "")
+		for _, in := range all.list {
+			parts = append(parts, keyOf(in.values))
+		}
 	}
 	return newNote(parts...)
-}
-
-type mapping struct {
-	Config
-	client *sdk.Client
-	note   note
-	runner *runner
-	place  place
-}
-
-// place is where the commands of a job run.
-type place interface {
-	// submit makes a job with an id for some inputs.
-	submit(ctx context.Context, id string, names []string) error
-	// inputs reads the inputs of a job out of the job's own.
-	inputs(doc []byte) ([]string, error)
-	// again prepares a job for its retry.
-	again(ctx context.Context, id string, names []string) error
-	// work is called for each job before it is waited for. Until stop, an error that ends all work is in ended.
-	work(ctx context.Context, id string)
-	ended() chan error
-	stop() error
-	// finish is called at the end of each job, of which so many items have succeeded. It returns what has to run again.
-	finish(ctx context.Context, id string, names []string, items uint64, succeeded bool) (lost []string, err error)
-	// settled reports whether there is nothing left to do for a job that has succeeded.
-	settled(id string, names []string) bool
-}
-
-func (m *mapping) run(ctx context.Context) error {
-	id, covered, err := m.earlier(ctx)
-	if err != nil {
-		return err
-	}
-	names := slices.Sorted(maps.Keys(covered)) // of the job
-	defer m.place.stop()
-	for {
-		if id == "" {
-			rest := slices.DeleteFunc(slices.Clone(m.runner.in.list), func(name string) bool { return covered[name] })
-			if names, err = m.reuse(ctx, rest); err != nil {
-				return err
-			}
-			for _, name := range rest {
-				covered[name] = true
-			}
-			if len(names) == 0 {
-				return m.place.stop()
-			}
-			id = sdk.NewJobID()
-			if err := m.note.write(id); err != nil {
-				return fmt.Errorf("save the job ID for resuming: %w", err)
-			}
-			m.runner.job.Store(&id)
-			if err := m.place.submit(ctx, id, names); err != nil {
-				return err
-			}
-		}
-		m.runner.job.Store(&id)
-		m.place.work(ctx, id)
-		lost, err := m.follow(ctx, id, names)
-		if err != nil {
-			if ctx.Err() != nil {
-				fmt.Fprintln(m.Err, "stopping; run the same command line to resume")
-			}
-			return errors.Join(err, m.place.stop())
-		}
-		if m.Need != nil && len(lost) == 0 {
-			return m.place.stop() // what is new by now is not needed either
-		}
-		for _, name := range lost {
-			delete(covered, name)
-		}
-		id = ""
-	}
-}
-
-// reuse puts the results that earlier command lines have kept in their places, and returns for which inputs there is none.
-func (m *mapping) reuse(ctx context.Context, names []string) (rest []string, err error) {
-	if m.runner.memory == nil || m.Fresh {
-		return names, nil
-	}
-	for _, name := range names {
-		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
-		}
-		taken, err := m.runner.memory.take(ctx, name, m.Out)
-		if err != nil {
-			return nil, fmt.Errorf("reuse the cached result for %s: %w", name, err)
-		}
-		if !taken {
-			rest = append(rest, name)
-		}
-	}
-	if n := len(names) - len(rest); n > 0 {
-		fmt.Fprintf(m.Err, "%d of %d reused from the cache\n", n, len(names))
-	}
-	return rest, nil
-}
-
-// earlier finds the job of the same command line, if it has something left to do, and what it covers.
-func (m *mapping) earlier(ctx context.Context) (id string, covered map[string]bool, err error) {
-	covered = map[string]bool{}
-	if id, err = m.note.job(); id == "" || err != nil || m.Fresh {
-		return "", covered, err
-	}
-	status, err := m.client.Status(ctx, id)
-	if errors.Is(err, sdk.ErrNotFound) {
-		return "", covered, nil
-	}
-	if err != nil {
-		return "", covered, err
-	}
-	var left uint64
-	for _, s := range status.GetSteps() {
-		left += s.GetTotal() - s.GetSucceeded()
-	}
-	state := sdk.State(status.GetState())
-	if state == sdk.Canceled {
-		return "", covered, nil
-	}
-	var doc bytes.Buffer
-	if err := m.client.ReadInput(ctx, id, &doc); err != nil {
-		return "", covered, err
-	}
-	list, err := m.place.inputs(doc.Bytes())
-	if err != nil {
-		return "", covered, err
-	}
-	switch state {
-	case sdk.Success:
-		if m.place.settled(id, list) {
-			return "", covered, nil
-		}
-	case sdk.Failure:
-		if err := m.place.again(ctx, id, list); err != nil {
-			return "", covered, err
-		}
-		if err := m.client.Retry(ctx, id); err != nil {
-			return "", covered, err
-		}
-		fmt.Fprintf(m.Err, "retrying %d failed inputs of job %s\n", left, id)
-	default:
-		fmt.Fprintf(m.Err, "resuming job %s: %d left\n", id, left)
-	}
-	for _, name := range list {
-		covered[name] = true
-	}
-	return id, covered, nil
-}
-
-// follow shows the job until it ends, and returns what has to run again though it has succeeded.
-func (m *mapping) follow(ctx context.Context, id string, names []string) (lost []string, err error) {
-	ended := m.place.ended()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	go func() {
-		select {
-		case err := <-ended: // a worker that cannot work
-			ended <- err
-			cancel(err)
-		case <-ctx.Done():
-		}
-	}()
-	var last *sdk.JobStatus
-	for status, err := range m.client.Watch(ctx, id) {
-		if err != nil {
-			return nil, err
-		}
-		last = status
-		m.runner.display.Show(progress.OfJob("", status)...)
-	}
-	m.runner.display.Finish()
-	items := uint64(0)
-	for _, s := range last.GetSteps() {
-		items += s.GetSucceeded()
-	}
-	succeeded := sdk.State(last.GetState()) == sdk.Success
-	if lost, err = m.place.finish(ctx, id, names, items, succeeded); err != nil || succeeded {
-		return lost, err
-	}
-	return nil, m.failures(last)
-}
-
-// shownMax is how many failures are named.
-const shownMax = 20
-
-func (m *mapping) failures(last *sdk.JobStatus) error {
-	if sdk.State(last.GetState()) == sdk.Canceled {
-		return exit.With(exit.JobCanceled, "", fmt.Errorf("job %s was canceled: %s", last.GetId(), last.GetCancelReason()))
-	}
-	m.runner.mu.Lock()
-	defer m.runner.mu.Unlock()
-	names := slices.Sorted(maps.Keys(m.runner.failed))
-	for i, name := range names {
-		if i == shownMax {
-			fmt.Fprintf(m.Err, "and %d more: fanfold job tasks %s\n", len(names)-i, last.GetId())
-			break
-		}
-		fmt.Fprintf(m.Err, "failed: %s: %v\n", name, m.runner.failed[name])
-	}
-	var dead, total uint64
-	for _, s := range last.GetSteps() {
-		dead, total = dead+s.GetDead(), total+s.GetTotal()
-	}
-	return exit.With(exit.JobFailed, "run the same command line to retry only these, or add --fresh to run all", fmt.Errorf("%d of %d failed", dead, total))
 }

@@ -18,35 +18,25 @@ const taskNames = 256
 
 // here runs the commands in this process's own worker.
 type here struct {
-	client   *sdk.Client
-	runner   *runner
-	queue    string
-	parallel int
-	task     *sdk.Task[string, done]
-	workflow *sdk.Workflow[[]string, []done]
+	client *sdk.Client
+	runner *runner
+	queue  string
+	task   *sdk.Task[string, done]
 
 	cancel context.CancelFunc // nil: no worker runs
 	worker chan error
 }
 
-func newHere(client *sdk.Client, r *runner, n note, c Config) *here {
+func newHere(client *sdk.Client, r *runner, n note) *here {
 	host, _ := os.Hostname()
 	user := fmt.Sprintf("%s-%d", strings.Map(plain, host), os.Getuid())
-	h := &here{client: client, runner: r, queue: "map/" + user, parallel: c.Parallel, worker: make(chan error, 1)}
-	h.task = sdk.NewTask(fmt.Sprintf("map/%s/%d", user, int(n.key[31])%taskNames), r.item, retry(c))
-	options := []sdk.EachOption{sdk.StepName("run"), sdk.RunAll(), sdk.Queue(h.queue)}
-	if c.CopySlow {
-		options = append(options, sdk.CopySlow())
-	}
-	if c.Need != nil {
-		options = append(options, c.Need)
-	}
-	h.workflow = sdk.NewWorkflow("map", func(all sdk.Ref[[]string]) sdk.Ref[[]done] { return sdk.Each(all, h.task, options...) })
+	h := &here{client: client, runner: r, queue: "map/" + user, worker: make(chan error, 1)}
+	h.task = sdk.NewTask(fmt.Sprintf("map/%s/%d", user, int(n.key[31])%taskNames), r.item, retry(r.Attempts))
 	return h
 }
 
-func retry(c Config) sdk.AnyOption {
-	return sdk.Retry(sdk.RetryPolicy{MaxAttempts: c.Attempts, First: time.Second, CrashLimit: 10})
+func retry(attempts int) sdk.AnyOption {
+	return sdk.Retry(sdk.RetryPolicy{MaxAttempts: attempts, First: time.Second, CrashLimit: 10})
 }
 
 func plain(r rune) rune {
@@ -56,28 +46,40 @@ func plain(r rune) rune {
 	return '_'
 }
 
-func (h *here) submit(ctx context.Context, id string, names []string) error {
-	_, err := h.workflow.Submit(ctx, h.client, names, sdk.JobID(id))
+func (h *here) workflow(options ...sdk.EachOption) *sdk.Workflow[[]string, []done] {
+	options = append(options, sdk.Queue(h.queue))
+	return sdk.NewWorkflow("map", func(all sdk.Ref[[]string]) sdk.Ref[[]done] { return sdk.Each(all, h.task, options...) })
+}
+
+func (h *here) submit(ctx context.Context, id string, list []*input, options []sdk.EachOption) error {
+	keys := make([]string, len(list))
+	for i, in := range list {
+		keys[i] = in.key
+	}
+	_, err := h.workflow(options...).Submit(ctx, h.client, keys, sdk.JobID(id))
 	return err
 }
 
-func (h *here) inputs(doc []byte) (names []string, err error) {
-	err = json.Unmarshal(doc, &names)
-	return names, err
+func (h *here) reopen(_ context.Context, _ string, doc []byte) (keys []string, current bool, err error) {
+	err = json.Unmarshal(doc, &keys)
+	return keys, true, err
 }
 
-func (h *here) work(ctx context.Context, _ string) {
-	if h.cancel != nil {
-		return
-	}
+func (h *here) restock(context.Context, string, []*input) error { return nil }
+
+func (h *here) start(ctx context.Context, _ string) {
 	ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx)) // it finishes what it has begun
-	worker := sdk.NewWorker(h.client, sdk.WorkerConfig{Queues: map[string]int{h.queue: h.parallel}, DrainTimeout: 2 * killAfter, Prefetch: sdk.NoPrefetch,
+	worker := sdk.NewWorker(h.client, sdk.WorkerConfig{Queues: map[string]int{h.queue: h.runner.Parallel}, DrainTimeout: 2 * killAfter, Prefetch: sdk.NoPrefetch,
 		Logger: slog.New(connectionWarnings{slog.Default().Handler()})})
-	worker.Register(h.workflow)
-	go func() { h.worker <- worker.Run(ctx) }()
+	worker.Register(h.workflow(sdk.StepName("run"), sdk.RunAll()))
+	go func() {
+		err := worker.Run(ctx)
+		if err != nil {
+			h.runner.abort(err)
+		}
+		h.worker <- err
+	}()
 }
-
-func (h *here) ended() chan error { return h.worker }
 
 func (h *here) stop() error {
 	if h.cancel == nil {
@@ -88,12 +90,6 @@ func (h *here) stop() error {
 	return <-h.worker
 }
 
-func (h *here) finish(_ context.Context, id string, _ []string, _ uint64, _ bool) ([]string, error) {
-	if h.runner.in.output == "" {
-		return nil, nil
-	}
-	return nil, os.RemoveAll(h.runner.in.unfinished(id))
-}
+func (h *here) collect(ctx context.Context, id string) error { return h.clean(ctx, id) }
 
-func (h *here) again(context.Context, string, []string) error { return nil }
-func (h *here) settled(string, []string) bool                 { return true }
+func (h *here) clean(_ context.Context, id string) error { return os.RemoveAll(h.runner.workDir(id)) }

@@ -1,12 +1,9 @@
 package filemap
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -15,73 +12,85 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// inputs are what the command runs for, in order, and where what it makes of each goes.
+// input is one run of the command.
+type input struct {
+	key    string   // identifies it in the job and in the journal
+	values []string // one for each source or column
+	number int      // from 1
+	listed string   // the stamp of a file from --input when it was listed
+	target string   // its file in --output, or ""
+
+	// Guarded by runner.mu.
+	done     *record // nil until it has succeeded
+	printed  bool
+	err      error // of the last failed attempt
+	failures int
+	gaveUp   bool // no further attempt follows in this run
+}
+
+func (in *input) String() string { return strings.Join(in.values, " ") }
+
+// inputs is what the command runs for, in order.
 type inputs struct {
-	list    []string       // as the cluster knows them: see wired
-	numbers map[string]int // from 1
-	root    string         // folder that all files are below
-	output  string
-	ext     string
+	list    []*input
+	byKey   map[string]*input
+	files   bool // they come from --input
+	bucket  bool // and are objects in a bucket
+	columns int  // how many positional placeholders there are
 }
 
 func (c *Config) inputs(ctx context.Context) (*inputs, error) {
-	in := &inputs{numbers: map[string]int{}, output: c.Output, ext: c.Ext}
-	if c.Pattern != "" {
+	all := &inputs{files: c.Pattern != "", bucket: inBucket(c.Pattern)}
+	if all.files {
 		found, err := data.Find(ctx, c.Pattern)
 		if err != nil {
 			return nil, exit.With(exit.Usage, "quote the pattern so that the shell does not expand it", err)
 		}
 		for _, f := range found {
-			in.list = append(in.list, wired(f.Name))
+			all.list = append(all.list, &input{values: []string{f.Name}, listed: stamp(f)})
 		}
-		in.root = rootOf(c.Pattern)
-	} else {
-		from := c.In
-		if c.Lines != "-" {
-			file, err := os.Open(c.Lines)
-			if err != nil {
-				return nil, exit.With(exit.Usage, "", err)
-			}
-			defer file.Close()
-			from = file
-		}
-		var err error
-		if in.list, err = readLines(from); err != nil {
-			return nil, fmt.Errorf("read the lines: %w", err)
-		}
-		for i, line := range in.list {
-			in.list[i] = wired(line)
-		}
-		if len(in.list) == 0 {
-			return nil, exit.Usagef("the input has no lines")
+		return all, nil
+	}
+	rows, err := c.rows()
+	for _, row := range rows {
+		all.list = append(all.list, &input{values: row})
+		if len(c.Sources) > 0 || c.Columns != nil {
+			all.columns = max(all.columns, len(row))
 		}
 	}
-	targets := map[string]string{}
-	for i, name := range in.list {
-		if in.numbers[name] == 0 {
-			in.numbers[name] = i + 1
-		}
-		if in.output != "" {
-			to := in.target(name)
-			if other, taken := targets[to]; taken {
-				return nil, exit.Usagef("%q and %q would both be written to %s", other, name, to)
-			}
-			targets[to] = name
-		}
-	}
-	return in, nil
+	return all, err
 }
 
-// wired is an input as JSON can carry it: one that is not UTF-8 is quoted as Go does it.
+// index numbers the inputs and gives each a unique key.
+func (all *inputs) index() {
+	all.byKey = make(map[string]*input, len(all.list))
+	for i, in := range all.list {
+		in.number, in.key = i+1, keyOf(in.values)
+		if all.byKey[in.key] != nil {
+			in.key = fmt.Sprintf("%q#%d", in.key, in.number)
+		}
+		all.byKey[in.key] = in
+	}
+}
+
+func keyOf(values []string) string {
+	if len(values) == 1 {
+		return wired(values[0])
+	}
+	quoted := make([]string, len(values))
+	for i, value := range values {
+		quoted[i] = strconv.Quote(value)
+	}
+	return strings.Join(quoted, " ")
+}
+
+// wired returns a name as JSON can carry it: one that is not UTF-8 becomes a Go string literal.
 func wired(name string) string {
 	if utf8.ValidString(name) && !strings.HasPrefix(name, `"`) {
 		return name
 	}
 	return strconv.Quote(name)
 }
-
-// path is the input itself.
-func (in *inputs) path(name string) string { return unwired(name) }
 
 func unwired(name string) string {
 	if strings.HasPrefix(name, `"`) {
@@ -92,46 +101,45 @@ func unwired(name string) string {
 	return name
 }
 
-// lineMax bounds a line: it is an argument of a command.
-const lineMax = 128 << 10
+// stamp identifies a version of a file.
+func stamp(f data.Entry) string {
+	if f.ETag != "" {
+		return wired(fmt.Sprintf("%d %s", f.Size, f.ETag))
+	}
+	return fmt.Sprintf("%d %d", f.Size, f.Changed.UnixNano())
+}
 
-func readLines(from io.Reader) (lines []string, err error) {
-	scanner := bufio.NewScanner(from)
-	scanner.Buffer(nil, lineMax)
-	for scanner.Scan() {
-		if line := strings.TrimSuffix(scanner.Text(), "\r"); line != "" {
-			lines = append(lines, line)
+// stamps returns the current stamp of each value, or "" for one that names no regular file.
+func (all *inputs) stamps(in *input) []string {
+	if all.bucket {
+		return []string{in.listed}
+	}
+	stamps := make([]string, len(in.values))
+	for i, value := range in.values {
+		if info, err := os.Stat(value); err == nil && info.Mode().IsRegular() {
+			stamps[i] = stamp(data.Entry{Size: info.Size(), Changed: info.ModTime()})
 		}
 	}
-	return lines, scanner.Err()
+	return stamps
 }
 
-// rootOf is the folder that a pattern begins with.
-func rootOf(pattern string) string {
-	if info, err := os.Stat(pattern); err == nil && info.IsDir() {
-		return pattern
-	}
-	if i := strings.IndexAny(pattern, `*?[\{`); i >= 0 {
-		pattern = pattern[:i] + "x"
-	}
-	return filepath.Dir(pattern)
-}
-
-// target is where the output of an input goes: as it lies below the pattern's folder, so it lies below the output's. Lines that are
-// no paths become names of files.
-func (in *inputs) target(name string) string {
-	name = in.path(name)
-	below := strings.ReplaceAll(name, string(filepath.Separator), "_")
-	if in.root != "" {
-		if rel, err := filepath.Rel(in.root, name); err == nil {
-			below = rel
+// changed reports whether a file of the input differs from the recorded one. A file that has
+// disappeared does not count: the command could only fail on it.
+func (all *inputs) changed(in *input, recorded []string) bool {
+	for i, now := range all.stamps(in) {
+		if i < len(recorded) && now != "" && now != recorded[i] {
+			return true
 		}
 	}
-	if in.ext != "" {
-		below = strings.TrimSuffix(below, filepath.Ext(below)) + "." + strings.TrimPrefix(in.ext, ".")
-	}
-	return filepath.Join(in.output, below)
+	return false
 }
 
-// unfinished is where the commands of a job write. It goes with the job's end.
-func (in *inputs) unfinished(job string) string { return filepath.Join(in.output, ".fanfold-"+job) }
+// pending returns the inputs that have not succeeded.
+func (all *inputs) pending() (list []*input) {
+	for _, in := range all.list {
+		if in.done == nil {
+			list = append(list, in)
+		}
+	}
+	return list
+}

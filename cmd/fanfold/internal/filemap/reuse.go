@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 
 	"github.com/fanfold/fanfold/sdk/data"
@@ -69,88 +70,80 @@ func hashFile(sum hash.Hash, path string) error {
 	return errors.Join(err, file.Close())
 }
 
-// key says what a result is made of: the whole command, and what is in the file that it is for.
-func (m *memory) key(name string) (string, error) {
+// key identifies a result by the whole command and the content of its input files.
+func (m *memory) key(in *input) (string, error) {
 	if m == nil {
 		return "", nil
 	}
 	sum := sha256.New()
-	path := m.in.path(name)
-	fmt.Fprintf(sum, "%q %t ", m.command.fill(path, "{out}."+m.in.ext, m.in.numbers[name]), m.in.output != "")
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		if err := hashFile(sum, path); err != nil {
-			return "", err
+	// An input that does not fit the command fails, so nothing is cached under its key.
+	args, _ := m.command.fill(binding{values: in.values, out: "{out}" + filepath.Ext(in.target), number: in.number})
+	fmt.Fprintf(sum, "%q %t ", args, in.target != "")
+	if m.in.bucket {
+		fmt.Fprint(sum, in.listed)
+	}
+	for _, path := range in.values {
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+			fmt.Fprintf(sum, "%d ", info.Size())
+			if err := hashFile(sum, path); err != nil {
+				return "", err
+			}
 		}
 	}
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// take puts the result of an earlier run in its place; false: there is none.
-func (m *memory) take(ctx context.Context, name string, out io.Writer) (bool, error) {
-	key, err := m.key(name)
+// takeCached completes an input with a cached result, if there is one.
+func (r *runner) takeCached(ctx context.Context, in *input) (bool, error) {
+	result := &record{Stamps: r.in.stamps(in)}
+	key, err := r.memory.key(in)
 	if err != nil {
 		return false, err
 	}
 	var note made
-	if found, err := m.shelf.Get(ctx, key, &note); !found || err != nil {
+	if found, err := r.memory.shelf.Get(ctx, key, &note); !found || err != nil {
 		return false, err
 	}
-	if m.in.output == "" {
-		from, err := spool("", false)
-		if err != nil {
-			return false, err
-		}
-		defer from.Close()
-		if whole, err := m.copy(ctx, note, from); !whole || err != nil {
-			return false, err
-		}
-		if _, err := from.Seek(0, io.SeekStart); err != nil {
-			return false, err
-		}
-		_, err = io.Copy(out, from)
-		return err == nil, err
+	stdout, whole, err := r.fetchOutput(ctx, in, result, func(to io.Writer) (int64, bool, error) { return r.memory.copy(ctx, note, to) })
+	if !whole || err != nil {
+		return false, err
 	}
-	return replace(ctx, m.in.target(name), false, func(to io.Writer) (bool, error) { return m.copy(ctx, note, to) })
+	return true, r.succeed(in, result, stdout)
 }
 
 // copy reports whether what is kept is still what was put there.
-func (m *memory) copy(ctx context.Context, note made, to io.Writer) (whole bool, err error) {
+func (m *memory) copy(ctx context.Context, note made, to io.Writer) (size int64, whole bool, err error) {
 	from, err := m.store.Read(ctx, note.File, 0, -1)
 	if err != nil {
-		return false, nil // it is made again
+		return 0, false, nil // it is made again
 	}
-	_, sum, err := copySum(to, from)
-	return sum == note.Sum, errors.Join(err, from.Close())
+	size, sum, err := copySum(to, from)
+	return size, sum == note.Sum, errors.Join(err, from.Close())
 }
 
-// keep puts what a command has made on the shelf: a file, or else what it has printed. before is the input's key before it ran.
-func (m *memory) keep(ctx context.Context, name, before, file string, printed io.ReadSeeker) error {
+// keep caches the output in a file. before is the input's key from before the command ran.
+func (m *memory) keep(ctx context.Context, in *input, before, file string) error {
 	if m == nil {
 		return nil
 	}
-	if after, err := m.key(name); err != nil || after != before {
+	if after, err := m.key(in); err != nil || after != before {
 		return nil // the command has changed its input, or somebody else has
 	}
-	if file != "" {
-		if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
-			return nil // what is missing is another's error, and folders are not kept
-		}
-		from, err := os.Open(file)
-		if err != nil {
-			return err
-		}
-		defer from.Close()
-		printed = from
-	} else if _, err := printed.Seek(0, io.SeekStart); err != nil {
+	if info, err := os.Stat(file); !inBucket(file) && (err != nil || !info.Mode().IsRegular()) {
+		return nil // a missing file is reported elsewhere, and directories are not cached
+	}
+	from, err := openFile(ctx, file)
+	if err != nil {
 		return err
 	}
+	defer from.Close()
 	note := made{File: m.shelf.File(before)}
 	to, err := m.store.Create(ctx, note.File)
 	if err != nil {
 		return err
 	}
 	defer to.Abort()
-	if _, note.Sum, err = copySum(to, printed); err != nil {
+	if _, note.Sum, err = copySum(to, from); err != nil {
 		return err
 	}
 	if err := to.Commit(false); err != nil {

@@ -1,35 +1,35 @@
 package filemap
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// runner runs the command for the items of one job.
+// runner runs local commands, and records and prints the outcomes of local and remote ones.
 type runner struct {
+	Config
 	command template
 	in      *inputs
-	out     io.Writer // of commands whose output goes to no file
-	err     io.Writer
-	display *progress.Display // on err; what a command says stays together above it
+	display *progress.Display // on Err
 	log     *jobLog
-	memory  *memory                // nil: nothing is kept for later command lines
+	memory  *memory                // nil without --reuse
 	job     atomic.Pointer[string] // whose items this process runs
+	abort   context.CancelCauseFunc
 
-	mu     sync.Mutex
-	failed map[string]error // the last of each input that has not succeeded since
+	mu      sync.Mutex
+	journal *journal
+	printer
+	halter
 }
 
 // done is the result of an item.
@@ -37,105 +37,178 @@ type done struct {
 	Seconds float64 `json:"seconds"`
 }
 
-// item is the task. All of the command is what the user has typed here: of the task only the input is in it, and only one that was
-// listed here.
-func (r *runner) item(ctx context.Context, name string) (done, error) {
+// item is the task. The cluster only selects one of the inputs that were listed here, so it cannot
+// influence the command.
+func (r *runner) item(ctx context.Context, key string) (done, error) {
 	if info := sdk.Info(ctx); info.Job != *r.job.Load() {
 		return done{}, sdk.Snooze(time.Second) // another command line's, whose process takes it
 	}
-	number := r.in.numbers[name]
-	if number == 0 {
-		return done{}, sdk.Permanent(fmt.Errorf("%q is no longer among the inputs", name))
+	in := r.in.byKey[key]
+	if in == nil || r.succeeded(in) {
+		return done{}, nil // deleted, or finished just before a crash
 	}
-	var target, made string
-	if r.in.output != "" {
-		// In a folder of its own under the final name, for many programs look at the end of a name to know what to write.
-		target = r.in.target(name)
-		dir := filepath.Join(r.in.unfinished(sdk.Info(ctx).Job), fmt.Sprintf("%x", sdk.Fence(ctx)))
-		made = filepath.Join(dir, filepath.Base(target))
-		defer os.RemoveAll(dir)
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.MkdirAll(filepath.Dir(target), 0o755)); err != nil {
-			return done{}, err
-		}
+	if !r.admit() {
+		<-ctx.Done()
+		return done{}, context.Cause(ctx)
 	}
+	defer r.leave()
 	started := time.Now()
-	err := r.run(ctx, name, made, number)
-	if err == nil && target != "" {
-		if err = os.Rename(made, target); errors.Is(err, fs.ErrNotExist) {
-			err = errors.New("the command succeeded but did not write {out}")
-		}
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.failed[name] = err; err == nil {
-		delete(r.failed, name)
+	end, stdout, err := r.attempt(ctx, in)
+	if err != nil && ctx.Err() == nil {
+		r.fail(in, end, stdout, err)
 	}
 	return done{time.Since(started).Seconds()}, err
 }
 
-func (r *runner) run(ctx context.Context, name, made string, number int) error {
-	before, err := r.memory.key(name)
+func (r *runner) succeeded(in *input) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return in.done != nil
+}
+
+// admit reports whether another command may start.
+func (r *runner) admit() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.halted {
+		r.running++
+	}
+	return !r.halted
+}
+
+func (r *runner) leave() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.running--
+	r.haltIfDue()
+}
+
+// attempt runs the command once. If it fails, stdout is an excerpt of what it printed.
+func (r *runner) attempt(ctx context.Context, in *input) (end ending, stdout string, err error) {
+	dir := filepath.Join(r.workDir(sdk.Info(ctx).Job), fmt.Sprintf("%x", sdk.Fence(ctx)))
+	if in.target != "" || r.in.bucket {
+		defer os.RemoveAll(dir)
+	}
+	b, err := r.prepare(ctx, in, dir)
 	if err != nil {
-		return err
+		return end, "", err
 	}
-	out, err := spool(made, r.command.has("{out}"))
+	cacheKey, err := r.memory.key(in)
 	if err != nil {
-		return err
+		return end, "", err
 	}
-	defer out.Close()
-	args := r.command.fill(r.in.path(name), made, number)
-	end, err := execute(ctx, args, out.File)
+	var out, printed *os.File // printed is set if out is meant for our standard output
+	if b.out != "" && !r.command.writesOut() {
+		out, err = os.Create(b.out)
+	} else {
+		out, err = r.journal.spool()
+		printed = out
+	}
 	if err != nil {
-		return err
+		return end, "", err
 	}
-	r.log.add(number, end, args)
-	if end.Said != "" || out.toScreen && end.Printed > 0 {
-		if err := r.show(out, end.Said); err != nil {
-			return err
-		}
-	}
+	args, end := execute(ctx, r.command, b, r.Timeout, out)
+	r.log.add(in.number, end, args)
+	r.diagnose(in, end.Said)
 	if err := end.verdict(ctx); err != nil {
-		return err
+		defer discard(out)
+		return end, excerptOf(out, end.Printed), err
 	}
-	if err := r.memory.keep(ctx, name, before, made, out); err != nil {
+	if err := r.memory.keep(ctx, in, cacheKey, cmp.Or(b.out, out.Name())); err != nil {
 		sdk.Log(ctx).Warn("could not cache the result", "error", err.Error())
 	}
-	return nil
-}
-
-// product is where a command's standard output goes: to its target, or to a file without a name until it is shown whole.
-type product struct {
-	*os.File
-	toScreen bool
-}
-
-func spool(made string, writesItself bool) (product, error) {
-	if made != "" && !writesItself {
-		file, err := os.Create(made)
-		return product{File: file}, err
+	result := &record{}
+	if printed == nil {
+		err = out.Close()
 	}
-	file, err := os.CreateTemp("", "fanfold-map-")
+	if err == nil && b.out != "" && !r.succeeded(in) {
+		result.Size, err = publish(ctx, b.out, in.target)
+	}
+	if err != nil {
+		discard(out)
+		return end, "", err
+	}
+	// Taken after the command, so that one that edits its input in place is not applied twice.
+	result.Stamps = r.in.stamps(in)
+	return end, "", r.succeed(in, result, printed)
+}
+
+// prepare downloads an input from a bucket and chooses where the output is written. Both keep their
+// base names, because many programs infer the format from the extension.
+func (r *runner) prepare(ctx context.Context, in *input, dir string) (b binding, err error) {
+	b = binding{values: in.values, number: in.number}
+	if r.in.bucket {
+		local, err := within(dir, "in", in.values[0])
+		if err != nil {
+			return b, err
+		}
+		from, err := openFile(ctx, in.values[0])
+		if err == nil {
+			err = save(local, from)
+		}
+		if err != nil {
+			return b, fmt.Errorf("download: %w", err)
+		}
+		b.values = []string{local}
+	}
+	if in.target != "" {
+		b.out = filepath.Join(dir, filepath.Base(in.target))
+		err = os.MkdirAll(dir, 0o755)
+	}
+	return b, err
+}
+
+// succeed records and prints the first successful attempt of an input. It takes over stdout, which
+// is nil or a file from journal.spool. An error ends the whole run.
+func (r *runner) succeed(in *input, result *record, stdout *os.File) (err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if stdout != nil {
+		err = stdout.Close()
+		if size, _ := localSize(stdout.Name()); size > 0 && in.done == nil {
+			result.Stdout, result.Printed = filepath.Base(stdout.Name()), size
+		} else {
+			_ = os.Remove(stdout.Name())
+		}
+	}
+	if in.done != nil {
+		return nil
+	}
+	result.Key, result.Target = in.key, wired(in.target)
 	if err == nil {
-		_ = os.Remove(file.Name())
+		err = r.journal.append(event{Done: result})
 	}
-	return product{file, true}, err
+	if err == nil {
+		in.done, in.err = result, nil
+		r.count("success")
+		err = r.printReady(in)
+	}
+	if err != nil {
+		r.abort(err)
+	}
+	return err
 }
 
-func (r *runner) show(out product, said string) error {
-	return r.display.Above(func() error {
-		if _, err := io.WriteString(r.err, said); err != nil || !out.toScreen {
-			return err
-		}
-		if _, err := out.Seek(0, io.SeekStart); err != nil {
-			return err
-		}
-		size, err := io.Copy(r.out, out)
-		var last [1]byte
-		if err == nil && size > 0 && output.Terminal(r.out) { // the bar would hide a line without an end
-			if _, err = out.ReadAt(last[:], size-1); err == nil && last[0] != '\n' {
-				_, err = io.WriteString(r.out, "\n")
-			}
-		}
-		return err
-	})
+// fail notes a failed attempt. What the last attempt printed goes to standard error, because many
+// programs explain a failure on standard output.
+func (r *runner) fail(in *input, end ending, stdout string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if in.done != nil || in.gaveUp || end.Code == program.Again {
+		return
+	}
+	if in.err = err; !r.started {
+		return // an attempt of an earlier run
+	}
+	if in.failures++; in.failures < r.Attempts && !end.permanent() {
+		return
+	}
+	if stdout != "" {
+		r.diagnose(in, fmt.Sprintf("standard output of the failed command for %s:\n%s", in, stdout))
+	}
+	in.gaveUp = true
+	r.count("fail")
+	if err := r.printReady(in); err != nil {
+		r.abort(err)
+	}
 }

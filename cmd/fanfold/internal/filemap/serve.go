@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -19,11 +18,11 @@ func Commands() sdk.Registrable {
 	return sdk.NewTask(CommandTask, serve).WithChore(data.Sweeping).With(sdk.Queue(CommandQueue))
 }
 
-// serve runs a command for one input, in a folder of its own.
+// serve runs a command for one input, in a directory of its own.
 func serve(ctx context.Context, p parcel) (done, error) {
 	var o order
 	headers := sdk.Headers(ctx)
-	if err := json.Unmarshal([]byte(headers[orderHeader]), &o); err != nil || len(o.Args) == 0 {
+	if err := json.Unmarshal([]byte(headers[orderHeader]), &o); err != nil || len(o.Args)+len(o.Command) == 0 {
 		return done{}, sdk.Permanent(errors.New("the job contains no command: submit it with `fanfold map --remote`"))
 	}
 	store, err := data.Open(headers[storeHeader])
@@ -35,50 +34,36 @@ func serve(ctx context.Context, p parcel) (done, error) {
 		return done{}, err
 	}
 	defer os.RemoveAll(dir)
-	path := unwired(p.Name)
-	if !o.Lines {
-		if path, err = within(dir, "in", path); err == nil {
-			err = fetch(ctx, store, inputFile(sdk.Info(ctx).Job, p.Name), path)
-		}
-	}
-	made := ""
-	if err == nil && p.Made != "" {
-		made, err = within(dir, "out", unwired(p.Made))
-	}
+	b, err := p.unpack(ctx, store, dir, o.Lines)
 	if err != nil {
 		return done{}, err
 	}
-	t := template{args: o.Args, shell: o.Shell}
-	out, err := spool(made, t.has("{out}"))
+	t := parseTemplate(append(o.Args, o.Command...), o.Shell, o.Columns)
+	stdout := b.out
+	if stdout == "" || t.writesOut() {
+		stdout = filepath.Join(dir, "stdout")
+	}
+	out, err := os.Create(stdout)
 	if err != nil {
 		return done{}, err
 	}
 	defer out.Close()
-	args := t.fill(path, made, p.N)
-	end, err := execute(ctx, args, out.File)
-	if err != nil {
-		return done{}, err
-	}
+	args, end := execute(ctx, t, b, o.Timeout, out)
 	verdict := end.verdict(ctx)
 	if end.told {
 		return done{}, verdict
 	}
 	r := report{Name: p.Name, N: p.N, Args: args, End: end}
-	content := out.File
-	if made != "" && out.toScreen { // the command writes the file itself
-		if r.Printed, err = beginning(out); err != nil {
-			return done{}, err
+	content := out
+	if verdict == nil && b.out != "" && t.writesOut() {
+		r.Printed = excerptOf(out, end.Printed)
+		if content, verdict = os.Open(b.out); errors.Is(verdict, fs.ErrNotExist) {
+			verdict = errNoOutput
 		}
-		if content, err = os.Open(made); errors.Is(err, fs.ErrNotExist) && verdict == nil {
-			verdict = errors.New("the command succeeded but did not write {out}")
-		}
-		defer content.Close() // of none it is an error that nobody needs
+		defer content.Close()
 	}
 	if verdict != nil {
-		r.Error = verdict.Error()
-	}
-	if verdict != nil && made != "" {
-		content = nil // half a file is nothing to give back
+		r.Error, r.Printed, content = verdict.Error(), excerptOf(out, end.Printed), nil
 	}
 	if err := give(ctx, store, r, content); err != nil {
 		return done{}, fmt.Errorf("upload the result to data store %s: %w", headers[storeHeader], err)
@@ -86,13 +71,24 @@ func serve(ctx context.Context, p parcel) (done, error) {
 	return done{end.Took.Seconds()}, verdict
 }
 
-// beginning is what a command has printed besides the file that it writes, as much of it as anybody reads.
-func beginning(out product) (string, error) {
-	if _, err := out.Seek(0, io.SeekStart); err != nil {
-		return "", err
+// unpack downloads the input file, unless the inputs are lines, and chooses the output file.
+func (p parcel) unpack(ctx context.Context, store data.Store, dir string, lines bool) (b binding, err error) {
+	b.number = p.N
+	for _, value := range p.Values {
+		b.values = append(b.values, unwired(value))
 	}
-	text, err := io.ReadAll(io.LimitReader(out, saidMax))
-	return string(text), err
+	if b.values == nil {
+		b.values = []string{unwired(p.Name)}
+	}
+	if !lines {
+		if b.values[0], err = within(dir, "in", b.values[0]); err == nil {
+			err = fetch(ctx, store, inputFile(sdk.Info(ctx).Job, p.Name), b.values[0])
+		}
+	}
+	if err == nil && p.Made != "" {
+		b.out, err = within(dir, "out", unwired(p.Made))
+	}
+	return b, err
 }
 
 // within names a file in a folder of its own, by the last part of a path.
@@ -102,7 +98,7 @@ func within(dir, folder, path string) (string, error) {
 		return "", sdk.Permanent(fmt.Errorf("%q is not a file name", path))
 	}
 	dir = filepath.Join(dir, folder)
-	return filepath.Join(dir, name), os.Mkdir(dir, 0o700)
+	return filepath.Join(dir, name), os.MkdirAll(dir, 0o700)
 }
 
 func fetch(ctx context.Context, store data.Store, name, to string) error {
@@ -112,13 +108,7 @@ func fetch(ctx context.Context, store data.Store, name, to string) error {
 			"`fanfold map` to a directory or bucket that they share: %w",
 			sdk.Info(ctx).Worker, sdk.Headers(ctx)[storeHeader], data.AddressVariable, err)
 	}
-	defer from.Close()
-	file, err := os.Create(to)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(file, from)
-	return errors.Join(err, file.Close())
+	return save(to, from)
 }
 
 func give(ctx context.Context, store data.Store, r report, content *os.File) error {

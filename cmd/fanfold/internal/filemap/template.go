@@ -1,65 +1,217 @@
 package filemap
 
 import (
+	"fmt"
+	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// template is a command whose arguments have places for the input. The places are those of GNU parallel, and {in} and {out}.
+// template is a command with placeholders: those of GNU parallel, {in} and {out}.
 type template struct {
-	args  []string
-	shell bool // args is one text for a shell, in which what is put in is quoted
+	args    []string // including the implicit {}
+	shell   bool     // args is one line for sh
+	columns int      // {1} to {columns} are placeholders
+	parsed  []argument
 }
 
-var places = []string{"{}", "{in}", "{.}", "{/}", "{//}", "{/.}"}
+type argument struct {
+	placeholders []placeholder
+	tail         string // text after the last placeholder
+}
 
-// newTemplate takes one argument with a space in it for a line that a shell reads. A command without a place for the input gets
-// it as its last argument.
-func newTemplate(args []string) template {
-	t := template{args: args, shell: len(args) == 1 && strings.ContainsAny(args[0], " \t\n")}
-	if !t.has(places...) {
-		if t.shell {
-			t.args = []string{args[0] + " {}"}
-		} else {
-			t.args = append(args[:len(args):len(args)], "{}")
-		}
+type placeholder struct {
+	before string // text since the previous placeholder
+	name   string // "", ".", "/", "//" and "/." are parts of the input; the others are "#", "%" and "out"
+	column int    // from 1, or from -1 for the last; 0 is all
+	site   *site  // nil outside shell scripts
+}
+
+func (p placeholder) isInput() bool { return p.name != "#" && p.name != "%" && p.name != "out" }
+
+// binding is what the placeholders stand for in one attempt.
+type binding struct {
+	values       []string
+	out          string
+	number, slot int
+}
+
+var placeholderSyntax = regexp.MustCompile(`\{(?:(in|out|#|%)|(-?[1-9][0-9]*)?(|\.|/|//|/\.))\}`)
+
+// newTemplate treats a single argument that contains a space as a shell line. A command without a
+// placeholder for the input gets the input as its last argument.
+func newTemplate(args []string, columns int) template {
+	t := parseTemplate(args, len(args) == 1 && strings.ContainsAny(args[0], " \t\n"), columns)
+	switch {
+	case t.has(placeholder.isInput):
+		return t
+	case t.shell:
+		return parseTemplate([]string{args[0] + " {}"}, true, columns)
+	}
+	return parseTemplate(append(slices.Clone(args), "{}"), false, columns)
+}
+
+func parseTemplate(args []string, shell bool, columns int) template {
+	t := template{args: args, shell: shell, columns: columns}
+	for i, arg := range args {
+		// In `sh -c {}` the input is meant to be the script.
+		script := shell || isScript(args[:i]) && placeholderSyntax.FindString(arg) != arg
+		t.parsed = append(t.parsed, parseArgument(arg, script, columns))
 	}
 	return t
 }
 
-func (t template) has(places ...string) bool {
-	for _, arg := range t.args {
-		for _, place := range places {
-			if strings.Contains(arg, place) {
-				return true
+func parseArgument(text string, script bool, columns int) (a argument) {
+	end, seen := 0, "" // seen is text[:end] with an x for each placeholder
+	for _, at := range placeholderSyntax.FindAllStringIndex(text, -1) {
+		m := placeholderSyntax.FindStringSubmatch(text[at[0]:at[1]])
+		p := placeholder{before: text[end:at[0]], name: strings.TrimPrefix(m[1], "in") + m[3]}
+		if p.column, _ = strconv.Atoi(m[2]); p.column > columns || p.column < -columns {
+			continue
+		}
+		if script {
+			s := siteAfter(seen + p.before)
+			if s.dollar {
+				continue
+			}
+			p.site = &s
+		}
+		a.placeholders = append(a.placeholders, p)
+		end, seen = at[1], seen+p.before+"x"
+	}
+	a.tail = text[end:]
+	return a
+}
+
+func (t template) has(match func(placeholder) bool) bool {
+	return slices.ContainsFunc(t.parsed, func(a argument) bool { return slices.ContainsFunc(a.placeholders, match) })
+}
+
+// writesOut reports whether the command writes its output file itself.
+func (t template) writesOut() bool {
+	return t.has(func(p placeholder) bool { return p.name == "out" })
+}
+
+// fill returns the command for one attempt.
+func (t template) fill(b binding) (args []string, err error) {
+	if t.shell {
+		args = []string{"sh", "-c"}
+	}
+	for _, a := range t.parsed {
+		if len(a.placeholders) == 0 || a.placeholders[0].site == nil {
+			args = append(args, a.words(b)...)
+			continue
+		}
+		script, err := a.script(b)
+		if err != nil {
+			return nil, err
+		}
+		args = append(args, script)
+	}
+	return args, nil
+}
+
+// words fills an ordinary argument. A placeholder with several values splits it, as in a shell.
+func (a argument) words(b binding) []string {
+	words := []string{""}
+	for _, p := range a.placeholders {
+		words[len(words)-1] += p.before
+		values := p.values(b, words[len(words)-1] == "")
+		words[len(words)-1] += values[0]
+		words = append(words, values[1:]...)
+	}
+	words[len(words)-1] += a.tail
+	return words
+}
+
+// script fills an argument that a shell parses.
+func (a argument) script(b binding) (string, error) {
+	var variables, script strings.Builder
+	count := 0
+	bind := func(value string) string {
+		count++
+		fmt.Fprintf(&variables, "fanfold_%d=%s; ", count, shellQuote(value))
+		return fmt.Sprintf("fanfold_%d", count)
+	}
+	for n, p := range a.placeholders {
+		script.WriteString(p.before)
+		for i, value := range p.values(b, p.site.wordStart) {
+			text, ok := p.site.write(value, bind)
+			if !ok {
+				return "", fmt.Errorf("%q cannot be quoted safely at this point of the command: "+
+					"assign the placeholder to a variable first, as in f={}; ... \"$f\"", value)
+			}
+			if i > 0 {
+				script.WriteByte(' ')
+			}
+			script.WriteString(text)
+		}
+		after := a.tail
+		if n+1 < len(a.placeholders) {
+			after = a.placeholders[n+1].before
+		}
+		if p.site.quote == 0 && !p.site.opaque && strings.IndexAny(after, "<>") == 0 {
+			script.WriteString(`""`) // or `echo {}>file` would take the input 2 for a descriptor
+		}
+	}
+	return variables.String() + script.String() + a.tail, nil
+}
+
+// values returns at least one value. wordStart says whether the first one begins an argument.
+func (p placeholder) values(b binding, wordStart bool) []string {
+	switch p.name {
+	case "#":
+		return []string{strconv.Itoa(b.number)}
+	case "%":
+		return []string{strconv.Itoa(b.slot)}
+	case "out":
+		return []string{notOption(b.out)}
+	}
+	inputs := b.values
+	if p.column != 0 {
+		i := p.column - 1
+		if p.column < 0 {
+			i = len(inputs) + p.column
+		}
+		if i < 0 || i >= len(inputs) {
+			return []string{""} // a short row
+		}
+		inputs = inputs[i : i+1]
+	}
+	values := make([]string, len(inputs))
+	for i, in := range inputs {
+		values[i] = pathPart(in, p.name)
+		// A base name in the middle of a word, as in out/{/}, cannot be taken for an option.
+		if strings.HasPrefix(values[i], "-") && (wordStart || i > 0 || p.name == "" || p.name == ".") {
+			if _, err := os.Lstat(in); err == nil {
+				values[i] = notOption(values[i])
 			}
 		}
 	}
-	return false
+	return values
 }
 
-// fill is the command for an input, which has a number from 1.
-func (t template) fill(in, out string, number int) []string {
-	quote := func(s string) string { return s }
-	if t.shell {
-		quote = shellQuote
+func pathPart(path, part string) string {
+	switch part {
+	case ".":
+		return strings.TrimSuffix(path, filepath.Ext(path))
+	case "/":
+		return filepath.Base(path)
+	case "//":
+		return filepath.Dir(path)
+	case "/.":
+		return strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	}
-	base, ext := filepath.Base(in), filepath.Ext(in)
-	values := strings.NewReplacer(
-		"{}", quote(in), "{in}", quote(in), "{out}", quote(out),
-		"{.}", quote(strings.TrimSuffix(in, ext)), "{/}", quote(base), "{//}", quote(filepath.Dir(in)), "{/.}", quote(strings.TrimSuffix(base, ext)),
-		"{#}", strconv.Itoa(number),
-	)
-	filled := make([]string, len(t.args))
-	for i, arg := range t.args {
-		filled[i] = values.Replace(arg)
-	}
-	if t.shell {
-		return []string{"sh", "-c", filled[0]}
-	}
-	return filled
+	return path
 }
 
-// shellQuote makes one word of a text, whatever is in it.
-func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
+// notOption spells a path so that no command takes it for an option.
+func notOption(path string) string {
+	if strings.HasPrefix(path, "-") {
+		return "." + string(filepath.Separator) + path
+	}
+	return path
+}

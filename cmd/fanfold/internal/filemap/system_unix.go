@@ -3,6 +3,7 @@
 package filemap
 
 import (
+	"fmt"
 	"os"
 	"syscall"
 )
@@ -13,4 +14,12 @@ func signalOf(state *os.ProcessState) int {
 		return int(status.Signal())
 	}
 	return 0
+}
+
+// fileID identifies a file independently of its name.
+func fileID(info os.FileInfo) string {
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		return fmt.Sprintf("%d:%d", stat.Dev, stat.Ino)
+	}
+	return ""
 }

@@ -1,0 +1,181 @@
+package filemap
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+)
+
+// record describes an input that has succeeded. The job knows only that it did; the record lets a
+// resumed run check that the result is still valid, and print it again.
+type record struct {
+	Key     string   `json:"key"`
+	Stamps  []string `json:"stamps,omitempty"`
+	Target  string   `json:"target,omitempty"`
+	Size    int64    `json:"size,omitempty"`    // of Target
+	Stdout  string   `json:"stdout,omitempty"`  // file in the journal's directory; "" if not kept
+	Printed int64    `json:"printed,omitempty"` // size of Stdout, or -1 if unknown
+
+	shown bool // its output is in the file that is standard output
+}
+
+// event is a line of the journal. One field is set.
+type event struct {
+	Done    *record   `json:"done,omitempty"`
+	Opened  *position `json:"opened,omitempty"`  // a run starts with this standard output
+	Shown   *position `json:"shown,omitempty"`   // an input's output was written to that file
+	Dropped *string   `json:"dropped,omitempty"` // the key of an input whose output is no longer kept
+	// Inherited is a job that a release without journals started. Its progress has to be trusted.
+	Inherited string `json:"inherited,omitempty"`
+}
+
+type position struct {
+	Name string `json:"name"` // a file ID in Opened, an input's key in Shown
+	Size int64  `json:"size"`
+}
+
+// journal is the local state of an unfinished command line. Only one process can have it open.
+// Appending is not safe for concurrent use.
+type journal struct {
+	dir     string
+	lock    io.Closer
+	file    *os.File
+	syncing atomic.Bool
+
+	existed   bool
+	records   map[string]*record
+	stdout    position
+	inherited string
+}
+
+func openJournal(dir string, fresh bool) (*journal, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := vfs.Default.Lock(filepath.Join(dir, "lock"))
+	if err != nil {
+		return nil, exit.With(exit.Conflict, "wait for it to finish", fmt.Errorf("the same command line is already running (lock %s: %w)", dir, err))
+	}
+	j := &journal{dir: dir, lock: lock, records: map[string]*record{}}
+	if fresh {
+		_ = os.Truncate(j.path("journal"), 0) // not removed: a job without a journal counts as inherited
+		kept, _ := os.ReadDir(dir)
+		for _, file := range kept {
+			if strings.HasPrefix(file.Name(), "stdout-") {
+				_ = os.Remove(j.path(file.Name()))
+			}
+		}
+	}
+	err = j.load()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, errors.Join(err, lock.Close())
+	}
+	return j, nil
+}
+
+func (j *journal) path(name string) string { return filepath.Join(j.dir, name) }
+
+// load skips damaged lines: their inputs simply run again.
+func (j *journal) load() error {
+	file, err := os.Open(j.path("journal"))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	j.existed = true
+	for lines := bufio.NewReader(file); ; {
+		line, err := lines.ReadBytes('\n')
+		var e event
+		if json.Unmarshal(line, &e) == nil {
+			j.apply(e)
+		}
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+func (j *journal) apply(e event) {
+	switch {
+	case e.Done != nil:
+		j.records[e.Done.Key] = e.Done
+	case e.Opened != nil:
+		if e.Opened.Name != j.stdout.Name || e.Opened.Size < j.stdout.Size { // another file, or truncated
+			for _, r := range j.records {
+				r.shown = false
+			}
+		}
+		j.stdout = *e.Opened
+	case e.Shown != nil && j.records[e.Shown.Name] != nil:
+		j.records[e.Shown.Name].shown, j.stdout.Size = true, e.Shown.Size
+	case e.Dropped != nil && j.records[*e.Dropped] != nil:
+		j.records[*e.Dropped].Stdout = ""
+	case e.Inherited != "":
+		j.inherited = e.Inherited
+	}
+}
+
+// append syncs within a second instead of at once, which would double the cost of short commands.
+// Only a power failure can lose a line.
+func (j *journal) append(e event) error {
+	line, err := json.Marshal(e)
+	if err == nil && j.file == nil {
+		j.file, err = os.OpenFile(j.path("journal"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+		line = append([]byte("\n"), line...) // the last line may be incomplete
+	}
+	if err == nil {
+		_, err = j.file.Write(append(line, '\n'))
+	}
+	if err != nil {
+		return fmt.Errorf("record progress: %w", err)
+	}
+	j.apply(e)
+	if file := j.file; j.syncing.CompareAndSwap(false, true) {
+		time.AfterFunc(time.Second, func() {
+			j.syncing.Store(false)
+			_ = file.Sync()
+		})
+	}
+	return nil
+}
+
+// spool creates a file for a command's standard output.
+func (j *journal) spool() (*os.File, error) { return os.CreateTemp(j.dir, "stdout-") }
+
+// hasStdout reports whether the output that a record refers to is intact.
+func (j *journal) hasStdout(r *record) bool {
+	if r.Stdout == "" {
+		return true
+	}
+	size, exists := localSize(j.path(r.Stdout))
+	return exists && size == r.Printed
+}
+
+// close removes the journal if the work is finished or never began.
+func (j *journal) close(finished bool) (err error) {
+	if j.file != nil {
+		if !finished {
+			err = j.file.Sync()
+		}
+		err = errors.Join(err, j.file.Close())
+	}
+	if !finished && (j.existed || j.file != nil) {
+		return errors.Join(err, j.lock.Close())
+	}
+	_ = os.Remove(j.path("journal")) // first, so that a crash cannot leave records without their files
+	return errors.Join(err, j.lock.Close(), os.RemoveAll(j.dir))
+}

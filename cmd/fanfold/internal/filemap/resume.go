@@ -1,0 +1,178 @@
+package filemap
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// check accepts the results in the journal whose inputs are unchanged and whose outputs exist.
+func (r *runner) check(ctx context.Context) error {
+	if err := r.settleInputs(ctx, r.journal.records); err != nil {
+		return err
+	}
+	if len(r.journal.records) == 0 {
+		return checkOverwrites(r.in)
+	}
+	sizeOf, err := r.outputSizes(ctx)
+	if err != nil {
+		return err
+	}
+	changed, lost := 0, 0
+	for _, in := range r.in.list {
+		done := r.journal.records[in.key]
+		if done == nil {
+			continue
+		}
+		switch size, exists := sizeOf(in.target); {
+		case r.in.changed(in, done.Stamps):
+			changed++
+		case in.target != "" && (!exists || size != done.Size), !r.journal.hasStdout(done):
+			lost++
+		default:
+			in.done = done
+		}
+	}
+	if changed > 0 {
+		fmt.Fprintf(r.Err, "%d inputs have changed since they succeeded and will run again\n", changed)
+	}
+	if lost > 0 {
+		fmt.Fprintf(r.Err, "%d outputs are missing or incomplete and will be recomputed\n", lost)
+	}
+	return checkOverwrites(r.in)
+}
+
+// resume continues the job of an earlier run if it covers exactly the pending inputs, so that they
+// keep their idempotency keys. Otherwise it abandons that job and returns "".
+func (m *mapping) resume(ctx context.Context) (id string, err error) {
+	if id, err = m.note.job(); id == "" || err != nil {
+		return "", err
+	}
+	status, err := m.client.Status(ctx, id)
+	if errors.Is(err, sdk.ErrNotFound) {
+		return "", m.place.clean(ctx, id)
+	} else if err != nil {
+		return "", err
+	}
+	state := sdk.State(status.GetState())
+	unfinished := state != sdk.Success && state != sdk.Canceled
+	if m.Fresh || !m.journal.existed && !unfinished {
+		return "", m.abandon(ctx, id)
+	}
+	if !m.journal.existed {
+		if err := m.journal.append(event{Inherited: id}); err != nil {
+			return "", err
+		}
+	}
+	var doc bytes.Buffer
+	if err := m.client.ReadInput(ctx, id, &doc); err != nil {
+		return "", err
+	}
+	keys, current, err := m.place.reopen(ctx, id, doc.Bytes())
+	if err != nil {
+		return "", err
+	}
+	open, gone := m.stillPending(keys)
+	pending, left := m.in.pending(), 0
+	for _, s := range status.GetSteps() {
+		left += int(s.GetTotal() - s.GetSucceeded())
+	}
+	inherited := m.journal.inherited == id
+	count := len(pending)
+	if inherited {
+		m.inherited, count = keys, left
+	}
+	if state == sdk.Failure && open > 0 {
+		fmt.Fprintf(m.Err, "retrying %d failed inputs of job %s\n", min(open, left), id)
+	} else if count > 0 {
+		fmt.Fprintf(m.Err, "resuming job %s: %d left\n", id, count)
+	}
+	switch {
+	case inherited && state == sdk.Success:
+		return id, nil
+	case !unfinished, !inherited && (!current || gone > 0 || open == 0 || open != len(pending) || left < open):
+		m.inherited = nil
+		return "", m.abandon(ctx, id)
+	}
+	if err := m.place.restock(ctx, id, pending); err != nil {
+		return "", err
+	}
+	if state != sdk.Failure && m.Cluster != "" {
+		return id, nil
+	}
+	// An embedded node died with the worker, and would wait for its leases to expire.
+	if err := m.cancelJob(ctx, id, "the command line was run again"); err != nil {
+		return "", err
+	}
+	return id, m.client.Retry(ctx, id)
+}
+
+// stillPending counts the inputs of an earlier job that have never succeeded: those that are still
+// inputs, and those that are gone, which it lists.
+func (m *mapping) stillPending(keys []string) (open, gone int) {
+	for _, key := range keys {
+		switch {
+		case m.journal.records[key] != nil:
+		case m.in.byKey[key] != nil:
+			open++
+		default:
+			if gone++; gone <= shownMax {
+				fmt.Fprintf(m.Err, "skipping %s: it is no longer among the inputs\n", unwired(key))
+			}
+		}
+	}
+	if gone > shownMax {
+		fmt.Fprintf(m.Err, "and %d more\n", gone-shownMax)
+	}
+	return open, gone
+}
+
+// adopt accepts the inputs that an inherited job finished before there was a journal, provided
+// that their output files exist.
+func (m *mapping) adopt(ctx context.Context) error {
+	if m.inherited == nil {
+		return nil
+	}
+	sizeOf, err := m.outputSizes(ctx)
+	if err != nil {
+		return err
+	}
+	missing := 0
+	for _, key := range m.inherited {
+		in := m.in.byKey[key]
+		if in == nil || m.succeeded(in) {
+			continue
+		}
+		result, exists := &record{}, false
+		if in.target == "" {
+			result.Printed = -1
+			missing++
+		} else if result.Size, exists = sizeOf(in.target); !exists {
+			continue
+		}
+		if err := m.succeed(in, result, nil); err != nil {
+			return err
+		}
+	}
+	m.inherited = nil
+	m.warnMissing(missing)
+	return nil
+}
+
+func (m *mapping) abandon(ctx context.Context, id string) error {
+	if err := m.cancelJob(ctx, id, "replaced by a new run of the command line"); err != nil {
+		return err
+	}
+	return m.place.clean(ctx, id)
+}
+
+// cancelJob cancels a job unless it has finished.
+func (m *mapping) cancelJob(ctx context.Context, id, reason string) error {
+	if err := m.client.Cancel(ctx, id, reason); !errors.Is(err, sdk.ErrConflict) {
+		return err
+	}
+	return nil
+}
