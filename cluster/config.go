@@ -70,6 +70,8 @@ type Config struct {
 	NoAudit bool
 	// NoGivingWay lets a loud namespace fill the log beside calm ones, while this node leads (docs/namespaces.md).
 	NoGivingWay bool
+	// StrictThrottling protects the latency of quiet namespaces at any cost to a noisy one.
+	StrictThrottling bool
 	// ProxyGrace is how long a worker that is proxied, relayed or polling may take to reconnect
 	// before it counts as lost; 10 s. A directly connected worker has one second.
 	ProxyGrace time.Duration
@@ -138,6 +140,8 @@ type Config struct {
 	Acknowledged func(ids []string)
 	// CacheBytes is the state's block cache; 0 = fsm's default.
 	CacheBytes int64
+	// MemoryBytes is the memory limit of the process, to which caches and queues are sized; 0: none.
+	MemoryBytes int64
 	// CheckInvariants recomputes the state's invariants after every apply; for tests.
 	CheckInvariants bool
 	// Calm returns a channel that is closed before a connection can fail or a node end, and nil when that may happen at any time. Until then
@@ -227,6 +231,9 @@ func (c *Config) problems() (all []error) {
 		if err := checkAddress(a.address); err != nil {
 			problem("%s: %v", a.name, err)
 		}
+	}
+	if c.NoGivingWay && c.StrictThrottling {
+		problem("throttling cannot be both strict and disabled")
 	}
 	if c.AnyClient && c.Certificates == "" {
 		problem("accepting any client requires TLS: a node without certificates never asks for one")

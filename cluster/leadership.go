@@ -85,7 +85,7 @@ func (i *instance) runEngine(ctx context.Context) error {
 	if err := i.nameCluster(ctx); err != nil {
 		return err
 	}
-	e, err := engine.New(engine.Config{Log: i.log, Machine: n.replica.machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm, Intake: n.refusesJobs, NoGivingWay: n.cfg.NoGivingWay})
+	e, err := engine.New(engine.Config{Log: i.log, Machine: n.replica.machine(), Logger: n.logger, Time: n.clock, Calm: n.cfg.Calm, Intake: n.refusesJobs, NoGivingWay: n.cfg.NoGivingWay, StrictThrottling: n.cfg.StrictThrottling})
 	if err != nil {
 		return err
 	}

@@ -184,7 +184,7 @@ func (n *Node) openState() error {
 	}
 	born := time.Now()
 	options := fsm.Options{
-		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
+		Logger: n.logger, CacheBytes: n.cfg.CacheBytes, MemoryBytes: n.cfg.MemoryBytes, CheckInvariants: n.cfg.CheckInvariants, Still: n.cfg.Calm != nil,
 		AfterOperation: n.cfg.AfterOperation, OnIncident: n.cfg.OnIncident,
 		OnCommand: n.cfg.OnCommand, OnFatal: n.fail, OnHash: n.onHash, OnRangeHash: n.onRangeHash, OnFull: n.unwritten,
 		Sleep: time.Sleep, Uptime: func() time.Duration { return time.Since(born) }, Background: func(read func()) { go read() },

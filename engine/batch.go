@@ -86,7 +86,7 @@ func (e *Engine) propose(now stamp, full load, piece bool) {
 	}
 	en.left, en.alone = e.mono(), len(e.flight) == 0
 	if piece {
-		e.pieces.flying = en
+		e.pieces.flying++
 	}
 	e.flight = append(e.flight, en)
 	e.proposed++

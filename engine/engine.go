@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/engine/fair"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -32,7 +31,7 @@ type Config struct {
 	Clock func() time.Time
 	// Time is the clock of a node that has others to ask. Default: one that knows Clock alone.
 	Time *Clock
-	// Depth is how many entries may be on their way at once, beside one piece of loud work (pieces.go). Default 2, limit 16. More gains at most
+	// Depth is how many entries may be on their way at once, beside those of throttled work (pieces.go). Default 2, limit 16. More gains at most
 	// 6 % and multiplies the latency of a full pipeline (docs/decisions/0037-an-entry-on-its-way.md).
 	Depth int
 	// EntryCommands bounds the commands of an entry. Default 1,000, limit 10,000.
@@ -40,12 +39,16 @@ type Config struct {
 	// EntryBytes bounds an entry softly: a single larger command goes alone. Default 256 KiB, limit 8 MiB.
 	EntryBytes int
 	// QueueCommands and QueueBytes bound the submissions that wait for an entry; over it they are
-	// refused with ErrOverloaded. Reports have a queue of the same bounds. Defaults 50,000 and 64 MiB.
+	// refused with ErrOverloaded. Reports have a queue of the same bounds. Defaults 50,000 and 64 MiB,
+	// or less under the machine's memory limit.
 	QueueCommands, QueueBytes int
 	// Watched bounds the job ids that all waiters together wait for. Default 1,000,000.
 	Watched int
 	// NoGivingWay lets a loud namespace fill the log beside calm ones: it gets more done, and they wait longer.
 	NoGivingWay bool
+	// StrictThrottling aims to keep the p99 of quiet namespaces within twice its usual value, at any
+	// cost to a noisy one. By default a noisy namespace keeps at least half of its throughput.
+	StrictThrottling bool
 	// Intake says why no new jobs are taken now; nil: they are. It is called for each submission. Default: they always are.
 	Intake func() *fsm.Refusal
 	// Calm returns a channel that is closed before a connection can fail, and nil when one may fail at any time. For tests under virtual time:
@@ -78,6 +81,9 @@ func (c Config) withDefaults() Config {
 	def(&c.EntryCommands, 1000)
 	def(&c.EntryBytes, 256<<10)
 	def(&c.QueueCommands, 50_000)
+	if c.Machine != nil {
+		def(&c.QueueBytes, c.Machine.Opts.Scaled(64<<20))
+	}
 	def(&c.QueueBytes, 64<<20)
 	def(&c.Watched, 1_000_000)
 	return c
@@ -155,9 +161,9 @@ func New(cfg Config) (*Engine, error) {
 		inbox:     newInbox([classes]load{urgent: limit, bulk: limit}),
 		gates:     newGates(),
 		givers:    givers{last: map[string]time.Duration{}},
-		pieces:    pieces{turns: fair.NewTurns()},
+		pieces:    pieces{turns: newTurns(cfg)},
 		born:      time.Now(),
-		doneC:     make(chan outcome, cfg.Depth+1),
+		doneC:     make(chan outcome, cfg.Depth+balancedDepth),
 		verifiedC: make(chan error, 1),
 		webhooks:  make(chan struct{}, 1),
 		watched:   newRegistry(cfg.Watched),

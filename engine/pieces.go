@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// What loud namespaces send goes into the log in pieces: small entries of their own, one at a time, between those of the others
+// What loud namespaces send goes into the log in pieces: small entries of their own, between those of the others
 // (docs/namespaces.md). A share of each entry is not enough: whoever is in a full entry waits for all of it, and for the one before.
 
 const (
@@ -15,14 +15,24 @@ const (
 	heldMost = 2 * time.Second
 	// loudRoom is what part of the queue the jobs of a loud namespace may fill. With all of it they would always be overdue.
 	loudRoom = 16
+	// balancedDepth is how many pieces may be in flight unless throttling is strict. With one, a slow
+	// network alone would halve the throughput.
+	balancedDepth = 2
 )
 
 // pieces is the loop's part of that; package fair has the rules.
 type pieces struct {
 	volumes fair.Volumes
 	turns   fair.Turns
-	loud    int    // of the lanes that have something
-	flying  *entry // nil: none
+	loud    int // of the lanes that have something
+	flying  int // pieces in flight
+}
+
+func newTurns(cfg Config) fair.Turns {
+	if cfg.StrictThrottling {
+		return fair.NewTurns()
+	}
+	return fair.NewBalancedTurns()
 }
 
 // unitsOf is how much work commands of so many bytes are.
@@ -54,19 +64,23 @@ func (e *Engine) sortLanes() (calm int) {
 }
 
 // calmFlying is how many entries that are no piece are on their way.
-func (e *Engine) calmFlying() int {
-	if e.pieces.flying != nil {
-		return len(e.flight) - 1
-	}
-	return len(e.flight)
-}
+func (e *Engine) calmFlying() int { return len(e.flight) - e.pieces.flying }
 
 // untilPiece is how long the next piece has to wait; not ok: no time will bring one.
 func (e *Engine) untilPiece() (wait time.Duration, ok bool) {
-	if e.pieces.loud == 0 || e.pieces.flying != nil {
+	if e.pieces.loud == 0 || e.pieces.flying > 0 && !e.worthAnotherPiece() {
 		return 0, false
 	}
 	return max(0, e.pieces.turns.Next(len(e.flight) > 0)-e.mono()), true
+}
+
+// worthAnotherPiece reports whether a piece may follow one that is still in flight.
+func (e *Engine) worthAnotherPiece() bool {
+	if e.cfg.StrictThrottling || e.pieces.flying >= balancedDepth {
+		return false
+	}
+	waiting, full := e.waiting(true), e.fullPiece()
+	return waiting.commands >= full.commands || waiting.bytes >= full.bytes
 }
 
 // fullPiece is how much goes into a piece. Commands count as what those weigh that are next: one may hold a hundred items of a map.
@@ -77,7 +91,8 @@ func (e *Engine) fullPiece() load {
 			heaviest = max(heaviest, r.units/len(r.ends))
 		}
 	}
-	return load{min(max(units/heaviest, 1), e.cfg.EntryCommands), min(units*fair.UnitBytes, e.cfg.EntryBytes)}
+	full := e.fullEntry()
+	return load{min(max(units/heaviest, 1), full.commands), min(units*fair.UnitBytes, full.bytes)}
 }
 
 // timed learns from how long an entry was on its way.
@@ -93,7 +108,7 @@ func (e *Engine) timed(en *entry) {
 	}
 	switch {
 	case en.piece:
-		e.pieces.flying = nil
+		e.pieces.flying--
 		e.pieces.turns.Piece(back, e.pieces.loud > 0, e.overdue(back.Back))
 	case back.Units > 0:
 		e.pieces.turns.Calm(back)

@@ -61,9 +61,10 @@ func calmP99(t *testing.T, w *world, worker *Stream) time.Duration {
 	return spans[len(spans)-2]
 }
 
-func TestPieces_AFloodAtMostDoublesTheP99OfAnother(t *testing.T) {
+// floods start work in the namespace loud, and return one round of it.
+func floods() map[string]func(t *testing.T, w *world) (once func()) {
 	large := `"` + strings.Repeat("x", 8<<10) + `"`
-	floods := map[string]func(t *testing.T, w *world) (once func()){
+	return map[string]func(t *testing.T, w *world) (once func()){
 		"small jobs": func(t *testing.T, w *world) func() {
 			return func() { w.submit(jobsOf(t, "loud", 500)...) }
 		},
@@ -86,10 +87,13 @@ func TestPieces_AFloodAtMostDoublesTheP99OfAnother(t *testing.T) {
 			}
 		},
 	}
-	for name, flood := range floods {
+}
+
+func TestPieces_StrictThrottlingAtMostDoublesTheP99OfAnother(t *testing.T) {
+	for name, flood := range floods() {
 		for _, givesWay := range []bool{true, false} {
 			synctest.Test(t, func(t *testing.T) {
-				w := costly(t, Config{NoGivingWay: !givesWay})
+				w := costly(t, Config{NoGivingWay: !givesWay, StrictThrottling: givesWay})
 				worker := w.workerOf("calm", 1)
 				alone := calmP99(t, w, worker)
 				var over atomic.Bool
@@ -118,9 +122,56 @@ func TestPieces_AFloodAtMostDoublesTheP99OfAnother(t *testing.T) {
 	}
 }
 
+func TestPieces_ByDefaultAFloodKeepsHalfAndOthersStillGain(t *testing.T) {
+	for name, flood := range floods() {
+		// measure returns the flood's commands per second and the worst latency of a trickle beside it.
+		measure := func(cfg Config, trickle bool) (rate float64, worst time.Duration) {
+			synctest.Test(t, func(t *testing.T) {
+				w := costly(t, cfg)
+				worker := w.workerOf("calm", 1)
+				task := func() time.Duration {
+					began := time.Now()
+					if trickle {
+						w.submit(jobsOf(t, "calm", 1)...)
+						report(t, worker, `1`, grants(t, worker, 1)...)
+						next(t, worker)
+					}
+					return time.Since(began)
+				}
+				task()
+				var over atomic.Bool
+				var loud sync.WaitGroup
+				for _, once := range []func(){flood(t, w), flood(t, w)} {
+					loud.Go(func() {
+						for !over.Load() {
+							once()
+						}
+					})
+				}
+				began, before := time.Now(), w.eng.Stats().Commands
+				for time.Since(began) < 400*time.Millisecond {
+					time.Sleep(10 * time.Millisecond)
+					worst = max(worst, task())
+				}
+				rate = float64(w.eng.Stats().Commands-before) / time.Since(began).Seconds()
+				over.Store(true)
+				loud.Wait()
+			})
+			return rate, worst
+		}
+		alone, _ := measure(Config{}, false)
+		_, unthrottled := measure(Config{NoGivingWay: true}, true)
+		rate, latency := measure(Config{}, true)
+		t.Logf("%s: %.0f of %.0f commands/s; %v instead of %v", name, rate, alone, latency, unthrottled)
+		if rate < alone/2 || latency >= unthrottled {
+			t.Errorf("%s: the flood must keep half, and the trickle must be faster than without throttling", name)
+		}
+	}
+}
+
 func TestPieces_WhoIsAloneAgainHasWholeEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := costly(t, Config{})
+		w := costly(t, Config{StrictThrottling: true})
 		entries := func() uint64 {
 			w.quiet()
 			w.submit(jobsOf(t, "loud", 500)...)
@@ -177,7 +228,7 @@ func TestPieces_WhatWouldWaitLongIsToldToComeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := costly(t, Config{QueueCommands: 500 * loudRoom})
 		w.submit(jobsOf(t, "calm", 1)...)
-		first := w.async(jobsOf(t, "loud", 600)...)
+		first := w.async(jobsOf(t, "loud", 900)...)
 		if err := <-w.async(jobsOf(t, "loud", 1)...); !errors.Is(err, ErrOverloaded) || !strings.Contains(err.Error(), "loud is throttled") {
 			t.Errorf("one more: %v", err)
 		}

@@ -8,6 +8,7 @@ package find
 import (
 	"bytes"
 	"cmp"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -47,7 +48,9 @@ type Finder struct {
 }
 
 // New makes a Finder of the state that open gives a view of.
-func New(open func() *fsm.View) *Finder { return &Finder{open: open, room: indexMax} }
+func New(open func() *fsm.View) *Finder {
+	return &Finder{open: open, room: int(min(indexMax, debug.SetMemoryLimit(-1)/7))} // -1 only reads
+}
 
 // Query selects jobs: those of a filter that mention a text.
 type Query struct {

@@ -9,27 +9,29 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// queuesMax bounds the series of one scrape. With more queues than that, those with the most tasks are told of.
+// queuesMax is how many queues get all their series. Further queues get those that autoscalers and
+// alerts need, and only while they have tasks.
 const queuesMax = 1000
 
 var (
-	queueCount   = describe("queues", "Number of queues. Only the 1,000 with the most tasks get their own series.")
-	queueWaiting = describe("queue_waiting_tasks", "Tasks that are ready to run and waiting for a slot (queue depth).", "namespace", "queue")
-	queueRunning = describe("queue_running_tasks", "Tasks leased to workers.", "namespace", "queue")
-	queueSlots   = describe("queue_slots", "Total slots of the workers that serve the queue.", "namespace", "queue")
-	queueOldest  = describe("queue_oldest_wait_seconds", "How long the oldest waiting task has waited, throttled or not.", "namespace", "queue")
-	queueHeld    = describe("queue_throttled_wait_seconds", "How long the oldest task that a limit holds back has waited.", "namespace", "queue")
-	queueBegun   = describe("queue_begun_tasks_total", "Attempts dispatched to workers since this node started.", "namespace", "queue")
-	queueFull    = describe("queue_budget_used_ratio", "Fraction of the queue's quota in use; at 1, submissions are rejected. 0 without a quota.", "namespace", "queue")
-	budgetFull   = describe("budget_used_ratio", "Fraction of the cluster's quota in use.")
-	queuePaused  = describe("queue_paused", "Whether the queue is paused.", "namespace", "queue")
+	queueCount     = describe("queues", "Number of queues. Beyond the first 1,000, only queues that have tasks get series.")
+	queueWaiting   = describe("queue_waiting_tasks", "Tasks that could run now and are waiting for a slot.", "namespace", "queue")
+	queueHeld      = describe("queue_held_tasks", "Tasks that a pause or a limit holds back. Add the waiting tasks for the queue depth.", "namespace", "queue")
+	queueRunning   = describe("queue_running_tasks", "Tasks leased to workers.", "namespace", "queue")
+	queueSlots     = describe("queue_slots", "Total slots of the workers that serve the queue.", "namespace", "queue")
+	queueOldest    = describe("queue_oldest_wait_seconds", "How long the oldest waiting task has waited, throttled or not.", "namespace", "queue")
+	queueThrottled = describe("queue_throttled_wait_seconds", "How long the oldest task that a limit holds back has waited.", "namespace", "queue")
+	queueBegun     = describe("queue_begun_tasks_total", "Attempts dispatched to workers since this node started.", "namespace", "queue")
+	queueFull      = describe("queue_budget_used_ratio", "Fraction of the queue's quota in use; at 1, submissions are rejected. 0 without a quota.", "namespace", "queue")
+	budgetFull     = describe("budget_used_ratio", "Fraction of the cluster's quota in use.")
+	queuePaused    = describe("queue_paused", "Whether the queue is paused.", "namespace", "queue")
 )
 
 // queues tells what a script needs that starts and stops workers.
 type queues struct{ *current }
 
 func (queues) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{queueCount, queueWaiting, queueRunning, queueSlots, queueOldest, queueHeld, queueBegun, queuePaused, queueFull, budgetFull} {
+	for _, d := range []*prometheus.Desc{queueCount, queueWaiting, queueRunning, queueSlots, queueOldest, queueHeld, queueThrottled, queueBegun, queuePaused, queueFull, budgetFull} {
 		to <- d
 	}
 }
@@ -38,16 +40,19 @@ func (n queues) Collect(to chan<- prometheus.Metric) {
 	if !n.is() {
 		return
 	}
-	all := n.Machine().Lines()
+	all := n.Machine().Demand()
 	gauge(to, queueCount, float64(len(all)))
 	gauge(to, budgetFull, n.Machine().Full())
 	if len(all) > queuesMax {
 		slices.SortStableFunc(all, func(a, b fsm.Line) int { return cmp.Compare(b.Waiting+b.Running, a.Waiting+a.Running) })
-		all = all[:queuesMax]
 	}
 	now := n.Status().ElapsedMS
-	for _, q := range all {
-		gauge(to, queueWaiting, float64(q.Waiting), q.Namespace, q.Name)
+	for i, q := range all {
+		if i >= queuesMax && q.Waiting+q.Running == 0 {
+			break
+		}
+		gauge(to, queueWaiting, float64(q.Runnable), q.Namespace, q.Name)
+		gauge(to, queueHeld, float64(q.Waiting-q.Runnable), q.Namespace, q.Name)
 		gauge(to, queueRunning, float64(q.Running), q.Namespace, q.Name)
 		gauge(to, queueSlots, float64(q.Slots), q.Namespace, q.Name)
 		wait := int64(0)
@@ -58,9 +63,13 @@ func (n queues) Collect(to chan<- prometheus.Metric) {
 		if wait = 0; q.ThrottledMS != 0 {
 			wait = max(0, now-q.ThrottledMS)
 		}
-		gauge(to, queueHeld, float64(wait)/1000, q.Namespace, q.Name)
-		counter(to, queueBegun, q.Begun, q.Namespace, q.Name)
+		gauge(to, queueThrottled, float64(wait)/1000, q.Namespace, q.Name)
 		gauge(to, queuePaused, yes(q.Paused), q.Namespace, q.Name)
-		gauge(to, queueFull, q.Full, q.Namespace, q.Name)
+		if i < queuesMax {
+			counter(to, queueBegun, q.Begun, q.Namespace, q.Name)
+		}
+		if i < queuesMax || q.Full > 0 {
+			gauge(to, queueFull, q.Full, q.Namespace, q.Name)
+		}
 	}
 }

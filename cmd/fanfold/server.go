@@ -22,7 +22,7 @@ import (
 func (a *app) server() *cobra.Command {
 	config := cluster.Config{Version: buildVersion()}
 	var peers []string
-	var join, level, logStore string
+	var join, level, logStore, memory string
 	var withParent bool
 	var allow, own []string
 	var signIn signInFlags
@@ -72,8 +72,10 @@ func (a *app) server() *cobra.Command {
 				return err
 			}
 			config.Logger, config.Token = logger, os.Getenv(tokenVariable)
-			largePages()
-			tuneGC()
+			if config.MemoryBytes, err = memoryLimit(memory); err != nil {
+				return err
+			}
+			tuneMemory(config.MemoryBytes, logger)
 			ctx := cmd.Context()
 			if withParent {
 				var cancel context.CancelFunc
@@ -97,6 +99,7 @@ func (a *app) server() *cobra.Command {
 	typed.SpanVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
 	flags.StringVar(&logStore, "log-store", "wal", "Raft log store for a new node: wal or bolt; an existing node keeps its store")
 	typed.CountVar(flags, &config.CacheBytes, "cache", 0, "omit the flag to let the store choose", "block cache size in bytes (default: chosen by the store)")
+	flags.StringVar(&memory, "memory", "", "memory to stay within, such as 512MiB, or none (default: the cgroup's limit)")
 	flags.StringSliceVar(&allow, "webhook-allow", nil, "private networks that webhooks may be delivered to, in CIDR notation")
 	flags.StringVar(&config.Certificates, "tls", "", "directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
 	flags.BoolVar(&config.AnyClient, "any-client", false, "accept clients without a certificate, with --tls")
@@ -105,6 +108,7 @@ func (a *app) server() *cobra.Command {
 	flags.BoolVar(&config.NoAudit, "no-audit", false, "disable the audit log (set on all nodes)")
 	typed.SpanVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace, "how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
 	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "disable throttling of namespaces that flood the cluster (set on all nodes)")
+	flags.BoolVar(&config.StrictThrottling, "strict-throttling", false, "protect quiet namespaces' latency at any cost to a noisy one (set on all nodes)")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
 	_ = flags.MarkHidden(child.ParentFlag)

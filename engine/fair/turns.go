@@ -38,11 +38,12 @@ type Turns struct {
 	rest  float64
 	cost  float64 // nanoseconds that the last piece took longer than usual
 
+	balanced          bool // see NewBalancedTurns
 	overdue           bool
 	calm, late, piece time.Duration // when the last such entry was back
 }
 
-// NewTurns begins with care: small pieces and rests.
+// NewTurns returns the strict policy. It starts with small pieces and rests.
 func NewTurns() Turns {
 	return Turns{units: pieceLeast, rest: restFirst, calm: -active, piece: -active}
 }
@@ -71,6 +72,9 @@ func follow(estimate, sample, quantile float64) float64 {
 
 // Calm learns from an entry with work of namespaces that are not loud.
 func (t *Turns) Calm(e Entry) {
+	if t.balanced && t.usual > 0 { // under steady load no entry is alone
+		t.usual = min(t.usual, pieceTime*e.took())
+	}
 	t.calm = e.Back
 	beside := e.Left-t.piece < active
 	if e.Alone && (beside || e.Units <= pieceLeast) {
@@ -94,6 +98,10 @@ func (t *Turns) Calm(e Entry) {
 func (t *Turns) Piece(e Entry, more, overdue bool) {
 	if t.usual == 0 {
 		t.usual = e.took()
+	}
+	if t.balanced {
+		t.resize(e, more, overdue)
+		return
 	}
 	aim, took := pieceTime*t.usual, e.took()
 	if !e.Alone {
@@ -121,7 +129,7 @@ func (t *Turns) Units() int { return int(t.units) }
 
 // Next is when the next piece may go. busy: another entry is on its way.
 func (t *Turns) Next(busy bool) time.Duration {
-	if t.overdue {
+	if t.overdue || t.balanced {
 		return t.piece
 	}
 	rested := t.piece

@@ -37,13 +37,14 @@ type caches struct {
 	lastResolution *resolution
 }
 
-func newCaches() caches {
+func newCaches(o *Options) caches {
+	graphs := o.Scaled(graphCacheBytes)
 	return caches{
-		plans:   lru.New[planKey, *Plan](graphCacheBytes),
-		decoded: lru.New[record.GraphHash, *dag.Graph](graphCacheBytes),
-		lists:   lru.New[record.TaskRef, *dag.List](listCacheBytes),
+		plans:   lru.New[planKey, *Plan](graphs),
+		decoded: lru.New[record.GraphHash, *dag.Graph](graphs),
+		lists:   lru.New[record.TaskRef, *dag.List](o.Scaled(listCacheBytes)),
 
-		resolutions: lru.New[resolutionKey, *resolution](graphCacheBytes),
+		resolutions: lru.New[resolutionKey, *resolution](graphs),
 	}
 }
 
@@ -59,9 +60,6 @@ type graphCache struct {
 // Get returns a stored graph.
 func (c *graphCache) Get(r reader, h record.GraphHash) *dag.Graph {
 	c.mu.Lock()
-	if c.graphs == nil {
-		c.graphs = lru.New[record.GraphHash, *dag.Graph](graphCacheBytes)
-	}
 	g := c.graphs.Get(h)
 	c.mu.Unlock()
 	if g != nil {

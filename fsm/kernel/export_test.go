@@ -55,7 +55,7 @@ const BehindMost = behindMost * behindChanges
 func (m *Machine) Forget() {
 	m.Settle()
 	clear(m.Jobs)
-	m.jobOrder, m.caches = jobOrder{}, newCaches()
+	m.jobOrder, m.caches = jobOrder{}, newCaches(&m.Opts)
 }
 
 // GrantInputCounted is GrantInput, and adds what it reads to w. No other reader may be active.

@@ -10,6 +10,7 @@ type Line struct {
 	Namespace, Name  string
 	Waiting, Running uint64 // tasks; the waiting shards of a map are counted too
 	Slots            uint64 // of the workers that serve it; what they share among queues counts for each
+	Runnable         uint64 // waiting tasks that no pause or limit holds back; set only by Demand
 	Paused           bool
 	Begun            uint64 // leases since this replica was opened
 	// OldestMS is since when the first task in line waits, by the elapsed time (View.NowMS); 0: none does.
@@ -21,12 +22,14 @@ type Line struct {
 }
 
 // Lines returns the queues by namespace and name.
-func (m *Machine) Lines() []Line {
+func (m *Machine) Lines() []Line { return m.lines(func(*Queue) uint64 { return 0 }) }
+
+func (m *Machine) lines(runnable func(*Queue) uint64) []Line {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	all := make([]Line, 0, len(m.Names.Queues))
 	for _, q := range m.Names.Queues[1:] {
-		l := Line{Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Paused: q.Paused, Begun: q.begun}
+		l := Line{Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Runnable: runnable(q), Paused: q.Paused, Begun: q.begun}
 		for _, g := range q.slots {
 			if g.s.Shared > 0 {
 				l.Slots += uint64(g.s.Shared)

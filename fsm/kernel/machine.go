@@ -15,7 +15,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/btree"
 
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/lru"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -26,6 +28,9 @@ type Options struct {
 	// CacheBytes bounds Pebble's memory: its block cache and, out of the same budget, its memtables of
 	// 64 MiB, two as a rule and three at most. Default 224 MiB; below 160 MiB little is left for blocks.
 	CacheBytes int64
+	// MemoryBytes is the memory limit of the process; 0 means none. Below 2 GiB, the memtables and
+	// the default sizes of all caches shrink in proportion.
+	MemoryBytes int64
 	// Still has the store merge tables when something was written, and look for nothing in between: for tests under virtual time.
 	Still bool
 	// CheckInvariants recomputes every invariant after each Apply, and panics. For tests: it reads all.
@@ -57,6 +62,17 @@ type Options struct {
 	Uptime func() time.Duration
 	// Background runs the hashing of the state beside Apply and Restore, one call at a time. Default: at once, in them.
 	Background func(func())
+}
+
+// ampleMemory is the limit from which caches and buffers have their full size.
+const ampleMemory = 2 << 30
+
+// Scaled returns the size of a cache or buffer under MemoryBytes, given its full size.
+func (o *Options) Scaled(full int) int {
+	if o.MemoryBytes <= 0 || o.MemoryBytes >= ampleMemory {
+		return full
+	}
+	return int(int64(full) * max(o.MemoryBytes, ampleMemory/32) / ampleMemory)
 }
 
 // Machine is the replicated state: Apply is its only way to change. Reads go through View, at any
@@ -152,13 +168,13 @@ type memory struct {
 	picks     []pick
 }
 
-func newMemory() memory {
+func newMemory(o *Options) memory {
 	return memory{
 		State: State{version: Version1},
 		Names: newNames(), sessions: make(map[uint64]*Session), stretches: make(map[record.TaskRef][]*stretch), nonces: make(map[string]uint64),
 		timers: newWindow(timerWindow), wallTimers: newWindow(timerWindow), parts: make(map[uint64]*partition),
 		pauses: make(map[pauseKey]int64), Expiries: newExpiries(), wakes: newWakes(),
-		Jobs: make(map[record.JobID]*Job), caches: newCaches(),
+		Jobs: make(map[record.JobID]*Job), caches: newCaches(o),
 	}
 }
 
@@ -172,7 +188,7 @@ func Open(fs vfs.FS, dir string, o Options, f features) (*Machine, error) {
 // open is Open, and fills the store before it reads it.
 func open(fs vfs.FS, dir string, o Options, f features, h *health, fill func(*pebble.DB, *pebble.Options) error) (m *Machine, err error) {
 	defer record.Catch(&err)
-	p := &pace{FS: fs, sleep: o.Sleep, uptime: o.Uptime, memtable: memtableSize(fs, dir)}
+	p := &pace{FS: fs, sleep: o.Sleep, uptime: o.Uptime, memtable: min(memtableSize(fs, dir), int64(o.Scaled(memtableBytes)))}
 	db, po, err := openPebble(p, dir, &o, h)
 	if err != nil {
 		return nil, fmt.Errorf("fsm: open the state in %s: %w", dir, err)
@@ -189,8 +205,9 @@ func open(fs vfs.FS, dir string, o Options, f features, h *health, fill func(*pe
 	in := newReaders()
 	m = &Machine{
 		db: db, health: h, pace: p, Disk: disk{r: db}, reads: disk{r: db, in: in}, Readers: in, Opts: o,
-		memory: newMemory(), values: newValueCache(), features: f, wake: make(chan struct{}),
+		memory: newMemory(&o), values: newValueCache(o.Scaled(valueCacheBytes)), features: f, wake: make(chan struct{}),
 	}
+	m.Graphs.graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(graphCacheBytes))
 	m.open, m.shut = context.WithCancel(context.Background())
 	if b := m.Disk.Get(record.KeyConf()); b != nil {
 		m.confIdx, m.conf = decodeConf(b)

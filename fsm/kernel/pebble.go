@@ -47,7 +47,7 @@ func storeOptions(fs *pace, o *Options, h *health) *pebble.Options {
 		o.Logger = slog.Default()
 	}
 	if o.CacheBytes == 0 {
-		o.CacheBytes = 224 << 20
+		o.CacheBytes = int64(o.Scaled(224 << 20))
 	}
 	if o.OnFatal == nil {
 		o.OnFatal = func(code int, reason string) { panic(fmt.Sprintf("fsm: exit %d: %s", code, reason)) }

@@ -117,7 +117,7 @@ func (m *Machine) rollBack() {
 // journal is committed, so a reader that needs those entries waits for them.
 func (m *Machine) reload() {
 	m.doing.advance()
-	m.memory = newMemory()
+	m.memory = newMemory(&m.Opts)
 	m.load()
 	m.begin()
 }

@@ -40,8 +40,8 @@ type indexed struct {
 	inline []byte // the document, unless it is a blob
 }
 
-func newValueCache() *valueCache {
-	return &valueCache{values: lru.New[valueKey, []byte](valueCacheBytes), indexes: lru.New[valueKey, *indexed](valueCacheBytes)}
+func newValueCache(bytes int) *valueCache {
+	return &valueCache{values: lru.New[valueKey, []byte](bytes), indexes: lru.New[valueKey, *indexed](bytes)}
 }
 
 func (c *valueCache) get(key valueKey) []byte {

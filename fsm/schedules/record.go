@@ -185,5 +185,5 @@ type remembered struct {
 func (t Tx) remembered() *remembered { return t.M.Memory[kernel.MemorySchedules].(*remembered) }
 
 func Load(m *kernel.Machine) {
-	m.Memory[kernel.MemorySchedules] = &remembered{decoded: lru.New[[2]string, *schedule](scheduleCacheBytes), agendas: make(map[ScheduleID]*agenda)}
+	m.Memory[kernel.MemorySchedules] = &remembered{decoded: lru.New[[2]string, *schedule](m.Opts.Scaled(scheduleCacheBytes)), agendas: make(map[ScheduleID]*agenda)}
 }

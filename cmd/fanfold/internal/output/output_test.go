@@ -44,12 +44,12 @@ func TestDuration(t *testing.T) {
 }
 
 func TestParseBytes(t *testing.T) {
-	for text, want := range map[string]uint64{"0": 0, "12": 12, "12B": 12, "1kB": 1000, "1.5MB": 1_500_000, "2 GB": 2_000_000_000, "1TB": 1_000_000_000_000} {
+	for text, want := range map[string]uint64{"0": 0, "12": 12, "12B": 12, "1kB": 1000, "1.5MB": 1_500_000, "2 GB": 2_000_000_000, "1TB": 1_000_000_000_000, "256MiB": 256 << 20, "1Gi": 1 << 30} {
 		if got, err := ParseBytes(text); err != nil || got != want {
 			t.Errorf("%q is read as %d, %v, want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "MB", "1MiB", "-1kB", "x", "NaNMB", "1K"} {
+	for _, text := range []string{"", "MB", "1iB", "-1kB", "x", "NaNMB", "1K"} {
 		if got, err := ParseBytes(text); err == nil || !strings.Contains(err.Error(), "100MB") {
 			t.Errorf("%q is read as %d, %v", text, got, err)
 		}

@@ -54,6 +54,9 @@ func ParseBytes(text string) (uint64, error) {
 		if number, ok := strings.CutSuffix(text, prefix+"B"); ok {
 			text, scale = strings.TrimSpace(number), math.Pow10(3*(i+1))
 		}
+		if number, ok := strings.CutSuffix(strings.TrimSuffix(text, "B"), strings.ToUpper(prefix)+"i"); ok {
+			text, scale = strings.TrimSpace(number), math.Pow(1024, float64(i+1))
+		}
 	}
 	wrong := fmt.Errorf("invalid size %q: expected a number of bytes, or a size such as 100kB, 100MB or 2GB", given)
 	if scale == 1 {

@@ -1,0 +1,31 @@
+package fair
+
+const (
+	// balancedTime is how long a piece may be in flight under the balanced policy, in multiples of a
+	// small entry. Two share that time, so the fixed cost of an entry is about a third of each.
+	balancedTime = 6
+	// balancedLeast is the smallest piece under the balanced policy, in units.
+	balancedLeast = 64
+)
+
+// NewBalancedTurns returns the default policy. Throttled work never pauses. It only goes into
+// entries that are short enough for others to wait for, and long enough to be efficient.
+func NewBalancedTurns() Turns {
+	t := NewTurns()
+	t.balanced, t.units = true, 2*balancedLeast
+	return t
+}
+
+// resize moves the size of pieces toward the one that takes balancedTime.
+func (t *Turns) resize(e Entry, more, overdue bool) {
+	t.piece = e.Back
+	slow := e.took() > balancedTime*t.usual && !overdue
+	switch {
+	case slow && t.units > balancedLeast:
+		t.units = max(balancedLeast, t.units*0.9)
+	case slow: // even the smallest piece is slow, so the log has become slower
+		t.usual *= 1.05
+	case more:
+		t.units = min(pieceMost, t.units*1.1)
+	}
+}
