@@ -98,7 +98,7 @@ func TestPeople_ASignalIsByWhoHasSignedIn(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPost, "/ui/do", nil)
 		r.RemoteAddr = "10.0.0.5:1"
 		r.Header.Set("X-User", "ann")
-		New(node, Config{PagesPath: "/ui/", Pages: approve, Client: w.nodes(node), People: proxied(t, "ann=submit")}).ServeHTTP(httptest.NewRecorder(), r)
+		New(node, Config{PagesPath: "/ui/", Pages: approve, Client: w.nodes(node), People: proxied(t, "user:ann=submit")}).ServeHTTP(httptest.NewRecorder(), r)
 		if got := w.result(job); !strings.HasPrefix(got, `{"value":null,"by":"ann"`) {
 			t.Errorf("at %s: the job returns %s", node.id, got)
 		}

@@ -16,11 +16,13 @@ import (
 type Person struct {
 	Name   string   `json:"name"`
 	Groups []string `json:"groups,omitempty"`
+	// NoDomain says that nobody has confirmed the domain in Name, so no domain rule matches.
+	NoDomain bool `json:"no_domain,omitempty"`
 }
 
 // Rule gives a person, or all of a group, a role.
 type Rule struct {
-	Who        string // name of a person or a group; * is everybody
+	Who        string // user:NAME, group:NAME, domain:NAME or *; a bare name is a user if it has an @, else a group
 	Role       fsm.Role
 	Namespaces []string // that it holds for; none: all
 }
@@ -29,10 +31,13 @@ type Rule struct {
 func ParseRule(text string) (r Rule, err error) {
 	i := strings.LastIndex(text, "=")
 	if i <= 0 {
-		return r, fmt.Errorf("invalid rule %q: expected GROUP=ROLE or GROUP=ROLE:NAMESPACE+NAMESPACE", text)
+		return r, fmt.Errorf("invalid rule %q: expected WHO=ROLE or WHO=ROLE:NAMESPACE+NAMESPACE, where WHO is user:NAME, group:NAME, domain:NAME or *", text)
 	}
 	role, namespaces, bounded := strings.Cut(text[i+1:], ":")
 	r.Who = text[:i]
+	if err := checkSubject(r.Who); err != nil {
+		return r, fmt.Errorf("%q: %w", text, err)
+	}
 	var ok bool
 	if r.Role, ok = fsm.ParseRole(role); !ok || r.Role == fsm.RoleWork || r.Role >= fsm.RoleBackup {
 		return r, fmt.Errorf("%q: a user's role must be read, submit, operate or admin, not %q", text, role)
@@ -54,6 +59,8 @@ type People struct {
 	Rules    []Rule
 	Proxy    *Proxy    // nil: none signs anybody in
 	Provider *Provider // nil: the same
+	// LegacyRules makes a bare name in a rule match both a user and a group, as in release 0.2.
+	LegacyRules bool
 }
 
 // Who is the person who makes a request; ok: somebody has signed them in.
@@ -76,7 +83,7 @@ func (p *People) Serve(w http.ResponseWriter, r *http.Request, page string) (ser
 	case StartPage:
 		problem = p.Provider.start(w, r)
 	case donePage:
-		problem = p.Provider.done(w, r, p.Rules)
+		problem = p.Provider.done(w, r, p.groupSubjects())
 	case SignOutPage:
 		drop(w, sessionCookie)
 		w.Header().Set("Location", "sign-in")
@@ -101,9 +108,7 @@ func (p *People) At() string {
 
 // Rule is the first one that is about a person; ok: there is one.
 func (p *People) Rule(who Person) (r Rule, ok bool) {
-	i := slices.IndexFunc(p.Rules, func(r Rule) bool {
-		return r.Who == "*" || r.Who == who.Name || slices.Contains(who.Groups, r.Who)
-	})
+	i := slices.IndexFunc(p.Rules, func(r Rule) bool { return subjectOf(r.Who, p.LegacyRules).matches(who) })
 	if i < 0 {
 		return r, false
 	}

@@ -28,10 +28,10 @@ func TestRule_TheFirstThatIsAboutAPersonCounts(t *testing.T) {
 		role       fsm.Role
 		namespaces int
 	}{
-		{Person{"ann@example.com", []string{"staff"}}, fsm.RoleAdmin, 0},
-		{Person{"bob", []string{"staff", "eu"}}, fsm.RoleOperate, 2},
-		{Person{"cem", []string{"staff"}}, fsm.RoleRead, 0},
-		{Person{"dan", []string{"guests"}}, 0, 0},
+		{Person{Name: "ann@example.com", Groups: []string{"staff"}}, fsm.RoleAdmin, 0},
+		{Person{Name: "bob", Groups: []string{"staff", "eu"}}, fsm.RoleOperate, 2},
+		{Person{Name: "cem", Groups: []string{"staff"}}, fsm.RoleRead, 0},
+		{Person{Name: "dan", Groups: []string{"guests"}}, 0, 0},
 	} {
 		if r, ok := p.Rule(c.who); ok != (c.role != 0) || r.Role != c.role || len(r.Namespaces) != c.namespaces {
 			t.Errorf("%v: %v", c.who, r)

@@ -28,7 +28,9 @@ const (
 	secretMin = 16
 
 	sessionCookie = "fanfold_person"
-	startedCookie = "fanfold_signing_in"
+	startedCookie = "fanfold_signing_in_" // followed by the state, so that each tab has its own
+	// signInTabs is how many sign-ins one browser can have in progress.
+	signInTabs = 4
 
 	// StartPage sends a browser to the provider, which sends it back to donePage; SignOutPage forgets who somebody is.
 	StartPage   = "oidc"
@@ -111,7 +113,11 @@ func (p *Provider) start(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	s := started{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Back: PageOf(r.URL.Query().Get("back"))}
-	put(p.cookies, w, startedCookie, s, startedLasts)
+	pending := slices.DeleteFunc(r.Cookies(), func(c *http.Cookie) bool { return !strings.HasPrefix(c.Name, startedCookie) })
+	for _, oldest := range pending[:max(0, len(pending)+1-signInTabs)] {
+		drop(w, oldest.Name)
+	}
+	put(p.cookies, w, startedCookie+s.State, s, startedLasts)
 	w.Header().Set("Location", config.AuthCodeURL(s.State, oidc.Nonce(s.Nonce), oauth2.S256ChallengeOption(s.Verifier)))
 	w.WriteHeader(http.StatusFound)
 	return nil
@@ -131,17 +137,17 @@ func PageOf(text string) string {
 	return "overview"
 }
 
-// done takes a browser back from the provider, and signs its user in. rules say which groups are worth remembering.
-func (p *Provider) done(w http.ResponseWriter, r *http.Request, rules []Rule) error {
-	s, ok := take[started](p.cookies, r, startedCookie)
+// done takes a browser back from the provider, and signs its user in. groups are those that rules name.
+func (p *Provider) done(w http.ResponseWriter, r *http.Request, groups []subject) error {
 	q := r.URL.Query()
+	s, ok := take[started](p.cookies, r, startedCookie+q.Get("state"))
 	switch {
 	case !ok || q.Get("state") != s.State:
 		return errors.New("the sign-in was not started in this browser, or has expired: sign in again")
 	case q.Get("error") != "":
 		return fmt.Errorf("the identity provider returned %.200q: %.500s", q.Get("error"), q.Get("error_description"))
 	}
-	drop(w, startedCookie)
+	drop(w, startedCookie+s.State)
 	ctx, cancel := p.asking(r)
 	defer cancel()
 	provider, config, err := p.discovered(ctx)
@@ -160,11 +166,7 @@ func (p *Provider) done(w http.ResponseWriter, r *http.Request, rules []Rule) er
 	if token.Nonce != s.Nonce {
 		return errors.New("the ID token was issued for another sign-in: sign in again")
 	}
-	claims, err := p.claims(ctx, provider, token, answer)
-	if err != nil {
-		return err
-	}
-	who, err := p.person(claims, rules)
+	who, err := p.person(ctx, provider, token, answer, groups)
 	if err != nil {
 		return err
 	}
@@ -172,61 +174,4 @@ func (p *Provider) done(w http.ResponseWriter, r *http.Request, rules []Rule) er
 	w.Header().Set("Location", s.Back)
 	w.WriteHeader(http.StatusSeeOther)
 	return nil
-}
-
-// claims are those of the token, and what it lacks from the provider's UserInfo: one that goes by the letter of OpenID Connect has names and
-// groups only there. A token that says who somebody is will do when UserInfo fails.
-func (p *Provider) claims(ctx context.Context, provider *oidc.Provider, token *oidc.IDToken, access *oauth2.Token) (map[string]any, error) {
-	var claims, more map[string]any
-	if err := token.Claims(&claims); err != nil {
-		return nil, fmt.Errorf("cannot parse the identity provider's claims: %w", err)
-	}
-	named := claims[p.UserClaim] != nil && (p.UserClaim != "email" || claims["email_verified"] != nil)
-	grouped := p.GroupsClaim == "" || claims[p.GroupsClaim] != nil
-	if named && grouped || provider.UserInfoEndpoint() == "" {
-		return claims, nil
-	}
-	info, err := provider.UserInfo(ctx, oauth2.StaticTokenSource(access))
-	switch {
-	case err != nil && named:
-		return claims, nil
-	case err != nil:
-		return nil, fmt.Errorf("cannot get user info from the identity provider: %w", err)
-	case info.Subject != token.Subject || info.Claims(&more) != nil:
-		return nil, errors.New("the identity provider returned info for another user: sign in again")
-	}
-	if !named { // both or neither: it is this address that was verified
-		claims[p.UserClaim], claims["email_verified"] = more[p.UserClaim], more["email_verified"]
-	}
-	if !grouped {
-		claims[p.GroupsClaim] = more[p.GroupsClaim]
-	}
-	return claims, nil
-}
-
-// person reads the claims. An address that the provider has not verified may be anybody's.
-func (p *Provider) person(claims map[string]any, rules []Rule) (who Person, err error) {
-	who.Name, _ = claims[p.UserClaim].(string)
-	verified := claims["email_verified"]
-	switch {
-	case !isName(who.Name):
-		return who, fmt.Errorf("the identity provider sent no %q claim: an administrator can choose another with --oidc-user-claim", p.UserClaim)
-	case p.UserClaim == "email" && verified != true && verified != "true":
-		return who, errors.New("the identity provider has not verified your email address: verify it there, or ask " +
-			"an administrator to choose another claim with --oidc-user-claim")
-	}
-	var groups []any
-	switch of := claims[p.GroupsClaim].(type) {
-	case []any:
-		groups = of
-	case string:
-		groups = []any{of}
-	}
-	for _, group := range groups {
-		name, _ := group.(string)
-		if slices.ContainsFunc(rules, func(r Rule) bool { return r.Who == name }) && !slices.Contains(who.Groups, name) {
-			who.Groups = append(who.Groups, name) // the others would only fill the cookie
-		}
-	}
-	return who, nil
 }

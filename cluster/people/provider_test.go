@@ -163,7 +163,7 @@ func TestProvider_AsksUserInfoForWhatTheTokenLacks(t *testing.T) {
 		{nil, ann, "200 ann@example.com [ops]"},
 		{map[string]any{"email": "bob@example.com"}, ann, "200 ann@example.com [ops]"},
 		{map[string]any{"email": "bob@example.com", "email_verified": true}, ann, "200 bob@example.com [ops]"},
-		{map[string]any{"email": "bob@example.com", "email_verified": true}, "", "200 bob@example.com []"},
+		{map[string]any{"email": "bob@example.com", "email_verified": true}, "", "403 cannot get user info"},
 		{map[string]any{"email": "bob@example.com", "email_verified": false}, ann, "has not verified"},
 		{nil, `{"sub":"1","email":"ann@example.com"}`, "has not verified"},
 		{map[string]any{"sub": "2"}, ann, "info for another user"},

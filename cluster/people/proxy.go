@@ -38,11 +38,13 @@ func (p *Proxy) who(r *http.Request) (who Person, ok bool) {
 	if !isName(who.Name) {
 		return who, false
 	}
-	if p.Groups != "" && len(r.Header.Values(p.Groups)) == 1 {
-		for group := range strings.SplitSeq(r.Header.Get(p.Groups), ",") {
-			if group = strings.TrimSpace(group); group != "" && len(who.Groups) < groupsMax {
-				who.Groups = append(who.Groups, group)
-			}
+	lists := r.Header.Values(p.Groups)
+	for group := range strings.SplitSeq(strings.Join(lists, ","), ",") {
+		if group = strings.TrimSpace(group); group != "" {
+			who.Groups = append(who.Groups, group)
+		}
+		if len(lists) > 1 || len(who.Groups) > groupsMax { // with only some groups, the wrong rule could match
+			return Person{}, false
 		}
 	}
 	return who, true

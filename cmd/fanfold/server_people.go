@@ -1,6 +1,7 @@
 package main
 
 import (
+	"log/slog"
 	"net/netip"
 	"os"
 	"strings"
@@ -15,6 +16,7 @@ import (
 type signInFlags struct {
 	roles, proxies []string
 	user, groups   string
+	legacyRules    bool
 
 	provider   people.Provider
 	secretFile string
@@ -22,7 +24,8 @@ type signInFlags struct {
 
 func (f *signInFlags) flags(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.roles, "people-roles", nil, "roles of dashboard users and groups, such as "+
-		"staff=read,eu=operate:eu+eu-test,ann@example.com=admin; the first match wins, and * matches everyone")
+		"user:ann@example.com=admin,group:eu=operate:eu+eu-test,domain:example.com=read; the first match wins, and * matches everyone")
+	flags.BoolVar(&f.legacyRules, "people-legacy-rules", false, "let a name without user: or group: in --people-roles match both, as in release 0.2 (unsafe)")
 	flags.StringSliceVar(&f.proxies, "people-proxy", nil, "addresses of a trusted authenticating proxy, such as 10.0.0.5 or 10.1.0.0/16")
 	flags.StringVar(&f.user, "people-user-header", "X-Forwarded-User", "header in which the proxy sends the user name")
 	flags.StringVar(&f.groups, "people-groups-header", "X-Forwarded-Groups", "header in which the proxy sends comma-separated groups")
@@ -31,7 +34,7 @@ func (f *signInFlags) flags(flags *pflag.FlagSet) {
 	flags.StringVar(&f.secretFile, "oidc-secret-file", "", "file with the OpenID Connect client secret (the same on all nodes)")
 	flags.StringVar(&f.provider.Address, "oidc-url", "", "public URL of the dashboard, such as https://fanfold.example.com/ui/; the redirect URI is oidc-done under it")
 	flags.StringVar(&f.provider.UserClaim, "oidc-user-claim", "email", "claim that contains the user name")
-	flags.StringVar(&f.provider.GroupsClaim, "oidc-groups-claim", "groups", "claim that contains the user's groups")
+	flags.StringVar(&f.provider.GroupsClaim, "oidc-groups-claim", "groups", "claim that contains the user's groups; a dot selects a nested claim")
 	flags.StringSliceVar(&f.provider.Scopes, "oidc-scopes", []string{"profile", "email"}, "scopes to request in addition to openid")
 }
 
@@ -43,7 +46,7 @@ func (f *signInFlags) people() (*people.People, error) {
 		}
 		return nil, nil
 	}
-	p := new(people.People)
+	p := &people.People{LegacyRules: f.legacyRules}
 	if f.provider.Issuer != "" {
 		if f.secretFile != "" {
 			secret, err := os.ReadFile(f.secretFile)
@@ -81,4 +84,14 @@ func (f *signInFlags) people() (*people.People, error) {
 		return nil, exit.Usagef("--people-roles is required to give signed-in users a role, such as *=read")
 	}
 	return p, nil
+}
+
+// logRules shows how the node reads each rule, because a name without a prefix is ambiguous.
+func logRules(logger *slog.Logger, p *people.People) {
+	if p == nil {
+		return
+	}
+	for _, r := range p.Rules {
+		logger.Info("sign-in rule", "rule", r.Who, "matches", p.Matches(r), "role", r.Role.String(), "namespaces", r.Namespaces)
+	}
 }
