@@ -56,6 +56,9 @@ func (n *Node) AddNode(ctx context.Context, id, raftAddress, apiAddress, cluster
 	if err := i.log.wait(ctx, func() raft.Future { return i.raft.Barrier(0) }); err != nil {
 		return "", err
 	}
+	if err := n.setRemoved(ctx, id, false); err != nil { // the API has rejected the removed node itself
+		return "", err
+	}
 	if clusterID == emptyNode {
 		return n.ClusterID(), n.forget(ctx, i, id, apiAddress)
 	}
@@ -220,8 +223,14 @@ func (n *Node) introduce(ctx context.Context, i *instance, id, raftAddress, apiA
 	defer ticker.Stop()
 	for began := time.Now(); ; {
 		status, err := n.statusOf(ctx, apiAddress)
+		if err == nil && status.NodeId == id && status.ClusterId == "" {
+			if err := n.setRemoved(ctx, id, false); err != nil { // or it could not ask to join
+				return "", err
+			}
+		}
 		switch {
 		case err == nil && status.NodeId != id:
+			n.dialed.Disconnect(apiAddress)
 			return "", refusal(fsm.CodeConflict, "the node at %s is %s, not %s", apiAddress, status.NodeId, id)
 		case err == nil && status.ClusterId != "" && status.ClusterId != n.ClusterID():
 			return "", n.foreign(id, status.ClusterId)
@@ -261,6 +270,7 @@ func (n *Node) recognize(ctx context.Context, id string, known *raft.Server, add
 		return refusal(fsm.CodeNotFound, "node %s is unreachable from node %s at its advertised address %s: %v", id, n.cfg.NodeID, apiAddress, err)
 	}
 	if here.NodeId != id {
+		n.dialed.Disconnect(apiAddress)
 		return refusal(fsm.CodeConflict, "node %s advertises %s, but from node %s that address reaches node %s: set "+
 			"--api-advertise and --raft-advertise to addresses that all nodes can reach",
 			id, apiAddress, n.cfg.NodeID, here.NodeId)

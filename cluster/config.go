@@ -54,6 +54,10 @@ type Config struct {
 	// included. Empty, with Join empty too: the node founds a cluster of its own.
 	// Ignored when the data directory already belongs to a cluster.
 	Peers []Peer
+	// WaitForPeers bootstraps a cluster only when all Peers respond and have no data. By default a
+	// majority is enough, so nodes that lost their disks can start an empty cluster while the node
+	// that has the data is down.
+	WaitForPeers bool
 	// Join are API addresses of a cluster's nodes; the node asks them to take it in.
 	Join []string
 

@@ -45,7 +45,7 @@ func (n *Node) startInstance() (*instance, error) {
 	lagging := newCatchUps(func() uint64 { return n.logs.bytes.sum() }, n.heldLog)
 	down := make(chan struct{})
 	i := &instance{node: n, conf: n.raftConfig(), snapshots: newSnapshotStore(n.replica, lagging, down), lagging: lagging, rounds: newRounds(), conflict: make(chan struct{}, 1), down: down}
-	n.logs.floor = i.floor
+	n.logs.floor, i.met.redial = i.floor, n.redialRaft
 	i.store = newLeaderLog(n.logs, i.leadsOthers, i.down)
 	if err := n.reconcile(); err != nil {
 		return nil, err

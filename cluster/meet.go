@@ -22,7 +22,7 @@ import (
 // node does: without a vote, until it has what the others have. By then it holds entries of the present
 // term, and can no longer be talked into electing somebody who lacks what it once acknowledged.
 //
-// Founding peers found only when a majority of them is there and none of them knows a cluster.
+// Founding peers found only when a majority of them is there, or all with Config.WaitForPeers, and none of them knows a cluster.
 func (n *Node) meet(ctx context.Context) error {
 	defer close(n.met)
 	exists, err := n.begun(newSnapshotStore(n.replica, nil, nil))
@@ -35,20 +35,26 @@ func (n *Node) meet(ctx context.Context) error {
 	if len(n.others()) == 0 {
 		return nil
 	}
+	defer n.absentPeers.Store(nil)
 	told := ""
 	for round := 0; ctx.Err() == nil; round++ {
-		news, joined, err := n.askForCluster(ctx)
-		if joined || errors.Is(err, ErrMisfit) {
+		poll, err := n.askForCluster(ctx)
+		if poll.joined || errors.Is(err, ErrMisfit) {
 			return err
 		}
-		if len(n.cfg.Join) == 0 && 2*(news+1) > len(n.cfg.Peers) {
+		if n.mayBootstrap(poll) {
+			if len(poll.absent) > 0 {
+				n.logger.Warn("bootstrapping a new, empty cluster without some peers; if they have data, stop this "+
+					"node now. --wait-for-peers prevents this", "absent", poll.absent)
+			}
 			return nil
 		}
+		n.absentPeers.Store(&poll.absent)
 		if err != nil && err.Error() != told {
 			told = err.Error()
 			n.logger.Warn("this node has no data and cannot start yet", "error", err)
 		} else if round%50 == 10 {
-			n.logger.Info("this node has no data; waiting for the other nodes before starting Raft", "asked", n.others(), "without_cluster", news, "error", err)
+			n.logger.Info("this node has no data; waiting for the other nodes before starting Raft", "absent", poll.absent, "asked", n.others(), "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -58,40 +64,68 @@ func (n *Node) meet(ctx context.Context) error {
 	return nil
 }
 
-// askForCluster asks every other node once: news is how many of them know no cluster either, err why
-// the cluster that another one knows was not joined, or with whom none can be founded.
-func (n *Node) askForCluster(ctx context.Context) (news int, joined bool, err error) {
+// peerPoll is what a node without data has learned from asking every other node once.
+type peerPoll struct {
+	empty   int      // nodes that have no data either
+	absent  []string // IDs of the peers that did not respond
+	cluster bool     // some node belongs to a cluster
+	joined  bool
+}
+
+func (n *Node) mayBootstrap(p peerPoll) bool {
+	needed := len(n.cfg.Peers)/2 + 1
+	if n.cfg.WaitForPeers {
+		needed = len(n.cfg.Peers)
+	}
+	return len(n.cfg.Join) == 0 && !p.cluster && p.empty+1 >= needed
+}
+
+// askForCluster asks every other node once, and joins a cluster that it finds. err says why that
+// failed, or with whom no cluster can be bootstrapped.
+func (n *Node) askForCluster(ctx context.Context) (poll peerPoll, err error) {
 	for _, address := range n.others() {
 		status, unreachable := n.statusOf(ctx, address)
-		if code := connect.CodeOf(unreachable); unreachable != nil && (code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied) {
+		id := n.peerAt(address)
+		switch code := connect.CodeOf(unreachable); {
+		case code == connect.CodeUnauthenticated || code == connect.CodePermissionDenied:
+			poll.cluster = true
 			err = fmt.Errorf("%s: %w; a joining node needs a token with the join role in FANFOLD_TOKEN: create one with "+
 				"`fanfold token create`", address, unreachable)
-		}
-		if unreachable != nil {
-			continue
-		}
-		if status.ClusterId == "" {
+		case unreachable != nil:
+			if id != "" {
+				poll.absent = append(poll.absent, id)
+			}
+		case status.ClusterId != "":
+			poll.cluster = true
+			if poll.joined, err = n.enter(ctx, address); poll.joined || errors.Is(err, ErrMisfit) {
+				return poll, err
+			}
+			err = fmt.Errorf("node %s has the data of cluster %s, but joining it failed: %w", status.NodeId, status.ClusterId, err)
+		default:
 			if differs := n.checkFounder(address, status); differs != nil {
+				n.dialed.Disconnect(address) // the name may resolve differently next time
 				err = differs
 			} else {
-				news++
+				poll.empty++
 			}
-			continue
-		}
-		if joined, err = n.enter(ctx, address); joined || errors.Is(err, ErrMisfit) {
-			return news, joined, err
 		}
 	}
-	return news, false, err
+	return poll, err
+}
+
+// peerAt returns the ID of the peer that has an API address, or "".
+func (n *Node) peerAt(address string) string {
+	if at := slices.IndexFunc(n.cfg.Peers, func(p Peer) bool { return p.APIAddress == address }); at >= 0 {
+		return n.cfg.Peers[at].ID
+	}
+	return ""
 }
 
 // checkFounder compares what two founding nodes were told. All of them write the list of members as the log's first entry, each by itself:
 // with two lists there would be two logs, and two majorities.
 func (n *Node) checkFounder(address string, theirs *apiv1.ClusterStatusResponse) error {
-	for _, p := range n.cfg.Peers {
-		if p.APIAddress == address && p.ID != theirs.NodeId {
-			return fmt.Errorf("--peers lists %s at %s, but that node is %s: give all nodes the same, correct list", p.ID, address, theirs.NodeId)
-		}
+	if id := n.peerAt(address); id != "" && id != theirs.NodeId {
+		return fmt.Errorf("--peers lists %s at %s, but that node is %s: give all nodes the same, correct list", id, address, theirs.NodeId)
 	}
 	if ours := n.waitsFor(); ours != "" && theirs.Founders != "" && theirs.Founders != ours {
 		return fmt.Errorf("node %s was started with --peers %s, and this one with --peers %s: give all nodes the same list", theirs.NodeId, theirs.Founders, ours)

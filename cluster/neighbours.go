@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -139,10 +140,18 @@ func (n *Node) ask(ctx context.Context, apiAddress string) (neighbour, error) {
 	defer cancel()
 	asked, wall, logged := time.Now(), n.cfg.Now(), n.logged()
 	response, err := n.client(apiAddress).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	if connect.CodeOf(err) == connect.CodeUnauthenticated { // possibly a node of another cluster
+		n.http.CloseIdleConnections()
+	}
 	if err != nil {
 		return neighbour{}, err
 	}
 	s := response.Msg
+	id, ours, theirs := n.memberAtAPI(apiAddress), n.ClusterID(), s.GetClusterId()
+	if id != "" && id != s.GetNodeId() || ours != "" && theirs != "" && ours != theirs {
+		n.dialed.Disconnect(apiAddress) // forwarded calls use the same connection
+		return neighbour{}, fmt.Errorf("cluster: %s is node %s of cluster %s", apiAddress, s.GetNodeId(), theirs)
+	}
 	one := neighbour{id: s.GetNodeId(), applied: s.GetAppliedIndex(), newest: max(1, s.GetNewestVersion()), tight: s.GetDiskFull(), at: time.Now()}
 	applied, _ := n.replica.machine().Applied()
 	one.before = int64(one.applied) - int64(applied)

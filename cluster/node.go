@@ -18,6 +18,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/dashboard"
 	"github.com/fanfold/fanfold/cluster/internal/history"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/metrics"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -38,6 +39,7 @@ type Node struct {
 	server     *http.Server
 	http       *http.Client
 	secure     *secure // nil: without TLS
+	dialed     transport.Dialed
 	hashes     hashes
 	checks     *stateChecks
 	neighbours neighbours
@@ -68,6 +70,8 @@ type Node struct {
 	named         atomic.Bool   // the state's cluster id is in node.json
 	membersChange chan struct{} // held during a change of members
 
+	absentPeers atomic.Pointer[[]string] // IDs that the bootstrap waits for; nil: none
+
 	partings chan struct{} // capacity 1: see parted
 
 	met     chan struct{} // closed when it is decided whether the node founds or joins
@@ -91,6 +95,7 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg, logger: cfg.Logger.With("node", cfg.NodeID), membersChange: make(chan struct{}, 1), met: make(chan struct{}), full: make(chan struct{}, 1), partings: make(chan struct{}, 1), ended: make(chan struct{}), process: rand.Text()}
 	n.checks = newStateChecks()
+	n.trackDials()
 	n.stopped, n.stop = context.WithCancelCause(context.Background())
 	n.clock = engine.NewClock(engine.ClockConfig{Wall: cfg.Now, Others: n.otherClocks, Logger: n.logger})
 	n.watch = newWatchdog(cfg.StallTimeout, n.logger, n.fail)
@@ -218,7 +223,7 @@ func (n *Node) Run(ctx context.Context) error {
 	served := make(chan struct{})
 	back.Go(func() error { defer close(served); return n.serveAPI(serving) }) // answers
 	n.sendOn = func() { endServing(); <-served }
-	back.Go(func() error { return n.secure.watch(background, n.isListed) }) // ends connections whose certificates do not count any more
+	back.Go(func() error { return n.secure.watch(background, n.isListed, n.isRevoked) }) // ends connections whose certificates do not count any more
 	back.Go(func() error { return n.askNeighbours(background) })
 	back.Go(func() error { return n.reclaimSpace(background) })
 	back.Go(func() error { return n.recordHistory(background) })

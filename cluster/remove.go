@@ -45,6 +45,9 @@ func (n *Node) RemoveNode(ctx context.Context, id string) error {
 	if id == n.cfg.NodeID && n.stepAside(ctx, i, able) {
 		return engine.ErrNotLeader
 	}
+	if err := n.setRemoved(ctx, id, true); err != nil { // first, so that no crash leaves the certificate valid
+		return err
+	}
 	if err := i.log.change(ctx, func() raft.Future { return i.raft.RemoveServer(raft.ServerID(id), 0, 0) }); err != nil {
 		return fmt.Errorf("remove node %s: %w", id, err)
 	}

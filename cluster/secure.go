@@ -105,7 +105,7 @@ func (s *secure) dialNode(ctx context.Context, conn net.Conn, id string, protoco
 
 // watch ends connections whose certificates do not count any more, until ctx is done; and those to Raft of nodes that were removed. isListed says who
 // is among the members.
-func (s *secure) watch(ctx context.Context, isListed func(id string) bool) error {
+func (s *secure) watch(ctx context.Context, isListed, isRevoked func(id string) bool) error {
 	if s == nil {
 		return nil
 	}
@@ -130,7 +130,7 @@ func (s *secure) watch(ctx context.Context, isListed func(id string) bool) error
 		if err == nil {
 			told = ""
 		}
-		closed := s.closeRefused(changed) + s.closeRemoved(isListed)
+		closed := s.closeRefused(changed) + s.closeRemoved(isListed, isRevoked)
 		if changed || closed > 0 {
 			s.logger.Info("certificates checked", "changed", changed, "expire", s.folder.Current().Cert.Leaf.NotAfter, "connections_closed", closed)
 		}
@@ -152,11 +152,18 @@ func (s *secure) closeRefused(changed bool) (closed int) {
 }
 
 // closeRemoved closes the connections to Raft of nodes that have left the list of members. One that was never seen there may be newer than the list.
-func (s *secure) closeRemoved(isListed func(id string) bool) int {
+// A node whose certificates are revoked also loses its API connections.
+func (s *secure) closeRemoved(isListed, isRevoked func(id string) bool) int {
 	s.mu.Lock()
 	var removed []*securedConn
 	for conn := range s.open {
+		if len(conn.shown) == 0 {
+			continue
+		}
 		if !conn.replicates {
+			if who := certs.Of(conn.shown[0]); who.Role == certs.Node && isRevoked(who.Name) {
+				removed = append(removed, conn)
+			}
 			continue
 		}
 		if isListed(certs.Of(conn.shown[0]).Name) {

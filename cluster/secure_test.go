@@ -118,11 +118,11 @@ func TestSecure_ARemovedNodeLosesItsConnections(t *testing.T) {
 		s.keep(&securedConn{Conn: here, of: s, replicates: true}, []*x509.Certificate{secureOf(t, dir+"/"+id).folder.Current().Cert.Leaf})
 	}
 	isListed := func(id string) bool { return members[id] }
-	if n := s.closeRemoved(isListed); n != 0 {
+	if n := s.closeRemoved(isListed, nil); n != 0 {
 		t.Errorf("%d connections were closed before anybody was removed", n)
 	}
 	delete(members, "n2")
-	if n := s.closeRemoved(isListed); n != 1 {
+	if n := s.closeRemoved(isListed, nil); n != 1 {
 		t.Errorf("%d connections were closed", n)
 	}
 	if _, err := conns["n2"].Read(make([]byte, 1)); !errors.Is(err, io.EOF) {

@@ -25,6 +25,9 @@ func (n *Node) Status() Status {
 		ClusterVersion: n.replica.machine().Version(), NewestVersion: n.cfg.knows,
 		Process: n.process, Advertised: string(n.self), Founders: n.waitsFor(), DiskFull: n.tight.Load(), BackedUpIndex: n.backedUp.Load(), BackupFollows: n.followed.Load(), GivingWay: n.givingWay(),
 	}
+	if absent := n.absentPeers.Load(); absent != nil {
+		s.AbsentFounders = *absent
+	}
 	s.Disk = n.diskStatus()
 	s.DivergedIndex = n.divergedAt()
 	s.VerifiedIndex, s.DisputedIndex = n.checks.results()

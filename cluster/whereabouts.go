@@ -12,6 +12,8 @@ import (
 // whereabouts are the addresses of members that are not where the cluster's list has them. After a restart of all nodes with new addresses the
 // list leads nowhere, and only a leader can change it: so Raft speaks to them where they were met, until one is elected, and they are listed anew.
 type whereabouts struct {
+	redial func(raft.ServerAddress) // closes the connections to an address
+
 	mu  sync.Mutex
 	met map[raft.ServerID]encounter
 }
@@ -43,7 +45,11 @@ func (w *whereabouts) ask(id raft.ServerID, listed raft.ServerAddress, answer *r
 		if err := call(at); err != nil {
 			return err
 		}
-		return another(id, at, *answer)
+		err := another(id, at, *answer)
+		if err != nil && w.who(at) != string(answer.ID) { // else the address is right for that node
+			w.redial(at)
+		}
+		return err
 	})
 }
 

@@ -142,6 +142,8 @@ func run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
 		return tokens.In(t).SetToken(k.SetToken), true
 	case *fsmpb.Command_DeleteToken:
 		return tokens.In(t).DeleteToken(k.DeleteToken), true
+	case *fsmpb.Command_SetNodeRemoved:
+		return tokens.In(t).SetNodeRemoved(k.SetNodeRemoved), true
 	case *fsmpb.Command_Note:
 		return kernel.Answer{}, true
 

@@ -87,6 +87,9 @@ func (m *Machine) View() *View {
 // Tokens are those that callers have to show; nil: there is none, and nobody has to.
 func (m *Machine) Tokens() *Tokens { return tokens.Of(m.Machine) }
 
+// NodeRemoved reports whether a node is recorded as removed. It is safe for concurrent use.
+func (m *Machine) NodeRemoved(id string) bool { return tokens.NodeRemoved(m.Machine, id) }
+
 // Dump is the one text form of the state: tests compare it, `fanfold debug` prints it, bug reports
 // carry it. It reads everything.
 func (m *Machine) Dump() string { return dump(m.Machine) }

@@ -271,7 +271,11 @@ const (
 	VersionNamespaces = kernel.VersionNamespaces
 	VersionByValue    = kernel.VersionByValue
 	VersionRangeHash  = kernel.VersionRangeHash
-	Version           = kernel.Version
+	// VersionRemovedNodes is the version from which the state records removed nodes.
+	VersionRemovedNodes = kernel.VersionRemovedNodes
+	// VersionEventPatterns is the version from which event filters may have wildcards and actions.
+	VersionEventPatterns = kernel.VersionEventPatterns
+	Version              = kernel.Version
 
 	RedriveRunning = dead.RedriveRunning
 	RedriveDone    = dead.RedriveDone

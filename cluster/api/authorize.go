@@ -10,7 +10,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
 // tokenEvery is how often a call that goes on for long shows its token again, as it were.
@@ -32,7 +31,7 @@ func (s *server) authorized(next http.Handler) http.Handler {
 		}
 		set, secret, may := s.tokens(), secretOf(r), permitted(r, s.cfg.PagesPath)
 		asked := set != nil && !s.cfg.IgnoreTokens
-		node := whoCalls(r).Role == certs.Node || set != nil && set.IsNode(secret)
+		node := isNodeCall(r, set != nil && set.IsNode(secret))
 		if said := r.Header.Get(onBehalfHeader); said != "" && !s.isPage(r) && (node || !asked && r.TLS == nil) {
 			by, ok := onBehalf(said, set)
 			if !ok {

@@ -43,13 +43,14 @@ const (
 // receiver answers POST /hooks/{namespace}/{source}: it verifies a message on the leader, and answers when the
 // job that it became is committed.
 type receiver struct {
-	s    *server
-	room chan struct{} // capacity receiveMax
-	held held
+	s     *server
+	room  chan struct{} // capacity receiveMax
+	large chan struct{} // a value for each body over largeBody in memory
+	held  held
 }
 
 func newReceiver(s *server) http.Handler {
-	return &receiver{s: s, room: make(chan struct{}, receiveMax)}
+	return &receiver{s: s, room: make(chan struct{}, receiveMax), large: make(chan struct{}, largeBodies())}
 }
 
 // received is the answer to a message that was taken.
@@ -74,13 +75,16 @@ func (rc *receiver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(receiveTimeout))
 	m := &message{began: time.Now(), came: rc.s.cfg.Now(), job: fsm.JobID(ulid.Make()), forwarded: r.Header.Get(forwardedHeader) != ""}
 	m.namespace, m.source = named(r)
-	if !rc.enter(ctx, !m.forwarded) {
+	if !rc.enter(ctx, rc.room, !m.forwarded) {
 		rc.refusal(&engine.OverloadedError{What: "webhook receiver", RetryAfter: time.Second}).write(w)
 		return
 	}
 	leave := sync.OnceFunc(func() { <-rc.room })
 	defer leave()
-	answer := rc.read(m, r)
+	answer := rc.read(ctx, m, r)
+	if m.large {
+		defer func() { <-rc.large }()
+	}
 	if answer == nil {
 		answer = rc.insist(ctx, m, r, leave)
 	}
@@ -100,12 +104,22 @@ func (a *reply) write(w http.ResponseWriter) {
 }
 
 // read reads the body, as far as the source allows as this node knows it. A node that does not know it may be behind.
-func (rc *receiver) read(m *message, r *http.Request) (refused *reply) {
+func (rc *receiver) read(ctx context.Context, m *message, r *http.Request) (refused *reply) {
 	limit := unknownMax
 	if source, err := rc.source(m.namespace, m.source); err == nil {
 		limit = int(source.MaxBytes)
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, int64(limit)+1))
+	body, err := io.ReadAll(io.LimitReader(r.Body, int64(min(limit, largeBody))+1))
+	if err == nil && len(body) > largeBody && limit > largeBody {
+		if m.large = rc.enter(ctx, rc.large, true); !m.large {
+			m.rest = true
+			return rc.refusal(&engine.OverloadedError{What: "webhook receiver", RetryAfter: time.Second})
+		}
+		all := bytes.NewBuffer(body)
+		all.Grow(int(min(max(r.ContentLength, 0), int64(limit))))
+		_, err = all.ReadFrom(io.LimitReader(r.Body, int64(limit+1-len(body))))
+		body = all.Bytes()
+	}
 	if err != nil {
 		return rc.refusal(fmt.Errorf("%w: the body is truncated: %w", webhook.ErrIncomplete, err))
 	}
@@ -152,7 +166,7 @@ func (rc *receiver) receive(ctx context.Context, eng *engine.Engine, in *message
 		return nil, err
 	case source.Paused:
 		return nil, refuse(fsm.CodeWebhookPaused, "this source is paused: retry later")
-	case !wanted(source, m.Event):
+	case !wanted(source, m.Event, payload):
 		return &received{Ignored: fmt.Sprintf("this source ignores events of type %q", m.Event)}, nil
 	case len(m.ID) > nameMax:
 		return nil, invalid("the message ID is %d bytes; the maximum is %d", len(m.ID), nameMax)
@@ -196,14 +210,6 @@ func (rc *receiver) source(ns, name string) (*fsm.SourceView, error) {
 		return nil, refuse(fsm.CodeNotFound, fmt.Sprintf("no webhook source %q in namespace %q", truncated(name), truncated(ns)))
 	}
 	return source, err
-}
-
-// wanted: GitHub's ping, which it sends when a webhook is made, is work for nobody who has not asked for it.
-func wanted(s *fsm.SourceView, event string) bool {
-	if len(s.Events) == 0 {
-		return s.Scheme != fsm.SchemeGitHub || event != "ping"
-	}
-	return slices.Contains(s.Events, event)
 }
 
 // envelope is the job's input: sdk.WebhookEvent. The payload is kept byte for byte.

@@ -6,12 +6,20 @@ import (
 	"errors"
 	"mime"
 	"net/http"
+	"runtime/debug"
 	"unicode/utf8"
 )
 
 // drainMax is how much of a body that is too large is read and thrown away. A sender that still writes when the connection
 // closes never reads why.
 const drainMax = 64 << 20
+
+// largeBody is the size above which only a few bodies are in memory at once. Anyone can send them,
+// because the signature can only be checked afterwards.
+const largeBody = 1 << 20
+
+// largeBodies is how many: one for each 256 MiB of the Go memory limit, from 1 to 8.
+func largeBodies() int { return int(min(max(debug.SetMemoryLimit(-1)>>28, 1), 8)) }
 
 // payloadOf is the JSON document of a verified body. A source that sends anything else is told so by its first message,
 // wanted or not: a ping that is answered 200 says that the others will be taken.

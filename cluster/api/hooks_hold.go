@@ -48,9 +48,9 @@ func (h *held) add(bytes int) (done func(), ok bool) {
 }
 
 // enter takes a place among the messages that are read at once, and waits for one unless another node waits already.
-func (rc *receiver) enter(ctx context.Context, patient bool) bool {
+func (rc *receiver) enter(ctx context.Context, room chan struct{}, patient bool) bool {
 	select {
-	case rc.room <- struct{}{}:
+	case room <- struct{}{}:
 		return true
 	default:
 	}
@@ -65,7 +65,7 @@ func (rc *receiver) enter(ctx context.Context, patient bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, holdMax)
 	defer cancel()
 	select {
-	case rc.room <- struct{}{}:
+	case room <- struct{}{}:
 		return true
 	case <-ctx.Done():
 	case <-servingOf(ctx):
@@ -134,6 +134,7 @@ type message struct {
 	namespace, source string
 	body              []byte
 	rest              bool // there is more than the source allows
+	large             bool // it has a place in receiver.large
 	forwarded         bool // another node passed it on, and waits if need be
 	began             time.Time
 	came              time.Time // by the clock that signatures are held against

@@ -147,7 +147,7 @@ func New(h Host, cfg Config) http.Handler {
 			w.WriteHeader(http.StatusFound)
 		})
 	}
-	return s.ownClusterOnly(s.authorized(mux))
+	return s.ownClusterOnly(s.rejectRemovedNodes(s.authorized(mux)))
 }
 
 // livez says that the process answers. It never depends on a quorum: restarting a healthy node

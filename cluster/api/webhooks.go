@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -57,6 +58,9 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, 
 	scheme := webhook.Standard
 	if p := q.GetSource(); p != nil {
 		scheme = p.GetScheme()
+		if err := checkEventFilter(scheme, p.GetEvents(), s.h.Machine().Version()); err != nil {
+			return nil, "", err
+		}
 		var options []byte
 		if p.GetSignal() != "" || p.GetAbout() != "" {
 			if err := s.signalsKnown(); err != nil {
@@ -73,10 +77,18 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, 
 		}
 		c.Source = &fsmpb.WebhookSource{Scheme: scheme, ToleranceMs: p.GetToleranceMs(), MaxBytes: p.GetMaxBytes(), Events: p.GetEvents(),
 			Graph: p.GetGraph(), Options: options, RetainMs: p.GetRetainMs(), Signal: p.GetSignal(), About: p.GetAbout()}
+		if scheme == fsm.SchemeGitHub && c.Source.MaxBytes == 0 {
+			c.Source.MaxBytes = githubBodyBytes
+		}
 	}
 	if p := q.GetEndpoint(); p != nil {
 		if u, err := url.Parse(p.GetUrl()); err != nil || u.Hostname() == "" || u.User != nil {
 			return nil, "", invalid("invalid URL %.200q: expected https://host/path", p.GetUrl())
+		}
+		for _, name := range p.GetWorkflows() {
+			if strings.Contains(name, "*") {
+				return nil, "", invalid("invalid workflow filter %.100q: list exact names, or none for all workflows", name)
+			}
 		}
 		c.Endpoint = &fsmpb.WebhookEndpoint{Url: p.GetUrl(), Events: p.GetEvents(), Workflows: p.GetWorkflows(), Parallel: p.GetParallel(), TimeoutMs: p.GetTimeoutMs()}
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,6 +39,9 @@ func clusterTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	rows.Add("cluster", output.Dash(s.GetClusterId()))
 	rows.Add("answered by", s.GetNodeId())
 	rows.Add("leader", output.Dash(s.GetLeaderId()))
+	if absent := s.GetAbsentFounders(); len(absent) > 0 {
+		rows.Add("bootstrap", "waiting for "+strings.Join(absent, ", "))
+	}
 	rows.Add("term", s.GetTerm())
 	rows.Add("applied index", s.GetAppliedIndex())
 	rows.Add("log", s.GetFirstLogIndex(), "to", s.GetLastLogIndex())

@@ -71,6 +71,7 @@ func (a *app) server() *cobra.Command {
 			if config.People, err = signIn.people(); err != nil {
 				return err
 			}
+			logRules(logger, config.People)
 			config.Logger, config.Token = logger, os.Getenv(tokenVariable)
 			if config.MemoryBytes, err = memoryLimit(memory); err != nil {
 				return err
@@ -93,6 +94,7 @@ func (a *app) server() *cobra.Command {
 	flags.StringVar(&config.APIAdvertise, "api-advertise", "", "API address to advertise to clients and nodes (default: --api)")
 	flags.StringVar(&config.RaftAdvertise, "raft-advertise", "", "Raft address to advertise to other nodes (default: --raft)")
 	flags.StringSliceVar(&peers, "peers", nil, "initial members of a new cluster, as ID=RAFT/API")
+	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", false, "bootstrap only when every node in --peers responds and has no data (recommended)")
 	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
 	typed.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480", "number of log entries to keep for lagging followers (default 20480)")
 	typed.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "omit the flag for the default of 8192", "number of log entries between state flushes (default 8192)")

@@ -87,8 +87,8 @@ stays valid.`,
 	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
 	flags.BoolVar(&rotate, "rotate", false, "keep the current secret as the secondary")
 	typed.LastingVar(flags, &tolerance, "tolerance", 0, "omit the flag for the default of 5m", "maximum clock skew of a sender's timestamp (default 5m)")
-	typed.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "omit the flag for the default", "maximum body size in bytes (default 1 MiB, at most 25 MiB)")
-	flags.StringSliceVar(&source.Events, "event", nil, "only messages of these event types (default: all except GitHub's ping)")
+	typed.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "omit the flag for the default", "maximum body size in bytes (default 1 MiB, or 25 MiB for GitHub; at most 25 MiB)")
+	flags.StringSliceVar(&source.Events, "event", nil, "only messages of these event types, such as invoice.* or pull_request.opened (default: all except GitHub's ping)")
 	typed.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
 	return cmd
 }

@@ -403,6 +403,7 @@ type Command struct {
 	//	*Command_SetToken
 	//	*Command_DeleteToken
 	//	*Command_Note
+	//	*Command_SetNodeRemoved
 	//	*Command_SetNamespace
 	//	*Command_DeleteNamespace
 	//	*Command_SendSignal
@@ -925,6 +926,15 @@ func (x *Command) GetNote() *Note {
 	return nil
 }
 
+func (x *Command) GetSetNodeRemoved() *SetNodeRemoved {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetNodeRemoved); ok {
+			return x.SetNodeRemoved
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetNamespace() *SetNamespace {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_SetNamespace); ok {
@@ -1250,6 +1260,10 @@ type Command_Note struct {
 	Note *Note `protobuf:"bytes,57,opt,name=note,proto3,oneof"`
 }
 
+type Command_SetNodeRemoved struct {
+	SetNodeRemoved *SetNodeRemoved `protobuf:"bytes,58,opt,name=set_node_removed,json=setNodeRemoved,proto3,oneof"`
+}
+
 type Command_SetNamespace struct {
 	// Namespaces: 61-62.
 	SetNamespace *SetNamespace `protobuf:"bytes,61,opt,name=set_namespace,json=setNamespace,proto3,oneof"`
@@ -1401,6 +1415,8 @@ func (*Command_SetToken) isCommand_Kind() {}
 func (*Command_DeleteToken) isCommand_Kind() {}
 
 func (*Command_Note) isCommand_Kind() {}
+
+func (*Command_SetNodeRemoved) isCommand_Kind() {}
 
 func (*Command_SetNamespace) isCommand_Kind() {}
 
@@ -7058,6 +7074,59 @@ func (x *DeleteToken) GetName() string {
 	return ""
 }
 
+// SetNodeRemoved revokes the certificates of a node that leaves the cluster, or readmits the node.
+type SetNodeRemoved struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Removed       bool                   `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetNodeRemoved) Reset() {
+	*x = SetNodeRemoved{}
+	mi := &file_fsmpb_command_proto_msgTypes[83]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetNodeRemoved) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetNodeRemoved) ProtoMessage() {}
+
+func (x *SetNodeRemoved) ProtoReflect() protoreflect.Message {
+	mi := &file_fsmpb_command_proto_msgTypes[83]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetNodeRemoved.ProtoReflect.Descriptor instead.
+func (*SetNodeRemoved) Descriptor() ([]byte, []int) {
+	return file_fsmpb_command_proto_rawDescGZIP(), []int{83}
+}
+
+func (x *SetNodeRemoved) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SetNodeRemoved) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
+}
+
 var File_fsmpb_command_proto protoreflect.FileDescriptor
 
 const file_fsmpb_command_proto_rawDesc = "" +
@@ -7066,7 +7135,7 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x05Entry\x12\x15\n" +
 	"\x06now_ms\x18\x01 \x01(\x03R\x05nowMs\x123\n" +
 	"\bcommands\x18\x02 \x03(\v2\x17.fanfold.fsm.v1.CommandR\bcommands\x12\x17\n" +
-	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xf9\x1f\n" +
+	"\awall_ms\x18\x03 \x01(\x03R\x06wallMs\"\xc5 \n" +
 	"\aCommand\x12:\n" +
 	"\n" +
 	"submit_job\x18\x01 \x01(\v2\x19.fanfold.fsm.v1.SubmitJobH\x00R\tsubmitJob\x12:\n" +
@@ -7131,7 +7200,8 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\blog_task\x183 \x01(\v2\x17.fanfold.fsm.v1.LogTaskH\x00R\alogTask\x127\n" +
 	"\tset_token\x187 \x01(\v2\x18.fanfold.fsm.v1.SetTokenH\x00R\bsetToken\x12@\n" +
 	"\fdelete_token\x188 \x01(\v2\x1b.fanfold.fsm.v1.DeleteTokenH\x00R\vdeleteToken\x12*\n" +
-	"\x04note\x189 \x01(\v2\x14.fanfold.fsm.v1.NoteH\x00R\x04note\x12C\n" +
+	"\x04note\x189 \x01(\v2\x14.fanfold.fsm.v1.NoteH\x00R\x04note\x12J\n" +
+	"\x10set_node_removed\x18: \x01(\v2\x1e.fanfold.fsm.v1.SetNodeRemovedH\x00R\x0esetNodeRemoved\x12C\n" +
 	"\rset_namespace\x18= \x01(\v2\x1c.fanfold.fsm.v1.SetNamespaceH\x00R\fsetNamespace\x12L\n" +
 	"\x10delete_namespace\x18> \x01(\v2\x1f.fanfold.fsm.v1.DeleteNamespaceH\x00R\x0fdeleteNamespace\x12=\n" +
 	"\vsend_signal\x18F \x01(\v2\x1a.fanfold.fsm.v1.SendSignalH\x00R\n" +
@@ -7605,7 +7675,10 @@ const file_fsmpb_command_proto_rawDesc = "" +
 	"\x06queues\x18\x06 \x03(\tR\x06queues\x12\x14\n" +
 	"\x05nodes\x18\a \x01(\fR\x05nodes\"!\n" +
 	"\vDeleteToken\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name*D\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\">\n" +
+	"\x0eSetNodeRemoved\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aremoved\x18\x02 \x01(\bR\aremoved*D\n" +
 	"\x06Missed\x12\x14\n" +
 	"\x10MISSED_FIRE_ONCE\x10\x00\x12\x13\n" +
 	"\x0fMISSED_FIRE_ALL\x10\x01\x12\x0f\n" +
@@ -7646,7 +7719,7 @@ func file_fsmpb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_fsmpb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 88)
+var file_fsmpb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 89)
 var file_fsmpb_command_proto_goTypes = []any{
 	(Missed)(0),              // 0: fanfold.fsm.v1.Missed
 	(Overlap)(0),             // 1: fanfold.fsm.v1.Overlap
@@ -7736,17 +7809,18 @@ var file_fsmpb_command_proto_goTypes = []any{
 	(*UseLink)(nil),          // 85: fanfold.fsm.v1.UseLink
 	(*SetToken)(nil),         // 86: fanfold.fsm.v1.SetToken
 	(*DeleteToken)(nil),      // 87: fanfold.fsm.v1.DeleteToken
-	nil,                      // 88: fanfold.fsm.v1.JobOptions.HeadersEntry
-	nil,                      // 89: fanfold.fsm.v1.JobOptions.AttributesEntry
-	nil,                      // 90: fanfold.fsm.v1.TellJob.AttributesEntry
-	nil,                      // 91: fanfold.fsm.v1.OpenSession.LabelsEntry
-	nil,                      // 92: fanfold.fsm.v1.SetQueue.WeightsEntry
-	(*CreateBatch)(nil),      // 93: fanfold.fsm.v1.CreateBatch
-	(*CloseBatch)(nil),       // 94: fanfold.fsm.v1.CloseBatch
-	(*ReopenBatch)(nil),      // 95: fanfold.fsm.v1.ReopenBatch
-	(*CancelBatch)(nil),      // 96: fanfold.fsm.v1.CancelBatch
-	(*PurgeBatch)(nil),       // 97: fanfold.fsm.v1.PurgeBatch
-	(*Unique)(nil),           // 98: fanfold.fsm.v1.Unique
+	(*SetNodeRemoved)(nil),   // 88: fanfold.fsm.v1.SetNodeRemoved
+	nil,                      // 89: fanfold.fsm.v1.JobOptions.HeadersEntry
+	nil,                      // 90: fanfold.fsm.v1.JobOptions.AttributesEntry
+	nil,                      // 91: fanfold.fsm.v1.TellJob.AttributesEntry
+	nil,                      // 92: fanfold.fsm.v1.OpenSession.LabelsEntry
+	nil,                      // 93: fanfold.fsm.v1.SetQueue.WeightsEntry
+	(*CreateBatch)(nil),      // 94: fanfold.fsm.v1.CreateBatch
+	(*CloseBatch)(nil),       // 95: fanfold.fsm.v1.CloseBatch
+	(*ReopenBatch)(nil),      // 96: fanfold.fsm.v1.ReopenBatch
+	(*CancelBatch)(nil),      // 97: fanfold.fsm.v1.CancelBatch
+	(*PurgeBatch)(nil),       // 98: fanfold.fsm.v1.PurgeBatch
+	(*Unique)(nil),           // 99: fanfold.fsm.v1.Unique
 }
 var file_fsmpb_command_proto_depIdxs = []int32{
 	6,   // 0: fanfold.fsm.v1.Entry.commands:type_name -> fanfold.fsm.v1.Command
@@ -7787,11 +7861,11 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	51,  // 35: fanfold.fsm.v1.Command.stop_redrive:type_name -> fanfold.fsm.v1.StopRedrive
 	52,  // 36: fanfold.fsm.v1.Command.discard_job:type_name -> fanfold.fsm.v1.DiscardJob
 	48,  // 37: fanfold.fsm.v1.Command.time_out_task:type_name -> fanfold.fsm.v1.TimeOutTask
-	93,  // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
-	94,  // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
-	95,  // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
-	96,  // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
-	97,  // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
+	94,  // 38: fanfold.fsm.v1.Command.create_batch:type_name -> fanfold.fsm.v1.CreateBatch
+	95,  // 39: fanfold.fsm.v1.Command.close_batch:type_name -> fanfold.fsm.v1.CloseBatch
+	96,  // 40: fanfold.fsm.v1.Command.reopen_batch:type_name -> fanfold.fsm.v1.ReopenBatch
+	97,  // 41: fanfold.fsm.v1.Command.cancel_batch:type_name -> fanfold.fsm.v1.CancelBatch
+	98,  // 42: fanfold.fsm.v1.Command.purge_batch:type_name -> fanfold.fsm.v1.PurgeBatch
 	66,  // 43: fanfold.fsm.v1.Command.set_webhook:type_name -> fanfold.fsm.v1.SetWebhook
 	69,  // 44: fanfold.fsm.v1.Command.change_webhook:type_name -> fanfold.fsm.v1.ChangeWebhook
 	70,  // 45: fanfold.fsm.v1.Command.receive_webhook:type_name -> fanfold.fsm.v1.ReceiveWebhook
@@ -7802,81 +7876,82 @@ var file_fsmpb_command_proto_depIdxs = []int32{
 	86,  // 50: fanfold.fsm.v1.Command.set_token:type_name -> fanfold.fsm.v1.SetToken
 	87,  // 51: fanfold.fsm.v1.Command.delete_token:type_name -> fanfold.fsm.v1.DeleteToken
 	11,  // 52: fanfold.fsm.v1.Command.note:type_name -> fanfold.fsm.v1.Note
-	8,   // 53: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
-	10,  // 54: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
-	82,  // 55: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
-	83,  // 56: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
-	85,  // 57: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
-	27,  // 58: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
-	28,  // 59: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
-	29,  // 60: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
-	30,  // 61: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
-	31,  // 62: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
-	44,  // 63: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
-	7,   // 64: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
-	9,   // 65: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
-	13,  // 66: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
-	12,  // 67: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
-	98,  // 68: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
-	88,  // 69: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
-	89,  // 70: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
-	12,  // 71: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
-	0,   // 72: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
-	1,   // 73: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
-	18,  // 74: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
-	41,  // 75: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 76: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
-	90,  // 77: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
-	12,  // 78: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
-	35,  // 79: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
-	36,  // 80: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
-	91,  // 81: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
-	33,  // 82: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
-	34,  // 83: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
-	41,  // 84: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 85: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	12,  // 86: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
-	41,  // 87: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 88: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
-	41,  // 89: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 90: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	46,  // 91: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
-	41,  // 92: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 93: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	41,  // 94: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 95: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	50,  // 96: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
-	92,  // 97: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
-	81,  // 98: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
-	81,  // 99: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
-	81,  // 100: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
-	80,  // 101: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
-	2,   // 102: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
-	3,   // 103: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
-	58,  // 104: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	58,  // 105: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
-	41,  // 106: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 107: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
-	63,  // 108: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
-	41,  // 109: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
-	42,  // 110: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
-	64,  // 111: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
-	65,  // 112: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	67,  // 113: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
-	68,  // 114: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
-	65,  // 115: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
-	4,   // 116: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
-	12,  // 117: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
-	71,  // 118: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	71,  // 119: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
-	80,  // 120: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
-	14,  // 121: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
-	84,  // 122: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
-	123, // [123:123] is the sub-list for method output_type
-	123, // [123:123] is the sub-list for method input_type
-	123, // [123:123] is the sub-list for extension type_name
-	123, // [123:123] is the sub-list for extension extendee
-	0,   // [0:123] is the sub-list for field type_name
+	88,  // 53: fanfold.fsm.v1.Command.set_node_removed:type_name -> fanfold.fsm.v1.SetNodeRemoved
+	8,   // 54: fanfold.fsm.v1.Command.set_namespace:type_name -> fanfold.fsm.v1.SetNamespace
+	10,  // 55: fanfold.fsm.v1.Command.delete_namespace:type_name -> fanfold.fsm.v1.DeleteNamespace
+	82,  // 56: fanfold.fsm.v1.Command.send_signal:type_name -> fanfold.fsm.v1.SendSignal
+	83,  // 57: fanfold.fsm.v1.Command.create_link:type_name -> fanfold.fsm.v1.CreateLink
+	85,  // 58: fanfold.fsm.v1.Command.use_link:type_name -> fanfold.fsm.v1.UseLink
+	27,  // 59: fanfold.fsm.v1.Command.pause_job:type_name -> fanfold.fsm.v1.PauseJob
+	28,  // 60: fanfold.fsm.v1.Command.bind_job:type_name -> fanfold.fsm.v1.BindJob
+	29,  // 61: fanfold.fsm.v1.Command.tell_job:type_name -> fanfold.fsm.v1.TellJob
+	30,  // 62: fanfold.fsm.v1.Command.change_input:type_name -> fanfold.fsm.v1.ChangeInput
+	31,  // 63: fanfold.fsm.v1.Command.set_map:type_name -> fanfold.fsm.v1.SetMap
+	44,  // 64: fanfold.fsm.v1.Command.complete_items:type_name -> fanfold.fsm.v1.CompleteItems
+	7,   // 65: fanfold.fsm.v1.Command.by:type_name -> fanfold.fsm.v1.Deed
+	9,   // 66: fanfold.fsm.v1.SetNamespace.rate:type_name -> fanfold.fsm.v1.Rate
+	13,  // 67: fanfold.fsm.v1.Value.blob:type_name -> fanfold.fsm.v1.Blob
+	12,  // 68: fanfold.fsm.v1.SubmitJob.input:type_name -> fanfold.fsm.v1.Value
+	99,  // 69: fanfold.fsm.v1.JobOptions.unique:type_name -> fanfold.fsm.v1.Unique
+	89,  // 70: fanfold.fsm.v1.JobOptions.headers:type_name -> fanfold.fsm.v1.JobOptions.HeadersEntry
+	90,  // 71: fanfold.fsm.v1.JobOptions.attributes:type_name -> fanfold.fsm.v1.JobOptions.AttributesEntry
+	12,  // 72: fanfold.fsm.v1.SetSchedule.input:type_name -> fanfold.fsm.v1.Value
+	0,   // 73: fanfold.fsm.v1.SetSchedule.missed:type_name -> fanfold.fsm.v1.Missed
+	1,   // 74: fanfold.fsm.v1.SetSchedule.overlap:type_name -> fanfold.fsm.v1.Overlap
+	18,  // 75: fanfold.fsm.v1.SetZones.zones:type_name -> fanfold.fsm.v1.ZoneRules
+	41,  // 76: fanfold.fsm.v1.TellJob.fence:type_name -> fanfold.fsm.v1.Fence
+	42,  // 77: fanfold.fsm.v1.TellJob.task:type_name -> fanfold.fsm.v1.TaskRef
+	91,  // 78: fanfold.fsm.v1.TellJob.attributes:type_name -> fanfold.fsm.v1.TellJob.AttributesEntry
+	12,  // 79: fanfold.fsm.v1.ChangeInput.input:type_name -> fanfold.fsm.v1.Value
+	35,  // 80: fanfold.fsm.v1.OpenSession.queues:type_name -> fanfold.fsm.v1.QueueSlots
+	36,  // 81: fanfold.fsm.v1.OpenSession.kinds:type_name -> fanfold.fsm.v1.TaskKind
+	92,  // 82: fanfold.fsm.v1.OpenSession.labels:type_name -> fanfold.fsm.v1.OpenSession.LabelsEntry
+	33,  // 83: fanfold.fsm.v1.OpenSession.announce:type_name -> fanfold.fsm.v1.Announce
+	34,  // 84: fanfold.fsm.v1.Announce.defaults:type_name -> fanfold.fsm.v1.TaskDefaults
+	41,  // 85: fanfold.fsm.v1.CompleteTask.fence:type_name -> fanfold.fsm.v1.Fence
+	42,  // 86: fanfold.fsm.v1.CompleteTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	12,  // 87: fanfold.fsm.v1.CompleteTask.result:type_name -> fanfold.fsm.v1.Value
+	41,  // 88: fanfold.fsm.v1.CompleteItems.fence:type_name -> fanfold.fsm.v1.Fence
+	42,  // 89: fanfold.fsm.v1.CompleteItems.task:type_name -> fanfold.fsm.v1.TaskRef
+	41,  // 90: fanfold.fsm.v1.FailTask.fence:type_name -> fanfold.fsm.v1.Fence
+	42,  // 91: fanfold.fsm.v1.FailTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	46,  // 92: fanfold.fsm.v1.FailTask.error:type_name -> fanfold.fsm.v1.Error
+	41,  // 93: fanfold.fsm.v1.ReleaseTask.fence:type_name -> fanfold.fsm.v1.Fence
+	42,  // 94: fanfold.fsm.v1.ReleaseTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	41,  // 95: fanfold.fsm.v1.TimeOutTask.fence:type_name -> fanfold.fsm.v1.Fence
+	42,  // 96: fanfold.fsm.v1.TimeOutTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	50,  // 97: fanfold.fsm.v1.StartRedrive.filter:type_name -> fanfold.fsm.v1.DeadFilter
+	93,  // 98: fanfold.fsm.v1.SetQueue.weights:type_name -> fanfold.fsm.v1.SetQueue.WeightsEntry
+	81,  // 99: fanfold.fsm.v1.SetQueue.success:type_name -> fanfold.fsm.v1.Retention
+	81,  // 100: fanfold.fsm.v1.SetQueue.failure:type_name -> fanfold.fsm.v1.Retention
+	81,  // 101: fanfold.fsm.v1.SetQueue.canceled:type_name -> fanfold.fsm.v1.Retention
+	80,  // 102: fanfold.fsm.v1.SetQueue.budget:type_name -> fanfold.fsm.v1.Budget
+	2,   // 103: fanfold.fsm.v1.Limit.scope:type_name -> fanfold.fsm.v1.LimitScope
+	3,   // 104: fanfold.fsm.v1.Limit.kind:type_name -> fanfold.fsm.v1.LimitKind
+	58,  // 105: fanfold.fsm.v1.SetLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	58,  // 106: fanfold.fsm.v1.DeleteLimit.limit:type_name -> fanfold.fsm.v1.Limit
+	41,  // 107: fanfold.fsm.v1.SaveTask.fence:type_name -> fanfold.fsm.v1.Fence
+	42,  // 108: fanfold.fsm.v1.SaveTask.task:type_name -> fanfold.fsm.v1.TaskRef
+	63,  // 109: fanfold.fsm.v1.LogTask.tasks:type_name -> fanfold.fsm.v1.TaskLines
+	41,  // 110: fanfold.fsm.v1.TaskLines.fence:type_name -> fanfold.fsm.v1.Fence
+	42,  // 111: fanfold.fsm.v1.TaskLines.task:type_name -> fanfold.fsm.v1.TaskRef
+	64,  // 112: fanfold.fsm.v1.TaskLines.lines:type_name -> fanfold.fsm.v1.LogLine
+	65,  // 113: fanfold.fsm.v1.SetWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	67,  // 114: fanfold.fsm.v1.SetWebhook.source:type_name -> fanfold.fsm.v1.WebhookSource
+	68,  // 115: fanfold.fsm.v1.SetWebhook.endpoint:type_name -> fanfold.fsm.v1.WebhookEndpoint
+	65,  // 116: fanfold.fsm.v1.ChangeWebhook.name:type_name -> fanfold.fsm.v1.WebhookName
+	4,   // 117: fanfold.fsm.v1.ChangeWebhook.change:type_name -> fanfold.fsm.v1.WebhookChange
+	12,  // 118: fanfold.fsm.v1.ReceiveWebhook.input:type_name -> fanfold.fsm.v1.Value
+	71,  // 119: fanfold.fsm.v1.ReportDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	71,  // 120: fanfold.fsm.v1.ReplayDelivery.delivery:type_name -> fanfold.fsm.v1.DeliveryRef
+	80,  // 121: fanfold.fsm.v1.SetBudget.budget:type_name -> fanfold.fsm.v1.Budget
+	14,  // 122: fanfold.fsm.v1.SendSignal.start:type_name -> fanfold.fsm.v1.SubmitJob
+	84,  // 123: fanfold.fsm.v1.CreateLink.answers:type_name -> fanfold.fsm.v1.Choice
+	124, // [124:124] is the sub-list for method output_type
+	124, // [124:124] is the sub-list for method input_type
+	124, // [124:124] is the sub-list for extension type_name
+	124, // [124:124] is the sub-list for extension extendee
+	0,   // [0:124] is the sub-list for field type_name
 }
 
 func init() { file_fsmpb_command_proto_init() }
@@ -7938,6 +8013,7 @@ func file_fsmpb_command_proto_init() {
 		(*Command_SetToken)(nil),
 		(*Command_DeleteToken)(nil),
 		(*Command_Note)(nil),
+		(*Command_SetNodeRemoved)(nil),
 		(*Command_SetNamespace)(nil),
 		(*Command_DeleteNamespace)(nil),
 		(*Command_SendSignal)(nil),
@@ -7963,7 +8039,7 @@ func file_fsmpb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_fsmpb_command_proto_rawDesc), len(file_fsmpb_command_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   88,
+			NumMessages:   89,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -122,6 +122,7 @@ func goldenLater(id record.JobID, g kernel.Grant) []*fsmpb.Command {
 		{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: id[:], Namespace: "ns", Graph: []byte("{}"), Input: Inline("1"), Options: GoldenFork()}}},
 		{Kind: &fsmpb.Command_CompleteItems{CompleteItems: &fsmpb.CompleteItems{Session: 1, Fence: &fsmpb.Fence{Index: 2, Pos: 3}, Task: (record.TaskRef{Job: id}).Proto(), Results: [][]byte{[]byte("1"), []byte("2")}}}},
 		{Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{From: []byte("k"), MaxBytes: 5}}},
+		{Kind: &fsmpb.Command_SetNodeRemoved{SetNodeRemoved: &fsmpb.SetNodeRemoved{Node: "n", Removed: true}}},
 		{Kind: &fsmpb.Command_Announce{Announce: &fsmpb.Announce{Session: 1, Isolate: true, Scoped: true, Defaults: []*fsmpb.TaskDefaults{{Task: "t", Options: []byte("{}")}}}}},
 		{Kind: &fsmpb.Command_OpenSession{OpenSession: &fsmpb.OpenSession{Namespace: "ns", Worker: "w", Announce: &fsmpb.Announce{Isolate: true}}}},
 		{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{Session: 1, Stuck: true}}},

@@ -506,6 +506,9 @@ var scenes = map[string]scene{
 		}
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_DeleteToken{DeleteToken: &fsmpb.DeleteToken{Name: w.name("token")}}})
 	},
+	"set_node_removed": func(w *scenery) []*fsmpb.Command {
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_SetNodeRemoved{SetNodeRemoved: &fsmpb.SetNodeRemoved{Node: w.name("node"), Removed: true}}})
+	},
 	"note": func(*scenery) (cmds []*fsmpb.Command) {
 		for range lawJobs {
 			cmds = append(cmds, &fsmpb.Command{Kind: &fsmpb.Command_Note{Note: &fsmpb.Note{}}, By: &fsmpb.Deed{What: strings.Repeat("x", 10_000)}})

@@ -52,6 +52,13 @@ const VersionByValue = Version2
 // VersionRangeHash is the version from which HashState may ask for a key range.
 const VersionRangeHash = Version5
 
+// VersionRemovedNodes is the version from which the state records removed nodes.
+const VersionRemovedNodes = Version5
+
+// VersionEventPatterns is the version from which every leader understands wildcards and GitHub
+// actions in a webhook source's event filter.
+const VersionEventPatterns = Version5
+
 // VersionRerun is the version from which a retry follows dag.Graph.Rerun, and steps store the
 // history that it needs.
 const VersionRerun = Version5

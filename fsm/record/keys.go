@@ -61,6 +61,7 @@ import "encoding/binary"
 //	36 <index u64> <n u32>                 deed: what somebody has changed
 //	38 <name>                              namespace: its bounds, and its removal
 //	37 "nodes"                             what nodes know each other by; in no backup
+//	39 <node>                              node that was removed: its certificates are rejected
 //	40 <hash> <seq u64>                    step that waits for a signal, by hash of namespace, signal and subject
 //	41 <hash> <seq u64>                    signal for a subject that no step has waited for yet
 //	42 <hash>                              key of a signal that has come
@@ -118,6 +119,8 @@ const (
 	TagToken    = 0x35
 	TagDeed     = 0x36
 	TagNodes    = 0x37
+
+	TagRemovedNode = 0x39
 
 	TagNamespace = 0x38
 	TagWaits     = 0x40

@@ -2,6 +2,7 @@ package tokens
 
 import (
 	"bytes"
+	"maps"
 
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -21,6 +22,9 @@ func (c Checker) Check() {
 	})
 	if random := decodeNodes(c.M.Disk.Get(keyNodes())); set == nil && random != nil || set != nil && !bytes.Equal(random, set.random) {
 		c.Bad("what nodes know each other by is stored and not that in memory")
+	}
+	if !maps.Equal(storedRemovedNodes(c.M), *memoryOf(c.M).removed.Load()) {
+		c.Bad("the stored removed nodes are not those in memory")
 	}
 	if stored != len(set.List()) || stored > 0 && !lasting {
 		c.Bad("%d tokens are stored and %d in memory; one of an admin that does not expire: %v", stored, len(set.List()), lasting)

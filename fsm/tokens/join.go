@@ -29,8 +29,10 @@ func Load(m *kernel.Machine) {
 		return true
 	})
 	if m.Memory[kernel.MemoryTokens] == nil { // else this is a reload, and other goroutines read it
-		m.Memory[kernel.MemoryTokens] = new(atomic.Pointer[Set])
+		m.Memory[kernel.MemoryTokens] = new(memory)
 	}
+	removed := storedRemovedNodes(m)
+	memoryOf(m).removed.Store(&removed)
 	of(m).Store(newSet(all, decodeNodes(m.Disk.Get(keyNodes()))))
 }
 
@@ -41,9 +43,15 @@ func (t Tx) publish(s *Set) {
 	t.EndBatch()
 }
 
-func of(m *kernel.Machine) *atomic.Pointer[Set] {
-	return m.Memory[kernel.MemoryTokens].(*atomic.Pointer[Set])
+// memory is replaced on each change, so that any goroutine can read it.
+type memory struct {
+	tokens  atomic.Pointer[Set]
+	removed atomic.Pointer[map[string]bool] // node IDs
 }
+
+func memoryOf(m *kernel.Machine) *memory { return m.Memory[kernel.MemoryTokens].(*memory) }
+
+func of(m *kernel.Machine) *atomic.Pointer[Set] { return &memoryOf(m).tokens }
 
 // Of is the tokens that a cluster has by now, from any goroutine; nil: none, and it asks nobody for one.
 func Of(m *kernel.Machine) *Set { return of(m).Load() }

@@ -22,7 +22,7 @@ var notGenerated = map[string]string{
 	"only the cluster creates such steps, which it does in the histories":        "StepKind.compensate",
 	"it only rejects plans, which TestScope_HoldsForPlans in cluster/api covers": "Options.PlanScope",
 	"they do not act on a job that exists": `
-		hash_state note set_token delete_token set_zones set_budget drain_queue undrain_queue
+		hash_state note set_token delete_token set_node_removed set_zones set_budget drain_queue undrain_queue
 		set_webhook change_webhook report_delivery replay_delivery put_chunk`,
 	"they only change when and where a task is dispatched, which TestMatch_GrantsEqualTheNaiveModel covers": `
 		announce drain_session set_prefetch set_connected set_queue set_limit delete_limit`,

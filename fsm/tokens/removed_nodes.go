@@ -1,0 +1,48 @@
+package tokens
+
+import (
+	"maps"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// SetNodeRemoved records that a node is removed from the cluster, so that every member rejects its
+// certificate, or that it may join again. The leader proposes it before it changes the membership.
+//
+// Refusals: INVALID. Again: changes nothing.
+func (t Tx) SetNodeRemoved(c *fsmpb.SetNodeRemoved) kernel.Answer {
+	switch {
+	case !t.Since(kernel.VersionRemovedNodes):
+		return kernel.No(kernel.CodeInvalid, "recording removed nodes needs cluster version %d", kernel.VersionRemovedNodes)
+	case !kernel.ValidName(c.Node):
+		return kernel.No(kernel.CodeInvalid, "a node ID must be 1 to 255 bytes without control characters")
+	}
+	slot := &memoryOf(t.M).removed
+	removed := maps.Clone(*slot.Load())
+	if c.Removed {
+		removed[c.Node] = true
+		t.Set(keyRemovedNode(c.Node), []byte{1})
+	} else {
+		delete(removed, c.Node)
+		t.Del(keyRemovedNode(c.Node))
+	}
+	slot.Store(&removed)
+	t.EndBatch() // see publish
+	return kernel.Answer{}
+}
+
+// NodeRemoved reports whether a node is recorded as removed. It is safe for concurrent use.
+func NodeRemoved(m *kernel.Machine, id string) bool { return (*memoryOf(m).removed.Load())[id] }
+
+func keyRemovedNode(id string) []byte { return append(record.NewKey(record.TagRemovedNode), id...) }
+
+func storedRemovedNodes(m *kernel.Machine) map[string]bool {
+	removed := map[string]bool{}
+	m.Disk.Scan([]byte{record.TagRemovedNode}, []byte{record.TagRemovedNode + 1}, func(k, _ []byte) bool {
+		removed[string(k[1:])] = true
+		return true
+	})
+	return removed
+}
