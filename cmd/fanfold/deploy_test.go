@@ -72,7 +72,7 @@ func TestDeploy_TheStatefulSetMakesACluster(t *testing.T) {
 	for _, kind := range []string{"startup", "liveness", "readiness"} {
 		probes = append(probes, deployValue(t, "kubernetes.yaml", kind+`Probe:.*\n +httpGet: \{path: (\S+), port: api\}`))
 	}
-	d.serves(3, deployValue(t, "kubernetes.yaml", `get the addresses (\S+)\.`), probes...)
+	d.serves(3, deployValue(t, "kubernetes.yaml", `nodes are (\S+)\.`), probes...)
 }
 
 func TestDeploy_TheImageRunsANode(t *testing.T) {
@@ -119,6 +119,7 @@ type deployment struct {
 	free  []string
 	here  map[string]string // by the address in the file
 	ended chan error
+	kept  string // a volume that exists on this machine, and is used as it is
 }
 
 func newDeployment(t *testing.T) *deployment {
@@ -126,6 +127,12 @@ func newDeployment(t *testing.T) *deployment {
 		t.Skip("starts processes")
 	}
 	t.Parallel()
+	return (&deployment{t: t}).another()
+}
+
+// another returns a deployment with its own ports.
+func (d *deployment) another() *deployment {
+	t := d.t
 	free, err := child.Ports(6)
 	if err != nil {
 		t.Fatal(err)
@@ -157,7 +164,11 @@ func (d *deployment) start(host, volume string, args []string, env map[string]st
 			d.t.Fatalf("%q: on all interfaces a node needs %s-advertise", args, flag)
 		}
 	}
-	cmd, own := exec.CommandContext(d.t.Context(), "fanfold"), strings.NewReplacer("0.0.0.0", host, volume, d.t.TempDir())
+	dir := volume
+	if volume != d.kept {
+		dir = d.t.TempDir()
+	}
+	cmd, own := exec.CommandContext(d.t.Context(), "fanfold"), strings.NewReplacer("0.0.0.0", host, volume, dir)
 	for _, arg := range args {
 		cmd.Args = append(cmd.Args, d.local(own.Replace(arg)))
 	}

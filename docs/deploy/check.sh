@@ -34,10 +34,13 @@ await() {
 
 # In a root of its own, so that the units of this machine have no say.
 check_unit() {
-	install -D -m 644 docs/deploy/fanfold.service "$work/root/etc/systemd/system/fanfold.service"
+	for unit in fanfold{,-backup}.service; do
+		install -D -m 644 "docs/deploy/$unit" "$work/root/etc/systemd/system/$unit"
+		install -D -m 644 docs/deploy/systemd-tls.conf "$work/root/etc/systemd/system/$unit.d/tls.conf"
+	done
 	install -D -m 755 /bin/true "$work/root/usr/local/bin/fanfold"
 	printf '[Unit]\n' >"$work/root/etc/systemd/system/sysinit.target"
-	silent systemd-analyze verify --root="$work/root" fanfold.service
+	silent systemd-analyze verify --root="$work/root" fanfold{,-backup}.service
 }
 
 check_compose() {
@@ -71,7 +74,9 @@ check_kubernetes() {
 		--controllers statefulset,disruption,serviceaccount >"$work/controllers.log" 2>&1 &
 	started+=($!)
 	"${kubectl[@]}" label namespace check pod-security.kubernetes.io/{enforce,warn}=restricted
-	"${kubectl[@]}" apply --validate=strict --warnings-as-errors -f docs/deploy/kubernetes.yaml
+	"${kubectl[@]}" apply --validate=strict --warnings-as-errors --dry-run=server -f docs/deploy/kubernetes.yaml
+	"${kubectl[@]}" apply --validate=strict --warnings-as-errors -f docs/deploy/kubernetes-restore.yaml
+	"${kubectl[@]}" apply --validate=strict --warnings-as-errors -k docs/deploy
 	"${kubectl[@]}" wait --timeout 3m --for 'jsonpath={.status.expectedPods}=3' poddisruptionbudget/fanfold
 	await "${kubectl[@]}" get pod/fanfold-{0,1,2} persistentvolumeclaim/data-fanfold-{0,1,2}
 	stop

@@ -1,8 +1,7 @@
 # A three-node cluster on one machine, for evaluation: docker compose -f docs/deploy/compose.yaml up
 #
 # Clients get the addresses 127.0.0.1:7400,127.0.0.1:7410,127.0.0.1:7420.
-# The nodes use host networking because clients must reach the leader at its advertised address.
-# They listen only on loopback.
+# The nodes use host networking, and listen only on loopback.
 name: fanfold
 x-node: &node
   build: {context: ../.., dockerfile: docs/deploy/Containerfile}
@@ -11,6 +10,7 @@ x-node: &node
   stop_grace_period: 30s
   environment:
     FANFOLD_CONFIG_PEERS: n1=127.0.0.1:7401/127.0.0.1:7400,n2=127.0.0.1:7411/127.0.0.1:7410,n3=127.0.0.1:7421/127.0.0.1:7420
+    FANFOLD_CONFIG_WAIT_FOR_PEERS: "true"
 services:
   n1:
     <<: *node

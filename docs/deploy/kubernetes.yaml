@@ -1,10 +1,20 @@
 # A three-node cluster on Kubernetes. Build the Containerfile, push the image, and set its name below.
 #
-# Clients get the addresses fanfold-0.fanfold:7400,fanfold-1.fanfold:7400,fanfold-2.fanfold:7400.
-# For clients in other Kubernetes namespaces, also replace .fanfold with .fanfold.NAMESPACE.svc in
-# the arguments below, because nodes redirect clients to the leader by name.
+# Clients use fanfold-api:7400, or fanfold-api.NAMESPACE.svc:7400 from other Kubernetes namespaces.
+# The nodes are fanfold-0.fanfold:7400,fanfold-1.fanfold:7400,fanfold-2.fanfold:7400.
 #
-# Anyone who can reach the ports has full access. Enable TLS (docs/security.md) or add a NetworkPolicy.
+# With this file alone, anyone who can reach the ports has full access. kustomization.yaml adds TLS
+# and a backup.
+apiVersion: v1
+kind: Service
+metadata:
+  name: fanfold-api
+  labels: {app: fanfold}
+spec:
+  selector: {app: fanfold}
+  ports:
+    - {name: api, port: 7400, targetPort: api}
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -34,7 +44,7 @@ metadata:
 spec:
   serviceName: fanfold
   replicas: 3
-  podManagementPolicy: Parallel # bootstrapping needs a majority of the pods
+  podManagementPolicy: Parallel # bootstrapping needs all pods
   selector:
     matchLabels: {app: fanfold}
   template:
@@ -43,6 +53,7 @@ spec:
     spec:
       securityContext: {runAsNonRoot: true, runAsUser: 10001, fsGroup: 10001, seccompProfile: {type: RuntimeDefault}}
       automountServiceAccountToken: false
+      enableServiceLinks: false
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -61,9 +72,12 @@ spec:
             - --api=0.0.0.0:7400
             - --api-advertise=$(POD).fanfold:7400
             - --peers=fanfold-0=fanfold-0.fanfold:7401/fanfold-0.fanfold:7400,fanfold-1=fanfold-1.fanfold:7401/fanfold-1.fanfold:7400,fanfold-2=fanfold-2.fanfold:7401/fanfold-2.fanfold:7400
+            - --wait-for-peers
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: FANFOLD_TOKEN # lets an empty node join a cluster that has tokens but no TLS
+              valueFrom: {secretKeyRef: {name: fanfold-join, key: token, optional: true}}
           ports:
             - {name: api, containerPort: 7400}
             - {name: raft, containerPort: 7401}
@@ -84,7 +98,8 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 1
           resources:
-            requests: {cpu: "1", memory: 1Gi}
+            requests: {cpu: "1", memory: 2Gi}
+            limits: {memory: 2Gi} # the node sizes its caches to this
           volumeMounts:
             - {name: data, mountPath: /data}
   volumeClaimTemplates:

@@ -27,7 +27,10 @@ package() { # ARCHITECTURE BINARY
 	local root="$work/deb-$1"
 	install -D -m 755 "$2" "$root/usr/bin/fanfold"
 	install -D -m 644 LICENSE "$root/usr/share/doc/fanfold/copyright"
-	install -D -m 644 /dev/stdin "$root/usr/lib/systemd/system/fanfold.service" < <(sed 's,/usr/local/bin/,/usr/bin/,' docs/deploy/fanfold.service)
+	for unit in fanfold{,-backup}.service; do
+		install -D -m 644 /dev/stdin "$root/usr/lib/systemd/system/$unit" < <(sed 's,/usr/local/bin/,/usr/bin/,' "docs/deploy/$unit")
+	done
+	install -D -m 644 docs/deploy/systemd-tls.conf "$root/usr/share/fanfold/systemd-tls.conf"
 	install -D -m 644 /dev/stdin "$root/usr/share/bash-completion/completions/fanfold" < <("$work/fanfold" completion bash)
 	install -D -m 644 /dev/stdin "$root/etc/fanfold.env" <<-'END'
 		# Settings for this node. After editing, run: systemctl enable --now fanfold
