@@ -16,7 +16,6 @@ import (
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/vault"
 	"github.com/fanfold/fanfold/fsm"
@@ -89,7 +88,8 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 }
 
 func (a *app) takeBackup(ctx context.Context, to *vault.Vault, name string, f backupFlags) (err error) {
-	if name == "" {
+	dated := name == ""
+	if dated {
 		name = vault.Dated()
 	}
 	var from string
@@ -99,11 +99,10 @@ func (a *app) takeBackup(ctx context.Context, to *vault.Vault, name string, f ba
 			err = to.CopyFiles(ctx)
 		}
 	} else {
-		nodes := &vault.Nodes{}
+		nodes := &vault.Nodes{Note: to.Note}
 		if nodes.Client, err = a.client(); err != nil {
 			return err
 		}
-		nodes.Given = remote.Addresses(a.address)
 		if f.follow {
 			return (&vault.Follower{Vault: to, From: nodes, Every: f.every, Keep: f.keep}).Run(ctx)
 		}
@@ -115,6 +114,12 @@ func (a *app) takeBackup(ctx context.Context, to *vault.Vault, name string, f ba
 		return err
 	}
 	to.Note("%s: %s, %s; check it with `fanfold backup verify`", to.Path(name), output.Bytes(size), from)
+	if dated {
+		clusters, _ := to.Clusters(ctx, time.Time{}) // credentials that may only write cannot list
+		if err := to.Mixed(clusters); err != nil {
+			to.Note("warning: %v; if the nodes have lost their data, recover with `fanfold restore --cluster ID`", err)
+		}
+	}
 	if f.keep > 0 {
 		return to.RemoveOld(ctx, f.keep)
 	}

@@ -14,7 +14,6 @@ import (
 	"regexp"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -51,7 +50,7 @@ func (a *app) debugBundle() *cobra.Command {
 				return err
 			}
 			b := newBundle(f)
-			b.cluster(cmd.Context(), client, a.withMembers(cmd.Context(), client, remote.Addresses(a.address)))
+			b.cluster(cmd.Context(), client)
 			b.value("doctor.json", append(a.examineCluster(cmd.Context()), examineMachine(data)...))
 			for i, path := range logs {
 				b.log(fmt.Sprintf("logs/%d-%s", i+1, filepath.Base(path)), path)
@@ -106,25 +105,20 @@ func (b *bundle) message(name string, m proto.Message, err error) {
 	b.add(name, content, err)
 }
 
-func (b *bundle) cluster(ctx context.Context, client *remote.Client, addresses []string) {
+func (b *bundle) cluster(ctx context.Context, client *remote.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 6*bundleTime)
 	defer cancel()
-	for i, address := range addresses {
+	for i, p := range nodesOf(client.Survey(ctx, bundleTime)) {
 		dir := fmt.Sprintf("nodes/%d/", i+1)
-		func() {
-			ctx, cancel := context.WithTimeout(ctx, bundleTime)
-			defer cancel()
-			status, err := client.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
-			if err != nil {
-				b.add(dir+"status.json", nil, fmt.Errorf("%s: %w", address, err))
-				return
-			}
-			b.message(dir+"status.json", status.Msg, nil)
-			for _, what := range []string{"metrics", "readyz"} {
-				content, err := fetch(ctx, client, address, "/"+what)
-				b.add(dir+what+".txt", content, err)
-			}
-		}()
+		if p.Err != nil {
+			b.add(dir+"status.json", nil, fmt.Errorf("%s: %w", p.Address, p.Err))
+			continue
+		}
+		b.message(dir+"status.json", p.Status, nil)
+		for _, what := range []string{"metrics", "readyz"} {
+			content, err := fetch(ctx, client, p.Address, "/"+what)
+			b.add(dir+what+".txt", content, err)
+		}
 	}
 	queues, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{})
 	b.message("queues.json", queues, err)
@@ -135,6 +129,8 @@ func (b *bundle) cluster(ctx context.Context, client *remote.Client, addresses [
 }
 
 func fetch(ctx context.Context, client *remote.Client, address, path string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, bundleTime)
+	defer cancel()
 	answer, err := client.Get(ctx, address, path)
 	if err != nil {
 		return nil, err

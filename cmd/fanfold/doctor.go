@@ -13,14 +13,12 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
@@ -69,58 +67,6 @@ and replication lag. Also checks this machine's fsync latency, free disk space a
 	return cmd
 }
 
-func (a *app) examineCluster(ctx context.Context) []finding {
-	client, err := a.client()
-	if err != nil {
-		return []finding{{"address", bad, err.Error(), "set the node addresses with --address or FANFOLD_ADDR"}}
-	}
-	var all []finding
-	if a.target.tls != "" {
-		all = append(all, examineFolder(a.target.tls))
-	}
-	var newest *apiv1.ClusterStatusResponse
-	given := remote.Addresses(a.address)
-	for i, address := range a.withMembers(ctx, client, given) {
-		status, found := examineNode(ctx, client, address)
-		if i >= len(given) && found.Result == bad { // behind a proxy that is as it should be
-			found.Result, found.Next = doubtful, "clients are redirected to this address when the node is the leader: "+
-				"check its --api-advertise and the network route"
-		}
-		all = append(all, found)
-		all = append(all, examineStateChecks(status)...)
-		all = append(all, examineNodeDisk(status)...)
-		if a.target.tls != "" && status != nil {
-			all = append(all, examineCertificateOf(ctx, a.target.tls, address))
-		}
-		if newest == nil || status.GetAppliedIndex() > newest.GetAppliedIndex() {
-			newest = cmp.Or(status, newest)
-		}
-	}
-	if newest == nil {
-		return all
-	}
-	return slices.Concat(all, examineStatus(newest), examineIncidents(newest), examineQueues(ctx, client))
-}
-
-// withMembers adds to the addresses that were given those of the other members that run.
-func (a *app) withMembers(ctx context.Context, client *remote.Client, given []string) []string {
-	all, known := slices.Clone(given), map[string]bool{}
-	var members []*apiv1.Node
-	for _, address := range given {
-		status, _ := examineNode(ctx, client, address)
-		known[status.GetNodeId()], members = true, append(members, status.GetNodes()...)
-		if strings.HasPrefix(address, "https://") && a.target.tls == "" { // a proxy's TLS: past it the token would go in the clear
-			return all
-		}
-	}
-	for _, n := range members {
-		if n.GetReachable() && !known[n.GetId()] && !slices.Contains(all, n.GetApiAddress()) {
-			all = append(all, n.GetApiAddress())
-		}
-	}
-	return all
-}
-
 func examineFolder(dir string) finding {
 	folder, err := certs.Open(dir)
 	if err != nil {
@@ -167,28 +113,8 @@ func examineCertificateOf(ctx context.Context, dir, address string) finding {
 	return examineCertificate(about, secured.ConnectionState().PeerCertificates[0])
 }
 
-// examineNode asks one node, and says which part of the way to it does not work.
-func examineNode(ctx context.Context, client *remote.Client, address string) (*apiv1.ClusterStatusResponse, finding) {
-	ctx, cancel := context.WithTimeout(ctx, doctorPatience)
-	defer cancel()
-	about := "node " + address
-	asked := time.Now()
-	answer, err := client.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
-	if err == nil {
-		return answer.Msg, finding{about, fine, fmt.Sprintf("%s responded in %v", answer.Msg.GetNodeId(), time.Since(asked).Round(100*time.Microsecond)), ""}
-	}
-	if info := remote.Info(err); info != nil {
-		return nil, finding{about, bad, info.GetMessage(), ""}
-	}
-	var name *net.DNSError
-	next := "check that the node is running and that its port is reachable from this machine"
-	if errors.As(err, &name) {
-		next = "the host name does not resolve on this machine"
-	}
-	return nil, finding{about, bad, err.Error(), next}
-}
-
-func examineStatus(s *apiv1.ClusterStatusResponse) (all []finding) {
+// examineStatus leaves out the members in foreign, which belong to another cluster.
+func examineStatus(s *apiv1.ClusterStatusResponse, foreign []string) (all []finding) {
 	all = examineIntake(s)
 	if s.GetLeaderId() == "" {
 		all = append(all, finding{"leader", bad, "no leader", "a majority of the nodes must be running and connected: check the members below"})
@@ -198,8 +124,10 @@ func examineStatus(s *apiv1.ClusterStatusResponse) (all []finding) {
 	for _, n := range s.GetNodes() {
 		about := "member " + n.GetId()
 		switch {
+		case slices.Contains(foreign, n.GetId()):
+			continue
 		case n.GetId() != s.GetNodeId() && !n.GetReachable():
-			all = append(all, finding{about, bad, "is unreachable from " + s.GetNodeId(), "start the node, check its --api and --raft ports, or run fanfold cluster remove " + n.GetId()})
+			all = append(all, finding{about, bad, "is unreachable from " + s.GetNodeId(), "start the node, or check its --api and --raft ports; replace it only if its disk is lost"})
 			continue
 		case n.GetBehind() > glance.BehindMax:
 			all = append(all, finding{about, doubtful, fmt.Sprintf("%d log entries behind", n.GetBehind()), "it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})

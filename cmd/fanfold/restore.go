@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +21,7 @@ import (
 )
 
 func (a *app) restore() *cobra.Command {
-	var from restorePoint
+	from := restorePoint{oneCluster: true}
 	var logStore string
 	var peers []string
 	var f cluster.Refound
@@ -68,7 +69,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 				v.Note("next: fanfold server --id %s --data %s ...; once it is up, join other nodes with empty data directories", f.NodeID, f.DataDir)
 			}
 			for _, p := range f.Peers {
-				v.Note("next: fanfold server --id %s --data %s --raft %s --api %s --peers %s", p.ID, filepath.Join(f.DataDir, p.ID), p.RaftAddress, p.APIAddress, strings.Join(peers, ","))
+				v.Note("next: fanfold server --id %s --data %s --raft %s --api %s --peers %s --wait-for-peers", p.ID, filepath.Join(f.DataDir, p.ID), p.RaftAddress, p.APIAddress, strings.Join(peers, ","))
 			}
 			return restoreFiles(cmd.Context(), v)
 		},
@@ -96,10 +97,14 @@ func restoreFiles(ctx context.Context, v *vault.Vault) error {
 }
 
 // restorePoint is the flags that say what of a backup is read.
-type restorePoint struct{ keyFile, files, until string }
+type restorePoint struct {
+	keyFile, files, until, cluster string
+	oneCluster                     bool // reject a directory with several clusters, instead of warning
+}
 
 func (p *restorePoint) declare(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&p.keyFile, "key-file", "", "file with the key that the backup was encrypted with")
+	typed.NameVar(cmd.Flags(), &p.cluster, "cluster", "", "ID of the cluster to use, if the directory has backups of several")
 	cmd.Flags().StringVar(&p.until, "until", "", "use the state at this point in time, such as 2026-12-24T18:00:00Z or -10m")
 }
 
@@ -120,9 +125,12 @@ func (a *app) readBackup(ctx context.Context, address string, p restorePoint, us
 		}
 		early += " from before " + until.Format(time.RFC3339)
 	}
+	if p.cluster != "" {
+		early += " of cluster " + p.cluster
+	}
 	alone := name != "" && until.IsZero()
 	if name == "" {
-		if name, err = v.Newest(ctx, until); err != nil {
+		if name, err = p.choose(ctx, v, until); err != nil {
 			return nil, backupError(err)
 		} else if name == "" {
 			return nil, exit.Usagef("%s: %s", address, early)
@@ -130,7 +138,7 @@ func (a *app) readBackup(ctx context.Context, address string, p restorePoint, us
 		v.Note("reading %s and the changes after it", v.Path(name))
 	}
 	return v, backupError(v.Read(ctx, name, backup.State, func(h backup.Header, snapshot io.Reader) error {
-		if !until.IsZero() && h.Taken.After(until) {
+		if !until.IsZero() && h.Taken.After(until) || p.cluster != "" && h.Cluster != p.cluster {
 			return exit.Usagef("%s: %s", address, early)
 		}
 		return use(h, snapshot, func(m *fsm.Machine) (time.Time, error) {
@@ -140,6 +148,27 @@ func (a *app) readBackup(ctx context.Context, address string, p restorePoint, us
 			return v.Replay(ctx, m, h, until)
 		})
 	}))
+}
+
+// choose returns the backup to read from a directory, or "" if there is none. The newest one may be
+// of an empty cluster, which nodes bootstrapped after they lost their disks.
+func (p restorePoint) choose(ctx context.Context, v *vault.Vault, until time.Time) (string, error) {
+	clusters, err := v.Clusters(ctx, until)
+	if err != nil {
+		return "", err
+	}
+	if p.cluster != "" {
+		if i := slices.IndexFunc(clusters, func(c vault.Latest) bool { return c.Cluster == p.cluster }); i >= 0 {
+			return clusters[i].Name, nil
+		}
+		return "", nil
+	}
+	if err := v.Mixed(clusters); err != nil && p.oneCluster {
+		return "", exit.With(exit.Conflict, "choose one with --cluster ID", err)
+	} else if err != nil {
+		v.Note("warning: %v; using the newest backup, unless you set --cluster ID", err)
+	}
+	return v.Newest(ctx, until)
 }
 
 // backupError chooses the exit code of a backup that cannot be read.

@@ -12,13 +12,10 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/backup"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
 // Source is the cluster that is copied. Both methods may be called at the same time.
@@ -39,10 +36,16 @@ const (
 // Nodes is the Source of a cluster that answers.
 type Nodes struct {
 	Client *remote.Client
-	Given  []string // the addresses by which this machine reaches them, which may be of another network than their own
+	Note   func(format string, args ...any)
 
-	mu    sync.Mutex // guards order
-	order []string   // whom to ask; nil: not known
+	mu    sync.Mutex // guards route
+	route *route     // nil: not known
+}
+
+// route is the cluster at the given addresses, and the addresses at which to ask it, in order.
+type route struct {
+	cluster   string // "": no given address has said
+	addresses []string
 }
 
 // State implements Source.
@@ -70,16 +73,24 @@ func (n *Nodes) Changes(ctx context.Context, cluster string, after uint64, kept 
 // ask tries one node after another. Who has answered is the first next time.
 func (n *Nodes) ask(ctx context.Context, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {
 	n.mu.Lock()
-	order := n.order
+	r := n.route
 	n.mu.Unlock()
-	if order == nil {
-		order = n.find(ctx)
+	if r == nil {
+		var err error
+		if r, err = n.find(ctx); err != nil {
+			return err
+		}
 	}
 	var errs []error
-	for i, address := range order {
-		err := n.askOne(ctx, address, path, silence, take)
+	for i, address := range r.addresses {
+		err := n.askOne(ctx, address, path, silence, func(h backup.Header, body io.Reader) error {
+			if r.cluster != "" && h.Cluster != "" && h.Cluster != r.cluster {
+				return fmt.Errorf("%s now leads to cluster %s, not %s", address, h.Cluster, r.cluster)
+			}
+			return take(h, body)
+		})
 		if code, _ := exit.Of(err); err == nil || ctx.Err() != nil || errors.Is(err, errVault) || code == exit.Denied { // as by any other node
-			n.remember(slices.Concat(order[i:], order[:i]))
+			n.remember(&route{r.cluster, slices.Concat(r.addresses[i:], r.addresses[:i])})
 			return err
 		}
 		errs = append(errs, err)
@@ -88,38 +99,36 @@ func (n *Nodes) ask(ctx context.Context, path string, silence time.Duration, tak
 	return exit.With(exit.Unavailable, "`fanfold cluster status` shows which nodes are reachable", errors.Join(errs...))
 }
 
-func (n *Nodes) remember(order []string) {
+func (n *Nodes) remember(r *route) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.order = order
+	n.route = r
 }
 
 // find puts a follower that is up to date first, so that the leader has its hands free.
-func (n *Nodes) find(ctx context.Context) (order []string) {
-	var nodes []*apiv1.Node
-	for _, address := range n.Given {
-		asking, cancel := context.WithTimeout(ctx, changesSilence)
-		status, err := n.Client.At(address).ClusterStatus(asking, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
-		if cancel(); err == nil {
-			nodes = status.Msg.GetNodes()
-			break
-		}
+func (n *Nodes) find(ctx context.Context) (*route, error) {
+	survey := n.Client.Survey(ctx, changesSilence)
+	if err := survey.Conflict(); err != nil {
+		return nil, exit.With(exit.Conflict, "give only the addresses of the cluster to back up, and run `fanfold doctor`", err)
 	}
 	last := map[bool]int{true: 1}
-	slices.SortStableFunc(nodes, func(x, y *apiv1.Node) int {
-		return cmp.Or(last[x.GetLeader()]-last[y.GetLeader()], cmp.Compare(x.GetBehind(), y.GetBehind()))
+	slices.SortStableFunc(survey.Members, func(x, y remote.MemberProbe) int {
+		return cmp.Or(last[x.Node.GetLeader()]-last[y.Node.GetLeader()], cmp.Compare(x.Node.GetBehind(), y.Node.GetBehind()))
 	})
-	for _, node := range nodes {
-		if node.GetReachable() {
-			order = append(order, node.GetApiAddress())
+	r := &route{cluster: survey.Cluster}
+	for _, m := range survey.Members {
+		if why := survey.Foreign(m); why != "" {
+			n.Note("warning: there are two clusters, and this backup has only the first: %s; run `fanfold doctor`", why)
+		} else if m.Err == nil && m.Node.GetReachable() {
+			r.addresses = append(r.addresses, m.Address)
 		}
 	}
-	for _, address := range n.Given {
-		if !slices.Contains(order, address) {
-			order = append(order, address)
+	for _, p := range survey.Given {
+		if !slices.Contains(r.addresses, p.Address) {
+			r.addresses = append(r.addresses, p.Address)
 		}
 	}
-	return order
+	return r, nil
 }
 
 func (n *Nodes) askOne(ctx context.Context, address, path string, silence time.Duration, take func(backup.Header, io.Reader) error) error {

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+const twoClustersAdvice = "do not remove or empty any node: nodes that lost their disks may have bootstrapped a new " +
+	"cluster beside the one that has the data; see \"Two clusters\" in docs/backup.md"
+
+func (a *app) examineCluster(ctx context.Context) []finding {
+	client, err := a.client()
+	if err != nil {
+		return []finding{{"address", bad, err.Error(), "set the node addresses with --address or FANFOLD_ADDR"}}
+	}
+	var all []finding
+	if a.target.tls != "" {
+		all = append(all, examineFolder(a.target.tls))
+	}
+	survey := client.Survey(ctx, doctorPatience)
+	var newest *apiv1.ClusterStatusResponse
+	for i, p := range nodesOf(survey) {
+		found := examineProbe(p)
+		if i >= len(survey.Given) && found.Result == bad { // the other members do reach it
+			found.Result = doubtful
+		}
+		all = slices.Concat(all, []finding{found}, examineFounders(p.Status), examineStateChecks(p.Status), examineNodeDisk(p.Status))
+		if a.target.tls != "" && p.Status != nil && !remote.Relayed(p.Address) {
+			all = append(all, examineCertificateOf(ctx, a.target.tls, p.Address))
+		}
+		if p.Status != nil && (newest == nil || p.Status.GetAppliedIndex() > newest.GetAppliedIndex()) {
+			newest = p.Status
+		}
+	}
+	if err := survey.Conflict(); err != nil {
+		return append(all, finding{"cluster", bad, err.Error(), twoClustersAdvice})
+	}
+	if newest == nil {
+		return all
+	}
+	identities, foreign := examineIdentities(survey)
+	return slices.Concat(all, identities, examineStatus(newest, foreign), examineIncidents(newest), examineQueues(ctx, client))
+}
+
+// nodesOf returns the probes of the given addresses, and then those of the other running members.
+func nodesOf(s remote.Survey) []remote.Probe {
+	all := slices.Clone(s.Given)
+	for _, m := range s.Members {
+		id := m.Node.GetId()
+		given := slices.ContainsFunc(s.Given, func(p remote.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
+		// A node of release 0.2 does not relay: it answers for itself.
+		if !given && s.Foreign(m) == "" && (m.Status.GetNodeId() == id || m.Err != nil && m.Node.GetReachable()) {
+			all = append(all, m.Probe)
+		}
+	}
+	return all
+}
+
+// examineIdentities finds addresses that lead to another cluster. foreign lists the members that belong to one.
+func examineIdentities(s remote.Survey) (all []finding, foreign []string) {
+	for _, m := range s.Members {
+		about := "member " + m.Node.GetId()
+		if why := s.Foreign(m); why != "" {
+			all, foreign = append(all, finding{about, bad, why, twoClustersAdvice}), append(foreign, m.Node.GetId())
+		} else if id := m.Advertised.GetClusterId(); id != "" && id != s.Cluster {
+			all = append(all, finding{about, bad,
+				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s", m.Node.GetApiAddress(), remote.Describe(m.Advertised)),
+				"correct its --api-advertise: clients before release 0.3 follow that address"})
+		}
+	}
+	return all, foreign
+}
+
+func examineFounders(s *apiv1.ClusterStatusResponse) []finding {
+	if len(s.GetAbsentFounders()) == 0 {
+		return nil
+	}
+	return []finding{{"bootstrap of " + s.GetNodeId(), bad, "has no data, and waits for " + strings.Join(s.GetAbsentFounders(), ", "),
+		"start those nodes; if the cluster has run before, they may have its data"}}
+}
+
+// examineProbe says which part of the way to a node does not work.
+func examineProbe(p remote.Probe) finding {
+	about := "node " + p.Address
+	if p.Err == nil {
+		return finding{about, fine, fmt.Sprintf("%s responded in %v", p.Status.GetNodeId(), p.Took.Round(100*time.Microsecond)), ""}
+	}
+	if info := remote.Info(p.Err); info != nil {
+		return finding{about, bad, info.GetMessage(), ""}
+	}
+	var name *net.DNSError
+	next := "check that the node is running and that its port is reachable from this machine"
+	if errors.As(p.Err, &name) {
+		next = "the host name does not resolve on this machine"
+	}
+	return finding{about, bad, p.Err.Error(), next}
+}
