@@ -1,5 +1,5 @@
-// Command fanfold-peer runs one workload of a harness that puts the same five on many task systems, against a
-// cluster that is running already. README.md beside it says how to add it to the harness.
+// Command fanfold-peer runs one benchmark workload against a running cluster. The harness in peers
+// starts it, and the same workloads on other task systems; see README.md.
 //
 //	PEER_FANFOLD=127.0.0.1:7400,127.0.0.1:7500 fanfold-peer W1|W2|W3|W4|W5
 //
