@@ -14,7 +14,7 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 	if os.Getenv("CI") == "" || runtime.GOOS != "linux" {
 		t.Skip("builds the program three times, for Linux: .ci/run does")
 	}
-	for _, tool := range []string{"dpkg", "dpkg-deb", "sha256sum", "git"} {
+	for _, tool := range []string{"dpkg", "dpkg-deb", "sha256sum", "git", "python3"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip(err)
 		}
@@ -48,6 +48,11 @@ func TestRelease_EachPieceInstallsAndRuns(t *testing.T) {
 
 	run("tar", "-xzf", one("*.tar.gz"))
 	version := run(one("fanfold-*/fanfold"), "version")
+	number := strings.TrimPrefix(strings.Fields(version)[1], "v")
+	one("fanfold_" + strings.ReplaceAll(number, "-", "~") + "_*.deb")
+	if !strings.Contains(number, "-") { // Python spells a prerelease differently
+		one("fanfold-" + number + "-py3-none-any.whl")
+	}
 
 	if info := run("dpkg", "--info", one("*.deb")); !strings.Contains(info, "Package: fanfold\n") {
 		t.Errorf("dpkg --info says\n%s", info)

@@ -1,6 +1,22 @@
 package main
 
-import "testing"
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestVersion_ThePythonSDKAndTheReleaseNotesAgree(t *testing.T) {
+	number := strings.TrimPrefix(release, "v")
+	for file, line := range map[string]string{
+		"../../sdk/python/pyproject.toml": `version = "` + number + `"`,
+		"../../docs/release-notes.md":     "## " + number,
+	} {
+		if text, err := os.ReadFile(file); err != nil || !strings.Contains(string(text), "\n"+line+"\n") {
+			t.Errorf("%s does not have the line %s (%v)", file, line, err)
+		}
+	}
+}
 
 func TestVersion_IsAReleaseNumber(t *testing.T) {
 	for module, want := range map[string]string{

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Builds release archives, Debian packages and checksums from the current commit.
+# Builds release archives, Debian packages, the Python wheel and checksums from the current commit.
 #
 #   docs/deploy/release.sh [DIR]        DIR is the output directory (default: dist)
 #
 # The version is what `fanfold version` prints: the commit's tag, or else the release number and the commit. One commit gives the same bytes every time. PLATFORMS chooses systems.
-# Needs Go, tar, zip for Windows, and dpkg-deb for the packages.
+# Needs Go, Python 3.10, tar, zip for Windows, and dpkg-deb for the packages.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -21,6 +21,11 @@ build() { # SYSTEM ARCHITECTURE FILE
 build "$(go env GOHOSTOS)" "$(go env GOHOSTARCH)" "$work/fanfold"
 version="$("$work/fanfold" version | cut -d' ' -f2)"
 version="${version#v}"
+declared="$(sed -n 's/^version = "\(.*\)"$/\1/p' sdk/python/pyproject.toml)"
+if [ "${version%%[+-]*}" != "$declared" ]; then
+	echo "the tag says $version but the source says $declared: update cmd/fanfold/version.go and sdk/python/pyproject.toml" >&2
+	exit 1
+fi
 echo "fanfold $version, into $out" >&2
 
 package() { # ARCHITECTURE BINARY
@@ -57,7 +62,17 @@ package() { # ARCHITECTURE BINARY
 	dpkg-deb --root-owner-group -Z"${DEB_COMPRESSION:-xz}" --build "$root" "$out/fanfold_$(tr - '~' <<<"$version")_$1.deb" >&2
 }
 
+wheel() { # prints the file's name
+	local python="$work/python"
+	mkdir "$python"
+	cp -R sdk/python/build sdk/python/fanfold "$python"
+	# Python spells 0.3.0-rc.1 as 0.3.0rc1.
+	sed "s/^version = .*/version = \"$(sed -E 's/-(a|b|rc)(lpha|eta)?\.?/\1/' <<<"$version")\"/" sdk/python/pyproject.toml >"$python/pyproject.toml"
+	(cd "$python/build" && python3 -B -c 'import backend, sys; print(backend.build_wheel(sys.argv[1]))' "$out")
+}
+
 made=()
+made[0]="$(wheel)"
 for platform in $platforms; do
 	system="${platform%/*}" architecture="${platform#*/}"
 	name="fanfold-$version-$system-$architecture"

@@ -23,6 +23,12 @@ METADATA = (
 )
 
 
+def _add(wheel: zipfile.ZipFile, path: str, content: bytes | str) -> None:
+    entry = zipfile.ZipInfo(path)  # has a fixed date, so that the same source gives the same wheel
+    entry.external_attr = 0o100644 << 16
+    wheel.writestr(entry, content, zipfile.ZIP_DEFLATED)
+
+
 def _wheel(folder, files):
     info = f"{NAME}-{VERSION}.dist-info"
     files = dict(files)
@@ -35,8 +41,8 @@ def _wheel(folder, files):
         for path, content in files.items():
             digest = base64.urlsafe_b64encode(hashlib.sha256(content).digest()).rstrip(b"=").decode()
             record += f"{path},sha256={digest},{len(content)}\n"
-            wheel.writestr(path, content)
-        wheel.writestr(f"{info}/RECORD", record + f"{info}/RECORD,,\n")
+            _add(wheel, path, content)
+        _add(wheel, f"{info}/RECORD", record + f"{info}/RECORD,,\n")
     return name
 
 

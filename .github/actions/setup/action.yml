@@ -1,0 +1,16 @@
+name: Set up
+description: Installs what the scripts in .ci need. They fetch their other tools themselves.
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-go@v6
+      with:
+        go-version: "1.26.x"
+        cache-dependency-path: |
+          go.sum
+          .ci/tools/go.sum
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
+    - run: sudo apt-get update -qq
+      shell: bash
