@@ -236,7 +236,9 @@ func (c *Client) judge(base string, err error) verdict {
 	// The transport. What was sent may have arrived, unless there was no connection to send it on.
 	var op *net.OpError
 	unreachable := errors.As(err, &op) && op.Op == "dial"
-	c.route.forget(base)
+	if !c.route.onlyProxy(base) {
+		c.route.forget(base)
+	}
 	return verdict{err: err, unknown: !unreachable}
 }
 

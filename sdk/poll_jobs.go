@@ -46,16 +46,16 @@ func (a *awaiter) poll(ctx context.Context, base string, api apiv1connect.Fanfol
 
 func (a *awaiter) pollOnce(ctx context.Context, base string, api apiv1connect.FanfoldClient, ids []string) error {
 	c := a.client
-	own, cancel := context.WithTimeout(ctx, pollWait+min(c.route.shortened(base, 0), 3*time.Second))
-	defer cancel()
-	res, err := api.PollJobs(own, connect.NewRequest(&apiv1.PollJobsRequest{Ids: ids, Namespace: c.cfg.Namespace, WaitMs: pollWait.Milliseconds()}))
-	if err != nil {
-		if own.Err() != nil && ctx.Err() == nil {
-			c.silent(base)
+	err := c.poll(ctx, base, true, func(ctx context.Context, wait time.Duration) error {
+		res, err := api.PollJobs(ctx, connect.NewRequest(&apiv1.PollJobsRequest{Ids: ids, Namespace: c.cfg.Namespace, WaitMs: wait.Milliseconds()}))
+		if err == nil {
+			a.deliver(res.Msg.Results)
 		}
 		return err
+	})
+	if err != nil {
+		return err
 	}
-	a.deliver(res.Msg.Results)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.fresh = append(a.fresh, slices.DeleteFunc(ids, func(id string) bool { return len(a.waiting[id]) == 0 })...)

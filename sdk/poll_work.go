@@ -36,35 +36,25 @@ func newPolledWork(ctx context.Context, s *session, base string, api apiv1connec
 	return p
 }
 
-// request makes one call that may wait at the node.
-func (p *polledWork) request(wait time.Duration, call func(context.Context) (*connect.Response[apiv1.WorkResponse], error)) (res *apiv1.WorkResponse, err error) {
-	c := p.session.worker.client
-	ctx, cancel := context.WithTimeout(p.ctx, wait+min(c.route.shortened(p.base, p.session.failedTries()), 3*time.Second))
-	defer cancel()
-	r, err := call(ctx)
-	if err != nil {
-		if ctx.Err() != nil && p.ctx.Err() == nil {
-			c.silent(p.base)
-		}
-		return nil, err
-	}
-	return r.Msg, nil
-}
-
 // Receive returns the next assignments and revokes. Its caller must have passed the previous ones
 // to the session, or the leader would send them again.
 func (p *polledWork) Receive() (*apiv1.WorkResponse, error) {
-	s, q, wait, sent := p.session, &apiv1.PollWorkRequest{Hello: p.hello}, time.Duration(0), time.Now()
+	s, q := p.session, &apiv1.PollWorkRequest{Hello: p.hello, ResumeOnly: p.opened}
 	if p.opened {
 		s.mu.Lock()
 		p.hello.Session, p.hello.Held = s.id, s.held()
 		s.mu.Unlock()
 		q.Revoked = slices.DeleteFunc(slices.Clone(p.hello.Held), func(f *apiv1.Fence) bool { return !p.revoked[fenceOf(f)] })
-		wait = pollWait
-		q.ResumeOnly, q.WaitMs = true, wait.Milliseconds()
 	}
-	res, err := p.request(wait, func(ctx context.Context) (*connect.Response[apiv1.WorkResponse], error) {
-		return p.api.PollWork(ctx, connect.NewRequest(q))
+	var res *apiv1.WorkResponse
+	var sent time.Time
+	err := s.worker.client.poll(p.ctx, p.base, p.opened, func(ctx context.Context, wait time.Duration) error {
+		q.WaitMs, sent = wait.Milliseconds(), time.Now()
+		r, err := p.api.PollWork(ctx, connect.NewRequest(q))
+		if err == nil {
+			res = r.Msg
+		}
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -106,14 +96,13 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	s.mu.Lock()
 	q := &apiv1.SendWorkRequest{Session: s.id, Namespace: s.worker.client.cfg.Namespace, Work: m}
 	s.mu.Unlock()
-	res, err := p.request(0, func(ctx context.Context) (*connect.Response[apiv1.WorkResponse], error) {
-		return p.api.SendWork(ctx, connect.NewRequest(q))
+	return s.worker.client.poll(p.ctx, p.base, false, func(ctx context.Context, _ time.Duration) error {
+		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
+		if err == nil {
+			s.receive(res.Msg)
+		}
+		return err
 	})
-	if err == nil {
-		s.tries.Store(0)
-		s.receive(res)
-	}
-	return err
 }
 
 // CloseRequest ends the poll after a goodbye.
@@ -121,9 +110,6 @@ func (p *polledWork) CloseRequest() error {
 	p.end()
 	return nil
 }
-
-// failedTries counts the connections that have ended since a report or heartbeat was last delivered.
-func (s *session) failedTries() int { return int(s.tries.Load()) }
 
 // polled applies what a poll that was sent at the given time says about the session.
 func (s *session) polled(lost []*apiv1.Fence, sent time.Time) {

@@ -24,17 +24,23 @@ const (
 	// After a try through a proxy has timed out, the next ones get shortTryTimeout for suspectFor,
 	// because the proxy may keep sending some requests to a frozen node. Every fourth still gets the
 	// full time, in case the cluster is only slow.
-	shortTryTimeout = 1500 * time.Millisecond
+	shortTryTimeout = 750 * time.Millisecond
 	suspectFor      = 30 * time.Second
 	// pollWait is how long a poll waits at the node. It is short because a request that has reached a
 	// frozen node looks the same until the wait is over.
-	pollWait = 2 * time.Second
+	pollWait      = 2 * time.Second
+	shortPollWait = 250 * time.Millisecond // after a timeout
+	// pollTries is how often a request of a poller is repeated before it looks for another address.
+	pollTries = 8
+	// streamFailuresMax is how many streams in a row may get no response before they are tested again.
+	streamFailuresMax = 4
 )
 
 // path is what the client knows of the way to a host. A nil path has not answered yet.
 type path struct {
 	proxied  bool
 	streams  bool // they pass the proxy
+	failures int  // of streams, in a row
 	testedAt time.Time
 	timedOut time.Time // when a try last did
 }
@@ -104,7 +110,7 @@ func (r *route) testStreams(api apiv1connect.FanfoldClient, p *path) {
 }
 
 // noteSilence records that a request to a host got no response in time, and reports whether it went
-// through a proxy. Streams are tested again, in case the proxy has been replaced.
+// through a proxy.
 func (r *route) noteSilence(host string) (proxied bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,10 +118,52 @@ func (r *route) noteSilence(host string) (proxied bool) {
 	if p == nil || !p.proxied {
 		return false
 	}
-	if p.timedOut = time.Now(); p.streams {
-		p.streams, p.testedAt = false, time.Time{}
-	}
+	p.timedOut = time.Now()
 	return true
+}
+
+// noteStream records whether a stream through a proxy got a response. The proxy may be replaced by
+// one that does not pass them.
+func (r *route) noteStream(p *path, responded bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p.failures++; responded {
+		p.failures = 0
+	} else if p.failures >= streamFailuresMax {
+		p.streams, p.failures, p.testedAt = false, 0, time.Time{}
+	}
+}
+
+// onlyProxy reports whether base is a proxy and the only configured address. After a failure there is
+// then nothing to search for, and the search could meet a frozen node itself.
+func (r *route) onlyProxy(base string) bool {
+	p, _ := r.pathTo(hostOf(base))
+	return p.proxied && len(r.urls) == 1 && r.urls[0] == base
+}
+
+// poll makes an idempotent request that may wait at the node, and repeats it while it times out.
+func (c *Client) poll(ctx context.Context, base string, waits bool, request func(ctx context.Context, wait time.Duration) error) (err error) {
+	for n := range pollTries {
+		wait, limit := time.Duration(0), min(c.route.shortened(base, n), askTimeout)
+		if waits {
+			if wait = pollWait; limit == shortTryTimeout {
+				wait = shortPollWait
+			}
+		} else if n%4 == 3 {
+			limit = tryTimeout
+		}
+		try, cancel := context.WithCancel(ctx)
+		timer := time.AfterFunc(wait+limit, cancel)
+		err = request(try, wait)
+		timedOut := !timer.Stop()
+		if cancel(); err == nil || !timedOut || ctx.Err() != nil {
+			return err
+		}
+		if c.silent(base); len(c.route.urls) > 1 {
+			break
+		}
+	}
+	return wire.ErrSilent
 }
 
 // shortened returns the time that the nth try of a call to base gets, instead of tryTimeout.
@@ -153,14 +201,21 @@ func (c requester) Do(r *http.Request) (*http.Response, error) {
 	}
 	route.mu.Lock()
 	p := route.paths[r.URL.Host]
-	proxied := p != nil && p.proxied
+	proxied, failures := false, 0
+	if p != nil {
+		proxied, failures = p.proxied, p.failures
+	}
 	if c.base == route.leader && route.cluster != "" && !slices.Contains(route.urls, c.base) {
 		r.Header.Set(wire.ClusterHeader, route.cluster) // another cluster may have taken the address since its test
 	}
 	route.mu.Unlock()
 	if proxied && (is(apiv1connect.FanfoldWorkProcedure) || is(apiv1connect.FanfoldAwaitJobsProcedure) ||
 		is(apiv1connect.FanfoldWatchJobProcedure) || is(apiv1connect.FanfoldReadValueProcedure)) {
-		return wire.KeepAlive(c.client.calls.Do, r)
+		res, err := wire.KeepAlive(c.client.calls.Do, r, min(route.shortened(c.base, failures), askTimeout))
+		if err == nil || errors.Is(err, wire.ErrSilent) {
+			route.noteStream(p, err == nil)
+		}
+		return res, err
 	}
 	return c.client.calls.Do(r)
 }

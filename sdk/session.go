@@ -21,7 +21,6 @@ type session struct {
 	slots  int
 	work   chan *attempt // to a goroutine that has finished an attempt and waits for another
 	idlers atomic.Int32
-	tries  atomic.Int32  // see failedTries
 	over   chan struct{} // closed when Run returns
 	wake   chan struct{} // to the sender, capacity 1: there is something to send
 	// quiet, capacity 1, tells drain that nothing runs and nothing is left to report.

@@ -44,7 +44,6 @@ func (s *session) keepConnected(ctx context.Context) error {
 		if moved {
 			continue
 		}
-		s.tries.Add(1)
 		s.outage.failed(err)
 		v := c.judge(base, err)
 		// STALE ends a stream whose session was closed for its silence, before this worker could hear of it,

@@ -103,6 +103,7 @@ func runCommand(prefix []string) *cobra.Command {
 		"lasting fault and require progress; quiet: no faults, and the leader must not change; strained: "+
 		"like quiet, with each fsync taking 500 ms")
 	f.StringVar(&c.LogStore, "log-store", "wal", "Raft log store of the nodes: wal or bolt")
+	f.BoolVar(&c.Proxy, "proxy", false, "put all clients and workers behind one HTTP load balancer that passes no streams")
 	f.BoolVar(&c.Secure, "secure", false, "enable mutual TLS and token authentication")
 	f.BoolVar(&c.Race, "race", false, "build the nodes with the race detector")
 	f.StringVar(&c.NodeBinary, "node-binary", "", "jepsen-lite binary for the nodes; in-process faults need the "+

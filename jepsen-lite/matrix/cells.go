@@ -16,8 +16,9 @@ import (
 type Cell struct {
 	Workload string   `json:"workload"`
 	Nemeses  []string `json:"nemeses"`
-	LogStore string   `json:"log_store"` // where the nodes keep their logs
-	Secure   bool     `json:"secure"`    // the cluster asks for certificates and tokens
+	LogStore string   `json:"log_store"`       // where the nodes keep their logs
+	Proxy    bool     `json:"proxy,omitempty"` // clients and workers are behind a load balancer
+	Secure   bool     `json:"secure"`          // the cluster asks for certificates and tokens
 }
 
 // cell is a cell before its log store is drawn.
@@ -29,10 +30,18 @@ func secure(c Cell) Cell {
 	return c
 }
 
+func proxied(c Cell) Cell {
+	c.Proxy = true
+	return c
+}
+
 func (c Cell) String() string {
 	name := c.Workload + " × " + cmp.Or(strings.Join(c.Nemeses, ","), "nothing")
 	if c.Secure {
 		name += ", secure"
+	}
+	if c.Proxy {
+		name += ", behind a proxy"
 	}
 	if c.LogStore == "bolt" {
 		name += ", logs in bolt"
@@ -45,6 +54,7 @@ var smoke = []Cell{
 	cell("submit", "kill-leader", "kill-worker"),
 	secure(cell("map-reduce", "kill-leader", "kill-worker")),
 	cell("sagas", "kill-leader", "kill-worker"),
+	proxied(cell("dag", "kill-leader", "pause-leader")),
 	cell("lease", "pause-worker"),
 	cell("submit", "partition-half", "one-way-in"),
 	cell("register", "pause-leader"),

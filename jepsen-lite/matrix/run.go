@@ -128,6 +128,7 @@ func (c *Config) cell(ctx context.Context, r *Row, n int) {
 	for r.Runs < runsMax && ctx.Err() == nil {
 		r.Runs++
 		t := c.Trial
+		t.Proxy = r.Proxy && !r.Secure
 		t.Workload, t.Nemeses, t.LogStore, t.Secure, t.Seed = r.Workload, r.Nemeses, r.LogStore, r.Secure, r.Seed
 		if len(r.Nemeses) == 0 {
 			t.Mode = trial.Quiet

@@ -47,6 +47,8 @@ type Config struct {
 	Breakable bool
 	// Secure gives everybody certificates and tokens.
 	Secure bool
+	// Proxy puts all clients and workers behind one HTTP load balancer.
+	Proxy bool
 	// NodeArgs and WorkerArgs are added to the command lines.
 	NodeArgs, WorkerArgs []string
 }
@@ -62,6 +64,7 @@ type Site struct {
 	cfg     Config
 	doors   netem.Doors // of the clients
 	look    *sdk.Client // to ask nodes for their status
+	proxy   *proxy      // nil: there is none
 	secrets *secrets    // nil: the site is open
 }
 
@@ -127,6 +130,11 @@ func New(cfg Config) (*Site, error) {
 			return nil, err
 		}
 	}
+	if cfg.Proxy {
+		if s.proxy, err = s.newProxy(); err != nil {
+			return nil, err
+		}
+	}
 	s.look, err = sdk.NewClient(s.secrets.client(sdk.ClientConfig{Addresses: s.Addresses()}))
 	return s, err
 }
@@ -171,7 +179,11 @@ func (s *Site) Addresses() []string {
 
 // NewClient makes a client that reaches the nodes through the network of the run.
 func (s *Site) NewClient() (*sdk.Client, error) {
-	return sdk.NewClient(s.secrets.client(sdk.ClientConfig{Addresses: s.Addresses(), Dialer: s.doors.DialContext}))
+	addresses, doors, err := s.entrance(Client)
+	if err != nil {
+		return nil, err
+	}
+	return sdk.NewClient(s.secrets.client(sdk.ClientConfig{Addresses: addresses, Dialer: doors.DialContext}))
 }
 
 // StartNode starts the process of a node, on the directory and ports of before. more are further arguments
@@ -220,11 +232,11 @@ func (s *Site) ReplaceDisk(n *Node) error {
 
 // StartWorker starts the process of a worker.
 func (s *Site) StartWorker(w *Worker) error {
-	doors, err := s.doorsOf(w.ID)
+	addresses, doors, err := s.entrance(w.ID)
 	if err != nil {
 		return err
 	}
-	args := append([]string{"worker", "--name", w.ID, "--addresses", strings.Join(s.Addresses(), ","), "--doors", doors.String()}, s.cfg.WorkerArgs...)
+	args := append([]string{"worker", "--name", w.ID, "--addresses", strings.Join(addresses, ","), "--doors", doors.String()}, s.cfg.WorkerArgs...)
 	args = append(args, s.secrets.worker()...)
 	command := s.cfg.Command
 	if w.Older {
@@ -374,6 +386,7 @@ func (s *Site) Close() error {
 		}
 	}
 	s.closeSpares()
+	_ = s.proxy.close() // the run is over
 	err := s.look.Close()
 	if errors.Is(err, net.ErrClosed) {
 		err = nil

@@ -26,6 +26,9 @@ func (c *Config) again() string {
 	if c.LogStore != "wal" {
 		words = append(words, "--log-store", c.LogStore)
 	}
+	if c.Proxy {
+		words = append(words, "--proxy")
+	}
 	if c.Secure {
 		words = append(words, "--secure")
 	}

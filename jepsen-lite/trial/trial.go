@@ -43,6 +43,7 @@ type Config struct {
 	Mode           string        // Safety, Liveness, Quiet or Strained; Safety
 	Race           bool          // the nodes are built with the race detector
 	LogStore       string        // where the nodes keep their logs: "wal" or "bolt"; "wal"
+	Proxy          bool          // clients and workers reach the nodes only through an HTTP load balancer
 	Secure         bool          // the cluster asks for certificates and tokens
 	Dir            string        // empty directory for everything that the run leaves
 	// Command starts a process of the run: an executable, and the arguments before the sub-command.
@@ -137,7 +138,7 @@ func Run(ctx context.Context, c Config) (_ *Summary, err error) {
 // load runs the processes from start to end, and gathers the evidence that only they can give.
 func (t *trial) load(ctx context.Context) (err error) {
 	t.site, err = site.New(site.Config{
-		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, Command: t.Command, NodeCommand: t.nodeCommand, OlderCommand: t.older, OlderWorkers: t.older != nil && !t.work.OwnOnly, Breakable: t.breakable, Secure: t.Secure,
+		Dir: t.Dir, Nodes: t.Nodes, Workers: t.Workers, Spares: t.work.Spares, Command: t.Command, NodeCommand: t.nodeCommand, OlderCommand: t.older, OlderWorkers: t.older != nil && !t.work.OwnOnly, Breakable: t.breakable, Secure: t.Secure, Proxy: t.Proxy,
 		NodeArgs: t.nodeArgs(), WorkerArgs: []string{"--workload", t.Workload, "--dir", t.Dir},
 	})
 	if err != nil {
@@ -353,7 +354,7 @@ func (t *trial) hashesOnce(ctx context.Context) (all bool, err error) {
 // hash asks one node, and again while it cannot be reached: it may have come back just now, and the client hold
 // a connection to its former life.
 func (t *trial) hash(ctx context.Context, n *site.Node, index uint64) (string, error) {
-	api, err := t.client.At(n.API)
+	api, err := t.site.API(n)
 	if err != nil {
 		return "", err
 	}

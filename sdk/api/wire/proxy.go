@@ -31,12 +31,13 @@ var ErrSilent = errors.New("the node stopped responding")
 var ErrBodyTooLarge = errors.New("a proxy in front of the nodes rejected the request as too large: raise its limit, such as nginx's client_max_body_size")
 
 // KeepAlive opens a stream with do, and fails it with ErrSilent when the node stops responding.
+// The response must begin within the time first.
 // Behind a load balancer, only the stream's own connection can tell: any other may reach another node.
-func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request) (*http.Response, error) {
+func KeepAlive(do func(*http.Request) (*http.Response, error), r *http.Request, first time.Duration) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	r = r.Clone(ctx)
 	r.Header.Set(KeepAliveHeader, "1")
-	timer := time.AfterFunc(streamSilence, func() { cancel(ErrSilent) })
+	timer := time.AfterFunc(first, func() { cancel(ErrSilent) })
 	res, err := do(r)
 	timer.Stop()
 	body := &watchedBody{ctx: ctx, cancel: cancel}

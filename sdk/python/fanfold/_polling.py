@@ -9,9 +9,11 @@ import socket
 import time
 
 from ._session import Message, Session
-from ._wire import Lost, Nodes
+from ._wire import TRY_TIMEOUT, Lost, Nodes
 
-POLL_WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
+_WAIT = 2.0  # short, because a request that has reached a frozen node looks the same
+_SHORT_WAIT = 0.25  # after a timeout
+_TRIES = 6
 _REQUEST_MAX = 900 << 10  # stock proxies accept 1 MiB
 
 
@@ -34,28 +36,26 @@ class Polling:
             return
         session = self._session
         request = {"session": session.id, "namespace": self._hello["namespace"], "work": message}
-        body = json.dumps(request).encode()
         logs, reports = message.get("logs", []), message.get("reports", [])
-        if len(body) > _REQUEST_MAX and len(logs) + len(reports) > 1:
+        if len(logs) + len(reports) > 1 and len(json.dumps(request)) > _REQUEST_MAX:
             part, items = ("logs", logs) if logs else ("reports", reports)  # logs come first
             half = (len(items) + 1) // 2
             self.send({part: items[:half]})
             self.send({**message, part: items[half:]})
             return
-        response = self._call("SendWork", body, 0.0)
+        response = self._call("SendWork", request, waits=False)
         with session.lock:
             session.receive(response)
 
     def receive(self) -> Message:
         """The caller must have given the previous result to the session, or it comes again."""
-        session, request, wait = self._session, {"hello": self._hello}, 0.0
+        session, hello = self._session, self._hello
         if self._opened:
-            wait = POLL_WAIT
             with session.lock:
-                request["hello"] = {**self._hello, "session": session.id, "held": session.held()}
-        options = {"resume_only": self._opened, "revoked": self._revoked, "wait_ms": int(wait * 1e3)}
+                hello = {**hello, "session": session.id, "held": session.held()}
+        request = {"hello": hello, "resume_only": self._opened, "revoked": self._revoked}
         sent = time.monotonic()
-        response = self._call("PollWork", json.dumps({**request, **options}).encode(), wait)
+        response = self._call("PollWork", request, waits=self._opened)
         lost = response.get("welcome", {}).get("drop", [])
         if self._opened:
             with session.lock:
@@ -64,8 +64,22 @@ class Polling:
         self._revoked = lost + [r["fence"] for r in response.get("revokes", [])]
         return response
 
-    def _call(self, method: str, body: bytes, wait: float) -> Message:
-        timeout = wait + min(self._nodes.try_timeout(), 3.0)
+    def _call(self, method: str, request: Message, waits: bool) -> Message:
+        """Repeats a request that times out: the proxy may send the next one to another node."""
+        for _ in range(_TRIES - 1):
+            try:
+                return self._try(method, request, waits)
+            except Lost as e:
+                if not isinstance(e.__cause__, socket.timeout):
+                    raise
+        return self._try(method, request, waits)
+
+    def _try(self, method: str, request: Message, waits: bool) -> Message:
+        timeout = self._nodes.try_timeout()
+        if waits:
+            wait = _WAIT if timeout == TRY_TIMEOUT else _SHORT_WAIT
+            request, timeout = {**request, "wait_ms": int(wait * 1000)}, wait + min(timeout, 2.0)
+        body = json.dumps(request).encode()
         conn = self._connections.get(method)
         if conn is None or conn.sock is None:
             conn = self._connections[method] = self._nodes.connection(self._node, timeout)

@@ -51,7 +51,9 @@ class Session:
     def held(self) -> list[Message]:
         """The fences of the attempts that run, wait, or have a report without an answer."""
         work = self._work
-        running = {f: a.message["fence"] for f, a in work.attempts.items() if not (a.gone or a.reported)}
+        running = {
+            f: a.message["fence"] for f, a in work.attempts.items() if not (a.gone or a.reported)
+        }
         reported = {f: r.report["fence"] for f, r in work.outbox.unanswered.items()}
         return list({**running, **reported}.values())
 

@@ -110,7 +110,9 @@ class Waiter:
                 ids = jobs[i : i + _IDS_PER_MESSAGE]
                 body = json.dumps({"ids": ids, "namespace": self._namespace, "wait_ms": 250})
                 timeout = self._nodes.try_timeout()
-                self._deliver(json.loads(self._nodes.post(node, "PollJobs", body.encode(), timeout)))
+                self._deliver(
+                    json.loads(self._nodes.post(node, "PollJobs", body.encode(), timeout))
+                )
 
     def _deliver(self, response: dict[str, Any]) -> None:
         for result in response.get("results", []):

@@ -25,7 +25,7 @@ SERVICE = "/fanfold.v1.Fanfold/"
 TRY_TIMEOUT = 5.0  # so that a node that hangs does not take all the time of a call
 # After a try has timed out, the next ones are shorter for a while: a proxy may keep sending some
 # requests to a frozen node. Every fourth gets the full time, in case the cluster is only slow.
-_SHORT_TRY, _SUSPECT_FOR = 1.5, 30.0
+_SHORT_TRY, _SUSPECT_FOR = 1.0, 30.0
 _ANSWER_MAX = 128 << 20
 _IDLE_MAX = 8  # connections that are kept, of each node
 _PASSING = {"NOT_LEADER", "NO_LEADER", "OVERLOADED", "OUTCOME_UNKNOWN"}
@@ -133,7 +133,7 @@ class Nodes:
     def _status(self, node: str) -> dict[str, Any] | None:
         """A node's status: None if it does not respond, and empty if it keeps it from this token."""
         try:
-            status: dict[str, Any] = json.loads(self.post(node, "ClusterStatus", b'{"brief":true}', 2.0))
+            status: dict[str, Any] = json.loads(self.post(node, "ClusterStatus", b'{"brief":true}', min(self.try_timeout(), 2.0)))
         except Refused as e:
             return {} if e.error.code == "FORBIDDEN" else None
         except (Lost, Error, ValueError):

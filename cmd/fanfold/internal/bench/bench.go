@@ -48,6 +48,10 @@ type Config struct {
 	Dir string
 	// TLS has nodes and clients show each other certificates.
 	TLS bool
+	// Via routes all clients and workers through "follower", or through an "http" load balancer.
+	Via string
+	// RTT is added to every connection, between nodes and from clients, by a relay.
+	RTT time.Duration
 	// NodeArgs are added to the command line of every node.
 	NodeArgs []string
 	// Note is told what goes on.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
+	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -29,6 +31,10 @@ type machine struct {
 	certs   string // of its clients; "": none
 	pace    *pace
 
+	relays   io.Closer       // nil: there are none
+	entrance string          // the only address that clients may use; "": all
+	balancer *netem.Balancer // nil: there is none
+
 	cpuBefore float64
 	drain     context.CancelFunc
 	drained   chan error
@@ -41,6 +47,11 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 	}
 	cluster.Args = append([]string{"--log", "warn"}, config.NodeArgs...)
 	m := &machine{Config: config, cluster: cluster, pace: newPace()}
+	if config.RTT > 0 {
+		if m.relays, err = cluster.Delay(config.RTT); err != nil {
+			return nil, err
+		}
+	}
 	if config.TLS {
 		if m.certs, err = cluster.Secure(); err != nil {
 			return nil, err
@@ -54,15 +65,14 @@ func newMachine(ctx context.Context, config Config, dir string) (*machine, error
 	if m.leader, err = cluster.AwaitLeader(ready); err != nil {
 		return nil, errors.Join(err, m.stop())
 	}
+	if err := m.chooseEntrance(); err != nil {
+		return nil, errors.Join(err, m.stop())
+	}
 	if m.client, err = m.newClient(""); err != nil {
 		return nil, errors.Join(err, m.stop())
 	}
 	m.cpuBefore = m.cpu()
 	return m, nil
-}
-
-func (m *machine) newClient(namespace string) (*sdk.Client, error) {
-	return sdk.NewClient(sdk.ClientConfig{Addresses: m.cluster.Addresses(), Namespace: namespace, Certificates: m.certs})
 }
 
 // work starts the worker, with the common tasks and any more.
@@ -90,8 +100,14 @@ func (m *machine) stop() error {
 	if m.client != nil {
 		_ = m.client.Close()
 	}
+	if m.balancer != nil {
+		_ = m.balancer.Close()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
 	defer cancel()
+	if m.relays != nil {
+		defer m.relays.Close()
+	}
 	return errors.Join(err, m.cluster.StopAll(ctx))
 }
 

@@ -2,6 +2,7 @@
 package procs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,8 @@ type Node struct {
 	Raft    string         `json:"raft"`
 	Process *child.Process `json:"-"` // nil before the first start
 
-	certificates string // its folder; "": it speaks no TLS
+	listenAPI, listenRaft string // if API and Raft are those of a relay
+	certificates          string // its folder; "": it speaks no TLS
 }
 
 // Cluster is a set of nodes on this machine. It is used by one goroutine at a time.
@@ -84,7 +86,7 @@ func (c *Cluster) args(node *Node) []string {
 		peers = append(peers, peer.ID+"="+peer.Raft+"/"+peer.API)
 	}
 	args := []string{
-		"server", "--id", node.ID, "--data", node.Data, "--api", node.API, "--raft", node.Raft,
+		"server", "--id", node.ID, "--data", node.Data, "--api", cmp.Or(node.listenAPI, node.API), "--raft", cmp.Or(node.listenRaft, node.Raft),
 		"--peers", strings.Join(peers, ","),
 	}
 	if node.certificates != "" {

@@ -141,7 +141,7 @@ func (q requester) Do(r *http.Request) (res *http.Response, err error) {
 		r.Header.Set(wire.NodeHeader, q.member)
 	}
 	if path := r.URL.Path; strings.HasSuffix(path, apiv1connect.FanfoldWatchJobProcedure) || strings.HasSuffix(path, apiv1connect.FanfoldReadValueProcedure) {
-		res, err = wire.KeepAlive(q.client.http.Do, r)
+		res, err = wire.KeepAlive(q.client.http.Do, r, tryTimeouts[0])
 	} else {
 		res, err = q.client.http.Do(r)
 	}
