@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -120,7 +121,7 @@ func (e *errSilent) Error() string { return fmt.Sprintf("%s, for %v", e.what, ad
 func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server, entry uint64) error {
 	ticker := time.NewTicker(catchUpPoll)
 	defer ticker.Stop()
-	_, apiAddress := splitAddress(server.Address)
+	_, apiAddress := transport.SplitAddress(server.Address)
 	for heard := time.Now(); ; {
 		status, err := n.statusOf(ctx, apiAddress)
 		applied, _ := n.replica.machine().Applied()
@@ -148,7 +149,7 @@ func (n *Node) waitCaughtUp(ctx context.Context, i *instance, server raft.Server
 }
 
 func (n *Node) silence(server raft.Server, err error) string {
-	raftAddress, apiAddress := splitAddress(server.Address)
+	raftAddress, apiAddress := transport.SplitAddress(server.Address)
 	if err != nil {
 		return fmt.Sprintf("node %s has been unreachable at %s (%v)", server.ID, apiAddress, err)
 	}
@@ -163,7 +164,7 @@ func (n *Node) forget(ctx context.Context, i *instance, id, apiAddress string) e
 	if !known {
 		return nil
 	}
-	if _, api := splitAddress(s.Address); api != apiAddress {
+	if _, api := transport.SplitAddress(s.Address); api != apiAddress {
 		return refusal(fsm.CodeConflict, "node %s already exists at %s: choose another ID, or remove that node first if it is permanently gone", id, api)
 	}
 	here, err := n.askBriefly(ctx, apiAddress)
@@ -195,7 +196,7 @@ func (n *Node) checkNewNode(i *instance, id, raftAddress, apiAddress, clusterID 
 	}
 	servers, _ := i.members()
 	for _, s := range servers {
-		theirRaft, theirAPI := splitAddress(s.Address)
+		theirRaft, theirAPI := transport.SplitAddress(s.Address)
 		switch {
 		case string(s.ID) == id:
 			known = &s
@@ -264,7 +265,7 @@ func (n *Node) absent(id, apiAddress string, status *apiv1.ClusterStatusResponse
 // machine's loopback address, on another machine, would have the leader talk to itself. And a second node under the id of a member is a copy of
 // its data directory, and has its votes: both together could make two leaders.
 func (n *Node) recognize(ctx context.Context, id string, known *raft.Server, address raft.ServerAddress) error {
-	_, apiAddress := splitAddress(address)
+	_, apiAddress := transport.SplitAddress(address)
 	here, err := n.askBriefly(ctx, apiAddress)
 	if err != nil {
 		return refusal(fsm.CodeNotFound, "node %s is unreachable from node %s at its advertised address %s: %v", id, n.cfg.NodeID, apiAddress, err)
@@ -278,7 +279,7 @@ func (n *Node) recognize(ctx context.Context, id string, known *raft.Server, add
 	if known == nil || known.Address == address {
 		return nil
 	}
-	_, old := splitAddress(known.Address)
+	_, old := transport.SplitAddress(known.Address)
 	there, err := n.askBriefly(ctx, old)
 	if err != nil || there.NodeId != id || there.ClusterId != n.ClusterID() || there.Process == here.Process {
 		return nil // it has moved

@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -43,13 +45,13 @@ func (a *amendments) sum() uint32 {
 
 func readAmendments(fs vfs.FS, dir string) (*amendments, error) {
 	a := new(amendments)
-	content, err := readFile(fs, fs.PathJoin(dir, amendedFile))
+	content, err := durable.ReadFile(fs, fs.PathJoin(dir, amendedFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return a, nil
 	}
 	if err == nil {
 		if err = json.Unmarshal(content, a); err != nil {
-			err = wrong("%v", err)
+			err = durable.Corruptf("%v", err)
 		}
 	}
 	switch {
@@ -58,7 +60,7 @@ func readAmendments(fs vfs.FS, dir string) (*amendments, error) {
 	case a.Format > amendedFormat:
 		return nil, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("%s in %s has format %d; this binary supports up to %d", amendedFile, dir, a.Format, amendedFormat)}
 	case a.Sum != a.sum():
-		return nil, fmt.Errorf("cluster: %s in %s: %w", amendedFile, dir, wrong("checksum mismatch"))
+		return nil, fmt.Errorf("cluster: %s in %s: %w", amendedFile, dir, durable.Corruptf("checksum mismatch"))
 	}
 	return a, nil
 }
@@ -99,7 +101,7 @@ var (
 func SkipEntry(dataDir string, index uint64, timer string) (err error) {
 	cfg := Config{DataDir: dataDir, FS: vfs.Default}
 	raftDir := cfg.raftDir()
-	if _, err := os.Stat(filepath.Join(raftDir, stableFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(raftDir, logstore.StableFile)); err != nil {
 		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}
 	lock, err := lockDataDir(vfs.Default, dataDir)
@@ -110,12 +112,12 @@ func SkipEntry(dataDir string, index uint64, timer string) (err error) {
 	if err := unapplied(cfg.stateDir(), index); err != nil {
 		return err
 	}
-	store, err := openReadOnly(raftDir)
+	store, err := logstore.OpenReadOnly(raftDir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	return amendEntry(vfs.Default, dataDir, &checkedLog{LogStore: store}, index, timer)
+	return amendEntry(vfs.Default, dataDir, &logstore.ChecksumLog{LogStore: store}, index, timer)
 }
 
 func amendEntry(fs vfs.FS, dir string, store raft.LogStore, index uint64, timer string) error {
@@ -150,7 +152,7 @@ func amendEntry(fs vfs.FS, dir string, store raft.LogStore, index uint64, timer 
 	if err != nil {
 		return err
 	}
-	return writeFile(fs, dir, amendedFile, content)
+	return durable.WriteFile(fs, dir, amendedFile, content)
 }
 
 // unapplied makes sure that the state does not have the entry: this node would differ from those that go on without it.

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -120,7 +121,7 @@ func TestApply_AnEntryIsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var end atomic.Pointer[ExitError]
 		fail := func(code int, reason string) { end.CompareAndSwap(nil, &ExitError{code, reason}) }
-		watch := newWatchdog(10*time.Second, testLogger(), fail)
+		watch := diskguard.NewWatchdog(10*time.Second, testLogger(), fail)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go watch.Run(ctx)
@@ -156,35 +157,6 @@ func TestApply_AnEntryIsProgress(t *testing.T) {
 	})
 }
 
-// A disk that hangs is told from an entry that does: nobody should leave out an entry for it.
-func TestApply_AHangingDiskIsNoEntry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var codes atomic.Int64
-		watch := newWatchdog(10*time.Second, testLogger(), func(code int, reason string) { codes.CompareAndSwap(0, int64(code)) })
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go watch.Run(ctx)
-		disk := watchedFS{slowSpool{vfs.NewMem(), nil}, watch}
-		f, err := disk.Create("outgoing", vfs.WriteCategoryUnspecified) // 5 s for each write
-		if err != nil {
-			t.Fatal(err)
-		}
-		for range 5 {
-			if _, err := f.Write([]byte("a")); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if code := codes.Load(); code != 0 {
-			t.Errorf("a slow disk ends the process with %d", code)
-		}
-		f.(*watchedFile).begin()
-		time.Sleep(15 * time.Second)
-		if code := codes.Load(); code != ExitStateStore {
-			t.Errorf("a hanging disk ends the process with %d", code)
-		}
-	})
-}
-
 // unreadLog keeps whoever logs waiting.
 type unreadLog struct {
 	slog.Handler
@@ -201,10 +173,10 @@ func TestWatchdog_ItsLastWordsDoNotHoldIt(t *testing.T) {
 		logger := slog.New(unreadLog{slog.DiscardHandler, free})
 		exits := make(chan int, 1)
 		n := &Node{logger: logger, cfg: Config{Exit: func(code int) { exits <- code }}, stop: func(error) {}}
-		n.watch = newWatchdog(10*time.Second, logger, n.fail)
+		n.watch = diskguard.NewWatchdog(10*time.Second, logger, n.fail)
 		ctx, cancel := context.WithCancel(t.Context())
 		go n.watch.Run(ctx)
-		end := n.watch.begin("append to the log", ExitLogStore)
+		end := n.watch.Begin("append to the log", ExitLogStore)
 		start := time.Now()
 		if code := <-exits; code != ExitLogStore || time.Since(start) > 20*time.Second {
 			t.Errorf("it ends with %d after %v", code, time.Since(start))

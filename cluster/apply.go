@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -50,14 +51,15 @@ func (r *replica) write(what string, do func(*fsm.Machine) error) error {
 		at := m.Doing()
 		return at.Index + at.Progress + m.TableWrites()
 	}
-	defer r.watch.beginLong(what, progress, func() *ExitError {
-		return r.stuck(m, ExitStateStore, fmt.Sprintf("took more than %v", longTicks*r.watch.tick))
+	defer r.watch.BeginLong(what, progress, func() (int, string) {
+		end := r.stuck(m, ExitStateStore, fmt.Sprintf("took more than %v", r.watch.LongTimeout()))
+		return end.Code, end.Reason
 	})()
 	err := func() (err error) {
 		defer func() {
 			if v := recover(); v != nil {
 				stack := string(debug.Stack())
-				within(lastWords, func() { r.logger.Error("panic while applying a log entry", "panic", v, "stack", stack) })
+				diskguard.BestEffort(func() { r.logger.Error("panic while applying a log entry", "panic", v, "stack", stack) })
 				err = r.stuck(m, ExitInvariant, fmt.Sprintf("panicked (%v)", v))
 			}
 		}()

@@ -18,7 +18,7 @@ func (n *Node) changesAfter(after uint64) (changes []byte, err error) {
 		return nil, nil
 	}
 	// Just after a snapshot the log may have entries that were never committed. One that has the state's last entry has all before it right.
-	if holds, err := n.logs.holds(applied, term); !holds {
+	if holds, err := n.logs.Holds(applied, term); !holds {
 		return nil, cmp.Or(err, api.ErrLogCut)
 	}
 	for index := after + 1; index <= applied && len(changes) < backup.ChangesEnough; index++ {

@@ -17,6 +17,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/people"
 	"github.com/fanfold/fanfold/cluster/zones"
 	"github.com/fanfold/fanfold/fsm"
@@ -165,8 +167,6 @@ type Config struct {
 	stateCheckBytes uint64 // the constant of that name, except in tests
 }
 
-const defaultLogBytes = 128 << 20
-
 var nodeIDForm = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
 // withDefaults fills in defaults and reports every problem at once.
@@ -181,7 +181,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, time.Minute)
 	c.TrailingLogs = cmp.Or(c.TrailingLogs, 20480)
 	c.LogCacheEntries = cmp.Or(c.LogCacheEntries, 64)
-	c.LogBytes = cmp.Or(c.LogBytes, defaultLogBytes)
+	c.LogBytes = cmp.Or(c.LogBytes, logstore.DefaultSizeLimit)
 	c.StallTimeout = cmp.Or(c.StallTimeout, 10*time.Second)
 	c.stateCheckBytes = cmp.Or(c.stateCheckBytes, stateCheckBytes)
 	if c.Calm == nil { // a test that sleeps for days of virtual time would run thousands of checks
@@ -200,7 +200,7 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	if c.DialRaft == nil {
-		c.DialRaft = dialTCP
+		c.DialRaft = transport.DialTCP
 	}
 	if c.zones == nil {
 		c.zones = zones.Newest
@@ -305,10 +305,6 @@ func (c *Config) peer() (Peer, bool) {
 	return Peer{}, false
 }
 
-// The data directory: LOCK and node.json (identity.go), raft/ (logstore.go), state/ (statedir.go).
+// The data directory: LOCK and node.json (identity.go), raft/ (internal/logstore), state/ (statedir.go).
 func (c *Config) raftDir() string  { return filepath.Join(c.DataDir, "raft") }
 func (c *Config) stateDir() string { return c.FS.PathJoin(c.DataDir, "state") }
-
-func dialTCP(address string, timeout time.Duration) (net.Conn, error) {
-	return net.DialTimeout("tcp", address, timeout)
-}

@@ -19,6 +19,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
@@ -151,7 +153,7 @@ func TestInstall_CrashLeavesOneWholeState(t *testing.T) {
 	if _, err := openStateDir(disk, "state"); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(openMachine(t, disk, filepath.Join("state", "000001"), 10).Close(), syncDir(disk, "state")); err != nil {
+	if err := errors.Join(openMachine(t, disk, filepath.Join("state", "000001"), 10).Close(), durable.SyncDir(disk, "state")); err != nil {
 		t.Fatal(err)
 	}
 	recording := &crashingFS{FS: disk, disk: disk}
@@ -225,7 +227,7 @@ func openTestReplica(t *testing.T, fs vfs.FS) *replica {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := openReplica(dir, fsm.Options{Logger: testLogger()}, testLogger(), newWatchdog(time.Hour, testLogger(), nil), nil)
+	r, err := openReplica(dir, fsm.Options{Logger: testLogger()}, testLogger(), diskguard.NewWatchdog(time.Hour, testLogger(), nil), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

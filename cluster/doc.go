@@ -9,16 +9,18 @@
 //	leadership.go   what a node does while it leads: barrier, engine, the end of the term
 //	replica.go      raft.FSM over fsm.Machine: applying, flushing, installing a snapshot
 //	log.go          engine.Log over raft.Apply: which errors mean "not appended", which "unknown"
-//	logstore.go, votes.go, watchdog.go   the disk, guarded: a stall or an error ends the process
 //	snapshotstore.go, statedir.go   the state directory is the snapshot
 //	members.go, join.go   adding, removing, joining
+//	internal/logstore    Raft's log and stable stores, with checksums
+//	internal/diskguard   a stalled disk ends the process
+//	internal/transport   Raft connections, and TLS on both ports
 //	api/            the API that a node answers
 //
 // What is promised and by whom:
 //
 //   - An entry that Raft has committed is applied once, in order, by every replica (fsm skips what it
 //     has applied before, so a replay after a crash is exact).
-//   - The log is never cut past what the state has on disk (guardedLog), and never contradicts the
+//   - The log is never cut past what the state has on disk (logstore.GuardedLog), and never contradicts the
 //     state (reconcile.go).
 //   - A disk that hangs or fails ends the process with a code that names it (exit.go): the one thing
 //     that must not happen is a leader that cannot write and keeps its leadership.

@@ -1,6 +1,14 @@
 package cluster
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"syscall"
+
+	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/fsm"
+)
 
 // Exit codes of a node that had to stop. They are part of the interface: a supervisor may act on
 // them, and the chaos tests expect them by number.
@@ -23,4 +31,37 @@ type ExitError struct {
 
 func (e *ExitError) Error() string {
 	return fmt.Sprintf("cluster: the node stopped with code %d: %s", e.Code, e.Reason)
+}
+
+// failStore ends the process after an error of the log store or the stable store.
+func (n *Node) failStore(operation string, err error) {
+	n.fail(storeExitCode(err), operation+": "+err.Error())
+}
+
+func storeExitCode(err error) int {
+	switch {
+	case errors.Is(err, logstore.ErrApplied):
+		return ExitInvariant
+	case logstore.IsCorrupt(err):
+		return ExitCorruption
+	}
+	return ExitLogStore
+}
+
+// refuseDamaged makes an ExitError of an error that says that what is on the disk is damaged.
+func refuseDamaged(dir string, err error) error {
+	if !errors.Is(err, durable.ErrCorrupt) {
+		return err
+	}
+	return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf("%v; empty the data directory %s and restart the node to rejoin the cluster", err, dir)}
+}
+
+// damagedState says that a state that cannot be opened is damaged, unless it is the disk that failed, or the program
+// that is too old.
+func damagedState(err error) error {
+	var disk syscall.Errno
+	if errors.As(err, &disk) && disk != syscall.ENOENT || errors.Is(err, fsm.ErrFormat) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", durable.ErrCorrupt, err)
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
 
 // begun reports whether this node has taken part in a cluster.
@@ -23,11 +25,9 @@ func (n *Node) begun(snapshots raft.SnapshotStore) (bool, error) {
 	if index, _ := n.replica.machine().Applied(); index > 0 {
 		return true, nil
 	}
-	term, err := n.stable.GetUint64(termKey)
+	term, err := n.stable.GetUint64([]byte(logstore.TermKey))
 	return term > firstTerm, err
 }
-
-var termKey = []byte("CurrentTerm")
 
 const firstTerm = 1
 

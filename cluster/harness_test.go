@@ -346,7 +346,7 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 }
 
 func (l *pipeListener) Close() error   { l.once.Do(func() { close(l.done) }); return nil }
-func (l *pipeListener) Addr() net.Addr { return nodeAddr(l.address) }
+func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: l.address} }
 
 func (l *pipeListener) dial(ctx context.Context) (net.Conn, error) {
 	here, there := net.Pipe()
@@ -359,3 +359,8 @@ func (l *pipeListener) dial(ctx context.Context) (net.Conn, error) {
 		return nil, ctx.Err()
 	}
 }
+
+// The keys of the stable store, and their prefix on disk.
+var stableKeys = map[string]bool{"CurrentTerm": true, "LastVoteTerm": true, "LastVoteCand": true}
+
+const summedPrefix = "sum/"

@@ -25,15 +25,6 @@ func reserveOf(disk vfs.DiskUsage) uint64 {
 	return max(min(1<<30, disk.TotalBytes/10), min(512<<20, disk.TotalBytes/4))
 }
 
-// logBytesOf is the most log that a node should keep on a disk.
-func logBytesOf(fs vfs.FS, dir string) uint64 {
-	disk, err := fs.GetDiskUsage(dir)
-	if err != nil || disk.TotalBytes == 0 {
-		return defaultLogBytes
-	}
-	return min(max(disk.TotalBytes/16, 1<<20), defaultLogBytes)
-}
-
 // diskSample is one measurement of a node's disk.
 type diskSample struct {
 	free, reserve uint64
@@ -53,7 +44,7 @@ func (n *Node) logged() uint64 {
 	if n.instance.Load() == nil { // the counter is created with the first instance
 		return 0
 	}
-	return n.logs.bytes.sum()
+	return n.logs.Size.Appended()
 }
 
 // intakeLimit rejects new jobs once the count of appended bytes is past logged.

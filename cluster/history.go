@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 )
 
@@ -63,7 +64,7 @@ func (n *Node) recordHistory(ctx context.Context) error {
 		}
 		content, err := n.history.Store.Encode()
 		if err == nil {
-			err = writeFile(n.cfg.FS, n.cfg.DataDir, historyFile, content)
+			err = durable.WriteFile(n.cfg.FS, n.cfg.DataDir, historyFile, content)
 		}
 		if saved, unsaved = time.Now(), err != nil; unsaved {
 			n.logger.Warn("cannot save the metrics history; will retry", "error", err.Error())

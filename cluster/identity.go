@@ -9,6 +9,8 @@ import (
 	"os"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/cluster/internal/durable"
 )
 
 // identity is who the owner of a data directory is, in node.json. It keeps a directory from being
@@ -25,6 +27,8 @@ type identity struct {
 	Sum      uint32 `json:"sum,omitempty"` // a checksum of the others; 0 in files of before it was kept
 }
 
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
 func (id identity) sum() uint32 {
 	content := fmt.Appendf(nil, "%d %q %q %t", id.Format, id.Node, id.Cluster, id.Joining)
 	if id.Removed { // other files have the sum that they always had
@@ -39,12 +43,9 @@ const (
 	lockFile       = "LOCK"
 )
 
-// ErrInUse is returned for a data directory that another process has open.
-var ErrInUse = errors.New("cluster: the data directory is in use by another process")
-
 // lockDataDir keeps a second process out.
 func lockDataDir(fs vfs.FS, dir string) (io.Closer, error) {
-	if err := makeDir(fs, dir); err != nil {
+	if err := durable.MakeDir(fs, dir); err != nil {
 		return nil, err
 	}
 	lock, err := fs.Lock(fs.PathJoin(dir, lockFile))
@@ -56,7 +57,7 @@ func lockDataDir(fs vfs.FS, dir string) (io.Closer, error) {
 
 // readIdentity reads node.json; found is false in a fresh directory.
 func readIdentity(fs vfs.FS, dir string) (id identity, found bool, err error) {
-	content, err := readFile(fs, fs.PathJoin(dir, identityFile))
+	content, err := durable.ReadFile(fs, fs.PathJoin(dir, identityFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return identity{}, false, nil
 	}
@@ -64,10 +65,10 @@ func readIdentity(fs vfs.FS, dir string) (id identity, found bool, err error) {
 		return identity{}, false, err
 	}
 	if err := json.Unmarshal(content, &id); err != nil {
-		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w: %v", identityFile, dir, errDamaged, err)
+		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w: %v", identityFile, dir, durable.ErrCorrupt, err)
 	}
 	if id.Sum != 0 && id.Sum != id.sum() {
-		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w", identityFile, dir, wrong("checksum mismatch"))
+		return identity{}, false, fmt.Errorf("cluster: %s in %s: %w", identityFile, dir, durable.Corruptf("checksum mismatch"))
 	}
 	if id.Format > identityFormat {
 		return identity{}, false, &ExitError{Code: ExitVersion, Reason: fmt.Sprintf("the data directory %s has format %d, written by a newer version; this binary supports up to %d", dir, id.Format, identityFormat)}
@@ -82,5 +83,5 @@ func writeIdentity(fs vfs.FS, dir string, id identity) error {
 	if err != nil {
 		return err
 	}
-	return writeFile(fs, dir, identityFile, append(content, '\n'))
+	return durable.WriteFile(fs, dir, identityFile, append(content, '\n'))
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -48,7 +50,7 @@ func (r *replica) build(path string, from io.Reader, index, term uint64) (*fsm.M
 	if err := r.dir.fs.RemoveAll(path); err != nil {
 		return nil, err
 	}
-	next, w, err := fsm.Restore(r.disk, path, &roomyReader{from, room{fs: r.dir.fs, path: r.dir.path}}, r.options)
+	next, w, err := fsm.Restore(r.disk, path, diskguard.NewSpaceGuard(r.dir.fs, r.dir.path).Reader(from), r.options)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +67,7 @@ func (r *replica) fits(next *fsm.Machine, w fsm.Witness, index, term uint64) err
 	if ours, theirs := r.machine().ClusterID(), next.ClusterID(); ours != "" && ours != theirs {
 		return fmt.Errorf("it is from cluster %q, but this node belongs to %q", theirs, ours)
 	}
-	return syncDir(r.dir.fs, r.dir.path)
+	return durable.SyncDir(r.dir.fs, r.dir.path)
 }
 
 func (r *replica) retire(old *fsm.Machine, path string) {

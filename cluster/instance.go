@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
 // instance is one hashicorp/raft instance, from start to shutdown. A node has one at a time, and as a
@@ -21,14 +24,14 @@ type instance struct {
 	conf      *raft.Config // that it began with
 	tuning    sync.Mutex   // held while its configuration is changed
 	log       *raftLog
-	store     *leaderLog
+	store     *logstore.LeaderLog
 	started   atomic.Bool // raft is set: Raft calls store, the FSM and transport before
 	snapshots *snapshotStore
 	lagging   *catchUps
 	rounds    *rounds
 	met       whereabouts
 	transport raft.Transport
-	gate      heartbeatGate
+	gate      transport.HeartbeatGate
 	peers     *reachability
 
 	conflict chan struct{} // a value: start over
@@ -42,25 +45,25 @@ const shutdownTimeout = 15 * time.Second
 
 // startInstance brings the log in line with the state and starts Raft.
 func (n *Node) startInstance() (*instance, error) {
-	lagging := newCatchUps(func() uint64 { return n.logs.bytes.sum() }, n.heldLog)
+	lagging := newCatchUps(func() uint64 { return n.logs.Size.Appended() }, n.heldLog)
 	down := make(chan struct{})
 	i := &instance{node: n, conf: n.raftConfig(), snapshots: newSnapshotStore(n.replica, lagging, down), lagging: lagging, rounds: newRounds(), conflict: make(chan struct{}, 1), down: down}
-	n.logs.floor, i.met.redial = i.floor, n.redialRaft
-	i.store = newLeaderLog(n.logs, i.leadsOthers, i.down)
+	n.logs.Floor, i.met.redial = i.floor, n.redialRaft
+	i.store = logstore.NewLeaderLog(n.logs, i.leadsOthers, i.down)
 	if err := n.reconcile(); err != nil {
 		return nil, err
 	}
-	transport, err := n.openTransport()
+	network, err := n.openTransport()
 	if err != nil {
 		return nil, err
 	}
-	i.gate.follows = i.follows
-	transport = i.gate.guard(transport)
-	if i.transport, err = i.oneCallPerPeer(transport); err == nil {
+	i.gate.Follows = i.follows
+	network = i.gate.Guard(network)
+	if i.transport, err = i.oneCallPerPeer(network); err == nil {
 		err = i.start()
 	}
 	if err != nil {
-		return nil, errors.Join(err, closeTransport(transport))
+		return nil, errors.Join(err, transport.Close(network))
 	}
 	return i, nil
 }
@@ -81,10 +84,10 @@ func (i *instance) start() error {
 			return err
 		}
 	}
-	if n.logs.bytes == nil && n.cfg.TrailingLogs < keepAll {
-		n.logs.bytes = newLogBytes(n.cfg.LogBytes)
+	if n.logs.Size == nil && n.cfg.TrailingLogs < keepAll {
+		n.logs.Size = logstore.NewSizeTracker(n.cfg.LogBytes)
 	}
-	stable := gatedTerms{&termStore{timedTerms{n.stable, i.votedIn}, i.store}, &i.gate}
+	stable := i.gate.Stable(i.store.Stable(timedTerms{n.stable, i.votedIn}))
 	if i.raft, err = raft.NewRaft(conf, (*raftFSM)(i), i.store, stable, i.snapshots, i.transport); err != nil {
 		return fmt.Errorf("cluster: start Raft: %w", err)
 	}
@@ -132,7 +135,7 @@ func (i *instance) run(ctx context.Context) error {
 	go func() { i.lead(terms); close(led) }()
 	go i.succeed(terms)
 	go i.missLeader(terms)
-	if i.node.logs.bytes != nil {
+	if i.node.logs.Size != nil {
 		go i.cutLog(terms)
 	}
 	var err error
@@ -169,6 +172,11 @@ func (i *instance) leadsOthers() bool {
 	return i.started.Load() && i.raft.State() == raft.Leader && i.otherVoters() > 0
 }
 
+// follows implements transport.HeartbeatGate.Follows.
+func (i *instance) follows(term uint64) bool {
+	return i.started.Load() && i.raft.State() == raft.Follower && i.raft.CurrentTerm() == term
+}
+
 func (i *instance) otherVoters() (count int) {
 	for _, s := range i.raft.GetConfiguration().Configuration().Servers {
 		if s.Suffrage == raft.Voter && s.ID != raft.ServerID(i.node.cfg.NodeID) {
@@ -183,9 +191,9 @@ func (i *instance) otherVoters() (count int) {
 func (i *instance) shutdown() error {
 	future := i.raft.Shutdown()
 	close(i.down)
-	err := closeTransport(i.transport) // calls on their way end now, not at their timeouts
+	err := transport.Close(i.transport) // calls on their way end now, not at their timeouts
 	done := make(chan error, 1)
-	go func() { done <- errors.Join(future.Error(), i.store.waitAll()) }() // the log's files are closed next
+	go func() { done <- errors.Join(future.Error(), i.store.WaitAll()) }() // the log's files are closed next
 	select {
 	case waited := <-done:
 		i.log.close()
@@ -217,7 +225,7 @@ func (f *raftFSM) Apply(log *raft.Log) any { return f.ApplyBatch([]*raft.Log{log
 
 // ApplyBatch applies entries that are on this node's disk. When that has failed, it answers with the error, and the node ends.
 func (f *raftFSM) ApplyBatch(logs []*raft.Log) []any {
-	if err := f.store.wait(logs[len(logs)-1].Index); err != nil {
+	if err := f.store.Wait(logs[len(logs)-1].Index); err != nil {
 		return slices.Repeat([]any{err}, len(logs))
 	}
 	return f.node.replica.ApplyBatch(logs)

@@ -17,7 +17,7 @@ const intakeRetryMS = 2000
 
 // lookAtIntake sees, once a second, whether this node's disk has room for new jobs, and whether most nodes have.
 func (n *Node) lookAtIntake() {
-	if n.watch.hanging() != "" {
+	if n.watch.Stalled() != "" {
 		return // who asks the disk would hang too
 	}
 	n.measureDisk()

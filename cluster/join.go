@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -51,7 +52,7 @@ func (n *Node) askToJoin(ctx context.Context, address string) (joined bool, err 
 
 // announce tells the cluster, through one of its nodes, where this one is; it returns when this node is a voter there.
 func (n *Node) announce(ctx context.Context, i *instance, through string) error {
-	raftAddress, apiAddress := splitAddress(i.transport.LocalAddr())
+	raftAddress, apiAddress := transport.SplitAddress(i.transport.LocalAddr())
 	_, err := n.callAddNode(ctx, through, raftAddress, apiAddress, n.ClusterID())
 	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -105,7 +106,7 @@ func (i *instance) nameCluster(ctx context.Context) error {
 	if n.replica.machine().ClusterID() != "" {
 		return nil
 	}
-	var id [clusterIDLen / 2]byte
+	var id [transport.ClusterIDLen / 2]byte
 	rand.Read(id[:])
 	entry, err := fsm.EncodeEntry(0, fsm.FoundCluster(id, i.foundersKnow(ctx))) // its time begins with the engine
 	if err != nil {

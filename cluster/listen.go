@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
@@ -93,12 +95,12 @@ func (n *Node) openTransport() (raft.Transport, error) {
 			return nil, fmt.Errorf("cluster: Raft cannot listen: %w", err)
 		}
 	}
-	layer := newStreamLayer(listener, n.cfg.DialRaft, n.self, n.ClusterID)
-	layer.parted = n.parted
+	layer := transport.NewStreamLayer(listener, n.cfg.DialRaft, n.self, n.ClusterID)
+	layer.OnPeerClosed = n.parted
 	if n.secure != nil {
-		layer.secure, layer.idAt, layer.isMember = n.secure, n.idAt, n.isMember
+		layer.TLS, layer.IDAt, layer.IsMember = n.secure, n.idAt, n.isMember
 	}
-	return tcpTransport(layer, newRaftLogger(n.logger)), nil
+	return transport.NewRaft(layer, newRaftLogger(n.logger)), nil
 }
 
 // newServer serves the API; by TLS it knows who calls.
@@ -107,7 +109,7 @@ func (n *Node) newServer(handler http.Handler) *http.Server {
 		handler = api.Guard(handler)
 	}
 	server := newHTTPServer(handler)
-	server.ConnState = newIdlers(idlersOf(n.cfg.OpenFiles)).changed
+	server.ConnState = transport.NewIdleLimiter(n.cfg.OpenFiles).ConnState
 	if n.secure == nil {
 		return server
 	}
@@ -117,9 +119,25 @@ func (n *Node) newServer(handler http.Handler) *http.Server {
 		if !ok {
 			return ctx
 		}
-		return api.Connected(ctx, n.secure.caller(secured.ConnectionState().PeerCertificates))
+		return api.Connected(ctx, n.callerOf(secured.ConnectionState().PeerCertificates))
 	}
 	return server
+}
+
+// callerOf identifies the client of an API connection by its certificates.
+func (n *Node) callerOf(chain []*x509.Certificate) api.Caller {
+	who, err := n.secure.Identify(chain)
+	if err != nil {
+		return api.Caller{Wrong: err.Error()}
+	}
+	return api.Caller{Identity: who}
+}
+
+// newPlainServer tells clients without TLS that the port requires it.
+func newPlainServer() *http.Server {
+	s := newHTTPServer(api.PlainRefused())
+	s.IdleTimeout, s.MaxHeaderBytes = transport.HandshakeTimeout, 64<<10
+	return s
 }
 
 func newHTTPServer(handler http.Handler) *http.Server {
@@ -138,7 +156,7 @@ func newHTTPServer(handler http.Handler) *http.Server {
 
 // newHTTPClient calls other nodes by HTTP/2, over DialAPI. A call to a node that is frozen ends. With TLS, too, the addresses are
 // http://: the connection is encrypted below HTTP, which does not have to know.
-func newHTTPClient(cfg Config, secure *secure) *http.Client {
+func newHTTPClient(cfg Config, secure *transport.TLS) *http.Client {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	return &http.Client{Transport: &http.Transport{
@@ -148,9 +166,9 @@ func newHTTPClient(cfg Config, secure *secure) *http.Client {
 			if err != nil || secure == nil {
 				return conn, err
 			}
-			ctx, cancel := context.WithTimeout(ctx, strangerTime)
+			ctx, cancel := context.WithTimeout(ctx, transport.HandshakeTimeout)
 			defer cancel()
-			return secure.dialNode(ctx, conn, "", certs.HTTP2)
+			return secure.DialNode(ctx, conn, "", certs.HTTP2)
 		},
 		IdleConnTimeout: time.Minute,
 		HTTP2:           &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
@@ -185,14 +203,14 @@ func (n *Node) serveAPI(ctx context.Context) error {
 
 // serveSecure serves those who speak TLS, and sends the others away with a word.
 func (n *Node) serveSecure() error {
-	door := newDoor(n.api, n.secure)
+	mux := transport.NewMux(n.api, n.secure)
 	plain := newPlainServer()
 	plain.ConnState = n.server.ConnState
 	var served errgroup.Group
-	served.Go(door.run)
-	served.Go(func() error { return plain.Serve(door.plain) })
-	err := n.server.Serve(door.encrypted) // ends when the listener fails, or by Shutdown
-	return errors.Join(err, plain.Close(), door.encrypted.Close(), served.Wait())
+	served.Go(mux.Run)
+	served.Go(func() error { return plain.Serve(mux.Plain) })
+	err := n.server.Serve(mux.Encrypted) // ends when the listener fails, or by Shutdown
+	return errors.Join(err, plain.Close(), mux.Encrypted.Close(), served.Wait())
 }
 
 func ignoreClosed(err error) error {

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -76,7 +77,7 @@ func (n *Node) ails(ctx context.Context, i *instance, s raft.Server) string {
 	if string(s.ID) == n.cfg.NodeID {
 		return ""
 	}
-	raftAddress, apiAddress := splitAddress(s.Address)
+	raftAddress, apiAddress := transport.SplitAddress(s.Address)
 	status, err := n.askBriefly(ctx, apiAddress)
 	first, _ := n.logs.FirstIndex()
 	switch {

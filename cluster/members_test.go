@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -200,7 +201,7 @@ func TestMembers_Refusals(t *testing.T) {
 		}{
 			{"a bad id", add("a b", "h:1", "h:2", ""), fsm.CodeInvalid},
 			{"a bad address", add("n9", "h", "h:2", ""), fsm.CodeInvalid},
-			{"another cluster", add("n9", "h:1", "h:2", strings.Repeat("0", clusterIDLen)), fsm.CodeConflict},
+			{"another cluster", add("n9", "h:1", "h:2", strings.Repeat("0", transport.ClusterIDLen)), fsm.CodeConflict},
 			{"an address in use", add("n9", other+":1", other+":2", ""), fsm.CodeConflict},
 			{"an id in use", add(other, "h:1", "h:2", ""), fsm.CodeConflict},
 			{"removing nobody", leader.RemoveNode(w.ctx, "n9"), fsm.CodeNotFound},

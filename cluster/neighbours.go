@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -127,7 +128,7 @@ func (n *Node) otherMembers() (addresses []string) {
 		return nil
 	}
 	for _, s := range i.raft.GetConfiguration().Configuration().Servers {
-		if _, api := splitAddress(s.Address); string(s.ID) != n.cfg.NodeID {
+		if _, api := transport.SplitAddress(s.Address); string(s.ID) != n.cfg.NodeID {
 			addresses = append(addresses, api)
 		}
 	}

@@ -17,7 +17,9 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/api"
 	"github.com/fanfold/fanfold/cluster/dashboard"
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/cluster/internal/history"
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/cluster/metrics"
 	"github.com/fanfold/fanfold/engine"
@@ -32,13 +34,13 @@ type Node struct {
 	logger     *slog.Logger
 	replica    *replica
 	history    history.Recorder
-	logs       *guardedLog
-	stable     *guardedStable
-	watch      *watchdog
+	logs       *logstore.GuardedLog
+	stable     *logstore.GuardedStable
+	watch      *diskguard.Watchdog
 	api        net.Listener
 	server     *http.Server
 	http       *http.Client
-	secure     *secure // nil: without TLS
+	secure     *transport.TLS // nil: without TLS
 	dialed     transport.Dialed
 	hashes     hashes
 	checks     *stateChecks
@@ -98,7 +100,7 @@ func Open(cfg Config) (*Node, error) {
 	n.trackDials()
 	n.stopped, n.stop = context.WithCancelCause(context.Background())
 	n.clock = engine.NewClock(engine.ClockConfig{Wall: cfg.Now, Others: n.otherClocks, Logger: n.logger})
-	n.watch = newWatchdog(cfg.StallTimeout, n.logger, n.fail)
+	n.watch = diskguard.NewWatchdog(cfg.StallTimeout, n.logger, n.fail)
 	if err := n.open(); err != nil {
 		return nil, errors.Join(refuseDamaged(cfg.DataDir, err), n.closeAll())
 	}
@@ -111,15 +113,15 @@ func (n *Node) open() error {
 		return err
 	}
 	n.closers = append(n.closers, lock.Close)
-	if n.cfg.LogBytes == defaultLogBytes {
-		n.cfg.LogBytes = logBytesOf(n.cfg.FS, n.cfg.DataDir)
+	if n.cfg.LogBytes == logstore.DefaultSizeLimit {
+		n.cfg.LogBytes = logstore.SizeLimit(n.cfg.FS, n.cfg.DataDir)
 	}
 	n.measureDisk()
 	known, err := n.openIdentity()
 	if err != nil {
 		return err
 	}
-	if n.secure, err = openSecure(&n.cfg, n.logger); err != nil {
+	if n.secure, err = transport.OpenTLS(n.cfg.Certificates, n.cfg.NodeID, n.logger); err != nil {
 		return err
 	}
 	if err := n.openListeners(); err != nil {
@@ -166,7 +168,7 @@ func (n *Node) openLogs() error {
 		return err
 	}
 	n.closers = append(n.closers, stores.Close)
-	cache, err := raft.NewLogCache(n.cfg.LogCacheEntries, &checkedLog{LogStore: stores.Log})
+	cache, err := raft.NewLogCache(n.cfg.LogCacheEntries, &logstore.ChecksumLog{LogStore: stores.Log})
 	if err != nil {
 		return err
 	}
@@ -174,8 +176,9 @@ func (n *Node) openLogs() error {
 	if err != nil {
 		return err
 	}
-	n.stable = &guardedStable{store: &checkedStable{stores.Stable}, watch: n.watch, fail: n.fail}
-	n.logs = &guardedLog{LogStore: amendedLog{cache, amended}, watch: n.watch, fail: n.fail, applied: func() uint64 {
+	guard := logstore.Guard{Begin: func(operation string) func() { return n.watch.Begin(operation, ExitLogStore) }, Fail: n.failStore}
+	n.stable = &logstore.GuardedStable{Store: &logstore.ChecksumStable{StableStore: stores.Stable}, Guard: guard}
+	n.logs = &logstore.GuardedLog{LogStore: amendedLog{cache, amended}, Guard: guard, Applied: func() uint64 {
 		index, _ := n.replica.machine().Applied()
 		return index
 	}}
@@ -223,7 +226,7 @@ func (n *Node) Run(ctx context.Context) error {
 	served := make(chan struct{})
 	back.Go(func() error { defer close(served); return n.serveAPI(serving) }) // answers
 	n.sendOn = func() { endServing(); <-served }
-	back.Go(func() error { return n.secure.watch(background, n.isListed, n.isRevoked) }) // ends connections whose certificates do not count any more
+	back.Go(func() error { return n.secure.Watch(background, n.isListed, n.isRevoked) }) // ends connections whose certificates do not count any more
 	back.Go(func() error { return n.askNeighbours(background) })
 	back.Go(func() error { return n.reclaimSpace(background) })
 	back.Go(func() error { return n.recordHistory(background) })
@@ -293,7 +296,7 @@ func (n *Node) fail(code int, reason string) {
 	if !n.failed.CompareAndSwap(nil, failure) {
 		return
 	}
-	within(lastWords, func() { n.logger.Error("node is stopping", "code", code, "reason", reason) }) // whoever reads them may wait for the disk that hangs
+	diskguard.BestEffort(func() { n.logger.Error("node is stopping", "code", code, "reason", reason) }) // whoever reads them may wait for the disk that hangs
 	n.cfg.Exit(code)
 	n.stop(failure) // only where Exit returns: in tests
 }
@@ -342,6 +345,6 @@ func (n *Node) LeaderAPI() (address string, known bool) {
 		return "", false
 	}
 	leader, _ := i.raft.LeaderWithID()
-	_, address = splitAddress(leader)
+	_, address = transport.SplitAddress(leader)
 	return address, address != ""
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
 func TestNode_OneNodeFoundsACluster(t *testing.T) {
@@ -16,7 +18,7 @@ func TestNode_OneNodeFoundsACluster(t *testing.T) {
 			t.Error("the job is not in the state")
 		}
 		cluster := n.ClusterID()
-		if len(cluster) != clusterIDLen {
+		if len(cluster) != transport.ClusterIDLen {
 			t.Errorf("cluster id %q", cluster)
 		}
 		if address, known := n.LeaderAPI(); !known || address != "n1:2" {

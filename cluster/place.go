@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -71,7 +72,7 @@ func (i *instance) astray() bool {
 // findPlace asks the others, one after another, what they have under this node's id, and mends it; met: one of its cluster has answered.
 func (n *Node) findPlace(ctx context.Context, i *instance) (met bool, err error) {
 	if i.raft.State() == raft.Leader && i.astray() {
-		raftAddress, apiAddress := splitAddress(i.transport.LocalAddr())
+		raftAddress, apiAddress := transport.SplitAddress(i.transport.LocalAddr())
 		_, err := n.AddNode(ctx, n.cfg.NodeID, raftAddress, apiAddress, n.ClusterID())
 		return false, err
 	}
@@ -115,7 +116,7 @@ func (n *Node) acquaintances(i *instance) []string {
 	all := slices.Clone(n.cfg.Join)
 	servers, _ := i.members()
 	for _, s := range servers {
-		if _, address := splitAddress(s.Address); string(s.ID) != n.cfg.NodeID {
+		if _, address := transport.SplitAddress(s.Address); string(s.ID) != n.cfg.NodeID {
 			all = append(all, address)
 		}
 	}
@@ -135,7 +136,7 @@ func (n *Node) checkAlone(ctx context.Context) error {
 	addresses := []string{n.cfg.APIAdvertise}
 	if _, committed := n.replica.machine().Configuration(); len(committed) > 0 {
 		if s, known := member(raft.DecodeConfiguration(committed).Servers, n.cfg.NodeID); known {
-			_, address := splitAddress(s.Address)
+			_, address := transport.SplitAddress(s.Address)
 			addresses = append(addresses, address)
 		}
 	}

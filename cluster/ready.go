@@ -1,6 +1,10 @@
 package cluster
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+)
 
 // stuckTicks is for how many looks, one a second, a state may stand still while there is more to apply, or a write be under way.
 const stuckTicks = 3
@@ -45,10 +49,10 @@ func (n *Node) Unready() string {
 	if n.progress.stands() {
 		return "the node has stopped applying log entries"
 	}
-	if what := n.watch.hanging(); what != "" { // before the disk is asked for its room
+	if what := n.watch.Stalled(); what != "" { // before the disk is asked for its room
 		return "the disk is stalled: " + what + " has not returned"
 	}
-	if err := checkRoom(n.cfg.FS, n.cfg.DataDir); err != nil {
+	if err := diskguard.CheckSpace(n.cfg.FS, n.cfg.DataDir); err != nil {
 		return err.Error()
 	}
 	if _, leads := n.Leading(); !leads && !n.current.Load() {
@@ -59,7 +63,7 @@ func (n *Node) Unready() string {
 
 // DiskFree is how many bytes the disk of the data directory has left, if that is known.
 func (n *Node) DiskFree() (free uint64, known bool) {
-	if n.watch.hanging() != "" {
+	if n.watch.Stalled() != "" {
 		return 0, false // who asks would hang too
 	}
 	disk, err := n.cfg.FS.GetDiskUsage(n.cfg.DataDir)

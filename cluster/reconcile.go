@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/hashicorp/raft"
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
 
 // restore installs a snapshot from the leader.
@@ -40,7 +40,7 @@ func (i *instance) restore(source io.ReadCloser) error {
 		return err
 	}
 	if last < meta.Index {
-		return n.discardLog()
+		return n.logs.Discard()
 	}
 	n.logger.Warn("the log conflicts with the installed state; restarting Raft", "log_until", last, "state_at", meta.Index)
 	i.conflict <- struct{}{}
@@ -64,7 +64,7 @@ func (n *Node) reconcile() error {
 	if index == 0 {
 		return nil
 	}
-	if term, err := n.stable.GetUint64([]byte("CurrentTerm")); isKeyMissing(err) || err == nil && term == 0 {
+	if term, err := n.stable.GetUint64([]byte("CurrentTerm")); logstore.IsNotFound(err) || err == nil && term == 0 {
 		return &ExitError{Code: ExitCorruption, Reason: fmt.Sprintf(
 			"the state in %s is at index %d, but the node's votes are missing, so it could vote twice; empty the data "+
 				"directory, remove the node from the cluster and add it under a new ID", n.cfg.DataDir, index)}
@@ -88,14 +88,14 @@ func (n *Node) reconcile() error {
 				"that this node acknowledged; empty the data directory and restart the node to rejoin the cluster", n.cfg.DataDir, index, term)}
 	}
 	n.logger.Warn("discarding the log, which lacks the state's last entry: a snapshot was installed just before the node stopped", "index", index, "term", term)
-	return n.discardLog()
+	return n.logs.Discard()
 }
 
 // logAgrees reports whether the log goes on from a state at this index and term: it has that very
 // entry, or the state was installed at this index, and the log was appended to since. (What it has then
 // may be acknowledged to a leader: to discard it would be to lose it.)
 func (n *Node) logAgrees(index, term uint64) (bool, error) {
-	if holds, err := n.logs.holds(index, term); err != nil || holds {
+	if holds, err := n.logs.Holds(index, term); err != nil || holds {
 		return holds, err
 	}
 	state, err := n.replica.dir.current()
@@ -104,29 +104,4 @@ func (n *Node) logAgrees(index, term uint64) (bool, error) {
 	}
 	first, err := n.logs.FirstIndex()
 	return state.installed == index && (first == 0 || first == index+1), err
-}
-
-// discardLog removes the whole log. The state, which is on disk, covers what of it was committed.
-func (n *Node) discardLog() error {
-	first, err := n.logs.FirstIndex()
-	if err != nil || first == 0 {
-		return err
-	}
-	last, err := n.logs.LastIndex()
-	if err != nil {
-		return err
-	}
-	return deleteDownwards(n.logs.deleteSome, first, last)
-}
-
-// holds reports whether the log has entry index of this term.
-func (g *guardedLog) holds(index, term uint64) (bool, error) {
-	var entry raft.Log
-	switch err := g.GetLog(index, &entry); {
-	case errors.Is(err, raft.ErrLogNotFound):
-		return false, nil
-	case err != nil:
-		return false, err
-	}
-	return entry.Term == term, nil
 }

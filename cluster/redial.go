@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
 // trackDials lets the node close its connections to an address at which the wrong node answered.
@@ -29,7 +31,7 @@ func (n *Node) trackDials() {
 
 // redialRaft makes the next Raft calls to an address resolve it again.
 func (n *Node) redialRaft(address raft.ServerAddress) {
-	raftAddress, _ := splitAddress(address)
+	raftAddress, _ := transport.SplitAddress(address)
 	n.dialed.Disconnect(raftAddress)
 }
 
@@ -37,7 +39,7 @@ func (n *Node) redialRaft(address raft.ServerAddress) {
 func (n *Node) memberAtAPI(address string) string {
 	if i := n.instance.Load(); i != nil {
 		for _, s := range i.raft.GetConfiguration().Configuration().Servers {
-			if _, api := splitAddress(s.Address); api == address {
+			if _, api := transport.SplitAddress(s.Address); api == address {
 				return string(s.ID)
 			}
 		}

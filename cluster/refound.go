@@ -18,6 +18,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -177,7 +180,7 @@ func cloneState(from, to string) error {
 			return err
 		}
 	}
-	return syncDir(vfs.Default, to)
+	return durable.SyncDir(vfs.Default, to)
 }
 
 // member writes what a node has beside its state.
@@ -186,7 +189,7 @@ func (f Refound) member(dir string, term uint64, who identity) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join((&checkedStable{logs.Stable}).SetUint64(termKey, term), logs.Close()); err != nil {
+	if err := errors.Join((&logstore.ChecksumStable{StableStore: logs.Stable}).SetUint64([]byte(logstore.TermKey), term), logs.Close()); err != nil {
 		return err
 	}
 	return writeIdentity(vfs.Default, dir, who)
@@ -199,7 +202,7 @@ var machineRecord = []byte("\x01state")
 // something new to know each other by.
 func rename(fs vfs.FS, path, before string, guarded bool, gap uint64) (after string, err error) {
 	old, err := hex.DecodeString(before)
-	if err != nil || len(old) != clusterIDLen/2 {
+	if err != nil || len(old) != transport.ClusterIDLen/2 {
 		return "", fmt.Errorf("the state is from cluster %q, which was never initialized", before)
 	}
 	db, err := pebble.Open(path, &pebble.Options{FS: fs, DisableWAL: true, FormatMajorVersion: pebble.FormatTableFormatV6, Logger: quiet{}})

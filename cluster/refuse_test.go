@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/durable"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -50,12 +52,12 @@ func TestOpen_RefusesWhatDoesNotBelongTogether(t *testing.T) {
 	}{
 		{"another node's directory", func(w *world, n *testNode, c *Config) { c.NodeID = "n2" }, `belongs to node "n1", not "n2"`},
 		{"no identity", func(w *world, n *testNode, c *Config) { n.disk.Remove("/data/node.json") }, "node.json is missing"},
-		{"damaged identity", func(w *world, n *testNode, c *Config) { writeFile(n.disk, "/data", identityFile, []byte("{")) }, "is corrupt"},
+		{"damaged identity", func(w *world, n *testNode, c *Config) { durable.WriteFile(n.disk, "/data", identityFile, []byte("{")) }, "is corrupt"},
 		{"a newer version's directory", func(w *world, n *testNode, c *Config) {
-			writeFile(n.disk, "/data", identityFile, []byte(`{"format":2,"node":"n1"}`))
+			durable.WriteFile(n.disk, "/data", identityFile, []byte(`{"format":2,"node":"n1"}`))
 		}, "newer version"},
 		{"another cluster's state", func(w *world, n *testNode, c *Config) {
-			writeIdentity(n.disk, "/data", identity{Node: "n1", Cluster: strings.Repeat("0", clusterIDLen)})
+			writeIdentity(n.disk, "/data", identity{Node: "n1", Cluster: strings.Repeat("0", transport.ClusterIDLen)})
 		}, "is from cluster"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -84,7 +85,7 @@ func (e LogRecord) Apply(m *fsm.Machine) (*fsm.Result, error) {
 // Entries at the end may never have been committed. Nothing is changed.
 func WalkLog(ctx context.Context, dataDir string, visit func(LogRecord) error) error {
 	path := filepath.Join(dataDir, "raft")
-	if _, err := os.Stat(filepath.Join(path, stableFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(path, logstore.StableFile)); err != nil {
 		return fmt.Errorf("cluster: %s is not a node's data directory: %w", dataDir, err)
 	}
 	lock, err := lockDataDir(vfs.Default, dataDir)
@@ -95,11 +96,11 @@ func WalkLog(ctx context.Context, dataDir string, visit func(LogRecord) error) e
 	if err != nil {
 		return errors.Join(err, lock.Close())
 	}
-	store, err := openReadOnly(path)
+	store, err := logstore.OpenReadOnly(path)
 	if err != nil {
 		return errors.Join(err, lock.Close())
 	}
-	return errors.Join(walk(ctx, amendedLog{&checkedLog{LogStore: store}, amended}, visit), store.Close(), lock.Close())
+	return errors.Join(walk(ctx, amendedLog{&logstore.ChecksumLog{LogStore: store}, amended}, visit), store.Close(), lock.Close())
 }
 
 func walk(ctx context.Context, log raft.LogStore, visit func(LogRecord) error) error {

@@ -11,6 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
+	"github.com/fanfold/fanfold/cluster/internal/durable"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -24,7 +26,7 @@ type replica struct {
 	disk    vfs.FS // for the machine
 	options fsm.Options
 	logger  *slog.Logger
-	watch   *watchdog
+	watch   *diskguard.Watchdog
 	fail    func(code int, reason string)
 	now     atomic.Pointer[[]*raft.Log] // are being applied
 	applied func()                      // called after commands were applied
@@ -38,17 +40,17 @@ type replica struct {
 	retired  sync.WaitGroup // machines that were replaced and are closed after a while
 }
 
-func openReplica(dir *stateDir, options fsm.Options, logger *slog.Logger, watch *watchdog, fail func(int, string)) (*replica, error) {
+func openReplica(dir *stateDir, options fsm.Options, logger *slog.Logger, watch *diskguard.Watchdog, fail func(int, string)) (*replica, error) {
 	now, err := dir.current()
 	if err != nil {
 		return nil, err
 	}
-	disk := watchedFS{dir.fs, watch}
+	disk := watch.WatchFS(dir.fs, ExitStateStore)
 	machine, err := fsm.Open(disk, dir.join(now.name()), options)
 	if err != nil {
 		return nil, err
 	}
-	if err := syncDir(dir.fs, dir.path); err != nil {
+	if err := durable.SyncDir(dir.fs, dir.path); err != nil {
 		return nil, errors.Join(err, machine.Close())
 	}
 	return &replica{dir: dir, disk: disk, options: options, logger: logger, watch: watch, fail: fail, current: machine,
@@ -107,7 +109,7 @@ type localSnapshot struct {
 	of      *fsm.Machine
 }
 
-// Persist makes the state durable. When it returns nil, Raft may cut the log (guardedLog sees to it
+// Persist makes the state durable. When it returns nil, Raft may cut the log (logstore.GuardedLog sees to it
 // that the log keeps what the flush did not reach).
 func (s *localSnapshot) Persist(to raft.SnapshotSink) error {
 	k, ok := to.(*sink)
@@ -140,8 +142,8 @@ func (r *replica) Close() error {
 	close(r.closing)
 	r.retired.Wait()
 	m := r.machine()
-	defer r.watch.beginLong("close the state", m.TableWrites, func() *ExitError {
-		return &ExitError{ExitStateStore, "timed out closing the state: a read is still in progress"}
+	defer r.watch.BeginLong("close the state", m.TableWrites, func() (int, string) {
+		return ExitStateStore, "timed out closing the state: a read is still in progress"
 	})()
 	return m.Close()
 }

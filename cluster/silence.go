@@ -1,11 +1,12 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/logstore"
 )
 
 // A leader whose machine dies closes nothing. Raft's followers look for its heartbeats at random moments, one to two timeouts apart, and
@@ -76,7 +77,7 @@ type timedTerms struct {
 func (s timedTerms) SetUint64(key []byte, value uint64) error {
 	began := time.Now()
 	err := s.StableStore.SetUint64(key, value)
-	if bytes.Equal(key, termKey) {
+	if string(key) == logstore.TermKey {
 		s.took(time.Since(began))
 	}
 	return err

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
 // TestMissLeader_ASilentOneIsReplacedWithinASecond, of virtual time, whichever follower has its last entry.
@@ -70,7 +72,7 @@ func TestVotedIn_SlowDisksElectALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)
-		w.calls = raftDialTimeout
+		w.calls = transport.CallTimeout
 		var takes atomic.Int64
 		for _, id := range ids {
 			w.start(id, func(c *Config) {

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/diskguard"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -92,7 +93,9 @@ func (s *snapshotStore) newID(kind string) (int, string) {
 	return s.last, fmt.Sprintf("%s-%d", kind, s.last)
 }
 
-func (s *snapshotStore) room() room { return room{fs: s.fs, path: s.replica.dir.path} }
+func (s *snapshotStore) room() diskguard.SpaceGuard {
+	return diskguard.NewSpaceGuard(s.fs, s.replica.dir.path)
+}
 
 func (s *snapshotStore) path(id string) string { return s.replica.dir.join(id) }
 
@@ -135,7 +138,7 @@ func (o *outgoing) Close() error {
 type spoolWriter struct {
 	to   io.Writer
 	down <-chan struct{}
-	room room
+	room diskguard.SpaceGuard
 	n    int64
 }
 
@@ -145,7 +148,7 @@ func (s *spoolWriter) Write(p []byte) (int, error) {
 		return 0, errors.New("cluster: this node is stopping")
 	default:
 	}
-	if err := s.room.use(len(p)); err != nil {
+	if err := s.room.Use(len(p)); err != nil {
 		return 0, err
 	}
 	n, err := s.to.Write(p)
@@ -170,7 +173,7 @@ type sink struct {
 	store *snapshotStore
 	meta  *raft.SnapshotMeta
 	file  vfs.File
-	room  room
+	room  diskguard.SpaceGuard
 	local bool // no bytes come: the state was flushed
 }
 
@@ -182,7 +185,7 @@ func (k *sink) ID() string {
 }
 
 func (k *sink) Write(p []byte) (int, error) {
-	if err := k.room.use(len(p)); err != nil {
+	if err := k.room.Use(len(p)); err != nil {
 		return 0, err
 	}
 	if k.file == nil {

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -160,7 +161,7 @@ func (n *Node) pollVoters(ctx context.Context, voters []raft.Server, own fsm.Has
 
 // peerHash returns a member's hash at index, or "" if the member does not provide it.
 func (n *Node) peerHash(ctx context.Context, s raft.Server, index uint64) string {
-	_, address := splitAddress(s.Address)
+	_, address := transport.SplitAddress(s.Address)
 	answer, err := n.client(address).NodeHash(ctx, connect.NewRequest(&apiv1.NodeHashRequest{Index: index, WaitMs: peerHashWait.Milliseconds()}))
 	if err != nil || answer.Msg.GetNodeId() != string(s.ID) {
 		return ""

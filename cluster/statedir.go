@@ -4,11 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"os"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/cluster/internal/durable"
 )
 
 // stateDir is the directory of the state machine's data:
@@ -44,7 +45,7 @@ func (c current) name() string { return fmt.Sprintf("%06d", c.number) }
 // openStateDir makes the directory when it is missing, and removes what a crash left over.
 func openStateDir(fs vfs.FS, path string) (*stateDir, error) {
 	d := &stateDir{fs: fs, path: path}
-	if err := makeDir(fs, path); err != nil {
+	if err := durable.MakeDir(fs, path); err != nil {
 		return nil, err
 	}
 	now, err := d.current()
@@ -75,7 +76,7 @@ func (d *stateDir) join(name string) string { return d.fs.PathJoin(d.path, name)
 
 // current reads CURRENT; number is 0 when there is none yet.
 func (d *stateDir) current() (c current, err error) {
-	content, err := readFile(d.fs, d.join(currentFile))
+	content, err := durable.ReadFile(d.fs, d.join(currentFile))
 	if errors.Is(err, os.ErrNotExist) {
 		return current{}, nil
 	}
@@ -89,7 +90,7 @@ func (d *stateDir) current() (c current, err error) {
 		sum = c.sum()
 	}
 	if err != nil || c.number == 0 || sum != c.sum() || strings.IndexByte(string(content), '\n') != len(content)-1 {
-		return current{}, fmt.Errorf("cluster: %s: %w", d.join(currentFile), wrong("unexpected content %q", content))
+		return current{}, fmt.Errorf("cluster: %s: %w", d.join(currentFile), durable.Corruptf("unexpected content %q", content))
 	}
 	return c, nil
 }
@@ -104,72 +105,8 @@ func (d *stateDir) flip(to current) error {
 
 // prepare is the first half of flip: it may fail, and nothing has changed.
 func (d *stateDir) prepare(to current) error {
-	return writeTemporary(d.fs, d.path, currentFile, fmt.Appendf(nil, "%s %d %08x\n", to.name(), to.installed, to.sum()))
+	return durable.WriteTemporary(d.fs, d.path, currentFile, fmt.Appendf(nil, "%s %d %08x\n", to.name(), to.installed, to.sum()))
 }
 
 // commit is the second half.
-func (d *stateDir) commit() error { return replaceFile(d.fs, d.path, currentFile) }
-
-// readFile reads a small file.
-func readFile(fs vfs.FS, path string) ([]byte, error) {
-	f, err := fs.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return io.ReadAll(f)
-}
-
-// writeFile replaces dir/name by content, at once and durably.
-func writeFile(fs vfs.FS, dir, name string, content []byte) error {
-	if err := writeTemporary(fs, dir, name, content); err != nil {
-		return err
-	}
-	return replaceFile(fs, dir, name)
-}
-
-func writeTemporary(fs vfs.FS, dir, name string, content []byte) error {
-	f, err := fs.Create(fs.PathJoin(dir, name+".tmp"), vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	return errors.Join(err, f.Sync(), f.Close())
-}
-
-// replaceFile puts what writeTemporary has written in place of dir/name.
-func replaceFile(fs vfs.FS, dir, name string) error {
-	if err := fs.Rename(fs.PathJoin(dir, name+".tmp"), fs.PathJoin(dir, name)); err != nil {
-		return err
-	}
-	return syncDir(fs, dir)
-}
-
-// makeDir makes a directory, and those above it that are missing, durably: each is on the disk before the next is made in it. One
-// that is there may have been made by a process that ended before it could sync it.
-func makeDir(fs vfs.FS, path string) error {
-	above := fs.PathDir(path)
-	if _, err := fs.Stat(path); !errors.Is(err, os.ErrNotExist) {
-		if err = syncDir(fs, above); errors.Is(err, os.ErrPermission) {
-			return nil // it may be entered and not read, so it is somebody else's, and so is what lies in it
-		}
-		return err
-	}
-	if above != path {
-		if err := makeDir(fs, above); err != nil {
-			return err
-		}
-	}
-	if err := fs.MkdirAll(path, 0o700); err != nil {
-		return err
-	}
-	return syncDir(fs, above)
-}
-
-func syncDir(fs vfs.FS, path string) error {
-	dir, err := fs.OpenDir(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
+func (d *stateDir) commit() error { return durable.CommitTemporary(d.fs, d.path, currentFile) }

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -40,12 +41,12 @@ func (n *Node) Status() Status {
 		return s
 	}
 	leaderAddress, leader := i.raft.LeaderWithID()
-	_, s.LeaderAddress = splitAddress(leaderAddress)
+	_, s.LeaderAddress = transport.SplitAddress(leaderAddress)
 	s.LeaderID = string(leader)
 	s.Term, s.CommitIndex = i.raft.CurrentTerm(), i.raft.CommitIndex()
 	s.FirstLogIndex, _ = n.logs.FirstIndex()
 	s.LastLogIndex, _ = n.logs.LastIndex()
-	s.LogBytes = n.logs.bytes.sum()
+	s.LogBytes = n.logs.Size.Appended()
 	leads := i.raft.State() == raft.Leader
 	s.Advertised = string(i.transport.LocalAddr())
 	servers, index := i.members()
@@ -53,7 +54,7 @@ func (n *Node) Status() Status {
 	first, ahead := n.neighbours.first(), n.clocksAhead()
 	for _, server := range servers {
 		node := NodeStatus{ID: string(server.ID), Voter: server.Suffrage == raft.Voter, Leader: server.ID == leader}
-		node.RaftAddress, node.APIAddress = splitAddress(server.Address)
+		node.RaftAddress, node.APIAddress = transport.SplitAddress(server.Address)
 		self := node.ID == n.cfg.NodeID
 		if self {
 			node.Reachable, node.AppliedIndex, node.Behind, node.NewestVersion = true, applied, uint64(first), n.cfg.knows

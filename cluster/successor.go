@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
 // A process that ends has its connections closed by the system. So the followers of a killed leader need not wait for heartbeats that do not
@@ -64,7 +66,7 @@ func (i *instance) succeed(ctx context.Context) {
 
 // gone reports whether nobody listens at a node's address, on a machine that answers.
 func (i *instance) gone(ctx context.Context, address raft.ServerAddress) bool {
-	raftAddress, _ := splitAddress(address)
+	raftAddress, _ := transport.SplitAddress(address)
 	for range looks {
 		conn, err := i.node.cfg.DialRaft(raftAddress, lookTime)
 		if err != nil {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 )
 
 // listener hears what nodes say.
@@ -65,7 +67,7 @@ func TestSucceed_TheEndOfTheLeaderIsNoticedByItsConnections(t *testing.T) {
 	for len(heard) > 0 {
 		<-heard
 	}
-	if err := closeTransport(nodes[first].instance.Load().transport); err != nil {
+	if err := transport.Close(nodes[first].instance.Load().transport); err != nil {
 		t.Fatal(err)
 	}
 	for said := range heard {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/fanfold/fanfold/cluster/internal/transport"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
@@ -76,7 +77,7 @@ func (i *instance) foundersKnow(ctx context.Context) uint32 {
 
 // askMember asks a member of Raft's configuration, and makes sure that it is the one.
 func (n *Node) askMember(ctx context.Context, s raft.Server) (neighbour, error) {
-	_, api := splitAddress(s.Address)
+	_, api := transport.SplitAddress(s.Address)
 	one, err := n.ask(ctx, api)
 	if err == nil && one.id != string(s.ID) {
 		err = refusal(fsm.CodeConflict, "the node at %s is %s, not %s", api, one.id, s.ID)

@@ -36,7 +36,7 @@ var inner = map[string]string{
 	"fsm/unique":    "drainPollMaxMS drainPollMinMS mergedMax",
 	"fsm/view":      "aheadMax",
 	"fsm/webhooks":  "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin timeoutMinMS",
-	"cluster":       "boltDepthMax deliveryErrorMax gapAgeMax maxPendingHashes misreadMax strangersMax",
+	"cluster":       "deliveryErrorMax gapAgeMax maxPendingHashes misreadMax",
 	"cluster/api": "answerMax chunksMax deadGroupsMax drainMax durationMaxMS errorTypeMax holdMax instantMinMS noteMax peersMax needsMax previewMax " +
 		"reasonMax rollMax timeMaxMS ttlMaxMS ttlMinMS unknownMax waitMax watchMin",
 	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxWrapped maxFlights maxLogMessage maxMessage maxReportBytes maxReports maxSessionLog maxTaskLog missesMax overridesMax",

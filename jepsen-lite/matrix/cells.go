@@ -35,6 +35,12 @@ func proxied(c Cell) Cell {
 	return c
 }
 
+// inBolt is a cell that runs with --log-store bolt, whatever the seed.
+func inBolt(c Cell) Cell {
+	c.LogStore = "bolt"
+	return c
+}
+
 func (c Cell) String() string {
 	name := c.Workload + " × " + cmp.Or(strings.Join(c.Nemeses, ","), "nothing")
 	if c.Secure {
@@ -53,7 +59,7 @@ func (c Cell) String() string {
 var smoke = []Cell{
 	cell("submit", "kill-leader", "kill-worker"),
 	secure(cell("map-reduce", "kill-leader", "kill-worker")),
-	cell("sagas", "kill-leader", "kill-worker"),
+	inBolt(cell("sagas", "kill-leader", "kill-worker")),
 	proxied(cell("dag", "kill-leader", "pause-leader")),
 	cell("lease", "pause-worker"),
 	cell("submit", "partition-half", "one-way-in"),
@@ -123,7 +129,7 @@ func Cells(tier string, seed uint64) (cells []Cell, left []string, err error) {
 	}
 	r := rand.New(rand.NewPCG(seed, 5<<32))
 	for i := range cells {
-		if cells[i].LogStore = "wal"; r.IntN(boltOneIn) == 0 {
+		if cells[i].LogStore = cmp.Or(cells[i].LogStore, "wal"); r.IntN(boltOneIn) == 0 {
 			cells[i].LogStore = "bolt"
 		}
 		if tier != "smoke" {

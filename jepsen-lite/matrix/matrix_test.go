@@ -111,6 +111,11 @@ func TestCells_TheTiersOfThisProgramAreNotEmpty(t *testing.T) {
 			}
 		}
 	}
+	for seed := range uint64(100) {
+		if cells, _, _ := Cells("smoke", seed); !slices.ContainsFunc(cells[:3], func(c Cell) bool { return c.LogStore == "bolt" }) {
+			t.Errorf("seed %d: no early cell of the smoke tier uses bolt", seed)
+		}
+	}
 	if _, _, err := Cells("weekly", 1); err == nil {
 		t.Error("a tier that there is not is not refused")
 	}

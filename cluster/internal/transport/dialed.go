@@ -5,9 +5,9 @@ import (
 	"sync"
 )
 
-// Dialed tracks outgoing connections by address. Connection pools never resolve a name again while a
-// connection works, so one that stale DNS has led to the wrong node must be closed from outside. The
-// zero value is ready, and safe for concurrent use.
+// Dialed tracks outgoing connections by address. Connection pools never resolve a name again while
+// a connection works, so one that stale DNS has led to the wrong node must be closed from outside.
+// The zero value is ready, and safe for concurrent use.
 type Dialed struct {
 	mu    sync.Mutex
 	conns map[*dialedConn]bool

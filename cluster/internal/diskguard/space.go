@@ -1,0 +1,64 @@
+package diskguard
+
+import (
+	"fmt"
+	"io"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// A received snapshot needs space for two more copies of the state, and a sent one for one. If a
+// transfer filled the disk, the node would exit, and again after each restart. So transfers stop
+// while the node still has space for its log.
+const (
+	keptBytes  = 512 << 20
+	keptShare  = 20       // but at most this fraction of a small disk
+	checkEvery = 32 << 20 // bytes written between two checks
+)
+
+// keptOf is the space that transfers leave free on a disk.
+func keptOf(disk vfs.DiskUsage) uint64 { return min(keptBytes, disk.TotalBytes/keptShare) }
+
+// CheckSpace returns an error if the disk of path is nearly full. Unknown usage is no error.
+func CheckSpace(fs vfs.FS, path string) error {
+	disk, err := fs.GetDiskUsage(path)
+	if err != nil || disk.AvailBytes >= keptOf(disk) {
+		return nil
+	}
+	return fmt.Errorf("%s has %d MiB left: make room, and the state transfer resumes automatically: %w", path, disk.AvailBytes>>20, syscall.ENOSPC)
+}
+
+// SpaceGuard calls CheckSpace periodically during a long write.
+type SpaceGuard struct {
+	fs   vfs.FS
+	path string
+	left int // bytes until the next check
+}
+
+// NewSpaceGuard guards writes to the disk of path.
+func NewSpaceGuard(fs vfs.FS, path string) SpaceGuard { return SpaceGuard{fs: fs, path: path} }
+
+// Use is called before so many bytes are written.
+func (r *SpaceGuard) Use(bytes int) error {
+	if r.left -= bytes; r.left > 0 {
+		return nil
+	}
+	r.left = checkEvery
+	return CheckSpace(r.fs, r.path)
+}
+
+// Reader guards a stream whose bytes will be written to the disk.
+func (r SpaceGuard) Reader(from io.Reader) io.Reader { return &guardedReader{from, r} }
+
+type guardedReader struct {
+	from  io.Reader
+	guard SpaceGuard
+}
+
+func (r *guardedReader) Read(p []byte) (int, error) {
+	if err := r.guard.Use(len(p)); err != nil {
+		return 0, err
+	}
+	return r.from.Read(p)
+}

@@ -1,0 +1,47 @@
+package transport
+
+import (
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	// maxHandshakes limits the connections that have not finished their handshake. Beyond it the
+	// oldest is closed, so that stalled connections cannot lock clients out.
+	maxHandshakes = 1024
+	// HandshakeTimeout limits a TLS handshake, and the wait for a preamble.
+	HandshakeTimeout = 5 * time.Second
+)
+
+// handshakes limits pending handshakes. The zero value is ready.
+type handshakes struct {
+	mu     sync.Mutex // guards what follows
+	last   uint64
+	oldest uint64 // no connection has a lower number
+	conns  map[uint64]net.Conn
+}
+
+// add counts a connection until release is called.
+func (s *handshakes) add(conn net.Conn) (release func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.conns == nil {
+		s.conns = map[uint64]net.Conn{}
+	}
+	for len(s.conns) >= maxHandshakes {
+		if old, found := s.conns[s.oldest]; found {
+			delete(s.conns, s.oldest)
+			_ = old.Close()
+		}
+		s.oldest++
+	}
+	s.last++
+	number := s.last
+	s.conns[number] = conn
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.conns, number)
+	}
+}

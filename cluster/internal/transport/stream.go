@@ -1,0 +1,118 @@
+package transport
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// NewStreamLayer serves one Raft instance on an open listener.
+func NewStreamLayer(listener net.Listener, dial DialFunc, self raft.ServerAddress, clusterID func() string) *StreamLayer {
+	return &StreamLayer{Listener: listener, dial: dial, self: self, clusterID: clusterID, OnPeerClosed: func() {}, open: map[net.Conn]bool{}}
+}
+
+// DialFunc connects to a host and port.
+type DialFunc func(address string, timeout time.Duration) (net.Conn, error)
+
+// StreamLayer carries Raft over TCP. Each connection starts with a preamble that names the cluster,
+// so that a node of another cluster is rejected. Set the exported fields before the first use.
+type StreamLayer struct {
+	net.Listener
+	dial      DialFunc
+	self      raft.ServerAddress
+	clusterID func() string // hex, or "" if not known yet
+
+	// With TLS, the peer must be a member, and the one that is expected at its address.
+	TLS      *TLS                                       // nil: no TLS
+	IDAt     func(raft.ServerAddress) string            // the node expected at an address, or ""
+	IsMember func(ctx context.Context, id string) error // returns nil for a member
+
+	handshakes   handshakes
+	OnPeerClosed func() // called when a peer closes a connection that it opened
+
+	mu     sync.Mutex // guards what follows
+	closed bool
+	open   map[net.Conn]bool
+}
+
+// Addr returns this node's address as Raft knows it.
+func (l *StreamLayer) Addr() net.Addr { return nodeAddr(l.self) }
+
+type nodeAddr string
+
+func (nodeAddr) Network() string  { return "tcp" }
+func (a nodeAddr) String() string { return string(a) }
+
+// Dial connects to the Raft half of address.
+func (l *StreamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	raftAddress, _ := SplitAddress(address)
+	conn, err := l.dial(raftAddress, timeout)
+	if err != nil {
+		return nil, err
+	}
+	if l.TLS != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), min(timeout, HandshakeTimeout))
+		defer cancel()
+		if conn, err = l.TLS.DialNode(ctx, conn, l.IDAt(address)); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := conn.Write(preamble(l.clusterID())); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return l.track(conn)
+}
+
+// Accept does not block on the peer: the goroutine that serves a connection reads its preamble.
+func (l *StreamLayer) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	inbound := &inboundConn{Conn: conn, clusterID: l.clusterID, release: l.handshakes.add(conn), onPeerClosed: l.OnPeerClosed}
+	if l.TLS != nil {
+		inbound.raw = &peerConn{Conn: conn, owner: l.TLS}
+		inbound.secured = tls.Server(inbound.raw, l.TLS.folder.ServerConfig())
+		inbound.Conn, inbound.isMember = inbound.secured, l.IsMember
+	}
+	return l.track(inbound)
+}
+
+// Close closes the listener and all connections. Raft's transport would leave inbound ones open.
+func (l *StreamLayer) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.closed = true
+	for conn := range l.open {
+		conn.Close()
+	}
+	return l.Listener.Close()
+}
+
+func (l *StreamLayer) track(conn net.Conn) (net.Conn, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed {
+		conn.Close()
+		return nil, net.ErrClosed
+	}
+	l.open[conn] = true
+	return &trackedConn{Conn: conn, layer: l}, nil
+}
+
+type trackedConn struct {
+	net.Conn
+	layer *StreamLayer
+}
+
+func (c *trackedConn) Close() error {
+	c.layer.mu.Lock()
+	delete(c.layer.open, c.Conn)
+	c.layer.mu.Unlock()
+	return c.Conn.Close()
+}

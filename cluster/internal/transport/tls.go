@@ -1,0 +1,192 @@
+package transport
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+)
+
+// TLS holds a node's certificates. It tracks the connections that use them, to close those whose
+// peer's certificate has expired, lost its CA, or been revoked.
+type TLS struct {
+	folder *certs.Folder
+	logger *slog.Logger
+
+	mu   sync.Mutex // guards what follows
+	open map[*peerConn]bool
+}
+
+// peerConn lies below a *tls.Conn, which cannot be wrapped because net/http checks for that type.
+type peerConn struct {
+	net.Conn
+	owner *TLS
+	chain []*x509.Certificate // the peer's certificates
+
+	isRaft bool // accepted on the Raft port
+	listed bool // its node has been seen among the members
+}
+
+const (
+	reloadEvery = time.Second
+	expiresSoon = 30 * 24 * time.Hour
+	remindEvery = 24 * time.Hour // between warnings about expiry
+)
+
+// OpenTLS reads the certificates of a node. It returns nil if dir is "".
+func OpenTLS(dir, nodeID string, logger *slog.Logger) (*TLS, error) {
+	if dir == "" {
+		return nil, nil
+	}
+	folder, err := certs.OpenNode(dir, nodeID)
+	if err != nil {
+		return nil, fmt.Errorf("cluster: %w", err)
+	}
+	return &TLS{folder: folder, logger: logger, open: map[*peerConn]bool{}}, nil
+}
+
+// track registers a connection after its handshake.
+func (s *TLS) track(conn *peerConn, chain []*x509.Certificate) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	conn.chain = chain
+	s.open[conn] = true
+}
+
+func (c *peerConn) Close() error {
+	c.owner.mu.Lock()
+	delete(c.owner.open, c)
+	c.owner.mu.Unlock()
+	return c.Conn.Close()
+}
+
+// accept performs the server side of a handshake on the API port.
+func (s *TLS) accept(ctx context.Context, conn net.Conn) (*tls.Conn, error) {
+	raw := &peerConn{Conn: conn, owner: s}
+	secured := tls.Server(raw, s.folder.ServerConfig(certs.HTTP2, certs.HTTP1))
+	if err := secured.HandshakeContext(ctx); err != nil {
+		return nil, err
+	}
+	s.track(raw, secured.ConnectionState().PeerCertificates)
+	return secured, nil
+}
+
+// Identify returns whose certificate an API client has presented, or the zero value without one.
+func (s *TLS) Identify(chain []*x509.Certificate) (certs.Identity, error) {
+	if len(chain) == 0 {
+		return certs.Identity{}, nil
+	}
+	if err := s.folder.Current().Verify(chain, nil); err != nil {
+		return certs.Identity{}, err
+	}
+	who := certs.Of(chain[0])
+	if who.Role == "" {
+		return certs.Identity{}, fmt.Errorf("the certificate of %s has no URI SAN such as %s", chain[0].Subject, certs.Identity{Role: certs.Client, Name: "NAME"}.URL())
+	}
+	return who, nil
+}
+
+// DialNode performs the client side of a handshake with the node id, or with any node if id is "".
+func (s *TLS) DialNode(ctx context.Context, conn net.Conn, id string, protocols ...string) (net.Conn, error) {
+	raw := &peerConn{Conn: conn, owner: s}
+	secured, err := s.folder.DialedNode(ctx, raw, id, protocols...)
+	if err != nil {
+		return nil, err
+	}
+	s.track(raw, secured.ConnectionState().PeerCertificates)
+	return secured, nil
+}
+
+// Watch reloads the certificates and closes connections that are no longer allowed, until ctx is
+// done. It returns at once if s is nil.
+func (s *TLS) Watch(ctx context.Context, isListed, isRevoked func(id string) bool) error {
+	if s == nil {
+		return nil
+	}
+	ticker := time.NewTicker(reloadEvery)
+	defer ticker.Stop()
+	lastError, reminded := "", time.Time{}
+	for {
+		if ends := s.folder.Current().Cert.Leaf.NotAfter; time.Until(ends) < expiresSoon && time.Since(reminded) > remindEvery {
+			reminded = time.Now()
+			s.logger.Warn("this node's certificate expires soon, after which all connections will fail: renew it with `fanfold tls renew`", "expires", ends, "folder", s.folder.Dir())
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticker.C:
+		}
+		changed, closed, err := s.Reload()
+		if err != nil && err.Error() != lastError {
+			lastError = err.Error()
+			s.logger.Warn("the changed certificates are invalid; keeping the previous ones", "error", err)
+		}
+		if err == nil {
+			lastError = ""
+		}
+		closed += s.closeRemoved(isListed, isRevoked)
+		if changed || closed > 0 {
+			s.logger.Info("certificates checked", "changed", changed, "expire", s.folder.Current().Cert.Leaf.NotAfter, "connections_closed", closed)
+		}
+	}
+}
+
+// Reload reads the certificate files if they have changed, and closes the connections whose
+// certificates are no longer valid. After an error, the previous files stay in use.
+func (s *TLS) Reload() (changed bool, closed int, err error) {
+	changed, err = s.folder.Look()
+	return changed, s.closeInvalid(changed), err
+}
+
+// closeInvalid closes connections whose certificate has expired or, after a change, has no trusted
+// CA.
+func (s *TLS) closeInvalid(changed bool) (closed int) {
+	set, now := s.folder.Current(), time.Now()
+	s.mu.Lock()
+	var invalid []*peerConn
+	for conn := range s.open {
+		if len(conn.chain) > 0 && (now.After(conn.chain[0].NotAfter) || changed && set.Verify(conn.chain, nil) != nil) {
+			invalid = append(invalid, conn)
+		}
+	}
+	s.mu.Unlock()
+	return closeAll(invalid)
+}
+
+// closeRemoved closes the Raft connections of former members, and all connections of revoked nodes.
+// A node that was never listed may be newer than the list, so its Raft connections stay.
+func (s *TLS) closeRemoved(isListed, isRevoked func(id string) bool) int {
+	s.mu.Lock()
+	var removed []*peerConn
+	for conn := range s.open {
+		if len(conn.chain) == 0 {
+			continue
+		}
+		if !conn.isRaft {
+			if who := certs.Of(conn.chain[0]); who.Role == certs.Node && isRevoked(who.Name) {
+				removed = append(removed, conn)
+			}
+			continue
+		}
+		if isListed(certs.Of(conn.chain[0]).Name) {
+			conn.listed = true
+		} else if conn.listed {
+			removed = append(removed, conn)
+		}
+	}
+	s.mu.Unlock()
+	return closeAll(removed)
+}
+
+func closeAll(conns []*peerConn) int {
+	for _, conn := range conns {
+		_ = conn.Close()
+	}
+	return len(conns)
+}

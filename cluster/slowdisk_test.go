@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/fanfold/fanfold/fsm"
+)
+
+var errDisk = errors.New("input/output error")
+
+// slowDisk takes a while for each write, and takes nothing any more once it has failed.
+type slowDisk struct {
+	raft.LogStore
+	delay   atomic.Int64
+	failed  atomic.Bool
+	appends []int // entries of each
+}
+
+func newSlowDisk(store raft.LogStore, delay time.Duration) *slowDisk {
+	d := &slowDisk{LogStore: store}
+	d.delay.Store(int64(delay))
+	return d
+}
+
+func (d *slowDisk) StoreLogs(logs []*raft.Log) error {
+	time.Sleep(time.Duration(d.delay.Load()))
+	if d.failed.Load() {
+		return errDisk
+	}
+	d.appends = append(d.appends, len(logs))
+	return d.LogStore.StoreLogs(logs)
+}
+
+// slowWorld is a cluster with such disks, and its leader.
+func slowWorld(t *testing.T, ids ...string) (w *world, leader *testNode, disks map[string]*slowDisk) {
+	w, disks = newWorld(t, ids...), map[string]*slowDisk{}
+	for _, id := range ids {
+		w.start(id, func(c *Config) {
+			open := c.OpenLogs
+			c.OpenLogs = func(dir string) (LogStores, error) {
+				s, err := open(dir)
+				disk := newSlowDisk(s.Log, 0)
+				disks[id], s.Log, s.Close = disk, disk, func() error { disk.failed.Store(true); return nil }
+				return s, err
+			}
+		})
+	}
+	leader = w.leader(ids...)
+	_, index := w.submit(leader)
+	w.caughtUp(index, ids...)
+	return w, leader, disks
+}
+
+// TestLeaderLog_OneChangeOfMembersAtATime: were a change counted before it is on the leader's disk, the next could begin, and a crash of
+// the leader could take both back: the nodes would have two majorities without one in common.
+func TestLeaderLog_OneChangeOfMembersAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ids := []string{"n1", "n2", "n3", "n4", "n5"}
+		w, leader, disks := slowWorld(t, ids...)
+		rest := w.others(leader, ids...)
+		w.isolate(rest[2])
+		w.isolate(rest[3])
+		disks[leader.id].delay.Store(int64(3 * time.Second))
+		for _, gone := range rest[2:] {
+			ctx, cancel := context.WithTimeout(w.ctx, 500*time.Millisecond)
+			if err := leader.RemoveNode(ctx, gone); err == nil {
+				t.Errorf("%s was removed before the leader's disk knows it", gone)
+			}
+			cancel()
+		}
+		members := w.nodes[rest[0]].instance.Load().raft.GetConfiguration().Configuration().Servers
+		if len(members) < len(ids)-1 {
+			t.Errorf("a follower knows of two changes, and the leader's disk of none: %v", members)
+		}
+		disks[leader.id].delay.Store(0)
+		time.Sleep(10 * time.Second)
+	})
+}
+
+func TestLeaderLog_IsWrittenBeforeTheFilesAreClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, leader, disks := slowWorld(t, "n1", "n2", "n3")
+		disks[leader.id].delay.Store(int64(3 * time.Second))
+		w.isolate(leader.id)
+		data, err := fsm.EncodeEntry(1, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			leader.instance.Load().log.Propose(data, func(*fsm.Result, error) {})
+			time.Sleep(10 * time.Millisecond)
+		}
+		if err := w.stop(leader.id); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(10 * time.Second)
+		if exits := w.exits(leader.id); exits != nil {
+			t.Errorf("a node that was told to end exits with %v", exits)
+		}
+	})
+}

@@ -1,0 +1,66 @@
+package cluster
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// hangingLog hangs until hang is closed, once hanging is set.
+type hangingLog struct {
+	raft.LogStore
+	hang    chan struct{}
+	hanging atomic.Bool
+}
+
+func (l *hangingLog) StoreLogs(logs []*raft.Log) error {
+	if l.hanging.Load() {
+		<-l.hang
+	}
+	return l.LogStore.StoreLogs(logs)
+}
+
+// A leader whose log hangs must not stay leader: heartbeats go on, so the others would never elect.
+func TestWatchdog_AHangingLogEndsTheProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		var disk *hangingLog
+		w.start("n1", func(c *Config) {
+			open := c.OpenLogs
+			c.OpenLogs = func(dir string) (LogStores, error) {
+				stores, err := open(dir)
+				disk = &hangingLog{LogStore: stores.Log, hang: make(chan struct{})}
+				stores.Log = disk
+				return stores, err
+			}
+		})
+		n := w.leader("n1")
+		disk.hanging.Store(true)
+		e, _ := n.Leading()
+		go e.HashState(w.ctx)
+		hung := time.Now()
+		if why := n.Unready(); why != "" {
+			t.Errorf("not ready: %s", why)
+		}
+		w.until("it is not ready any more", func() bool { return n.Unready() != "" })
+		if took := time.Since(hung); took > 5*time.Second {
+			t.Errorf("load balancers ask it for %v", took)
+		}
+		w.until("the process ends", func() bool { return w.exits("n1") != nil })
+		if took := time.Since(hung); took < 10*time.Second || took > 15*time.Second {
+			t.Errorf("it took %v", took)
+		}
+		if exits := w.exits("n1"); !slices.Equal(exits, []int{ExitLogStore}) {
+			t.Errorf("exit codes %v", exits)
+		}
+		close(disk.hang) // a real process would be gone
+		if err := <-n.run; err == nil {
+			t.Error("Run ended without an error")
+		}
+		n.run = nil
+	})
+}
