@@ -95,8 +95,19 @@ func (b *buffer) newChunk() {
 	b.held += chunkSize
 }
 
-// keep adds a record that was written to the tail, or from there into memory of its own.
+// keep adds a record whose bucket depends on its whole key.
 func (b *buffer) keep(record []byte, key, keySize int) {
+	at, bucket := b.store(record)+uint32(key), 0
+	stored := b.at(at, uint32(keySize))
+	if b.hashed() {
+		bucket = b.bucketOf(stored)
+	}
+	b.place(at, stored, bucket)
+}
+
+// store takes a record that was written to the tail, or from there into memory of its own, and
+// returns where it begins.
+func (b *buffer) store(record []byte) uint32 {
 	last := len(b.chunks) - 1
 	start := len(b.chunks[last])
 	switch {
@@ -114,7 +125,7 @@ func (b *buffer) keep(record []byte, key, keySize int) {
 			b.chunks = append(b.chunks, nil)
 		}
 	}
-	b.note(uint32(last<<chunkBits+start+key), keySize)
+	return uint32(last<<chunkBits + start)
 }
 
 // at is what begins at a place and has so many bytes.
@@ -158,12 +169,16 @@ func sized(to []byte, start, size int) []byte {
 	return to
 }
 
-func (b *buffer) note(at uint32, size int) {
-	key := b.at(at, uint32(size))
-	p := place{prefix: prefixOf(key), key: at, keySize: uint32(size)}
+func (d *division) bucketOf(key []byte) int {
+	bucket, _ := bits.Mul64(xxhash.Sum64(key), uint64(d.buckets))
+	return int(bucket)
+}
+
+// place notes a stored key for sorting.
+func (b *buffer) place(at uint32, key []byte, bucket int) {
+	p := place{prefix: prefixOf(key), key: at, keySize: uint32(len(key))}
 	if b.hashed() {
-		bucket, _ := bits.Mul64(xxhash.Sum64(key), uint64(b.buckets))
-		p.prefix = bucket<<56 | p.prefix>>8
+		p.prefix = uint64(bucket)<<56 | p.prefix>>8
 	}
 	b.places = append(b.places, p)
 }

@@ -24,6 +24,7 @@ type program[In any, K comparable, V, Out any] struct {
 
 	partitions int // 0: by the size of what is mapped
 	mapping    []sdk.EachOption
+	stream     streamer // replaces each, reduce and combine if set
 }
 
 // collector takes what a mapper emits, and writes it sorted.
@@ -34,6 +35,7 @@ type collector[K comparable, V any] struct {
 	table    *combined[V] // nil: without a combiner
 	tables   *sync.Pool
 	memory   grant
+	emitted  int64
 	err      error // the first: what is emitted after it is dropped
 	key      K     // that is written: a pointer to a parameter would cost an allocation
 	value    V
@@ -66,6 +68,7 @@ func (c *collector[K, V]) emit(k K, v V) {
 	if c.err != nil {
 		return
 	}
+	c.emitted++
 	if c.table != nil {
 		if c.textKeys {
 			text := *(*string)(unsafe.Pointer(&k))

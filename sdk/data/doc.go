@@ -27,6 +27,8 @@
 //
 //   - Map-reduce and distributed sort: [MapReduce], [Sort].
 //   - Combiners and tuning: [Reduction.Combine], [Reduction.Partitions], [Reduction.MapWith].
+//   - Counters: [Count], [Counters].
+//   - Mappers and reducers that stream lines: [Streaming], [Pipeline].
 //   - Incremental runs (caching): [Reduction.Reuse], [OpenShelf].
 //   - One job per new file: [Watch].
 //
@@ -40,7 +42,7 @@
 //
 // # Output
 //
-//   - Reading results: [Table.All], [Table.Top], [Reduction.Partial].
+//   - Reading results: [Table.All], [Table.Top], [Reduction.Partial], [Stored.Print].
 //   - Writing files: [Table.Write], [Reduction.Written], [Layout].
 //
 // # Storage

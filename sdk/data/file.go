@@ -57,6 +57,7 @@ type fileWriter struct {
 	to          io.Writer
 	file        Part
 	at          int64
+	plain       int64 // bytes before compression
 	size, rows  int64 // of the open bucket
 	raw, stored []byte
 }
@@ -105,7 +106,7 @@ func (w *fileWriter) flush() error {
 	binary.LittleEndian.PutUint32(block[4:], uint32(len(w.raw)))
 	binary.LittleEndian.PutUint32(block[8:], uint32(len(stored)))
 	binary.LittleEndian.PutUint32(block, check(w.file.Name, w.at, block[4:blockHeader], stored))
-	w.raw = w.raw[:0]
+	w.raw, w.plain = w.raw[:0], w.plain+int64(len(w.raw))
 	n, err := w.to.Write(block)
 	w.at += int64(n)
 	w.size += int64(n)

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -55,6 +56,8 @@ type input struct {
 	local *os.File // or else:
 	store Store
 	name  string
+
+	reached atomic.Int64 // the offset after the last read of a stream
 
 	mu     sync.Mutex
 	failed error // the first failure to read, which a parser may have wrapped beyond recognition
@@ -194,6 +197,7 @@ func (s *stream) Read(to []byte) (n int, err error) {
 	if s.in.local != nil {
 		n, err = s.in.ReadAt(to, s.at)
 		s.at += int64(n)
+		s.in.reached.Store(s.at)
 		return n, err
 	}
 	if s.at >= s.in.Size() {
@@ -215,6 +219,7 @@ func (s *stream) Read(to []byte) (n int, err error) {
 	} else if err == io.EOF {
 		err = nil
 	}
+	s.in.reached.Store(s.at)
 	return n, s.in.note(err)
 }
 

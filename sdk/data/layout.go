@@ -62,17 +62,7 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 	for i, c := range columns {
 		cells[i], texts[i] = c.Name, textOf(c.Type)
 	}
-	write := func(cells []string) error { return writeLine(to, cells) }
-	if layout == AsCSV {
-		rows := csv.NewWriter(to) // which takes this buffer as its own
-		_ = rows.Write(cells)
-		write = func(cells []string) error {
-			if len(cells) == 1 && cells[0] == "" { // readers pass over an empty line
-				return writeLine(to, []string{`""`})
-			}
-			return rows.Write(cells)
-		}
-	}
+	write := cellWriter(to, layout, cells)
 	return rowFunc(func(row reflect.Value) (err error) {
 		for i, c := range columns {
 			if cells[i], err = texts[i](row.FieldByIndex(c.Index)); err != nil {
@@ -81,6 +71,21 @@ func rowWriter(to *bufio.Writer, layout Layout, row reflect.Type) (format.Writer
 		}
 		return write(cells)
 	}), nil
+}
+
+// cellWriter begins a file of the layout AsLines or AsCSV, and returns a function that writes a row.
+func cellWriter(to *bufio.Writer, layout Layout, header []string) func(cells []string) error {
+	if layout == AsLines {
+		return func(cells []string) error { return writeLine(to, cells) }
+	}
+	rows := csv.NewWriter(to) // which takes this buffer as its own
+	_ = rows.Write(header)
+	return func(cells []string) error {
+		if len(cells) == 1 && cells[0] == "" { // readers pass over an empty line
+			return writeLine(to, []string{`""`})
+		}
+		return rows.Write(cells)
+	}
 }
 
 // writeLine writes tab-separated cells. A single cell is a plain line, which may contain tabs.
@@ -105,12 +110,24 @@ func columnsOf(row reflect.Type) []format.Field {
 	columns := spread(nil, format.Field{Name: "key", Index: []int{0}, Type: row.Field(0).Type}, true)
 	keys := len(columns)
 	columns = spread(columns, format.Field{Name: "value", Index: []int{1}, Type: row.Field(1).Type}, true)
-	for i := range keys {
-		for slices.ContainsFunc(columns[i+1:], func(c format.Field) bool { return strings.EqualFold(c.Name, columns[i].Name) }) {
-			columns[i].Name = "_" + columns[i].Name
-		}
+	names := make([]string, len(columns))
+	for i, c := range columns {
+		names[i] = c.Name
+	}
+	renameKeys(names, keys)
+	for i, name := range names {
+		columns[i].Name = name
 	}
 	return columns
+}
+
+// renameKeys makes the names of the first columns, which are the key's, differ from all others.
+func renameKeys(names []string, keys int) {
+	for i := range keys {
+		for slices.ContainsFunc(names[i+1:], func(name string) bool { return strings.EqualFold(name, names[i]) }) {
+			names[i] = "_" + names[i]
+		}
+	}
 }
 
 // spread appends a column, or the columns of its fields if it is a struct and flatten is set.

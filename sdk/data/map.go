@@ -1,12 +1,11 @@
 package data
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/mrstats"
 )
 
 // run is what a map task has made: one file with all its records, sorted in their buckets.
@@ -16,6 +15,18 @@ type run struct {
 	// Reused: an earlier job has made it.
 	Reused bool  `json:"reused,omitempty"`
 	Tally  tally `json:"tally,omitzero"`
+	// Lines is the number in each bucket of a streaming job, whose records may stand for many.
+	Lines []int64       `json:"lines,omitempty"`
+	Stats *mrstats.Task `json:"stats,omitempty"`
+}
+
+// records returns how many records each bucket gives its reducer. They are the same whenever a
+// deterministic mapper runs.
+func (r *run) records() []int64 {
+	if r.Lines != nil {
+		return r.Lines
+	}
+	return r.Part.Rows
 }
 
 func (p *program[In, K, V, Out]) mapSplit(ctx context.Context, s split) (run, error) {
@@ -42,41 +53,87 @@ func (s split) pieces(ctx context.Context, store Store) (all []piece, err error)
 
 // runSplit maps a split into a file of the given name.
 func (p *program[In, K, V, Out]) runSplit(ctx context.Context, store Store, s split, name string) (run, error) {
+	ctx, meter := newMeter(ctx)
 	pieces, err := s.pieces(ctx, store)
 	if err != nil {
 		return run{}, err
 	}
-	d, err := s.Work.division(ctx, store)
+	to := &lateFile{ctx: ctx, store: store, name: name}
+	defer to.abort()
+	r, w := run{Split: s}, newFileWriter(to, name)
+	var counters Counters
+	if p.stream == nil {
+		r.Tally, counters.RecordsEmitted, err = p.mapPieces(ctx, store, s, pieces, w)
+		counters.RecordsRead, counters.RecordsSkipped = r.Tally.Records, r.Tally.Skipped
+	} else {
+		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {
+			r.Lines, err = pipeline.mapPieces(ctx, pieces, w, &counters)
+			return err
+		})
+	}
 	if err != nil {
 		return run{}, err
+	}
+	if r.Stats, err = meter.splitStats(ctx, s, pieces, counters); err != nil {
+		return run{}, err
+	}
+	r.Part = w.file
+	return r, to.commit()
+}
+
+func (p *program[In, K, V, Out]) mapPieces(ctx context.Context, store Store, s split, pieces []piece, w *fileWriter) (_ tally, emitted int64, _ error) {
+	d, err := s.Work.division(ctx, store)
+	if err != nil {
+		return tally{}, 0, err
 	}
 	c := p.collect(d)
 	defer c.free()
-	m := mapping[In, K, V]{each: p.each, emit: c.emit, failed: &c.err}
+	m := mapping[In, K, V]{each: p.each, emit: c.emit, failed: &c.err, total: sizeOf(pieces)}
 	m.skipper = skipper{store: store, limit: s.Work.Bad, name: s.Work.temporary("skipped-%d-%x", s.N, sdk.Fence(ctx))}
 	defer m.abort()
 	for i := range pieces {
-		m.total += pieces[i].Size
-	}
-	for i := range pieces {
 		if err := m.piece(ctx, &pieces[i]); err != nil {
-			return run{}, err
+			return tally{}, 0, err
 		}
 	}
 	if err := m.commit(); err != nil {
-		return run{}, fmt.Errorf("write to the store: %w", err)
+		return tally{}, 0, fmt.Errorf("write to the store: %w", err)
 	}
-	to, err := store.Create(ctx, name)
-	if err != nil {
-		return run{}, fmt.Errorf("write to the store: %w", err)
+	return m.tally, c.emitted, c.finish(w)
+}
+
+// lateFile is a run's file. It is created by the first write, so that a worker that is killed while
+// it maps leaves nothing in the store.
+type lateFile struct {
+	ctx   context.Context
+	store Store
+	name  string
+	file  Writer
+}
+
+func (f *lateFile) Write(b []byte) (int, error) {
+	if f.file == nil {
+		file, err := f.store.Create(f.ctx, f.name)
+		if err != nil {
+			return 0, fmt.Errorf("write to the store: %w", err)
+		}
+		f.file = file
 	}
-	defer to.Abort()
-	w := newFileWriter(to, name)
-	if err := c.finish(w); err != nil {
-		return run{}, err
+	return f.file.Write(b)
+}
+
+// commit is not durable: a power cut that takes the file costs the time to make it again.
+func (f *lateFile) commit() error {
+	if _, err := f.Write(nil); err != nil {
+		return err
 	}
-	// Not durable: a power cut that takes it costs the time to make it again.
-	return run{Split: s, Part: w.file, Tally: m.tally}, to.Commit(false)
+	return f.file.Commit(false)
+}
+
+func (f *lateFile) abort() {
+	if f.file != nil {
+		f.file.Abort()
+	}
 }
 
 // mapping gives the records of pieces to a mapper.
@@ -139,58 +196,4 @@ func (m *mapping[In, K, V]) records(ctx context.Context, from *reader) error {
 		}
 	}
 	return nil
-}
-
-// A Sort looks at records of so many places first, so many bytes at each, to spread the keys evenly.
-const (
-	samplePlaces  = 256
-	sampleBytes   = 2 << 10
-	sampleRecords = 32
-)
-
-// sample chooses bounds between up to n buckets. Equal keys are in one.
-func (p *program[In, K, V, Out]) sample(ctx context.Context, splits [][]piece, n int) ([][]byte, error) {
-	var keys [][]byte
-	var failed error
-	m := mapping[In, K, V]{each: p.each, failed: &failed, limit: sampleRecords, emit: func(k K, _ V) {
-		key, err := p.keys.append(nil, &k)
-		keys, failed = append(keys, key), cmp.Or(failed, err)
-	}}
-	m.skipper.limit.Share = 1
-	var total int64
-	for _, pieces := range splits {
-		for i := range pieces {
-			total += max(1, pieces[i].Size)
-		}
-	}
-	step, next, at := max(1, total/samplePlaces), int64(0), int64(0)
-	for _, pieces := range splits {
-		for i := range pieces {
-			size := max(1, pieces[i].Size)
-			anywhere := next < at+size && cuttable(ctx, &pieces[i])
-			for ; next < at+size; next += step {
-				some := pieces[i]
-				if anywhere {
-					some.Line = 0
-					some.From += next - at
-					some.Size = min(sampleBytes, some.Size-(next-at))
-				}
-				if err := m.piece(ctx, &some); err != nil {
-					return nil, err
-				}
-				if !anywhere { // its beginning was all there is to see
-					next += (at + size - next) / step * step
-				}
-			}
-			at += size
-		}
-	}
-	slices.SortFunc(keys, slices.Compare)
-	bounds := [][]byte{}
-	for i := 1; i < n; i++ {
-		if at := i * len(keys) / n; at > 0 && (len(bounds) == 0 || slices.Compare(bounds[len(bounds)-1], keys[at]) < 0) {
-			bounds = append(bounds, keys[at])
-		}
-	}
-	return bounds, nil
 }

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -19,10 +21,12 @@ const complete = "_SUCCESS"
 // skippedName is the output file that lists bad records. Patterns leave it out, like _SUCCESS.
 const skippedName = "_skipped.jsonl"
 
+// parallelWrites is how many files Table.Write writes at once.
+const parallelWrites = 4
+
 // Write exports the table to a directory or to s3://bucket/prefix, as one file per partition:
 // part-00000.csv and so on. Each file is in key order, and the files of a [Sort] are in order too.
-// An empty table produces one file without rows. [Reduction.Written] does the same on the workers,
-// in parallel.
+// An empty table produces one file without rows. [Reduction.Written] does the same on the workers.
 //
 // Each file appears atomically, and _SUCCESS appears last. The files replace the directory's
 // existing partition files of this layout, so Write is idempotent, but concurrent writes of
@@ -34,10 +38,16 @@ func (t Table[K, V]) Write(ctx context.Context, folder string, layout Layout) ([
 		return nil, err
 	}
 	files := make([]File, len(parts))
+	all, writing := errgroup.WithContext(ctx)
+	all.SetLimit(parallelWrites)
 	for i := range parts {
-		if files[i], err = o.write(ctx, parts[i]); err != nil {
-			return nil, err
-		}
+		all.Go(func() (err error) {
+			files[i], err = o.write(writing, parts[i])
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil {
+		return nil, err
 	}
 	return o.end(ctx, sdk.Pair[[]File, string]{First: files, Second: parts[0].Folder})
 }
@@ -81,6 +91,7 @@ type partition struct {
 	Folder  string `json:"folder"`
 	Name    string `json:"name"`
 	Skipped tally  `json:"skipped,omitzero"` // set for the copy of the bad records
+	Lines   bool   `json:"lines,omitempty"`  // of a streaming job
 }
 
 func pathIn(folder, name string) string { return strings.TrimSuffix(folder, "/") + "/" + name }
@@ -99,7 +110,7 @@ func (o output[K, V]) begin(ctx context.Context, in sdk.Pair[Table[K, V], string
 	}
 	parts := make([]partition, max(1, len(t.Parts)))
 	for i := range parts {
-		parts[i] = partition{t.Store, t.Parts[i:min(i+1, len(t.Parts))], t.Ordered, folder, fmt.Sprintf("part-%05d.%s", i, o.layout), tally{}}
+		parts[i] = partition{t.Store, t.Parts[i:min(i+1, len(t.Parts))], t.Ordered, folder, fmt.Sprintf("part-%05d.%s", i, o.layout), tally{}, t.ValueType == lineType}
 	}
 	if t.Skipped > 0 {
 		skipped := tally{Skipped: t.Skipped, File: strings.TrimPrefix(t.SkippedFile, pathIn(t.Store, ""))}
@@ -123,6 +134,16 @@ func (o output[K, V]) write(ctx context.Context, p partition) (File, error) {
 		return copySkipped(ctx, p, file)
 	}
 	counted := &countedWriter{ctx: ctx, to: file}
+	if p.Lines && o.layout == AsLines { // nothing needs decoding
+		lines := Stored{Store: p.Store, Parts: p.Parts, Ordered: true, KeyType: keyCodec[K]().typeName(), ValueType: lineType}
+		if err = lines.Print(ctx, counted, AsLines, -1); err == nil {
+			err = file.Commit(true)
+		}
+		if err != nil {
+			return File{}, fmt.Errorf("write %s: %w", path, err)
+		}
+		return newFile(path, counted.size), nil
+	}
 	to := bufio.NewWriterSize(counted, 256<<10)
 	at := new(Row[K, V])
 	current := reflect.ValueOf(at).Elem()

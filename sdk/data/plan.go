@@ -27,6 +27,10 @@ type split struct {
 	Work   work `json:"work"`
 	N      int  `json:"n"`
 	Pieces kept `json:"pieces"`
+	// Bytes is the size of the pieces, for progress bars.
+	Bytes int64 `json:"bytes,omitempty"`
+	// EmptyFiles are the job's, which the first split counts as read.
+	EmptyFiles int64 `json:"empty_files,omitempty"`
 }
 
 const (
@@ -62,6 +66,7 @@ type cutter struct {
 	numbered bool // the job skips bad records, so many tasks may need line numbers
 	splits   [][]piece
 	room     int64
+	empty    int64 // files that are in no split
 }
 
 func (c *cutter) add(p piece, weight int64) {
@@ -134,6 +139,7 @@ func (c *cutter) addFile(ctx context.Context, in Input, f Entry, stamp *stamp) e
 	whole := piece{Format: in.Format, Side: in.Side, Path: f.Name, Raw: rawName(f.Name), Size: f.Size, Stamp: stamp, Options: in.Options}
 	switch {
 	case f.Size == 0 && in.Format != "files":
+		c.empty++
 		return nil
 	case in.Format == "files", f.Size <= c.size+c.size/2:
 		c.add(whole, f.Size+pieceWeight)
@@ -204,13 +210,21 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 	if n := p.partitions; n > 0 { // as many in each
 		w.Buckets = (bucketsMin + n - 1) / n * n
 	}
+	if p.stream != nil {
+		if w.Buckets, err = p.stream.partitions(ctx, in.Inputs); err != nil {
+			return nil, err
+		}
+		if len(pieces) == 0 { // reducers run for empty input too, as in a pipeline
+			pieces = [][]piece{nil}
+		}
+	}
 	plan := keeper{name: w.temporary("plan-%x", sdk.Fence(ctx))}
 	if p.reuse != nil {
 		if _, err := OpenShelf(ctx, store, p.name, *p.reuse); err != nil {
 			return nil, err
 		}
 	}
-	if p.reduce == nil {
+	if p.reduce == nil && p.stream == nil {
 		bounds, err := p.boundsOf(ctx, store, in.Inputs, pieces, w.Buckets)
 		if err != nil {
 			return nil, err
@@ -226,7 +240,10 @@ func (p *program[In, K, V, Out]) plan(ctx context.Context, in Source[In]) ([]spl
 		if err != nil {
 			return nil, err
 		}
-		splits[n] = split{Work: w, N: n, Pieces: doc}
+		splits[n] = split{Work: w, N: n, Pieces: doc, Bytes: sizeOf(pieces[n])}
+	}
+	if len(splits) > 0 {
+		splits[0].EmptyFiles = c.empty
 	}
 	if err := w.hold(ctx, store); err != nil {
 		return nil, fmt.Errorf("write to the store %s: %w", address, err)

@@ -154,6 +154,9 @@ func (r *reader) progress() int64 {
 	if r.text == nil {
 		return 0
 	}
+	if r.text.Whole() { // its offsets are those of the decompressed text
+		return min(r.piece.Size, r.input.reached.Load())
+	}
 	return min(r.piece.Size, r.text.Offset()-r.piece.From)
 }
 

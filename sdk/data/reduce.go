@@ -11,78 +11,16 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/mrstats"
 )
-
-// share is the input of a reduce task: some buckets of all runs.
-type share struct {
-	Work work `json:"work"`
-	From int  `json:"from"`
-	To   int  `json:"to"` // not included
-	Runs kept `json:"runs"`
-}
-
-const (
-	shareMin = 256 << 10
-	shareMax = 32 << 20
-)
-
-// share deals the buckets out: together where they are small, for a task has a price.
-func (p *program[In, K, V, Out]) share(ctx context.Context, runs []run) ([]share, error) {
-	if len(runs) == 0 {
-		return nil, nil
-	}
-	w := runs[0].Split.Work
-	store, err := w.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if w.Skipped, err = gatherSkipped(ctx, store, w, runs); err != nil {
-		return nil, err
-	}
-	list := keeper{name: w.temporary("runs-%x", sdk.Fence(ctx))}
-	doc, err := list.keep(runs)
-	if err == nil {
-		err = list.write(ctx, store)
-	}
-	if err != nil {
-		return nil, err
-	}
-	sizes := make([]int64, w.Buckets)
-	var total int64
-	reused := 0
-	for _, r := range runs {
-		if r.Reused {
-			reused++
-		}
-		for bucket, size := range r.Part.Sizes {
-			sizes[bucket] += size
-			total += size
-		}
-	}
-	if p.reuse != nil {
-		sdk.Log(ctx).Info("mapped", "splits", len(runs), "taken from earlier jobs", reused)
-	}
-	enough := max(shareMin, min(shareMax, total/8))
-	var shares []share
-	from, size := 0, int64(0)
-	for bucket := range sizes {
-		size += sizes[bucket]
-		full := size >= enough
-		if p.partitions > 0 {
-			full = (bucket+1)*p.partitions >= (len(shares)+1)*len(sizes)
-		}
-		if full || bucket == len(sizes)-1 {
-			shares = append(shares, share{Work: w, From: from, To: bucket + 1, Runs: doc})
-			from, size = bucket+1, 0
-		}
-	}
-	return shares, nil
-}
 
 // reduced is what a reduce task has made.
 type reduced struct {
-	Work work `json:"work"`
-	Part Part `json:"part"`
+	Work   work          `json:"work"`
+	Part   Part          `json:"part"`
+	N      int           `json:"n,omitempty"`     // as in the share
+	Mapped Counters      `json:"mapped,omitzero"` // as in the share
+	Stats  *mrstats.Task `json:"stats,omitempty"`
 }
 
 // lossesMax is how often one run is made again for one reduce task.
@@ -99,10 +37,10 @@ func (p *program[In, K, V, Out]) reduceShare(ctx context.Context, s share) (redu
 	}
 	losses := map[int]int{}
 	for {
-		part, err := p.reduceRuns(ctx, store, s, runs)
+		made, err := p.reduceRuns(ctx, store, s, runs)
 		var bad *damagedFile
 		if !errors.As(err, &bad) || ctx.Err() != nil {
-			return reduced{s.Work, part}, err
+			return made, err
 		}
 		if losses[bad.number]++; losses[bad.number] > lossesMax {
 			return reduced{}, fmt.Errorf("the store does not keep what is written: %w", err)
@@ -124,7 +62,7 @@ func (p *program[In, K, V, Out]) again(ctx context.Context, store Store, lost *r
 	var part Part
 	if file, err := store.Read(ctx, note, 0, -1); err == nil {
 		doc, err := io.ReadAll(file)
-		if err = errors.Join(err, file.Close()); err == nil && json.Unmarshal(doc, &part) == nil && part.Name != lost.Part.Name && slices.Equal(part.Rows, lost.Part.Rows) {
+		if err = errors.Join(err, file.Close()); err == nil && json.Unmarshal(doc, &part) == nil && part.Name != lost.Part.Name && (lost.Lines != nil || slices.Equal(part.Rows, lost.Part.Rows)) {
 			return part, nil
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -134,7 +72,7 @@ func (p *program[In, K, V, Out]) again(ctx context.Context, store Store, lost *r
 	if err != nil {
 		return Part{}, err
 	}
-	if part = made.Part; !slices.Equal(part.Rows, lost.Part.Rows) { // others may have read the first
+	if part = made.Part; !slices.Equal(made.records(), lost.records()) { // others may have read the first
 		return Part{}, sdk.Permanent(fmt.Errorf("split %d has other keys than before: the mapper must give the same for the same record; submit the job again", s.N))
 	}
 	doc, err := json.Marshal(part)
@@ -145,27 +83,59 @@ func (p *program[In, K, V, Out]) again(ctx context.Context, store Store, lost *r
 }
 
 // reduceRuns writes one partition of the result.
-func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s share, runs []run) (part Part, err error) {
-	m, done, err := openRuns(ctx, store, s, runs, adapterOf(p.keys, p.values))
+func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s share, runs []run) (reduced, error) {
+	ctx, meter := newMeter(ctx)
+	adapt := adapterOf(p.keys, p.values)
+	if p.stream != nil {
+		adapt = func(*cursor) {}
+	}
+	m, done, err := openRuns(ctx, store, s, runs, adapt)
 	defer done()
 	if err != nil {
-		return Part{}, err
+		return reduced{}, err
 	}
 	name := fmt.Sprintf("%spart-%03d-%x", s.Work.Dir, s.From, sdk.Fence(ctx))
 	to, err := store.Create(ctx, name)
 	if err != nil {
-		return Part{}, fmt.Errorf("write to the store: %w", err)
+		return reduced{}, fmt.Errorf("write to the store: %w", err)
 	}
 	defer to.Abort()
 	w := newFileWriter(to, name)
 	w.file.describe(p.keys.schema, p.results.schema)
+	var counters Counters
+	if p.stream == nil {
+		err = p.reduceBuckets(ctx, s, m, w)
+		counters.BytesWritten = w.plain
+	} else {
+		var records int64
+		for i := range runs {
+			records += runs[i].Part.Rows[s.From]
+		}
+		err = p.stream.with(ctx, func(pipeline *Pipeline) (err error) {
+			counters.BytesWritten, err = pipeline.reduce(ctx, m, records, w)
+			return err
+		})
+	}
+	if err != nil {
+		return reduced{}, err
+	}
+	counters.RecordsWritten = sum(w.file.Rows)
+	counters.FilesWritten = min(counters.RecordsWritten, 1)
+	stats, err := meter.stats(ctx, counters)
+	if err != nil {
+		return reduced{}, err
+	}
+	return reduced{s.Work, w.file, s.N, s.Mapped, stats}, to.Commit(true)
+}
+
+func (p *program[In, K, V, Out]) reduceBuckets(ctx context.Context, s share, m *merger, w *fileWriter) (err error) {
 	g := group[K, V]{ctx: ctx, from: m, keys: p.keys, values: sharing(p.values)}
 	values := g.all
 	var encoded []byte
 	var out Out
 	for bucket := s.From; bucket < s.To; bucket++ {
 		if err := m.nextBucket(); err != nil {
-			return Part{}, err
+			return err
 		}
 		if p.reduce == nil {
 			err = copyRecords(m, w)
@@ -173,31 +143,31 @@ func (p *program[In, K, V, Out]) reduceRuns(ctx context.Context, store Store, s 
 		for p.reduce != nil && m.first() != nil {
 			key, err := g.begin()
 			if err != nil {
-				return Part{}, err
+				return err
 			}
 			out, err = p.reduce(ctx, key, values)
 			if g.end(); g.err != nil { // what was made of a part of the values is worth nothing
-				return Part{}, g.err
+				return g.err
 			}
 			if err != nil {
-				return Part{}, fmt.Errorf("key %v: %w", key, err)
+				return fmt.Errorf("key %v: %w", key, err)
 			}
 			if encoded, err = p.results.append(encoded[:0], &out); err == nil {
 				err = w.add(g.key, encoded)
 			}
 			if err != nil {
-				return Part{}, err
+				return err
 			}
 		}
 		if err == nil {
 			err = w.endBucket()
 		}
 		if err != nil {
-			return Part{}, err
+			return err
 		}
 		sdk.Progress(ctx, int64(bucket-s.From+1), int64(s.To-s.From), "buckets")
 	}
-	return w.file, to.Commit(true)
+	return nil
 }
 
 // group is one key with its values.

@@ -18,6 +18,7 @@ import (
 
 // reuseSplit takes the run that an earlier job has made of the same input, or makes it, and keeps it for later jobs.
 func (p *program[In, K, V, Out]) reuseSplit(ctx context.Context, store Store, s split) (run, error) {
+	_, meter := newMeter(ctx)
 	pieces, err := s.pieces(ctx, store)
 	if err != nil {
 		return run{}, err
@@ -28,21 +29,26 @@ func (p *program[In, K, V, Out]) reuseSplit(ctx context.Context, store Store, s 
 	}
 	shelf := newShelf(store, p.name, *p.reuse)
 	var kept keptRun
-	if found, err := shelf.Get(ctx, key, &kept); found || err != nil {
-		return run{Split: s, Part: kept.Part, Reused: true, Tally: tally{Records: kept.Records}}, err
+	if found, err := shelf.Get(ctx, key, &kept); err != nil {
+		return run{}, err
+	} else if found { // it counts as if it were mapped, so that the totals do not depend on the cache
+		stats, err := meter.splitStats(ctx, s, pieces, Counters{RecordsRead: kept.Records, RecordsEmitted: kept.Emitted, User: kept.User})
+		return run{Split: s, Part: kept.Part, Reused: true, Tally: tally{Records: kept.Records}, Stats: stats}, err
 	}
 	r, err := p.runSplit(ctx, store, s, shelf.File(key))
 	// A later job has to report the bad records again, and may allow fewer.
 	if err == nil && r.Tally.Skipped == 0 && unchanged(ctx, pieces) {
-		err = shelf.Put(ctx, key, keptRun{r.Part, r.Tally.Records})
+		err = shelf.Put(ctx, key, keptRun{r.Part, r.Tally.Records, r.Stats.Counters.RecordsEmitted, r.Stats.Counters.User})
 	}
 	return r, err
 }
 
 // keptRun is a run in the cache.
 type keptRun struct {
-	Part    Part  `json:"part"`
-	Records int64 `json:"records"`
+	Part    Part             `json:"part"`
+	Records int64            `json:"records"`
+	Emitted int64            `json:"emitted,omitempty"`
+	User    map[string]int64 `json:"counters,omitempty"`
 }
 
 // readersVersion is part of every cache key. It changes when the same input yields other records,

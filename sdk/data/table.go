@@ -32,6 +32,13 @@ type Stored struct {
 	// SkippedFile is the path of a JSON Lines file with the place, reason and text of each. It is
 	// kept as long as the table.
 	SkippedFile string `json:"skipped_file,omitempty"`
+	// Counters are the totals of the job's tasks.
+	Counters Counters `json:"counters,omitzero"`
+	// KeyType and ValueType name the encodings of the rows, for [Stored.Print]. A table of release
+	// 0.2 lacks them. To print it, set KeyType to string, int, uint, float32 or float64, and
+	// ValueType to one of those, bytes, []string, []int, none (for struct{}) or json (for the rest).
+	KeyType   string `json:"key_type,omitempty"`
+	ValueType string `json:"value_type,omitempty"`
 }
 
 // Row is a key with its value.
@@ -50,11 +57,8 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 			if err == nil {
 				err = errors.Join(keys.read(c.key, &row.Key), values.read(c.value, &row.Value))
 			}
-			if errors.Is(err, fs.ErrNotExist) {
-				err = fmt.Errorf("the store %s of this table is not reached from here, or its files are gone: they go with their job, which sdk.Retain keeps longer: %w", t.Store, err)
-			}
 			if err != nil {
-				yield(Row[K, V]{}, fmt.Errorf("read table: %w", err))
+				yield(Row[K, V]{}, t.unreadable(err))
 				return
 			}
 			if !yield(row, nil) {
@@ -62,6 +66,13 @@ func (t Table[K, V]) All(ctx context.Context) iter.Seq2[Row[K, V], error] {
 			}
 		}
 	}
+}
+
+func (t *Stored) unreadable(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("the store %s of this table is not reached from here, or its files are gone: they go with their job, which sdk.Retain keeps longer: %w", t.Store, err)
+	}
+	return fmt.Errorf("read table: %w", err)
 }
 
 // Source returns the table as the input of another MapReduce.
@@ -162,8 +173,13 @@ func yieldAll(m *merger, yield func(*cursor, error) bool) bool {
 
 // table is what reducers have made.
 func (p *program[In, K, V, Out]) table(made []reduced) Table[K, Out] {
-	t := Table[K, Out]{Stored{Ordered: p.reduce == nil, Parts: []Part{}}}
+	t := Table[K, Out]{Stored{Ordered: p.reduce == nil, Parts: []Part{}, KeyType: p.keys.typeName(), ValueType: p.results.typeName()}}
+	if p.stream != nil {
+		t.ValueType = lineType
+	}
 	for _, r := range made {
+		t.Counters.Add(r.Mapped)
+		t.Counters.Add(countersOf(r.Stats))
 		t.Store, t.Dir = r.Work.Store, r.Work.Dir
 		if t.Skipped = r.Work.Skipped.Skipped; t.Skipped > 0 {
 			t.SkippedFile = pathIn(t.Store, r.Work.Skipped.File)
@@ -185,6 +201,9 @@ func (p *program[In, K, V, Out]) finish(ctx context.Context, made []reduced) (Ta
 	t := p.table(made)
 	if len(made) == 0 {
 		return t, nil
+	}
+	if len(t.Counters.User) > maxCounters {
+		return t, errTooManyCounters
 	}
 	w := made[0].Work
 	store, err := openStore(w.Store)

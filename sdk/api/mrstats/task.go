@@ -18,6 +18,7 @@ type Counters struct {
 	RecordsRead    int64 `json:"records_read,omitempty"` // including skipped ones
 	RecordsSkipped int64 `json:"records_skipped,omitempty"`
 	RecordsEmitted int64 `json:"records_emitted,omitempty"` // by the mapper, before any combiner
+	FilesWritten   int64 `json:"files_written,omitempty"`   // partitions that are not empty
 	RecordsWritten int64 `json:"records_written,omitempty"` // by the reducer
 	BytesWritten   int64 `json:"bytes_written,omitempty"`   // of those records, uncompressed
 	// User holds the counters that mappers and reducers have added.
@@ -31,6 +32,7 @@ func (c *Counters) Add(other Counters) {
 	c.RecordsRead += other.RecordsRead
 	c.RecordsSkipped += other.RecordsSkipped
 	c.RecordsEmitted += other.RecordsEmitted
+	c.FilesWritten += other.FilesWritten
 	c.RecordsWritten += other.RecordsWritten
 	c.BytesWritten += other.BytesWritten
 	if c.User == nil && len(other.User) > 0 {
@@ -57,6 +59,7 @@ func (c Counters) List() []Counter {
 		{Name: "records read", Value: c.RecordsRead},
 		{Name: "records skipped", Value: c.RecordsSkipped},
 		{Name: "records emitted", Value: c.RecordsEmitted},
+		{Name: "files written", Value: c.FilesWritten},
 		{Name: "records written", Value: c.RecordsWritten},
 		{Name: "bytes written", Value: c.BytesWritten, Bytes: true},
 	}

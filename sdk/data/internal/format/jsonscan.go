@@ -262,9 +262,16 @@ func (d *Decoder) elements(i int, element func(i int) (int, error)) (_ int, err 
 func AppendJSONString(to, text []byte) []byte {
 	to = append(to, '"')
 	for _, c := range text {
-		if c < ' ' || c == '"' || c == '\\' {
+		switch {
+		case c == '"', c == '\\':
+			to = append(to, '\\', c)
+		case c == '\t':
+			to = append(to, `\t`...)
+		case c == '\n':
+			to = append(to, `\n`...)
+		case c < ' ':
 			to = fmt.Appendf(to, `\u%04x`, c)
-		} else {
+		default:
 			to = append(to, c)
 		}
 	}

@@ -2,7 +2,6 @@ package wire
 
 import (
 	"encoding/base64"
-	"encoding/binary"
 	"fmt"
 	"math"
 	"net/url"
@@ -14,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
 
-// Parse reads a schema. The result supports only AppendJSON.
+// Parse reads a schema. The result supports only AppendJSON and a Printer.
 func Parse(schema string) (*Type, error) {
 	p := parser{rest: schema}
 	if n := p.parse(nil); !p.failed && p.rest == "" {
@@ -22,6 +21,9 @@ func Parse(schema string) (*Type, error) {
 	}
 	return nil, fmt.Errorf("invalid schema %.200q", schema)
 }
+
+// maxArray limits the length of an array in a schema, which a reader allocates for.
+const maxArray = 1 << 24
 
 type parser struct {
 	rest   string
@@ -53,7 +55,8 @@ func (p *parser) parse(outer []*Type) *Type {
 	case p.skip("*"):
 		n.kind, n.elem = kindPointer, p.parse(outer)
 	case p.skip("["): // arrays are stored like slices
-		p.word()
+		n.length, _ = strconv.Atoi(p.word())
+		p.failed = n.length < 0 || n.length > maxArray
 		p.skip("]")
 		n.kind, n.elem = kindSlice, p.parse(outer)
 	case p.skip("map["):
@@ -98,6 +101,11 @@ func (n *Type) json(to []byte, s *source) []byte {
 		return append(to, "null"...)
 	}
 	defer func() { s.depth-- }()
+	if s.key {
+		if to, ok := n.keyJSON(to, s); ok {
+			return to
+		}
+	}
 	switch n.kind {
 	case kindBool:
 		return strconv.AppendBool(to, s.take(1)[0] != 0)
@@ -105,10 +113,11 @@ func (n *Type) json(to []byte, s *source) []byte {
 		return strconv.AppendInt(to, s.varint(), 10)
 	case kindUint:
 		return strconv.AppendUint(to, s.uvarint(), 10)
-	case kindFloat32:
-		return appendFloat(to, float64(math.Float32frombits(binary.LittleEndian.Uint32(s.take(4)))))
-	case kindFloat64:
-		return appendFloat(to, math.Float64frombits(binary.LittleEndian.Uint64(s.take(8))))
+	case kindFloat32, kindFloat64:
+		if s.printing {
+			return AppendNumber(to, n.float(s), n.bits())
+		}
+		return appendFloat(to, n.float(s))
 	case kindString:
 		return format.AppendJSONString(to, s.take(s.uvarint()))
 	case kindTime:
@@ -161,7 +170,7 @@ func (n *Type) listJSON(to []byte, s *source, count int) []byte {
 
 // structJSON puts the members of embedded structs first, so that an outer one of the same name wins.
 func (n *Type) structJSON(to []byte, s *source) []byte {
-	if len(n.fields) == 0 {
+	if len(n.fields) == 0 && !s.key {
 		s.take(1)
 	}
 	var embedded, own []string

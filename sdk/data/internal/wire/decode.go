@@ -20,6 +20,8 @@ type source struct {
 	rest  []byte
 	err   error
 	depth int
+	// For the conversion to JSON: whether rest is a key, and whether a Printer asks.
+	key, printing bool
 }
 
 func (s *source) fail(err error) {

@@ -1,0 +1,135 @@
+package data
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/mrstats"
+)
+
+// Counters are the totals of a map-reduce: the files, bytes and records that it has read, skipped,
+// emitted and written, and in User those of [Count].
+type Counters = mrstats.Counters
+
+// Counters travel with every task's result, through the log.
+const (
+	maxCounters    = 100
+	maxCounterName = 128
+)
+
+// Count adds n to a counter of the job. ctx must be that of a mapper or reducer; with any other,
+// Count does nothing. Each task's additions count exactly once, when it succeeds. A job fails if it
+// has more than 100 counters, or a name that is not 1 to 128 bytes of UTF-8. Count is safe for
+// concurrent use.
+func Count(ctx context.Context, name string, n int64) {
+	m, _ := ctx.Value(meterKey{}).(*meter)
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if counter := m.user[name]; counter != nil {
+		*counter += n
+		return
+	}
+	switch {
+	case m.err != nil:
+	case name == "" || len(name) > maxCounterName || !utf8.ValidString(name):
+		m.err = sdk.Permanent(fmt.Errorf("invalid counter name %.40q: a name is 1 to %d bytes of UTF-8", name, maxCounterName))
+	case len(m.user) == maxCounters:
+		m.err = errTooManyCounters
+	default:
+		m.user[strings.Clone(name)] = new(n) // name may be part of a large buffer
+	}
+}
+
+var errTooManyCounters = sdk.Permanent(fmt.Errorf("the job has more than %d counters: emit records to count by key", maxCounters))
+
+type meterKey struct{}
+
+// meter measures one pass over a split or a partition. A pass that fails is discarded with its meter.
+type meter struct {
+	started time.Time
+	mu      sync.Mutex
+	user    map[string]*int64
+	err     error
+}
+
+func newMeter(ctx context.Context) (context.Context, *meter) {
+	m := &meter{started: time.Now(), user: map[string]*int64{}}
+	return context.WithValue(ctx, meterKey{}, m), m
+}
+
+// stats completes the counters of the pass with the user's.
+func (m *meter) stats(ctx context.Context, c Counters) (*mrstats.Task, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.user) > 0 {
+		c.User = make(map[string]int64, len(m.user))
+	}
+	for name, n := range m.user {
+		c.User[name] = *n
+	}
+	return &mrstats.Task{Counters: c, Worker: sdk.Info(ctx).Worker,
+		StartedMS: m.started.UnixMilli(), TookMS: time.Since(m.started).Milliseconds()}, m.err
+}
+
+// splitStats is stats for a map task, which has read the pieces.
+func (m *meter) splitStats(ctx context.Context, s split, pieces []piece, c Counters) (*mrstats.Task, error) {
+	c.FilesRead, c.BytesRead = s.EmptyFiles, sizeOf(pieces)
+	for i := range pieces {
+		if p := &pieces[i]; p.Path != "" && p.Part == nil && p.From == 0 {
+			c.FilesRead++
+		}
+	}
+	stats, err := m.stats(ctx, c)
+	stats.Input = describePieces(pieces)
+	return stats, err
+}
+
+func sizeOf(pieces []piece) (size int64) {
+	for i := range pieces {
+		size += pieces[i].Size
+	}
+	return size
+}
+
+func describePieces(pieces []piece) (text string) {
+	if len(pieces) == 0 {
+		return ""
+	}
+	switch p := &pieces[0]; {
+	case p.Part != nil:
+		text = p.Part.Name
+	case p.Path == "":
+		text = fmt.Sprintf("%d items", len(p.Items))
+	case p.From > 0:
+		text = fmt.Sprintf("%s from byte %d", p.Path, p.From)
+	default:
+		text = p.Path
+	}
+	if len(pieces) > 1 {
+		text += fmt.Sprintf(" and %d more", len(pieces)-1)
+	}
+	return text
+}
+
+// countersOf returns zero for the result of a worker of release 0.2, which has no statistics.
+func countersOf(stats *mrstats.Task) Counters {
+	if stats == nil {
+		return Counters{}
+	}
+	return stats.Counters
+}
+
+func sum(all []int64) (total int64) {
+	for _, n := range all {
+		total += n
+	}
+	return total
+}

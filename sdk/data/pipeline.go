@@ -1,0 +1,116 @@
+package data
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/fanfold/fanfold/sdk"
+)
+
+// Filter reads lines from in and writes lines to out, like a command in a shell pipeline. It may
+// stop reading early, and must use neither after it returns.
+type Filter func(ctx context.Context, in io.Reader, out io.Writer) error
+
+// Stage is a combiner or reducer: a Filter, or else a built-in one. The zero Stage changes nothing.
+type Stage struct {
+	Filter Filter
+	// Builtin is "count" or "sum". Both write each key, a tab and a number. count counts the key's
+	// lines, and sum adds the decimal numbers that follow the key, exactly.
+	Builtin string
+}
+
+// Pipeline is a streaming map-reduce, the parallel form of `mapper | LC_ALL=C sort | reducer`.
+type Pipeline struct {
+	// Mapper is run for each file, or part of a large file, which [InputFile] names. It reads whole
+	// lines with their line endings. If it is nil, the lines are passed on.
+	Mapper Filter
+	// CombineFiles runs the mapper once for all the small files of a split.
+	CombineFiles bool
+	// Combiner is run for the sorted output of each split, and its output is sorted in its place.
+	Combiner Stage
+	// Reducer is run once for each partition, even an empty one, and reads its lines in order.
+	Reducer Stage
+	// Partitions is from 1, the default, to 256. Lines with equal keys are in the same partition.
+	Partitions int
+	// KeyFields is how many of a line's tab-separated fields are its key. The default is 1.
+	KeyFields int
+	// Numeric lists the fields, from 1, that are ordered as by `sort -n`. The fields before them
+	// are ordered as text, and lines that are then equal by their bytes.
+	Numeric []int
+	// Close, if set, is called when the task is done with the pipeline.
+	Close func()
+}
+
+// maxFields is the highest field number in a Pipeline.
+const maxFields = 1000
+
+// Check returns an error if the pipeline's settings are invalid.
+func (p Pipeline) Check() error {
+	for _, s := range []Stage{p.Combiner, p.Reducer} {
+		if s.Builtin != "" && (s.Filter != nil || s.Builtin != builtinCount && s.Builtin != builtinSum) {
+			return errors.New(`a combiner or reducer is either a filter or the built-in "count" or "sum"`)
+		}
+	}
+	switch {
+	case p.Partitions < 0 || p.Partitions > partitionsMax:
+		return fmt.Errorf("the number of partitions must be between 1 and %d", partitionsMax)
+	case p.KeyFields < 0 || p.KeyFields > maxFields:
+		return fmt.Errorf("the number of key fields must be between 1 and %d", maxFields)
+	case slices.ContainsFunc(p.Numeric, func(n int) bool { return n < 1 || n > maxFields }):
+		return fmt.Errorf("numeric fields must be between 1 and %d", maxFields)
+	case p.Reducer.Builtin == builtinCount && (p.Combiner.Filter != nil || p.Combiner.Builtin != ""):
+		return errors.New("the reducer count would count the combiner's lines: omit the combiner, or use the reducer sum")
+	}
+	return nil
+}
+
+// Streaming declares a map-reduce over lines whose mapper and reducer are streams, as in Hadoop
+// Streaming. It is the workflow behind `fanfold mapreduce`. The input must consist of [Lines]. The
+// table's values are the reducer's lines, partition by partition.
+//
+// Each task calls pipeline, so that the job's headers can choose it. It must return the same for
+// all tasks of a job. Retries and panics are as for [MapReduce].
+func Streaming(name string, pipeline func(ctx context.Context) (Pipeline, error), opts ...sdk.WorkflowOption) *sdk.Workflow[Source[string], Table[struct{}, string]] {
+	if pipeline == nil {
+		panic("data: Streaming " + name + " needs a function")
+	}
+	p := newProgram[string, struct{}, struct{}, string](name)
+	p.stream = pipeline
+	return p.declare(opts).Workflow
+}
+
+// streamer provides the pipeline of a task.
+type streamer func(ctx context.Context) (Pipeline, error)
+
+// with calls use with the pipeline, whose defaults are filled in.
+func (s streamer) with(ctx context.Context, use func(*Pipeline) error) error {
+	p, err := s(ctx)
+	if err != nil {
+		return err
+	}
+	if p.Close != nil {
+		defer p.Close()
+	}
+	if err := p.Check(); err != nil {
+		return sdk.Permanent(err)
+	}
+	p.Partitions, p.KeyFields = max(p.Partitions, 1), max(p.KeyFields, 1)
+	return use(&p)
+}
+
+// partitions checks a job before it is planned.
+func (s streamer) partitions(ctx context.Context, inputs []Input) (n int, _ error) {
+	for _, input := range inputs {
+		if baseFormat(input.Format) != "lines" {
+			return 0, sdk.Permanent(fmt.Errorf("a streaming map-reduce reads data.Lines, not %s", baseFormat(input.Format)))
+		}
+	}
+	err := s.with(ctx, func(p *Pipeline) error {
+		n = p.Partitions
+		return nil
+	})
+	return n, err
+}

@@ -1,0 +1,243 @@
+package data
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data/internal/lines"
+)
+
+// A streaming map-reduce stores lines as records, so that it shares the sort and the files of all
+// others. A record's key is its line, or only the line's key for a built-in stage, after a prefix
+// that orders numeric fields. Its value holds the length of that prefix, if there are numeric
+// fields, and then the sum as text, or else the number of equal lines if that is not 1.
+
+const (
+	builtinCount = "count"
+	builtinSum   = "sum"
+	// duplicatesSample is after how many different lines a sorter decides whether enough of them
+	// repeat to pay for a hash table.
+	duplicatesSample = 1 << 15
+)
+
+// lineSorter sorts lines into partitions. It counts equal lines instead of sorting them, so that a
+// word count needs no combiner.
+type lineSorter struct {
+	order     lines.Order
+	builtin   string
+	buffer    *buffer
+	memory    grant
+	counts    *combined[int64] // nil for sum, and where few lines repeat
+	sums      *combined[partialSum]
+	counted   int64 // lines in counts
+	perBucket []int64
+	value     []byte
+}
+
+type partialSum struct {
+	sum   lines.Decimal
+	lines int64
+}
+
+func newLineSorter(p *Pipeline, builtin string, buckets int) *lineSorter {
+	s := &lineSorter{order: lines.NewOrder(p.KeyFields, p.Numeric), builtin: builtin,
+		buffer: newBuffer(division{buckets: buckets}), perBucket: make([]int64, buckets)}
+	if builtin == builtinSum {
+		s.sums = newCombined(func(a, b partialSum) partialSum { return partialSum{a.sum.Add(b.sum), a.lines + b.lines} })
+	} else {
+		s.counts = newCombined(func(a, b int64) int64 { return a + b })
+	}
+	s.memory.enough(1)
+	return s
+}
+
+func (s *lineSorter) free() {
+	s.buffer.free()
+	s.memory.release()
+}
+
+func (s *lineSorter) add(line []byte) error {
+	var size int64
+	switch {
+	case s.sums != nil:
+		key := s.order.Key(line)
+		n, ok := lines.ParseDecimal(line[min(len(key)+1, len(line)):])
+		if !ok {
+			return sdk.Permanent(fmt.Errorf("sum needs a key, a tab and one number on each line, but got %.200q", line))
+		}
+		s.sums.add(key, partialSum{n, 1})
+		size = 2 * s.sums.size // twice, because it is sorted in the buffer
+	case s.counts == nil:
+		s.put(line, 1, nil)
+	case s.builtin == builtinCount:
+		s.counts.add(s.order.Key(line), 1)
+		size = 2 * s.counts.size
+	default:
+		s.counts.add(line, 1)
+		size = 2 * s.counts.size
+		if s.counted++; len(s.counts.entries) >= duplicatesSample && s.counted < 2*int64(len(s.counts.entries)) {
+			s.emptyTable()
+			s.counts, size = nil, 0
+		}
+	}
+	if size += s.buffer.size(); size <= s.memory.size || s.memory.enough(size) {
+		return nil
+	}
+	s.emptyTable()
+	return s.buffer.spill()
+}
+
+// put adds the record for n lines to the buffer.
+func (s *lineSorter) put(line []byte, n int64, sum *lines.Decimal) {
+	record, value := s.order.AppendPrefix(append(s.buffer.tail(), 0), line), s.value[:0]
+	if s.order.HasPrefix() {
+		value = binary.AppendUvarint(value, uint64(len(record)-1))
+	}
+	if sum != nil {
+		value = sum.Append(value)
+	} else if n > 1 {
+		value = binary.AppendUvarint(value, uint64(n))
+	}
+	record, s.value = append(record, line...), value
+	keySize := len(record) - 1
+	record = sized(record, 0, keySize)
+	key := len(record) - keySize
+	record = append(binary.AppendUvarint(record, uint64(len(value))), value...)
+	bucket := 0
+	if s.buffer.hashed() {
+		bucket = s.buffer.bucketOf(s.order.Key(line))
+	}
+	s.perBucket[bucket] += n
+	at := s.buffer.store(record) + uint32(key)
+	s.buffer.place(at, s.buffer.at(at, uint32(keySize)), bucket)
+}
+
+func (s *lineSorter) emptyTable() {
+	room := new([headSize]byte)
+	if t := s.sums; t != nil {
+		for i := range t.entries {
+			e := &t.entries[i]
+			s.put(t.key(e, room), e.value.lines, &e.value.sum)
+		}
+		t.reset()
+	}
+	if t := s.counts; t != nil {
+		for i := range t.entries {
+			s.put(t.key(&t.entries[i], room), t.entries[i].value, nil)
+		}
+		t.reset()
+		s.counted = 0
+	}
+}
+
+func (s *lineSorter) finish(w *fileWriter) error {
+	s.emptyTable()
+	return s.buffer.finish(w, copyRecords)
+}
+
+// sortedLines turns the merged records of one bucket back into lines.
+type sortedLines struct {
+	ctx         context.Context
+	from        *merger
+	builtin     string
+	prefixed    bool
+	opened      bool
+	done, total int64 // records; progress is reported if total is set
+	block       []byte
+	line        []byte // is written again
+	repeats     int64
+}
+
+// linesBlock is how many bytes of lines are produced at once.
+const linesBlock = 256 << 10
+
+func newSortedLines(ctx context.Context, p *Pipeline, builtin string, from *merger) *sortedLines {
+	return &sortedLines{ctx: ctx, from: from, builtin: builtin, prefixed: len(p.Numeric) > 0}
+}
+
+func (s *sortedLines) next() (_ []byte, err error) {
+	if err = context.Cause(s.ctx); err == nil && !s.opened {
+		s.opened, err = true, s.from.nextBucket()
+	}
+	s.block = s.block[:0]
+	for err == nil && len(s.block) < linesBlock {
+		if s.repeats > 0 {
+			s.repeat()
+		} else if c := s.from.first(); c == nil {
+			break
+		} else if s.builtin != "" {
+			err = s.fold(c)
+		} else {
+			line, value := s.parse(c)
+			s.block = append(append(s.block, line...), '\n')
+			if len(value) > 0 {
+				s.line, s.repeats = append(append(s.line[:0], line...), '\n'), countOf(value)-1
+			}
+			s.done++
+			err = s.from.next()
+		}
+	}
+	if s.total > 0 {
+		sdk.Progress(s.ctx, s.done, s.total, "records")
+	}
+	if err == nil && len(s.block) == 0 {
+		err = io.EOF
+	}
+	return s.block, err
+}
+
+// repeat appends copies of the line, doubling them with each copy.
+func (s *sortedLines) repeat() {
+	n := min(s.repeats, int64(linesBlock/len(s.line))+1)
+	start, size := len(s.block), int(n)*len(s.line)
+	s.block = append(s.block, s.line...)
+	for have := len(s.line); have < size; have = len(s.block) - start {
+		s.block = append(s.block, s.block[start:start+min(have, size-have)]...)
+	}
+	s.repeats -= n
+}
+
+// parse needs no checks: the record's block has passed its checksum.
+func (s *sortedLines) parse(c *cursor) (line, value []byte) {
+	if !s.prefixed {
+		return c.key, c.value
+	}
+	prefix, n := binary.Uvarint(c.value)
+	return c.key[prefix:], c.value[n:]
+}
+
+func countOf(value []byte) int64 {
+	n, _ := binary.Uvarint(value)
+	return max(1, int64(n))
+}
+
+// fold writes one line for the records that have the key of c.
+func (s *sortedLines) fold(c *cursor) (err error) {
+	key, _ := s.parse(c)
+	s.block = append(append(s.block, key...), '\t')
+	s.line = append(s.line[:0], c.key...)
+	var count int64
+	var sum lines.Decimal
+	for prefix := c.prefix; c != nil; s.done++ {
+		if _, value := s.parse(c); s.builtin == builtinCount {
+			count += countOf(value)
+		} else if n, ok := lines.ParseSum(value); ok {
+			sum = sum.Add(n)
+		} else {
+			return c.damaged("has a broken sum")
+		}
+		if c, err = s.from.nextOf(prefix, s.line); err != nil {
+			return err
+		}
+	}
+	if s.builtin == builtinCount {
+		s.block = append(strconv.AppendInt(s.block, count, 10), '\n')
+	} else {
+		s.block = append(sum.Append(s.block), '\n')
+	}
+	return nil
+}

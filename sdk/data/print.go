@@ -1,0 +1,224 @@
+package data
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"reflect"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/sdk/data/internal/format"
+	"github.com/fanfold/fanfold/sdk/data/internal/wire"
+)
+
+// Values of Stored.KeyType and ValueType besides Go's names for the types with a short form.
+const (
+	schemaType = "schema:" // followed by the schema of a composite type
+	lineType   = "line"    // the value is a line of a streaming map-reduce
+	jsonType   = "json"    // a composite value as release 0.2 has stored it
+)
+
+// typeName names the encoding of a codec.
+func (c codec[T]) typeName() string {
+	switch t := reflect.TypeFor[T](); {
+	case c.schema != "":
+		return schemaType + c.schema
+	case t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
+		return "bytes"
+	case t.Kind() == reflect.Slice:
+		return "[]" + t.Elem().Kind().String()
+	case t.Kind() >= reflect.Int && t.Kind() <= reflect.Int64:
+		return "int"
+	case t.Kind() >= reflect.Uint && t.Kind() <= reflect.Uintptr:
+		return "uint"
+	case t.Kind() == reflect.Struct:
+		return "none"
+	default:
+		return t.Kind().String()
+	}
+}
+
+// Print writes the table's first limit rows, or all if limit is negative, in the order of
+// [Table.All]. It does not need the table's Go types. The layout is AsLines, AsCSV or AsJSONLines,
+// with the columns of [Table.Write]. The lines of a [Streaming] job are written as they are, or
+// else divided into key and value at their first tab.
+func (t Stored) Print(ctx context.Context, w io.Writer, layout Layout, limit int64) error {
+	to := bufio.NewWriterSize(w, 256<<10)
+	row, schemas, err := t.printer(to, layout)
+	if err != nil {
+		return err
+	}
+	sameTypes := func(c *cursor) {
+		if [2]string{c.file.Keys, c.file.Values} != schemas {
+			c.invalid = fmt.Errorf("%s has rows of other types than its table", c.file.Name)
+		}
+	}
+	n := int64(0)
+	for c, err := range t.records(ctx, sameTypes) {
+		if n == limit {
+			break
+		}
+		if n++; err == nil && n%recordsPerLook == 0 {
+			err = context.Cause(ctx)
+		}
+		if err != nil {
+			return t.unreadable(err)
+		}
+		if err := row(c.key, c.value); err != nil {
+			return fmt.Errorf("row %d: %w", n, err)
+		}
+	}
+	return to.Flush()
+}
+
+// printer returns a function that writes a row, and the schemas that the table's files must have.
+func (t *Stored) printer(to *bufio.Writer, layout Layout) (row func(key, value []byte) error, schemas [2]string, err error) {
+	if layout != AsLines && layout != AsCSV && layout != AsJSONLines {
+		return nil, schemas, fmt.Errorf("cannot print the layout %q: use AsLines, AsCSV or AsJSONLines", string(layout))
+	}
+	if t.ValueType != lineType {
+		keys, keyErr := printedAs(t.KeyType, "key")
+		values, valueErr := printedAs(t.ValueType, "value")
+		if err := cmp.Or(keyErr, valueErr); err != nil {
+			return nil, schemas, err
+		}
+		return rowPrinter(to, layout, keys, values), [2]string{keys.schema, values.schema}, nil
+	}
+	schemas[0] = strings.TrimPrefix(t.KeyType, schemaType)
+	if layout == AsLines {
+		return func(_, line []byte) error {
+			_, _ = to.Write(line)
+			return to.WriteByte('\n')
+		}, schemas, nil
+	}
+	halves := rowPrinter(to, layout, shortForm[string]("key"), shortForm[string]("value"))
+	return func(_, line []byte) error {
+		key, value, _ := bytes.Cut(line, []byte{'\t'})
+		return halves(key, value)
+	}, schemas, nil
+}
+
+func rowPrinter(to *bufio.Writer, layout Layout, keys, values printed) func(key, value []byte) error {
+	if layout == AsJSONLines {
+		var doc []byte
+		return func(key, value []byte) (err error) {
+			if doc, err = keys.json(append(doc[:0], `{"key":`...), key); err == nil {
+				doc, err = values.json(append(doc, `,"value":`...), value)
+			}
+			if !utf8.Valid(doc) {
+				doc = bytes.ToValidUTF8(doc, []byte(`\ufffd`))
+			}
+			if err == nil {
+				_, err = to.Write(append(doc, "}\n"...))
+			}
+			return err
+		}
+	}
+	cells := append(keys.columns, values.columns...)
+	renameKeys(cells, len(keys.columns))
+	write := cellWriter(to, layout, cells)
+	return func(key, value []byte) (err error) {
+		if cells, err = keys.cells(cells[:0], key); err == nil {
+			cells, err = values.cells(cells, value)
+		}
+		if err != nil {
+			return err
+		}
+		return write(cells)
+	}
+}
+
+// printed renders the keys or the values of a table.
+type printed struct {
+	schema  string
+	columns []string
+	cells   func(to []string, stored []byte) ([]string, error)
+	json    func(to, stored []byte) ([]byte, error)
+}
+
+var shortForms = map[string]func(column string) printed{
+	"string": shortForm[string], "int": shortForm[int64], "uint": shortForm[uint64], "float32": shortForm[float32], "float64": shortForm[float64],
+	"bytes": shortForm[[]byte], "[]string": shortForm[[]string], "[]int": shortForm[[]int],
+}
+
+// printedAs interprets a type's name. column is "key" or "value".
+func printedAs(name, column string) (printed, error) {
+	if schema, ok := strings.CutPrefix(name, schemaType); ok {
+		t, err := wire.Parse(schema)
+		if err != nil {
+			return printed{}, err
+		}
+		p := wire.Printer{Type: t, Key: column == "key"}
+		return printed{schema, p.Columns(column), p.AppendCells, p.AppendJSON}, nil
+	}
+	switch {
+	case shortForms[name] != nil && (column == "value" || name != "bytes" && name[0] != '['):
+		return shortForms[name](column), nil
+	case name == "none" && column == "value":
+		return printed{
+			cells: func(to []string, stored []byte) ([]string, error) { return to, checkEmpty(stored) },
+			json:  func(to, stored []byte) ([]byte, error) { return append(to, "{}"...), checkEmpty(stored) },
+		}, nil
+	case name == jsonType && column == "value":
+		return printed{
+			columns: []string{column},
+			cells: func(to []string, doc []byte) ([]string, error) {
+				text, err := wire.Cell(doc)
+				return append(to, text), cmp.Or(checkJSON(doc), err)
+			},
+			json: func(to, doc []byte) ([]byte, error) { return append(to, doc...), checkJSON(doc) },
+		}, nil
+	}
+	return printed{}, fmt.Errorf("unknown %s type %.40q", column, name)
+}
+
+func checkEmpty(stored []byte) error {
+	if len(stored) > 0 {
+		return fmt.Errorf("expected no value, found %d bytes", len(stored))
+	}
+	return nil
+}
+
+func checkJSON(doc []byte) error {
+	if !json.Valid(doc) {
+		return fmt.Errorf("the value %.40q is not JSON", doc)
+	}
+	return nil
+}
+
+func shortForm[T any](column string) printed {
+	c, v := valueCodec[T](), new(T)
+	if column == "key" {
+		c = keyCodec[T]()
+	}
+	current := reflect.ValueOf(v).Elem()
+	text := textOf(current.Type())
+	return printed{
+		columns: []string{column},
+		cells: func(to []string, stored []byte) ([]string, error) {
+			if err := c.read(stored, v); err != nil {
+				return to, err
+			}
+			cell, err := text(current)
+			return append(to, cell), err
+		},
+		json: func(to, stored []byte) ([]byte, error) {
+			if current.Kind() == reflect.String {
+				return format.AppendJSONString(to, stored), nil
+			}
+			if err := c.read(stored, v); err != nil {
+				return to, err
+			}
+			if current.CanFloat() {
+				return wire.AppendNumber(to, current.Float(), current.Type().Bits()), nil
+			}
+			doc, err := json.Marshal(v)
+			return append(to, doc...), err
+		},
+	}
+}

@@ -1,0 +1,124 @@
+package data_test
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fanfold/fanfold/sdk/data"
+	"github.com/fanfold/fanfold/sdk/sdktest"
+)
+
+func printed(t *testing.T, table data.Stored, layout data.Layout, limit int64) string {
+	t.Helper()
+	var out strings.Builder
+	if err := table.Print(t.Context(), &out, layout, limit); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func tableOf[K comparable, V any](t *testing.T, rows ...data.Row[K, V]) data.Table[K, V] {
+	return sdktest.Run(t, data.Sort("rows", func(_ context.Context, i int, emit func(K, V)) error {
+		for _, row := range rows {
+			emit(row.Key, row.Value)
+		}
+		return nil
+	}).Partitions(1), data.List(0))
+}
+
+// printsAsWritten compares Print, which knows only the stored schema, with Write, which has the
+// Go types and uses encoding/json.
+func printsAsWritten[K comparable, V any](t *testing.T, key K, values ...V) {
+	t.Helper()
+	var rows []data.Row[K, V]
+	for _, v := range values {
+		rows = append(rows, data.Row[K, V]{Key: key, Value: v})
+	}
+	table := tableOf(t, rows...)
+	for _, layout := range []data.Layout{data.AsLines, data.AsCSV, data.AsJSONLines} {
+		files, err := table.Write(t.Context(), t.TempDir(), layout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want, err := os.ReadFile(files[0].Path)
+		if got := printed(t, table.Stored, layout, -1); err != nil || got != string(want) || got == "" {
+			t.Errorf("%T as %s: %v\n got %s\nwant %s", table, layout, err, got, want)
+		}
+	}
+}
+
+func TestPrint_NeedsNoGoTypes(t *testing.T) {
+	store(t)
+	type Base struct{ Region string }
+	type key struct {
+		Base
+		Day   time.Time `json:"day"`
+		N     *int16
+		Flags [2]bool
+		Host  netip.Addr
+		Share float32
+	}
+	type value struct {
+		N      uint8
+		Mean   float64
+		Small  float32
+		Raw    []byte
+		Tags   map[string][]int64
+		Next   *value
+		Any    any
+		hidden int
+	}
+	printsAsWritten(t, `say "hi", é\`, -1, 0, math.MaxInt64)
+	printsAsWritten(t, int8(-3), "a,b", "")
+	printsAsWritten(t, uint64(math.MaxUint64), 0.1, 1e6, -2.5e30)
+	printsAsWritten(t, float32(0.1), float32(0.1))
+	printsAsWritten(t, -1.5, []byte("raw"))
+	printsAsWritten(t, true, []string{"a", "b"}, nil)
+	printsAsWritten(t, "k", []int{3, -4})
+	printsAsWritten(t, "k", []int64{3, -4})
+	printsAsWritten(t, "k", uint16(7))
+	printsAsWritten(t, "only", struct{}{})
+	printsAsWritten(t, time.Unix(1e9, 5).UTC(), true)
+	printsAsWritten(t, key{Base{"e\x00u"}, time.Unix(1e9, 0).UTC(), new(int16(-2)), [2]bool{true}, netip.MustParseAddr("192.0.2.1"), 0.3},
+		value{1, 1e6, 0.1, []byte("x"), map[string][]int64{"a": {1}}, &value{N: 2}, "text", 5}, value{})
+	printsAsWritten(t, key{}, 1)
+}
+
+func TestPrint_LimitsRowsAndKeepsJSONValid(t *testing.T) {
+	store(t)
+	table := tableOf(t, data.Row[string, float64]{Key: "b\xff", Value: math.NaN()}, data.Row[string, float64]{Key: "a", Value: 1}).Stored
+	for limit, want := range []string{"key,value\n", "key,value\na,1\n", "key,value\na,1\nb\xff,NaN\n"} {
+		if got := printed(t, table, data.AsCSV, int64(limit)); got != want {
+			t.Errorf("%d rows: %q, want %q", limit, got, want)
+		}
+	}
+	if got, want := printed(t, table, data.AsJSONLines, -1), `{"key":"a","value":1}`+"\n"+`{"key":"b\ufffd","value":"NaN"}`+"\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestPrint_ReadsATableOfRelease02WithItsTypesNamed(t *testing.T) {
+	doc, err := os.ReadFile("testdata/release-0.2/table.json")
+	var table data.Stored
+	if err == nil {
+		err = json.Unmarshal(doc, &table)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	table.Store = filepath.Join("testdata", "release-0.2", "store")
+	if err := table.Print(t.Context(), new(strings.Builder), data.AsLines, -1); err == nil {
+		t.Error("the types were guessed")
+	}
+	table.KeyType, table.ValueType = "string", "json"
+	if got := printed(t, table, data.AsLines, -1); got != "Bonn\t{\"n\":2,\"sum\":6}\nUlm\t{\"n\":3,\"sum\":9.5}\n" {
+		t.Errorf("got %q", got)
+	}
+}
