@@ -27,6 +27,7 @@ func (a *app) awaitJob(ctx context.Context, client *remote.Client, namespace, id
 		step = barStep.Milliseconds()
 		defer show() // an error stands where the bars were
 	}
+	steps := tracker(client, namespace, id)
 	for {
 		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
 			&apiv1.GetJobRequest{Id: id, Namespace: namespace, WaitMs: step, WithResult: true})
@@ -34,9 +35,9 @@ func (a *app) awaitJob(ctx context.Context, client *remote.Client, namespace, id
 			return err
 		}
 		if show != nil {
-			bars := progress.OfJob("", answer.GetJob())
-			if ended(answer.GetJob().GetState()) {
-				bars = nil
+			var bars []progress.Bar
+			if !ended(answer.GetJob().GetState()) {
+				bars = steps.Bars(ctx, answer.GetJob())
 			}
 			show(bars[:min(len(bars), barsMax)]...)
 		}
@@ -80,6 +81,8 @@ func (a *app) printResult(ctx context.Context, client *remote.Client, answer *ap
 	} else if end.Result != nil {
 		if note := encodedNote(end.Result); note != "" {
 			fmt.Fprintln(a.err, "note: the value is", note)
+		} else if _, ok := asTable(end.Result); ok {
+			fmt.Fprintf(a.err, "note: the value refers to a table; `fanfold job table %s` prints its rows\n", job.GetId())
 		}
 		if _, err := fmt.Fprintf(a.out, "%s\n", output.Document(a.out, end.Result)); err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/streaming"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -32,8 +33,10 @@ then as a job, and compares the complete results. Any difference exits with 1.
 The workloads are a word count (of one file, and of the same text in 100,000 files), a sort of
 100-byte records, sums grouped by key prefix (uniform, and with half of the records in one
 group), an index of a source tree, and revenue by customer from CSV and JSON Lines, whose
-baseline is the duckdb command (5,000,000 orders at the default size). Nodes and workers run as
-separate processes with temporary data.`,
+baseline is the duckdb command (5,000,000 orders at the default size). The stream workloads
+compare ` + "`fanfold mapreduce`" + ` with the shell pipeline of the same commands and sort --parallel=2: a
+word count, a log analysis in Python and a join in awk. Nodes and workers run as separate
+processes with temporary data.`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || slices.Contains(args, "all") {
@@ -44,8 +47,8 @@ separate processes with temporary data.`,
 					return exit.Usagef("unknown workload %q: use %s or all", name, strings.Join(names, ", "))
 				}
 			}
-			if config.Kill != "" && config.Kill != "leader" && config.Kill != "worker" {
-				return exit.Usagef("invalid --kill %q: use leader or worker", config.Kill)
+			if !slices.Contains([]string{"", "leader", "worker", "both"}, config.Kill) {
+				return exit.Usagef("invalid --kill %q: use leader, worker or both", config.Kill)
 			}
 			if config.Nodes < 1 || config.Workers < 1 || config.Rounds < 1 || config.Again < 1 || mebibytes < 1 {
 				return exit.Usagef("--nodes, --workers, --rounds, --again and --size must be at least 1")
@@ -80,7 +83,7 @@ separate processes with temporary data.`,
 	flags.IntVar(&config.Port, "port", 0, "first port for the nodes, which use two each (default: any free ports)")
 	flags.IntVar(&config.Workers, "workers", 2, "number of worker processes, each with one slot")
 	flags.IntVar(&config.Rounds, "rounds", 1, "number of times to run the workloads")
-	flags.StringVar(&config.Kill, "kill", "", "process to kill halfway through each map: leader or worker")
+	flags.StringVar(&config.Kill, "kill", "", "process to kill halfway through each map: leader, worker or both")
 	flags.Int64Var(&mebibytes, "size", 1024, "size of the text and of the records, in MiB")
 	flags.IntVar(&config.Again, "again", 1, "read the text this many times through links, to scale the word count without using more disk")
 	flags.StringVar(&config.Text, "text", "", "directory of .go and .txt files for words and index (default: the Go source tree)")
@@ -118,7 +121,9 @@ func (a *app) benchDataWorker() *cobra.Command {
 				defer pprof.StopCPUProfile()
 			}
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{"default": 1}})
-			worker.Register(databench.Tasks()...)
+			commands, wait := streaming.Commands("default")
+			defer wait()
+			worker.Register(append(databench.Tasks(), commands)...)
 			return worker.Run(ctx)
 		},
 	}

@@ -13,7 +13,7 @@ var helpGroups = []struct {
 	title    string
 	commands []string
 }{
-	{"Run", []string{"dev", "server", "worker", "map", "config"}},
+	{"Run", []string{"dev", "server", "worker", "map", "mapreduce", "config"}},
 	{"Jobs", []string{"submit", "job", "explain", "dead", "signal", "batch", "workflow"}},
 	{"Queues and schedules", []string{"queue", "limit", "schedule", "webhook"}},
 	{"Cluster", []string{

@@ -133,6 +133,7 @@ var examples = map[string][]string{
 	"fanfold job retry":     {"fanfold job retry 01M84AC5 --dry-run", "fanfold job retry 01M84AC5"},
 	"fanfold job saved":     {"fanfold job saved 01M84AC5 --step import"},
 	"fanfold job set":       {"fanfold job set 01M84AC5 --step resize --max-parallel 50"},
+	"fanfold job table":     {"fanfold job table 01M84AC5 --limit 10", "fanfold job table 01M84AC5 --format csv"},
 	"fanfold job show":      {"fanfold job show 01M84AC5"},
 	"fanfold job start": {
 		"fanfold job start 01M84AC5",
@@ -150,6 +151,10 @@ var examples = map[string][]string{
 	"fanfold limit set": {
 		"fanfold limit set queue mail --rate 100/1m --burst 10",
 		"fanfold limit set task report.build --concurrency 2 --per-partition",
+	},
+	"fanfold mapreduce": {
+		"fanfold mapreduce --input 'logs/**/*.gz' --mapper 'cut -f 3' --reducer count",
+		"fanfold mapreduce --input logs --mapper ./parse.py --reducer 'uniq -c' --output counts",
 	},
 	"fanfold map": {
 		"fanfold map --input 'scans/*.png' --output thumbs --ext jpg -- convert {in} -resize 200 {out}",

@@ -7,7 +7,7 @@ import (
 )
 
 func (a *app) job() *cobra.Command {
-	return group("job", "Inspect and manage jobs", a.jobList(), a.jobShow(), a.jobWatch(), a.jobResult(), a.jobTasks(), a.jobAttempts(), a.jobLogs(), a.jobSaved(), a.jobView(),
+	return group("job", "Inspect and manage jobs", a.jobList(), a.jobShow(), a.jobWatch(), a.jobResult(), a.jobRows(), a.jobTasks(), a.jobAttempts(), a.jobLogs(), a.jobSaved(), a.jobView(),
 		a.jobStart(), a.jobRetryNow(), a.jobPause(), a.jobHold(), a.jobResume(), a.jobSet(), a.jobChange(), a.jobBind(), a.jobCancel(), a.jobRetry(), a.jobFork(), a.jobPurge())
 }
 

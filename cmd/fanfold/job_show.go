@@ -23,7 +23,17 @@ func (a *app) jobShow() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.printer().Message(answer.GetJob(), func(rows *output.Rows) { jobTable(rows, answer.GetJob()) })
+		job := answer.GetJob()
+		reports := a.mapReduceReports(cmd.Context(), client, job)
+		if len(reports) == 0 {
+			return a.printer().Message(job, func(rows *output.Rows) { jobTable(rows, job) })
+		}
+		return a.printer().MessageWith(job, "mapreduce", reports, func(rows *output.Rows) {
+			jobTable(rows, job)
+			for _, report := range reports {
+				mapReduceRows(rows, report)
+			}
+		})
 	})
 }
 

@@ -18,6 +18,8 @@ func (a *app) jobWatch() *cobra.Command {
 	return a.onJob("watch ID", "Follow a job's progress until it finishes", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
 		ctx := cmd.Context()
 		display := progress.New(a.out)
+		show, stop := tracker(client, f.namespace, id).Follow(ctx, display.Show)
+		defer stop()
 		var last *apiv1.JobStatus
 		for last == nil || !ended(last.GetState()) { // a stream may end early when its leader does
 			err := remote.Stream(ctx, client,
@@ -29,13 +31,14 @@ func (a *app) jobWatch() *cobra.Command {
 						return nil
 					}
 					last = message.GetJob()
-					display.Show(progress.OfJob("", last)...)
+					show(last)
 					return nil
 				})
 			if err != nil {
 				return err
 			}
 		}
+		stop()
 		display.Note("job " + id + " is " + last.GetState())
 		return jobError(last)
 	})

@@ -81,7 +81,7 @@ func (a *app) root() *cobra.Command {
 		a.schedule(), a.signal(),
 		a.context(),
 		a.tls(),
-		a.mapFiles(),
+		a.mapFiles(), a.mapReduce(),
 		a.backup(),
 		a.audit(),
 		a.namespace(),

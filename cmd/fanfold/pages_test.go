@@ -257,10 +257,14 @@ func scriptServers(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("the nodes do not find each other")
 }
 
-// crash: kills the node that shows the browser's page.
+// crash [ADDRESS]: kills the node at an address, or the one that shows the browser's page.
 func scriptCrash(ts *testscript.TestScript, neg bool, args []string) {
-	at, err := ts.Value("browser").(*browser).eval("location.host")
-	ts.Check(err)
+	at := strings.Join(args, "")
+	if at == "" {
+		var err error
+		at, err = ts.Value("browser").(*browser).eval("location.host")
+		ts.Check(err)
+	}
 	node := ts.Value("servers").(map[string]*os.Process)[at]
 	if node == nil {
 		ts.Fatalf("the command servers has started no node at %s", at)

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/streaming"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
@@ -30,8 +31,9 @@ func (a *app) workerExec() *cobra.Command {
 			"Exit code 0 is success. 75 snoozes the task without counting an attempt, 65 fails it\n" +
 			"permanently, and any other code is a failure that is retried. Task data never becomes part of\n" +
 			"the command line.\n\n" +
-			"With --allow-commands, the worker instead runs the commands submitted by `fanfold map --remote`.\n" +
-			"Anyone who can submit jobs to the cluster can then run any command as this worker's user.",
+			"With --allow-commands, the worker instead runs the commands that `fanfold map` and\n" +
+			"`fanfold mapreduce` submit with --remote. Anyone who can submit jobs to the cluster can then run\n" +
+			"any command as this worker's user.",
 		Args: arguments(func(cmd *cobra.Command, args []string) error {
 			if allow {
 				return cobra.NoArgs(cmd, args)
@@ -82,7 +84,9 @@ func (a *app) workerExec() *cobra.Command {
 			defer client.Close()
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{Name: name, Queues: map[string]int{queue: slots}, Version: version, Logger: logger})
 			if allow {
-				worker.Register(filemap.Commands())
+				mapReduce, wait := streaming.Commands(queue)
+				defer wait()
+				worker.Register(filemap.Commands(), mapReduce)
 			} else {
 				worker.Register(sdk.NewTask(task, p.Run).With(sdk.Queue(queue))) // served there, but not declared
 			}
@@ -94,7 +98,7 @@ func (a *app) workerExec() *cobra.Command {
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // what comes after the command is its own
 	flags.StringVar(&task, "task", "", "name of the task to run")
-	flags.BoolVar(&allow, "allow-commands", false, "run commands submitted with fanfold map --remote, one per CPU at a time")
+	flags.BoolVar(&allow, "allow-commands", false, "run commands submitted with --remote, one per CPU at a time")
 	flags.StringVar(&queue, "queue", "default", "queue to take tasks from")
 	typed.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")
 	flags.BoolVar(&p.Text, "text", false, "treat stdout as text: the result is a JSON string, without the trailing newline")

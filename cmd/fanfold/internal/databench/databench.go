@@ -36,7 +36,7 @@ type Config struct {
 	Text       string   // folder of real texts
 	Dir        string   // for everything that is written
 	WorkerArgs []string // the command line of a worker, before its address
-	Kill       string   // "", leader or worker: what is killed when half of the map is done
+	Kill       string   // "", leader, worker or both: what is killed when half of the map is done
 	Note       func(format string, args ...any)
 }
 
@@ -92,6 +92,9 @@ var workloads = []workload{
 	}},
 	ordersIn("csv", data.CSV[order]),
 	ordersIn("jsonl", data.JSONLines[order]),
+	streamed("stream-words", (*machine).text, streamWords),
+	streamed("stream-logs", (*machine).logs, streamLogs),
+	streamed("stream-join", (*machine).sales, streamJoin),
 }
 
 func groupsOf(ctx context.Context, m *machine, paths []string) (answer, error) {
@@ -249,7 +252,7 @@ func Run(ctx context.Context, config Config) (results []Result, err error) {
 				continue
 			}
 			r, err := m.measure(ctx, &w)
-			if errors.Is(err, errNoDuckDB) {
+			if errors.Is(err, errNoDuckDB) || errors.Is(err, errNoProgram) {
 				m.Note("skipping %s: %v", w.name, err)
 				continue
 			}

@@ -19,9 +19,11 @@ func (m *machine) killAtHalf(ctx context.Context, job string) error {
 			if step.GetName() != "map" || step.GetTotal() == 0 || 2*step.GetSucceeded() < step.GetTotal() || sdk.State(status.GetState()).Ended() {
 				continue
 			}
-			if m.Kill == "worker" {
+			if m.Kill != "leader" {
 				m.Note("killing a worker after %d of %d map tasks", step.GetSucceeded(), step.GetTotal())
 				m.workers[0].Kill()
+			}
+			if m.Kill == "worker" {
 				return nil
 			}
 			leader, err := m.cluster.AwaitLeader(ctx)

@@ -31,6 +31,23 @@ func (p Printer) Message(m proto.Message, table func(*Rows)) error {
 	return p.write(d)
 }
 
+// MessageWith is Message with one more member in the document of a message that is not empty.
+func (p Printer) MessageWith(m proto.Message, name string, member any, table func(*Rows)) error {
+	if p.Format.ForPeople() {
+		return p.rows(table)
+	}
+	whole, err := marshal(m)
+	if err != nil {
+		return err
+	}
+	more, err := documentOfValue(map[string]any{name: member})
+	if err != nil {
+		return err
+	}
+	whole[len(whole)-1] = ','
+	return p.write(document{whole: append(whole, more.whole[1:]...)})
+}
+
 // Part begins one of several documents. YAML needs a line between them.
 func (p Printer) Part() {
 	if p.Format == YAML {

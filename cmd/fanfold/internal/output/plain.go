@@ -1,6 +1,7 @@
 package output
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"strings"
@@ -42,6 +43,32 @@ func steers(r rune) bool {
 // PlainWriter is a writer of messages for people: what is written to it arrives as Plain has it. Each write is to be of
 // whole characters.
 func PlainWriter(w io.Writer) io.Writer { return plainWriter{w} }
+
+// PlainOnTerminal returns a writer for users' data: unchanged in a file or pipe, and as Plain has it
+// on a terminal. A write may end anywhere, and the last must end a line.
+func PlainOnTerminal(w io.Writer) io.Writer {
+	if !Terminal(w) {
+		return w
+	}
+	return &plainLines{to: w}
+}
+
+type plainLines struct {
+	to   io.Writer
+	rest []byte // of an unfinished line
+}
+
+func (w *plainLines) Write(p []byte) (int, error) {
+	end := bytes.LastIndexByte(p, '\n') + 1
+	if end > 0 {
+		if _, err := io.WriteString(w.to, Plain(string(w.rest)+string(p[:end]))); err != nil {
+			return 0, err
+		}
+		w.rest = w.rest[:0]
+	}
+	w.rest = append(w.rest, p[end:]...)
+	return len(p), nil
+}
 
 // Behind is what a PlainWriter writes to, for who steers a terminal there, and of any other writer itself.
 func Behind(w io.Writer) io.Writer {

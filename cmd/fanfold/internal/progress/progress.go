@@ -3,6 +3,7 @@
 package progress
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -22,6 +23,8 @@ const (
 	barWidth     = 32
 	leastWidth   = 40
 	defaultWidth = 80
+	// detailedWidth is the room for numbers, state and details, so that bars do not change length.
+	detailedWidth = 50
 )
 
 // Bar is the state of one piece of work.
@@ -31,6 +34,12 @@ type Bar struct {
 	Done  uint64
 	Total uint64 // 0: not known yet
 	Note  string
+	// Detail is like Note, but changes too often to deserve a line of its own without a terminal.
+	Detail string
+	// Fraction, if positive, fills the bar instead of Done.
+	Fraction float64
+	// LabelWidth, if positive, replaces the default, and the bar leaves room for a Detail.
+	LabelWidth int
 }
 
 // Display shows bars. Its methods are safe for concurrent use.
@@ -58,7 +67,7 @@ func (d *Display) Show(bars ...Bar) {
 		for _, bar := range bars {
 			if line := bar.line(); d.lines[bar.Label] != line {
 				d.lines[bar.Label] = line
-				fmt.Fprintln(d.out, line)
+				fmt.Fprintln(d.out, strings.TrimSuffix(line+" "+bar.Detail, " "))
 			}
 		}
 		return
@@ -145,13 +154,20 @@ func (b Bar) line() string {
 // drawn is a bar as a line of at most width characters.
 func (b Bar) drawn(width int, colour bool) string {
 	numbers := fmt.Sprintf(" %9s  %s", fmt.Sprintf("%d/%s", b.Done, total(b.Total)), b.State)
-	if b.Note != "" {
-		numbers += "  " + b.Note
+	for _, text := range []string{b.Note, b.Detail} {
+		if text != "" {
+			numbers += "  " + text
+		}
 	}
-	label := fmt.Sprintf("%-*s ", labelWidth, cut(b.Label, labelWidth))
+	label := fmt.Sprintf("%-*s ", cmp.Or(b.LabelWidth, labelWidth), cut(b.Label, labelWidth))
 	cells := min(barWidth, max(0, width-len(label)-len(numbers)))
+	if b.LabelWidth > 0 {
+		cells = min(cells, max(barWidth/4, width-len(label)-detailedWidth))
+	}
 	filled := 0
-	if b.Total > 0 {
+	if b.Fraction > 0 {
+		filled = int(min(b.Fraction, 1) * float64(cells))
+	} else if b.Total > 0 {
 		filled = int(min(b.Done, b.Total) * uint64(cells) / b.Total)
 	}
 	full, empty := strings.Repeat("█", filled), strings.Repeat("░", cells-filled)

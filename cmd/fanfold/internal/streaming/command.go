@@ -1,0 +1,213 @@
+package streaming
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/data"
+)
+
+const (
+	killAfter   = 5 * time.Second  // of a command that was asked to end
+	snooze      = 10 * time.Second // after the exit code for it
+	maxLogLine  = 4 << 10
+	noSuchFile  = 127 // the shell's exit code for a command that it does not find
+	counterLine = "reporter:counter:"
+	statusLine  = "reporter:status:"
+)
+
+// runner starts the commands of a job.
+type runner struct {
+	env     []string
+	dir     func(context.Context) (string, error) // their working directory; nil: this process's
+	say     func(line string)                     // shows a line of standard error; may be nil
+	running *sync.WaitGroup
+}
+
+// filter returns nil for no command.
+func (r *runner) filter(role, command string) data.Filter {
+	if command == "" {
+		return nil
+	}
+	return func(ctx context.Context, in io.Reader, out io.Writer) error {
+		r.running.Add(1)
+		defer r.running.Done()
+		if err := r.run(ctx, command, in, out); err != nil {
+			return fmt.Errorf("%s: %w", role, err)
+		}
+		return nil
+	}
+}
+
+func (r *runner) run(task context.Context, command string, in io.Reader, out io.Writer) (err error) {
+	ctx, cancel := context.WithCancel(task)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, command)
+	if isShellLine(command) {
+		cmd = exec.CommandContext(ctx, "sh", "-c", command)
+	}
+	if r.dir != nil {
+		if cmd.Dir, err = r.dir(ctx); err != nil {
+			return err
+		}
+	}
+	cmd.Env, cmd.WaitDelay = slices.Concat(r.env, environment(ctx)), killAfter
+	said := diagnostics{say: r.say}
+	var copyErr error
+	startErr, err := withPipes(cmd, in, func(stdout io.Reader) {
+		if _, copyErr = io.CopyBuffer(out, stdout, make([]byte, pipeSize/4)); copyErr != nil {
+			cancel()
+		}
+	}, func(stderr io.Reader) { said.read(ctx, stderr) })
+	if err = cmp.Or(context.Cause(task), err, copyErr); err != nil {
+		return err
+	}
+	if cmd.ProcessState == nil {
+		err = fmt.Errorf("cannot start the command: %w", startErr)
+		if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+			return sdk.Permanent(err)
+		}
+		return err
+	}
+	return verdict(command, cmd.ProcessState, said.last)
+}
+
+// environment has the variables that scripts for Hadoop Streaming read.
+func environment(ctx context.Context) []string {
+	env := []string{"FANFOLD_KEY=" + sdk.Key(ctx), "mapreduce_task_partition=" + strconv.FormatUint(sdk.Info(ctx).Shard, 10)}
+	if file := data.InputFile(ctx); file.Path != "" {
+		env = append(env, "mapreduce_map_input_file="+file.Path, "map_input_file="+file.Path)
+	}
+	return env
+}
+
+func verdict(command string, end *os.ProcessState, said string) error {
+	code, err := end.ExitCode(), errors.New(end.String())
+	if said != "" {
+		err = fmt.Errorf("%s (%w)", said, err)
+	}
+	switch {
+	case code == 0, code == 1 && said == "" && endsInGrep(command):
+		return nil
+	case code == program.Again:
+		return sdk.Snooze(snooze)
+	case code == program.Never, code == noSuchFile:
+		return sdk.Permanent(err)
+	}
+	return err
+}
+
+// pipeSize lets a command and its task work for milliseconds without waking each other.
+const pipeSize = 1 << 20
+
+// withPipes runs a command, feeds it in, and has two functions read its outputs to their ends. It
+// returns the error of the command and that of the pipes.
+func withPipes(cmd *exec.Cmd, in io.Reader, stdout, stderr func(io.Reader)) (ran, err error) {
+	var ends [6]*os.File // the read and write ends for each of the three streams
+	defer func() {
+		for _, end := range ends {
+			_ = end.Close()
+		}
+	}()
+	for i := 0; i < len(ends); i += 2 {
+		if ends[i], ends[i+1], err = os.Pipe(); err != nil {
+			return nil, err
+		}
+	}
+	enlarge(ends[1])
+	enlarge(ends[2])
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = ends[0], ends[3], ends[5]
+	outputs := [2]*outputPipe{{pipe: ends[2]}, {pipe: ends[4]}}
+	var copying sync.WaitGroup
+	copying.Go(func() {
+		_, _ = io.Copy(ends[1], in) // the command need not read it all, and in remembers its own errors
+		_ = ends[1].Close()
+	})
+	copying.Go(func() { stdout(outputs[0]) })
+	copying.Go(func() { stderr(outputs[1]) })
+	ran = program.RunGroup(cmd, func() {})
+	for _, i := range []int{0, 1, 3, 5} {
+		_ = ends[i].Close()
+	}
+	for _, o := range outputs {
+		o.exited.Store(true)
+		o.setDeadline()
+	}
+	copying.Wait()
+	return ran, nil
+}
+
+// outputPipe is a pipe from a command. After the command has exited, a daemon that it has started may
+// still hold the pipe open, so reads then have a deadline.
+type outputPipe struct {
+	pipe   *os.File
+	exited atomic.Bool
+}
+
+func (o *outputPipe) setDeadline() { _ = o.pipe.SetReadDeadline(time.Now().Add(killAfter)) }
+
+func (o *outputPipe) Read(to []byte) (int, error) {
+	if o.exited.Load() {
+		o.setDeadline()
+	}
+	n, err := o.pipe.Read(to)
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		err = errors.New("the command has exited, but a process that it started keeps its output open")
+	}
+	return n, err
+}
+
+// diagnostics reads a command's standard error, which has its counters and its log.
+type diagnostics struct {
+	say  func(string)
+	last string // that was logged
+}
+
+func (d *diagnostics) read(ctx context.Context, stderr io.Reader) {
+	lines := bufio.NewReaderSize(stderr, maxLogLine)
+	for {
+		text, _, err := lines.ReadLine() // a longer one comes in parts
+		if err != nil {
+			return
+		}
+		line := strings.ToValidUTF8(string(text), "\uFFFD")
+		if name, n, ok := parseCounter(line); ok {
+			data.Count(ctx, name, n)
+		} else if strings.TrimSpace(line) != "" {
+			sdk.Log(ctx).Info(line)
+			if strings.HasPrefix(line, statusLine) {
+				continue
+			}
+			if d.last = strings.TrimSpace(line); d.say != nil {
+				d.say(line)
+			}
+		}
+	}
+}
+
+// parseCounter reads reporter:counter:GROUP,NAME,AMOUNT as the counter GROUP.NAME. The group is
+// optional.
+func parseCounter(line string) (name string, n int64, ok bool) {
+	rest, ok := strings.CutPrefix(line, counterLine)
+	comma := strings.LastIndexByte(rest, ',')
+	if !ok || comma < 1 {
+		return "", 0, false
+	}
+	n, err := strconv.ParseInt(strings.TrimSpace(rest[comma+1:]), 10, 64)
+	return strings.Replace(rest[:comma], ",", ".", 1), n, err == nil
+}
