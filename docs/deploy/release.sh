@@ -21,6 +21,7 @@ build() { # SYSTEM ARCHITECTURE FILE
 build "$(go env GOHOSTOS)" "$(go env GOHOSTARCH)" "$work/fanfold"
 version="$("$work/fanfold" version | cut -d' ' -f2)"
 version="${version#v}"
+[ ! -f .git ] || echo "warning: Go ignores the tag and commit of a git worktree; release from a clone" >&2
 declared="$(sed -n 's/^version = "\(.*\)"$/\1/p' sdk/python/pyproject.toml)"
 if [ "${version%%[+-]*}" != "$declared" ]; then
 	echo "the tag says $version but the source says $declared: update cmd/fanfold/version.go and sdk/python/pyproject.toml" >&2
