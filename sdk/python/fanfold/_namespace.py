@@ -8,6 +8,7 @@ from typing import Any
 _NESTED = {
     "SubmitJobs": "jobs",
     "SetSchedule": "schedule",
+    "PollWork": "hello",
     **dict.fromkeys(("SetLimit", "DeleteLimit"), "limit"),
     **dict.fromkeys(("SetWebhook", "ChangeWebhook"), "name"),
     **{

@@ -102,7 +102,7 @@ class ClientTest(unittest.TestCase):
             (Invalid, lambda: nobody.submit(flow)),
             (Invalid, lambda: flow.step("a", [flow.input])),
             (Invalid, lambda: Client("localhost")),
-            (Invalid, lambda: Client("http://h:1/path")),
+            (Invalid, lambda: Client("http://h:1/path?query")),
         ):
             with self.assertRaises(kind):
                 call()
