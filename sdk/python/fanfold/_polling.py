@@ -66,16 +66,16 @@ class Polling:
 
     def _call(self, method: str, request: Message, waits: bool) -> Message:
         """Repeats a request that times out: the proxy may send the next one to another node."""
-        for _ in range(_TRIES - 1):
+        for attempt in range(1, _TRIES):
             try:
-                return self._try(method, request, waits)
+                return self._try(method, request, waits, attempt)
             except Lost as e:
                 if not isinstance(e.__cause__, socket.timeout):
                     raise
-        return self._try(method, request, waits)
+        return self._try(method, request, waits, _TRIES)
 
-    def _try(self, method: str, request: Message, waits: bool) -> Message:
-        timeout = self._nodes.try_timeout()
+    def _try(self, method: str, request: Message, waits: bool, attempt: int) -> Message:
+        timeout = self._nodes.try_timeout(attempt)
         if waits:
             wait = _WAIT if timeout == TRY_TIMEOUT else _SHORT_WAIT
             request, timeout = {**request, "wait_ms": int(wait * 1000)}, wait + min(timeout, 2.0)

@@ -158,9 +158,13 @@ class Nodes:
             own["Fanfold-Cluster"] = cluster
         return {**own, **self.shown}
 
-    def try_timeout(self) -> float:
-        """How long the next try may take."""
-        suspect = time.monotonic() - self._timed_out < _SUSPECT_FOR and self._timeouts % 4
+    def try_timeout(self, attempt: Optional[int] = None) -> float:
+        """How long a try may take: short after a timeout, but every fourth one lets a slow call end.
+
+        A caller that counts its own attempts from 1 is not slowed down by the timeouts of others.
+        """
+        short = (self._timeouts if attempt is None else attempt) % 4
+        suspect = time.monotonic() - self._timed_out < _SUSPECT_FOR and short
         return _SHORT_TRY if suspect else TRY_TIMEOUT
 
     def timed_out(self, node: str) -> None:
