@@ -119,3 +119,20 @@ func TestSubmitJob_RepeatSurvivesContinueAsNew(t *testing.T) {
 		t.Errorf("the first input: %+v; the current one: %+v", a[0], a[1])
 	}
 }
+
+func TestDefaults_ApplyToTheJobsOfWebhooks(t *testing.T) {
+	h := atLatestVersion(t)
+	h.Accepted(h.Apply(fsmtest.SetSource("s", oneTask(t, "t", dag.Options{}), "secret")))
+	h.Accepted(h.Apply(declaring("w", "mail", `{"queue":"mail","timeout_ms":6000,"job_timeout_ms":500,"retry":{"max_attempts":1}}`, false)))
+	grants := h.Accepted(h.Apply(fsmtest.Receive("s", "m1", "fails"), fsmtest.Receive("s", "m2", "hangs"))).Grants
+	if len(grants) != 2 || grants[0].Queue != "mail" || grants[0].TimeoutMS != 6000 {
+		t.Fatalf("grants %+v, want two in queue mail with a timeout of 6 s", grants)
+	}
+	if state := h.Apply(fsmtest.Failure(grants[0], "no", false)).Answers[0].State; state != record.JobFailure {
+		t.Errorf("the job is %v after its only attempt", state)
+	}
+	h.Now += 501
+	if ended := h.Apply().Finished; len(ended) != 1 || ended[0].Job != fsmtest.JobID("hangs") {
+		t.Errorf("after the declared job timeout, these jobs ended: %+v", ended)
+	}
+}
