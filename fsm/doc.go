@@ -10,7 +10,7 @@
 //
 //	record     ids, states, the keyspace, and how records are written
 //	entry      the entries of the log, and how they are written
-//	kernel     the transaction over Pebble, timers, jobs and their steps, lanes, sessions, leases, limits, results
+//	kernel     transactions, timers, jobs and their steps, results, and dispatch
 //	view       what there is to read of jobs, tasks, workers and queues, and why a task waits
 //	queues     what operators set: pauses, drains, purges, limits, budgets, retention
 //	schedules  jobs by the clock; cron has the expressions
@@ -25,7 +25,7 @@
 //	namespaces what a part of the users may take, and the removal of all that they have
 //	audit      what people have changed
 //	webhooks   messages that become jobs, and events that are delivered
-//	internal   model is a reference interpreter that generated histories are compared with
+//	internal   store keeps the keys in Pebble; model and queuemodel are reference interpreters
 //	fsmpb      the commands
 //	fsmtest    a machine for tests, and commands for it; golden pins the bytes of records
 //

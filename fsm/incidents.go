@@ -35,7 +35,7 @@ func (joined) TimerSubject(t *kernel.Tx, d record.Duty, ref record.TaskRef) stri
 	case record.DutyRedrive:
 		return "redrive " + ref.Job.String()
 	case record.DutyRetain, record.DutyPurgeQueue:
-		if queues := t.M.Names.Queues; ref.Step > 0 && int(ref.Step) < len(queues) {
+		if queues := t.M.AllQueues(); ref.Step > 0 && int(ref.Step) < len(queues) {
 			return queues[ref.Step].Describe()
 		}
 	}

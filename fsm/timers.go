@@ -64,9 +64,9 @@ func fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
 	case record.DutyReceipt:
 		webhooks.In(t).FireReceipt(ref.Job)
 	case record.DutyRetain:
-		queues.In(t).FireRetain(t.M.Names.Queues[ref.Step], record.JobState(ref.Shard))
+		queues.In(t).FireRetain(t.M.QueueByID(ref.Step), record.JobState(ref.Shard))
 	case record.DutyPurgeQueue:
-		queues.In(t).FirePurgeQueue(t.M.Names.Queues[ref.Step])
+		queues.In(t).FirePurgeQueue(t.M.QueueByID(ref.Step))
 	case record.DutyTick:
 		schedules.In(t).FireTick(schedules.ScheduleID(ref.Job))
 	case record.DutyRelease:

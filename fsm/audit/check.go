@@ -5,7 +5,7 @@ import "github.com/fanfold/fanfold/fsm/record"
 // Check counts the list, and demands that each deed will be forgotten.
 func (c Checker) Check() {
 	stored := 0
-	c.M.Disk.Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func(k, b []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func(k, b []byte) bool {
 		d := decodeDeed(parseDeed(k), b)
 		c.Timers[string(record.KeyTimer(d.dueMS, record.DutyDeed, d.Place.ref()))] = true
 		stored++

@@ -34,11 +34,11 @@ type list struct {
 // Load counts what is stored.
 func Load(m *kernel.Machine) {
 	l := new(list)
-	m.Disk.Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func([]byte, []byte) bool {
+	m.Stored().Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func([]byte, []byte) bool {
 		l.deeds++
 		return true
 	})
-	m.Memory[kernel.MemoryAudit] = l
+	m.SetFeatureMemory(kernel.MemoryAudit, l)
 }
 
-func of(m *kernel.Machine) *list { return m.Memory[kernel.MemoryAudit].(*list) }
+func of(m *kernel.Machine) *list { return m.FeatureMemory(kernel.MemoryAudit).(*list) }

@@ -21,7 +21,7 @@ var most = deedsMax // a variable for tests
 // Note adds a deed to the list, in the entry of the change that it is about. It is called for each command that says by whom it is and was
 // not refused.
 func (t Tx) Note(by *fsmpb.Deed) {
-	if !t.Since(kernel.Version3) {
+	if !t.Since(kernel.VersionAudit) {
 		return
 	}
 	l := of(t.M)

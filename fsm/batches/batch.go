@@ -137,7 +137,7 @@ func (t Tx) batchWake(b *batch) (due int64) {
 	now := t.Now
 	switch {
 	case b.gone, b.ending != 0 && !b.state.Ended():
-		if t.Since(kernel.Version2) {
+		if t.Since(kernel.VersionEntryCost) {
 			return now + 1
 		}
 		return now

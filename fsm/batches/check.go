@@ -11,7 +11,7 @@ import (
 func (c Checker) Check() {
 	type counts struct{ total, live, succeeded, failed, canceled uint64 }
 	of := make(map[record.BatchID]*counts)
-	c.M.Disk.Scan([]byte{record.TagMember}, []byte{record.TagMember + 1}, func(key, b []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagMember}, []byte{record.TagMember + 1}, func(key, b []byte) bool {
 		if key[17] != record.PartMember {
 			return true
 		}
@@ -23,7 +23,7 @@ func (c Checker) Check() {
 		}
 		n.total++
 		s := decodeMember(b)
-		_, now, err := c.M.Disk.JobHead(member)
+		_, now, err := c.M.Stored().JobHead(member)
 		switch s {
 		case record.JobRunning:
 			n.live++
@@ -42,7 +42,7 @@ func (c Checker) Check() {
 		}
 		return true
 	})
-	c.M.Disk.Scan([]byte{record.TagBatch}, []byte{record.TagBatch + 1}, func(key, raw []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagBatch}, []byte{record.TagBatch + 1}, func(key, raw []byte) bool {
 		b := decodeBatch(record.BatchID(key[1:]), append([]byte(nil), raw...))
 		if b.due != 0 {
 			c.Timers[string(record.KeyTimer(b.due, record.DutyBatch, record.TaskRef{Job: b.id}))] = true
@@ -72,6 +72,6 @@ func (c Checker) Check() {
 
 // jobInBatch: a purged job's id may come again outside its batch.
 func jobInBatch(m *kernel.Machine, id record.JobID, batch record.BatchID) bool {
-	j := kernel.ReadJob(m.Disk, id)
+	j := kernel.ReadJob(m.Stored(), id)
 	return j != nil && slices.Contains(batchesOf(j), batch)
 }

@@ -52,7 +52,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 		return kernel.No(kernel.CodeInvalid, "the batch's expiry time is in the past: the time now is %d", t.Wall)
 	}
 	b := &batch{
-		id: id, namespace: c.Namespace, name: c.Name, state: record.BatchOpen, createdMS: t.Now, expiresMS: t.M.State.Elapsed(c.ExpiresMs),
+		id: id, namespace: c.Namespace, name: c.Name, state: record.BatchOpen, createdMS: t.Now, expiresMS: t.Clock().Elapsed(c.ExpiresMs),
 		retainMS: min(cmp.Or(c.RetainMs, BatchRetainMS), dag.MaxDurationMS),
 	}
 	for i, cb := range all {
@@ -62,7 +62,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	}
 	t.Set(keyBatchCallbacks(id), static)
 	t.setBatch(b)
-	t.M.State.BatchesCreated++
+	t.Counters().BatchesCreated++
 	return kernel.Answer{Job: id, Batch: b.state}
 }
 

@@ -42,7 +42,7 @@ type submission struct {
 	inherited []record.BatchID // ... and the batches of the jobs that it supersedes
 }
 
-func (t Tx) submission() *submission { return t.M.Memory[kernel.MemoryBatches].(*submission) }
+func (t Tx) submission() *submission { return t.M.FeatureMemory(kernel.MemoryBatches).(*submission) }
 
 func (t Tx) Joining(batch []byte) {
 	b := t.joined()
@@ -50,7 +50,7 @@ func (t Tx) Joining(batch []byte) {
 	copy(b[:], batch)
 }
 
-func Load(m *kernel.Machine) { m.Memory[kernel.MemoryBatches] = new(submission) }
+func Load(m *kernel.Machine) { m.SetFeatureMemory(kernel.MemoryBatches, new(submission)) }
 
 // JobCreated counts a new job.
 // A job whose id was purged and comes again is the same member.
@@ -198,7 +198,7 @@ func (t Tx) makeCallback(b *batch, callback int) {
 	b.owed &^= 1 << callback
 	b.made[callback] = id
 	b.error = ""
-	t.M.State.BatchCallbacks++
+	t.Counters().BatchCallbacks++
 }
 
 // outcome is the input of a callback. encoding/json writes a struct's fields in their order, so every

@@ -18,13 +18,13 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	}
 	for i := range j.Steps {
 		ref := j.Ref(uint32(i))
-		m := ManyOf(c.M.Disk, ref)
+		m := ManyOf(c.M.Stored(), ref)
 		if m == nil || !waits(j, ref.Step) {
 			continue
 		}
 		live := uint64(len(m.compensating))
 		for n := range m.Next {
-			if at := item(ref, n); c.M.Disk.Get(record.KeyResult(at)) == nil && !WrittenOff(c.M.Disk, at) {
+			if at := item(ref, n); c.M.Stored().Get(record.KeyResult(at)) == nil && !WrittenOff(c.M.Stored(), at) {
 				live++
 			}
 		}
@@ -36,7 +36,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 
 // recounting reports whether the counts from before version 5 are still being repaired.
 func (c Checker) recounting() (yes bool) {
-	c.M.Disk.Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
 		_, kind, _ := record.ParseTimer(k)
 		yes = kind == record.DutyRecount
 		return !yes

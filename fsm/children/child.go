@@ -142,7 +142,7 @@ func (t Tx) newID(j *kernel.Job, at record.TaskRef) record.JobID {
 		cause = append(cause, strconv.FormatUint(at.Shard, 10))
 	}
 	if t.Since(kernel.VersionFamily) { // the parent's ID may be reused within a millisecond
-		cause = append(cause, strconv.FormatUint(t.M.State.JobsSubmitted, 10))
+		cause = append(cause, strconv.FormatUint(t.Counters().JobsSubmitted, 10))
 	}
 	return kernel.DerivedID(t.Wall, cause...)
 }

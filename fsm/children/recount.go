@@ -11,7 +11,7 @@ const recountPage = 50
 // StartRecount starts a walk over all jobs at the upgrade to version 5. Before that version, a
 // cancel and a retry could wrap Many.Live around, and no timer or child would wake such a step.
 func (t Tx) StartRecount() {
-	if t.M.Names.Total.Jobs > 0 {
+	if t.M.ClusterUsage().Jobs > 0 {
 		t.SetTimer(t.Now+1, record.DutyRecount, record.TaskRef{})
 	}
 }

@@ -10,17 +10,17 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	if j.State != record.JobFailure {
 		return
 	}
-	e := c.M.Disk.LastError(j.FailedAt, record.PrefixEnd(record.KeyAttempts(j.FailedAt)))
+	e := c.M.Stored().LastError(j.FailedAt, record.PrefixEnd(record.KeyAttempts(j.FailedAt)))
 	if e == nil {
 		c.Bad("job %s has failed without an error", j.ID)
 		return
 	}
-	want := deadOf(j, e, func(id uint32) string { return c.M.Names.Queues[id].Name })
+	want := deadOf(j, e, func(id uint32) string { return c.M.QueueByID(id).Name })
 	if c.Memory[kernel.MemoryDead] == nil {
 		c.Memory[kernel.MemoryDead] = make(map[string]bool)
 	}
 	c.Memory[kernel.MemoryDead].(map[string]bool)[string(want.key())] = true
-	if got := c.M.Disk.Get(want.key()); string(got) != string(want.encode()) {
+	if got := c.M.Stored().Get(want.key()); string(got) != string(want.encode()) {
 		c.Bad("job %s is in the dead set as %x, should be %x", j.ID, got, want.encode())
 	}
 }
@@ -29,7 +29,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 func (c Checker) Check() {
 	dead, _ := c.Memory[kernel.MemoryDead].(map[string]bool)
 	c.Index("dead job", record.TagDead, dead)
-	c.M.Disk.Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
 		d := decodeRedrive(RedriveID(k[1:]), append([]byte(nil), b...))
 		if d.state == RedriveRunning {
 			c.Timers[string(record.KeyTimer(d.dueMS, record.DutyRedrive, record.TaskRef{Job: record.JobID(d.id)}))] = true

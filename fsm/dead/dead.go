@@ -59,7 +59,7 @@ func (e *deadJob) matches(f *fsmpb.DeadFilter) bool {
 // JobEnded adds a job that has failed to the dead set.
 func (t Tx) JobEnded(j *kernel.Job) {
 	if j.State == record.JobFailure {
-		e := deadOf(j, t.deathOf(j), func(id uint32) string { return t.M.Names.Queues[id].Name })
+		e := deadOf(j, t.deathOf(j), func(id uint32) string { return t.M.QueueByID(id).Name })
 		t.Set(e.key(), e.encode())
 	}
 }
@@ -118,5 +118,5 @@ const reasonMax = 1024
 func (t Tx) discard(j *kernel.Job) {
 	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
 	t.Purge(j)
-	t.M.State.JobsDiscarded++
+	t.Counters().JobsDiscarded++
 }

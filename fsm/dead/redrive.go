@@ -269,7 +269,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 // nextDead moves the cursor on to the next jobs that match, at most n. Jobs that died after the redrive's
 // start are not meant: one that dies again at once must not be retried for ever.
 func (t Tx) nextDead(d *redrive, n int) (dead []*deadJob, looked int) {
-	filter := t.M.State.Filter(d.start.Filter)
+	filter := t.Clock().Filter(d.start.Filter)
 	low := append(keyDead(d.start.Namespace, max(d.cursorMS, filter.GetSinceMs()), d.cursorJob), 0)
 	high := keyDead(d.start.Namespace, d.startedMS+1, record.JobID{})
 	t.Ascend(low, high, redriveLook, func(k, v []byte) {

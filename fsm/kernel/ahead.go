@@ -31,31 +31,6 @@ func endsAtStart(u *fsmpb.Unique) bool {
 	return u.GetMode() == fsmpb.Unique_UNIQUE && u.GetScope() == fsmpb.Unique_UNTIL_START || u.GetMode() == fsmpb.Unique_KEEP_LATEST
 }
 
-// ahead reports whether tasks of a queue may be granted beyond the slots. Room that a limit gives is not there to wait in a worker, and perhaps
-// to be handed back unused, so tasks under a limit have to begin at once too.
-func (t *Tx) ahead(q *Queue) bool {
-	if q.exact > 0 || len(q.limits) > 0 {
-		return false
-	}
-	if t.M.taskLimits == 0 {
-		return true
-	}
-	classes := q.classes
-	if x := t.indexOf(q); x != nil {
-		classes = x.limited
-	}
-	t.M.Did.Visits += len(classes)
-	for _, c := range classes {
-		if len(t.M.Names.kindAt(c.kind).limits) == 0 {
-			continue
-		}
-		if _, waits := c.plain.first(t); waits || len(c.parts) > 0 {
-			return false
-		}
-	}
-	return true
-}
-
 // exactWaits counts the runnable tasks that have to begin when they are granted. What waits beside the last one may go beyond the slots again.
 func (t *Tx) exactWaits(j *Job, q *Queue, sp *StepPlan, kind uint32, delta int64) {
 	exact := j.beginsAtGrant(sp)

@@ -17,7 +17,7 @@ type LogEntry struct {
 }
 
 // Apply applies committed entries in order, and returns a result for each; nil for one at or below the applied index, which
-// was applied before. What it changes reaches Pebble later (behind.go), in batches that end between two entries.
+// was applied before. What it changes reaches Pebble later (commit.go), in batches that end between two entries.
 //
 // A panic costs the job, command or timer that caused it (rollback.go). Apply passes it on only if
 // that does not help. The data of the entries must not change afterwards: it may be applied again.
@@ -50,7 +50,7 @@ func (m *Machine) Apply(entries []LogEntry) (results []*Result, err error) {
 		t := m.tx
 		t.journal, t.journaled = append(t.journal, e), t.journaled+len(e.Data)
 		m.doing.write()
-		if hash := t.hashRequest; hash != nil || f != nil || t.endsBatch || len(t.ranges) > 0 {
+		if hash := t.hashRequest; hash != nil || f != nil || t.endsBatch || m.writes.HasRanges() {
 			m.commit()
 			if hash != nil {
 				m.hash(e.Index, hash)
@@ -97,7 +97,7 @@ func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
 	t.returned = false
 	t.Result = &Result{Index: e.Index, Answers: make([]Answer, len(entry.Commands))}
 	m.Did = Work{}
-	t.expire()
+	t.M.expire()
 	t.fire()
 	t.cost = 0 // what is due must not keep out who calls
 	for i, c := range entry.Commands {
@@ -111,21 +111,16 @@ func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
 	t.enter(site{})
 	t.remedyDispatch()
 	t.cost = 0
-	t.match()
+	if m.dispatch() {
+		t.Result.More = true
+	}
 	t.copySlow()
 	t.enter(site{})
 	if t.miscounted {
 		t.Repair()
 	}
-	t.flushSessions()
-	t.forget()
-	t.Result.NextDueMS = t.nextDue()
-	if w, ok := t.M.wakes.Min(); ok {
-		t.Result.NextDueMS = sooner(t.Result.NextDueMS, w.at)
-	}
-	if t.trialWakeMS > 0 {
-		t.Result.NextDueMS = sooner(t.Result.NextDueMS, t.trialWakeMS)
-	}
+	m.endEntry()
+	t.Result.NextDueMS = sooner(t.nextDue(), m.nextWakeMS())
 	t.Result.Work = m.Did
 	return t.Result
 }

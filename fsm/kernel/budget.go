@@ -39,7 +39,7 @@ func (t *Tx) SpendJob(j *Job) { t.Spend(KeyCost + stepCost*len(j.Steps)) }
 // Spent reports whether the rest has to wait for the next entry.
 func (t *Tx) Spent() bool {
 	t.op.look(scanWeight)
-	return t.cost >= EntryCost && t.Since(Version2)
+	return t.cost >= EntryCost && t.Since(VersionEntryCost)
 }
 
 // canWait reports whether a command may come later than others of its entry. Those that can cost much have a caller that waits for the

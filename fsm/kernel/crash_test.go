@@ -2,7 +2,6 @@ package kernel_test
 
 import (
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"testing"
 
@@ -39,7 +38,7 @@ func TestOpen_ADirectoryWithPebblesOwnLog(t *testing.T) {
 	if err := fs.MkdirAll("state", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	old, err := pebble.Open("state", &pebble.Options{FS: fs, FormatMajorVersion: pebble.FormatTableFormatV6, Logger: kernel.StoreLogger(&kernel.Options{Logger: slog.New(slog.DiscardHandler)})})
+	old, err := pebble.Open("state", &pebble.Options{FS: fs, FormatMajorVersion: pebble.FormatTableFormatV6, Logger: quietLogger{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,3 +205,10 @@ func TestApply_UnknownIsAFault(t *testing.T) {
 		}
 	}
 }
+
+type quietLogger struct{}
+
+func (quietLogger) Infof(string, ...any)  {}
+func (quietLogger) Errorf(string, ...any) {}
+
+func (quietLogger) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }

@@ -1,15 +1,16 @@
-// Package kernel decides what becomes of jobs: it applies the log, and gives tasks to workers. What is not needed for that stands on it, as a package of
-// its own (Features).
+// Package kernel is the life cycle of jobs: it applies the log and gives tasks to workers. Storage
+// is below it, in fsm/internal/store, and features are above it (features.go, access.go).
 //
-// Begin with Machine.Apply (apply.go), which takes an entry from its time to its leases, and Tx (tx.go), the state during it. The life of a task:
-// SubmitJob (or a parent's CompleteTask) makes it PENDING and puts it into its lane; match leases it to a free slot: STARTED; CompleteTask stores its
-// result and releases what waited for it; FailTask, a lost session or a backoff's timer bring it back.
+// Start with Machine.Apply (apply.go) and Tx (tx.go). SubmitJob, or the completion of a dependency,
+// makes a task PENDING and puts it into its lane. Dispatch leases it to a free slot: STARTED.
+// CompleteTask stores its result and releases its dependents. FailTask, a lost session or the end of
+// a backoff returns it to its lane.
 //
-//	submit_job.go complete_task.go ...   one file a command: contract, refusals, effect
-//	progress.go      how a job goes on: start, activate, stepDone, fail, end, cancelLive
-//	expand.go        maps and folds: one object with a cursor, shards as they are needed
-//	match.go         runnable tasks meet free slots
-//	lane.go window.go timer.go   orders in Pebble with a bounded head in memory
-//	snapshot.go hash.go          the state as a stream, and its hash
-//	invariants.go    what must hold after every entry, recomputed
+//	submit_job.go complete_task.go ...   one file for each command
+//	progress.go expand.go race.go        how steps, maps and races advance
+//	dispatch.go dispatch_*.go            lanes, fairness, limits, sessions and matching
+//	runnable.go grant.go                 where the life cycle calls dispatch, and is called by it
+//	commit.go storage.go rollback.go     the use of the store, and recovery from a panic
+//	version.go                           all version gates
+//	invariants.go                        what must hold after every entry
 package kernel

@@ -44,7 +44,7 @@ func (t *Tx) activateStreams(j *Job, step uint32) {
 		if !t.streams(j, uint32(d)) || j.Steps[d].State != record.TaskBlocked {
 			continue
 		}
-		if n++; n > streamsMax && t.Since(Version2) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
+		if n++; n > streamsMax && t.Since(VersionEntryCost) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
 			continue
 		}
 		if t.Since(VersionRerun) && !t.mayStream(j, step, uint32(d)) {
@@ -180,7 +180,7 @@ func (t *Tx) nextShard(j *Job, step uint32, g *Group) (ref record.TaskRef, tk *T
 		var more bool
 		tk = &Task{cursor: g.cursor, Part: g.Part}
 		most := uint64(0)
-		if t.Since(Version2) {
+		if t.Since(VersionEntryCost) {
 			most = chunkMax
 		}
 		if input, g.cursor, more, err = l.Pass(g.cursor, InlineMax, most); err == nil && !more {

@@ -4,9 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -17,22 +16,32 @@ func (m *Machine) ApplyCounted(e LogEntry, entry *fsmpb.Entry, applied func()) (
 	m.begin()
 	r = m.apply(e, entry)
 	applied()
-	batch := m.db.NewBatch()
-	defer batch.Close()
-	m.tx.flush(batch) // commit does the same again
-	keys, bytes = batch.Count(), batch.Len()
+	m.tx.flush()
+	for _, c := range m.writes.Changes() {
+		if c.NeedsWrite() {
+			keys++
+		}
+	}
+	before := m.store.CommittedBytes()
+	record.Must(m.store.Commit(&m.writes))
+	m.writes.Reset(0)
+	bytes = int(m.store.CommittedBytes() - before)
 	m.commit()
 	return r, keys, bytes
 }
 
 // Behind reports whether something waits to be written.
-func (m *Machine) Behind() bool { return m.behind.Load() }
+func (m *Machine) Behind() bool { return m.uncommitted.Load() }
 
 // FlushStore is Pebble's own flush, of what it has.
-func (m *Machine) FlushStore() error { return m.db.Flush() }
+func (m *Machine) FlushStore() error { return m.store.Flush() }
 
 // SetRaw writes a key past everything.
-func (m *Machine) SetRaw(key, value []byte) error { return m.db.Set(key, value, pebble.NoSync) }
+func (m *Machine) SetRaw(key, value []byte) error {
+	var b store.Buffer
+	b.SetLast(key, value)
+	return m.store.Commit(&b)
+}
 
 // RawState is the key of the machine's own record.
 func RawState() []byte { return record.KeyState() }
@@ -40,16 +49,16 @@ func RawState() []byte { return record.KeyState() }
 // WillWrite counts the keys that wait to be written, by their tags.
 func (m *Machine) WillWrite() (all int, byTag map[byte]int) {
 	byTag = make(map[byte]int)
-	for _, c := range m.tx.order {
-		if !c.fresh || !c.del {
-			byTag[c.key[0]]++
+	for _, c := range m.writes.Changes() {
+		if c.NeedsWrite() {
+			byTag[c.Key[0]]++
 		}
 	}
-	return len(m.tx.order), byTag
+	return len(m.writes.Changes()), byTag
 }
 
 // BehindMost is how many keys Apply leaves at most.
-const BehindMost = behindMost * behindChanges
+const BehindMost = maxBatches * batchChanges
 
 // Forget empties the caches, as after a weekend.
 func (m *Machine) Forget() {
@@ -87,12 +96,12 @@ func (m *Machine) Held() (held []Grant) {
 // then, and did before.
 func (m *Machine) FreeShared(n int) (before, after int) {
 	before = len(m.checks)
-	(&Tx{M: m}).freeSlot(m.sharing[0].Slots[n])
+	m.freeSlot(m.sharing[0].Slots[n])
 	return before, len(m.checks)
 }
 
 // Inside is how many read the store at the moment.
-func (m *Machine) Inside() int64 { return m.Readers.inside.Load() }
+func (m *Machine) Inside() int64 { return m.Readers.Count() }
 
 // Strings are all that the caches have kept of a job's submission.
 func (m *Machine) Strings(id record.JobID) (namespaces, kinds []string, key string, options []byte, o *fsmpb.JobOptions) {
@@ -110,9 +119,6 @@ func (m *Machine) Strings(id record.JobID) (namespaces, kinds []string, key stri
 	}
 	return namespaces, kinds, j.Key, j.Raw, j.Opts
 }
-
-// StoreLogger is the logger that Pebble gets.
-func StoreLogger(o *Options) pebble.Logger { return storeLog{o: o} }
 
 // ReadNewer reads a state of a later version.
 func ReadNewer() (err error) {

@@ -9,10 +9,6 @@ import (
 // A parent stores the ID of each child (record.KeyChild), and a child stores its parent's ID, step
 // and item. Either job may be purged and its ID reused, so a link counts only if both ends agree.
 
-// VersionFamily is the version from which a child job is part of its parent: it follows the
-// parent's pause, version and retention, and its failure can be tolerated.
-const VersionFamily = Version5
-
 // childPage is how many links EachChild reads at once.
 const childPage = 128
 

@@ -38,9 +38,9 @@ func (f *Feed) note(t *Tx) {
 	for _, j := range t.Jobs {
 		f.ids = append(f.ids, j.ID)
 	}
-	for _, c := range t.order { // a job's compensation changes without the job
-		if len(c.key) == 18 && c.key[0] == record.TagData && c.key[17] == record.PartUndo {
-			f.ids = append(f.ids, record.JobID([]byte(c.key[1:17])))
+	for _, c := range t.M.writes.Changes() { // a job's compensation changes without the job
+		if len(c.Key) == 18 && c.Key[0] == record.TagData && c.Key[17] == record.PartUndo {
+			f.ids = append(f.ids, record.JobID([]byte(c.Key[1:17])))
 		}
 	}
 }

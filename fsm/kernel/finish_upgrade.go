@@ -22,7 +22,7 @@ func LiftVersion(t *Tx, c *fsmpb.FinishUpgrade) Answer {
 	checkVersion(c.Version)
 	before := t.M.State.version
 	t.M.State.version = max(before, c.Version)
-	if before < Version3 && t.Since(Version3) {
+	if before < VersionExactCounts && t.Since(VersionExactCounts) {
 		t.recount()
 	}
 	if before < t.M.State.version {

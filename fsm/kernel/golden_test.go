@@ -7,6 +7,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/golden"
+	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -94,7 +95,7 @@ func TestGolden_Records(t *testing.T) {
 		{Name: "state (wall clock)", Encode: set.encode, Decode: func(b []byte) any { return decodeState(b) }, Want: set},
 		{Name: "job (wall clock)", Encode: dated.encode, Decode: func(b []byte) any { return DecodeJob(id, b) }, Want: &dated},
 		{Name: "undoing", Encode: undone.Encode, Decode: func(b []byte) any { return DecodeUndoing(b) }, Want: undone},
-		{Name: "conf", Encode: func() []byte { return encodeConf(3, []byte("c")) }, Decode: func(b []byte) any { i, c := decodeConf(b); return fmt.Sprint(i, string(c)) }, Want: "3c"},
+		{Name: "conf", Encode: func() []byte { return store.EncodeConfiguration(3, []byte("c")) }, Decode: func(b []byte) any { i, c := store.DecodeConfiguration(b); return fmt.Sprint(i, string(c)) }, Want: "3c"},
 		{Name: "undoing (nested)", Encode: nested.Encode, Decode: func(b []byte) any { return DecodeUndoing(b) }, Want: &nested},
 		{Name: "block (history)", Encode: func() []byte { return encodeBlock(retried) }, Decode: func(b []byte) any { x := make([]Step, 1); decodeBlock(b, x); return x }, Want: retried},
 		{Name: "group (stopped)", Encode: early.encode, Decode: func(b []byte) any { return DecodeGroup(b) }, Want: &early},

@@ -2,9 +2,6 @@ package kernel
 
 import "errors"
 
-// VersionGraphSize is the version from which the error of an oversized graph also blames its steps.
-const VersionGraphSize = Version5
-
 // GraphError returns an error of dag.Decode or Builder.Build in the words of the cluster's version,
 // because it may be stored as the error of a job.
 func (t *Tx) GraphError(err error) error {

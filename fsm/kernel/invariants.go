@@ -146,7 +146,7 @@ func (c *Checker) job(j *Job) {
 
 // WallKey is the key of a timer by the wall clock: where the versions before had it, if it is still there.
 func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
-	if k := record.KeyTimer(due, d, ref); c.M.State.version < Version2 || c.M.Disk.Get(k) != nil {
+	if k := record.KeyTimer(due, d, ref); c.M.State.version < VersionTwoClocks || c.M.Disk.Get(k) != nil {
 		return k
 	}
 	return record.KeyWallTimer(due, d, ref)

@@ -42,7 +42,7 @@ func (c *Checker) times(j *Job) {
 		now, key = c.M.State.wall(), c.WallKey(by, record.DutyStartBy, at)
 	}
 	switch {
-	case by > now && (!byWall || c.M.State.version < Version2):
+	case by > now && (!byWall || c.M.State.version < VersionTwoClocks):
 		c.Timers[string(key)] = true
 	case by > 0: // left over by FireMax, or it has fired, and then the clock was set back
 		c.maybe[string(key)] = true

@@ -97,3 +97,19 @@ func (c *Checker) limits() {
 		}
 	}
 }
+
+// classIndexes checks that every class is either marked as changed, or indexed by its first task.
+func (c *Checker) classIndexes() {
+	for _, q := range c.M.Names.Queues[1:] {
+		for _, class := range q.classes {
+			in := class.indexed
+			if in == nil || in.changed {
+				continue
+			}
+			head, waits := class.plain.w.tree.Min()
+			if e := in.entries[plainByPlace]; e.head != head || waits && !in.aside && !q.index.trees[class.prio][plainByPlace].Has(e) {
+				c.Bad("queue %s has kind %d in its index under %v, and the first task is %v", q.Name, class.kind, e.head, head)
+			}
+		}
+	}
+}

@@ -12,11 +12,11 @@ func (m *Machine) load() {
 	m.loadNames()
 	m.publishDefaults(nil, m.Names.Kinds[1:])
 	m.loadBounds()
-	m.loadPartitions()
-	m.loadLimits()
+	m.loadPartitions(m.Disk)
+	m.loadLimits(m.Disk)
 	m.loadControls()
-	m.loadSessions()
-	m.loadLanes()
+	m.loadSessions(m.Disk)
+	m.loadLanes(m.Disk)
 	m.timers.more, m.wallTimers.more = true, true
 	m.loadNewest()
 	m.features.Load(m)
@@ -34,49 +34,6 @@ func (m *Machine) loadNames() {
 		m.Names.addKind(DecodeKind(record.BigEndian.Uint32(k[1:]), v))
 		return true
 	})
-}
-
-func (m *Machine) loadSessions() {
-	m.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(k, v []byte) bool {
-		m.attach(DecodeSession(record.BigEndian.Uint64(k[1:]), append([]byte(nil), v...)))
-		return true
-	})
-	m.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, v []byte) bool {
-		id, f := record.ParseLease(k)
-		s, l := m.sessions[id], DecodeLease(v)
-		l.stored = true
-		s.leases[f] = l
-		m.leases++
-		g := s.Group(l.Queue)
-		g.used++
-		s.used++
-		m.loadHeld(l)
-		return true
-	})
-}
-
-// loadLanes finds the lanes by jumping from the head of each to the next.
-func (m *Machine) loadLanes() {
-	it := m.Disk.Iter([]byte{record.TagRunnable}, []byte{record.TagRunnable + 1})
-	defer func() { record.Must(it.Close()) }()
-	for ok := it.First(); ok; {
-		p := record.ParseRunnable(it.Key())
-		v, err := it.ValueAndErr()
-		record.Must(err)
-		ref, _ := record.ParseRef(v)
-		l := m.class(m.Names.Queues[p.Queue], p.Kind, p.Prio).lane(m.parts[p.Part])
-		l.w.last = item{a: uint64(p.Prio), b: p.Seq, ref: ref}
-		l.w.more = true
-		if p.Kind&laneTrial != 0 {
-			m.noteTrials(p.Queue)
-		}
-		l.w.tree.ReplaceOrInsert(l.w.last)
-		if l.part != nil {
-			l.in(l.w.last)
-		}
-		ok = it.SeekGE(record.PrefixEnd(record.KeyLane(p.Queue, p.Kind, p.Part, p.Prio)))
-	}
-	record.Must(it.Error())
 }
 
 // loadNewest finds the greatest job id: a greater one is new.

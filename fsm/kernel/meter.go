@@ -217,13 +217,13 @@ func (ms *meters) waiting() map[Route]int64 {
 
 // BacklogView returns a view, which the caller closes, and Reading.Routes at the same index.
 func (m *Machine) BacklogView() (v *View, routes map[Route]int64, err error) {
-	if err := m.Readers.enter(); err != nil {
+	if err := m.Readers.Enter(); err != nil {
 		return nil, nil, err
 	}
 	defer m.Readers.Leave()
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	if err := m.catchUpLocked(); err != nil {
+	if err := m.commitPendingLocked(); err != nil {
 		return nil, nil, err
 	}
 	return m.View(), m.meters.waiting(), nil

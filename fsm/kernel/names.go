@@ -24,7 +24,7 @@ type Queue struct {
 	Paused    bool              // grants nothing
 	AgeingMS  int64             // 0 = default, -1 = off
 	Weights   map[string]uint32 // of partitions; absent = 1
-	vtime     uint64            // the virtual time of its partitions' fairness (partition.go)
+	vtime     uint64            // the virtual time of its partitions' fairness (dispatch_fairness.go)
 	tag       uint64            // the tag of the partition ""
 	Live      Tally             // unfinished jobs
 	Ended     [len(EndedStates)]Tally
@@ -239,7 +239,7 @@ func (m *Machine) flushNames(t *Tx) {
 // each task by itself, and what it cannot read is an error of that job alone.
 func (m *Machine) checkTypes(namespace, name, types string) *Refusal {
 	id, ok := m.Names.kindIDs[[2]string{namespace, name}]
-	if !ok || types == "" || m.State.version >= Version2 {
+	if !ok || types == "" || m.State.version >= VersionEvolvingTypes {
 		return nil
 	}
 	k := m.Names.Kinds[id]
@@ -278,7 +278,7 @@ func (m *Machine) CheckNames(namespace string, queues, kinds []string) *Refusal 
 
 // useTypes records the types of a task for checkTypes, which accepted them.
 func (m *Machine) useTypes(k *Kind, types string) {
-	if types != "" && k.Types != types && m.State.version < Version2 {
+	if types != "" && k.Types != types && m.State.version < VersionEvolvingTypes {
 		k.Types = types
 		m.Names.touchKind(k)
 	}

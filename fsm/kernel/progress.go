@@ -39,7 +39,7 @@ func (t *Tx) Start(j *Job) {
 			j.touch(uint32(i))
 		}
 	}
-	if due && t.windDown(j) && !(j.State.Ended() && t.Since(Version3)) { // its last step may have ended it; until version 3 such a job was counted twice
+	if due && t.windDown(j) && !(j.State.Ended() && t.Since(VersionExactCounts)) { // its last step may have ended it; until version 3 such a job was counted twice
 		t.succeed(j)
 	}
 }

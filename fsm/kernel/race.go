@@ -15,21 +15,29 @@ import (
 // causeNotNeeded is the cause of a revoke: others were enough.
 const causeNotNeeded = "NOT_NEEDED"
 
-// some is how far a step of the kind some is: which of its values are there, and how many may still come.
-func (j *Job) some(i uint32) (there []int, open int) {
-	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
-	done := func(d dag.StepID) bool { return Done(j.Steps[d].State) }
-	any := j.Plan.Steps[i].Step.Input.Any
-	for n := range any {
-		switch e := &any[n]; {
-		case e.Lacks(skipped):
-		case e.Ready(done):
-			there = append(there, n)
-		default:
-			open++
-		}
+// progress describes a step to the pure decisions of package dag.
+func (j *Job) progress(i dag.StepID) dag.StepProgress {
+	s := &j.Steps[i]
+	succeeded := s.State == record.TaskSuccess
+	return dag.StepProgress{
+		Ended: s.State.Ended(), Done: Done(s.State), Succeeded: succeeded, Skipped: s.State == record.TaskSkipped,
+		// A wait keeps its Seq on success from VersionSignalBuffers on, so a guard that succeeded
+		// before the upgrade closes nothing.
+		Chosen:      succeeded && s.Seq != 0,
+		LeftRunning: s.marked(markLeftRunning), Spared: j.spared(uint32(i)),
 	}
-	return there, open - j.excessCases(dag.StepID(i), skipped)
+}
+
+func (j *Job) some(race uint32) (arrived []int, open int) {
+	return j.Plan.Graph.RaceValues(dag.StepID(race), j.progress)
+}
+
+func (j *Job) needless(i uint32) bool { return j.Plan.Graph.Needless(dag.StepID(i), j.progress) }
+
+// spares reports whether a running job can continue although a step has failed.
+func (j *Job) spares(i uint32) bool {
+	g := j.Plan.Graph
+	return g.Races() && !j.State.Ended() && g.CanSpare(dag.StepID(i), j.progress)
 }
 
 // ripe reports whether a step can begin: what it needs is done, or as much of it as it takes.
@@ -147,7 +155,7 @@ func (t *Tx) leaveRunning(j *Job, race uint32, how record.TaskState) {
 		left = slices.DeleteFunc(g.LeftRunning(dag.StepID(race), history), func(d dag.StepID) bool { return j.needless(uint32(d)) })
 	}
 	for i := range race {
-		if s := &j.Steps[i]; s.marked(markLeftRunning) && inRegion(g, dag.StepID(i), dag.StepID(race)) {
+		if s := &j.Steps[i]; s.marked(markLeftRunning) && g.InRace(dag.StepID(i), dag.StepID(race)) {
 			s.marks &^= markLeftRunning
 			j.touch(i)
 		}
@@ -174,68 +182,8 @@ func (t *Tx) callOffStep(j *Job, i uint32) {
 	t.stepOver(j, i, record.TaskSkipped)
 }
 
-// needless reports whether a step is for others alone that have had enough without it.
-func (j *Job) needless(i uint32) bool {
-	if j.Steps[i].marked(markLeftRunning) {
-		return false
-	}
-	g := j.Plan.Graph
-	for r := g.RaceOf(dag.StepID(i)); r != dag.NoStep; r = g.RaceOf(r) {
-		if s := j.Steps[r].State; s == record.TaskSkipped || s == record.TaskSuccess && !g.Step(r).Options.LetRun {
-			return true
-		}
-	}
-	return false
-}
-
-// spares reports whether a job can do without a step that has failed: only steps need it that can have enough from others.
-func (j *Job) spares(i uint32) bool {
-	g := j.Plan.Graph
-	if !g.Races() || j.State.Ended() {
-		return false
-	}
-	lost := map[dag.StepID]bool{dag.StepID(i): true}
-	for at, r := dag.StepID(i), g.RaceOf(dag.StepID(i)); r != dag.NoStep; at, r = r, g.RaceOf(r) {
-		if Done(j.Steps[r].State) {
-			return true
-		}
-		for d := at + 1; d < r; d++ { // what leads from it to there
-			if s := g.Step(d); s.Input.Lacks(func(d dag.StepID) bool { return lost[d] || j.Steps[d].State == record.TaskSkipped }) {
-				lost[d] = true
-			}
-		}
-		left := 0
-		any := g.Step(r).Input.Any
-		for n := range any {
-			if !any[n].Lacks(func(d dag.StepID) bool { return lost[d] || j.Steps[d].State == record.TaskSkipped }) {
-				left++
-			}
-		}
-		left -= j.excessCases(r, func(d dag.StepID) bool { return lost[d] || j.Steps[d].State == record.TaskSkipped })
-		if left >= g.Step(r).Enough() {
-			return true
-		}
-		lost[r] = true
-	}
-	return false
-}
-
 // spared reports whether a step that was passed over had begun, and failed.
 func (j *Job) spared(i uint32) bool {
 	s := &j.Steps[i]
 	return s.State == record.TaskSkipped && (s.Attempts+s.Crashes > 0 || s.marked(markPassedOver))
-}
-
-// lostAll reports whether a step of the kind some has no value to come, and not because the job went another way.
-func (j *Job) lostAll(i uint32) bool {
-	g := j.Plan.Graph
-	if g.Step(dag.StepID(i)).Kind != dag.StepSome {
-		return false
-	}
-	for d := range i {
-		if g.RaceOf(dag.StepID(d)) == dag.StepID(i) && j.spared(d) {
-			return true
-		}
-	}
-	return false
 }

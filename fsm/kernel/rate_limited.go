@@ -5,12 +5,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// pauseKey names a kind of task in one partition.
-type pauseKey struct {
-	kind      uint32
-	partition string
-}
-
 // pauseMaxMS bounds how long a handler can hold back its kind.
 const pauseMaxMS = 24 * 3_600_000
 
@@ -30,15 +24,6 @@ func (t *Tx) rateLimited(j *Job, ref record.TaskRef, tk *Task, f record.Fence, l
 	}
 	t.unhold(j, ref)
 	t.runnable(j, ref, tk)
-}
-
-// setPause replaces the end of a pause; old is 0 when there is none.
-func (m *Machine) setPause(key pauseKey, old, until int64) {
-	if old > 0 {
-		m.Expiries.Delete(Expiry{At: old, kind: key.kind, Name: key.partition})
-	}
-	m.pauses[key] = until
-	m.Expiries.ReplaceOrInsert(Expiry{At: until, kind: key.kind, Name: key.partition})
 }
 
 // DropPauses ends the pauses that the handlers of a namespace have asked for.

@@ -38,7 +38,7 @@ func (m *Machine) Running(ids []record.JobID) (namespaces []string) {
 // leaves what is to be written.
 func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 	defer record.Catch(&err)
-	if err := m.Readers.enter(); err != nil {
+	if err := m.Readers.Enter(); err != nil {
 		return nil, err
 	}
 	defer m.Readers.Leave()

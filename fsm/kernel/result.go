@@ -149,14 +149,6 @@ type HashResult struct {
 	Hash  string // hex SHA-256 over all keys and values in order
 }
 
-// Witness says how far the state is on disk: everything up to Index, and the Raft configuration
-// that was in force then.
-type Witness struct {
-	Index, Term        uint64
-	Configuration      []byte
-	ConfigurationIndex uint64
-}
-
 // Counters are replicated and exact: what the cluster has done since it began.
 type Counters struct {
 	Deduplicated, Replaced, BatchesCreated, BatchCallbacks uint64

@@ -113,11 +113,11 @@ func (m *Machine) rollBack() {
 // reload drops everything that is not committed and begins a new Tx.
 //
 // Readers are not disturbed. They either hold the lock that Apply holds, or read the store, which
-// only moves forward. The applied index stays as it was published, and behind stays set until the
+// only moves forward. The applied index stays as it was published, and uncommitted stays set until the
 // journal is committed, so a reader that needs those entries waits for them.
 func (m *Machine) reload() {
 	m.doing.advance()
-	m.memory = newMemory(&m.Opts)
+	m.resetMemory()
 	m.load()
 	m.begin()
 }

@@ -17,7 +17,7 @@ func (t *Tx) skip(j *Job, i uint32) bool {
 	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
 	needless := j.needless(i)
 	over := needless || s.Input.Lacks(skipped) || s.Until != nil && s.Until.Lacks(skipped)
-	if over && !needless && j.lostAll(i) {
+	if over && !needless && j.Plan.Graph.HasSpared(dag.StepID(i), j.progress) {
 		t.fail(j, j.Ref(i), tooFew(s, 0))
 		return true
 	}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -315,8 +313,8 @@ func (t *Tx) input(j *Job, ref record.TaskRef) (doc, key []byte) {
 	default:
 		return nil, nil
 	}
-	if c := t.changes[string(key)]; c != nil && !c.del {
-		doc = storedValue(key, c.value).Inline
+	if c := t.M.writes.Find(key); c != nil && !c.Deleted {
+		doc = storedValue(key, c.Value).Inline
 	}
 	return doc, key
 }
@@ -347,14 +345,11 @@ func (m *Machine) LoadInputs(grants []Grant, max int) (err error) {
 	if missing < loadFrom {
 		return nil
 	}
-	if err := m.Readers.enter(); err != nil {
+	if err := m.Readers.Enter(); err != nil {
 		return err
 	}
 	defer m.Readers.Leave()
-	it, err := m.db.NewIter(&pebble.IterOptions{LowerBound: []byte{record.TagData}, UpperBound: []byte{record.TagData + 1}})
-	if err != nil {
-		return fmt.Errorf("fsm: read inputs: %w", err)
-	}
+	it := m.reads.Iter([]byte{record.TagData}, []byte{record.TagData + 1})
 	defer func() { err = errors.Join(err, it.Close()) }()
 	for i := range grants {
 		g := &grants[i]
@@ -395,7 +390,7 @@ func (m *Machine) storedInput(g *Grant) (doc []byte, err error) {
 	if g.Input != nil || g.stored == nil {
 		return g.Input, nil
 	}
-	if err := m.Readers.enter(); err != nil {
+	if err := m.Readers.Enter(); err != nil {
 		return nil, err
 	}
 	defer m.Readers.Leave()

@@ -1,7 +1,5 @@
 package kernel
 
-import "github.com/fanfold/fanfold/fsm/fsmpb"
-
 // Space is a namespace: what its queues have together. There is one for each that a queue was ever in.
 type Space struct {
 	Queues []uint32 // by id, ascending
@@ -22,15 +20,4 @@ func (n *names) Space(name string) *Space {
 // full reports whether no task of the namespace may begin.
 func (s *Space) full() bool {
 	return s.leases != nil && s.leases.States[""] != nil && s.leases.States[""].Held >= s.leases.N
-}
-
-// queuesOf are those that a limit ties together.
-func (m *Machine) queuesOf(l *Limit) []uint32 {
-	switch l.Scope {
-	case fsmpb.LimitScope_LIMIT_SCOPE_QUEUE:
-		return []uint32{m.Names.Queue(l.Namespace, l.Name).ID}
-	case fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE:
-		return m.Names.Space(l.Namespace).Queues
-	}
-	return m.Names.kind(l.Namespace, l.Name).queues
 }

@@ -12,7 +12,7 @@ import (
 
 // setStart says when a new job may begin.
 func (t *Tx) setStart(j *Job) {
-	if !t.Since(Version2) {
+	if !t.Since(VersionTwoClocks) {
 		return
 	}
 	if ms := t.startIn(j.Opts); ms > 0 {
@@ -63,7 +63,7 @@ func (t *Tx) FireStart(id record.JobID) {
 
 // startIn is how long a job is to wait. Programs of before version 2 do not know it, and go by the date beside it.
 func (t *Tx) startIn(o *fsmpb.JobOptions) int64 {
-	if !t.Since(Version2) {
+	if !t.Since(VersionTwoClocks) {
 		return 0
 	}
 	return o.StartInMs

@@ -1,8 +1,5 @@
 package kernel
 
-// VersionWording is the version from which stored messages use the terms of the manual.
-const VersionWording = Version5
-
 // StoredText chooses the wording of a message that can reach the replicated state: as a job's
 // error, or as the reason why a schedule, a batch callback or a redrive was rejected. Replicas of
 // two releases must store the same bytes, so old entries keep the text that they had.

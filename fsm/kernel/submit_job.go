@@ -34,7 +34,7 @@ func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
 	}
 	graph, err := t.Graph(hash, c.Graph)
 	if err != nil {
-		if from == OfCluster && !t.Since(Version5) { // the text of a rejected plan is stored
+		if from == OfCluster && !t.Since(VersionWording) { // the text of a rejected plan is stored
 			err = cmp.Or(dag.Version4Error(c.Graph), err)
 		}
 		return No(CodeInvalid, "the graph cannot be used: %v", err)

@@ -13,7 +13,7 @@ import (
 // Running every suspect alone would make recovery from a lost machine take hours.
 //
 // So all of them count a crash and run again as usual, until they have one run left. That run is a
-// trial (trial.go), and a crash is fatal only if it points to one task. The price: a suspect waits
+// trial (dispatch_trial.go), and a crash is fatal only if it points to one task. The price: a suspect waits
 // up to trialPatienceMS for its trial, and a culprit that is slow to crash, or that did not get its
 // trial in time, kills one worker more than its crash limit.
 

@@ -187,9 +187,9 @@ func (t *Tx) dropRunnable(at lanePlace, ref record.TaskRef) {
 	l.touch()
 	if p != nil {
 		if p.waiting > 0 {
-			t.waitsNoMore(p)
+			t.M.waitsNoMore(p)
 		}
-		t.settle(l)
+		t.M.settle(l)
 	}
 	if ref.Shard != GroupShard && q.Pending > 0 {
 		q.Pending--

@@ -44,33 +44,3 @@ func (m *Machine) ThrottleOf(r Route, partition string) (t Throttle) {
 	t.UntilMS = m.State.Shown(t.UntilMS)
 	return t
 }
-
-// maxParkedSeen is how many parked lanes of a queue Lines looks at while it holds up Apply.
-const maxParkedSeen = 1 << 15
-
-// firstThrottled is the smallest place of the tasks that a limit holds back; 0: there is none.
-func (m *Machine) firstThrottled(q *Queue) (seq uint64) {
-	older := func(i item, ok bool) {
-		if ok && (seq == 0 || i.b < seq) {
-			seq = i.b
-		}
-	}
-	for _, w := range q.parked[:min(len(q.parked), maxParkedSeen)] {
-		older(w.lane.w.tree.Min())
-	}
-	for _, c := range q.classes {
-		k := m.Names.kindAt(c.kind)
-		whole := m.whole(q, k).yes
-		if whole || m.narrow(q, k, "").yes {
-			older(c.plain.w.tree.Min())
-		}
-		if c.byPlace == nil {
-			continue
-		}
-		// A lane is parked only when a free slot has passed it over.
-		if l, ok := c.byPlace.Min(); ok && (whole || m.narrow(q, k, l.part.Name).yes) {
-			older(l.head, true)
-		}
-	}
-	return seq
-}

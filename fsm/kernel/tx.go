@@ -3,10 +3,6 @@ package kernel
 import (
 	"bytes"
 	"slices"
-	"strings"
-
-	"github.com/cockroachdb/pebble/v2"
-	"github.com/google/btree"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -18,41 +14,26 @@ type reader interface {
 	MustGet(key []byte) []byte // missing is a fault
 }
 
-// Tx is the state between two commits: what Pebble has, under what the entries since the last one have changed. These
-// are written by one Pebble batch.
-//
-// The naive way, Pebble's indexed batch, costs 30 % more than a map over a plain batch when an apply
-// reads its own writes. The map also lets a key that is made and
-// removed by the same call, as the runnable key of a task that is granted at once, never reach Pebble.
+// Tx is the state between two commits: the store, overlaid by the write buffer and by the records
+// that are held in memory.
 type Tx struct {
 	M         *Machine
-	changes   map[string]*change
-	bytes     int       // of the values in changes, overwritten ones included
-	order     []*change // insertion order: the batch is the same on every replica that applies the same entries
-	returned  bool      // Apply has given Result away: others read it
-	began     uint64    // the index of the state before it
-	worth     int       // how many times behindChanges and behindBytes are worth a batch
-	room      []change  // for changes to come
-	keys      strings.Builder
+	returned  bool                            // Apply has given Result away: others read it
+	began     uint64                          // the index of the state before it
+	worth     int                             // how many times batchChanges and batchBytes are worth a batch
 	refs      map[record.GraphHash]*graphRefs // counts that this call has read; nil: none yet
 	heldRefs  []*graphRefs                    // the same, in the order of reading
-	scans     int                             // of order, by ascend
 	Work      int                             // of the timers that this entry has fired, see fireWork
 	cost      int                             // of this entry, see EntryCost
-	sorted    *btree.BTreeG[*change]
-	inSorted  int    // of order, how many are in sorted
-	Jobs      []*Job // touched
-	loaded    []*Job // of these, new in the machine's cache
+	Jobs      []*Job                          // touched
+	loaded    []*Job                          // of these, new in the machine's cache
 	tasks     map[record.TaskRef]*heldTask
 	held      []*heldTask
 	kept      int // of these, from before
 	leases    []heldLease
 	stretches []*stretch            // granted since the last batch
 	extra     int                   // leases of this entry beyond its Grants
-	ranges    [][2][]byte           // removed whole: what purges left
 	dropped   map[record.JobID]bool // whose data is, or, false, that of a run; nil: none
-	parts     []*partition          // changed in this entry
-	sessions  []*Session            // whose turns have moved in this entry
 	prompt    promptTimers
 
 	Index  uint64
@@ -63,8 +44,6 @@ type Tx struct {
 
 	Retired int              // jobs that retention has purged or listed in this entry
 	slow    []record.TaskRef // maps that may have slow items
-
-	trialWakeMS int64 // when matchTrials has to look again; 0 = never
 
 	hashRequest *fsmpb.HashState // of this entry, or nil
 	endsBatch   bool             // see EndBatch
@@ -77,13 +56,6 @@ type Tx struct {
 	incidents []Incident // of this entry
 }
 
-type change struct {
-	key   string
-	value []byte
-	del   bool
-	fresh bool // the key was not in Pebble before: removing it needs no tombstone
-}
-
 // heldTask is a task record that this call has read or made.
 type heldTask struct {
 	*Task
@@ -94,11 +66,8 @@ type heldTask struct {
 
 func (t *Tx) Get(key []byte) []byte {
 	t.M.Did.KeysRead++
-	if c, ok := t.changes[string(key)]; ok {
-		if c.del {
-			return nil
-		}
-		return c.value
+	if c := t.M.writes.Find(key); c != nil {
+		return c.Value
 	}
 	if t.isDropped(key) {
 		return nil
@@ -133,56 +102,21 @@ func (t *Tx) put(key, val []byte, fresh bool) {
 	if t.M.floors.length[key[0]] != 0 {
 		t.M.floors.lower(key)
 	}
-	t.bytes += len(val)
 	t.M.Did.KeysWritten++
 	t.M.Did.BytesWritten += len(val)
-	if c, ok := t.changes[string(key)]; ok {
-		c.value, c.del = val, false
-		return
-	}
-	c := t.first(key)
-	c.value, c.fresh = val, fresh
+	t.M.writes.Set(key, val, fresh)
 }
 
 func (t *Tx) Del(key []byte) {
 	t.M.Did.KeysWritten++
-	if c, ok := t.changes[string(key)]; ok {
-		c.value, c.del = nil, true
-		return
-	}
-	t.first(key).del = true
-}
-
-// first makes the record of a key's first change, where get finds it.
-func (t *Tx) first(key []byte) *change {
-	c := t.change(key)
-	t.changes[c.key] = c
-	return c
+	t.M.writes.Delete(key)
 }
 
 // last is set for flush, after which nobody reads: the change comes after all others of the key, and need not be found.
 func (t *Tx) last(key, val []byte) {
 	t.M.Did.KeysWritten++
 	t.M.Did.BytesWritten += len(val)
-	t.change(key).value = val
-}
-
-// change makes a record of a change. Records and keys are cut from larger pieces: one by one they were a fifth of all
-// allocations.
-func (t *Tx) change(key []byte) *change {
-	if len(t.room) == 0 {
-		t.room = make([]change, min(4+len(t.order), 256))
-	}
-	c := &t.room[0]
-	t.room = t.room[1:]
-	if t.keys.Len()+len(key) > t.keys.Cap() {
-		t.keys = strings.Builder{} // the keys that were cut from it keep the old one
-		t.keys.Grow(max(len(key), min(256+32*len(t.order), 8<<10)))
-	}
-	t.keys.Write(key)
-	c.key = t.keys.String()[t.keys.Len()-len(key):]
-	t.order = append(t.order, c)
-	return c
+	t.M.writes.SetLast(key, val)
 }
 
 // Scan calls f for every key with the prefix, in order, this call's changes included, until f
@@ -209,7 +143,8 @@ func (t *Tx) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
 
 // ascend is Ascend for filling a cache, which must not count as work of the operation.
 func (t *Tx) ascend(low, high []byte, limit int, f func(key, val []byte)) {
-	own := t.own(low, high, limit)
+	own, visits := t.M.writes.Between(low, high, limit)
+	t.M.Did.Visits += visits
 	n := 0
 	emit := func(k, v []byte) bool {
 		f(k, v)
@@ -218,11 +153,11 @@ func (t *Tx) ascend(low, high []byte, limit int, f func(key, val []byte)) {
 	}
 	more := true
 	t.scanDisk(low, high, func(k, v []byte) bool {
-		for more && len(own) > 0 && own[0].key < string(k) {
-			more = emit([]byte(own[0].key), own[0].value)
+		for more && len(own) > 0 && own[0].Key < string(k) {
+			more = emit([]byte(own[0].Key), own[0].Value)
 			own = own[1:]
 		}
-		if _, changed := t.changes[string(k)]; more && !changed {
+		if more && t.M.writes.Find(k) == nil {
 			more = emit(k, v)
 		}
 		return more
@@ -231,7 +166,7 @@ func (t *Tx) ascend(low, high []byte, limit int, f func(key, val []byte)) {
 		if !more {
 			return
 		}
-		more = emit([]byte(c.key), c.value)
+		more = emit([]byte(c.Key), c.Value)
 	}
 }
 
@@ -247,56 +182,16 @@ func (t *Tx) scanDisk(low, high []byte, f func(key, val []byte) bool) {
 	d.Scan(low, high, func(k, v []byte) bool {
 		t.M.Did.KeysRead++
 		t.M.Did.BytesRead += len(v)
-		if c := t.changes[string(k)]; c != nil && c.del {
+		if c := t.M.writes.Find(k); c != nil && c.Deleted {
 			return true
 		}
 		return f(k, v)
 	})
-	t.M.pace.skipped.Add(int64(t.M.Did.Skipped - skipped))
+	t.M.store.NoteSkipped(t.M.Did.Skipped - skipped)
 }
 
-// scansMax is how often a call looks through its changes one by one before it sorts them.
-const scansMax = 32
-
-// own lists this call's changes in [low, high) that are not deletions, in order, and at least limit of them
-// if there are as many (0 = all).
-//
-// Most calls ask a few times, and looking through the changes is cheaper than to keep them sorted. But the
-// lanes of thousands of partitions can run dry in one call: each looks here, so from then on the changes are
-// sorted, each once.
-func (t *Tx) own(low, high []byte, limit int) (all []*change) {
-	if t.scans++; t.scans <= scansMax {
-		t.M.Did.Visits += len(t.order) / 16 // a glance each
-		for _, c := range t.order {
-			if !c.del && c.key >= string(low) && c.key < string(high) {
-				all = append(all, c)
-			}
-		}
-		slices.SortFunc(all, func(a, b *change) int { return strings.Compare(a.key, b.key) })
-		return all
-	}
-	if t.sorted == nil {
-		t.sorted = btree.NewG(32, func(a, b *change) bool { return a.key < b.key })
-	}
-	for _, c := range t.order[t.inSorted:] {
-		t.sorted.ReplaceOrInsert(c)
-	}
-	t.M.Did.Visits += len(t.order) - t.inSorted
-	t.inSorted = len(t.order)
-	t.sorted.AscendRange(&change{key: string(low)}, &change{key: string(high)}, func(c *change) bool {
-		if !c.del {
-			all = append(all, c)
-		}
-		return limit == 0 || len(all) < limit
-	})
-	return all
-}
-
-// flush writes everything that was changed into the batch.
-func (t *Tx) flush(b *pebble.Batch) {
-	for _, r := range t.ranges {
-		record.Must(b.DeleteRange(r[0], r[1], nil))
-	}
+// flush encodes the changed records that are held in memory into the write buffer.
+func (t *Tx) flush() {
 	for _, j := range t.Jobs {
 		t.flushJob(j)
 	}
@@ -317,36 +212,6 @@ func (t *Tx) flush(b *pebble.Batch) {
 	t.flushRefs()
 	t.M.features.Flush(t)
 	t.M.flushNames(t)
-	for _, c := range t.byTag() {
-		switch {
-		case c.del && c.fresh:
-		case c.del:
-			record.Must(b.Delete([]byte(c.key), nil))
-		default:
-			record.Must(b.Set([]byte(c.key), c.value, nil))
-		}
-	}
-}
-
-// byTag is the changes with those of one kind together, else in their order. Each change of one kind lies next to the
-// one before it as a rule, and Pebble's memtable finds its place from there.
-func (t *Tx) byTag() []*change {
-	var at [256]int // where the next change with this tag goes
-	for _, c := range t.order {
-		at[c.key[0]]++
-	}
-	next := 0
-	for tag, n := range at {
-		at[tag] = next
-		next += n
-	}
-	sorted := make([]*change, len(t.order))
-	for _, c := range t.order {
-		tag := c.key[0]
-		sorted[at[tag]] = c
-		at[tag]++
-	}
-	return sorted
 }
 
 func (t *Tx) flushJob(j *Job) {
@@ -508,8 +373,5 @@ func (t *Tx) mark(j *Job, ref record.TaskRef, tk *Task) {
 // DropPrefix removes all keys with a prefix by one range tombstone, and what this call has written of them.
 // The entry ends the batch (Apply), so that nothing reads below the tombstone.
 func (t *Tx) DropPrefix(low []byte) {
-	for _, c := range t.own(low, record.PrefixEnd(low), 0) { // not all changes: one call may purge a thousand jobs
-		c.value, c.del = nil, true
-	}
-	t.ranges = append(t.ranges, [2][]byte{low, record.PrefixEnd(low)})
+	t.M.Did.Visits += t.M.writes.DeletePrefix(low)
 }

@@ -6,108 +6,71 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The versions of what entries do. A replica that runs yesterday's program and one that runs today's apply the same log, and
-// have to end with the same state. So whatever an entry leads to stays as it is for good, and a change of it begins with a new
-// version, on all replicas at the same index: FinishUpgrade. A new cluster begins at Version.
-//
-// One version is enough for all that comes with a release. New code asks Tx.Since; what the old one did stays beside it.
+// Cluster versions. Old and new binaries apply the same log and must reach the same state, so the
+// effect of an entry never changes. New behavior starts with a new version, on all replicas at the
+// index of FinishUpgrade. A release needs one version, and a new cluster starts at Version.
 const (
-	Version1 = 1 // commit 9d9adf1; clusters of before have no version stored, and this one
+	Version1 = 1 // commit 9d9adf1; also a state that stores no version
 	Version2 = 2 // commit 053bf33
-	Version3 = 3
+	Version3 = 3 // commit 5f62c72
 	Version4 = 4 // commit 98b4efe
 	Version5 = 5
 )
 
-// VersionConnected is the version that SetConnected may be proposed from.
-const VersionConnected = Version2
+// Version gates, named for what they enable. Code passes one of them to Tx.Since, never a number,
+// and keeps the old behavior beside the new. A command or field must not be proposed before its gate.
+const (
+	VersionByValue         = Version2 // Unique.by_value compares submissions by their decoded input
+	VersionConnected       = Version2 // SetConnected
+	VersionEntryCost       = Version2 // an entry defers work beyond its cost limit to the next
+	VersionEvolvingTypes   = Version2 // the worker's decoder replaces the check of type fingerprints
+	VersionRetentionGrace  = Version2 // retention by count spares jobs that have just ended
+	VersionScheduleBlocker = Version2 // a skipped run names the job that blocked it
+	VersionScheduleEdits   = Version2 // setting a schedule again keeps its phase and its due run
+	VersionStartJob        = Version2 // StartJob
+	VersionTokens          = Version2 // SetToken
+	VersionTwoClocks       = Version2 // entries carry elapsed time and wall time separately
+	VersionWebhookHeadroom = Version2 // a webhook's job may exceed the quotas
+	VersionZones           = Version2 // SetZones and SetSchedule.zone_release
 
-// VersionStartJob is the version that StartJob may be proposed from.
-const VersionStartJob = Version2
+	VersionAudit        = Version3 // commands name their caller for the audit log
+	VersionBounds       = Version3 // token scopes and the backup role
+	VersionExactCounts  = Version3 // a job that its last step ends is counted once
+	VersionNamespaces   = Version3 // SetNamespace and DeleteNamespace
+	VersionSignals      = Version3 // signals and approval links
+	VersionSteer        = Version3 // pausing and changing running jobs
+	VersionTokenRenewal = Version3 // an expired token's name may be reused
 
-// VersionSignals is the version that signals may be sent from.
-const VersionSignals = Version3
+	VersionItems = Version4 // items of a map are granted and reported as ranges
 
-// VersionSteer is the version that jobs may be paused from.
-const VersionSteer = Version3
+	VersionAnnounce      = Version5 // task defaults, isolation after a crash, and reports of stuck handlers
+	VersionEndOnce       = Version5 // a job cannot end twice, and wrong job counters are repaired
+	VersionEventPatterns = Version5 // wildcards and GitHub actions in a webhook source's event filter
+	VersionFamily        = Version5 // a child job follows its parent's pause, version and retention
+	VersionGraphSize     = Version5 // the error of an oversized graph also blames its steps
+	VersionNamespaceIDs  = Version5 // every namespace has an ID of its own
+	VersionNestedSagas   = Version5 // compensation covers child jobs, losers of races and finally steps
+	VersionPromptAgain   = Version5 // a job continues as new in the entry that ends its run
+	VersionQueueRules    = Version5 // keys, purges and quotas account for children and changed inputs
+	VersionRangeHash     = Version5 // HashState may ask for a key range
+	VersionRemovedNodes  = Version5 // the state records removed nodes
+	VersionRepeats       = Version5 // a repeated submission is compared by workflow name and input
+	VersionRerun         = Version5 // a retry follows dag.Graph.Rerun, and steps store their history
+	VersionRetryNow      = Version5 // StartJob can end backoffs
+	VersionReusedIDs     = Version5 // keys and timers that outlive a job ignore a new job with its ID
+	VersionSettled       = Version5 // schedules and unique keys wait for the end of compensation
+	VersionSignalBuffers = Version5 // signals outlive their job, and are delivered in order of arrival
+	VersionWording       = Version5 // stored messages use the terms of the manual
+)
 
-// VersionTokens is the version that tokens may be made from.
-const VersionTokens = Version2
-
-// VersionBounds is the version that tokens may be bounded from, or be for backups alone.
-const VersionBounds = Version3
-
-// VersionAudit is the version that commands may say by whom they are from.
-const VersionAudit = Version3
-
-// VersionItems is the version from which on items of maps are granted and reported in stretches.
-const VersionItems = Version4
-
-// VersionNamespaces is the version that namespaces may be set from.
-const VersionNamespaces = Version3
-
-// VersionByValue is the version that a submission may have Unique.by_value from.
-const VersionByValue = Version2
-
-// VersionRangeHash is the version from which HashState may ask for a key range.
-const VersionRangeHash = Version5
-
-// VersionRemovedNodes is the version from which the state records removed nodes.
-const VersionRemovedNodes = Version5
-
-// VersionEventPatterns is the version from which every leader understands wildcards and GitHub
-// actions in a webhook source's event filter.
-const VersionEventPatterns = Version5
-
-// VersionRerun is the version from which a retry follows dag.Graph.Rerun, and steps store the
-// history that it needs.
-const VersionRerun = Version5
-
-// VersionNestedSagas is the version from which compensation covers child jobs, the losers of races
-// and finally steps.
-const VersionNestedSagas = Version5
-
-// VersionQueueRules is the version from which keys, purges, quotas, catch-up and namespace deletion
-// account for child jobs, duplicates and changed inputs.
-const VersionQueueRules = Version5
-
-// VersionAnnounce is the version from which workers announce task defaults, have their tasks
-// isolated after a crash, and report stuck handlers.
-const VersionAnnounce = Version5
-
-// VersionRetryNow is the version from which StartJob can end backoffs.
-const VersionRetryNow = Version5
-
-// VersionRepeats is the version from which a repeated submission is compared by workflow name and
-// input.
-const VersionRepeats = Version5
-
-// VersionEndOnce is the version from which a job cannot end twice, and wrong job counters are
-// repaired.
-const VersionEndOnce = Version5
-
-// VersionNamespaceIDs is the version from which every namespace has an ID of its own.
-const VersionNamespaceIDs = Version5
-
-// VersionReusedIDs is the version from which keys and timers that outlive a job leave a new job
-// with the same ID alone.
-const VersionReusedIDs = Version5
-
-// VersionSignalBuffers is the version from which buffered signals outlive their job's end, and are
-// delivered in order of arrival across names, one to a select.
-const VersionSignalBuffers = Version5
-
-// VersionPromptAgain is the version from which a job continues as new in the entry that ends its run.
-const VersionPromptAgain = Version5
-
-// Version is the newest that this program knows. A state or a log that is beyond it is refused with ErrFormat.
+// Version is the newest that this binary supports. A later state or log is rejected with ErrFormat.
 const Version = Version5
 
 // Since reports whether the cluster is at version v or later.
 func (t *Tx) Since(v uint32) bool { return t.M.State.version >= v }
 
-// Version is the version that the cluster is at: what may be proposed goes by it. A command that came with a later one ends the
-// programs that do not know it.
+// Version returns the cluster's version, which decides what may be proposed: a command of a later
+// version stops the binaries that do not know it.
 func (m *Machine) Version() uint32 { return m.version.Load() }
 
 func checkVersion(v uint32) {

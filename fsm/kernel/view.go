@@ -4,42 +4,35 @@ import (
 	"encoding/hex"
 	"errors"
 
-	"github.com/cockroachdb/pebble/v2"
-
+	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // View is the state as it was at one index: reads are consistent with each other. Close it soon; it
 // holds back the store's clean-up. It may be used from any goroutine, by one at a time.
 type View struct {
-	M     *Machine
-	snap  *pebble.Snapshot // nil: the machine is closed
-	Disk  disk
-	State State
+	M        *Machine
+	snapshot store.Snapshot
+	Disk     disk
+	State    State
 }
 
 // View opens a view of the last committed state. Of a machine that is closed, or closes meanwhile, every read ends with pebble.ErrClosed.
 func (m *Machine) View() *View {
-	v := &View{M: m, Disk: disk{in: m.Readers}}
-	if m.Enter() != nil {
+	m.Settle()
+	snapshot, err := m.store.Snapshot()
+	v := &View{M: m, snapshot: snapshot, Disk: disk{r: snapshot.Reader}}
+	if err != nil {
 		return v
 	}
-	v.snap = m.db.NewSnapshot()
-	v.Disk.r = v.snap
-	if b := (disk{r: v.snap}).Get(record.KeyState()); b != nil {
+	if b := snapshot.Uninterrupted().Get(record.KeyState()); b != nil {
 		v.State = decodeState(b)
 	}
 	return v
 }
 
 // Close releases the view.
-func (v *View) Close() error {
-	if v.snap == nil {
-		return nil
-	}
-	defer v.M.Readers.Leave()
-	return v.snap.Close()
-}
+func (v *View) Close() error { return v.snapshot.Close() }
 
 // Index is the log index that the view shows.
 func (v *View) Index() uint64 { return v.State.Index }

@@ -23,7 +23,7 @@ import (
 func (m *Machine) setTimes(t *Tx, e *fsmpb.Entry) {
 	before := m.State.wall()
 	m.State.NowMS = max(m.State.NowMS, e.NowMs)
-	if t.Since(Version2) && e.WallMs != 0 {
+	if t.Since(VersionTwoClocks) && e.WallMs != 0 {
 		m.State.AheadMS = e.WallMs - e.NowMs
 	}
 	t.Now, t.Wall = m.State.NowMS, m.State.wall()
@@ -33,7 +33,7 @@ func (m *Machine) setTimes(t *Tx, e *fsmpb.Entry) {
 }
 
 // TwoTimes reports whether entries may carry a wall time.
-func (m *Machine) TwoTimes() bool { return m.Version() >= Version2 }
+func (m *Machine) TwoTimes() bool { return m.Version() >= VersionTwoClocks }
 
 // wall is the wall time, in unix milliseconds.
 func (s *State) wall() int64 { return s.NowMS + s.AheadMS }
@@ -65,7 +65,7 @@ func (s *State) Filter(f *fsmpb.DeadFilter) *fsmpb.DeadFilter {
 
 // SetWallTimer is SetTimer by the wall clock.
 func (t *Tx) SetWallTimer(due int64, d record.Duty, ref record.TaskRef) {
-	if !t.Since(Version2) {
+	if !t.Since(VersionTwoClocks) {
 		t.SetTimer(due, d, ref)
 		return
 	}
@@ -76,7 +76,7 @@ func (t *Tx) SetWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 // ClearWallTimer undoes SetWallTimer, also that of an earlier version.
 func (t *Tx) ClearWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 	t.ClearTimer(due, d, ref)
-	if t.Since(Version2) {
+	if t.Since(VersionTwoClocks) {
 		t.takeWallTimer(item{a: uint64(due), b: uint64(d), ref: ref})
 	}
 }

@@ -3,8 +3,7 @@ package kernel
 import (
 	"cmp"
 
-	"github.com/google/btree"
-
+	"github.com/fanfold/fanfold/fsm/internal/ordered"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -22,7 +21,7 @@ import (
 // Invariant: every stored item at or before last is in the tree, and when more is false, every
 // stored item is.
 type window struct {
-	tree *btree.BTreeG[item]
+	tree ordered.Set[item]
 	more bool
 	last item
 	max  int
@@ -46,7 +45,7 @@ func compareItems(x, y item) int {
 func lessItem(x, y item) bool { return compareItems(x, y) < 0 }
 
 func newWindow(size int) *window {
-	return &window{tree: btree.NewG(16, lessItem), max: size}
+	return &window{tree: ordered.New(16, lessItem), max: size}
 }
 
 // push adds an item that has been stored.

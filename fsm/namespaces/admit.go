@@ -25,7 +25,7 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *
 		return nil
 	}
 	var used kernel.Tally
-	if s := t.M.Names.Spaces[n.name]; s != nil {
+	if s := t.M.FindSpace(n.name); s != nil {
 		used = s.Total
 	}
 	if b := (kernel.FsmBudget{Jobs: n.Jobs, Bytes: n.Bytes}); !queues.Spares(&b, used, from) {
@@ -79,7 +79,7 @@ func (t Tx) count(n *namespace) *kernel.Refusal {
 
 // AtQuota reports whether a namespace has as many unfinished jobs as it may.
 func (t Tx) AtQuota(name string) bool {
-	n, s := t.all()[name], t.M.Names.Spaces[name]
+	n, s := t.all()[name], t.M.FindSpace(name)
 	return n != nil && s != nil && n.Jobs > 0 && s.Total.Jobs >= n.Jobs
 }
 

@@ -9,7 +9,7 @@ import (
 // Check compares the namespaces in memory with those that are stored.
 func (c Checker) Check() {
 	stored, m := 0, memoryOf(c.M)
-	c.M.Disk.Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
 		n := m.all[parseNamespace(k)]
 		stored++
 		if n == nil || !n.dirty && !bytes.Equal(n.encode(), b) {

@@ -58,8 +58,8 @@ func (n *namespace) goes() *kernel.Refusal {
 // Again, while it goes on: answers Existing.
 func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 	switch {
-	case !t.Since(kernel.Version3):
-		return kernel.No(kernel.CodeInvalid, "deleting a namespace needs cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
+	case !t.Since(kernel.VersionNamespaces):
+		return kernel.No(kernel.CodeInvalid, "deleting a namespace needs cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionNamespaces)
 	case !kernel.ValidName(c.Name):
 		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	}
@@ -74,9 +74,9 @@ func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 		return kernel.Answer{Existing: true}
 	}
 	n.removal = removal{stage: stageMakers}
-	if s := t.M.Names.Spaces[n.name]; s != nil && t.Since(kernel.VersionQueueRules) {
+	if s := t.M.FindSpace(n.name); s != nil && t.Since(kernel.VersionQueueRules) {
 		for _, id := range s.Queues { // nothing starts any more; end resumes them
-			queues.In(t.Tx).PauseQueue(&fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.Names.Queues[id].Name})
+			queues.In(t.Tx).PauseQueue(&fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.QueueByID(id).Name})
 		}
 	}
 	t.again(n)
@@ -229,13 +229,13 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 
 // jobs is how many a namespace has, ended ones too.
 func (t Tx) jobs(name string) (all uint64) {
-	s := t.M.Names.Spaces[name]
+	s := t.M.FindSpace(name)
 	if s == nil {
 		return 0
 	}
 	all = s.Total.Jobs
 	for _, id := range s.Queues {
-		for _, n := range t.M.Names.Queues[id].Ended {
+		for _, n := range t.M.QueueByID(id).Ended {
 			all += n.Jobs
 		}
 	}
@@ -249,9 +249,9 @@ func (t Tx) end(n *namespace) {
 		t.DropPauses(n.name)
 	}
 	t.ForgetDefaults(n.name)
-	if s := t.M.Names.Spaces[n.name]; s != nil {
+	if s := t.M.FindSpace(n.name); s != nil {
 		for _, id := range s.Queues {
-			queues.In(t.Tx).Reset(t.M.Names.Queues[id])
+			queues.In(t.Tx).Reset(t.M.QueueByID(id))
 		}
 	}
 	t.forget(n)

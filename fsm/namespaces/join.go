@@ -36,15 +36,15 @@ type memory struct {
 // Load reads them.
 func Load(m *kernel.Machine) {
 	of := &memory{all: map[string]*namespace{}}
-	m.Disk.Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
+	m.Stored().Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
 		n := decodeNamespace(parseNamespace(k), bytes.Clone(b))
 		of.all[n.name] = n
 		return true
 	})
-	m.Memory[kernel.MemoryNamespaces] = of
+	m.SetFeatureMemory(kernel.MemoryNamespaces, of)
 }
 
-func memoryOf(m *kernel.Machine) *memory { return m.Memory[kernel.MemoryNamespaces].(*memory) }
+func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryNamespaces).(*memory) }
 
 func (t Tx) all() map[string]*namespace { return memoryOf(t.M).all }
 

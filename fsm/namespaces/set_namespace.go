@@ -22,8 +22,8 @@ const (
 func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 	n := t.all()[c.Name]
 	switch {
-	case !t.Since(kernel.Version3):
-		return kernel.No(kernel.CodeInvalid, "namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
+	case !t.Since(kernel.VersionNamespaces):
+		return kernel.No(kernel.CodeInvalid, "namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionNamespaces)
 	case !kernel.ValidName(c.Name):
 		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	case c.GetJobs() > boundMax || c.GetBytes() > boundMax || c.GetSlots() > queues.LimitNMax:

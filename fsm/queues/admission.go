@@ -26,13 +26,13 @@ const (
 // A job counts for the queue of its first step; a queue that is drained refuses every graph that names it.
 // The last job let in may pass the bound of bytes by what its results add.
 func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
-	n := &t.M.Names
-	if b := n.Budget; b != nil && !Spares(&b.Budget, n.Total, from) {
-		if r := t.refuses(&b.Budget, n.Total, "the cluster", "`fanfold cluster budget`"); r != nil {
+	total := *t.M.ClusterUsage()
+	if b := t.M.ClusterQuota(); b != nil && !Spares(&b.Budget, total, from) {
+		if r := t.refuses(&b.Budget, total, "the cluster", "`fanfold cluster budget`"); r != nil {
 			return r
 		}
 	}
-	if n.Controlled == 0 {
+	if t.M.ControlledQueues() == 0 {
 		return nil
 	}
 	sum := sha256.Sum256(c.Graph)
@@ -41,11 +41,10 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 		return nil // refused before
 	}
 	for i, name := range append(kernel.QueuesOf(graph), t.childQueues(graph)...) {
-		id, ok := n.QueueIDs[[2]string{c.Namespace, name}]
-		if !ok || n.Queues[id].Control == nil {
+		q := t.M.FindQueue(c.Namespace, name)
+		if q == nil || q.Control == nil {
 			continue
 		}
-		q := n.Queues[id]
 		if q.Control.Draining && !(from == kernel.OfMessage && q.Live.Jobs < SpareJobs && q.Live.Bytes < SpareBytes) {
 			return kernel.Refuse(kernel.CodeQueueDraining, "queue %q is drained and takes no new jobs: use another queue, or `fanfold queue undrain %s`", name, name)
 		}
@@ -76,8 +75,8 @@ func (t Tx) childQueues(g *dag.Graph) (names []string) {
 
 // ClusterAtQuota reports whether the cluster has as many unfinished jobs as it may.
 func (t Tx) ClusterAtQuota() bool {
-	b := t.M.Names.Budget
-	return b != nil && b.Budget.Jobs > 0 && t.M.Names.Total.Jobs >= b.Budget.Jobs
+	b := t.M.ClusterQuota()
+	return b != nil && b.Budget.Jobs > 0 && t.M.ClusterUsage().Jobs >= b.Budget.Jobs
 }
 
 // Closed reports whether the queue that a job counts for is drained or at its quota of jobs.
@@ -113,8 +112,7 @@ func (t Tx) SetBudget(c *fsmpb.SetBudget) kernel.Answer {
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	t.M.Names.Budget = &kernel.Control{Budget: b}
-	t.Set(record.KeyControl(0), t.M.Names.Budget.Encode())
+	t.SetClusterQuota(b)
 	return kernel.Answer{}
 }
 

@@ -7,11 +7,10 @@ import (
 
 // Check compares the tallies, and adds the timers that retention and purges have.
 func (c Checker) Check() {
-	n := &c.M.Names
 	var total kernel.Tally
 	controlled := 0
 	spaces := make(map[string]kernel.Tally)
-	for _, q := range n.Queues[1:] {
+	for _, q := range c.M.AllQueues()[1:] {
 		want := c.Tallies[q.ID]
 		if want == nil {
 			want = new(kernel.Queue)
@@ -29,12 +28,12 @@ func (c Checker) Check() {
 		}
 	}
 	for name, want := range spaces {
-		if got := n.Spaces[name].Total; got != want {
+		if got := c.M.FindSpace(name).Total; got != want {
 			c.Bad("namespace %s has jobs %v, and says %v", name, want, got)
 		}
 	}
-	if total != n.Total || controlled != n.Controlled {
-		c.Bad("the cluster has jobs %v and %d controls, and says %v and %d", total, controlled, n.Total, n.Controlled)
+	if total != *c.M.ClusterUsage() || controlled != c.M.ControlledQueues() {
+		c.Bad("the cluster has jobs %v and %d controls, and says %v and %d", total, controlled, *c.M.ClusterUsage(), c.M.ControlledQueues())
 	}
 }
 
@@ -51,7 +50,7 @@ func (c Checker) control(q *kernel.Queue) {
 	if q.Control.PurgeDue != 0 {
 		c.Timers[string(record.KeyTimer(q.Control.PurgeDue, record.DutyPurgeQueue, purgeTimer(q)))] = true
 	}
-	if b := c.M.Disk.Get(record.KeyControl(q.ID)); b == nil || string(b) != string(q.Control.Encode()) {
+	if b := c.M.Stored().Get(record.KeyControl(q.ID)); b == nil || string(b) != string(q.Control.Encode()) {
 		c.Bad("the control of queue %s is not what is stored", q.Name)
 	}
 }

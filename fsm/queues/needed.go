@@ -82,7 +82,7 @@ func (t Tx) FireNeeded(id record.JobID) {
 // aside compares a queue's count of the jobs that are set aside with their records.
 func (c Checker) aside(q *kernel.Queue, s record.JobState) {
 	var want kernel.Tally
-	c.M.Disk.Scan(record.KeySetAside(q.ID, s, record.JobID{}), record.PrefixEnd(record.KeyRetainedAll(q.ID, s)), func(k, b []byte) bool {
+	c.M.Stored().Scan(record.KeySetAside(q.ID, s, record.JobID{}), record.PrefixEnd(record.KeyRetainedAll(q.ID, s)), func(k, b []byte) bool {
 		_, id := record.ParseRetained(k)
 		bytes, due := decodeAside(b)
 		want.Add(bytes)

@@ -32,7 +32,7 @@ func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) kernel.Answer {
 	} else {
 		t.ClearTimer(k.PurgeDue, record.DutyPurgeQueue, purgeTimer(q))
 	}
-	k.PurgeSeq, k.PurgeCursor = t.M.State.NextSeq, nil
+	k.PurgeSeq, k.PurgeCursor = t.LastSeq(), nil
 	t.purgePiece(q)
 	return kernel.Answer{}
 }
@@ -97,7 +97,7 @@ func (t Tx) purgeWaiting(q *kernel.Queue, j *kernel.Job, ref record.TaskRef) {
 
 // onlyWaits reports that nothing of a job runs, and that nothing of it waits in another queue.
 func (t Tx) onlyWaits(j *kernel.Job, q *kernel.Queue) bool {
-	t.M.Did.Steps += len(j.Steps)
+	t.CountSteps(len(j.Steps))
 	for i := range j.Steps {
 		s, sp := &j.Steps[i], &j.Plan.Steps[i]
 		if s.State != record.TaskPending && s.State != record.TaskStarted {

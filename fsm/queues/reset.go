@@ -8,7 +8,7 @@ func (t Tx) Reset(q *kernel.Queue) {
 		t.setPaused(q, false)
 	}
 	q.AgeingMS, q.Weights = 0, nil
-	t.M.Names.TouchQueue(q)
+	t.TouchQueue(q)
 	if q.Control == nil {
 		return
 	}

@@ -34,9 +34,9 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 	q.Live.Sub(j.Bytes)
 	q.EndedTally(j.State).Add(j.Bytes)
-	t.M.Names.Total.Jobs--
+	t.M.ClusterUsage().Jobs--
 	q.Space.Total.Jobs--
-	t.M.Names.TouchQueue(q)
+	t.TouchQueue(q)
 	if k := q.Keep(j.State); k.Bounded() {
 		t.Set(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID), nil)
 		t.checkRetention(q, j.State)
@@ -141,7 +141,7 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 			if !k.Exceeded(q.EndedTally(s)) || t.Spent() {
 				return 0
 			}
-			if grace := r.endedMS + kernel.GraceMS; grace > t.Now && t.Since(kernel.Version2) && !k.Overfull(q.EndedTally(s)) {
+			if grace := r.endedMS + kernel.GraceMS; grace > t.Now && t.Since(kernel.VersionRetentionGrace) && !k.Overfull(q.EndedTally(s)) {
 				return grace
 			}
 			j := t.Job(r.id)
@@ -168,7 +168,7 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 func (t Tx) listEnded(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
 	for t.Retired < retireMax && !k.Listed && !t.Spent() {
 		n := retireMax - t.Retired
-		if t.Since(kernel.Version2) {
+		if t.Since(kernel.VersionEntryCost) {
 			n = min(n, listPage)
 		}
 		page := t.JobsAfter(k.Cursor, n)
@@ -199,11 +199,11 @@ func (t Tx) JobsAfter(id record.JobID, n int) []*kernel.Job {
 	}
 	t.Ascend(low, []byte{record.TagJob + 1}, n, func(key, v []byte) {
 		j := record.ParseJobKey(key)
-		if t.M.Jobs[j] == nil {
+		if t.CachedJob(j) == nil {
 			page = append(page, kernel.DecodeJob(j, bytes.Clone(v)))
-			t.M.Did.Steps += len(page[len(page)-1].Steps)
-		} else if !t.M.Jobs[j].Listed {
-			page = append(page, t.M.Jobs[j])
+			t.CountSteps(len(page[len(page)-1].Steps))
+		} else if !t.CachedJob(j).Listed {
+			page = append(page, t.CachedJob(j))
 		}
 	})
 	for _, j := range t.Jobs {

@@ -26,11 +26,11 @@ func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	if i := slices.IndexFunc(t.M.Limits, func(l *kernel.Limit) bool { return l.Same(p) }); i >= 0 {
-		t.changeLimit(t.M.Limits[i], p)
+	if i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(p) }); i >= 0 {
+		t.changeLimit(t.AllLimits()[i], p)
 		return kernel.Answer{}
 	}
-	if len(t.M.Limits) >= limitsMax {
+	if len(t.AllLimits()) >= limitsMax {
 		return kernel.No(kernel.CodeTooLarge, "the cluster has %d limits, the maximum: use one per-partition limit instead of one limit for each key", limitsMax)
 	}
 	queues, kinds := []string{p.Name}, []string(nil)
@@ -46,8 +46,8 @@ func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
 
 func (t Tx) makeLimit(p *fsmpb.Limit) {
 	l := &kernel.Limit{ID: 1, Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, Per: p.PerPartition, Kind: p.Kind, N: p.N, Burst: p.Burst, Period: p.PeriodMs}
-	if n := len(t.M.Limits); n > 0 {
-		l.ID = t.M.Limits[n-1].ID + 1
+	if n := len(t.AllLimits()); n > 0 {
+		l.ID = t.AllLimits()[n-1].ID + 1
 	}
 	t.M.AddLimit(l)
 	t.Set(record.KeyLimit(l.ID), l.Encode())
@@ -60,12 +60,12 @@ func (t Tx) makeLimit(p *fsmpb.Limit) {
 // SetSlots bounds how many tasks of a namespace may run at a time; 0: nothing does.
 func (t Tx) SetSlots(namespace string, n uint64) {
 	p := &fsmpb.Limit{Namespace: namespace, Scope: fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE, Name: namespace, Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: n}
-	i := slices.IndexFunc(t.M.Limits, func(l *kernel.Limit) bool { return l.Same(p) })
+	i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(p) })
 	switch {
 	case i >= 0 && n == 0:
-		t.dropLimit(t.M.Limits[i])
+		t.dropLimit(t.AllLimits()[i])
 	case i >= 0:
-		t.changeLimit(t.M.Limits[i], p)
+		t.changeLimit(t.AllLimits()[i], p)
 	case n > 0:
 		t.makeLimit(p)
 	}
@@ -73,7 +73,7 @@ func (t Tx) SetSlots(namespace string, n uint64) {
 
 // DropLimits removes the limits of a namespace.
 func (t Tx) DropLimits(namespace string) {
-	for _, l := range slices.Clone(t.M.Limits) {
+	for _, l := range slices.Clone(t.AllLimits()) {
 		if l.Namespace == namespace {
 			t.dropLimit(l)
 		}
@@ -91,11 +91,11 @@ func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) kernel.Answer {
 	if c.Limit.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
 		return kernel.No(kernel.CodeInvalid, "remove a namespace's slot quota with `fanfold namespace set %s --slots none`", kernel.Truncate(c.Limit.Namespace, 255))
 	}
-	i := slices.IndexFunc(t.M.Limits, func(l *kernel.Limit) bool { return l.Same(c.Limit) })
+	i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(c.Limit) })
 	if i < 0 {
 		return kernel.No(kernel.CodeNotFound, "there is no such limit on %q (a global limit and a per-partition limit are separate): `fanfold limit list` lists them", c.Limit.Name)
 	}
-	t.dropLimit(t.M.Limits[i])
+	t.dropLimit(t.AllLimits()[i])
 	return kernel.Answer{}
 }
 
@@ -103,7 +103,7 @@ func (t Tx) dropLimit(l *kernel.Limit) {
 	t.M.RemoveLimit(l)
 	t.LimitChanged(l)
 	for _, s := range l.States { // Order-independent: deletes from a sorted set.
-		t.M.Expiries.Delete(kernel.Expiry{At: s.Expires, Limit: l.ID, Name: s.Name})
+		t.DropExpiry(s)
 	}
 	t.Del(record.KeyLimit(l.ID))
 	t.DropPrefix(record.KeyLimiter(l.ID, ""))

@@ -23,8 +23,8 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 		return kernel.No(kernel.CodeInvalid, "ageing is how many milliseconds of waiting raise a task by one priority level: give a positive number, 0 for the default (%d), or -1 to disable it", kernel.DefaultAgeingMS)
 	}
 	var old map[string]uint32
-	if id, ok := t.M.Names.QueueIDs[[2]string{c.Namespace, c.Queue}]; ok {
-		old = t.M.Names.Queues[id].Weights
+	if q := t.M.FindQueue(c.Namespace, c.Queue); q != nil {
+		old = q.Weights
 	}
 	weights, r := mergeWeights(old, c.Weights)
 	if r != nil {
@@ -33,13 +33,13 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 	if r := checkBounds(c); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	q := t.M.Names.Queue(c.Namespace, c.Queue)
+	q := t.EnsureQueue(c.Namespace, c.Queue)
 	t.setBounds(q, c)
 	if c.AgeingMs != nil {
 		q.AgeingMS = c.GetAgeingMs()
 	}
 	q.Weights = weights
-	t.M.Names.TouchQueue(q)
+	t.TouchQueue(q)
 	return kernel.Answer{}
 }
 
@@ -74,6 +74,6 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Ref
 // setPaused stops or starts the grants of a queue.
 func (t Tx) setPaused(q *kernel.Queue, paused bool) {
 	q.Paused = paused
-	t.M.Names.TouchQueue(q)
+	t.TouchQueue(q)
 	t.M.Look(q)
 }

@@ -30,10 +30,10 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) kernel.Answer {
 	}
 	a, ans := t.agenda(s.id), kernel.Answer{}
 	steps := 0
-	from, to := s.unlabel(&t.M.State, c.FromMs), s.unlabel(&t.M.State, c.ToMs)
+	from, to := s.unlabel(t.Clock(), c.FromMs), s.unlabel(t.Clock(), c.ToMs)
 	for at := s.after(from - 1); at != 0 && at < to; at = s.after(at) {
 		if n := ans.Made + ans.Present; n == backfillTicks || steps >= backfillSteps || n > 0 && t.Spent() {
-			ans.NextMS = s.label(&t.M.State, at)
+			ans.NextMS = s.label(t.Clock(), at)
 			break
 		}
 		made := t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickBackfilled)
@@ -41,7 +41,7 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) kernel.Answer {
 		case made.Refusal != nil && ans.Made+ans.Present == 0:
 			return made
 		case made.Refusal != nil:
-			ans.NextMS = s.label(&t.M.State, at)
+			ans.NextMS = s.label(t.Clock(), at)
 			return ans
 		case made.Existing:
 			ans.Present++

@@ -9,14 +9,14 @@ const startNow = 60_000
 // they begin; each time the ticks would begin anew, and one that is restarted more often than the schedule ticks would never see one.
 func (t Tx) keepStart(s, old *schedule) {
 	near := s.startMS > t.Wall-startNow && s.startMS < t.Wall+startNow
-	if t.Since(kernel.Version2) && near && old.startMS <= t.Wall && s.everyMS == old.everyMS && s.cron == old.cron {
+	if t.Since(kernel.VersionScheduleEdits) && near && old.startMS <= t.Wall && s.everyMS == old.everyMS && s.cron == old.cron {
 		s.startMS = old.startMS
 	}
 }
 
 // fireWaiting decides on the tick that waits for its jitter, before other times begin.
 func (t Tx) fireWaiting(old *schedule, a *agenda) {
-	if t.Since(kernel.Version2) && !a.paused && a.next != 0 && a.next <= t.clock(old) && a.due > t.clock(old) {
+	if t.Since(kernel.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= t.clock(old) && a.due > t.clock(old) {
 		t.disarm(a)
 		t.FireTick(a.id)
 	}

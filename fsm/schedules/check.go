@@ -11,7 +11,7 @@ import (
 // CheckJob notes a job that its schedule counts as running.
 func (c Checker) CheckJob(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
-	if len(id) != 16 || j.State.Ended() && !kernel.Unsettled(c.M.Disk, j.ID) {
+	if len(id) != 16 || j.State.Ended() && !kernel.Unsettled(c.M.Stored(), j.ID) {
 		return
 	}
 	if c.Memory[kernel.MemorySchedules] == nil {
@@ -30,11 +30,11 @@ func (c Checker) Check() {
 		running[id]++
 	}
 	defined := uint64(0)
-	m.Disk.Scan([]byte{record.TagSchedule}, []byte{record.TagSchedule + 1}, func(k, b []byte) bool {
+	m.Stored().Scan([]byte{record.TagSchedule}, []byte{record.TagSchedule + 1}, func(k, b []byte) bool {
 		defined++
 		ns, name := parseSchedule(k)
 		s := decodeSchedule(ns, name, append([]byte(nil), b...))
-		raw := m.Disk.Get(keyAgenda(s.id))
+		raw := m.Stored().Get(keyAgenda(s.id))
 		if raw == nil {
 			c.Bad("schedule %s/%s has no agenda", ns, name)
 			return true
@@ -42,10 +42,10 @@ func (c Checker) Check() {
 		c.agenda(s, decodeAgenda(s.id, raw), running[s.id])
 		return true
 	})
-	if n := m.State.SchedulesCreated - m.State.SchedulesDeleted; n != defined {
+	if n := m.StoredCounters().SchedulesCreated - m.StoredCounters().SchedulesDeleted; n != defined {
 		c.Bad("%d schedules are stored, and %d were made and not deleted", defined, n)
 	}
-	m.Disk.Scan([]byte{record.TagAgenda}, []byte{record.TagAgenda + 1}, func(_, _ []byte) bool {
+	m.Stored().Scan([]byte{record.TagAgenda}, []byte{record.TagAgenda + 1}, func(_, _ []byte) bool {
 		defined--
 		return true
 	})

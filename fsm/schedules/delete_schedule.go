@@ -23,7 +23,7 @@ func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {
 	t.Del(keyAgenda(s.id))
 	t.Del(keySchedule(s.namespace, s.name))
 	t.remembered().decoded.Delete([2]string{s.namespace, s.name})
-	t.M.State.SchedulesDeleted++
+	t.Counters().SchedulesDeleted++
 	return kernel.Answer{}
 }
 

@@ -31,11 +31,11 @@ func (t Tx) whoHeld(a *agenda) string {
 	if a.running == 0 && len(a.stopping) > 0 {
 		return "a worker was still running job " + a.stopping[0].String()
 	}
-	if !t.Since(kernel.Version2) || a.running == 0 {
+	if !t.Since(kernel.VersionScheduleBlocker) || a.running == 0 {
 		return ""
 	}
 	id := t.runningJob(a.id)
-	if t.Since(versionSettled) && t.Job(id).State.Ended() {
+	if t.Since(kernel.VersionSettled) && t.Job(id).State.Ended() {
 		return "job " + id.String() + " was being compensated"
 	}
 	return "job " + id.String() + " had not ended"

@@ -23,7 +23,7 @@ func misread(namespace, name, text string) string {
 // warnMisread writes it to the log of this node.
 func warnMisread(m *kernel.Machine, namespace, name, text string) {
 	if problem := misread(namespace, name, text); problem != "" {
-		m.Opts.Logger.Warn("a schedule does not tick as it was meant", "namespace", namespace, "schedule", name, "problem", problem)
+		m.Logger().Warn("a schedule does not tick as it was meant", "namespace", namespace, "schedule", name, "problem", problem)
 	}
 }
 
@@ -34,11 +34,11 @@ func WarnOfSchedules(m *kernel.Machine, from []byte, n int) (next []byte, err er
 	if err := m.Enter(); err != nil {
 		return nil, err
 	}
-	defer m.Readers.Leave()
+	defer m.Leave()
 	if from == nil {
 		from = []byte{record.TagSchedule}
 	}
-	m.Disk.Scan(from, []byte{record.TagSchedule + 1}, func(k, b []byte) bool {
+	m.Stored().Scan(from, []byte{record.TagSchedule + 1}, func(k, b []byte) bool {
 		if n == 0 {
 			next = append(next, k...)
 			return false

@@ -182,8 +182,8 @@ type remembered struct {
 	held    []*agenda                        // the same, in the order of reading
 }
 
-func (t Tx) remembered() *remembered { return t.M.Memory[kernel.MemorySchedules].(*remembered) }
+func (t Tx) remembered() *remembered { return t.M.FeatureMemory(kernel.MemorySchedules).(*remembered) }
 
 func Load(m *kernel.Machine) {
-	m.Memory[kernel.MemorySchedules] = &remembered{decoded: lru.New[[2]string, *schedule](m.Opts.Scaled(scheduleCacheBytes)), agendas: make(map[ScheduleID]*agenda)}
+	m.SetFeatureMemory(kernel.MemorySchedules, &remembered{decoded: lru.New[[2]string, *schedule](m.CacheSize(scheduleCacheBytes)), agendas: make(map[ScheduleID]*agenda)})
 }

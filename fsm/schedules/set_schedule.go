@@ -27,7 +27,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	}
 	s.createdMS, s.updatedMS = t.Now, t.Now
 	old := t.schedule(s.namespace, s.name)
-	if n := t.M.State.SchedulesCreated - t.M.State.SchedulesDeleted; old == nil && n >= SchedulesMax {
+	if n := t.Counters().SchedulesCreated - t.Counters().SchedulesDeleted; old == nil && n >= SchedulesMax {
 		return kernel.No(kernel.CodeTooLarge, "the cluster has %d schedules, the limit is %d: delete unused ones", n, SchedulesMax)
 	}
 	t.rulesFor(s, old, c.ZoneRelease)
@@ -38,7 +38,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 		}
 	}
 	if s.everyMS > 0 && s.startMS+s.endMS != 0 {
-		s.aheadMS = t.M.State.AheadMS
+		s.aheadMS = t.Clock().AheadMS
 		if old != nil && s.sameTimes(old) {
 			s.aheadMS = old.aheadMS
 		}
@@ -47,7 +47,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 		s.id, s.createdMS = old.id, old.createdMS
 	} else {
 		cause := record.BigEndian.AppendUint64([]byte(s.namespace+"\x00"+s.name+"\x00"), t.Index)
-		sum := sha256.Sum256(record.BigEndian.AppendUint64(cause, t.M.State.SchedulesCreated)) // an entry may make two of a name
+		sum := sha256.Sum256(record.BigEndian.AppendUint64(cause, t.Counters().SchedulesCreated)) // an entry may make two of a name
 		s.id = ScheduleID(sum[:16])
 	}
 	record.Must(s.derive()) // newSchedule has tried it
@@ -57,7 +57,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	if old == nil {
 		t.Set(keyAgenda(s.id), nil) // its record comes at the end of the call; FireSetBack goes by the key
 		a := t.hold(&agenda{id: s.id, namespace: s.namespace, name: s.name, paused: c.Paused, dirty: true})
-		t.M.State.SchedulesCreated++
+		t.Counters().SchedulesCreated++
 		t.begin(s, a)
 		return kernel.Answer{}
 	}

@@ -27,7 +27,7 @@ const (
 )
 
 // goesByWall reports whether the time of a schedule may come again.
-func (t Tx) goesByWall(s *schedule) bool { return s.everyMS == 0 && t.Since(kernel.Version2) }
+func (t Tx) goesByWall(s *schedule) bool { return s.everyMS == 0 && t.Since(kernel.VersionTwoClocks) }
 
 // passTo ends the pass of the last tick and begins another at a later time.
 func (a *agenda) passTo(at int64) {

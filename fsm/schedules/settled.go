@@ -7,13 +7,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// versionSettled is the version from which a job counts as running, for the overlap policy, until
-// its compensation has finished or is stuck.
-const versionSettled = kernel.Version5
-
 // JobEnded stops counting a job as running, unless it may need compensation first.
 func (t Tx) JobEnded(j *kernel.Job) {
-	if !t.Since(versionSettled) {
+	if !t.Since(kernel.VersionSettled) {
 		t.jobOver(j)
 	}
 }
@@ -21,7 +17,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 // JobSettled stops counting an ended job whose compensation is over, if it is still counted.
 func (t Tx) JobSettled(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
-	if len(id) == 16 && t.Since(versionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
+	if len(id) == 16 && t.Since(kernel.VersionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
 		t.jobOver(j)
 	}
 }

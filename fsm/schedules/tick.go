@@ -78,7 +78,7 @@ func (t Tx) FireTick(id ScheduleID) {
 		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 	case at <= a.until && a.waiting == 0 && t.Since(kernel.VersionQueueRules):
 		t.wait(a, at)
-	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(versionSettled):
+	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(kernel.VersionSettled):
 		if !t.replaceRunning(s, a, at) {
 			t.armAt(s, a, now+1)
 			return
@@ -143,7 +143,7 @@ func (t Tx) makeJob(s *schedule, a *agenda, at int64, id record.JobID, outcome O
 	} else {
 		answer = kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{
 			Job: id[:], Namespace: s.namespace, Graph: s.graph, Input: &fsmpb.Value{Inline: s.input},
-			RetainMs: s.retainMS, Options: s.jobOptions(s.label(&t.M.State, at)),
+			RetainMs: s.retainMS, Options: s.jobOptions(s.label(t.Clock(), at)),
 		}, kernel.OfCaller) // a queue that is drained, or over its budget, takes nothing from a schedule either
 	}
 	k := tick{tick: at, at: t.Now, outcome: outcome, job: answer.Job}
@@ -153,13 +153,13 @@ func (t Tx) makeJob(s *schedule, a *agenda, at int64, id record.JobID, outcome O
 	case answer.Refusal != nil:
 		k.outcome, k.reason = TickRefused, kernel.Truncate(string(answer.Refusal.Code)+": "+answer.Refusal.Message, 512)
 		a.refused++
-		t.M.State.TicksRefused++
+		t.Counters().TicksRefused++
 	case answer.Existing:
 		k.outcome = TickExisting
 	case outcome == TickFired:
 		t.Work += len(t.Job(answer.Job).Steps)
 		a.fired++
-		t.M.State.TicksFired++
+		t.Counters().TicksFired++
 	}
 	a.remember(k)
 	return answer
@@ -185,7 +185,7 @@ func (t Tx) cancelOld(s *schedule, a *agenda) bool {
 func (t Tx) skippedTick(a *agenda, at int64, reason string) {
 	a.remember(tick{tick: at, at: t.Now, outcome: TickSkipped, reason: reason})
 	a.skipped++
-	t.M.State.TicksSkipped++
+	t.Counters().TicksSkipped++
 }
 
 func (t Tx) missedTicks(a *agenda, newest int64, n uint64) {
@@ -198,7 +198,7 @@ func (t Tx) missedTicks(a *agenda, newest int64, n uint64) {
 	}
 	a.remember(k)
 	a.missed += n
-	t.M.State.TicksMissed += n
+	t.Counters().TicksMissed += n
 }
 
 // remember keeps a tick among the last ten.

@@ -30,7 +30,7 @@ func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) kernel.Answer {
 		}
 		return kernel.Answer{Job: id, Existing: true, State: j.State}
 	}
-	at := s.unlabel(&t.M.State, c.TickMs)
+	at := s.unlabel(t.Clock(), c.TickMs)
 	if at == 0 {
 		at = t.clock(s)
 	}

@@ -17,7 +17,7 @@ import (
 // and each of its ticks comes from one set of rules.
 
 // VersionZones is the version that SetZones may be proposed from, and SetSchedule.zone_release.
-const VersionZones = kernel.Version2
+const VersionZones = kernel.VersionZones
 
 const (
 	// zonesMax bounds the zones of a command. The database has 600.
@@ -62,8 +62,8 @@ func (t Tx) zone(name string) *zoneRules {
 // Refusals: INVALID.
 // Again: looks at the schedules again.
 func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
-	if !t.Since(kernel.Version2) || len(c.Zones) > zonesMax {
-		return kernel.No(kernel.CodeInvalid, "at most %d time zones can be set, and only from cluster version %d", zonesMax, kernel.Version2)
+	if !t.Since(kernel.VersionZones) || len(c.Zones) > zonesMax {
+		return kernel.No(kernel.CodeInvalid, "at most %d time zones can be set, and only from cluster version %d", zonesMax, kernel.VersionZones)
 	}
 	for _, z := range c.Zones {
 		if _, err := time.LoadLocationFromTZData(z.Name, z.Data); err != nil || z.Name == "" || len(z.Name) > 255 || len(z.Data) > zoneDataMax || z.Release == "" {
@@ -87,7 +87,7 @@ func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
 // rulesFor gives a schedule that is being set the rules that the log has. One that is there keeps its own: it takes others by FireZones,
 // and its ticks must not begin anew for it.
 func (t Tx) rulesFor(s, old *schedule, release string) {
-	if s.zone == "" || !t.Since(kernel.Version2) {
+	if s.zone == "" || !t.Since(kernel.VersionZones) {
 		return
 	}
 	z := t.zone(s.zone)
@@ -152,7 +152,7 @@ func (t Tx) takeRules(id ScheduleID) {
 	record.Must(next.derive()) // SetZones has read them
 	t.Set(keySchedule(s.namespace, s.name), next.encode())
 	t.cache(&next)
-	a.takeRules(s, &next, t.M.State.Shown(s.createdMS))
+	a.takeRules(s, &next, t.Clock().Shown(s.createdMS))
 	if !a.paused {
 		a.follow(&next)
 	}

@@ -21,7 +21,7 @@ func (c Checker) expected() *expected {
 	}
 	e := &expected{waits: map[string]bool{}, due: map[record.JobID]bool{}}
 	c.Memory[kernel.MemorySignals] = e
-	c.M.Disk.Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
 		if _, d, ref := record.ParseTimer(k); d == record.DutySignals || d == record.DutySubject {
 			c.Timers[string(k)], e.due[ref.Job] = true, true
 		}
@@ -43,7 +43,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 		if sp.Step.Kind != dag.StepSignal {
 			continue
 		}
-		if c.M.Disk.Get(keyReceipt(ref)) != nil && j.ResultOf(c.M.Disk, ref) == nil {
+		if c.M.Stored().Get(keyReceipt(ref)) != nil && j.ResultOf(c.M.Stored(), ref) == nil {
 			c.Bad("step %s has lost the signal that it took", ref)
 		}
 		if s.State != record.TaskWaiting {
@@ -58,7 +58,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 		}
 		if subject := c.ScalarOfInput(j, ref.Step, sp.Opts.Subject); subject != "" {
 			h := subjectOf(j.Namespace, sp.Step.Task, subject)
-			if key := keyWaits(h, s.Seq); listens(j, ref.Step) || c.M.Disk.Get(key) != nil {
+			if key := keyWaits(h, s.Seq); listens(j, ref.Step) || c.M.Stored().Get(key) != nil {
 				e.waits[string(key)] = true // a closed guard is dropped when it is next found
 			}
 			if overdue && !e.due[record.JobID(h)] && c.describe(prefixLetters(h)).count > 0 {
@@ -72,11 +72,11 @@ func (c Checker) CheckJob(j *kernel.Job) {
 func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
 	names := make(map[string]bool)
 	low := record.KeyData(j.ID, record.PartSignal)
-	c.M.Disk.Scan(low, record.PrefixEnd(low), func(_, v []byte) bool {
+	c.M.Stored().Scan(low, record.PrefixEnd(low), func(_, v []byte) bool {
 		names[decodeLetter(bytes.Clone(v)).name] = true
 		return true
 	})
-	b := c.M.Disk.Get(keyInbox(j.ID))
+	b := c.M.Stored().Get(keyInbox(j.ID))
 	if len(names) > 0 && (j.State.Ended() || b != nil) {
 		c.Bad("job %s has signals outside its inbox", j.ID)
 	}
@@ -98,7 +98,7 @@ func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
 
 // describe counts the records under a prefix.
 func (c Checker) describe(prefix []byte) (q fifo) {
-	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool { q.note(seqOf(k)); return true })
+	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool { q.note(seqOf(k)); return true })
 	return q
 }
 
@@ -110,16 +110,16 @@ func (c Checker) Check() {
 		c.Bad("%d signals are buffered for jobs, whose inboxes list %d", n, e.buffered)
 	}
 	var got tally
-	c.M.Disk.Scan([]byte{record.TagLetter}, []byte{record.TagLetter + 1}, func(k, v []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagLetter}, []byte{record.TagLetter + 1}, func(k, v []byte) bool {
 		l := decodeLetter(bytes.Clone(v))
 		got.n, got.bytes = got.n+1, got.bytes+uint64(len(v))
 		c.Timers[string(record.KeyTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(k[1:17]), Shard: seqOf(k)}))] = true
 		return true
 	})
-	if want := decodeTally(c.M.Disk.Get(keyTally())); got != want {
+	if want := decodeTally(c.M.Stored().Get(keyTally())); got != want {
 		c.Bad("%+v signals are kept, and it says %+v", got, want)
 	}
-	c.M.Disk.Scan([]byte{record.TagSubject}, []byte{record.TagSubject + 1}, func(k, v []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagSubject}, []byte{record.TagSubject + 1}, func(k, v []byte) bool {
 		h := record.KeyHash(k[1:])
 		want := *decodeSubjectIndex(v)
 		got := subjectIndex{c.describe(prefixLetters(h)), c.describe(prefixWaits(h)), want.namespace}
@@ -128,7 +128,7 @@ func (c Checker) Check() {
 		}
 		return true
 	})
-	c.M.Disk.Scan([]byte{record.TagSignalKey}, []byte{record.TagSignalKey + 1}, func(k, v []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagSignalKey}, []byte{record.TagSignalKey + 1}, func(k, v []byte) bool {
 		c.Timers[string(record.KeyTimer(decodeOnce(bytes.Clone(v)).until, record.DutySignalKey, record.TaskRef{Job: record.JobID(k[1:17])}))] = true
 		return true
 	})

@@ -137,8 +137,8 @@ func (t Tx) checkLink(c *fsmpb.CreateLink) *kernel.Refusal {
 		}
 	}
 	switch {
-	case !t.Since(kernel.Version3):
-		return kernel.Refuse(kernel.CodeInvalid, "approval links need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
+	case !t.Since(kernel.VersionSignals):
+		return kernel.Refuse(kernel.CodeInvalid, "approval links need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
 	case len(c.Sha256) != sha256.Size:
 		return kernel.Refuse(kernel.CodeInvalid, "the hash of a link's secret must have %d bytes", sha256.Size)
 	case !kernel.ValidName(c.Person) || len(c.By) > byMax:

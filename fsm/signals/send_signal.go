@@ -102,8 +102,8 @@ func (t Tx) check(c *fsmpb.SendSignal) *kernel.Refusal {
 		}
 	}
 	switch {
-	case !t.Since(kernel.Version3):
-		return kernel.Refuse(kernel.CodeInvalid, "signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
+	case !t.Since(kernel.VersionSignals):
+		return kernel.Refuse(kernel.CodeInvalid, "signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
 	case !dag.ValidName(c.Name):
 		return kernel.Refuse(kernel.CodeInvalid, "a signal name must be 1 to 255 letters, digits and ._/-")
 	case !kernel.ValidName(c.Namespace):

@@ -34,7 +34,7 @@ func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, err error) {
 	if b == nil {
 		return nil, nil
 	}
-	return v.M.Graphs.Get(v.Disk, kernel.GraphOf(b)), nil
+	return v.StoredGraph(kernel.GraphOf(b)), nil
 }
 
 // Buffered returns how many signals a job holds that no step has taken, and the job that inherited

@@ -9,7 +9,7 @@ import (
 
 // CheckJob compares a job's log with its heads.
 func (c Checker) CheckJob(j *kernel.Job) {
-	head := c.M.Disk.Get(record.KeyJobLog(j.ID))
+	head := c.M.Stored().Get(record.KeyJobLog(j.ID))
 	if (head != nil) != j.Logged {
 		c.Bad("job %s logged: %v, and a log: %v", j.ID, j.Logged, head != nil)
 	}
@@ -20,7 +20,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	var total uint64
 	chunks := make(map[uint64]logPiece)
 	first, last := record.KeyLogChunk(j.ID, 0), record.KeyLogChunk(j.ID, ^uint64(0))
-	c.M.Disk.Scan(first, last, func(k, b []byte) bool {
+	c.M.Stored().Scan(first, last, func(k, b []byte) bool {
 		n := record.ParseLogChunk(k)
 		if n < l.First || n >= l.Next {
 			c.Bad("chunk %d of the log of job %s is not in [%d, %d)", n, j.ID, l.First, l.Next)
@@ -33,7 +33,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 		c.Bad("the log of job %s has %d bytes and says %d, of %d", j.ID, total, l.Bytes, LogJobMax)
 	}
 	prefix := record.KeyTaskLog(record.TaskRef{Job: j.ID})[:19]
-	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
+	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 		ref, one := record.ParseTaskLog(k), decodeTaskLog(bytes.Clone(b))
 		var sum uint64
 		for _, p := range one.chunks {

@@ -27,7 +27,7 @@ func (t Tx) LogTask(c *fsmpb.LogTask) kernel.Answer {
 	for _, l := range c.Tasks {
 		ref, fence, _, held, refusal := t.Reported(c.Session, l.Fence, l.Task)
 		if refusal != nil || held == nil || !t.appendLog(ref, fence, l) {
-			t.M.State.LogLinesDropped += uint64(len(l.Lines))
+			t.Counters().LogLinesDropped += uint64(len(l.Lines))
 		}
 	}
 	return kernel.Answer{}
@@ -58,7 +58,7 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 		log.Bytes += uint64(len(b))
 		t.Set(record.KeyLogChunk(j.ID, log.Next), b)
 		log.Next++
-		t.M.State.LogLines += uint64(len(c.lines))
+		t.Counters().LogLines += uint64(len(c.lines))
 		for one.bytes > LogTaskMax && len(one.chunks) > 1 || len(one.chunks) > LogChunksMax {
 			t.dropLogChunk(j, log, one)
 		}
@@ -81,7 +81,7 @@ func (t Tx) dropLogChunk(j *kernel.Job, log *jobLog, one *taskLog) {
 	log.Bytes -= one.chunks[0].size
 	one.chunks = one.chunks[1:]
 	log.Dropped += lines
-	t.M.State.LogLinesDropped += lines
+	t.Counters().LogLinesDropped += lines
 }
 
 // dropOldestLog removes the oldest chunk of a job. Its numbers have gaps, where tasks dropped their own.

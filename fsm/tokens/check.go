@@ -11,7 +11,7 @@ import (
 func (c Checker) Check() {
 	stored, lasting := 0, false
 	set := of(c.M).Load()
-	c.M.Disk.Scan([]byte{record.TagToken}, []byte{record.TagToken + 1}, func(k, b []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagToken}, []byte{record.TagToken + 1}, func(k, b []byte) bool {
 		t := decodeToken(parseToken(k), b)
 		stored++
 		lasting = lasting || t.lasting()
@@ -20,7 +20,7 @@ func (c Checker) Check() {
 		}
 		return true
 	})
-	if random := decodeNodes(c.M.Disk.Get(keyNodes())); set == nil && random != nil || set != nil && !bytes.Equal(random, set.random) {
+	if random := decodeNodes(c.M.Stored().Get(keyNodes())); set == nil && random != nil || set != nil && !bytes.Equal(random, set.random) {
 		c.Bad("what nodes know each other by is stored and not that in memory")
 	}
 	if !maps.Equal(storedRemovedNodes(c.M), *memoryOf(c.M).removed.Load()) {

@@ -23,17 +23,17 @@ func For(c *kernel.Checker) Checker { return Checker{c} }
 // Load reads all tokens: every call asks for one, so they are in memory.
 func Load(m *kernel.Machine) {
 	all := map[string]*Token{}
-	m.Disk.Scan([]byte{record.TagToken}, []byte{record.TagToken + 1}, func(k, b []byte) bool {
+	m.Stored().Scan([]byte{record.TagToken}, []byte{record.TagToken + 1}, func(k, b []byte) bool {
 		t := decodeToken(parseToken(k), b)
 		all[t.Name] = t
 		return true
 	})
-	if m.Memory[kernel.MemoryTokens] == nil { // else this is a reload, and other goroutines read it
-		m.Memory[kernel.MemoryTokens] = new(memory)
+	if m.FeatureMemory(kernel.MemoryTokens) == nil { // else this is a reload, and other goroutines read it
+		m.SetFeatureMemory(kernel.MemoryTokens, new(memory))
 	}
 	removed := storedRemovedNodes(m)
 	memoryOf(m).removed.Store(&removed)
-	of(m).Store(newSet(all, decodeNodes(m.Disk.Get(keyNodes()))))
+	of(m).Store(newSet(all, decodeNodes(m.Stored().Get(keyNodes()))))
 }
 
 // publish makes a change of the tokens visible. The entry is committed at once: a later rollback
@@ -49,7 +49,7 @@ type memory struct {
 	removed atomic.Pointer[map[string]bool] // node IDs
 }
 
-func memoryOf(m *kernel.Machine) *memory { return m.Memory[kernel.MemoryTokens].(*memory) }
+func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryTokens).(*memory) }
 
 func of(m *kernel.Machine) *atomic.Pointer[Set] { return &memoryOf(m).tokens }
 

@@ -40,7 +40,7 @@ func keyRemovedNode(id string) []byte { return append(record.NewKey(record.TagRe
 
 func storedRemovedNodes(m *kernel.Machine) map[string]bool {
 	removed := map[string]bool{}
-	m.Disk.Scan([]byte{record.TagRemovedNode}, []byte{record.TagRemovedNode + 1}, func(k, _ []byte) bool {
+	m.Stored().Scan([]byte{record.TagRemovedNode}, []byte{record.TagRemovedNode + 1}, func(k, _ []byte) bool {
 		removed[string(k[1:])] = true
 		return true
 	})

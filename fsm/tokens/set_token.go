@@ -20,8 +20,8 @@ const nodesMax = 64 // bytes
 func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	role := Role(c.Role)
 	switch {
-	case !t.Since(kernel.Version2):
-		return kernel.No(kernel.CodeInvalid, "tokens need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version2)
+	case !t.Since(kernel.VersionTokens):
+		return kernel.No(kernel.CodeInvalid, "tokens need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionTokens)
 	case !kernel.ValidName(c.Name):
 		return kernel.No(kernel.CodeInvalid, "a token name must be 1 to 255 bytes, without control characters")
 	case len(c.Nodes) > nodesMax:
@@ -50,7 +50,7 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	switch {
 	case old != nil && old.Sum == next.Sum && old.Role == next.Role && old.ExpiresMS == next.ExpiresMS && old.Bound.equal(bound):
 		return kernel.Answer{Existing: true}
-	case old != nil && !(t.Since(kernel.Version3) && old.expired(t.Wall)):
+	case old != nil && !(t.Since(kernel.VersionTokenRenewal) && old.expired(t.Wall)):
 		return kernel.No(kernel.CodeConflict, "token %q already exists: revoke it first, or choose another name", c.Name)
 	case set.bySum[next.Sum] != nil && set.bySum[next.Sum] != old:
 		return kernel.No(kernel.CodeConflict, "token %q already has this secret: each token needs its own", set.bySum[next.Sum].Name)

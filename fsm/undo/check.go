@@ -8,7 +8,7 @@ import (
 // CheckJob compares a job that undoes with what the other says, and reports whether it waits for workers.
 func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	if len(j.Opts.UndoOf) == 0 {
-		u := kernel.UndoingOf(c.M.Disk, j.ID)
+		u := kernel.UndoingOf(c.M.Stored(), j.ID)
 		if u == nil {
 			return false
 		}
@@ -20,12 +20,12 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 		}
 		return u.State == kernel.UndoRuns
 	}
-	u := kernel.UndoingOf(c.M.Disk, record.JobID(j.Opts.UndoOf))
+	u := kernel.UndoingOf(c.M.Stored(), record.JobID(j.Opts.UndoOf))
 	if u != nil && u.By == j.ID && u.State != 0 && !j.State.Ended() != (u.State == kernel.UndoRuns) {
 		c.Bad("job %s undoes another and is %s, and that says %s", j.ID, j.State, u.State)
 	}
 	prefix := []byte{record.TagTimer}
-	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool {
+	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool {
 		if _, d, ref := record.ParseTimer(k); d == record.DutyUndo && ref.Job == j.ID && ref.Shard == timerStart {
 			held = true
 		}

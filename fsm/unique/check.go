@@ -14,7 +14,7 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	}
 	h := UniqueHash(j.Namespace, j.Plan.Graph.Name, u)
 	k := c.key(h)
-	if j.State.Ended() && !(k.Holder == j.ID && kernel.Unsettled(c.M.Disk, j.ID)) {
+	if j.State.Ended() && !(k.Holder == j.ID && kernel.Unsettled(c.M.Stored(), j.ID)) {
 		return false
 	}
 	if c.Memory[kernel.MemoryUnique] == nil {
@@ -27,7 +27,7 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 
 // key reads the record of a key; that of a free key is empty.
 func (c Checker) key(h record.KeyHash) *uniqueKey {
-	if b := c.M.Disk.Get(KeyUnique(h)); b != nil {
+	if b := c.M.Stored().Get(KeyUnique(h)); b != nil {
 		return DecodeUniqueKey(b)
 	}
 	return new(uniqueKey)
@@ -49,11 +49,11 @@ func (c Checker) Check() {
 		if bounded && len(jobs) > most || u.Mode == fsmpb.Unique_KEEP_LATEST && len(jobs) > 2 {
 			c.Bad("%d jobs live with the unique key %q (law 9)", len(jobs), u.Key)
 		}
-		if c.M.Disk.Get(KeyUnique(h)) == nil && (bounded || u.Mode == fsmpb.Unique_KEEP_LATEST) {
+		if c.M.Stored().Get(KeyUnique(h)) == nil && (bounded || u.Mode == fsmpb.Unique_KEEP_LATEST) {
 			c.Bad("job %s lives and its unique key %q is free (law 9)", jobs[0].ID, u.Key)
 		}
 	}
-	c.M.Disk.Scan([]byte{record.TagUnique}, []byte{record.TagUnique + 1}, func(key, b []byte) bool {
+	c.M.Stored().Scan([]byte{record.TagUnique}, []byte{record.TagUnique + 1}, func(key, b []byte) bool {
 		h, k := record.KeyHash(key[1:]), DecodeUniqueKey(b)
 		holds, waits, throttle := false, k.Next.IsZero(), false
 		for _, j := range living[h] {

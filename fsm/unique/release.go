@@ -6,14 +6,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// versionSettled is the version from which a job holds its key until its compensation has finished
-// or is stuck. A job that replaces it waits as the key's Next, as with keep-latest.
-const versionSettled = kernel.Version5
-
 // mayWait reports whether a job with this key can be the key's Next.
 func (t Tx) mayWait(u *fsmpb.Unique) bool {
 	return u.Mode == fsmpb.Unique_KEEP_LATEST ||
-		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(versionSettled)
+		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(kernel.VersionSettled)
 }
 
 // JobEnded releases the key of a job that has ended, unless it may need compensation first.
@@ -26,14 +22,14 @@ func (t Tx) JobEnded(j *kernel.Job) {
 		k.Next = record.JobID{}
 		t.setUnique(h, k)
 	case k.Holder != j.ID || k.draining:
-	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(versionSettled):
+	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(kernel.VersionSettled):
 		t.release(h, k)
 	}
 }
 
 // JobSettled releases the key of an ended job whose compensation is over, if it still holds it.
 func (t Tx) JobSettled(j *kernel.Job) {
-	if !t.Since(versionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
+	if !t.Since(kernel.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
 		return
 	}
 	h := t.uniqueOf(j)

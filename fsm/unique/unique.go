@@ -226,7 +226,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 
 // deduplicated answers a submission with the job that stands for it.
 func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) kernel.Answer {
-	t.M.State.Deduplicated++
+	t.Counters().Deduplicated++
 	t.RememberKey(c, graph, id)
 	return t.Existing(id)
 }
@@ -234,11 +234,11 @@ func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.J
 // replace cancels a job in favour of a later one.
 func (t Tx) replace(old, by record.JobID) {
 	j := t.Job(old)
-	if j.State.Ended() && t.Since(versionSettled) { // it is being compensated
+	if j.State.Ended() && t.Since(kernel.VersionSettled) { // it is being compensated
 		return
 	}
 	t.Superseding(j, by)
-	t.M.State.Replaced++
+	t.Counters().Replaced++
 	j.Reason = "replaced by job " + by.String()
 	t.CancelLive(j, "JOB_CANCELED")
 	t.End(j, record.JobCanceled)

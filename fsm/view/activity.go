@@ -45,7 +45,7 @@ func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err
 	if a.Activity, at = s.Current(queue, task, held); a.Activity == 0 {
 		a.Activity, at = s.Current("", "", held)
 	}
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	if a.Partition = s.Partition; len(s.Routes) > 0 {
 		a.Route = s.Routes[0]
 	}

@@ -61,7 +61,7 @@ func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, lim
 	if j == nil {
 		return nil, next, kernel.ErrNotFound
 	}
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	step := dag.StepID(0)
 	if f.Step != "" {
 		var ok bool

@@ -19,7 +19,7 @@ func RefText(r record.TaskRef) string {
 }
 
 func (v View) DumpJob(b *strings.Builder, j *kernel.Job) {
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	fmt.Fprintf(b, "job %s %s %s left %d\n", j.ID, g.Name, j.State, j.Left)
 	if j.Logged {
 		l := tasklog.DecodeJobLog(v.Disk.MustGet(record.KeyJobLog(j.ID)))

@@ -281,7 +281,7 @@ func (x *explainer) waiting(tk *kernel.Task) {
 		x.add(r)
 		return
 	}
-	if x.j.GuardClosed(x.v.M.Graphs.Get(x.v.Disk, x.j.Graph), x.step) {
+	if x.j.GuardClosed(x.v.StoredGraph(x.j.Graph), x.step) {
 		x.add(Reason{Why: WhyWaiting, Text: "another branch of its race was chosen; it takes no signal and ends with the race"})
 		return
 	}

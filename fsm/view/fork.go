@@ -153,7 +153,7 @@ func (v View) mayTakeOver(j *kernel.Job, step string) error {
 	if p == nil || !bytes.Equal(v.Disk.Get(record.KeyChild(record.TaskRef{Job: parent, Step: j.Opts.ParentStep, Shard: j.Opts.ParentItem})), j.ID[:]) {
 		return nil
 	}
-	if s := v.M.Graphs.Get(v.Disk, p.Graph).Step(dag.StepID(j.Opts.ParentStep)); s.Compensable() {
+	if s := v.StoredGraph(p.Graph).Step(dag.StepID(j.Opts.ParentStep)); s.Compensable() {
 		return v.mayTakeOver(p, s.Name)
 	}
 	return nil

@@ -21,7 +21,7 @@ func (p *forkPlan) taken(i dag.StepID) bool { return p.actions[i] == dag.RerunKe
 
 // planFork applies dag.Graph.Rerun to a fork. newInput says that the fork has another input.
 func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[string][]byte) (*forkPlan, error) {
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	start, ok := g.Lookup(from)
 	if from != "" && !ok {
 		return nil, noSuchStep(j.ID, from)

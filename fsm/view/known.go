@@ -89,7 +89,7 @@ func (v View) appendKnown(to []byte, j *kernel.Job) []byte {
 func (v View) GraphNames(h record.GraphHash) (names string, err error) {
 	defer record.Catch(&err)
 	var b strings.Builder
-	g := v.M.Graphs.Get(v.Disk, h)
+	g := v.StoredGraph(h)
 	b.WriteString(g.Name + "\x00")
 	for i := range g.Steps {
 		b.WriteString(g.Steps[i].Task + "\x00")

@@ -18,7 +18,7 @@ func (v View) Queue(namespace, name string) (QueueView, error) {
 
 // plan is for readers: a plan of names, without numbers, that the machine's goroutine never sees.
 func (v View) plan(j *kernel.Job) *kernel.Plan {
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	p := &kernel.Plan{Graph: g, Steps: make([]kernel.StepPlan, g.Len())}
 	for i := range p.Steps {
 		s := &g.Steps[i]

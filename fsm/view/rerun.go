@@ -53,7 +53,7 @@ func (v View) mayRetry(j *kernel.Job) *kernel.Refusal {
 		r = v.M.MayRetryAlone(v.Disk, j)
 	}
 	if r == nil && j.Opts.Unique != nil {
-		r = unique.MayReopen(v.Disk, j, v.M.Graphs.Get(v.Disk, j.Graph).Name)
+		r = unique.MayReopen(v.Disk, j, v.StoredGraph(j.Graph).Name)
 	}
 	if r == nil && len(j.Opts.Batch) > 0 {
 		r = batches.MayReopen(v.Disk, j)
@@ -73,7 +73,7 @@ type retryPlanner struct {
 
 func (p *retryPlanner) plan(j *kernel.Job) []RerunStep {
 	disk := p.v.Disk
-	g := p.v.M.Graphs.Get(disk, j.Graph)
+	g := p.v.StoredGraph(j.Graph)
 	history := j.History(disk, g)
 	plan := rerunPlan(g, history, g.Rerun(history))
 	for i := range plan {

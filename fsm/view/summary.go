@@ -167,7 +167,7 @@ func (z *Summarizer) shape(j *kernel.Job) *shape {
 	if sh := z.shapes[key]; sh != nil {
 		return sh
 	}
-	g := z.v.M.Graphs.Get(z.v.Disk, j.Graph)
+	g := z.v.StoredGraph(j.Graph)
 	sh, seen := &shape{graph: g, steps: make([]kernel.Route, g.Len()), keyed: -1}, map[kernel.Route]bool{}
 	for i := range g.Steps {
 		s := &g.Steps[i]

@@ -22,7 +22,7 @@ func (v View) Saved(ref record.TaskRef) (all []SavedView, err error) {
 	if b == nil {
 		return nil, kernel.ErrNotFound
 	}
-	if g := v.M.Graphs.Get(v.Disk, kernel.GraphOf(b)); int(ref.Step) >= g.Len() {
+	if g := v.StoredGraph(kernel.GraphOf(b)); int(ref.Step) >= g.Len() {
 		return nil, kernel.ErrNotFound
 	}
 	prefix := record.KeyTaskPart(record.PartSaved, ref)
@@ -42,7 +42,7 @@ func (v View) Step(id record.JobID, name string) (step uint32, err error) {
 	if b == nil {
 		return 0, kernel.ErrNotFound
 	}
-	g := v.M.Graphs.Get(v.Disk, kernel.GraphOf(b))
+	g := v.StoredGraph(kernel.GraphOf(b))
 	if name == "" && g.Len() == 1 {
 		return 0, nil
 	}
@@ -60,5 +60,5 @@ func (v View) endReason(id record.JobID) string {
 		return ""
 	}
 	j := kernel.DecodeJob(id, bytes.Clone(b))
-	return j.EndReason(v.M.Graphs.Get(v.Disk, j.Graph))
+	return j.EndReason(v.StoredGraph(j.Graph))
 }

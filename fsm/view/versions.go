@@ -68,7 +68,7 @@ func (v View) unfinished(namespace, workflow string, after record.JobID, rerunna
 	for n := 1; ok; ok = it.Prev() {
 		j := kernel.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
 		if (!j.State.Ended() || rerunnable) && j.Namespace == namespace {
-			g := v.M.Graphs.Get(v.Disk, j.Graph)
+			g := v.StoredGraph(j.Graph)
 			if (workflow == "" || g.Name == workflow) && (!j.State.Ended() || kernel.MayRunAgain(v.Disk, j)) && !f(j, g) {
 				return j.ID, nil
 			}

@@ -63,7 +63,7 @@ func (v View) JobsThat(f JobFilter, keep func(record.JobID) (bool, error), after
 		if f.Namespace != "" && f.Namespace != j.Namespace || f.State != 0 && f.State != j.State || f.Scheduled && !j.Waits(&v.State) || !f.Fits(j.Opts.GetAttributes()) || !f.PartOf.IsZero() && !bytes.Equal(f.PartOf[:], j.Opts.GetParent()) {
 			continue
 		}
-		if g := v.M.Graphs.Get(v.Disk, j.Graph); f.Workflow != "" && f.Workflow != g.Name {
+		if g := v.StoredGraph(j.Graph); f.Workflow != "" && f.Workflow != g.Name {
 			continue
 		}
 		if kept, err := keep(j.ID); err != nil {
@@ -80,7 +80,7 @@ func (v View) JobsThat(f JobFilter, keep func(record.JobID) (bool, error), after
 }
 
 func (v View) job(j *kernel.Job) *JobView {
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	view := &JobView{
 		ID: j.ID, Namespace: j.Namespace, Workflow: g.Name, State: j.State, Key: j.Key,
 		CreatedMS: v.State.Shown(j.CreatedMS), FinishedMS: v.State.Shown(j.FinishedMS), CancelReason: j.CancelReason(),
@@ -122,7 +122,7 @@ func (v View) part(view *JobView, o *fsmpb.JobOptions) {
 	}
 	view.PartOf, view.PartItem = record.JobID(o.GetParent()), o.GetParentItem()
 	if b := v.Disk.Get(record.KeyJob(view.PartOf)); b != nil {
-		if g := v.M.Graphs.Get(v.Disk, kernel.GraphOf(b)); int(o.GetParentStep()) < g.Len() {
+		if g := v.StoredGraph(kernel.GraphOf(b)); int(o.GetParentStep()) < g.Len() {
 			view.PartStep = g.Step(dag.StepID(o.GetParentStep())).Name
 		}
 	}
@@ -276,7 +276,7 @@ func (v View) Tasks(id record.JobID, step string, state record.TaskState, after 
 	if j == nil {
 		return nil, record.TaskRef{}, kernel.ErrNotFound
 	}
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	if _, ok := g.Lookup(step); step != "" && !ok {
 		return nil, record.TaskRef{}, kernel.ErrNotFound
 	}
@@ -351,7 +351,7 @@ func (v View) JobGraph(w io.Writer, id record.JobID) (err error) {
 	if b == nil {
 		return kernel.ErrNotFound
 	}
-	_, err = w.Write(dag.Encode(v.M.Graphs.Get(v.Disk, kernel.GraphOf(b))))
+	_, err = w.Write(dag.Encode(v.StoredGraph(kernel.GraphOf(b))))
 	return err
 }
 
@@ -453,7 +453,7 @@ func (v View) Leases(session uint64) (grants []kernel.Grant, revokes []kernel.Re
 
 func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue string) kernel.Grant {
 	j := kernel.ReadJob(v.Disk, l.Ref.Job)
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	s := g.Step(dag.StepID(l.Ref.Step))
 	kind, tk := s.Task, &j.Steps[l.Ref.Step].Task
 	if !s.Single() {

@@ -24,7 +24,7 @@ func (v View) EachRetry(id record.JobID, f func(RetryView) bool) (err error) {
 	if j == nil || j.State != record.JobRunning {
 		return nil
 	}
-	g := v.M.Graphs.Get(v.Disk, j.Graph)
+	g := v.StoredGraph(j.Graph)
 	for i := range j.Steps {
 		if !v.eachRetry(j, g, uint32(i), f) {
 			break
@@ -81,7 +81,7 @@ func (v View) RunningOn(session uint64, limit int) (all []RunningView, err error
 			Task:  kernel.DecodeKind(l.Kind, v.Disk.MustGet(record.KeyKind(l.Kind))).Name,
 		}
 		if job := v.Disk.Get(record.KeyJob(l.Ref.Job)); job != nil {
-			if g := v.M.Graphs.Get(v.Disk, kernel.GraphOf(job)); int(l.Ref.Step) < g.Len() {
+			if g := v.StoredGraph(kernel.GraphOf(job)); int(l.Ref.Step) < g.Len() {
 				r.Step = g.Steps[l.Ref.Step].Name
 			}
 		}

@@ -12,15 +12,15 @@ import (
 // Check recomputes what webhooks say twice: graphs and receipts of sources, counts and indexes of endpoints.
 func (c Checker) Check() {
 	m := c.M
-	hooks := m.Memory[kernel.MemoryWebhooks].(*hooks)
+	hooks := m.FeatureMemory(kernel.MemoryWebhooks).(*hooks)
 	sources, receipts := 0, map[uint64]uint64{}
-	m.Disk.Scan([]byte{record.TagReceipt}, []byte{record.TagReceipt + 1}, func(k, b []byte) bool {
+	m.Stored().Scan([]byte{record.TagReceipt}, []byte{record.TagReceipt + 1}, func(k, b []byte) bool {
 		r := decodeReceipt(b)
 		receipts[r.source]++
 		c.Timers[string(record.KeyTimer(r.expires, record.DutyReceipt, record.TaskRef{Job: record.JobID(k[1:])}))] = true
 		return true
 	})
-	m.Disk.Scan([]byte{record.TagSource}, []byte{record.TagSource + 1}, func(k, b []byte) bool {
+	m.Stored().Scan([]byte{record.TagSource}, []byte{record.TagSource + 1}, func(k, b []byte) bool {
 		ns, name := parseHookName(k)
 		s := decodeSource(ns, name, b)
 		sources++
@@ -37,7 +37,7 @@ func (c Checker) Check() {
 	}
 	keys := map[string]bool{}
 	endpoints := 0
-	m.Disk.Scan([]byte{record.TagEndpoint}, []byte{record.TagEndpoint + 1}, func(k, b []byte) bool {
+	m.Stored().Scan([]byte{record.TagEndpoint}, []byte{record.TagEndpoint + 1}, func(k, b []byte) bool {
 		ns, name := parseHookName(k)
 		endpoints++
 		p := hooks.byName[ns][name]
@@ -58,7 +58,7 @@ func (c Checker) Check() {
 func (c Checker) deliveries(p *hookEndpoint, keys map[string]bool) {
 	var pending, ended uint64
 	low := append(keyDeliveries(p.id), partDelivery)
-	c.M.Disk.Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
+	c.M.Stored().Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
 		d := decodeDelivery(parseDelivery(k), b)
 		keys[string(k)] = true
 		if d.state == DeliveryPending {
@@ -67,7 +67,7 @@ func (c Checker) deliveries(p *hookEndpoint, keys map[string]bool) {
 			return true
 		}
 		ended++
-		if at := c.M.Disk.Get(keyEnded(p.id, d.place)); !bytes.Equal(at, record.BigEndian.AppendUint64(nil, d.ref.Seq)) || d.place < p.head || d.place >= p.tail {
+		if at := c.M.Stored().Get(keyEnded(p.id, d.place)); !bytes.Equal(at, record.BigEndian.AppendUint64(nil, d.ref.Seq)) || d.place < p.head || d.place >= p.tail {
 			c.Bad("delivery %d of endpoint %s ended at place %d, where another is", d.ref.Seq, p.name, d.place)
 		}
 		keys[string(keyEnded(p.id, d.place))] = true

@@ -200,7 +200,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 		if body == nil {
 			data := eventData{
 				Job: j.ID.String(), Namespace: j.Namespace, Workflow: j.Plan.Graph.Name, State: j.State.String(), Key: j.Key,
-				Created: Stamp(t.M.State.Shown(j.CreatedMS)), Finished: Stamp(t.M.State.Shown(j.FinishedMS)), CancelReason: j.CancelReason(),
+				Created: Stamp(t.Clock().Shown(j.CreatedMS)), Finished: Stamp(t.Clock().Shown(j.FinishedMS)), CancelReason: j.CancelReason(),
 			}
 			if j.State == record.JobFailure && j.Failed {
 				data.Error = errorOf(j, j.FailedAt, t.failure(j.FailedAt))

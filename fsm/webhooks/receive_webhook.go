@@ -52,7 +52,7 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 		return kernel.No(kernel.CodeTooLarge, "the webhook source %q has stored %d message ids, the maximum: send again later", s.name, receiptsMax)
 	}
 	from := kernel.OfCaller
-	if t.Since(kernel.Version2) {
+	if t.Since(kernel.VersionWebhookHeadroom) {
 		from = kernel.OfMessage
 	}
 	a := kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{

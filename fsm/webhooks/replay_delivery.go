@@ -23,7 +23,7 @@ func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) kernel.Answer {
 	case p.disabled != "":
 		return kernel.No(kernel.CodeConflict, "the endpoint %q is disabled (%s): resume it first", p.name, p.disabled)
 	case c.Delivery == nil:
-		return t.replayFailed(p, t.M.State.Elapsed(c.SinceMs))
+		return t.replayFailed(p, t.Clock().Elapsed(c.SinceMs))
 	}
 	d := t.delivery(deliveryRefOf(c.Delivery))
 	if d == nil {

@@ -28,11 +28,11 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
 		d.err, p.lastError = "", ""
 		p.delivered++
 		p.notBefore = 0
-		t.M.State.Deliveries++
+		t.Counters().Deliveries++
 		t.conclude(p, d, DeliveryDelivered)
 		return kernel.Answer{}
 	}
-	t.M.State.DeliveryFailures++
+	t.Counters().DeliveryFailures++
 	if c.Status == statusGone {
 		p.disabled = fmt.Sprintf("it answered 410 Gone at %s", Stamp(t.Wall))
 		p.failed++

@@ -80,8 +80,8 @@ func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) kernel.Answer {
 func (t Tx) whatRuns(ns string, p *fsmpb.WebhookSource) (hash record.GraphHash, r *kernel.Refusal) {
 	if p.Signal != "" || p.About != "" {
 		switch {
-		case !t.Since(kernel.Version3):
-			return hash, kernel.Refuse(kernel.CodeInvalid, "signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.Version3)
+		case !t.Since(kernel.VersionSignals):
+			return hash, kernel.Refuse(kernel.CodeInvalid, "signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
 		case len(p.Graph) == 0 && (len(p.Options) > 0 || p.RetainMs != 0):
 			return hash, kernel.Refuse(kernel.CodeInvalid, "this source sends signals, so job options do not apply: omit them, or give the graph of the job that a signal starts")
 		case !dag.ValidName(p.Signal):

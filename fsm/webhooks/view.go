@@ -72,7 +72,7 @@ func (v View) source(s *hookSource) *SourceView {
 		Received: s.received, Duplicates: s.duplicates, Remembers: s.receipts,
 	}
 	if s.makesJobs() {
-		out.Workflow, out.Graph = v.M.Graphs.Get(v.Disk, s.graph).Name, v.Disk.MustGet(record.KeyGraph(s.graph))
+		out.Workflow, out.Graph = v.StoredGraph(s.graph).Name, v.Disk.MustGet(record.KeyGraph(s.graph))
 	}
 	return out
 }

@@ -244,19 +244,19 @@ func (t Tx) Flush() {
 
 func Load(m *kernel.Machine) {
 	hooks := newHooks()
-	m.Memory[kernel.MemoryWebhooks] = hooks
-	m.Disk.Scan([]byte{record.TagSource}, []byte{record.TagSource + 1}, func(_, _ []byte) bool {
+	m.SetFeatureMemory(kernel.MemoryWebhooks, hooks)
+	m.Stored().Scan([]byte{record.TagSource}, []byte{record.TagSource + 1}, func(_, _ []byte) bool {
 		hooks.sources++
 		return true
 	})
-	m.Disk.Scan([]byte{record.TagEndpoint}, []byte{record.TagEndpoint + 1}, func(k, v []byte) bool {
+	m.Stored().Scan([]byte{record.TagEndpoint}, []byte{record.TagEndpoint + 1}, func(k, v []byte) bool {
 		ns, name := parseHookName(k)
 		hooks.add(decodeEndpoint(ns, name, v))
 		return true
 	})
 }
 
-func (t Tx) hooks() *hooks { return t.M.Memory[kernel.MemoryWebhooks].(*hooks) }
+func (t Tx) hooks() *hooks { return t.M.FeatureMemory(kernel.MemoryWebhooks).(*hooks) }
 
 func (t Tx) source(namespace, name string) *hookSource {
 	if b := t.Get(keySource(namespace, name)); b != nil {

@@ -1,0 +1,62 @@
+package fsm_test
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
+
+func TestFeatures_DoNotUseMachineFields(t *testing.T) {
+	var fields []string
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[kernel.Machine]()) {
+		if f.IsExported() {
+			fields = append(fields, f.Name)
+		}
+	}
+	anyField := `\.(` + strings.Join(fields, "|") + `)\b`
+	viaM, viaVariable := regexp.MustCompile(`\.M`+anyField), regexp.MustCompile(`\bm`+anyField)
+	isMachine := regexp.MustCompile(`\bm \*kernel\.Machine|\bm := \w+\.M\b`)
+	root, _ := filepath.Glob("*.go")
+	features, _ := filepath.Glob("*/*.go")
+	for _, name := range append(root, features...) {
+		if dir := filepath.Dir(name); dir == "kernel" || dir == "fsmtest" || strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		source, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, function := range strings.Split(string(source), "\nfunc ") {
+			uses := viaM.FindAllString(function, -1)
+			if isMachine.MatchString(function) {
+				uses = append(uses, viaVariable.FindAllString(function, -1)...)
+			}
+			if len(uses) > 0 {
+				t.Errorf("%s uses %q: use or add a method in kernel/access.go", name, uses)
+			}
+		}
+	}
+}
+
+func TestVersionGates_AreNamedInOnePlace(t *testing.T) {
+	bare := regexp.MustCompile(`\bVersion[2-9]\b[^(]|Since\(\d`)
+	root, _ := filepath.Glob("*.go")
+	features, _ := filepath.Glob("*/*.go")
+	for _, name := range append(root, features...) {
+		if name == filepath.Join("kernel", "version.go") || filepath.Dir(name) == "fsmtest" || strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		source, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if use := bare.Find(source); use != nil {
+			t.Errorf("%s has %q: name the gate in kernel/version.go", name, use)
+		}
+	}
+}

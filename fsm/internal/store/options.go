@@ -1,0 +1,86 @@
+package store
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/bloom"
+	"github.com/cockroachdb/pebble/v2/sstable"
+)
+
+// The sizes that apply when memory is ample.
+const (
+	DefaultCacheBytes    = 224 << 20
+	DefaultMemtableBytes = 64 << 20
+)
+
+// Options configure a Store. Every field may be zero.
+type Options struct {
+	Logger *slog.Logger
+	// CacheBytes limits the block cache and the memtables together.
+	CacheBytes int64
+	// MemtableBytes is the size of one memtable. A small disk lowers it.
+	MemtableBytes int64
+	// NoPeriodicWork starts compactions only after writes, for tests under virtual time.
+	NoPeriodicWork bool
+	// OnFatal ends the process when the store cannot continue. The default panics.
+	OnFatal func(exitCode int, reason string)
+	// Sleep and Uptime pace flushes and compactions. Without them there are no pauses.
+	Sleep  func(time.Duration)
+	Uptime func() time.Duration
+	// Background runs hashing concurrently. By default it runs in the caller.
+	Background func(func())
+}
+
+func (o *Options) setDefaults() {
+	o.Logger = cmp.Or(o.Logger, slog.Default())
+	o.CacheBytes = cmp.Or(o.CacheBytes, DefaultCacheBytes)
+	o.MemtableBytes = cmp.Or(o.MemtableBytes, DefaultMemtableBytes)
+	if o.OnFatal == nil {
+		o.OnFatal = PanicOnFatal
+	}
+	if o.Background == nil {
+		o.Background = func(f func()) { f() }
+	}
+}
+
+// PanicOnFatal is the default of Options.OnFatal.
+func PanicOnFatal(exitCode int, reason string) {
+	panic(fmt.Sprintf("fsm: exit %d: %s", exitCode, reason))
+}
+
+// pebbleOptions returns options with a new cache, which the caller must release.
+func pebbleOptions(p *pacer, o *Options, h *health) *pebble.Options {
+	log := eventLog{o, h}
+	po := &pebble.Options{
+		FS:                 markerLast{p},
+		Cache:              pebble.NewCache(o.CacheBytes),
+		DisableWAL:         true,
+		FormatMajorVersion: pebble.FormatTableFormatV6,
+		// Most tasks are submitted and finished within one memtable, and so reach the disk once.
+		MemTableSize:                uint64(p.memtable),
+		MemTableStopWritesThreshold: 3,
+		// Compactions start at four sublevels. More sublevels drop more of the short-lived keys.
+		L0CompactionThreshold: 8,
+		L0StopWritesThreshold: 24,
+		MaxOpenFiles:          1000,
+		Logger:                log,
+		EventListener:         eventListener(p, log),
+	}
+	// Half of a flush is tombstones. Regular compactions remove them and no hot iterator passes
+	// over them, so compacting for their sake costs more than it saves. Reclaim frees the space of
+	// large deletions instead.
+	po.Experimental.TombstoneDenseCompactionThreshold = -1
+	// Most lookups are for absent keys, which the filter answers without reading a block.
+	po.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
+	po.Levels[0].Compression = func() *sstable.CompressionProfile { return sstable.NoCompression }
+	po.Levels[1].Compression = func() *sstable.CompressionProfile { return sstable.FastestCompression }
+	if o.NoPeriodicWork {
+		po.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	}
+	po.EnsureDefaults()
+	return po
+}

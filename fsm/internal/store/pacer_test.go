@@ -1,0 +1,135 @@
+package store
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// paused is a clock that a pause moves on, as work does.
+type paused struct {
+	mu    sync.Mutex
+	now   time.Duration
+	slept []time.Duration
+	then  func() // during a pause; nil: nothing
+}
+
+func (p *paused) sleep(d time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.now += d
+	p.slept = append(p.slept, d)
+	if p.then != nil {
+		p.then()
+	}
+}
+
+// uptime makes each piece of a table take a millisecond.
+func (p *paused) uptime() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.now += time.Millisecond / 2
+	return p.now
+}
+
+func (p *paused) take() []time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	slept := p.slept
+	p.slept = nil
+	return slept
+}
+
+// TestPacer_TablesAreWrittenWithPausesUnlessTheStoreIsBehind writes tables of a megabyte through Pebble.
+func TestPacer_TablesAreWrittenWithPausesUnlessTheStoreIsBehind(t *testing.T) {
+	var clock paused
+	s, err := Open(vfs.NewMem(), "state", Options{Sleep: clock.sleep, Uptime: clock.uptime})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	p, db := s.pacer, pebbleOf(s)
+	key := byte(0)
+	flush := func() {
+		t.Helper()
+		key++
+		noise := make([]byte, 1<<10)
+		for i := range 1 << 10 {
+			if err := db.Set([]byte{key, byte(i >> 8), byte(i)}, noise, pebble.NoSync); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := db.Flush(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 6 {
+		flush() // Pebble's first memtables are small, and double
+	}
+	if debt := p.debt.Load(); debt < 5<<20 || debt > 8<<20 {
+		t.Errorf("%d bytes in level 0 after six flushes of a megabyte", debt)
+	}
+	clock.take()
+	flush()
+	slept := clock.take()
+	if n := len(slept); n < 24 || n > 36 {
+		t.Errorf("%d pauses in a table of 1 MiB, want one for each %d bytes", n, paceBytes)
+	}
+	for _, d := range slept[1:] {
+		if d != paceFactor*time.Millisecond/2 {
+			t.Fatalf("pauses of %v after half a millisecond each, want %d times as long", slept, paceFactor)
+		}
+	}
+	for _, behind := range []struct {
+		why string
+		of  *atomic.Int64
+		n   int64
+	}{
+		{"level 0 grows", &p.debt, maxDebt},
+	} {
+		behind.of.Add(behind.n)
+		flush()
+		if slept := clock.take(); len(slept) != 0 {
+			t.Errorf("%s: %d pauses", behind.why, len(slept))
+		}
+		behind.of.Add(-behind.n)
+	}
+	clock.then = func() { p.wrote(DefaultMemtableBytes*3/4 + 1) } // while the table is written
+	flush()
+	if slept := clock.take(); len(slept) != 1 {
+		t.Errorf("the next memtable is nearly full: %d pauses, want the one before", len(slept))
+	}
+	clock.then = nil
+	p.closing.Store(true)
+	flush()
+	if slept := clock.take(); len(slept) != 0 {
+		t.Errorf("somebody waits for the end: %d pauses", len(slept))
+	}
+	if err := db.Compact(t.Context(), []byte{0}, []byte{0xff}, false); err != nil {
+		t.Fatal(err)
+	}
+	if debt := p.debt.Load(); debt != 0 {
+		t.Errorf("%d bytes in level 0 after all was merged", debt)
+	}
+}
+
+// TestPacer_APauseIsShort: a machine that stands still for a second does not make the store stand still for two.
+func TestPacer_APauseIsShort(t *testing.T) {
+	var clock paused
+	p := &pacer{FS: vfs.NewMem(), memtable: DefaultMemtableBytes, sleep: clock.sleep, uptime: clock.uptime}
+	f, err := p.Create("000001.sst", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	clock.now += time.Second
+	if _, err := f.Write(make([]byte, paceBytes)); err != nil {
+		t.Fatal(err)
+	}
+	if slept := clock.take(); len(slept) != 1 || slept[0] != maxPause {
+		t.Errorf("pauses %v, want one of %v", slept, maxPause)
+	}
+}

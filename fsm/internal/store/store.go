@@ -1,0 +1,146 @@
+// Package store keeps the state machine's keys in Pebble: it buffers writes, serves concurrent
+// readers, paces flushes and compactions, reclaims space, and hashes, streams and restores the whole
+// key space. It knows nothing of jobs.
+//
+// Pebble's own log is disabled, because the Raft log has every write since the last Flush.
+//
+// No type of this package refers to one of Pebble's. The compiler instantiates every generic type
+// that is reachable from a package's imports, which for Pebble takes seconds in each package.
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// ErrClosed is the error of every read that begins, or is under way, when the store closes.
+var ErrClosed = pebble.ErrClosed
+
+// Store is an open Pebble database. One goroutine at a time writes; any may read between
+// Readers.Enter and Readers.Leave.
+type Store struct {
+	Readers *Readers
+
+	db        any // *pebble.DB: see pebbleOf and the package comment
+	opts      Options
+	health    *health
+	pacer     *pacer
+	hashes    hashQueue
+	reclaimer reclaimer
+
+	open context.Context // done when Close begins
+	shut context.CancelFunc
+}
+
+func pebbleOf(s *Store) *pebble.DB { return s.db.(*pebble.DB) }
+
+// Open opens the store in dir, or creates it.
+func Open(fs vfs.FS, dir string, o Options) (*Store, error) {
+	s, _, err := open(fs, dir, o, true)
+	return s, err
+}
+
+// open opens a store. Unless it is live, a background error is returned by Flush and is not fatal.
+func open(fs vfs.FS, dir string, o Options, live bool) (*Store, *pebble.Options, error) {
+	o.setDefaults()
+	s := &Store{Readers: newReaders(), opts: o, health: newHealth()}
+	s.health.live.Store(live)
+	s.pacer = &pacer{FS: fs, sleep: o.Sleep, uptime: o.Uptime, memtable: min(memtableSize(fs, dir), o.MemtableBytes)}
+	po := pebbleOptions(s.pacer, &s.opts, s.health)
+	defer po.Cache.Unref()
+	db, err := pebble.Open(dir, po)
+	if err != nil {
+		return nil, nil, fmt.Errorf("fsm: open the state in %s: %w", dir, err)
+	}
+	s.db = db
+	s.open, s.shut = context.WithCancel(context.Background())
+	return s, po, nil
+}
+
+// ReadClosed returns the value of a key in a store that is not open, or nil. It changes nothing.
+func ReadClosed(fs vfs.FS, dir string, key []byte) (value []byte, err error) {
+	defer record.Catch(&err)
+	o := Options{Logger: slog.New(slog.DiscardHandler)}
+	o.setDefaults()
+	po := pebbleOptions(&pacer{FS: fs, memtable: o.MemtableBytes}, &o, newHealth())
+	defer po.Cache.Unref()
+	po.ReadOnly = true
+	db, err := pebble.Open(dir, po)
+	if err != nil {
+		return nil, fmt.Errorf("fsm: read the state in %s: %w", dir, err)
+	}
+	defer func() { err = errors.Join(err, db.Close()) }()
+	return Reader{from: pebbleSource{db}}.Get(key), nil
+}
+
+// Commit writes a buffer atomically, without waiting for the disk.
+func (s *Store) Commit(b *Buffer) error {
+	batch := pebbleOf(s).NewBatch()
+	for _, r := range b.ranges {
+		record.Must(batch.DeleteRange(r[0], r[1], nil))
+	}
+	for _, c := range b.byTag() {
+		switch {
+		case !c.NeedsWrite():
+		case c.Deleted:
+			record.Must(batch.Delete([]byte(c.Key), nil))
+		default:
+			record.Must(batch.Set([]byte(c.Key), c.Value, nil))
+		}
+	}
+	s.pacer.wrote(batch.Len())
+	if err := batch.Commit(pebble.NoSync); err != nil {
+		return fmt.Errorf("fsm: write: %w", err)
+	}
+	return batch.Close()
+}
+
+// Flush makes every commit durable, or returns the first background error: Pebble itself retries a
+// failed flush forever. The caller must be a reader.
+func (s *Store) Flush() error {
+	done, err := pebbleOf(s).AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-done:
+	case <-s.health.failed:
+	}
+	return s.health.firstError()
+}
+
+// CommittedBytes is the size of all batches since the store was opened.
+func (s *Store) CommittedBytes() uint64 { return s.pacer.written.Load() }
+
+// TableWrites counts the completed writes to tables. While it grows, the disk does not hang.
+func (s *Store) TableWrites() uint64 { return s.pacer.writes.Load() }
+
+// DiskBytes is the approximate size of all files of the store, or 0 when it is closed.
+func (s *Store) DiskBytes() uint64 {
+	if s.Readers.Enter() != nil {
+		return 0
+	}
+	defer s.Readers.Leave()
+	return pebbleOf(s).Metrics().DiskSpaceUsage()
+}
+
+// BeginClose stops Reclaim and the pauses of background work, so that a last Flush is quick.
+func (s *Store) BeginClose() {
+	s.pacer.closing.Store(true)
+	s.shut()
+}
+
+// Close ends every read at its next step, waits for the readers to leave, and closes the store.
+// What was not flushed is lost.
+func (s *Store) Close() error {
+	s.BeginClose()
+	s.Readers.close()
+	return pebbleOf(s).Close()
+}

@@ -1,0 +1,157 @@
+package kernel
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A session's queues may share its slots. They are then served in proportion to their weights (stride
+// scheduling), or strictly, by descending weight.
+
+// matchShared fills shared slots, starting with the session that has the most free, then the
+// oldest. It returns false at the entry's grant limit.
+func (d *dispatcher) matchShared() bool {
+	open := d.openSessions()
+	for len(open) > 0 {
+		s := open[0]
+		for _, o := range open[1:] {
+			if o.freeShared() > s.freeShared() {
+				s = o
+			}
+		}
+		g, l, i := d.nextOf(s)
+		switch {
+		case g == nil:
+		case d.jobs.grantedEnough():
+			return false
+		default:
+			d.jobs.grant(l, i, g)
+			if s.freeShared() > 0 {
+				continue
+			}
+		}
+		open = slices.DeleteFunc(open, func(o *Session) bool { return o == s })
+	}
+	return true
+}
+
+// oldestWithShared returns the next task of a session with shared slots if it is ahead of best in
+// line, and best otherwise. Without it, the queues' own slots would use up a limit that queues
+// share before any shared slot is considered.
+func (d *dispatcher) oldestWithShared(best *pick) *pick {
+	for _, s := range d.openSessions() {
+		if g, l, i := d.nextOf(s); g != nil {
+			if p := (&pick{lane: l, head: i, taker: g, rank: l.rank(i, d.names.Queues[l.queue].Ageing())}); p.before(best) {
+				best = p
+			}
+		}
+	}
+	return best
+}
+
+// openSessions returns the sessions with a free shared slot that serve a marked queue, by ID. Going
+// through all sessions instead would cost 10,000 visits per entry with 40 workers of 250 queues.
+func (d *dispatcher) openSessions() []*Session {
+	if len(d.sharing) == 0 {
+		return nil
+	}
+	var open []*Session
+	for _, id := range d.checks {
+		d.work.Visits += 1 + len(d.names.Queues[id].slots)
+		for _, g := range d.names.Queues[id].slots {
+			if g.s.freeShared() > 0 && !g.s.open {
+				g.s.open = true
+				open = append(open, g.s)
+			}
+		}
+	}
+	for _, s := range open {
+		s.open = false
+	}
+	slices.SortFunc(open, func(x, y *Session) int { return cmp.Compare(x.ID, y.ID) })
+	return open
+}
+
+// nextOf chooses what a session with shared slots takes next.
+func (d *dispatcher) nextOf(s *Session) (*slotGroup, *lane, item) {
+	d.work.Visits += len(s.Slots)
+	groups := d.groups[:0]
+	for _, g := range s.Slots {
+		if q := d.names.Queues[g.Queue]; q.check && q.Pending > 0 {
+			groups = append(groups, g)
+		}
+	}
+	d.groups = groups
+	slices.SortStableFunc(groups, func(x, y *slotGroup) int {
+		if s.Strict {
+			return cmp.Compare(y.Slots, x.Slots)
+		}
+		return cmp.Compare(max(x.pass, s.pass), max(y.pass, s.pass))
+	})
+	for _, g := range groups {
+		if l, i, _ := d.best(d.names.Queues[g.Queue], []*slotGroup{g}); l != nil {
+			return g, l, i
+		}
+	}
+	return nil, nil, item{}
+}
+
+// useSlot takes a slot for a lease.
+func (d *dispatcher) useSlot(g *slotGroup) {
+	g.used++
+	s := g.s
+	if s.Shared == 0 {
+		return
+	}
+	s.used++
+	if !s.Strict {
+		s.pass = max(g.pass, s.pass)
+		g.pass = s.pass + share/uint64(g.Slots)
+		d.touchSession(s)
+	}
+}
+
+// freeSlot releases a slot. A shared slot may go to any of the session's queues that has a task.
+func (d *dispatcher) freeSlot(g *slotGroup) {
+	g.used--
+	s := g.s
+	if s.Shared == 0 {
+		d.Look(d.names.Queues[g.Queue])
+		return
+	}
+	s.used--
+	d.work.Visits += len(s.Slots)
+	for _, g := range s.Slots {
+		if q := d.names.Queues[g.Queue]; q.Pending > 0 {
+			d.Look(q)
+		}
+	}
+}
+
+func (s *Session) freeShared() uint32 {
+	if s.Resting() || s.used >= s.Shared {
+		return 0
+	}
+	return s.Shared - s.used
+}
+
+// touchSession marks a session's record for the end of the entry.
+func (d *dispatcher) touchSession(s *Session) {
+	if !s.dirty {
+		s.dirty = true
+		d.dirtySessions = append(d.dirtySessions, s)
+	}
+}
+
+// flushSessions writes the sessions that were marked in this entry.
+func (d *dispatcher) flushSessions() {
+	for _, s := range d.dirtySessions {
+		s.dirty = false
+		if d.sessions[s.ID] == s {
+			d.records.Set(record.KeySession(s.ID), s.encode())
+		}
+	}
+	d.dirtySessions = d.dirtySessions[:0]
+}

@@ -1,0 +1,172 @@
+package kernel
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/fanfold/fanfold/fsm/internal/store"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Exit codes of a node that cannot continue (docs/errors.md).
+const (
+	ExitStateStore = store.ExitFailure
+	ExitVersion    = store.ExitVersion
+	ExitCorruption = store.ExitCorruption
+)
+
+// ExitCode returns the exit code for an error of Apply, Flush or SetConfiguration.
+func ExitCode(err error) int { return store.ExitCode(err) }
+
+// ErrSnapshot is returned for a snapshot that is damaged, truncated or of another version.
+var ErrSnapshot = store.ErrSnapshot
+
+// Witness is snapshot metadata: a position in the Raft log, and the configuration in force there.
+type Witness = store.SnapshotMeta
+
+// Enter commits the pending changes and begins a read without a View. The caller must end it with
+// m.Readers.Leave, unless Enter returns pebble.ErrClosed.
+func (m *Machine) Enter() error {
+	m.Settle()
+	return m.Readers.Enter()
+}
+
+// SetConfiguration stores Raft's configuration with the applied index. It is called in log order, by
+// the goroutine that calls Apply.
+func (m *Machine) SetConfiguration(index, term uint64, conf []byte) (err error) {
+	defer record.Catch(&err)
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	if index <= m.confIdx {
+		return nil
+	}
+	if m.tx != nil {
+		m.commit()
+	}
+	if index > m.State.Index {
+		m.State.Index, m.State.term = index, term
+	}
+	var b store.Buffer
+	b.SetLast(record.KeyConf(), store.EncodeConfiguration(index, conf))
+	b.SetLast(record.KeyState(), m.State.encode())
+	record.Must(m.store.Commit(&b))
+	m.mu.Lock()
+	m.conf, m.confIdx = bytes.Clone(conf), index
+	m.mu.Unlock()
+	m.publish()
+	return nil
+}
+
+// Configuration returns the last applied Raft configuration and its log index, or 0 if there is none.
+func (m *Machine) Configuration() (index uint64, conf []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.confIdx, m.conf
+}
+
+// Flush makes everything that was applied durable, and returns its position. The Raft log must keep
+// every later entry. A closed machine has flushed everything.
+func (m *Machine) Flush() (Witness, error) {
+	if m.Readers.Enter() != nil {
+		return m.Flushed(), nil
+	}
+	defer m.Readers.Leave()
+	if err := m.commitPending(); err != nil {
+		return Witness{}, err
+	}
+	m.mu.Lock()
+	w := m.stored
+	w.Configuration, w.ConfigurationIndex = m.conf, m.confIdx
+	m.mu.Unlock()
+	if err := m.store.Flush(); err != nil {
+		return Witness{}, fmt.Errorf("fsm: flush: %w", err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if w.Index >= m.flushed.Index {
+		m.flushed = w
+	}
+	return m.flushed, nil
+}
+
+// Flushed is what the last Flush returned.
+func (m *Machine) Flushed() Witness {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.flushed
+}
+
+// TableWrites counts the completed writes to the store's tables. A flush may take long on a busy
+// machine, but while this grows the disk does not hang.
+func (m *Machine) TableWrites() uint64 { return m.store.TableWrites() }
+
+// DiskBytes is the approximate size of the store's files, or 0 when it is closed.
+func (m *Machine) DiskBytes() uint64 { return m.store.DiskBytes() }
+
+// jobRecordBytes is what a job's records are taken to need beside its input and results.
+const jobRecordBytes = 256
+
+// keptBytes is the size of the stored jobs. The caller holds m.applying.
+func (m *Machine) keptBytes() uint64 {
+	jobs := m.State.JobsSubmitted - min(m.State.JobsPurged, m.State.JobsSubmitted)
+	return m.Names.Total.Bytes + jobs*jobRecordBytes
+}
+
+// Usage returns the size of the store's tables, and that of the jobs which it keeps: their inputs
+// and results, plus 256 bytes each. It does not wait for the disk or for Apply.
+func (m *Machine) Usage() (stored, kept uint64) { return m.store.TableBytes(), m.kept.Load() }
+
+// Reclaim compacts the key ranges that hold mostly deleted data, if they are worth it. It does not
+// change the state, and runs beside Apply. One goroutine should call it every few seconds, with the
+// disk's free bytes, and with urgent set when the disk is nearly full. It returns when the
+// compactions are done, ctx is done or the machine closes.
+func (m *Machine) Reclaim(ctx context.Context, free uint64, urgent bool) error {
+	if m.store.NeedsFlush() { // as after many runs of a continue-as-new job with a map
+		if _, err := m.Flush(); err != nil {
+			return err
+		}
+	}
+	index, _ := m.Applied()
+	return m.store.Reclaim(ctx, store.Pressure{Index: index, LiveBytes: m.kept.Load(), FreeBytes: free, Urgent: urgent}, m.Settle)
+}
+
+// WriteSnapshot streams the committed state and returns its position. It may run beside Apply.
+func (m *Machine) WriteSnapshot(w io.Writer) (Witness, error) {
+	return m.writeSnapshot(w, record.TagConf)
+}
+
+// WriteBackup is WriteSnapshot without the secret by which nodes authenticate each other.
+func (m *Machine) WriteBackup(w io.Writer) (Witness, error) {
+	return m.writeSnapshot(w, record.TagConf, record.TagNodes)
+}
+
+func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (meta Witness, err error) {
+	defer record.Catch(&err)
+	m.Settle()
+	snapshot, err := m.store.Snapshot()
+	if err != nil {
+		return meta, err
+	}
+	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	if b := snapshot.Get(record.KeyState()); b != nil {
+		s := decodeState(b)
+		meta.Index, meta.Term = s.Index, s.term
+	}
+	meta.ConfigurationIndex, meta.Configuration = snapshot.Configuration()
+	return meta, snapshot.WriteStream(w, meta, without...)
+}
+
+// StoredIndex returns the last entry that the closed state in dir has applied. It changes nothing.
+func StoredIndex(fs vfs.FS, dir string) (index uint64, err error) {
+	defer record.Catch(&err)
+	b, err := store.ReadClosed(fs, dir, record.KeyState())
+	if b != nil {
+		index = decodeState(b).Index
+	}
+	return index, err
+}
