@@ -40,11 +40,15 @@ numbers that follow it. A line reporter:counter:GROUP,NAME,AMOUNT on stderr adds
 Only successful attempts count. After Ctrl-C, a crash or a failure, the same command line resumes,
 unless an input or a script has changed. Progress is stored in an embedded node until the work is
 complete, or in the cluster selected by --address, --context or the environment.`,
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return exit.With(exit.Usage, "quote patterns and commands, as in --input '*.log' --reducer 'uniq -c'", fmt.Errorf("unexpected argument %q", args[0]))
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
 			}
-			return nil
+			hint := "quote patterns and commands, as in --input '*.log' --reducer 'uniq -c'"
+			if cmd.Flags().Changed("numeric") && strings.Trim(args[0], "0123456789,") == "" {
+				hint = "use --numeric=" + args[0]
+			}
+			return exit.With(exit.Usage, hint, fmt.Errorf("unexpected argument %q", args[0]))
 		},
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -28,14 +28,16 @@ type Tracker struct {
 	Result func(context.Context, *apiv1.StepStatus) ([]byte, error) // as mrstats.Results
 	Tasks  func(context.Context, *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error)
 
-	results map[string]stepResult
+	reports map[string]cachedReport
 	rates   map[string]*rate
 }
 
-// stepResult is the result of a step when so many of its tasks had succeeded.
-type stepResult struct {
-	succeeded uint64
-	doc       []byte
+// cachedReport is a report with the status that it belongs to.
+type cachedReport struct {
+	mrstats.Report
+	states  [4]string
+	tasks   [2]uint64
+	expires time.Time
 }
 
 // Follow returns a function that shows a status of the job. Until stop returns, the last one is
@@ -67,8 +69,8 @@ func (t *Tracker) Follow(ctx context.Context, show func(...Bar)) (update func(*a
 // Bars is like OfJob. Whatever cannot be read now is left out.
 func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 	bars := OfJob("", job)
-	if t.results == nil {
-		t.results, t.rates = map[string]stepResult{}, map[string]*rate{}
+	if t.reports == nil {
+		t.reports, t.rates = map[string]cachedReport{}, map[string]*rate{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -80,7 +82,7 @@ func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 		bars[i].LabelWidth = widest
 	}
 	for _, m := range found {
-		report, err := m.Report(func(step *apiv1.StepStatus) ([]byte, error) { return t.result(ctx, step) })
+		report, err := t.report(ctx, m)
 		if err != nil || report.Incomplete {
 			continue
 		}
@@ -103,15 +105,21 @@ func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 	return bars
 }
 
-func (t *Tracker) result(ctx context.Context, step *apiv1.StepStatus) ([]byte, error) {
-	if known := t.results[step.GetName()]; known.succeeded == step.GetSucceeded() {
-		return known.doc, nil
+// report reads the statistics again when a task has succeeded. Those of thousands of splits are
+// megabytes, so until the phase ends, reading them may take only a tenth of the time.
+func (t *Tracker) report(ctx context.Context, m mrstats.MapReduce) (mrstats.Report, error) {
+	known := t.reports[m.Plan.GetName()]
+	tasks := [2]uint64{m.Map.GetSucceeded(), m.Reduce.GetSucceeded()}
+	states := [4]string{m.Plan.GetState(), m.Map.GetState(), m.Shuffle.GetState(), m.Reduce.GetState()}
+	if states == known.states && (tasks == known.tasks || time.Now().Before(known.expires)) {
+		return known.Report, nil
 	}
-	doc, err := t.Result(ctx, step)
+	started := time.Now()
+	report, err := m.Report(func(step *apiv1.StepStatus) ([]byte, error) { return t.Result(ctx, step) })
 	if err == nil {
-		t.results[step.GetName()] = stepResult{step.GetSucceeded(), doc}
+		t.reports[m.Plan.GetName()] = cachedReport{report, states, tasks, started.Add(10 * time.Since(started))}
 	}
-	return doc, err
+	return report, err
 }
 
 // work is the data of a phase, in bytes or records.
