@@ -64,8 +64,11 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	if len(r.Slowest) > 0 {
 		rows.Add("median split", spanText(r.MedianSplitMS))
 	}
-	if r.Skew > 0 {
+	if r.Skew > 0 && len(r.Partitions) > 1 {
 		rows.Add("skew", fmt.Sprintf("%.2f (the largest of %d partitions over their mean)", r.Skew, len(r.Partitions)))
+	}
+	if r.Incomplete && r.Counters.RecordsRead == 0 && r.Counters.RecordsWritten == 0 {
+		return
 	}
 	rows.Add()
 	rows.Add("COUNTER", "VALUE")

@@ -53,6 +53,8 @@ func (a *app) jobRows() *cobra.Command {
 		err = table.Print(cmd.Context(), output.PlainOnTerminal(a.out), tableLayouts[format], limit)
 		if err != nil && strings.Contains(err.Error(), "AsCSV") {
 			return exit.With(exit.Usage, "add --format csv or --format jsonl", err)
+		} else if err != nil && types != "" {
+			return exit.With(exit.Failure, "check that --types names the program's key and value types", err)
 		}
 		return err
 	})

@@ -159,7 +159,7 @@ func (t *Tracker) describe(ctx context.Context, bar *Bar, job *apiv1.JobStatus, 
 	bar.Fraction = float64(done) / float64(total)
 	if perSecond >= 1 && job.GetState() == "RUNNING" {
 		left := time.Duration(min(float64(total-done)/perSecond, 1e9) * float64(time.Second))
-		bar.Detail = fmt.Sprintf("%s/s, %s left", w.unit(int64(perSecond)), output.Duration(left.Round(100*time.Millisecond)))
+		bar.Detail = fmt.Sprintf("%s/s, %s left", w.unit(int64(perSecond)), output.Duration(max(left.Round(time.Second), time.Second)))
 	}
 }
 

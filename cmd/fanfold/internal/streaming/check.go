@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -25,7 +26,7 @@ func (c *Config) check(ctx context.Context) error {
 	}
 	if c.Output != "" {
 		if err := checkWritable(ctx, c.Output); err != nil {
-			return exit.With(exit.Usage, "", fmt.Errorf("--output: %w", err))
+			return unusable(ctx, fmt.Errorf("--output: %w", err))
 		}
 	}
 	for _, path := range c.Files {
@@ -46,6 +47,17 @@ func (c *Config) check(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// unusable chooses the exit code for an input or output that cannot be reached.
+func unusable(ctx context.Context, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, os.ErrPermission):
+		return exit.With(exit.Denied, "check the permissions, or the bucket's credentials", err)
+	}
+	return exit.With(exit.Usage, "", err)
 }
 
 func isFile(path string) bool {
@@ -135,7 +147,7 @@ func (c *Config) fingerprint(ctx context.Context) (string, error) {
 	for _, pattern := range c.Inputs {
 		files, err := data.Find(ctx, pattern)
 		if err != nil {
-			return "", exit.With(exit.Usage, "", err)
+			return "", unusable(ctx, err)
 		}
 		for _, f := range files {
 			if dir, base := path.Split(filepath.ToSlash(f.Name)); c.Output != "" && partName.MatchString(base) {
