@@ -27,18 +27,18 @@ var inner = map[string]string{
 	"fsm/dead":    "deadMessageMax reasonMax",
 	"fsm/entry":   "packMax packMin",
 	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax maxEpoch partitionInputMax pauseMaxMS " +
-		"maxIdle maxOperationCost maxRecentIncidents maxReleasedJobs maxRunKeys maxSuspects minRecheckMS minTrialMS queuesMax recentMax scansMax",
+		"maxFeed maxMeters maxParkedSeen maxSamples maxIdle maxOperationCost maxRecentIncidents maxReleasedJobs maxRunKeys maxSuspects minRecheckMS minTrialMS queuesMax recentMax scansMax",
 	"fsm/queues":    "boundMax purgeKeysMax purgeStepsMax retireMax",
 	"fsm/record":    "DutyJobLimit TagLimit",
 	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax zonesMax",
 	"fsm/signals":   "maxHintJobs maxPointDeletes",
 	"fsm/tasklog":   "LogChunksMax",
 	"fsm/unique":    "drainPollMaxMS drainPollMinMS mergedMax",
-	"fsm/view":      "aheadMax",
+	"fsm/view":      "aheadMax maxShapes",
 	"fsm/webhooks":  "deliveryErrorMax hookFilterMax hookURLMax retryAfterMaxMS secretBytesMax secretBytesMin timeoutMinMS",
 	"cluster":       "deliveryErrorMax gapAgeMax maxPendingHashes misreadMax",
 	"cluster/api": "answerMax chunksMax deadGroupsMax drainMax durationMaxMS errorTypeMax holdMax instantMinMS noteMax peersMax needsMax previewMax " +
-		"reasonMax rollMax timeMaxMS ttlMaxMS ttlMinMS unknownMax waitMax watchMin",
+		"maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed reasonMax rollMax timeMaxMS ttlMaxMS ttlMinMS unknownMax waitMax watchMin",
 	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxWrapped maxFlights maxLogMessage maxMessage maxReportBytes maxReports maxSessionLog maxTaskLog missesMax overridesMax",
 }
 

@@ -8,6 +8,7 @@ package jobindex
 
 import (
 	"bytes"
+	"encoding/binary"
 	"runtime/debug"
 	"slices"
 	"sync"
@@ -73,6 +74,14 @@ type table struct {
 
 func compare(a, b fsm.JobID) int { return bytes.Compare(a[:], b[:]) }
 
+// less compares IDs as numbers, because a scan from an ID calls it for every entry.
+func less(a, b entry) bool {
+	if x, y := binary.BigEndian.Uint64(a.id[:]), binary.BigEndian.Uint64(b.id[:]); x != y {
+		return x < y
+	}
+	return binary.BigEndian.Uint64(a.id[8:]) < binary.BigEndian.Uint64(b.id[8:])
+}
+
 func (t *table) bytes() int { return t.entries.Len()*entryBytes + t.keyed + t.classes.bytes }
 
 // open returns a table that is up to date, and a view that is at least as new. The caller holds mu
@@ -93,7 +102,7 @@ func (x *Index) open() (*table, *fsm.View, error) {
 		}
 	}
 	if x.t == nil {
-		x.t = &table{m: m, feed: m.NewFeed(), room: x.room, entries: btree.NewG(64, func(a, b entry) bool { return compare(a.id, b.id) < 0 })}
+		x.t = &table{m: m, feed: m.NewFeed(), room: x.room, entries: btree.NewG(64, less)}
 		if x.room == 0 {
 			x.t.room = int(min(maxBytes, debug.SetMemoryLimit(-1)/8))
 		}

@@ -217,7 +217,7 @@ func TestFilter_Time(t *testing.T) {
 
 var manyJobs = flag.Int("jobs", 0, "how many jobs TestIndex_Speed submits")
 
-// TestIndex_Speed prints the figures of docs/guides/dashboard.md.
+// TestIndex_Speed prints the figures of docs/reference/monitoring.md.
 func TestIndex_Speed(t *testing.T) {
 	if *manyJobs == 0 {
 		t.Skip("run with -jobs 1000000 -v")

@@ -57,6 +57,21 @@ class ClientTest(unittest.TestCase):
         with self.assertRaises(Exists):
             self.client.submit("idle", unique={"key": "u", "on_conflict": "reject"})
 
+    def test_jobs_are_filtered_by_activity_queue_key_and_time(self):
+        queue, now = new_id(), datetime.now(timezone.utc)
+        pending = self.client.submit(Task("idle", queue=queue), partition="acme")
+        later = self.client.submit(Task("other", queue=queue), delay=3600)
+        for match, want in [
+            ({"state": "PENDING"}, [pending]),
+            ({"state": "SCHEDULED"}, [later]),
+            ({"task": "other", "since": now - timedelta(minutes=5)}, [later]),
+            ({"partition": "acme"}, [pending]),
+            ({"until": now - timedelta(minutes=5)}, []),
+        ]:
+            self.assertEqual([j.id for j in want], [j.id for j in self.client.jobs(queue=queue, **match)], match)
+        status = pending.status()
+        self.assertEqual(("RUNNING", "PENDING", queue, "acme"), (status.state, status.activity.state, status.queue, status.partition))
+
     def test_many_jobs_travel_together(self):
         jobs = self.client.submit_many("idle", range(2500))
         self.assertEqual(2500, len({j.id for j in jobs}))
