@@ -32,6 +32,13 @@ func on[Q, R any](f func(apiv1connect.FanfoldHandler, context.Context, *connect.
 	}
 }
 
+// withoutAPI makes an action of a method of the dashboard, which has its own API.
+func withoutAPI(f func(context.Context, url.Values) (string, error)) action {
+	return func(ctx context.Context, _ apiv1connect.FanfoldHandler, form url.Values) (string, error) {
+		return f(ctx, form)
+	}
+}
+
 // actions by the value that the button sends.
 var actions = map[string]action{
 	"task.run": runTask,
@@ -40,6 +47,9 @@ var actions = map[string]action{
 	}),
 	"job.retry": on(apiv1connect.FanfoldHandler.RetryJob, func(ns, name string) *apiv1.RetryJobRequest {
 		return &apiv1.RetryJobRequest{Id: name, Namespace: ns}
+	}),
+	"job.now": on(apiv1connect.FanfoldHandler.RetryNow, func(ns, name string) *apiv1.RetryNowRequest {
+		return &apiv1.RetryNowRequest{Id: name, Namespace: ns}
 	}),
 	"job.start": on(apiv1connect.FanfoldHandler.StartJob, func(ns, name string) *apiv1.StartJobRequest {
 		return &apiv1.StartJobRequest{Id: name, Namespace: ns}
@@ -216,7 +226,9 @@ func (d *dashboard) do(w http.ResponseWriter, r *http.Request) {
 	act := actions[form.Get("do")]
 	switch form.Get("do") {
 	case "jobs.all":
-		act = d.all
+		act = withoutAPI(d.all)
+	case "retries.now":
+		act = withoutAPI(d.retryGroup)
 	case "job.again":
 		act = d.again
 	}

@@ -43,10 +43,11 @@ type memory struct {
 		value
 		read bool
 	}
-	picture *items.Picture // of a map
-	changed *cells         // in it, since the look before; nil: the page has none
-	rest    time.Duration  // the least until the next look
-	cost    time.Duration  // of the last one
+	results map[string]stepResults // of map-reduce steps, by name
+	picture *items.Picture         // of a map
+	changed *cells                 // in it, since the look before; nil: the page has none
+	rest    time.Duration          // the least until the next look
+	cost    time.Duration          // of the last one
 
 	cluster *apiv1.ClusterStatusResponse // at this look
 	unknown error                        // why there is none
@@ -64,11 +65,17 @@ func (m *memory) paid(cost time.Duration) {
 	m.rest, m.cost = share*least, cost
 }
 
+// timed returns a function that calls paid with the time since.
+func (m *memory) timed() func() {
+	began := time.Now()
+	return func() { m.paid(time.Since(began)) }
+}
+
 // page is one of the folder.
 type page struct {
 	title string
 	view  view
-	menu  bool
+	menu  string // the page of the menu that it belongs to
 }
 
 // dashboard serves the pages of one node.
@@ -90,33 +97,36 @@ func New(api apiv1connect.FanfoldHandler) http.Handler {
 		name string
 		page page
 	}{
-		{"overview", page{"Overview", d.overview, true}},
-		{"jobs", page{"Jobs", d.jobs, true}},
-		{"job", page{"Job", d.job, false}},
-		{"task", page{"Task", d.task, false}},
-		{"map", page{"Map", d.items, false}},
-		{"bulk", page{"Bulk action", d.bulk, false}},
-		{"start", page{"Start a job", d.start, false}},
-		{"retry", page{"Retry job", d.retry, false}},
-		{"fork", page{"Fork job", d.fork, false}},
-		{"dead", page{"Dead jobs", d.dead, true}},
-		{"deadjobs", page{"Dead jobs", d.deadJobs, false}},
-		{"queues", page{"Queues", d.queues, true}},
-		{"queue", page{"Queue", d.queue, false}},
-		{"workers", page{"Workers", d.workers, true}},
-		{"versions", page{"Workflow versions", d.versions, false}},
-		{"schedules", page{"Schedules", d.schedules, true}},
-		{"schedule", page{"Schedule", d.schedule, false}},
-		{"batches", page{"Batches", d.batches, true}},
-		{"batch", page{"Batch", d.batch, false}},
-		{"webhooks", page{"Webhooks", d.webhooks, true}},
-		{"deliveries", page{"Deliveries", d.deliveries, false}},
-		{"delivery", page{"Delivery", d.delivery, false}},
-		{"limits", page{"Limits", d.limits, true}},
-		{"namespaces", page{"Namespaces", d.namespaces, true}},
-		{"cluster", page{"Cluster", d.cluster, true}},
-		{"tokens", page{"Tokens", d.tokens, false}},
-		{"audit", page{"Audit log", d.audit, false}},
+		{"overview", page{"Overview", d.overview, "overview"}},
+		{"jobs", page{"Jobs", d.jobs, "jobs"}},
+		{"job", page{"Job", d.job, "jobs"}},
+		{"task", page{"Task", d.task, "jobs"}},
+		{"map", page{"Map", d.items, "jobs"}},
+		{"bulk", page{"Bulk action", d.bulk, "jobs"}},
+		{"start", page{"Start a job", d.start, "jobs"}},
+		{"retry", page{"Retry job", d.retry, "jobs"}},
+		{"fork", page{"Fork job", d.fork, "jobs"}},
+		{"retries", page{"Retries", d.retries, "retries"}},
+		{"dead", page{"Dead jobs", d.dead, "dead"}},
+		{"deadjobs", page{"Dead jobs", d.deadJobs, "dead"}},
+		{"queues", page{"Queues", d.queues, "queues"}},
+		{"queue", page{"Queue", d.queue, "queues"}},
+		{"tasktypes", page{"Tasks", d.taskTypes, "tasktypes"}},
+		{"tasktype", page{"Task type", d.taskType, "tasktypes"}},
+		{"workers", page{"Workers", d.workers, "workers"}},
+		{"versions", page{"Workflow versions", d.versions, "jobs"}},
+		{"limits", page{"Limits", d.limits, "limits"}},
+		{"schedules", page{"Schedules", d.schedules, "schedules"}},
+		{"schedule", page{"Schedule", d.schedule, "schedules"}},
+		{"batches", page{"Batches", d.batches, "batches"}},
+		{"batch", page{"Batch", d.batch, "batches"}},
+		{"webhooks", page{"Webhooks", d.webhooks, "webhooks"}},
+		{"deliveries", page{"Deliveries", d.deliveries, "webhooks"}},
+		{"delivery", page{"Delivery", d.delivery, "webhooks"}},
+		{"namespaces", page{"Namespaces", d.namespaces, "namespaces"}},
+		{"cluster", page{"Cluster", d.cluster, "cluster"}},
+		{"tokens", page{"Tokens", d.tokens, "cluster"}},
+		{"audit", page{"Audit log", d.audit, "cluster"}},
 	} {
 		d.pages[p.name], d.order = p.page, append(d.order, p.name)
 	}
@@ -154,6 +164,8 @@ func goTo(w http.ResponseWriter, page string, status int) {
 // frame is what every page has around what it shows.
 type frame struct {
 	Name, Title string
+	Heading     string // names the thing that the page is about; "": Title does
+	Section     link   // of the menu
 	Menu        []link
 	Token       string
 	Back        string // this page with all that it shows
@@ -206,10 +218,11 @@ func (d *dashboard) look(r *http.Request, name string, p page, seen *memory) *fr
 		f.Back += "?" + q.Encode()
 	}
 	for _, n := range d.order {
-		if d.pages[n].menu {
-			f.Menu = append(f.Menu, link{n, d.pages[n].title, n == name})
+		if d.pages[n].menu == n {
+			f.Menu = append(f.Menu, link{n, d.pages[n].title, n == p.menu})
 		}
 	}
+	f.Section = link{p.menu, d.pages[p.menu].title, p.menu == name}
 	f.Decoder, _ = decoderOf(r)
 	ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
 	defer cancel()
@@ -229,6 +242,9 @@ func (d *dashboard) look(r *http.Request, name string, p page, seen *memory) *fr
 			f.status = http.StatusNotFound
 		}
 		return f
+	}
+	if named, ok := v.(interface{ heading() string }); ok {
+		f.Heading = named.heading()
 	}
 	f.View = v
 	return f

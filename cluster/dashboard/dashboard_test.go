@@ -50,7 +50,8 @@ func (n *node) ListQueues(context.Context, *connect.Request[apiv1.ListQueuesRequ
 }
 
 func (n *node) ListWorkers(context.Context, *connect.Request[apiv1.ListWorkersRequest]) (*connect.Response[apiv1.ListWorkersResponse], error) {
-	return answer(&apiv1.ListWorkersResponse{Workers: []*apiv1.Worker{{Name: evil, Kinds: []*apiv1.TaskKind{{Name: evil}}}}})
+	return answer(&apiv1.ListWorkersResponse{Workers: []*apiv1.Worker{{Name: evil, Kinds: []*apiv1.TaskKind{{Name: evil}}, Version: evil, Stuck: 1,
+		Queues: []*apiv1.QueueSlots{{Queue: evil, Slots: 2}}, Running: []*apiv1.RunningTask{{Job: id, Task: evil, Stuck: true}}}}})
 }
 
 func (n *node) ListVersions(context.Context, *connect.Request[apiv1.ListVersionsRequest]) (*connect.Response[apiv1.ListVersionsResponse], error) {
@@ -70,7 +71,7 @@ func (n *node) ListDeadGroups(context.Context, *connect.Request[apiv1.ListDeadGr
 }
 
 func (n *node) one() *apiv1.JobStatus {
-	return &apiv1.JobStatus{Id: id, Workflow: evil, State: "FAILURE", Key: evil, Undo: &apiv1.UndoStatus{State: "STUCK", Id: id, Reason: evil}, UndoOf: id, PartOf: id, PartStep: evil, CreatedMs: 1, FinishedMs: 2, Error: &apiv1.TaskError{Type: evil, Message: evil},
+	return &apiv1.JobStatus{Id: id, Workflow: evil, State: "FAILURE", Key: evil, Queue: evil, Partition: evil, InputPreview: evil, Undo: &apiv1.UndoStatus{State: "STUCK", Id: id, Reason: evil}, UndoOf: id, PartOf: id, PartStep: evil, CreatedMs: 1, FinishedMs: 2, Error: &apiv1.TaskError{Type: evil, Message: evil},
 		Steps: []*apiv1.StepStatus{{Name: "plan", Kind: "task", State: "SUCCESS", Total: 1}, {Name: evil, Kind: "map", State: "DEAD", Total: 9, Succeeded: 4, After: []string{"plan"}}}}
 }
 
@@ -292,7 +293,7 @@ var token = regexp.MustCompile(`name="token" value="(\w+)"`)
 
 func TestPages_ShowTextsOfUsersAsText(t *testing.T) {
 	_, at := serve(t)
-	for _, page := range []string{"overview", "jobs", "job?id=" + id, "task?step=plan&id=" + id, "map?id=" + id + "&step=" + url.QueryEscape(evil), "task?shard=3&id=" + id + "&step=" + url.QueryEscape(evil), "dead", "queues", "workers", "versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x", "limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id, "deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start", "bulk?do=retry&state=FAILURE&workflow=" + url.QueryEscape(evil)} {
+	for _, page := range []string{"overview", "jobs", "job?id=" + id, "task?step=plan&id=" + id, "map?id=" + id + "&step=" + url.QueryEscape(evil), "task?shard=3&id=" + id + "&step=" + url.QueryEscape(evil), "dead", "queues", "workers", "retries", "tasktypes", "tasktype?name=x", "jobs?partition=%3Cscript%3E", "versions", "schedules", "batches", "webhooks", "deliveries?endpoint=" + url.QueryEscape(evil), "delivery?id=x", "limits", "cluster", "namespaces", "tokens", "audit?who=x", "queue?name=x", "schedule?name=x", "batch?id=" + id, "deadjobs?error=00000000000000ff", "start?like=" + id, "start?name=" + url.QueryEscape(evil), "start", "bulk?do=retry&state=FAILURE&workflow=" + url.QueryEscape(evil)} {
 		status, body := get(t, at+page)
 		if status != http.StatusOK || strings.Contains(body, "cannot render this page") || strings.Contains(body, "<script>") {
 			t.Errorf("%s: %d\n%s", page, status, body)
@@ -468,7 +469,7 @@ func TestActions_HaveTheirControls(t *testing.T) {
 		for _, found := range control.FindAllSubmatch(text, -1) {
 			do := string(found[1])
 			seen[do] = true
-			if actions[do] == nil && do != "jobs.all" && do != "job.again" && do != "link.create" && do != "decoder.set" && do != "token.create" && do != "endpoint.set" {
+			if actions[do] == nil && do != "jobs.all" && do != "retries.now" && do != "job.again" && do != "link.create" && do != "decoder.set" && do != "token.create" && do != "endpoint.set" {
 				t.Errorf("%s has a button for %s, and there is no such action", name, do)
 			}
 		}

@@ -9,19 +9,13 @@ import (
 
 // Pages of one thing of a list, with all that can be done to it.
 
-func (d *dashboard) queue(ctx context.Context, q url.Values, _ *memory) (any, error) {
-	res, err := call(ctx, d.api.GetQueue, &apiv1.GetQueueRequest{Name: &apiv1.QueueName{Namespace: q.Get("namespace"), Queue: q.Get("name")}, Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	return res.GetQueue(), nil
-}
-
 type scheduleView struct {
 	*apiv1.ScheduleStatus
 	Ticks []*apiv1.PreviewTick
 	Input string
 }
+
+func (v *scheduleView) heading() string { return v.GetSchedule().GetName() }
 
 func (d *dashboard) schedule(ctx context.Context, q url.Values, _ *memory) (any, error) {
 	res, err := call(ctx, d.api.GetSchedule, &apiv1.GetScheduleRequest{Namespace: q.Get("namespace"), Name: q.Get("name"), Consistency: stale})

@@ -4,6 +4,6 @@
 // are files of one folder and link to each other by relative addresses, with all that they show in the query: a link shows somebody
 // else the same, and a proxy may put the folder anywhere.
 //
-// Where to start reading: dashboard.go lists the pages and what is served; views.go asks for what they show, actions.go is what their
+// Where to start reading: dashboard.go lists the pages and what is served; overview.go, jobs.go, queue.go and views.go ask for what they show, actions.go is what their
 // buttons do, live.go sends what has changed. To add a page: a view, a template in pages/, a line in dashboard.go.
 package dashboard

@@ -2,13 +2,10 @@ package dashboard
 
 import (
 	"context"
-	"net/url"
-	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 
-	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -16,17 +13,6 @@ const (
 	findPage = 500 // jobs that are asked for at a time
 	findFor  = 100 * time.Millisecond
 )
-
-// filter selects jobs, as the address of the jobs' page has it.
-type filter struct {
-	Namespace, State, Workflow string
-	Text                       string // that they mention
-	Part                       string // the job of which they are steps
-}
-
-func filterOf(q url.Values) filter {
-	return filter{Namespace: q.Get("namespace"), State: strings.ToUpper(q.Get("state")), Workflow: strings.TrimSpace(q.Get("workflow")), Text: strings.TrimSpace(q.Get("text")), Part: strings.TrimSpace(q.Get("part"))}
-}
 
 // found is a page of jobs.
 type found struct {
@@ -46,9 +32,13 @@ func (f found) Back() int64 {
 
 // find lists the first jobs after a place ("": the newest).
 func (d *dashboard) find(ctx context.Context, f filter, after string, most int, patience time.Duration) (found, error) {
-	q := &apiv1.ListJobsRequest{Namespace: f.Namespace, State: f.State, Workflow: f.Workflow, Text: f.Text, PartOf: f.Part, PageToken: after, Consistency: stale}
-	if f.State == glance.Scheduled {
-		q.State, q.Scheduled = "", true
+	times, err := f.times()
+	if err != nil {
+		return found{}, err
+	}
+	q := &apiv1.ListJobsRequest{
+		Namespace: f.Namespace, State: f.State, Workflow: f.Workflow, Text: f.Text, PartOf: f.Part, PageToken: after, Consistency: stale,
+		Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: times, WithErrors: f.Errors, WithInput: most <= rowsMax,
 	}
 	var all found
 	for end := time.Now().Add(patience); ; {

@@ -1,14 +1,17 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
 	"html/template"
 	"log/slog"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/jsontree"
 	"github.com/fanfold/fanfold/cluster/glance"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -25,9 +28,22 @@ var functions = template.FuncMap{
 		}
 		return span(time.Duration(to-from) * time.Millisecond)
 	},
-	"millis": func(ms int64) string { return span(time.Duration(ms) * time.Millisecond) },
-	"add":    func(a, b int64) int64 { return a + b },
-	"num":    func(n *int64) int64 { return *n },
+	"millis":    millis,
+	"count":     count,
+	"json":      jsontree.Render,
+	"lastError": lastError,
+	"attempt":   attempt,
+	"slotsOf":   slotsOf,
+	"sumSlots":  sumSlots,
+	"bulk":      func(do string) string { return bulks[do].Button },
+	"unsigned":  func(n int64) uint64 { return uint64(max(n, 0)) },
+	"taskName":  glance.Task,
+	// activity is the most telling state of a job.
+	"activity": func(j *apiv1.JobStatus) string { return cmp.Or(j.GetActivity().GetState(), glance.State(j)) },
+	// section is what a part of a page takes: the frame for its links and forms, and what it shows.
+	"section": func(f *frame, v any) map[string]any { return map[string]any{"Frame": f, "View": v} },
+	"add":     func(a, b int64) int64 { return a + b },
+	"num":     func(n *int64) int64 { return *n },
 	"every": func(ms int64) string {
 		if ms == 0 {
 			return ""
@@ -63,29 +79,13 @@ var functions = template.FuncMap{
 		}
 		return strings.TrimSpace(s.GetCron() + " " + s.GetZone())
 	},
-	"bound": func(l *apiv1.Limit) string {
-		text := fmt.Sprintf("%d at a time", l.GetN())
-		if l.GetPeriodMs() > 0 {
-			text = fmt.Sprintf("%d per %s", l.GetN(), span(time.Duration(l.GetPeriodMs())*time.Millisecond))
-		}
-		if l.GetPerPartition() {
-			text += ", per partition"
-		}
-		return text
-	},
+	"bound": bound,
 	"kinds": func(w *apiv1.Worker) string {
 		var names []string
 		for _, k := range w.GetKinds() {
 			names = append(names, k.GetName())
 		}
 		return strings.Join(names[:min(len(names), 20)], ", ")
-	},
-	"slots": func(qs []*apiv1.QueueSlots) string {
-		var all []string
-		for _, q := range qs {
-			all = append(all, fmt.Sprintf("%s %d", q.GetQueue(), q.GetSlots()))
-		}
-		return strings.Join(all, ", ")
 	},
 	"size": func(n uint64) string {
 		for _, unit := range []string{"B", "kB", "MB", "GB"} {
@@ -110,13 +110,6 @@ var functions = template.FuncMap{
 	"has":     slices.Contains[[]string],
 	"schemes": func() []string { return webhookSchemes },
 	"events":  func() []string { return webhookEvents },
-	// list is the page of the menu that a page belongs to.
-	"list": func(page string) string {
-		if of := map[string]string{"job": "jobs", "task": "jobs", "map": "jobs", "bulk": "jobs", "queue": "queues", "schedule": "schedules", "batch": "batches", "deadjobs": "dead", "deliveries": "webhooks", "delivery": "webhooks", "start": "jobs", "versions": "jobs", "tokens": "cluster"}[page]; of != "" {
-			return of
-		}
-		return page
-	},
 	// ahead are the steps that have not begun.
 	"ahead": func(steps []*apiv1.StepStatus) (ahead []*apiv1.StepStatus) {
 		for _, s := range steps {
@@ -140,7 +133,7 @@ var functions = template.FuncMap{
 func address(page string, pairs ...string) string {
 	q := url.Values{}
 	for i := 0; i+1 < len(pairs); i += 2 {
-		if pairs[i+1] != "" {
+		if q.Del(pairs[i]); pairs[i+1] != "" {
 			q.Set(pairs[i], pairs[i+1])
 		}
 	}
@@ -160,6 +153,36 @@ func took(j *apiv1.JobStatus) string {
 	return span(time.Since(time.UnixMilli(j.GetCreatedMs())))
 }
 
+// bound says what a limit allows.
+func bound(l *apiv1.Limit) string {
+	text := fmt.Sprintf("%d at a time", l.GetN())
+	if l.GetPeriodMs() > 0 {
+		text = fmt.Sprintf("%d per %s", l.GetN(), millis(l.GetPeriodMs()))
+	}
+	if l.GetPerPartition() {
+		text += " for each fairness key"
+	}
+	return text
+}
+
+// count writes a number with thousands separators.
+func count(n uint64) string {
+	text := strconv.FormatUint(n, 10)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+func plural(n uint64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return count(n) + " " + noun + "s"
+}
+
+func millis(ms int64) string { return span(time.Duration(ms) * time.Millisecond) }
+
 // span is a time in at most two units.
 func span(d time.Duration) string {
 	switch {
@@ -170,9 +193,9 @@ func span(d time.Duration) string {
 	case d < time.Minute:
 		return fmt.Sprintf("%d s", int(d.Seconds()))
 	case d < time.Hour:
-		return fmt.Sprintf("%d min %d s", int(d.Minutes()), int(d.Seconds())%60)
+		return strings.TrimSuffix(fmt.Sprintf("%d min %d s", int(d.Minutes()), int(d.Seconds())%60), " 0 s")
 	case d < 48*time.Hour:
-		return fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60)
+		return strings.TrimSuffix(fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60), " 0 min")
 	}
 	return fmt.Sprintf("%d days", int(d.Hours())/24)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/url"
-	"slices"
 	"strings"
 	"time"
 
@@ -33,8 +32,10 @@ type lines[T any] struct {
 	More int // that are not shown
 }
 
-func first[T any](all []T) lines[T] {
-	n := min(len(all), linesMax)
+func first[T any](all []T) lines[T] { return firstOf(all, linesMax) }
+
+func firstOf[T any](all []T, most int) lines[T] {
+	n := min(len(all), most)
 	return lines[T]{all[:n], len(all) - n}
 }
 
@@ -79,78 +80,6 @@ func neighbours(s *apiv1.ClusterStatusResponse, asked string, secure bool) (page
 	return pages, noLeader
 }
 
-type overviewView struct {
-	Status         *apiv1.ClusterStatusResponse
-	Reached        int
-	Lagging        []*apiv1.Node
-	Rates          *glance.Rates // nil: not known yet
-	Queues         []*apiv1.Queue
-	Workers        int
-	Slots, Used    uint64
-	Waiting        uint64
-	Longest        int64 // that a task waits, in milliseconds
-	MoreDead       bool
-	NewestFailures []*apiv1.DeadJob
-}
-
-func (d *dashboard) overview(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	ns := q.Get("namespace")
-	if seen.cluster == nil {
-		return nil, seen.unknown
-	}
-	s := seen.cluster
-	queues, err := call(ctx, d.api.ListQueues, &apiv1.ListQueuesRequest{Namespace: ns, Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	workers, err := call(ctx, d.api.ListWorkers, &apiv1.ListWorkersRequest{Namespace: ns, Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	dead, err := call(ctx, d.api.ListDead, &apiv1.ListDeadRequest{Namespace: ns, PageSize: 5, Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	v := &overviewView{Status: s, Reached: glance.Reached(s.GetNodes()), Rates: seen.rates.Next(s.GetCounters()), Queues: glance.Fullest(queues.GetQueues()), Workers: len(workers.GetWorkers()),
-		NewestFailures: dead.GetJobs(), MoreDead: dead.GetNextPageToken() != ""}
-	for _, queue := range v.Queues {
-		v.Waiting += queue.GetPending()
-		v.Used += queue.GetStarted()
-		v.Slots += queue.GetSlots()
-		v.Longest = max(v.Longest, queue.GetOldestWaitMs())
-	}
-	for _, n := range s.GetNodes() {
-		if !n.GetReachable() || n.GetBehind() > glance.BehindMax {
-			v.Lagging = append(v.Lagging, n)
-		}
-	}
-	v.Queues = v.Queues[:min(len(v.Queues), 10)]
-	return v, nil
-}
-
-type jobsView struct {
-	filter
-	found
-	States []string
-	Bulks  []string // acts on all of them that there are for their state
-}
-
-func (d *dashboard) jobs(ctx context.Context, q url.Values, seen *memory) (any, error) {
-	began := time.Now()
-	v := &jobsView{filter: filterOf(q), States: []string{glance.Scheduled, "RUNNING", "PAUSED", "SUCCESS", "FAILURE", "CANCELED"}}
-	var err error
-	if v.found, err = d.find(ctx, v.filter, q.Get("after"), rowsMax, findFor); err != nil {
-		return nil, err
-	}
-	for _, do := range []string{"pause", "resume", "cancel", "retry", "delete"} {
-		if len(v.Jobs) > 0 && slices.Contains(bulks[do].States, v.State) {
-			v.Bulks = append(v.Bulks, do)
-		}
-	}
-	seen.paid(time.Since(began))
-	return v, nil
-}
-
 type jobView struct {
 	Job     *apiv1.JobStatus
 	Steps   []*apiv1.StepStatus
@@ -166,7 +95,11 @@ type jobView struct {
 	Events  []event
 	Input   value
 	Shown   []*apiv1.Shown
+
+	MapReduces []*mapReduceView
 }
+
+func (v *jobView) heading() string { return v.Job.GetWorkflow() }
 
 // wait is a step that waits for a signal.
 type wait struct {
@@ -230,6 +163,7 @@ func (d *dashboard) job(ctx context.Context, q url.Values, seen *memory) (any, e
 	if err == nil { // it may have gone: the page is whole without
 		v.Shown = shown.GetShown()
 	}
+	v.MapReduces = d.mapReduces(ctx, v.Job, seen)
 	seen.paid(time.Since(began))
 	return v, nil
 }
@@ -281,14 +215,6 @@ func (d *dashboard) queues(ctx context.Context, q url.Values, _ *memory) (any, e
 	return first(glance.Fullest(res.GetQueues())), nil
 }
 
-func (d *dashboard) workers(ctx context.Context, q url.Values, _ *memory) (any, error) {
-	res, err := call(ctx, d.api.ListWorkers, &apiv1.ListWorkersRequest{Namespace: q.Get("namespace"), Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	return first(res.GetWorkers()), nil
-}
-
 func (d *dashboard) versions(ctx context.Context, q url.Values, seen *memory) (any, error) {
 	began := time.Now()
 	res, err := call(ctx, d.api.ListVersions, &apiv1.ListVersionsRequest{Namespace: q.Get("namespace"), Workflow: q.Get("workflow"), Consistency: stale})
@@ -320,19 +246,4 @@ func (d *dashboard) batches(ctx context.Context, q url.Values, _ *memory) (any, 
 		return nil, err
 	}
 	return &batchesView{res.GetBatches(), res.GetNextPageToken()}, nil
-}
-
-func (d *dashboard) limits(ctx context.Context, q url.Values, _ *memory) (any, error) {
-	res, err := call(ctx, d.api.ListLimits, &apiv1.ListLimitsRequest{Namespace: q.Get("namespace"), Consistency: stale})
-	if err != nil {
-		return nil, err
-	}
-	return first(res.GetLimits()), nil
-}
-
-func (d *dashboard) cluster(_ context.Context, _ url.Values, seen *memory) (any, error) {
-	if seen.cluster == nil {
-		return nil, seen.unknown
-	}
-	return seen.cluster, nil
 }

@@ -12,7 +12,7 @@ var controls = map[string]string{
 	"job attempts": "page task", "job cancel": "job.cancel", "job list": "page jobs", "job logs": "page task", "job purge": "job.delete", "job result": "page job",
 	"job bind": "job.bind", "job change": "job.change", "job fork": "job.fork", "job view": "page job",
 	"job hold": "job.hold", "job pause": "job.pause", "job resume": "job.resume", "job set": "map.set",
-	"job retry": "job.retry", "job saved": "page task", "job show": "page job", "job start": "job.start", "job tasks": "page job", "job watch": "page job",
+	"job retry": "job.retry", "job retry-now": "job.now", "job saved": "page task", "job show": "page job", "job start": "job.start", "job tasks": "page job", "job watch": "page job",
 	"queue drain": "queue.drain", "queue list": "page queues", "queue pause": "queue.pause", "queue purge": "queue.purge", "queue resume": "queue.resume",
 	"queue set": "queue.set", "queue show": "page queue", "queue undrain": "queue.undrain",
 	"worker list":       "page workers",

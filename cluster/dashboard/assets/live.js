@@ -4,7 +4,7 @@ const main = document.querySelector("main");
 const button = document.getElementById("live");
 // a proxy may have asked the node by an address that this browser does not reach
 const nodes = location.host === document.body.dataset.asked ? document.body.dataset.nodes.trim().split(/\s+/).filter(Boolean) : [];
-const fields = () => [...main.querySelectorAll("input, select, textarea")].map((e) => e.value).join("\n");
+const fields = () => [...main.querySelectorAll("input, select, textarea")].map((e) => `${e.value} ${e.checked}`).join("\n");
 let empty = fields(); // as the page came
 let paused = false;
 let failures = 0;
@@ -13,19 +13,21 @@ let stream, again;
 function show(html) {
 	// who answers a question or fills in a form is not disturbed
 	const at = document.activeElement;
-	if (paused || fields() !== empty || main.querySelector("details[open]") || (main.contains(at) && at.matches("input, select, textarea"))) return;
-	const reachable = () => [...main.querySelectorAll("a, button, summary")];
+	if (paused || fields() !== empty || main.querySelector("details[open]:not(.json *)") || (main.contains(at) && at.matches("input:not([type=checkbox]), select, textarea"))) return;
+	const reachable = () => [...main.querySelectorAll("a, button, summary, input, [tabindex]")];
 	const focus = reachable().indexOf(at);
-	const scrolled = [...main.querySelectorAll(".scroll, .graph, pre")].map((e) => [e.scrollLeft, e.scrollTop]);
+	const scrolled = [...main.querySelectorAll(".scroll, .graph, .tabs, .json, pre")].map((e) => [e.scrollLeft, e.scrollTop]);
 	const kept = [...main.querySelectorAll("[data-keep]")]; // what a script has drawn
+	const unfolded = [...main.querySelectorAll(".json details")].map((e) => e.open);
 	main.innerHTML = html;
+	main.querySelectorAll(".json details").forEach((e, i) => { e.open = unfolded[i] ?? e.open; });
 	for (const e of kept) main.querySelector(`[data-keep="${e.dataset.keep}"]`)?.replaceWith(e);
 	empty = fields();
-	[...main.querySelectorAll(".scroll, .graph, pre")].forEach((e, i) => scrolled[i] && ([e.scrollLeft, e.scrollTop] = scrolled[i]));
+	[...main.querySelectorAll(".scroll, .graph, .tabs, .json, pre")].forEach((e, i) => scrolled[i] && ([e.scrollLeft, e.scrollTop] = scrolled[i]));
 	if (focus >= 0) reachable()[focus]?.focus({ preventScroll: true });
 }
 
-function open() {
+function connect() {
 	const address = new URL(location.href);
 	address.searchParams.set("live", "1");
 	stream = new EventSource(address);
@@ -39,7 +41,7 @@ function open() {
 			location.replace(nodes[Math.floor(Math.random() * nodes.length)] + document.body.dataset.page); // this node is gone
 			return;
 		}
-		again = setTimeout(open, 1000);
+		again = setTimeout(connect, 1000);
 	};
 }
 
@@ -47,9 +49,10 @@ function open() {
 function follow() {
 	clearTimeout(again);
 	stream?.close();
-	if (!document.hidden) open();
+	if (!document.hidden) connect();
 }
 
+document.querySelector("header [aria-current]")?.scrollIntoView({ block: "nearest", inline: "center" }); // a narrow menu scrolls
 button.hidden = false;
 button.addEventListener("click", () => {
 	paused = !paused;

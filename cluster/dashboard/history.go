@@ -1,0 +1,77 @@
+package dashboard
+
+import (
+	"context"
+	"net/url"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/dashboard/internal/chart"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// ranges are the spans of time that charts can show.
+var ranges = []struct {
+	name, title string
+	span        time.Duration
+}{{"10m", "10 min", 10 * time.Minute}, {"1h", "Hour", time.Hour}, {"1d", "Day", 24 * time.Hour}, {"30d", "30 days", 30 * 24 * time.Hour}}
+
+// maxMarksListed is how many of the newest events are spelled out below the charts.
+const maxMarksListed = 6
+
+// tab is one of a row of links.
+type tab struct {
+	Title, Href string
+	Count       uint64
+	Here        bool
+}
+
+type historyView struct {
+	*chart.Set
+	Ranges []tab
+	Totals []*apiv1.HistoryTotal
+	jobs   filter // of the charts
+}
+
+// history reads the charts of a page whose address has the query q.
+func (d *dashboard) history(ctx context.Context, q url.Values, request *apiv1.GetHistoryRequest) (*historyView, error) {
+	request.Namespace = q.Get("namespace")
+	for _, r := range ranges {
+		if r.name == q.Get("range") {
+			request.RangeMs = r.span.Milliseconds()
+		}
+	}
+	res, err := call(ctx, d.api.GetHistory, request)
+	if err != nil {
+		return nil, err
+	}
+	v := &historyView{Set: chart.New(res), Totals: res.GetTotals(), jobs: filter{Namespace: request.GetNamespace(), Queue: request.GetQueue(), Task: request.GetTask(), Time: "ACTIVE"}}
+	for _, r := range ranges {
+		href := address("", "namespace", q.Get("namespace"), "name", q.Get("name"), "range", r.name)
+		v.Ranges = append(v.Ranges, tab{Title: r.title, Href: href, Here: r.span.Milliseconds() == v.StepMS*int64(v.Points)})
+	}
+	return v, nil
+}
+
+// Jobs returns the address of the jobs behind a chart, at the point that starts at a time. With time
+// 0 it lacks the times, which the chart's script adds.
+func (v *historyView) Jobs(c chart.Chart, atMS int64) string {
+	f := v.jobs
+	f.Errors = c.Errors
+	if atMS != 0 {
+		f.Since, f.Until = time.UnixMilli(atMS).UTC().Format(timeField), time.UnixMilli(atMS+v.StepMS).UTC().Format(timeField)
+	}
+	return f.Address("jobs")
+}
+
+// Listed returns the marks to spell out.
+func (v *historyView) Listed() []chart.Mark { return v.Marks[max(0, len(v.Marks)-maxMarksListed):] }
+
+// totalOf returns the last ten minutes of a queue or a task.
+func totalOf(all []*apiv1.HistoryTotal, queue, task string) *apiv1.HistoryTotal {
+	for _, t := range all {
+		if t.GetQueue() == queue && t.GetTask() == task {
+			return t
+		}
+	}
+	return &apiv1.HistoryTotal{Total: &apiv1.HistoryPoint{}}
+}

@@ -1,0 +1,139 @@
+package dashboard
+
+import (
+	"context"
+	"net/url"
+	"slices"
+	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// jobStates are the tabs of the jobs page. Rare ones appear only when they have jobs.
+var jobStates = []struct {
+	state, title string
+	rare         bool
+}{
+	{"RUNNING", "Running", true}, {"PENDING", "Pending", false}, {"THROTTLED", "Throttled", false}, {"STARTED", "Started", false}, {"RETRY", "Retry", false},
+	{"SCHEDULED", "Scheduled", false}, {"WAITING", "Waiting", false}, {"PAUSED", "Paused", true}, {"COMPENSATING", "Compensating", true},
+	{"SUCCESS", "Succeeded", false}, {"FAILURE", "Failed", false}, {"CANCELED", "Canceled", false},
+}
+
+// countsView is a row of links to the jobs of a filter, by state.
+type countsView struct {
+	Tabs    []tab
+	Counted bool // searches and child jobs are not
+	Partial bool
+	Groups  []*apiv1.JobCounts
+	total   *apiv1.JobCounts
+}
+
+// counts counts the jobs of a filter by state, and in groups unless by is "".
+func (d *dashboard) counts(ctx context.Context, f filter, by string) (*countsView, error) {
+	v := &countsView{Counted: f.Text == "" && f.Part == ""}
+	if v.Counted {
+		times, err := f.times()
+		if err != nil {
+			return nil, err
+		}
+		res, err := call(ctx, d.api.CountJobs, &apiv1.CountJobsRequest{
+			Namespace: f.Namespace, Workflow: f.Workflow, Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: times, WithErrors: f.Errors,
+			GroupBy: by, Consistency: stale,
+		})
+		if err != nil {
+			return nil, err
+		}
+		v.total, v.Groups, v.Partial = res.GetTotal(), res.GetGroups(), res.GetPartial()
+	}
+	v.Tabs = []tab{{Title: "All", Href: f.Address("jobs", "state", ""), Count: v.total.GetJobs(), Here: f.State == ""}}
+	for _, s := range jobStates {
+		t := tab{Title: s.title, Href: f.Address("jobs", "state", s.state), Count: v.total.GetStates()[s.state], Here: f.State == s.state}
+		// RUNNING is the sum of several tabs.
+		if t.Here || !s.rare || s.state != "RUNNING" && (t.Count > 0 || !v.Counted) {
+			v.Tabs = append(v.Tabs, t)
+		}
+	}
+	return v, nil
+}
+
+type jobsView struct {
+	filter
+	found
+	Counts   *countsView
+	Bulks    []string // what can be done to all jobs of the filter
+	Selected []string // and to some of those on this page
+}
+
+func (d *dashboard) jobs(ctx context.Context, q url.Values, seen *memory) (any, error) {
+	began := time.Now()
+	v := &jobsView{filter: filterOf(q)}
+	var err error
+	if v.found, err = d.find(ctx, v.filter, q.Get("after"), rowsMax, findFor); err != nil {
+		return nil, err
+	}
+	if v.Counts, err = d.counts(ctx, v.filter, ""); err != nil {
+		return nil, err
+	}
+	for _, do := range bulkOrder {
+		if len(v.Jobs) > 0 && slices.Contains(bulks[do].States, v.State) {
+			v.Bulks = append(v.Bulks, do)
+		}
+		if slices.ContainsFunc(v.Jobs, bulks[do].appliesTo) {
+			v.Selected = append(v.Selected, do)
+		}
+	}
+	seen.paid(time.Since(began))
+	return v, nil
+}
+
+// lastError is the error that ended a job, or else that of a failed attempt.
+func lastError(j *apiv1.JobStatus) string {
+	if text := j.GetError().GetMessage(); text != "" {
+		return text
+	}
+	if text := j.GetActivity().GetLastError(); text != "" {
+		return text
+	}
+	for _, s := range j.GetSteps() {
+		if text := s.GetError().GetMessage(); text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
+// attempt is the attempt that a job is at, or the most that a step of a finished job took.
+func attempt(j *apiv1.JobStatus) (n uint32) {
+	if j.GetActivity() != nil {
+		return j.GetActivity().GetAttempt()
+	}
+	for _, s := range j.GetSteps() {
+		n = max(n, s.GetAttempts())
+	}
+	return n
+}
+
+type retriesView struct {
+	*apiv1.ListRetriesResponse
+	filter
+}
+
+func (d *dashboard) retryGroups(ctx context.Context, f filter, fingerprint string) (*retriesView, error) {
+	res, err := call(ctx, d.api.ListRetries, &apiv1.ListRetriesRequest{Namespace: f.Namespace, Queue: f.Queue, Task: f.Task, Fingerprint: fingerprint, Consistency: stale})
+	return &retriesView{res, f}, err
+}
+
+func (d *dashboard) retries(ctx context.Context, q url.Values, seen *memory) (any, error) {
+	defer seen.timed()()
+	return d.retryGroups(ctx, filterOf(q), "")
+}
+
+// retryGroup ends the backoffs of the jobs that have one error.
+func (d *dashboard) retryGroup(ctx context.Context, form url.Values) (string, error) {
+	f := filterOf(form)
+	v, err := d.retryGroups(ctx, f, form.Get("name"))
+	if err != nil || len(v.GetGroups()) == 0 {
+		return "", err
+	}
+	return "", d.each(ctx, actions["job.now"], f.Namespace, v.GetGroups()[0].GetJobs())
+}

@@ -1,0 +1,121 @@
+package dashboard
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/google/go-cmp/cmp"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+func (n *node) CountJobs(context.Context, *connect.Request[apiv1.CountJobsRequest]) (*connect.Response[apiv1.CountJobsResponse], error) {
+	counts := &apiv1.JobCounts{Name: evil, Jobs: 1234, States: map[string]uint64{"PENDING": 1200, "THROTTLED": 34}}
+	return answer(&apiv1.CountJobsResponse{Total: counts, Groups: []*apiv1.JobCounts{counts}})
+}
+
+func (n *node) ListRetries(_ context.Context, r *connect.Request[apiv1.ListRetriesRequest]) (*connect.Response[apiv1.ListRetriesResponse], error) {
+	job := id
+	if r.Msg.GetFingerprint() != "" {
+		job = fmt.Sprintf("of %s in %s", r.Msg.GetFingerprint(), r.Msg.GetQueue())
+	}
+	return answer(&apiv1.ListRetriesResponse{Groups: []*apiv1.RetryGroup{{Fingerprint: "ff", ErrorType: evil, Message: evil, Count: 1, Tasks: []string{evil}, Jobs: []string{job}}}})
+}
+
+func (n *node) RetryNow(_ context.Context, r *connect.Request[apiv1.RetryNowRequest]) (*connect.Response[apiv1.RetryNowResponse], error) {
+	n.done = append(n.done, "now "+r.Msg.GetId())
+	return answer(&apiv1.RetryNowResponse{})
+}
+
+func (n *node) GetHistory(context.Context, *connect.Request[apiv1.GetHistoryRequest]) (*connect.Response[apiv1.GetHistoryResponse], error) {
+	spike, version := &apiv1.HistoryPoint{Failed: 9}, &apiv1.HistoryMark{AtMs: 60_000, Kind: "VERSION", Name: evil}
+	return answer(&apiv1.GetHistoryResponse{
+		StartMs: 60_000, StepMs: 30_000, Points: []*apiv1.HistoryPoint{{Failed: 1}, spike}, Marks: []*apiv1.HistoryMark{version},
+		Totals: []*apiv1.HistoryTotal{{Task: evil, Total: spike, Version: version}},
+	})
+}
+
+func TestCharts_PeakLinksToItsJobs(t *testing.T) {
+	_, at := serve(t)
+	want := `href="jobs?errors=1&amp;namespace=eu&amp;since=1970-01-01T00%3A01%3A30&amp;task=mail&amp;time=ACTIVE&amp;until=1970-01-01T00%3A02%3A00"`
+	if _, body := get(t, at+"tasktype?name=mail&namespace=eu"); !strings.Contains(body, want) {
+		t.Errorf("no %s in\n%s", want, body)
+	}
+}
+
+func TestJobs_TabsKeepTheFilter(t *testing.T) {
+	_, at := serve(t)
+	_, body := get(t, at+"jobs?queue=mail&state=pending")
+	for _, want := range []string{`href="jobs?queue=mail">All`, `href="jobs?queue=mail&amp;state=PENDING" aria-current="true">Pending <span class="count pending">1,200`} {
+		if !strings.Contains(body, want) {
+			t.Errorf("no %s in\n%s", want, body)
+		}
+	}
+}
+
+// A time that is ignored would widen a bulk action.
+func TestJobs_RejectAnInvalidTime(t *testing.T) {
+	_, at := serve(t)
+	for _, page := range []string{"jobs?since=yesterday", "bulk?do=retry&state=FAILURE&until=0001-01-01T00:00"} {
+		if status, body := get(t, at+page); status != http.StatusNotFound || !strings.Contains(body, "invalid time") {
+			t.Errorf("%s: %d", page, status)
+		}
+	}
+}
+
+func TestBulk_Selection(t *testing.T) {
+	n, at := serve(t)
+	for query, want := range map[string]string{
+		"do=retry&job=gone&job=" + id: "1 job will be retried", "do=cancel&job=" + id: "Select at least one job", "do=retry&state=FAILURE": "Select at least one job",
+	} {
+		if _, body := get(t, at+"bulk?selected=1&"+query); !strings.Contains(body, want) {
+			t.Errorf("%s: %s", query, body)
+		}
+	}
+	form := url.Values{"do": {"jobs.all"}, "act": {"retry"}, "jobs": {"1"}, "name": {"chosen"}, "job": {"chosen"}, "state": {"FAILURE"}, "queue": {"mail"}}
+	if status, to, _ := submit(t, at, "jobs", form); status != http.StatusSeeOther || to != "jobs?queue=mail&state=FAILURE" || !cmp.Equal(n.done, []string{"retry chosen"}) {
+		t.Errorf("%d to %s, %v", status, to, n.done)
+	}
+}
+
+func TestRetries_NowHitsItsGroup(t *testing.T) {
+	n, at := serve(t)
+	if status, _, _ := submit(t, at, "retries", url.Values{"do": {"retries.now"}, "name": {"ff"}, "queue": {"mail"}}); status != http.StatusSeeOther || !cmp.Equal(n.done, []string{"now of ff in mail"}) {
+		t.Errorf("%d, %v", status, n.done)
+	}
+}
+
+func TestAlerts(t *testing.T) {
+	queues := []*apiv1.Queue{
+		{Name: "idle"}, {Name: "burst", Pending: 9, Slots: 1, OldestWaitMs: 4000, ThrottledWaitMs: 4000},
+		{Name: "held", Pending: 9, Slots: 1, OldestWaitMs: 5000, ThrottledWaitMs: 5000}, {Name: "long", Pending: 9, Slots: 1, OldestWaitMs: 60_000},
+		{Name: "off", Pending: 1, Paused: true, Slots: 1},
+	}
+	ago := time.Now().Add(-2 * time.Minute).UnixMilli()
+	workers := []*apiv1.Worker{
+		{Name: "a", Kinds: []*apiv1.TaskKind{{Name: "served"}}, Running: []*apiv1.RunningTask{{Task: "lengthy", SinceMs: ago}, {Task: "flaky", SinceMs: ago}}},
+		{Name: "b", Stuck: 1},
+	}
+	pending := map[string]uint64{"PENDING": 1}
+	totals := []*apiv1.HistoryTotal{
+		{Task: "flaky", Total: &apiv1.HistoryPoint{Succeeded: 100, Failed: 9, RunP99Ms: 50}}, {Task: "rare", Total: &apiv1.HistoryPoint{Failed: 4}},
+		{Task: "broken", Total: &apiv1.HistoryPoint{Succeeded: 45, Failed: 5}}, {Task: "lengthy", Total: &apiv1.HistoryPoint{Succeeded: 1, RunP99Ms: 100_000}},
+	}
+	var got []string
+	for _, a := range alertsOf("", nil, queues, workers, []*apiv1.JobCounts{{Name: "served", States: pending}, {Name: "typo", States: pending}}, totals) {
+		got = append(got, a.Title)
+	}
+	want := []string{
+		"No worker runs task typo", "Task broken is failing", "Worker b is stuck",
+		"Queue held is throttled", "Queue long is backed up", "Queue off is paused", "An attempt of flaky is slow",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}

@@ -1,0 +1,132 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"slices"
+
+	"github.com/fanfold/fanfold/cluster/glance"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// overviewRows is the length of each table of the overview.
+const overviewRows = 6
+
+type overviewView struct {
+	Status            *apiv1.ClusterStatusResponse
+	Reached           int
+	Rates             *glance.Rates // nil: not known yet
+	Alerts            lines[alert]
+	Counts            *countsView
+	History           *historyView
+	Queues            []*apiv1.Queue
+	Workers           int
+	Slots, Used       uint64
+	Waiting           uint64
+	Longest           int64 // that a task waits, in milliseconds
+	Succeeded, Failed uint64
+	Running           []runningTask // the longest
+	NewestFailures    []*apiv1.DeadJob
+}
+
+type runningTask struct {
+	*apiv1.RunningTask
+	Worker string
+}
+
+func (d *dashboard) overview(ctx context.Context, q url.Values, seen *memory) (any, error) {
+	defer seen.timed()()
+	ns, s := q.Get("namespace"), seen.cluster
+	if s == nil {
+		return nil, seen.unknown
+	}
+	queues, err := call(ctx, d.api.ListQueues, &apiv1.ListQueuesRequest{Namespace: ns, Consistency: stale})
+	if err != nil {
+		return nil, err
+	}
+	workers, err := d.listWorkers(ctx, ns)
+	if err != nil {
+		return nil, err
+	}
+	dead, err := call(ctx, d.api.ListDead, &apiv1.ListDeadRequest{Namespace: ns, PageSize: overviewRows, Consistency: stale})
+	if err != nil {
+		return nil, err
+	}
+	v := &overviewView{
+		Status: s, Reached: glance.Reached(s.GetNodes()), Rates: seen.rates.Next(s.GetCounters()), Queues: glance.Fullest(queues.GetQueues()),
+		Workers: len(workers), NewestFailures: dead.GetJobs(),
+	}
+	if v.Counts, err = d.counts(ctx, filter{Namespace: ns, State: "none"}, "TASK"); err != nil {
+		return nil, err
+	}
+	if v.History, err = d.history(ctx, q, &apiv1.GetHistoryRequest{Totals: true}); err != nil {
+		return nil, err
+	}
+	for _, queue := range v.Queues {
+		v.Waiting += queue.GetPending()
+		v.Used += queue.GetStarted()
+		v.Longest = max(v.Longest, queue.GetOldestWaitMs())
+	}
+	for _, t := range v.History.Totals {
+		if t.GetQueue() != "" {
+			v.Succeeded, v.Failed = v.Succeeded+t.GetTotal().GetSucceeded(), v.Failed+t.GetTotal().GetFailed()
+		}
+	}
+	for _, w := range workers {
+		v.Slots += slotsOf(w)
+		for _, r := range w.GetRunning() {
+			v.Running = append(v.Running, runningTask{r, w.GetName()})
+		}
+	}
+	slices.SortStableFunc(v.Running, func(a, b runningTask) int { return cmp.Compare(a.GetSinceMs(), b.GetSinceMs()) })
+	v.Alerts = firstOf(alertsOf(ns, s, v.Queues, workers, v.Counts.Groups, v.History.Totals), maxAlerts)
+	v.Queues, v.Running = firstOf(v.Queues, overviewRows).Rows, firstOf(v.Running, overviewRows).Rows
+	return v, nil
+}
+
+// listWorkers lists those with stuck handlers first.
+func (d *dashboard) listWorkers(ctx context.Context, namespace string) ([]*apiv1.Worker, error) {
+	res, err := call(ctx, d.api.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace, WithRunning: true, Consistency: stale})
+	slices.SortStableFunc(res.GetWorkers(), func(a, b *apiv1.Worker) int {
+		return cmp.Or(cmp.Compare(b.GetStuck(), a.GetStuck()), cmp.Compare(a.GetName(), b.GetName()))
+	})
+	return res.GetWorkers(), err
+}
+
+func (d *dashboard) workers(ctx context.Context, q url.Values, seen *memory) (any, error) {
+	defer seen.timed()()
+	all, err := d.listWorkers(ctx, q.Get("namespace"))
+	return first(all), err
+}
+
+func sumSlots(queues []*apiv1.QueueSlots) (n uint64) {
+	for _, q := range queues {
+		n += uint64(q.GetSlots())
+	}
+	return n
+}
+
+// slotsOf counts shared slots once.
+func slotsOf(w *apiv1.Worker) uint64 { return cmp.Or(uint64(w.GetSlots()), sumSlots(w.GetQueues())) }
+
+func serves(w *apiv1.Worker, queue string) bool {
+	return slices.ContainsFunc(w.GetQueues(), func(q *apiv1.QueueSlots) bool { return q.GetQueue() == queue })
+}
+
+func runs(w *apiv1.Worker, task string) bool {
+	return slices.ContainsFunc(w.GetKinds(), func(k *apiv1.TaskKind) bool { return k.GetName() == task })
+}
+
+type clusterView struct {
+	*apiv1.ClusterStatusResponse
+	History *historyView // nil for a user who may see only some namespaces
+}
+
+func (d *dashboard) cluster(ctx context.Context, q url.Values, seen *memory) (any, error) {
+	if seen.cluster == nil {
+		return nil, seen.unknown
+	}
+	h, _ := d.history(ctx, q, &apiv1.GetHistoryRequest{Cluster: true})
+	return &clusterView{seen.cluster, h}, nil
+}
