@@ -28,7 +28,7 @@ type devFlags struct {
 	api, raft              string
 	data, kill, log        string
 	demo, keep, open       bool
-	chaos                  bool
+	chaos, sample          bool
 	seed                   uint64
 	ttl                    time.Duration
 }
@@ -36,12 +36,15 @@ type devFlags struct {
 func (a *app) dev() *cobra.Command {
 	var f devFlags
 	cmd := &cobra.Command{
-		Use:   "dev [--nodes 1|3] [--api ADDR] [--raft ADDR] [--chaos | --demo [PATH]]",
+		Use:   "dev [--nodes 1|3] [--api ADDR] [--raft ADDR] [--sample | --chaos | --demo [PATH]]",
 		Short: "Run a local development cluster, or the demo",
 		Long: `Runs a local cluster until Ctrl-C, and prints its addresses. A single node runs in this process;
 three or five run as separate processes. Data goes to a temporary directory that is removed on
 exit, unless you pass --data or --keep. --api and --raft set the first node's listen addresses;
 --address and FANFOLD_ADDR affect only clients.
+
+With --sample, also runs the workers and traffic of a small shop, with five incidents to find in
+the dashboard.
 
 With --chaos, kills, freezes and partitions the nodes on a seeded schedule while your own workers
 and clients run. The nodes listen on consecutive ports from --api: 7400, 7402 and 7404 by default.
@@ -66,6 +69,9 @@ independent programs. Any difference exits with 1.`,
 			}
 			if err := f.checkChaos(); err != nil {
 				return err
+			}
+			if f.sample && (f.demo || f.chaos || f.data != "") {
+				return exit.Usagef("--sample needs a temporary cluster of its own: omit --data, --chaos and --demo")
 			}
 			if f.seed == 0 {
 				f.seed = rand.Uint64()
@@ -95,6 +101,7 @@ independent programs. Any difference exits with 1.`,
 	flags.BoolVar(&f.open, "open", false, "open the dashboard in a browser")
 	flags.BoolVar(&f.keep, "keep", false, "keep the temporary data directory on exit")
 	flags.StringVar(&f.log, "log", "warn", "log level of the in-process node (single node, without --demo)")
+	flags.BoolVar(&f.sample, "sample", false, "fill the dashboard with a sample workload")
 	flags.BoolVar(&f.chaos, "chaos", false, "inject node and network faults, and report on exit")
 	flags.BoolVar(&f.demo, "demo", false, "run the demo on the directory PATH, then exit")
 	flags.IntVar(&f.workers, "workers", 3, "demo: number of worker processes")
@@ -166,8 +173,11 @@ func (a *app) devEmbedded(ctx context.Context, f devFlags, dir string) error {
 		return err
 	}
 	config := cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger, Version: buildVersion(), WebhookAllow: loopback}
+	stopSample := func() {}
+	defer func() { stopSample() }()
 	return runNode(ctx, config, func() {
 		fmt.Fprintf(a.out, "One node is running in this process.\n  API   %s\n  data  %s\n", api, dir)
+		stopSample = a.startSample(ctx, f, []string{api})
 		a.firstCommand([]string{api}, f.open)
 	})
 }
@@ -195,6 +205,7 @@ func (a *app) devCluster(ctx context.Context, f devFlags, dir string) error {
 	for _, node := range c.Nodes {
 		fmt.Fprintf(a.out, "  %s  pid %-7d API %s  Raft %s\n", node.ID, node.Process.PID(), node.API, node.Raft)
 	}
+	defer a.startSample(ctx, f, c.Addresses())()
 	a.firstCommand(c.Addresses(), f.open)
 	ticker := time.NewTicker(500 * time.Millisecond)
 	defer ticker.Stop()

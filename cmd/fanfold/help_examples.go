@@ -98,6 +98,7 @@ var examples = map[string][]string{
 	"fanfold debug skip":   {"fanfold debug skip --data /var/lib/fanfold 48213"},
 	"fanfold dev": {
 		"fanfold dev --open",
+		"fanfold dev --sample --open",
 		"fanfold dev --nodes 3 --data cluster",
 		"fanfold dev --nodes 3 --chaos --seed 42",
 		"fanfold dev --nodes 3 --demo ./docs",

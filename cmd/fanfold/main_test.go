@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -45,7 +46,14 @@ func TestScripts(t *testing.T) {
 // scriptParams are those of the scripts in a folder.
 func scriptParams(dir string) testscript.Params {
 	return testscript.Params{
-		Dir: dir,
+		Dir:             dir,
+		ContinueOnError: os.Getenv("FANFOLD_SCREENSHOTS") != "", // take them all
+		Condition: func(name string) (bool, error) {
+			if name != "axe" {
+				return false, fmt.Errorf("unknown condition %q", name)
+			}
+			return os.Getenv("FANFOLD_AXE") != "", nil
+		},
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("HOME", env.WorkDir)
 			env.Setenv("TMPDIR", env.WorkDir)
@@ -89,6 +97,11 @@ func scriptParams(dir string) testscript.Params {
 			"decoder": scriptDecoder,
 			"press":   scriptPress,
 			"types":   scriptTypes,
+			"checks":  scriptChecks,
+			"follow":  scriptFollow,
+			"spike":   scriptSpike,
+			"audit":   scriptAudit,
+			"address": scriptAddress,
 
 			"curl":    scriptCurl,
 			"page":    scriptPage,

@@ -29,7 +29,8 @@ func scriptBrowser(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	from, answers, err := os.Pipe()
 	ts.Check(err)
-	cmd := exec.Command("chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--remote-debugging-pipe",
+	cmd := exec.Command("chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--disable-background-networking",
+		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--remote-debugging-pipe",
 		"--user-data-dir="+ts.MkAbs("chromium"), "about:blank")
 	cmd.ExtraFiles = []*os.File{orders, answers} // 3 and 4
 	ts.Check(cmd.Start())
@@ -40,13 +41,14 @@ func scriptBrowser(ts *testscript.TestScript, neg bool, args []string) {
 		_ = to.Close()
 		_ = from.Close()
 	})
-	ts.Check(from.SetReadDeadline(time.Now().Add(2 * time.Minute)))
+	ts.Check(from.SetReadDeadline(time.Now().Add(20 * time.Minute)))
 	b := &browser{to: to, from: bufio.NewReader(from)}
 	var target struct{ TargetID string }
 	ts.Check(b.call("Target.createTarget", map[string]any{"url": "about:blank"}, &target))
 	var session struct{ SessionID string }
 	ts.Check(b.call("Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &session))
 	b.session = session.SessionID
+	b.resize(ts, 1360)
 	*ts.Value("browser").(*browser) = *b
 }
 
@@ -93,7 +95,7 @@ func (b *browser) eval(script string) (string, error) {
 		Result           struct{ Value any }
 		ExceptionDetails *struct{ Text string }
 	}
-	if err := b.call("Runtime.evaluate", map[string]any{"expression": script, "returnByValue": true}, &out); err != nil {
+	if err := b.call("Runtime.evaluate", map[string]any{"expression": script, "returnByValue": true, "awaitPromise": true}, &out); err != nil {
 		return "", err
 	}
 	if out.ExceptionDetails != nil {
@@ -105,7 +107,7 @@ func (b *browser) eval(script string) (string, error) {
 // until asks the page again and again: it moves by itself, and another may be on its way.
 func (b *browser) until(ts *testscript.TestScript, what, script string, ok func(string) bool) {
 	var last string
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(45 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if got, err := b.eval(script); err == nil {
 			if last = got; ok(got) {
 				return
@@ -168,4 +170,10 @@ func scriptTypes(ts *testscript.TestScript, neg bool, args []string) {
 		if (field) field.value = text;
 		return field ? "typed" : "no field";
 	})(`+strings.TrimSpace(string(texts))+`)`, func(got string) bool { return got == "typed" })
+}
+
+// checks NAME: clicks on the first check box with that name.
+func scriptChecks(ts *testscript.TestScript, neg bool, args []string) {
+	b := ts.Value("browser").(*browser)
+	b.until(ts, "there is no check box "+args[0], `document.getElementsByName("`+args[0]+`")[0].click()`, func(string) bool { return true })
 }
