@@ -28,8 +28,9 @@ func randomCommands(t *testing.T, first ...*fsmpb.Command) {
 		s := fsmtest.NewScript(t, rt)
 		defer func() { s.H.M.Close() }()
 		s.H.Apply(first...)
+		var outside monitor
 		rt.Repeat(map[string]func(*rapid.T){
-			"":         s.Check,
+			"":         func(t *rapid.T) { s.Check(t); outside.check(t, s.H.M) },
 			"submit":   s.Submit,
 			"open":     s.Open,
 			"close":    s.Close,

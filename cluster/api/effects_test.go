@@ -46,7 +46,7 @@ func submitJob(t *testing.T, client apiv1connect.FanfoldClient, j *apiv1.Job) (i
 
 // noQueueEffect lists the calls that change something and yet are not limited by a queue scope: they
 // manage the life cycle of existing jobs, concern no queue, or check the queues that they name.
-const noQueueEffect = `CancelJob RetryJob StartJob PauseJob ResumeJob PurgeJob DiscardJob StartRedrive StopRedrive PreviewRerun
+const noQueueEffect = `CancelJob RetryJob RetryNow StartJob PauseJob ResumeJob PurgeJob DiscardJob StartRedrive StopRedrive PreviewRerun
 	ListAudit ReplayDelivery PutChunk SubmitJobs SubmitStream SetBudget SetNamespace DeleteNamespace TransferLeadership HashState`
 
 // TestScope_IsCheckedOnEveryEffect makes each call about things in the token's queue, and in another.
