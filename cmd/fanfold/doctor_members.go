@@ -43,11 +43,15 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 	if err := survey.Conflict(); err != nil {
 		return append(all, finding{"cluster", bad, err.Error(), twoClustersAdvice})
 	}
-	if newest == nil {
+	if newest == nil || len(newest.GetAbsentFounders()) > 0 {
 		return all
 	}
 	identities, foreign := examineIdentities(survey)
-	return slices.Concat(all, identities, examineStatus(newest, foreign), examineIncidents(newest), examineQueues(ctx, client))
+	all = slices.Concat(all, identities, examineStatus(newest, foreign), examineIncidents(newest))
+	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
+		return all
+	}
+	return append(all, examineQueues(ctx, client)...)
 }
 
 // nodesOf returns the probes of the given addresses, and then those of the other running members.

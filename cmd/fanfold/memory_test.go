@@ -1,0 +1,40 @@
+package main
+
+import (
+	"os/exec"
+	"regexp"
+	"runtime"
+	"strconv"
+	"testing"
+)
+
+func TestMemoryLimit_Flag(t *testing.T) {
+	for flag, want := range map[string]int64{"none": 0, "256MiB": 256 << 20, "1Gi": 1 << 30, "2GB": 2e9} {
+		if got, err := memoryLimit(flag); got != want || err != nil {
+			t.Errorf("%s: got %d, %v", flag, got, err)
+		}
+	}
+	for _, flag := range []string{"256", "0", "64MiB", "-1GB", "lots"} {
+		if _, err := memoryLimit(flag); err == nil {
+			t.Errorf("%s is accepted", flag)
+		}
+	}
+}
+
+// Without the limit, a node takes about 400 MiB for this load.
+func TestMemoryLimit_ANodeStaysBelowIt(t *testing.T) {
+	if testing.Short() || runtime.GOOS != "linux" {
+		t.Skip("starts processes, and reads /proc")
+	}
+	t.Parallel()
+	cmd := exec.CommandContext(t.Context(), "fanfold", "bench", "drain", "--tasks", "15000", "--payload", "16000", "--data", t.TempDir())
+	cmd.Env = append(cmd.Environ(), "FANFOLD_CONFIG_MEMORY=256MiB", "GOGC=", "GOMEMLIMIT=")
+	out, err := cmd.CombinedOutput()
+	peak := regexp.MustCompile(`(\d+) MiB`).FindSubmatch(out)
+	if err != nil || peak == nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	if mib, _ := strconv.Atoi(string(peak[1])); mib == 0 || mib >= 256 {
+		t.Errorf("the node's peak resident size is %d MiB", mib)
+	}
+}
