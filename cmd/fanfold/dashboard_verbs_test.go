@@ -51,6 +51,9 @@ func TestDashboard_HasAControlForEachVerb(t *testing.T) {
 			if name == "worker exec" || name == "worker watch" { // it is a worker, on the machine where it is typed
 				continue
 			}
+			if name == "job table" { // it reads the data store, to which nodes have no access
+				continue
+			}
 			verbs++
 			if at := controls[name]; at == "" || !has(pages.String(), at) {
 				t.Errorf("`fanfold %s` has no counterpart in the dashboard (%q)", name, at)
