@@ -124,7 +124,9 @@ func (d *direction) wait(p piece, done <-chan struct{}) bool {
 	if f, _ := d.get(); f.BytesPerSecond > 0 {
 		pause = max(pause, 0) + time.Duration(len(p.data))*time.Second/time.Duration(f.BytesPerSecond)
 	}
-	if pause > 0 {
+	if pause > 0 && pause < time.Millisecond {
+		sleepBriefly(pause)
+	} else if pause > 0 {
 		timer := time.NewTimer(pause)
 		defer timer.Stop()
 		select {
