@@ -22,12 +22,12 @@ var bound = regexp.MustCompile(`^(max|Max|min)[A-Z]|(Max|Min|Limit)(MS)?$`)
 // inner are the constants of that kind that nobody meets from outside: pieces of work in an entry, caches, buffers, texts for people
 // that are cut. A new one is here, or on the page.
 var inner = map[string]string{
-	"dag":         "DefaultCrashLimit MaxFactorMilli MaxPriority maxCycleNames maxExprText maxProblems",
+	"dag":         "DefaultCrashLimit MaxFactorMilli MaxPriority maxScope maxCycleNames maxExprText maxProblems",
 	"fsm/batches": "ForgetMax SweepMax otherBatchesMax",
 	"fsm/dead":    "deadMessageMax reasonMax",
 	"fsm/entry":   "packMax packMin",
-	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax blockMax expireMax grantMax jobCacheMax maxEpoch partitionInputMax pauseMaxMS " +
-		"maxFeed maxMeters maxParkedSeen maxSamples maxIdle maxOperationCost maxRecentIncidents maxReleasedJobs maxRunKeys maxSuspects minRecheckMS minTrialMS queuesMax recentMax scansMax",
+	"fsm/kernel": "CarryInputMax CarryResultMax FireMax WeightMax maxBatches maxHeldTasks maxScale maxSharedChanges expireMax grantMax jobCacheMax maxEpoch partitionInputMax pauseMaxMS " +
+		"maxFeed maxMeters maxParkedSeen maxSamples maxIdle maxOperationCost maxRecentIncidents maxReleasedJobs maxRunKeys maxSuspects minRecheckMS minTrialMS queuesMax recentMax",
 	"fsm/queues":    "boundMax purgeKeysMax purgeStepsMax retireMax",
 	"fsm/record":    "DutyJobLimit TagLimit",
 	"fsm/schedules": "PassesMax SetBackMax cancelMax countMax missedLimit noteMax pastMax timeMaxMS zoneDataMax zonesMax",
@@ -39,7 +39,7 @@ var inner = map[string]string{
 	"cluster":       "deliveryErrorMax gapAgeMax maxPendingHashes misreadMax",
 	"cluster/api": "answerMax chunksMax deadGroupsMax drainMax durationMaxMS errorTypeMax holdMax instantMinMS noteMax peersMax needsMax previewMax " +
 		"maxRetryExamples maxRetryGroups maxRetryTasks maxRunningListed reasonMax rollMax timeMaxMS ttlMaxMS ttlMinMS unknownMax waitMax watchMin",
-	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxWrapped maxFlights maxLogMessage maxMessage maxReportBytes maxReports maxSessionLog maxTaskLog missesMax overridesMax",
+	"sdk": "backoffMax decodeMax maxBatch maxBytes maxErrorType maxFailureLines maxWrapped maxFlights maxLogMessage maxMessage maxReportBytes maxReports maxSessionLog maxTaskLog maxPolls streamFailuresMax overridesMax",
 }
 
 // TestLimits_ThePageHasThoseOfTheCode compares each limit of the page with its constants, so that those of the client and of the
