@@ -58,7 +58,7 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	var said excerpt
 	cmd.Stdout, cmd.Stderr = out, &said
 	var stopped atomic.Bool
-	err = program.RunGroup(cmd, func() { stopped.Store(true) })
+	err = program.RunGroup(cmd, func() { stopped.Store(true) }, func() {})
 	end.Took = time.Since(end.Started)
 	if cmd.ProcessState == nil {
 		end.Code, end.Final, end.State, end.told = notStarted, true, "cannot start the command: "+err.Error(), ctx.Err() != nil
@@ -68,6 +68,9 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 		end.Printed = info.Size()
 	}
 	end.Code, end.Signal, end.State, end.Said = cmd.ProcessState.ExitCode(), signalOf(cmd.ProcessState), cmd.ProcessState.String(), said.String()
+	if errors.Is(err, exec.ErrWaitDelay) {
+		end.Said += "warning: the command left a process running, which was killed; its output may be incomplete\n"
+	}
 	if end.told = stopped.Load() && ctx.Err() != nil; stopped.Load() && !end.told {
 		end.Code, end.State = -1, fmt.Sprintf("timed out after %v", timeout) // even if it caught the signal and exited with 0
 	}

@@ -11,7 +11,7 @@ import (
 // runGroup runs a command in a process group of its own, so that all that it starts ends with it, and Ctrl-C on the worker's terminal
 // reaches only the worker. When the command's context ends, told is called and the group is asked to end; what is left of it when the
 // command has ended, or after WaitDelay, is killed.
-func runGroup(cmd *exec.Cmd, told func()) error {
+func runGroup(cmd *exec.Cmd, told, exited func()) error {
 	cmd.SysProcAttr = group()
 	cmd.Cancel = func() error {
 		told()
@@ -25,6 +25,7 @@ func runGroup(cmd *exec.Cmd, told func()) error {
 	}
 	defer watch(guard, cmd.Process.Pid)()
 	err := cmd.Wait()
+	exited()
 	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	return err
 }

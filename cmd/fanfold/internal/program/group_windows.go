@@ -9,7 +9,7 @@ import (
 
 // runGroup runs a command in a job object, which ends all that the command has started, and ends with the worker. Windows has no way to
 // ask a program without a window to end, so it is ended at once.
-func runGroup(cmd *exec.Cmd, told func()) error {
+func runGroup(cmd *exec.Cmd, told, exited func()) error {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
 		return err
@@ -34,5 +34,6 @@ func runGroup(cmd *exec.Cmd, told func()) error {
 		_ = windows.AssignProcessToJobObject(job, process) // one that has ended already needs none
 		_ = windows.CloseHandle(process)
 	}
+	defer exited()
 	return cmd.Wait()
 }

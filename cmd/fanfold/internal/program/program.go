@@ -82,7 +82,7 @@ func (p *Program) Run(ctx context.Context, input json.RawMessage) (json.RawMessa
 	cmd.Stdout, cmd.Stderr = out, log
 	var told atomic.Bool // to end
 	cmd.WaitDelay = killAfter
-	err := runGroup(cmd, func() { told.Store(true) })
+	err := runGroup(cmd, func() { told.Store(true) }, func() {})
 	log.end()
 	switch {
 	case told.Load() && errors.Is(context.Cause(ctx), errTooLong):

@@ -69,7 +69,7 @@ func (r *runner) run(task context.Context, command string, in io.Reader, out io.
 	cmd.Env, cmd.WaitDelay = slices.Concat(r.env, environment(ctx)), killAfter
 	said := diagnostics{say: r.say}
 	var copyErr error
-	startErr, err := withPipes(cmd, in, func(stdout io.Reader) {
+	startErr, err := withPipes(ctx, cmd, in, func(stdout io.Reader) {
 		if _, copyErr = io.CopyBuffer(out, stdout, make([]byte, pipeSize/4)); copyErr != nil {
 			cancel()
 		}
@@ -117,7 +117,7 @@ const pipeSize = 1 << 20
 
 // withPipes runs a command, feeds it in, and has two functions read its outputs to their ends. It
 // returns the error of the command and that of the pipes.
-func withPipes(cmd *exec.Cmd, in io.Reader, stdout, stderr func(io.Reader)) (ran, err error) {
+func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr func(io.Reader)) (ran, err error) {
 	var ends [6]*os.File // the read and write ends for each of the three streams
 	defer func() {
 		for _, end := range ends {
@@ -138,15 +138,26 @@ func withPipes(cmd *exec.Cmd, in io.Reader, stdout, stderr func(io.Reader)) (ran
 		_, _ = io.Copy(ends[1], in) // the command need not read it all, and in remembers its own errors
 		_ = ends[1].Close()
 	})
-	copying.Go(func() { stdout(outputs[0]) })
+	drained := make(chan struct{})
+	copying.Go(func() {
+		defer close(drained)
+		stdout(outputs[0])
+	})
 	copying.Go(func() { stderr(outputs[1]) })
-	ran = program.RunGroup(cmd, func() {})
+	ran = program.RunGroup(cmd, func() {}, func() {
+		// As in a shell pipeline, the output ends with its last writer, such as the a in tee >(a).
+		_ = ends[3].Close()
+		outputs[0].expire()
+		select {
+		case <-drained:
+		case <-ctx.Done():
+		}
+	})
 	for _, i := range []int{0, 1, 3, 5} {
 		_ = ends[i].Close()
 	}
 	for _, o := range outputs {
-		o.exited.Store(true)
-		o.setDeadline()
+		o.expire()
 	}
 	copying.Wait()
 	return ran, nil
@@ -159,6 +170,11 @@ type outputPipe struct {
 	exited atomic.Bool
 }
 
+func (o *outputPipe) expire() {
+	o.exited.Store(true)
+	o.setDeadline()
+}
+
 func (o *outputPipe) setDeadline() { _ = o.pipe.SetReadDeadline(time.Now().Add(killAfter)) }
 
 func (o *outputPipe) Read(to []byte) (int, error) {
@@ -167,7 +183,8 @@ func (o *outputPipe) Read(to []byte) (int, error) {
 	}
 	n, err := o.pipe.Read(to)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = errors.New("the command has exited, but a process that it started keeps its output open")
+		err = errors.New("the command has exited, but a process that it started keeps its output open: " +
+			"append `| cat` to wait for it, or redirect its output")
 	}
 	return n, err
 }
