@@ -9,10 +9,9 @@ import (
 	"hash"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -47,15 +46,9 @@ func remember(ctx context.Context, reuse data.Reuse, command template, in *input
 // version is a hash of the programs and files that are named in a command: a script that was changed does something else.
 func (t template) version() string {
 	sum := sha256.New()
-	for _, arg := range t.args {
-		for _, word := range append(strings.Fields(arg), arg) {
-			if path, err := exec.LookPath(word); err == nil {
-				word = path
-			}
-			if info, err := os.Stat(word); err != nil || !info.Mode().IsRegular() || hashFile(sum, word) != nil {
-				continue // a word that is no file, or none that we may read
-			}
-			fmt.Fprintf(sum, "%q", word)
+	for _, path := range program.NamedFiles(t.args...) {
+		if hashFile(sum, path) == nil { // otherwise we may not read it
+			fmt.Fprintf(sum, "%q", path)
 		}
 	}
 	return hex.EncodeToString(sum.Sum(nil))

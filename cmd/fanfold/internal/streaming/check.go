@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -38,7 +39,7 @@ func (c *Config) check(ctx context.Context) error {
 		return c.checkRemote()
 	}
 	for _, command := range c.Spec.commands() {
-		if _, err := exec.LookPath(command); err != nil && !isShellLine(command) {
+		if _, err := exec.LookPath(command); err != nil && !program.IsShellLine(command) {
 			hint := "give the command's path, or add it to PATH"
 			if isFile(command) {
 				hint = "make the script executable and name it with its directory, as in ./script, or give its interpreter"
@@ -98,7 +99,7 @@ func (c *Config) checkRemote() (err error) {
 		if !utf8.ValidString(command) {
 			return exit.Usagef("with --remote, a command must be valid UTF-8: put it in a script")
 		}
-		for _, words := range simpleCommands(command) {
+		for _, words := range program.SimpleCommands(command) {
 			if first := words[0]; strings.Contains(first, "/") && filepath.IsLocal(first) && isFile(first) {
 				c.Files = append(c.Files, first)
 			}
@@ -160,14 +161,7 @@ func (c *Config) fingerprint(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	named := slices.Clone(c.Files)
-	for _, command := range c.Spec.commands() {
-		for _, words := range simpleCommands(command) {
-			program, _ := exec.LookPath(words[0])
-			named = append(append(named, program), words...)
-		}
-	}
-	for _, path := range named {
+	for _, path := range slices.Concat(c.Files, program.NamedFiles(c.Spec.commands()...)) {
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 			fmt.Fprintf(sum, "%q %d %d\n", path, info.Size(), info.ModTime().UnixNano())
 		}

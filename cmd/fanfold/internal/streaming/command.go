@@ -58,7 +58,7 @@ func (r *runner) run(task context.Context, command string, in io.Reader, out io.
 	ctx, cancel := context.WithCancel(task)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command)
-	if isShellLine(command) {
+	if program.IsShellLine(command) {
 		cmd = exec.CommandContext(ctx, "sh", "-c", command)
 	}
 	if r.dir != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -56,50 +57,10 @@ func (s *Spec) commands() []string {
 	return slices.DeleteFunc(all, func(command string) bool { return command == "" })
 }
 
-// isShellLine reports whether sh is to read a command.
-func isShellLine(command string) bool { return strings.ContainsAny(command, " \t\n") }
-
-// simpleCommands divides a shell line into the words of its commands. It knows quotes and operators
-// but expands nothing, so it serves only to recognize programs and the files that they read. It
-// leaves out the targets of >.
-func simpleCommands(line string) [][]string {
-	if !isShellLine(line) {
-		return [][]string{{line}}
-	}
-	var all [][]string
-	var words []string
-	var word []byte
-	var quote byte
-	target := false
-	line += "\n"
-	for i := 0; i < len(line); i++ {
-		switch c := line[i]; {
-		case c == '\\' && quote != '\'' && i+2 < len(line):
-			i++
-			word = append(word, line[i])
-		case quote != 0 && c == quote:
-			quote = 0
-		case quote == 0 && (c == '\'' || c == '"'):
-			quote = c
-		case quote != 0 || strings.IndexByte(" \t\n|&;()<>", c) < 0:
-			word = append(word, c)
-		default:
-			if len(word) > 0 && !target {
-				words = append(words, string(word))
-			}
-			target, word = c == '>' || target && len(word) == 0, nil
-			if strings.IndexByte("\n|&;()", c) >= 0 && len(words) > 0 && !target {
-				all, words = append(all, words), nil
-			}
-		}
-	}
-	return all
-}
-
 // endsInGrep reports whether a command's exit code is grep's, for which 1 means that no line has
 // matched. That is normal for one split of an input.
 func endsInGrep(command string) bool {
-	all := simpleCommands(command)
+	all := program.SimpleCommands(command)
 	if len(all) == 0 {
 		return false
 	}

@@ -1,23 +1,16 @@
 package streaming
 
-import (
-	"fmt"
-	"testing"
-)
+import "testing"
 
-func TestSimpleCommands_FindsProgramsAndTheFilesThatTheyRead(t *testing.T) {
-	for _, test := range []struct {
-		line, want string
-		grep       bool
-	}{
-		{"./a|b.py", `[["./a|b.py"]]`, false},
-		{`awk -f 'my tag.awk' <in\ put >> log`, `[["awk" "-f" "my tag.awk" "in put"]]`, false},
-		{`cut -f1|LC_ALL=C /bin/grep -E "a|b" 2>&1`, `[["cut" "-f1"] ["LC_ALL=C" "/bin/grep" "-E" "a|b" "2"]]`, true},
-		{"grep a >out; ./b && c 'grep'", `[["grep" "a"] ["./b"] ["c" "grep"]]`, false},
-		{`sed 'unclosed`, `[]`, false},
+func TestEndsInGrep(t *testing.T) {
+	for line, want := range map[string]bool{
+		"./a|b.py": false,
+		`cut -f1|LC_ALL=C /bin/grep -E "a|b" 2>&1`: true,
+		"grep a >out; ./b && c 'grep'":             false,
+		`sed 'unclosed`:                            false,
 	} {
-		if got := fmt.Sprintf("%q", simpleCommands(test.line)); got != test.want || endsInGrep(test.line) != test.grep {
-			t.Errorf("%s: got %s, ends in grep: %v", test.line, got, endsInGrep(test.line))
+		if got := endsInGrep(line); got != want {
+			t.Errorf("%s: got %v", line, got)
 		}
 	}
 }
