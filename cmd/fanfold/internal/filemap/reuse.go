@@ -63,7 +63,8 @@ func hashFile(sum hash.Hash, path string) error {
 	return errors.Join(err, file.Close())
 }
 
-// key identifies a result by the whole command and the content of its input files.
+// key identifies a result by the whole command and the content of its input files. It is "" for
+// a directory, whose content it does not cover.
 func (m *memory) key(in *input) (string, error) {
 	if m == nil {
 		return "", nil
@@ -76,7 +77,9 @@ func (m *memory) key(in *input) (string, error) {
 		fmt.Fprint(sum, in.listed)
 	}
 	for _, path := range in.values {
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+		if info, err := os.Stat(path); err == nil && info.IsDir() {
+			return "", nil
+		} else if err == nil && info.Mode().IsRegular() {
 			fmt.Fprintf(sum, "%d ", info.Size())
 			if err := hashFile(sum, path); err != nil {
 				return "", err
@@ -90,7 +93,7 @@ func (m *memory) key(in *input) (string, error) {
 func (r *runner) takeCached(ctx context.Context, in *input) (bool, error) {
 	result := &record{Stamps: r.in.stamps(in)}
 	key, err := r.memory.key(in)
-	if err != nil {
+	if key == "" || err != nil {
 		return false, err
 	}
 	var note made
@@ -116,7 +119,7 @@ func (m *memory) copy(ctx context.Context, note made, to io.Writer) (size int64,
 
 // keep caches the output in a file. before is the input's key from before the command ran.
 func (m *memory) keep(ctx context.Context, in *input, before, file string) error {
-	if m == nil {
+	if m == nil || before == "" {
 		return nil
 	}
 	if after, err := m.key(in); err != nil || after != before {
