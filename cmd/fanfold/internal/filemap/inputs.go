@@ -37,6 +37,8 @@ type inputs struct {
 	files   bool // they come from --input
 	bucket  bool // and are objects in a bucket
 	columns int  // how many positional placeholders there are
+
+	numbered []string // the keys that the journal has no number for yet
 }
 
 func (c *Config) inputs(ctx context.Context) (*inputs, error) {

@@ -37,6 +37,8 @@ type event struct {
 	Opened  *position `json:"opened,omitempty"`  // a run starts with this standard output
 	Shown   *position `json:"shown,omitempty"`   // an input's output was written to that file
 	Dropped *string   `json:"dropped,omitempty"` // the key of an input whose output is no longer kept
+	// Numbered are the keys of the files that get the next values of {#}.
+	Numbered []string `json:"numbered,omitempty"`
 	// Inherited is a job that a release without journals started. Its progress has to be trusted.
 	Inherited string `json:"inherited,omitempty"`
 }
@@ -56,6 +58,7 @@ type journal struct {
 
 	existed   bool
 	records   map[string]*record
+	numbers   map[string]int
 	stdout    position
 	inherited string
 }
@@ -68,7 +71,7 @@ func openJournal(dir string, fresh bool) (*journal, error) {
 	if err != nil {
 		return nil, exit.With(exit.Conflict, "wait for it to finish", fmt.Errorf("the same command line is already running (lock %s: %w)", dir, err))
 	}
-	j := &journal{dir: dir, lock: lock, records: map[string]*record{}}
+	j := &journal{dir: dir, lock: lock, records: map[string]*record{}, numbers: map[string]int{}}
 	if fresh {
 		_ = os.Truncate(j.path("journal"), 0) // not removed: a job without a journal counts as inherited
 		kept, _ := os.ReadDir(dir)
@@ -126,6 +129,9 @@ func (j *journal) apply(e event) {
 		j.records[*e.Dropped].Stdout = ""
 	case e.Inherited != "":
 		j.inherited = e.Inherited
+	}
+	for _, key := range e.Numbered {
+		j.numbers[key] = len(j.numbers) + 1
 	}
 }
 

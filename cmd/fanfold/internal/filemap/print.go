@@ -32,6 +32,11 @@ func (r *runner) replay() error {
 	if err := r.journal.append(event{Opened: &r.stdout}); err != nil {
 		return err
 	}
+	if len(r.in.numbered) > 0 {
+		if err := r.journal.append(event{Numbered: r.in.numbered}); err != nil {
+			return err
+		}
+	}
 	var consumed []*input // files that the command itself removed, and that no longer match
 	for _, key := range slices.Sorted(maps.Keys(r.journal.records)) {
 		if done := r.journal.records[key]; r.in.byKey[key] == nil && slices.Equal(done.Stamps, []string{""}) {

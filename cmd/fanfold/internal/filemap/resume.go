@@ -14,6 +14,7 @@ func (r *runner) check(ctx context.Context) error {
 	if err := r.settleInputs(ctx, r.journal.records); err != nil {
 		return err
 	}
+	r.keepNumbers()
 	if len(r.journal.records) == 0 {
 		return checkOverwrites(r.in)
 	}
@@ -43,6 +44,20 @@ func (r *runner) check(ctx context.Context) error {
 		fmt.Fprintf(r.Err, "%d outputs are missing or incomplete and will be recomputed\n", lost)
 	}
 	return checkOverwrites(r.in)
+}
+
+// keepNumbers gives files the {#} that they had in earlier runs, and new files higher ones. If the
+// numbers shifted when files come and go, `mv {} {#}.jpg` would overwrite its earlier results.
+func (r *runner) keepNumbers() {
+	if !r.in.files || !r.command.has(func(p placeholder) bool { return p.name == "#" }) {
+		return
+	}
+	for _, in := range r.in.list {
+		if in.number = r.journal.numbers[in.key]; in.number == 0 {
+			r.in.numbered = append(r.in.numbered, in.key)
+			in.number = len(r.journal.numbers) + len(r.in.numbered)
+		}
+	}
 }
 
 // resume continues the job of an earlier run if it covers exactly the pending inputs, so that they
