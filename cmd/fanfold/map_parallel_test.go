@@ -79,6 +79,8 @@ func TestMap_GivesTheOutputOfGNUParallel(t *testing.T) {
 		`parallel --tag 'echo {2/.}; echo {1//} {-1.} {#}' ::: a/b 'c d/e' ::: f/g.h`,
 		`parallel --colsep , echo '[{2}]' {3} {} :::: table`,
 		`parallel -j 50% --timeout 60 --halt now,fail=1 echo {#} {} :::: gaps ::: z z`,
+		`parallel echo {//} ::: https://host/a/b ./a/b link/../a//b a/b/ a/ /a / ''`,
+		`parallel echo [{/}] [{/.}] ::: ''`,
 		`parallel -j 1 echo {%} {} ::: a b`,
 		`parallel --dry-run 'wc -l < {} > {.}.count' ::: a.txt "it's here.txt" ''`,
 		`parallel --dry-run gzip -9 ::: a 'b c'`,

@@ -166,6 +166,9 @@ func (c *Config) readLines(path string) (lines []string, err error) {
 	for scanner.Scan() {
 		lines = append(lines, scanner.Text())
 	}
+	if len(lines) > 0 {
+		lines[0] = strings.TrimPrefix(lines[0], "\uFEFF") // the byte order mark of Windows programs
+	}
 	if errors.Is(scanner.Err(), bufio.ErrTooLong) {
 		return nil, fmt.Errorf("line %d of the input is longer than %d KiB (if NUL bytes separate the inputs, add -0)", len(lines)+1, lineMax>>10)
 	}

@@ -195,17 +195,34 @@ func (p placeholder) values(b binding, wordStart bool) []string {
 }
 
 func pathPart(path, part string) string {
+	if path == "" && part != "//" {
+		return ""
+	}
 	switch part {
 	case ".":
 		return strings.TrimSuffix(path, filepath.Ext(path))
 	case "/":
 		return filepath.Base(path)
 	case "//":
-		return filepath.Dir(path)
+		return dirname(path)
 	case "/.":
 		return strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	}
 	return path
+}
+
+// dirname is filepath.Dir without its cleaning, which breaks URLs and paths through symbolic links.
+func dirname(path string) string {
+	const separators = "/" + string(filepath.Separator)
+	trimmed := strings.TrimRight(path, separators)
+	if trimmed == "" {
+		return filepath.Dir(path)
+	}
+	dir, _ := filepath.Split(trimmed)
+	if trimmed = strings.TrimRight(dir, separators); trimmed == filepath.VolumeName(dir) {
+		return filepath.Dir(dir) // the root or the working directory
+	}
+	return trimmed
 }
 
 // notOption spells a path so that no command takes it for an option.
