@@ -2,6 +2,7 @@ package text
 
 import (
 	"bytes"
+	"errors"
 
 	"github.com/fanfold/fanfold/sdk/data/internal/format"
 )
@@ -17,6 +18,15 @@ type Blocks struct {
 func (b *Blocks) Open(f File, o format.Options, r Range) error {
 	if err := b.open(f, o, r); err != nil {
 		return err
+	}
+	if b.Decoder.SkipLines > 0 {
+		head, err := b.head()
+		if err != nil {
+			return err
+		}
+		if onlyCarriageReturns(head) { // the whole file would be skipped as its header
+			return errors.New("cannot skip lines that end with a lone carriage return: convert them to line feeds")
+		}
 	}
 	if err := b.skipLines(); err != nil {
 		return err

@@ -27,12 +27,17 @@ func (l *Lines) openLines(f File, o format.Options, r Range) error {
 	if err != nil {
 		return err
 	}
-	// Where there are line feeds, a carriage return is content, as in a log with a progress bar.
-	l.cr = bytes.IndexByte(head, '\n') < 0 && bytes.IndexByte(head[:min(len(head), headSize-1)], '\r') >= 0
+	l.cr = onlyCarriageReturns(head)
 	if err := l.skipLines(); err != nil {
 		return err
 	}
 	return l.seek(r, false)
+}
+
+// onlyCarriageReturns reports whether carriage returns end the lines at the start of a file. Where
+// there are line feeds, a carriage return is content, as in a log with a progress bar.
+func onlyCarriageReturns(head []byte) bool {
+	return bytes.IndexByte(head, '\n') < 0 && bytes.IndexByte(head[:min(len(head), headSize-1)], '\r') >= 0
 }
 
 // Next advances to the next line.
