@@ -28,12 +28,18 @@ type Welcome struct {
 }
 
 // OpenStream resumes the session of a Hello, or opens one, and connects to it. An older stream of the
-// same session ends with ErrStreamReplaced. The caller reads the stream by Ready and Take, and must
-// Detach it at the end.
+// same session ends with ErrStreamReplaced. A session is not resumed if Hello.Open names another
+// namespace, worker, queues or tasks. The caller reads the stream by Ready and Take, and must Detach
+// it at the end.
 func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, error) {
 	s := &Stream{e: e, ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond, grace: cmp.Or(h.Grace, reconnectGrace)}
+	var queues []string
 	for _, q := range h.Open.GetQueues() {
 		s.slots += int(q.GetSlots())
+		queues = append(queues, q.GetQueue())
+	}
+	if h.Open != nil {
+		s.owner = ownerOf(h.Open.GetNamespace(), h.Open.GetWorker(), queues, h.Open.GetKinds())
 	}
 	if n := h.Open.GetSlots(); n > 0 {
 		s.slots = int(n) // shared: those of the queues are weights
@@ -112,7 +118,7 @@ type attach struct {
 
 func (m *attach) deliver(e *Engine) {
 	one := e.sessions.byID[m.id]
-	if one == nil || one.closing {
+	if one == nil || one.closing || m.stream.owner != (owner{}) && m.stream.owner != one.owner {
 		m.reply <- ErrSessionUnknown
 		return
 	}

@@ -26,6 +26,7 @@ type sessions struct {
 type session struct {
 	id        uint64
 	namespace string
+	owner     owner
 	ttl       time.Duration
 	slots     int
 	heard     atomic.Int64  // mono of the last message: written by the stream's goroutine
@@ -42,11 +43,13 @@ func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 	s.lastBeat = now
 	for _, v := range all {
 		slots := 0
+		var queues []string
 		for _, q := range v.Queues {
 			slots += int(q.Slots)
+			queues = append(queues, q.Queue)
 		}
 		one := s.add(v.ID, v.Namespace, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
-		one.away = v.Away
+		one.away, one.owner = v.Away, ownerOf(v.Namespace, v.Worker, queues, v.Kinds)
 	}
 }
 
@@ -154,6 +157,7 @@ func (e *Engine) opened(r *request) {
 		one, ok := e.sessions.byID[a.Session]
 		if !ok {
 			one = e.sessions.add(a.Session, r.namespace, r.opens.ttl, r.opens.slots, e.mono())
+			one.owner = r.opens.owner
 		}
 		e.connect(one, r.opens)
 	}

@@ -101,6 +101,34 @@ func TestSession_ANewTermGivesAFullFreshTTL(t *testing.T) {
 	})
 }
 
+// After a restore, a worker's old session ID may be that of another worker.
+func TestSession_IsResumedOnlyByItsWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, Config{})
+		id := w.connect(1, "a", "b").Session()
+		for term := range 2 { // the second reads the session from the state
+			for what, change := range map[string]func(*fsmpb.OpenSession){
+				"namespace": func(o *fsmpb.OpenSession) { o.Namespace = "eu" },
+				"name":      func(o *fsmpb.OpenSession) { o.Worker = "other" },
+				"queues":    func(o *fsmpb.OpenSession) { o.Queues[0].Queue = "mail" },
+				"tasks":     func(o *fsmpb.OpenSession) { o.Kinds = o.Kinds[:1] },
+				"order":     func(*fsmpb.OpenSession) {},
+			} {
+				open := openCommand(1, "b", "a")
+				change(open)
+				_, welcome, err := w.eng.OpenStream(w.ctx(), Hello{Session: id, Open: open})
+				if same := what == "order"; err != nil || welcome.Resumed != same || (welcome.Session == id) != same {
+					t.Errorf("term %d, other %s: %+v, %v", term, what, welcome, err)
+				}
+			}
+			if err := w.endTerm(); err != nil {
+				t.Fatal(err)
+			}
+			w.begin()
+		}
+	})
+}
+
 func TestSession_ThatComesBackTooLateIsAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})

@@ -23,6 +23,7 @@ type Stream struct {
 	ttl     time.Duration // of the session to open
 	grace   time.Duration // see Hello.Grace
 	slots   int
+	owner   owner
 
 	sendOnly bool // see OpenSender
 	dirty    bool // the loop's: something is new in this turn
