@@ -3,6 +3,8 @@ package api
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -183,4 +185,23 @@ func TestScope_ABackupTokenRunsOnlyBackupTasks(t *testing.T) {
 	theirs, _ := poll(t.Context(), "root", "pay")
 	_, err := clientAs(w.leader.url, "backup").SendWork(t.Context(), connect.NewRequest(&apiv1.SendWorkRequest{Session: theirs, Work: &apiv1.WorkRequest{Goodbye: true}}))
 	wantCode(t, err, string(fsm.CodeStale))
+}
+
+// Only the leader checks effects, so a node that is elected during a call must not skip the check.
+func TestScope_HoldsDuringAnElection(t *testing.T) {
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.tokens("mail", fsm.RoleOperate, nil, []string{"mail"})
+	for asked := range int32(4) {
+		e := &electing{testHost: w.leader}
+		e.left.Store(asked)
+		r := httptest.NewRequest(http.MethodPost, apiv1connect.FanfoldRollJobsProcedure, strings.NewReader(`{"from":"v1","to":"v2"}`))
+		r.Header.Set("Content-Type", "application/json")
+		r.Header.Set("Authorization", "Bearer mail")
+		res := httptest.NewRecorder()
+		New(e, Config{}).ServeHTTP(res, r)
+		if res.Code != http.StatusForbidden && res.Code != http.StatusServiceUnavailable {
+			t.Errorf("elected after %d checks for leadership: %d %s", asked, res.Code, res.Body)
+		}
+	}
 }

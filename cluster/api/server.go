@@ -190,10 +190,11 @@ type method[Q, R any] func(apiv1connect.FanfoldClient, context.Context, *connect
 // onLeader answers a unary call by this node's engine if this node leads, and by the leader otherwise.
 func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], there method[Q, R],
 	here func(context.Context, *engine.Engine, *Q) (*R, error)) (*connect.Response[R], error) {
+	// This comes first: may leaves some checks to the leader, and the node could be elected in between.
+	eng, leading := s.h.Leading()
 	if err := s.may(ctx, any(req.Msg).(proto.Message)); err != nil {
 		return nil, s.fail(err)
 	}
-	eng, leading := s.h.Leading()
 	if !leading {
 		return forward(ctx, s, req, there)
 	}
