@@ -108,16 +108,31 @@ func TestPlain_RequestsCanBeLostAndRepeated(t *testing.T) {
 	}
 }
 
+func TestPlain_APollIsValidUTF8WhateverWasSubmitted(t *testing.T) {
+	w := newServerWorld(t)
+	session := w.poll("0").Session
+	job := &apiv1.Job{Graph: testGraph(t, "a"), Input: &apiv1.Value{Inline: []byte("\"caf\xe9\"")}}
+	if _, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})); err != nil {
+		t.Fatal(err)
+	}
+	if tasks := w.poll(session).Tasks; len(tasks) != 1 || string(tasks[0].Input) != "\"caf\uFFFD\"" {
+		t.Errorf("%+v", tasks)
+	}
+}
+
 func TestPlain_RejectsMistakes(t *testing.T) {
 	w := newServerWorld(t)
 	for path, bodies := range map[string][]string{
-		"/v1/jobs":          {``, `{}`, `{"task":"a","inptu":1}`, `{"task":"a"} {}`, `{"task":"a","queue":"a b"}`},
+		"/v1/jobs": {
+			``, `{}`, `{"task":"a","inptu":1}`, `{"task":"a"} {}`, `{"task":"a","queue":"a b"}`, "{\"task\":\"a\",\"input\":\"\xe9\"}",
+			`{"task":"a","namespace":"eu\n","input":"` + strings.Repeat("x", 300<<10) + `"}`,
+		},
 		"/v1/worker/poll":   {`{}`, `{"worker":"w","tasks":["a"],"queues":{"default":1},"running":["x"]}`},
 		"/v1/worker/report": {`{"session":"1","reports":[{"result":1}]}`},
 	} {
 		for _, body := range bodies {
 			if status, text := w.plain("POST", path, body); status != http.StatusBadRequest || !strings.Contains(text, `"INVALID"`) {
-				t.Errorf("%s %s: %d %s", path, body, status, text)
+				t.Errorf("%s %.80q: %d %s", path, body, status, text)
 			}
 		}
 	}

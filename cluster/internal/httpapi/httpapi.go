@@ -5,21 +5,23 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	_ "embed"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"mime"
 	"net/http"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -107,6 +109,9 @@ func (h *handler) decode(w http.ResponseWriter, r *http.Request, into any) (rele
 	if !errors.Is(err, io.EOF) {
 		return release, invalid("cannot read the request: %v", err)
 	}
+	if !utf8.Valid(body.Bytes()) { // the decoder lets it through in inputs and results
+		return release, invalid("the request must be encoded as UTF-8")
+	}
 	decoder := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(body.Bytes(), []byte("\xef\xbb\xbf"))))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(into); err != nil {
@@ -134,11 +139,14 @@ func (h *handler) value(ctx context.Context, namespace string, doc json.RawMessa
 	if len(doc) <= inlineMax {
 		return &apiv1.Value{Inline: doc}, nil
 	}
+	if namespace = cmp.Or(namespace, "default"); !dag.ValidName(namespace) { // it goes into a header
+		return nil, invalid("namespace must be a name of 1 to 255 letters, digits and ._/-")
+	}
 	blob, sums, index := &apiv1.Blob{Id: make([]byte, 16), Size: uint64(len(doc))}, sha256.New(), uint32(0)
 	_, _ = rand.Read(blob.Id) // never fails
 	for chunk := range slices.Chunk(doc, inlineMax) {
 		req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: blob.Id, Index: index, Data: chunk, Result: result})
-		req.Header().Set(wire.NamespaceHeader, fmt.Sprintf("%.255s", namespaceOr(namespace)))
+		req.Header().Set(wire.NamespaceHeader, namespace)
 		if _, err := h.api.PutChunk(ctx, req); err != nil {
 			return nil, err
 		}
@@ -148,11 +156,4 @@ func (h *handler) value(ctx context.Context, namespace string, doc json.RawMessa
 	}
 	blob.Sha256 = sums.Sum(nil)
 	return &apiv1.Value{Blob: blob}, nil
-}
-
-func namespaceOr(name string) string {
-	if name == "" {
-		return "default"
-	}
-	return name
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"unicode/utf8"
 
 	"connectrpc.com/connect"
 
@@ -92,6 +93,10 @@ func (h *handler) poll(ctx context.Context, q *pollRequest) (*pollResponse, erro
 				continue // the next poll returns it again, if it is still leased
 			}
 			a.Input, large = input.Bytes(), large+input.Len()
+		}
+		// The main API accepts such inputs, and a strict parser would reject the whole response.
+		if !utf8.Valid(a.Input) {
+			a.Input = bytes.ToValidUTF8(a.Input, []byte("\uFFFD"))
 		}
 		out.Tasks = append(out.Tasks, task{leaseOf(a), a.Kind, a.Input, a.Job, a.Queue, a.Attempt, idempotencyKey(a), a.TimeoutMs, a.Headers})
 	}
