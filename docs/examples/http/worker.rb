@@ -13,10 +13,11 @@ HANDLERS = {
 def post(path, body)
   uri = URI("#{ADDRESS}/v1/worker/#{path}")
   options = { use_ssl: uri.scheme == "https", open_timeout: 3, read_timeout: body.fetch(:waitMs, 0) / 1000 + 3 }
-  response = Net::HTTP.start(uri.host, uri.port, options) { |http| http.post(uri.path, JSON.generate(body), HEADERS) }
+  json = JSON.generate(body, max_nesting: false)
+  response = Net::HTTP.start(uri.host, uri.port, options) { |http| http.post(uri.path, json, HEADERS) }
   raise IOError, "HTTP #{response.code}" if response.code.to_i >= 500 || response.code == "429"
 
-  JSON.parse(response.body)
+  JSON.parse(response.body, max_nesting: false)
 rescue IOError, SystemCallError, SocketError, Timeout::Error => e
   warn "#{path}: #{e.message}"
   sleep 0.2
