@@ -238,8 +238,11 @@ func (d *dashboard) look(r *http.Request, name string, p page, seen *memory) *fr
 	}
 	if err != nil {
 		f.Error, f.status = told(err), http.StatusBadGateway
-		if code := connect.CodeOf(err); code == connect.CodeNotFound || code == connect.CodeInvalidArgument {
+		switch connect.CodeOf(err) {
+		case connect.CodeNotFound, connect.CodeInvalidArgument:
 			f.status = http.StatusNotFound
+		case connect.CodePermissionDenied: // a load balancer counts a 502 against the node
+			f.status = http.StatusForbidden
 		}
 		return f
 	}

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -21,6 +22,9 @@ func (n *node) CountJobs(context.Context, *connect.Request[apiv1.CountJobsReques
 }
 
 func (n *node) ListRetries(_ context.Context, r *connect.Request[apiv1.ListRetriesRequest]) (*connect.Response[apiv1.ListRetriesResponse], error) {
+	if r.Msg.GetNamespace() == "forbidden" {
+		return nil, connect.NewError(connect.CodePermissionDenied, errors.New("outside the token's scope"))
+	}
 	job := id
 	if r.Msg.GetFingerprint() != "" {
 		job = fmt.Sprintf("of %s in %s", r.Msg.GetFingerprint(), r.Msg.GetQueue())
@@ -69,6 +73,13 @@ func TestJobs_RejectAnInvalidTime(t *testing.T) {
 	}
 }
 
+func TestPages_OutsideTheScopeAreForbidden(t *testing.T) {
+	_, at := serve(t)
+	if status, body := get(t, at+"retries?namespace=forbidden"); status != http.StatusForbidden || !strings.Contains(body, "outside the token") {
+		t.Errorf("%d %s", status, body)
+	}
+}
+
 func TestBulk_Selection(t *testing.T) {
 	n, at := serve(t)
 	for query, want := range map[string]string{
@@ -88,6 +99,14 @@ func TestRetries_NowHitsItsGroup(t *testing.T) {
 	n, at := serve(t)
 	if status, _, _ := submit(t, at, "retries", url.Values{"do": {"retries.now"}, "name": {"ff"}, "queue": {"mail"}}); status != http.StatusSeeOther || !cmp.Equal(n.done, []string{"now of ff in mail"}) {
 		t.Errorf("%d, %v", status, n.done)
+	}
+}
+
+// Such workers may be the current release, and run all jobs that are not pinned.
+func TestVersions_DoNotAdviseStoppingWorkers(t *testing.T) {
+	_, at := serve(t)
+	if _, body := get(t, at+"versions"); !strings.Contains(body, "no pinned jobs") || strings.Contains(body, "drained") {
+		t.Error(body)
 	}
 }
 

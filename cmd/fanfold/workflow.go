@@ -73,7 +73,7 @@ func (a *app) printVersions(answer *apiv1.ListVersionsResponse) error {
 			if v.GetJobs() > 0 {
 				oldest = output.Age(v.GetSinceMs(), time.Now())
 			} else {
-				note = "drained: its workers can stop"
+				note = "no pinned jobs"
 			}
 			if n := len(v.GetMissing()); n > 0 {
 				note = "no worker runs " + strings.Join(v.GetMissing()[:min(n, 3)], ", ")
