@@ -80,7 +80,19 @@ func (e *Engine) OpenSender(ctx context.Context, session uint64) (*Stream, error
 	return s, err
 }
 
+// open connects a stream to a new session. A worker that changes its route abandons one hello and
+// sends another with the same nonce. If the first one's session is being closed, the second must
+// wait for that and open its own, or it would start tasks and lose them at once.
 func (e *Engine) open(ctx context.Context, cmd *fsmpb.OpenSession, s *Stream) error {
+	for range 3 {
+		if err := e.openOnce(ctx, cmd, s); err != nil || s.session.Load() != nil {
+			return err
+		}
+	}
+	return ErrSessionClosed
+}
+
+func (e *Engine) openOnce(ctx context.Context, cmd *fsmpb.OpenSession, s *Stream) error {
 	reply := make(callerReply, 1)
 	r, err := newRequest(cmd.GetNamespace(), []*fsmpb.Command{{Kind: &fsmpb.Command_OpenSession{OpenSession: cmd}}}, reply)
 	if err != nil {
@@ -134,11 +146,14 @@ func (m *attach) deliver(e *Engine) {
 
 func (m *attach) refuse(err error) { m.reply <- err }
 
-// abandon closes the session that a caller opened and did not wait for.
+// abandon closes the session that a caller opened and did not wait for. One that the caller only
+// found by its nonce may be running tasks, and is left for its worker to resume.
 type abandon struct{ stream *Stream }
 
 func (m *abandon) deliver(e *Engine) {
-	if one := m.stream.session.Load(); one != nil && one.stream == m.stream && !one.closing {
+	if !m.stream.created {
+		(&detach{m.stream}).deliver(e)
+	} else if one := m.stream.session.Load(); one != nil && one.stream == m.stream && !one.closing {
 		e.closeSession(one, false)
 	}
 }

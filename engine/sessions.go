@@ -49,7 +49,8 @@ func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 			queues = append(queues, q.Queue)
 		}
 		one := s.add(v.ID, v.Namespace, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
-		one.away, one.owner = v.Away, ownerOf(v.Namespace, v.Worker, queues, v.Kinds)
+		one.away = v.Away
+		one.owner = ownerOf(v.Namespace, v.Worker, queues, v.Kinds)
 	}
 }
 
@@ -149,16 +150,18 @@ func (e *Engine) enqueue(namespace string, cmds ...*fsmpb.Command) {
 // opened registers a session that the state has just opened, or has had under the same nonce.
 func (e *Engine) opened(r *request) {
 	a := r.answers[0]
-	switch {
-	case a.Refusal != nil:
-	case r.gone.Load(): // nobody would read its grants: hand them back
-		e.enqueue(r.namespace, closeCommand(a.Session, false))
-	default:
-		one, ok := e.sessions.byID[a.Session]
-		if !ok {
-			one = e.sessions.add(a.Session, r.namespace, r.opens.ttl, r.opens.slots, e.mono())
-			one.owner = r.opens.owner
-		}
+	if a.Refusal != nil {
+		return
+	}
+	one, known := e.sessions.byID[a.Session]
+	if !known {
+		one = e.sessions.add(a.Session, r.namespace, r.opens.ttl, r.opens.slots, e.mono())
+		one.owner, r.opens.created = r.opens.owner, true
+	}
+	switch gone := r.gone.Load(); {
+	case gone && !known: // nobody would read its grants: hand them back
+		e.closeSession(one, false)
+	case !gone && !one.closing:
 		e.connect(one, r.opens)
 	}
 }

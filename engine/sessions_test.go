@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"testing"
@@ -204,6 +205,39 @@ func TestOpenStream_TheSameNonceIsTheSameSession(t *testing.T) {
 		report(t, second, `1`, g)
 		grants(t, second, 1)
 	})
+}
+
+// A worker that finds a better route abandons its hello and repeats it. Either may arrive first.
+func TestOpenStream_AnAbandonedHelloDoesNotEndItsRepetition(t *testing.T) {
+	for _, abandoned := range []int{0, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, Config{})
+			open := openCommand(1, "a")
+			var streams [2]*Stream
+			var hellos sync.WaitGroup
+			w.log.keep(2) // the submission holds the hellos back, so that they share an entry
+			hellos.Go(func() { w.submit(job(single(t, "a"), `1`)) })
+			ctx, cancel := context.WithCancel(w.ctx())
+			contexts := [2]context.Context{w.ctx(), w.ctx()}
+			contexts[abandoned] = ctx
+			for i := range streams {
+				synctest.Wait()
+				hellos.Go(func() { streams[i], _, _ = w.eng.OpenStream(contexts[i], Hello{Open: open}) })
+			}
+			w.log.give(0)
+			synctest.Wait()
+			cancel()
+			w.log.give(1)
+			hellos.Wait()
+			time.Sleep(2 * reconnectGrace)
+			var o Outgoing
+			if s := streams[1-abandoned]; s == nil {
+				t.Errorf("hello %d abandoned: the other one failed", abandoned)
+			} else if err := s.Take(&o); err != nil || len(o.Grants) != 1 || o.Grants[0].Attempt != 1 {
+				t.Errorf("hello %d abandoned: the other one has %+v, %v", abandoned, o.Grants, err)
+			}
+		})
+	}
 }
 
 func TestOpenStream_WhatTheOpeningGrantedComesOnce(t *testing.T) {

@@ -27,6 +27,7 @@ type Stream struct {
 
 	sendOnly bool // see OpenSender
 	dirty    bool // the loop's: something is new in this turn
+	created  bool // the loop's: the session did not exist before this stream's hello
 
 	mu    sync.Mutex // guards what follows
 	out   Outgoing
