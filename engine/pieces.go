@@ -15,8 +15,7 @@ const (
 	heldMost = 2 * time.Second
 	// loudRoom is what part of the queue the jobs of a loud namespace may fill. With all of it they would always be overdue.
 	loudRoom = 16
-	// balancedDepth is how many pieces may be in flight unless throttling is strict. With one, a slow
-	// network alone would halve the throughput.
+	// balancedDepth is how many pieces may be in flight at most; see fair.Turns.Pipelined.
 	balancedDepth = 2
 )
 
@@ -76,7 +75,7 @@ func (e *Engine) untilPiece() (wait time.Duration, ok bool) {
 
 // worthAnotherPiece reports whether a piece may follow one that is still in flight.
 func (e *Engine) worthAnotherPiece() bool {
-	if e.cfg.StrictThrottling || e.pieces.flying >= balancedDepth {
+	if !e.pieces.turns.Pipelined() || e.pieces.flying >= balancedDepth {
 		return false
 	}
 	waiting, full := e.waiting(true), e.fullPiece()

@@ -2,8 +2,10 @@ package fair
 
 const (
 	// balancedTime is how long a piece may be in flight under the balanced policy, in multiples of a
-	// small entry. Two share that time, so the fixed cost of an entry is about a third of each.
-	balancedTime = 6
+	// small entry. The fixed cost of an entry is then a quarter of it.
+	balancedTime = 4
+	// pipelineTime is the time below which a piece is mostly waiting for the network or the disk.
+	pipelineTime = 2
 	// balancedLeast is the smallest piece under the balanced policy, in units.
 	balancedLeast = 64
 )
@@ -16,9 +18,13 @@ func NewBalancedTurns() Turns {
 	return t
 }
 
+// Pipelined reports whether a second piece may be in flight. It would double the wait of others if
+// the nodes were busy with the first; without it, a slow network alone would halve the throughput.
+func (t *Turns) Pipelined() bool { return t.balanced && t.cost < pipelineTime*t.usual }
+
 // resize moves the size of pieces toward the one that takes balancedTime.
 func (t *Turns) resize(e Entry, more, overdue bool) {
-	t.piece = e.Back
+	t.piece, t.cost = e.Back, e.took()
 	slow := e.took() > balancedTime*t.usual && !overdue
 	switch {
 	case slow && t.units > balancedLeast:

@@ -128,3 +128,13 @@ func TestTurns_WhatIsOverdueGoesAtFullSpeed(t *testing.T) {
 		t.Errorf("%d units after %v", h.Units(), h.Next(true)-h.now)
 	}
 }
+
+func TestTurns_BalancedPipelinesOnlyPiecesThatMostlyWait(t *testing.T) {
+	h := &history{Turns: NewBalancedTurns()}
+	h.Calm(h.entry(10 * ms))
+	for took, want := range map[time.Duration]bool{12 * ms: true, 35 * ms: false} {
+		if h.Piece(h.entry(took), true, false); h.Pipelined() != want || h.Next(true) != h.now {
+			t.Errorf("after a piece of %v: pipelined %t, a pause of %v", took, h.Pipelined(), h.Next(true)-h.now)
+		}
+	}
+}
