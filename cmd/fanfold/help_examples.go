@@ -160,7 +160,7 @@ var examples = map[string][]string{
 	"fanfold map": {
 		"fanfold map --input 'scans/*.png' --output thumbs --ext jpg -- convert {in} -resize 200 {out}",
 		"ls *.log | fanfold map -j 4 -- gzip",
-		"fanfold map -k --tag ./simulate --seed {1} --size {2} ::: 1 2 3 ::: small large",
+		"fanfold map -k --tag ./simulate {1} {2} ::: 1 2 3 ::: small large",
 	},
 	"fanfold namespace": {
 		"fanfold namespace list",

@@ -199,7 +199,7 @@ func TestBind_ReachesCompensation(t *testing.T) {
 	}
 	d.do(fsmtest.Bind(job, ""))
 	d.finish("undo")
-	d.Refused(fsmtest.Bind(job, "new"), kernel.CodeConflict)
+	d.do(fsmtest.Bind(job, "new")) // for a retry
 }
 
 func TestJobs_ARetryReopensCompensatedChildren(t *testing.T) {
