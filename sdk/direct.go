@@ -78,6 +78,17 @@ func (r *route) review(url int) {
 	}
 }
 
+// noteFollower notes that base has responded as a follower. A configured node that was the leader is not
+// rechecked otherwise, and would relay the client's calls from now on.
+func (r *route) noteFollower(base string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.leader == base && r.recheck.IsZero() {
+		r.recheck = time.Now().Add(recheckEvery)
+		go r.review(slices.Index(r.urls, base))
+	}
+}
+
 // untilBetter returns a context that ends with errBetterRoute when a stream to base, or the polling
 // that stands in for one, should be replaced.
 func (r *route) untilBetter(ctx context.Context, base string, polling bool) (context.Context, func()) {

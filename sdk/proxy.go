@@ -217,5 +217,9 @@ func (c requester) Do(r *http.Request) (*http.Response, error) {
 		}
 		return res, err
 	}
-	return c.client.calls.Do(r)
+	res, err := c.client.calls.Do(r)
+	if err == nil && len(res.Header[wire.FollowerHeader]) > 0 {
+		route.noteFollower(c.base)
+	}
+	return res, err
 }

@@ -32,6 +32,10 @@ func isServerStream(path string) bool {
 // copies bytes without decoding them, so a relayed worker costs a follower little.
 func (s *server) withRelay(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, leading := s.h.Leading()
+		if !leading {
+			w.Header().Set(wire.FollowerHeader, "1")
+		}
 		member := r.Header.Get(wire.NodeHeader)
 		if member == "" && !isLeaderStream(r.URL.Path) || r.Header.Get(forwardedHeader) != "" {
 			next.ServeHTTP(w, r)
@@ -42,7 +46,7 @@ func (s *server) withRelay(next http.Handler) http.Handler {
 			return
 		}
 		leader, known := s.h.LeaderAPI()
-		if _, leading := s.h.Leading(); leading || !known {
+		if leading || !known {
 			next.ServeHTTP(w, r)
 			return
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Request headers for clients that may not reach the nodes directly.
+// Headers for clients that may not reach the nodes directly.
 const (
 	// AddressHeader is the host that the client connected to. Proxies often rewrite Host itself.
 	AddressHeader = "Fanfold-Address"
@@ -16,6 +16,9 @@ const (
 	ClusterHeader = "Fanfold-Cluster"
 	// NodeHeader asks the receiving node to relay the request to the member with this ID.
 	NodeHeader = "Fanfold-Node"
+	// FollowerHeader marks the responses of a node that does not lead, so that a client which took it
+	// for the leader looks for a shorter way.
+	FollowerHeader = "Fanfold-Follower"
 	// KeepAliveHeader asks for an empty message every second on a stream. A node that will send
 	// them repeats the header in its response.
 	KeepAliveHeader = "Fanfold-Keep-Alive"
