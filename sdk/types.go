@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -29,10 +30,17 @@ func fingerprint(in, out reflect.Type) string {
 
 // shapeOf describes the JSON that a type becomes, such as {"name":string,"sizes":[int]}.
 func shapeOf(t reflect.Type) string {
+	if shape, ok := shapes.Load(t); ok {
+		return shape.(string)
+	}
 	var b strings.Builder
 	writeShape(&b, t, nil)
+	shapes.Store(t, b.String())
 	return b.String()
 }
+
+// shapes caches shapeOf. Tasks are declared at startup, and every map-reduce repeats large types.
+var shapes sync.Map
 
 var (
 	jsonMarshaler  = reflect.TypeFor[json.Marshaler]()

@@ -7,12 +7,25 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
+	"sync"
 )
 
 // Check reports why values of t lose their data in JSON, or cannot be decoded from it. It returns
 // nil if it finds no reason. A struct with some exported fields passes: its unexported ones are
 // taken to be deliberate.
-func Check(t reflect.Type) error { return check(t, t.String(), map[reflect.Type]bool{}) }
+func Check(t reflect.Type) error {
+	if _, ok := passed.Load(t); ok {
+		return nil
+	}
+	err := check(t, t.String(), map[reflect.Type]bool{})
+	if err == nil {
+		passed.Store(t, nil)
+	}
+	return err
+}
+
+// passed has the types that Check has accepted, because declaring tasks delays a program's start.
+var passed sync.Map
 
 func check(t reflect.Type, path string, seen map[reflect.Type]bool) error {
 	if seen[t] {
