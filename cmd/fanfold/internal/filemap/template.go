@@ -213,13 +213,13 @@ func pathPart(path, part string) string {
 
 // dirname is filepath.Dir without its cleaning, which breaks URLs and paths through symbolic links.
 func dirname(path string) string {
-	const separators = "/" + string(filepath.Separator)
-	trimmed := strings.TrimRight(path, separators)
+	isSeparator := func(r rune) bool { return r == '/' || r == filepath.Separator }
+	trimmed := strings.TrimRightFunc(path, isSeparator)
 	if trimmed == "" {
 		return filepath.Dir(path)
 	}
 	dir, _ := filepath.Split(trimmed)
-	if trimmed = strings.TrimRight(dir, separators); trimmed == filepath.VolumeName(dir) {
+	if trimmed = strings.TrimRightFunc(dir, isSeparator); trimmed == filepath.VolumeName(dir) {
 		return filepath.Dir(dir) // the root or the working directory
 	}
 	return trimmed
