@@ -30,7 +30,7 @@ type Machine struct {
 	version     atomic.Uint32 // that of state, for readers
 	tenants     tenants       // commit.go
 	uncommitted atomic.Bool   // tx may have something that Pebble lacks
-	applying    sync.Mutex    // guards what follows: Apply holds it, and Settle
+	applying    applyLock     // guards what follows: Apply holds it, and Settle
 	broken      error         // the first fault; the process has to stop
 
 	memory
@@ -118,7 +118,7 @@ func newMachine(s *store.Store, o Options, f features) (_ *Machine, err error) {
 	defer record.Catch(&err)
 	m := &Machine{
 		store: s, Disk: disk{r: s.WriterReader()}, reads: disk{r: s.Reader()}, Readers: s.Readers, Opts: o,
-		values: newValueCache(o.Scaled(valueCacheBytes)), features: f, wake: make(chan struct{}),
+		values: newValueCache(o.Scaled(valueCacheBytes)), features: f, applying: newApplyLock(), wake: make(chan struct{}),
 	}
 	m.Graphs.graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(graphCacheBytes))
 	m.confIdx, m.conf = m.Disk.r.Configuration()
