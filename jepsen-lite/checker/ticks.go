@@ -25,7 +25,7 @@ func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 		byName[j.Schedule] = append(byName[j.Schedule], j)
 	}
 	models, rules := map[string]*schedule{}, zones{}
-	now, ahead, timed := int64(0), int64(0), false
+	now, ahead, timed, version := int64(0), int64(0), false, uint32(1)
 	for _, e := range entries {
 		if e.Result == nil {
 			continue
@@ -38,12 +38,29 @@ func ticks(entries []ledger.Entry, jobs []*fsm.JobView) evidence.Verdict {
 			ahead, timed = e.Ahead(), true
 		}
 		now = max(now, e.NowMS+ahead)
-		for _, m := range models {
+		for name, m := range models {
+			if m.createdAt == nil {
+				m.createdAt = map[int64]int64{}
+				for _, j := range byName[name] {
+					m.createdAt[j.TickMS] = j.CreatedMS
+				}
+			}
+			m.version = version
 			m.entry(e.Index, now, e.Result.More)
+			if m.stopping() {
+				m.stoppedAt = now
+			}
+			m.leases.follow(e)
 		}
 		for i, c := range e.Commands {
 			if e.Result.Answers[i].Refusal == nil {
 				scheduled(models, rules, c, e.Index, now)
+				version = max(version, c.GetFinishUpgrade().GetVersion())
+			}
+		}
+		for _, g := range e.Result.Grants {
+			if j := ticked[g.Task.Job]; j != nil && models[j.Schedule] != nil && version >= stoppingVersion {
+				models[j.Schedule].leases[g.Fence] = tickLease{j.TickMS, g.Session}
 			}
 		}
 		for _, f := range e.Result.Finished {
@@ -74,9 +91,14 @@ type schedule struct {
 	due     int64 // when next is
 	paused  bool
 	running map[int64]bool // ticks
-	waiting int64          // QUEUE_ONE: the tick that waits
+	waiting int64          // the tick that waits for earlier jobs
 	made    map[int64]made
 	lost    string // why it is not judged
+
+	version   uint32
+	leases    tickLeases
+	stoppedAt int64           // the last entry that began with a job stopping
+	createdAt map[int64]int64 // of the real jobs, by tick
 }
 
 // made is a job that a tick has to have made.
@@ -86,7 +108,7 @@ type made struct {
 }
 
 func newSchedule(c *fsmpb.SetSchedule, index uint64, now int64) *schedule {
-	s := &schedule{created: now, paused: c.Paused, running: map[int64]bool{}, made: map[int64]made{}}
+	s := &schedule{created: now, paused: c.Paused, running: map[int64]bool{}, made: map[int64]made{}, leases: tickLeases{}}
 	s.change(c, index, now)
 	return s
 }
@@ -105,11 +127,11 @@ func (s *schedule) change(c *fsmpb.SetSchedule, index uint64, now int64) {
 	if anew && s.set != nil && !s.paused && s.next != 0 && s.next <= now {
 		s.decide([]int64{s.next}, index, now)
 	}
+	if w.set.Overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && w.set.Overlap != s.set.GetOverlap() {
+		s.waiting = 0
+	}
 	if s.when = w; anew {
 		s.from(now)
-	}
-	if w.set.Overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE {
-		s.waiting = 0
 	}
 }
 
@@ -174,7 +196,7 @@ func (s *schedule) entry(index uint64, now int64, more bool) {
 		s.lost = fmt.Sprintf("the entry at index %d was full", index)
 		return
 	}
-	if s.waiting != 0 && len(s.running) == 0 {
+	if s.waiting != 0 && s.mayRelease(now) {
 		s.make(s.waiting, index, now)
 		s.waiting = 0
 	}
@@ -199,16 +221,23 @@ func (s *schedule) decide(due []int64, index uint64, now int64) {
 			keep = 100
 		}
 	}
+	if len(due) > 1 && keep > 1 && s.set.Overlap != fsmpb.Overlap_OVERLAP_ALLOW && s.version >= stoppingVersion {
+		s.lost = "it caught up under an overlap policy" // fsm/internal/queuemodel checks that
+		return
+	}
 	for _, at := range due[max(0, len(due)-keep):] {
 		if late := s.late(); late > 0 && now-s.dueAt(at) > late {
 			continue
 		}
-		switch busy := len(s.running) > 0 || s.waiting != 0; {
+		switch busy := len(s.running) > 0 || s.waiting != 0 || s.stopping(); {
 		case !busy || s.set.Overlap == fsmpb.Overlap_OVERLAP_ALLOW:
 			s.make(at, index, now)
 		case s.set.Overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD:
 			clear(s.running)
-			s.make(at, index, now)
+			if s.waiting = at; !s.stopping() {
+				s.waiting = 0
+				s.make(at, index, now)
+			}
 		case s.set.Overlap == fsmpb.Overlap_OVERLAP_QUEUE_ONE && s.waiting == 0:
 			s.waiting = at
 		}
