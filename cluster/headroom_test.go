@@ -42,6 +42,9 @@ func (d tinyDisk) size(path string) (sum uint64) {
 
 // Submissions take almost no virtual time, so they outrun the measurements of the disks.
 func TestIntake_ASmallDiskRejectsAFloodAndRecoversAfterAPurge(t *testing.T) {
+	if testing.Short() {
+		t.Skip("takes a minute under the race detector")
+	}
 	synctest.Test(t, func(t *testing.T) {
 		ids := []string{"n1", "n2", "n3"}
 		w := newWorld(t, ids...)

@@ -86,10 +86,10 @@ func (l eventLog) fail(exitCode int, reason string, err error) (fatal bool) {
 	return fatal
 }
 
-func eventListener(p *pacer, l eventLog) *pebble.EventListener {
+func eventListener(p *pacer, b *backpressure, l eventLog) *pebble.EventListener {
 	return &pebble.EventListener{
 		FlushBegin:      func(pebble.FlushInfo) { p.unflushed.Store(0); p.skipped.Store(0) },
-		FlushEnd:        func(i pebble.FlushInfo) { p.debt.Add(sizeOf(i.Output)) },
+		FlushEnd:        func(i pebble.FlushInfo) { p.debt.Add(sizeOf(i.Output)); b.levelsChanged() },
 		CompactionBegin: func(pebble.CompactionInfo) { p.room.written.Store(0) },
 		CompactionEnd: func(i pebble.CompactionInfo) {
 			for _, input := range i.Input {
@@ -97,6 +97,7 @@ func eventListener(p *pacer, l eventLog) *pebble.EventListener {
 					p.repay(sizeOf(input.Tables))
 				}
 			}
+			b.compactionEnded(i.Err)
 		},
 		// Pebble retries a failed flush forever, and writes eventually stall (its issues 6139 and
 		// 270). The Raft log has everything, so it is safe to exit and replay.

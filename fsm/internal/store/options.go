@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -53,7 +54,7 @@ func PanicOnFatal(exitCode int, reason string) {
 }
 
 // pebbleOptions returns options with a new cache, which the caller must release.
-func pebbleOptions(p *pacer, o *Options, h *health) *pebble.Options {
+func pebbleOptions(p *pacer, o *Options, h *health, b *backpressure) *pebble.Options {
 	log := eventLog{o, h}
 	po := &pebble.Options{
 		FS:                 markerLast{p},
@@ -65,10 +66,10 @@ func pebbleOptions(p *pacer, o *Options, h *health) *pebble.Options {
 		MemTableStopWritesThreshold: 3,
 		// Compactions start at four sublevels. More sublevels drop more of the short-lived keys.
 		L0CompactionThreshold: 8,
-		L0StopWritesThreshold: 24,
+		L0StopWritesThreshold: math.MaxInt32, // see backpressure
 		MaxOpenFiles:          1000,
 		Logger:                log,
-		EventListener:         eventListener(p, log),
+		EventListener:         eventListener(p, b, log),
 	}
 	// Half of a flush is tombstones. Regular compactions remove them and no hot iterator passes
 	// over them, so compacting for their sake costs more than it saves. Reclaim frees the space of

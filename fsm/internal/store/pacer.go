@@ -16,7 +16,7 @@ const (
 	paceFactor = 2
 	maxPause   = 20 * time.Millisecond
 	// maxDebt is the size of level 0 from which there are no pauses: about what eight memtables
-	// leave there. Pebble stalls writes at 24 sublevels.
+	// leave there. Commits wait at maxSublevels.
 	maxDebt = 256 << 20
 )
 

@@ -86,13 +86,29 @@ func (s *Store) Reclaim(ctx context.Context, p Pressure, commit func()) error {
 	ranges, err := reclaim.Plan(ctx, pebbleOf(s), policy)
 	r.resumeAt = s.uptime() + min(samplingPause*(s.uptime()-began), longestSamplingPause)
 	if err == nil {
-		err = reclaim.Compact(ctx, pebbleOf(s), ranges)
+		err = s.compact(ctx, ranges)
 	}
 	if err == nil && s.TableBytes()+policy.MinGarbage/4 > stored {
 		r.index, r.garbage, r.urgent = p.Index, policy.MinGarbage, p.Urgent
 	}
 	if s.open.Err() != nil {
 		return ErrClosed
+	}
+	return err
+}
+
+// compact compacts the ranges, but gives up when compactions keep being aborted. Pebble retries its
+// own compaction before it runs a requested one. The retry fits only once later deletions are in
+// level 0, and the next pass flushes them.
+func (s *Store) compact(ctx context.Context, ranges []reclaim.Range) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	giveUp := func() { cancel(reclaim.ErrNoRoom) }
+	s.backpressure.onStuck.Store(&giveUp)
+	defer s.backpressure.onStuck.Store(nil)
+	err := reclaim.Compact(ctx, pebbleOf(s), ranges)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 	return err
 }

@@ -35,6 +35,8 @@ type Store struct {
 	hashes    hashQueue
 	reclaimer reclaimer
 
+	backpressure *backpressure
+
 	open context.Context // done when Close begins
 	shut context.CancelFunc
 }
@@ -50,10 +52,10 @@ func Open(fs vfs.FS, dir string, o Options) (*Store, error) {
 // open opens a store. Unless it is live, a background error is returned by Flush and is not fatal.
 func open(fs vfs.FS, dir string, o Options, live bool) (*Store, *pebble.Options, error) {
 	o.setDefaults()
-	s := &Store{Readers: newReaders(), opts: o, health: newHealth()}
+	s := &Store{Readers: newReaders(), opts: o, health: newHealth(), backpressure: newBackpressure()}
 	s.health.live.Store(live)
 	s.pacer = &pacer{FS: fs, sleep: o.Sleep, uptime: o.Uptime, memtable: min(memtableSize(fs, dir), o.MemtableBytes)}
-	po := pebbleOptions(s.pacer, &s.opts, s.health)
+	po := pebbleOptions(s.pacer, &s.opts, s.health, s.backpressure)
 	defer po.Cache.Unref()
 	db, err := pebble.Open(dir, po)
 	if err != nil {
@@ -69,7 +71,7 @@ func ReadClosed(fs vfs.FS, dir string, key []byte) (value []byte, err error) {
 	defer record.Catch(&err)
 	o := Options{Logger: slog.New(slog.DiscardHandler)}
 	o.setDefaults()
-	po := pebbleOptions(&pacer{FS: fs, memtable: o.MemtableBytes}, &o, newHealth())
+	po := pebbleOptions(&pacer{FS: fs, memtable: o.MemtableBytes}, &o, newHealth(), newBackpressure())
 	defer po.Cache.Unref()
 	po.ReadOnly = true
 	db, err := pebble.Open(dir, po)
@@ -80,8 +82,9 @@ func ReadClosed(fs vfs.FS, dir string, key []byte) (value []byte, err error) {
 	return Reader{from: pebbleSource{db}}.Get(key), nil
 }
 
-// Commit writes a buffer atomically, without waiting for the disk.
+// Commit writes a buffer atomically. It waits for the disk only if flushes or compactions are behind.
 func (s *Store) Commit(b *Buffer) error {
+	s.awaitCompactions()
 	batch := pebbleOf(s).NewBatch()
 	for _, r := range b.ranges {
 		record.Must(batch.DeleteRange(r[0], r[1], nil))
