@@ -22,7 +22,7 @@ import (
 func CompareColdReplica(log []kernel.LogEntry, every int) error {
 	var replicas [2]*fsm.Machine
 	for i := range replicas {
-		m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{CacheBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler)})
+		m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{CacheBytes: 32 << 20, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			return err
 		}

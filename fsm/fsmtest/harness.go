@@ -41,7 +41,8 @@ func NewHarness(t testing.TB) *Harness {
 
 func (h *Harness) Open(fs vfs.FS, dir string) *fsm.Machine {
 	h.T.Helper()
-	m, err := fsm.Open(fs, dir, kernel.Options{CheckInvariants: true, CacheBytes: 1 << 20, OnHash: func(r kernel.HashResult) {
+	// Memtables count against the cache. With a smaller one, every check reads the tables again.
+	m, err := fsm.Open(fs, dir, kernel.Options{CheckInvariants: true, CacheBytes: 32 << 20, OnHash: func(r kernel.HashResult) {
 		if old, ok := h.Hash[r.Index]; ok && old != r.Hash {
 			h.T.Fatalf("two hashes at index %d: %s and %s", r.Index, old, r.Hash)
 		}

@@ -51,7 +51,7 @@ func replayOld(t *testing.T, archive string) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{CacheBytes: 1 << 20})
+			m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{CacheBytes: 32 << 20})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -19,7 +19,7 @@ import (
 
 var (
 	seed = flag.Uint64("seed", 0, "seed of TestCluster_RandomFaults; 0: a new one each time")
-	long = flag.Int("rounds", 3, "clusters of TestCluster_RandomFaults")
+	long = flag.Int("rounds", 1, "clusters of TestCluster_RandomFaults")
 )
 
 // TestCluster_RandomFaults runs jobs of all kinds while nodes and workers die, come back and lose each

@@ -37,7 +37,7 @@ func check(err error) {
 }
 
 func options() kernel.Options {
-	return kernel.Options{CacheBytes: 1 << 20, Still: true, Logger: slog.New(slog.DiscardHandler)}
+	return kernel.Options{CacheBytes: 32 << 20, Still: true, Logger: slog.New(slog.DiscardHandler)}
 }
 
 func newNode() *node {

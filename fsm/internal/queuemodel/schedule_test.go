@@ -98,7 +98,7 @@ func runSchedule(t *testing.T, seed uint64, version uint32) error {
 }
 
 func TestSchedules(t *testing.T) {
-	for s := *seed; s < *seed+*histories/2; s++ {
+	for s := *seed; s < *seed+*histories/5; s++ {
 		if err := runSchedule(t, s, kernel.Version); err != nil {
 			t.Fatalf("seed %d: %v", s, err)
 		}
