@@ -86,6 +86,7 @@ func TestUnique_OtherModesAreHeldToTheirRules(t *testing.T) {
 		{"debounced", []step{at(1000), sub(a, a, debounce), at(1090), sub(b, a, debounce), at(1190), run(a), sub(c, c, debounce)}, true},
 		{"debounced, but not for more than its most", []step{at(1000), sub(a, a, debounce), at(1090), sub(b, a, debounce), at(1180), sub(c, a, debounce), at(1250), run(a)}, true},
 		{"debounced, and repeated", []step{at(1000), sub(a, a, debounce), at(1050), sub(b, a, debounce), at(1060), sub(b, a, debounce), at(1150), run(a)}, true},
+		{"debounced, and repeated after the start", []step{at(1000), sub(a, a, debounce), sub(b, a, debounce), at(1100), run(a), sub(b, a, debounce)}, true},
 		{"debounced, and early", []step{at(1000), sub(a, a, debounce), at(1090), sub(b, a, debounce), at(1189), run(a)}, false},
 		{"debounced, and two wait", []step{at(1000), sub(a, a, debounce), at(1090), sub(b, b, debounce)}, false},
 		{"debounced, and another takes its place", []step{at(1000), sub(a, a, debounce), at(1090), sub(b, b, debounce, a), at(1190), run(b)}, true},

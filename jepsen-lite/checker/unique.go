@@ -2,7 +2,6 @@ package checker
 
 import (
 	"fmt"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -25,7 +24,6 @@ type claim struct {
 	holder fsm.JobID
 	until  int64             // unix ms, when holder has no claim any more; 0: no such time
 	since  int64             // DEBOUNCE: unix ms of the first submission of the wait
-	merged []fsm.JobID       // DEBOUNCE: submissions that holder stands for
 	living map[fsm.JobID]int // KEEP_LATEST: how often each living job was granted a task
 }
 
@@ -37,6 +35,7 @@ type uniqueFold struct {
 	keyOf   map[fsm.JobID]uniqueKey
 	options map[fsm.JobID]*fsmpb.Unique
 	ends    map[jobEnd]bool
+	merged  map[fsm.JobID]fsm.JobID // DEBOUNCE: the job that stands for each merged submission
 }
 
 type jobEnd struct {
@@ -54,6 +53,7 @@ func unique(all []event) []evidence.Verdict {
 			fsmpb.Unique_KEEP_LATEST: {ID: "S9", Rule: "of a keep-latest key one job runs at a time, and only the latest waits"},
 		},
 		claims: map[uniqueKey]*claim{}, keyOf: map[fsm.JobID]uniqueKey{}, options: map[fsm.JobID]*fsmpb.Unique{}, ends: map[jobEnd]bool{},
+		merged: map[fsm.JobID]fsm.JobID{},
 	}
 	graph := graphs(all)
 	for _, e := range all {
@@ -117,10 +117,11 @@ func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 		switch {
 		case k.mode == fsmpb.Unique_KEEP_LATEST, u.OnConflict != fsmpb.Unique_EXISTING:
 			broken("a submission is answered with job %s, and not by its own mode", e.job)
+		case f.merged[fsm.JobID(e.submit.Job)] == e.job: // a repetition gets its first answer, even after that job has started
 		case e.job != c.holder, !held && !e.more:
 			broken("a submission is answered with job %s, which does not hold it", e.job)
-		case k.mode == fsmpb.Unique_DEBOUNCE && !slices.Contains(c.merged, fsm.JobID(e.submit.Job)):
-			c.merged = append(c.merged, fsm.JobID(e.submit.Job))
+		case k.mode == fsmpb.Unique_DEBOUNCE:
+			f.merged[fsm.JobID(e.submit.Job)] = e.job
 			c.wait(e.nowMS, u)
 		}
 	default:
@@ -148,7 +149,7 @@ func (f *uniqueFold) submission(e event, k uniqueKey, u *fsmpb.Unique) {
 
 // take makes a job the holder.
 func (c *claim) take(job fsm.JobID, now int64, u *fsmpb.Unique) {
-	c.holder, c.until, c.merged = job, 0, nil
+	c.holder, c.until = job, 0
 	switch {
 	case u.Mode == fsmpb.Unique_DEBOUNCE:
 		c.wait(now, u)

@@ -184,6 +184,14 @@ func TestFrameReader_FindsRepliesHoweverTheyAreCut(t *testing.T) {
 	}
 }
 
+func TestFrameReader_TakesEncryptedDataForReplies(t *testing.T) {
+	var r frameReader
+	handshake, data := r.replies([]byte{tlsHandshake, 3, 3, 0, 1, 0}), r.replies([]byte{tlsData, 3, 3, 0, 1, 0})
+	if handshake != 0 || data != 1 {
+		t.Errorf("%d replies in the handshake and %d in data, want 0 and 1", handshake, data)
+	}
+}
+
 func TestServe_OrdersArriveAndAreAnsweredWithEffects(t *testing.T) {
 	f := New(inside.Order{})
 	server := httptest.NewServer(http.HandlerFunc(f.handle))

@@ -58,6 +58,7 @@ func (c *conn) Write(p []byte) (int, error) {
 type frameReader struct {
 	begun  bool
 	http1  bool
+	tls    bool
 	header []byte // of the frame that begins, as far as it has come
 	body   int    // bytes of the current frame that are still to come
 }
@@ -65,11 +66,19 @@ type frameReader struct {
 const (
 	frameHeader  = 9 // RFC 9113, section 4.1
 	frameHeaders = 1 // the type of a frame that begins a reply, or its trailers
+
+	tlsHandshake, tlsData = 22, 23 // record types: RFC 8446, section 5.1
 )
 
 func (r *frameReader) replies(p []byte) (n int) {
 	if !r.begun {
-		r.begun, r.http1 = true, bytes.HasPrefix(p, []byte("HTTP/1"))
+		r.begun, r.http1, r.tls = true, bytes.HasPrefix(p, []byte("HTTP/1")), bytes.HasPrefix(p, []byte{tlsHandshake})
+	}
+	if r.tls { // the frames are encrypted, so any data may begin a reply
+		if bytes.HasPrefix(p, []byte{tlsData}) {
+			return 1
+		}
+		return 0
 	}
 	if r.http1 {
 		if bytes.HasPrefix(p, []byte("HTTP/1")) {

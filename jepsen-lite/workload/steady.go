@@ -117,7 +117,7 @@ func checkSteady(e *evidence.Evidence) []evidence.Verdict {
 
 // backUp takes a backup now and then, from one node after another.
 func backUp(ctx context.Context, l *Load, every time.Duration) {
-	for n, next := 0, every; ; n++ {
+	for n, next := 0, backupEvery; ; n++ { // the first one soon, so that a short run has one
 		if pause(ctx, next); ctx.Err() != nil {
 			return // the cluster has to go on after the last: what it gives then is what a restored one must not
 		}
