@@ -71,7 +71,7 @@ var Bugs = []Bug{
 	{Name: "maporder", Law: 11, About: "which free session gets a lease depends on the order of a Go map",
 		Workload: "submit", Nemeses: []string{"kill-one"}, Caught: []string{"X1"}},
 	{Name: "indexsplit", Law: 11, About: "the applied index is not in the batch of the data",
-		Workload: "snapshot", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X3", "X4"}},
+		Workload: "submit", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X3"}},
 	{Name: "doubleapply", Law: 11, About: "the last entries before a restart are applied again after it",
 		Workload: "snapshot", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X3", "X4"}},
 	{Name: "snapskip", Law: 11, About: "a snapshot is restored without the timers",
