@@ -1,10 +1,8 @@
 package checker
 
 import (
-	"maps"
-
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/lease"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
@@ -27,16 +25,7 @@ type tickLease struct {
 // follow removes the leases that an entry's commands end. A rejected report ends one too.
 func (held tickLeases) follow(e ledger.Entry) {
 	for _, c := range e.Commands {
-		switch k := c.Kind.(type) {
-		case *fsmpb.Command_CompleteTask:
-			delete(held, fsm.FenceOf(k.CompleteTask.Fence))
-		case *fsmpb.Command_FailTask:
-			delete(held, fsm.FenceOf(k.FailTask.Fence))
-		case *fsmpb.Command_ReleaseTask:
-			delete(held, fsm.FenceOf(k.ReleaseTask.Fence))
-		case *fsmpb.Command_CloseSession:
-			maps.DeleteFunc(held, func(_ fsm.Fence, l tickLease) bool { return l.session == k.CloseSession.Session })
-		}
+		lease.End(held, c, func(l tickLease) uint64 { return l.session })
 	}
 }
 

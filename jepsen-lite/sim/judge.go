@@ -3,15 +3,14 @@ package sim
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/jepsen-lite/checker"
 	"github.com/fanfold/fanfold/jepsen-lite/evidence"
 	"github.com/fanfold/fanfold/jepsen-lite/history"
+	"github.com/fanfold/fanfold/jepsen-lite/internal/lease"
 	"github.com/fanfold/fanfold/jepsen-lite/ledger"
 )
 
@@ -142,16 +141,7 @@ func atOnce(book *ledger.Ledger) evidence.Verdict {
 			if entry.Result.Answers[i].Refusal != nil {
 				continue
 			}
-			switch k := c.Kind.(type) {
-			case *fsmpb.Command_CompleteTask:
-				delete(runs, fsm.FenceOf(k.CompleteTask.Fence))
-			case *fsmpb.Command_FailTask:
-				delete(runs, fsm.FenceOf(k.FailTask.Fence))
-			case *fsmpb.Command_ReleaseTask:
-				delete(runs, fsm.FenceOf(k.ReleaseTask.Fence))
-			case *fsmpb.Command_CloseSession:
-				maps.DeleteFunc(runs, func(_ fsm.Fence, session uint64) bool { return session == k.CloseSession.Session })
-			}
+			lease.End(runs, c, func(session uint64) uint64 { return session })
 		}
 		for _, r := range entry.Result.Revokes {
 			delete(runs, r.Fence)
