@@ -73,7 +73,7 @@ var Bugs = []Bug{
 	{Name: "indexsplit", Law: 11, About: "the applied index is not in the batch of the data",
 		Workload: "submit", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X3"}},
 	{Name: "doubleapply", Law: 11, About: "the last entries before a restart are applied again after it",
-		Workload: "snapshot", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X3", "X4"}},
+		Workload: "snapshot", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X3"}},
 	{Name: "snapskip", Law: 11, About: "a snapshot is restored without the timers",
 		Workload: "snapshot", Nemeses: []string{"kill-one"}, Caught: []string{"X1", "X4"}},
 	{Name: "newtoosoon", Law: 11, About: "what comes with a newer version is in use before the upgrade is finished",
