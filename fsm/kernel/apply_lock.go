@@ -1,8 +1,8 @@
 package kernel
 
-// applyLock is a mutex made of a channel. Apply holds it while Pebble stalls a write until a paced
-// flush is done. In a synctest bubble, a goroutine that waited for a sync.Mutex meanwhile would keep
-// virtual time, and so the flush, from advancing.
+// applyLock is a mutex made of a channel. Apply holds it while a commit waits for a flush or a
+// compaction, which may sleep. In a synctest bubble, a goroutine that waited for a sync.Mutex
+// meanwhile would keep virtual time, and so that work, from advancing.
 type applyLock chan struct{}
 
 func newApplyLock() applyLock { return make(applyLock, 1) }

@@ -62,7 +62,7 @@ type Pressure struct {
 
 // Reclaim compacts the key ranges that hold mostly deleted data, if that is worth the work. Before it
 // samples the store it calls commit, which must write the pending changes. It returns when the
-// compactions are done, ctx is done or the store closes.
+// compactions are done or keep failing for lack of room, ctx is done or the store closes.
 func (s *Store) Reclaim(ctx context.Context, p Pressure, commit func()) error {
 	r := &s.reclaimer
 	policy := r.policy(s.CommittedBytes(), p.FreeBytes, p.Urgent)
