@@ -18,18 +18,26 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestVersion_OldLogsLeadToTheSameState replays logs that the commits of version.go have written, and compares the state's hashes with those
-// that they had. They are the logs of their own tests: every command, random histories among them. When this fails, the program does
-// something else with an old entry than the one before it, and replicas part during an upgrade: put the change behind Tx.Since.
+// lastClosedVersion is the newest cluster version that a release has shipped. It and every earlier
+// version have an archive.
+const lastClosedVersion = kernel.Version5
+
+// TestVersion_OldLogsLeadToTheSameState replays logs that the last commit of each cluster version
+// applied, and compares the state hashes with those that it computed. The logs come from that
+// commit's tests: every command, and random histories. A failure means that this binary gives an old
+// entry another effect, so replicas would diverge during an upgrade. Gate the change with Tx.Since.
 //
 // The archive of version 4 also has histories that end with a wrong result (a retry that keeps a
 // compensated item, for example): they must stay wrong at that version. A history is cut before the
 // first entry that its binary could not finish, or whose outcome depended on a cache.
 //
-// A file of the archive has entries one after another: index, term, length and data, then the length of the hash after it (0: none)
-// and the hash; numbers are varints.
+// Each file of an archive is a sequence of entries: index, term, length and data, then the length
+// of the state hash after the entry (0 if it was not recorded) and the hash. Numbers are varints.
 func TestVersion_OldLogsLeadToTheSameState(t *testing.T) {
-	for version := kernel.Version1; version < kernel.Version; version++ {
+	if kernel.Version > lastClosedVersion+1 {
+		t.Errorf("record the archive of version %d, and raise lastClosedVersion", lastClosedVersion+1)
+	}
+	for version := kernel.Version1; version <= lastClosedVersion; version++ {
 		t.Run(fmt.Sprint(version), func(t *testing.T) { replayOld(t, fmt.Sprintf("testdata/logs/version%d.zip", version)) })
 	}
 }
@@ -98,7 +106,7 @@ func TestFinishUpgrade_TheVersionIsInTheState(t *testing.T) {
 		t.Fatalf("a state without a version is at %d", v)
 	}
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
-	h.Apply(kernel.FinishUpgrade(kernel.Version1)) // repeated late: a version never goes back
+	h.Apply(kernel.FinishUpgrade(kernel.Version1)) // a late duplicate must not lower the version
 	h.Reopen()
 	if v := h.M.Version(); v != kernel.Version {
 		t.Fatalf("after the upgrade and a restart it is at %d", v)
@@ -106,7 +114,7 @@ func TestFinishUpgrade_TheVersionIsInTheState(t *testing.T) {
 	h.Replay(1)
 }
 
-// TestFinishUpgrade_ANewerVersionStopsTheProgram: in the log, and in the state that another one has written.
+// A newer version is rejected both in a log entry and in a state that a newer binary wrote.
 func TestFinishUpgrade_ANewerVersionStopsTheProgram(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply()
