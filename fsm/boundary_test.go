@@ -48,7 +48,7 @@ func TestVersionGates_AreNamedInOnePlace(t *testing.T) {
 	root, _ := filepath.Glob("*.go")
 	features, _ := filepath.Glob("*/*.go")
 	for _, name := range append(root, features...) {
-		if name == filepath.Join("kernel", "version.go") || filepath.Dir(name) == "fsmtest" || strings.HasSuffix(name, "_test.go") {
+		if name == filepath.Join("kernel", "compat.go") || filepath.Dir(name) == "fsmtest" || strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		source, err := os.ReadFile(name)
@@ -56,7 +56,7 @@ func TestVersionGates_AreNamedInOnePlace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if use := bare.Find(source); use != nil {
-			t.Errorf("%s has %q: name the gate in kernel/version.go", name, use)
+			t.Errorf("%s has %q: name the gate in internal/meta/version.go", name, use)
 		}
 	}
 }

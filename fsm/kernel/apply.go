@@ -7,14 +7,15 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/quarantine"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// LogEntry is one committed entry of the replicated log.
-type LogEntry struct {
-	Index, Term uint64
-	Data        []byte // EncodeEntry
-}
 
 // Apply applies committed entries in order, and returns a result for each; nil for one at or below the applied index, which
 // was applied before. What it changes reaches Pebble later (commit.go), in batches that end between two entries.
@@ -24,7 +25,7 @@ type LogEntry struct {
 //
 // An error is a fault of this machine: a part of the entries may be applied in memory, and the process
 // has to stop; after a restart the log repeats them. Only one goroutine may call Apply.
-func (m *Machine) Apply(entries []LogEntry) (results []*Result, err error) {
+func (m *Machine) Apply(entries []txn.LogEntry) (results []*txn.Result, err error) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	whole := false
@@ -34,23 +35,23 @@ func (m *Machine) Apply(entries []LogEntry) (results []*Result, err error) {
 		}
 	}()
 	defer record.Catch(&err)
-	results = make([]*Result, len(entries))
+	results = make([]*txn.Result, len(entries))
 	m.begin()
 	for i, e := range entries {
 		if e.Index <= m.State.Index {
 			continue
 		}
-		m.doing.apply(e.Index)
-		result, f := m.attempt(e)
+		m.Progress.Apply(e.Index)
+		result, f := m.tryApply(e)
 		if f != nil {
 			result = m.recoverEntry(e, f)
 		}
 		results[i] = result
 		m.reportIncidents()
-		t := m.tx
-		t.journal, t.journaled = append(t.journal, e), t.journaled+len(e.Data)
-		m.doing.write()
-		if hash := t.hashRequest; hash != nil || f != nil || t.endsBatch || m.writes.HasRanges() {
+		t := m.Tx
+		t.Journal, t.Journaled = append(t.Journal, e), t.Journaled+len(e.Data)
+		m.Progress.Write()
+		if hash := t.HashRequest; hash != nil || f != nil || t.EndsBatch || m.Writes.HasRanges() {
 			m.commit()
 			if hash != nil {
 				m.hash(e.Index, hash)
@@ -65,7 +66,7 @@ func (m *Machine) Apply(entries []LogEntry) (results []*Result, err error) {
 
 var errHalfApplied = errors.New("fsm: an entry of the log was not applied to its end")
 
-func decodeEntry(e LogEntry) (droppedTimers [][]byte, decoded *fsmpb.Entry) {
+func decodeEntry(e txn.LogEntry) (droppedTimers [][]byte, decoded *fsmpb.Entry) {
 	droppedTimers, data, err := entry.Amended(e.Data)
 	if err == nil {
 		decoded, err = entry.DecodeEntry(data)
@@ -77,81 +78,121 @@ func decodeEntry(e LogEntry) (droppedTimers [][]byte, decoded *fsmpb.Entry) {
 }
 
 // applyEntry is apply for an entry as the log has it.
-func (m *Machine) applyEntry(e LogEntry) *Result {
+func (m *Machine) applyEntry(e txn.LogEntry) *txn.Result {
 	droppedTimers, decoded := decodeEntry(e)
 	for _, key := range droppedTimers {
-		m.tx.dropTimer(key)
+		m.Tx.DropTimer(key)
 	}
-	m.tx.hashRequest = hashRequest(decoded)
+	m.Tx.HashRequest = hashRequest(decoded)
 	return m.apply(e, decoded)
 }
 
 // apply is one entry: what is due by its time, its commands, then leases for what became runnable.
-func (m *Machine) apply(e LogEntry, entry *fsmpb.Entry) *Result {
-	t := m.tx
-	m.State.Index, m.State.term = e.Index, e.Term
-	t.enter(site{})
-	m.setTimes(t, entry)
-	t.Index, t.pos, t.extra = e.Index, 0, 0
-	t.Retired, t.cost = 0, 0
-	t.returned = false
-	t.Result = &Result{Index: e.Index, Answers: make([]Answer, len(entry.Commands))}
-	m.Did = Work{}
-	t.M.expire()
-	t.fire()
-	t.cost = 0 // what is due must not keep out who calls
+func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
+	t := m.Tx
+	m.State.Index, m.State.Term = e.Index, e.Term
+	t.Enter(txn.Site{})
+	m.SetTimes(t, entry)
+	t.Index, t.Pos, t.Extra = e.Index, 0, 0
+	t.Retired, t.Cost = 0, 0
+	t.Returned = false
+	t.Result = &txn.Result{Index: e.Index, Answers: make([]txn.Answer, len(entry.Commands))}
+	m.Did = meter.Work{}
+	t.M.Expire()
+	fire(t)
+	t.Cost = 0 // what is due must not keep out who calls
 	for i, c := range entry.Commands {
-		t.enter(site{phase: phaseCommand, n: uint64(i)})
-		if i > 0 && t.Spent() && canWait(c) {
+		t.Enter(txn.Site{Phase: txn.PhaseCommand, N: uint64(i)})
+		if i > 0 && t.Spent() && txn.CanWait(c) {
 			t.Result.Answers[i].Again = true
 			continue
 		}
-		t.Result.Answers[i] = t.command(c)
+		t.Result.Answers[i] = command(t, c)
 	}
-	t.enter(site{})
-	t.remedyDispatch()
-	t.cost = 0
-	if m.dispatch() {
+	t.Enter(txn.Site{})
+	quarantine.RemedyDispatch(t)
+	t.Cost = 0
+	if m.Dispatch() {
 		t.Result.More = true
 	}
-	t.copySlow()
-	t.enter(site{})
-	if t.miscounted {
-		t.Repair()
+	worker.CopySlow(t)
+	t.Enter(txn.Site{})
+	if t.Miscounted {
+		manage.Repair(t)
 	}
-	m.endEntry()
-	t.Result.NextDueMS = sooner(t.nextDue(), m.nextWakeMS())
+	m.EndEntry()
+	t.Result.NextDueMS = meta.Sooner(t.NextDue(), m.NextWakeMS())
 	t.Result.Work = m.Did
 	return t.Result
 }
 
 // command runs one command of the entry.
-func (t *Tx) command(c *fsmpb.Command) Answer {
-	if r := t.recovery.find(t.op.site); r != nil {
-		if a, done := t.remedyCommand(r, c); done {
+func command(t *txn.Tx, c *fsmpb.Command) txn.Answer {
+	if r := t.Recovery.Find(t.Op.Site); r != nil {
+		if a, done := quarantine.RemedyCommand(t, r, c); done {
 			return a
 		}
 	}
 	if t.M.Opts.OnCommand != nil {
 		t.M.Opts.OnCommand(c)
 	}
-	a, known := t.M.features.Run(t, c)
+	a, known := t.M.Hooks.Run(t, c)
 	if !known {
 		panic(record.Fault{Err: fmt.Errorf("%w (a command of an unknown kind at log index %d)", record.ErrFormat, t.Index)})
 	}
 	if t.M.Opts.AfterOperation != nil {
-		t.planted(describeCommand(c))
+		t.AfterOperation(txn.DescribeCommand(c))
 	}
 	return a
 }
 
-// EndBatch has the current entry committed at once, so that it is never rolled back and replayed.
-func (t *Tx) EndBatch() { t.endsBatch = true }
-
-func Refuse(code Code, format string, args ...any) *Refusal {
-	return &Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
+// fire does what is due by the machine's times, up to FireMax duties, fireWork and the entry's budget, earliest first.
+func fire(t *txn.Tx) {
+	t.Work = 0
+	for n := 0; ; n++ {
+		i, byWall, ok := t.DueTimer()
+		if !ok {
+			t.M.Progress.FireNoMore()
+			return
+		}
+		if n == txn.FireMax || t.Work >= txn.FireWork || t.Spent() {
+			t.Result.More = true
+			t.M.Progress.FireNoMore()
+			return
+		}
+		t.M.Progress.Fire(i, byWall)
+		t.Enter(txn.Site{txn.PhaseTimer, uint64(n), i.Ref})
+		fireOne(t, i, byWall)
+		t.Op.Site = txn.Site{}
+	}
 }
 
-func No(code Code, format string, args ...any) Answer {
-	return Answer{Refusal: Refuse(code, format, args...)}
+func fireOne(t *txn.Tx, i window.Item, byWall bool) {
+	d := record.Duty(i.B)
+	t.Op.Duty = d
+	if r := t.Recovery.Find(t.Op.Site); r != nil && !quarantine.RemedyTimer(t, r, txn.TimerKey(i, byWall)) {
+		return
+	}
+	if t.M.Opts.OnCommand != nil {
+		t.M.Opts.OnCommand(nil)
+	}
+	if byWall {
+		t.TakeWallTimer(i)
+	} else {
+		t.ClearTimer(int64(i.A), d, i.Ref)
+	}
+	t.M.State.TimersFired++
+	t.M.Did.Visits++
+	t.Spend(2 * txn.KeyCost)
+	if quarantine.OutlivesQuarantine(t, d, i.Ref) {
+		return
+	}
+	t.M.Hooks.Fire(t, d, i.Ref)
+	if t.M.Opts.AfterOperation != nil {
+		name, owner := txn.DescribeTimer(d)
+		if owner == txn.OwnerOther {
+			i.Ref.Job = record.JobID{}
+		}
+		t.AfterOperation(name, i.Ref.Job)
+	}
 }

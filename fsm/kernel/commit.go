@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -37,33 +41,36 @@ const (
 
 // begin starts the changes that the next commit writes.
 func (m *Machine) begin() {
-	if m.tx != nil {
+	if m.Tx != nil {
 		return
 	}
-	if m.tasks == nil {
-		m.tasks = make(map[record.TaskRef]*heldTask)
+	if m.Tasks == nil {
+		m.Tasks = make(map[record.TaskRef]*txn.HeldTask)
 	}
-	m.tx = &Tx{M: m, tasks: m.tasks, held: m.held, kept: len(m.held), worth: min(1+m.leases/leasesPerScale, maxScale)}
-	m.tx.began = m.State.Index
-	m.dispatcher.jobs, m.dispatcher.records = m.tx, m.tx
+	m.api = &Tx{txn.Tx{M: &m.Env, Tasks: m.Tasks, Held: m.HeldTasks, Kept: len(m.HeldTasks), Worth: min(1+m.Leases/leasesPerScale, maxScale)}, m}
+	m.Tx = &m.api.Tx
+	m.Tx.Began = m.State.Index
+	m.Dispatcher.Granter, m.Dispatcher.Records = worker.Granter{m.Tx}, m.Tx
 	m.uncommitted.Store(true)
 }
 
 // commit writes the buffered changes and the applied index, and makes them visible to readers.
 func (m *Machine) commit() {
-	t := m.tx
-	m.Did = Work{}
-	t.flush()
-	if t.Result != nil && !t.returned {
-		t.Result.Work.add(m.Did)
+	t := m.Tx
+	m.Did = meter.Work{}
+	t.Flush()
+	if t.Result != nil && !t.Returned {
+		t.Result.Work.Add(m.Did)
 	}
-	m.writes.SetLast(record.KeyState(), m.State.encode())
-	record.Must(m.store.Commit(&m.writes))
+	m.Writes.SetLast(record.KeyState(), m.State.Encode())
+	record.Must(m.Store.Commit(&m.Writes))
 	if f := m.feed.Load(); f != nil {
 		f.note(t)
 	}
-	m.trimJobs(t)
-	t.done()
+	m.TrimJobs(t)
+	m.tenants.saw(t.Jobs)
+	done(t)
+	m.uncommitted.Store(false)
 	m.publish()
 	if m.Opts.CheckInvariants {
 		if err := m.compare(); err != nil {
@@ -74,53 +81,51 @@ func (m *Machine) commit() {
 
 // done ends the transaction. The records of running tasks stay in memory, since most are needed
 // again.
-func (t *Tx) done() {
-	t.M.tenants.saw(t.Jobs)
-	t.M.writes.Reset(2 * maxScale * batchChanges)
-	running := t.held[:0]
-	for _, h := range t.held {
-		if h.gone || h.State != record.TaskStarted || len(running) == maxHeldTasks {
-			delete(t.tasks, h.ref)
+func done(t *txn.Tx) {
+	t.M.Writes.Reset(2 * maxScale * batchChanges)
+	running := t.Held[:0]
+	for _, h := range t.Held {
+		if h.Gone || h.State != record.TaskStarted || len(running) == maxHeldTasks {
+			delete(t.Tasks, h.Ref)
 			continue
 		}
-		h.dirty, h.fresh = false, false
+		h.Dirty, h.Fresh = false, false
 		running = append(running, h)
 	}
-	clear(t.held[len(running):])
-	t.M.held = running
-	if len(t.held) > 2*maxScale*batchChanges {
-		t.M.held, t.M.tasks = slices.Clone(running), make(map[record.TaskRef]*heldTask, len(running))
+	clear(t.Held[len(running):])
+	t.M.HeldTasks = running
+	if len(t.Held) > 2*maxScale*batchChanges {
+		t.M.HeldTasks, t.M.Tasks = slices.Clone(running), make(map[record.TaskRef]*txn.HeldTask, len(running))
 		for _, h := range running {
-			t.M.tasks[h.ref] = h
+			t.M.Tasks[h.Ref] = h
 		}
 	}
-	for _, l := range t.leases {
-		l.listed, l.stored = false, true
+	for _, l := range t.Leases {
+		l.Listed, l.Stored = false, true
 	}
-	t.M.tx = nil
-	t.M.uncommitted.Store(false)
+	t.M.Tx = nil
 }
 
-// has reports whether the changes are n times what is worth a batch.
-func (t *Tx) has(n int) bool {
-	n *= t.worth
-	if len(t.journal) >= n*journalEntries || t.journaled >= n*journalBytes {
+// bufferFull reports whether the changes are n times what is worth a batch.
+func bufferFull(t *txn.Tx, n int) bool {
+	n *= t.Worth
+	if len(t.Journal) >= n*journalEntries || t.Journaled >= n*journalBytes {
 		return true
 	}
-	return t.gathered() >= n*batchChanges || t.M.writes.Bytes() >= n*batchBytes
+	return gathered(t) >= n*batchChanges || t.M.Writes.Bytes() >= n*batchBytes
 }
 
-func (t *Tx) gathered() int {
-	return len(t.M.writes.Changes()) + len(t.Jobs) + len(t.held) - t.kept + len(t.leases)
+func gathered(t *txn.Tx) int {
+	return len(t.M.Writes.Changes()) + len(t.Jobs) + len(t.Held) - t.Kept + len(t.Leases)
 }
 
 // hasShare reports whether the changes are worth a batch for the sake of other namespaces.
-func (t *Tx) hasShare() bool {
-	entries := int(t.M.State.Index - t.began)
-	if t.M.tenants.batches == 0 || entries < sharedEntries || t.gathered() > entries*maxSharedChanges {
+func hasShare(t *txn.Tx, active *tenants) bool {
+	entries := int(t.M.State.Index - t.Began)
+	if active.batches == 0 || entries < sharedEntries || gathered(t) > entries*maxSharedChanges {
 		return false
 	}
-	return t.gathered() >= batchChanges/sharedDivisor || t.M.writes.Bytes() >= batchBytes/sharedDivisor
+	return gathered(t) >= batchChanges/sharedDivisor || t.M.Writes.Bytes() >= batchBytes/sharedDivisor
 }
 
 // tenants tracks whether recent commits had jobs of several namespaces.
@@ -129,7 +134,7 @@ type tenants struct {
 	batches int // commits for which that still counts
 }
 
-func (s *tenants) saw(jobs []*Job) {
+func (s *tenants) saw(jobs []*job.Job) {
 	s.batches = max(0, s.batches-1)
 	for _, j := range jobs {
 		if j.Namespace != s.last && s.last != "" {
@@ -141,14 +146,14 @@ func (s *tenants) saw(jobs []*Job) {
 
 // endCall commits a full buffer, or asks OnFull to do so while the results are delivered.
 func (m *Machine) endCall() {
-	switch full := m.tx.has(1) || m.tx.hasShare(); {
-	case m.Opts.CheckInvariants || m.tx.has(maxBatches) || m.Opts.OnFull == nil && full:
+	switch full := bufferFull(m.Tx, 1) || hasShare(m.Tx, &m.tenants); {
+	case m.Opts.CheckInvariants || bufferFull(m.Tx, maxBatches) || m.Opts.OnFull == nil && full:
 		m.commit()
 		return
 	case full:
 		m.Opts.OnFull()
 	}
-	m.tx.returned = true
+	m.Tx.Returned = true
 	m.publish()
 }
 
@@ -176,7 +181,7 @@ func (m *Machine) commitPendingLocked() (err error) {
 	}
 	defer func() { m.broken = err }()
 	defer record.Catch(&err)
-	if m.tx != nil {
+	if m.Tx != nil {
 		m.commit()
 	}
 	return nil

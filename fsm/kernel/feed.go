@@ -3,6 +3,7 @@ package kernel
 import (
 	"sync"
 
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -28,7 +29,7 @@ func (m *Machine) NewFeed() *Feed {
 }
 
 // note runs after the commit's write, so whoever takes an ID can read the change.
-func (f *Feed) note(t *Tx) {
+func (f *Feed) note(t *txn.Tx) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.lost || len(f.ids)+len(t.Jobs) > maxFeed {
@@ -38,7 +39,7 @@ func (f *Feed) note(t *Tx) {
 	for _, j := range t.Jobs {
 		f.ids = append(f.ids, j.ID)
 	}
-	for _, c := range t.M.writes.Changes() { // a job's compensation changes without the job
+	for _, c := range t.M.Writes.Changes() { // a job's compensation changes without the job
 		if len(c.Key) == 18 && c.Key[0] == record.TagData && c.Key[17] == record.PartUndo {
 			f.ids = append(f.ids, record.JobID([]byte(c.Key[1:17])))
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/store"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
 // hashRequest returns the entry's HashState command, or nil. An index has one hash, so a request for
@@ -23,18 +24,18 @@ func (m *Machine) hash(index uint64, c *fsmpb.HashState) {
 	from, maxBytes := bytes.Clone(c.From), c.MaxBytes
 	switch {
 	case maxBytes > 0 && m.Opts.OnRangeHash != nil:
-		m.store.HashLater(index, func(r store.Reader) error {
+		m.Store.HashLater(index, func(r store.Reader) error {
 			sum, next, err := r.HashRange(from, maxBytes)
 			if err == nil {
-				m.Opts.OnRangeHash(HashResult{Index: index, Hash: sum}, next)
+				m.Opts.OnRangeHash(txn.HashResult{Index: index, Hash: sum}, next)
 			}
 			return err
 		})
 	case maxBytes == 0 && m.Opts.OnHash != nil:
-		m.store.HashLater(index, func(r store.Reader) error {
+		m.Store.HashLater(index, func(r store.Reader) error {
 			sum, err := r.Hash()
 			if err == nil {
-				m.Opts.OnHash(HashResult{Index: index, Hash: sum})
+				m.Opts.OnHash(txn.HashResult{Index: index, Hash: sum})
 			}
 			return err
 		})
@@ -44,7 +45,7 @@ func (m *Machine) hash(index uint64, c *fsmpb.HashState) {
 // Hash returns the hash of the last committed state. It reads everything.
 func (m *Machine) Hash() (string, error) {
 	m.Settle()
-	snapshot, err := m.store.Snapshot()
+	snapshot, err := m.Store.Snapshot()
 	if err != nil {
 		return "", err
 	}

@@ -11,20 +11,72 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lru"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/store"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+// applyLock is a mutex made of a channel. Apply holds it while a commit waits for a flush or a
+// compaction, which may sleep. In a synctest bubble, a goroutine that waited for a sync.Mutex
+// meanwhile would keep virtual time, and so that work, from advancing.
+type applyLock chan struct{}
+
+func newApplyLock() applyLock { return make(applyLock, 1) }
+
+func (l applyLock) Lock() { l <- struct{}{} }
+
+func (l applyLock) Unlock() { <-l }
+
+// DropCaches writes what is pending and rebuilds all memory from the store, as a restart does. It
+// is for tests, which check that no later entry has another outcome because of it.
+func (m *Machine) DropCaches() (err error) {
+	defer record.Catch(&err)
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	if m.Tx != nil {
+		m.commit()
+	}
+	m.reload()
+	return nil
+}
+
+// FoundCluster is what the first entry of a new cluster has: its name, and the newest version that all founders know.
+func FoundCluster(id [16]byte, version uint32) []*fsmpb.Command {
+	commands := []*fsmpb.Command{{Kind: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{Id: id[:]}}}}
+	if version == meta.Version1 { // whose programs do not know the other command
+		return commands
+	}
+	return append([]*fsmpb.Command{FinishUpgrade(version)}, commands...)
+}
+
+// FinishUpgrade is the command that raises the version of the cluster.
+func FinishUpgrade(version uint32) *fsmpb.Command {
+	return &fsmpb.Command{Kind: &fsmpb.Command_FinishUpgrade{FinishUpgrade: &fsmpb.FinishUpgrade{Version: version}}}
+}
+
+// Check recomputes everything that the state says twice, and compares: indexes with their records,
+// counts with what they count, memory with the store. It returns every difference. Tests run it after
+// each entry; only the goroutine that calls Apply may.
+func (m *Machine) Check() error {
+	m.Settle()
+	return m.compare()
+}
+
+func (m *Machine) compare() error {
+	c := &Checker{M: m}
+	return c.Run(&m.Env, func(j *job.Job) bool { return m.features.CheckJob(c, j) }, func() { m.features.Check(c) })
+}
 
 // Machine is the replicated state: Apply is its only way to change. Reads go through View, at any
 // time, from any goroutine.
 type Machine struct {
-	store   *store.Store
-	Disk    disk // for Apply
-	reads   disk // the same for all others, who are among readers while they read
+	txn.Env
+	reads   job.Committed // for all but Apply, who are among readers while they read
 	Readers *store.Readers
-	Opts    Options
-	doing   doing
 
 	kept        atomic.Uint64 // see Usage
 	version     atomic.Uint32 // that of state, for readers
@@ -33,19 +85,13 @@ type Machine struct {
 	applying    applyLock     // guards what follows: Apply holds it, and Settle
 	broken      error         // the first fault; the process has to stop
 
-	memory
 	features features
-	Memory   [memories]any // what they keep in memory; their Load replaces it
+	api      *Tx // tx as features see it
 
-	retried  atomic.Uint64 // see ActionRetried
-	releases releases
-	meters   meters // guarded by applying
-	feed     atomic.Pointer[Feed]
+	retried atomic.Uint64 // see ActionRetried
+	feed    atomic.Pointer[Feed]
 
-	declarations atomic.Pointer[Declarations]
-
-	Graphs graphCache // for readers
-	values *valueCache
+	Graphs txn.GraphCache // for readers
 
 	mu      sync.Mutex // guards what follows
 	applied Witness    // Configuration left out
@@ -57,43 +103,9 @@ type Machine struct {
 	wake    chan struct{} // closed and replaced when applied moves
 }
 
-// memory is everything that the kernel derives from the store or has not written to it yet. After a
-// panic it is replaced as a whole (rollback.go).
-type memory struct {
-	State State
-	Names names
-	dispatcher
-	stretches  map[record.TaskRef][]*stretch // by step, in the order of their items
-	timers     *window
-	wallTimers *window
-	tx         *Tx
-	writes     store.Buffer                 // of tx, empty without one
-	Did        Work                         // since the present entry began
-	tasks      map[record.TaskRef]*heldTask // of tx, and without one held
-	held       []*heldTask                  // records of tasks that run: most are needed again
-
-	// Caches of what the state says.
-
-	Jobs     map[record.JobID]*Job
-	jobOrder jobOrder
-	caches
-
-	recent    recent
-	lastGraph []byte           // of the last submission
-	lastHash  record.GraphHash // its hash
-}
-
-func (m *Machine) resetMemory() {
-	m.memory = memory{
-		State: State{version: Version1}, Names: newNames(), dispatcher: newDispatcher(&m.State, &m.Names, &m.Did),
-		stretches: make(map[record.TaskRef][]*stretch), timers: newWindow(timerWindow), wallTimers: newWindow(timerWindow),
-		Jobs: make(map[record.JobID]*Job), caches: newCaches(&m.Opts),
-	}
-}
-
 // Open opens the state in dir, or creates it. All memory state is rebuilt from what is stored.
-func Open(fs vfs.FS, dir string, o Options, f features) (*Machine, error) {
-	s, err := store.Open(fs, dir, o.setDefaults())
+func Open(fs vfs.FS, dir string, o txn.Options, f features) (*Machine, error) {
+	s, err := store.Open(fs, dir, o.SetDefaults())
 	if err != nil {
 		return nil, err
 	}
@@ -106,23 +118,24 @@ func Open(fs vfs.FS, dir string, o Options, f features) (*Machine, error) {
 
 // Restore builds the state from a snapshot in the new directory dir, verifies it, makes it durable
 // and opens it. After an error, such as a full disk, it removes the directory.
-func Restore(fs vfs.FS, dir string, r io.Reader, o Options, f features) (m *Machine, w Witness, err error) {
-	w, err = store.Restore(fs, dir, r, o.setDefaults(), func(s *store.Store) (err error) {
+func Restore(fs vfs.FS, dir string, r io.Reader, o txn.Options, f features) (m *Machine, w Witness, err error) {
+	w, err = store.Restore(fs, dir, r, o.SetDefaults(), func(s *store.Store) (err error) {
 		m, err = newMachine(s, o, f)
 		return err
 	})
 	return m, w, err
 }
 
-func newMachine(s *store.Store, o Options, f features) (_ *Machine, err error) {
+func newMachine(s *store.Store, o txn.Options, f features) (_ *Machine, err error) {
 	defer record.Catch(&err)
 	m := &Machine{
-		store: s, Disk: disk{r: s.WriterReader()}, reads: disk{r: s.Reader()}, Readers: s.Readers, Opts: o,
-		values: newValueCache(o.Scaled(valueCacheBytes)), features: f, applying: newApplyLock(), wake: make(chan struct{}),
+		Env:   txn.Env{Store: s, Disk: job.Committed{R: s.WriterReader()}, Opts: o, Values: job.NewValueCache(o.Scaled(job.ValueCacheBytes))},
+		reads: job.Committed{R: s.Reader()}, Readers: s.Readers, features: f, applying: newApplyLock(), wake: make(chan struct{}),
 	}
-	m.Graphs.graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(graphCacheBytes))
-	m.confIdx, m.conf = m.Disk.r.Configuration()
-	m.resetMemory()
+	m.Hooks = featureHooks{m}
+	m.Graphs.Graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(txn.GraphCacheBytes))
+	m.confIdx, m.conf = m.Disk.R.Configuration()
+	m.ResetMemory()
 	m.load()
 	m.publish()
 	if _, err := m.Flush(); err != nil {
@@ -134,12 +147,12 @@ func newMachine(s *store.Store, o Options, f features) (_ *Machine, err error) {
 func (m *Machine) publish() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.applied = Witness{Index: m.State.Index, Term: m.State.term}
-	if m.tx == nil { // nothing waits to be written
+	m.applied = Witness{Index: m.State.Index, Term: m.State.Term}
+	if m.Tx == nil { // nothing waits to be written
 		m.stored = m.applied
 	}
-	m.cluster = m.State.cluster
-	m.version.Store(m.State.version)
+	m.cluster = m.State.Cluster
+	m.version.Store(m.State.Version)
 	m.kept.Store(m.keptBytes())
 	close(m.wake)
 	m.wake = make(chan struct{})
@@ -182,7 +195,14 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 // Close flushes and closes the store. Apply must not run. Reads end with pebble.ErrClosed, those under way at their next step; Close waits until
 // every View is closed.
 func (m *Machine) Close() error {
-	m.store.BeginClose()
+	m.Store.BeginClose()
 	_, err := m.Flush()
-	return errors.Join(err, m.store.Close())
+	return errors.Join(err, m.Store.Close())
 }
+
+// Version returns the cluster's version, which decides what may be proposed: a command of a later
+// version stops the binaries that do not know it.
+func (m *Machine) Version() uint32 { return m.version.Load() }
+
+// TwoTimes reports whether entries may carry a wall time.
+func (m *Machine) TwoTimes() bool { return m.Version() >= meta.VersionTwoClocks }

@@ -1,12 +1,18 @@
 package kernel
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -45,74 +51,61 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
 	get := m.Disk.Get
-	if m.tx != nil {
-		get = m.tx.Get
+	if m.Tx != nil {
+		get = m.Tx.Get
 	}
 	known = make([]bool, len(all))
 	for i, c := range all {
-		if id, ok := record.JobIDOf(c.Job); ok && !m.recent.lacks(id) {
+		if id, ok := record.JobIDOf(c.Job); ok && !m.Recent.Lacks(id) {
 			j := m.Jobs[id]
 			known[i] = j != nil && !j.Purged || j == nil && get(record.KeyJob(id)) != nil
 		}
-		known[i] = known[i] || c.Key != "" && get(record.KeyUserKey(userKeyHash(c.Namespace, c.Key))) != nil
+		known[i] = known[i] || c.Key != "" && get(record.KeyUserKey(submit.UserKeyHash(c.Namespace, c.Key))) != nil
 	}
 	return known, nil
 }
 
-func (k disk) JobHead(id record.JobID) (namespace string, s record.JobState, err error) {
-	b := k.Get(record.KeyJob(id))
-	if b == nil {
-		return "", 0, ErrNotFound
-	}
-	d := record.NewDecoder("job", b)
-	namespace = d.Str()
-	d.Raw(len(record.GraphHash{})) // the graph
-	s = record.JobState(d.Byte())
-	d.End()
-	return namespace, s, nil
-}
-
 // Render writes what an expression of a job's graph stands for.
-func (m *Machine) Render(w io.Writer, d disk, id record.JobID, expr func(*dag.Graph) (*dag.Expr, error)) (err error) {
+func (m *Machine) Render(w io.Writer, d job.Committed, id record.JobID, expr func(*dag.Graph) (*dag.Expr, error)) (err error) {
 	defer record.Catch(&err)
 	b := d.Get(record.KeyJob(id))
 	if b == nil {
-		return ErrNotFound
+		return job.ErrNotFound
 	}
 	s := m.sourceOf(d, id, b)
-	e, err := expr(s.graph)
+	e, err := expr(s.Graph)
 	if err != nil {
 		return err
 	}
-	if doc, ok := s.stored(e); ok {
+	if doc, ok := s.Stored(e); ok {
 		_, err := w.Write(doc)
 		return err
 	}
 	return dag.Render(w, e, s)
 }
 
-func (m *Machine) TaskInput(w io.Writer, d disk, ref record.TaskRef) error {
+func (m *Machine) TaskInput(w io.Writer, d job.Committed, ref record.TaskRef) error {
 	b := d.Get(record.KeyJob(ref.Job))
 	if b == nil {
-		return ErrNotFound
+		return job.ErrNotFound
 	}
 	s := m.sourceOf(d, ref.Job, b)
-	if int(ref.Step) >= s.graph.Len() {
-		return ErrNotFound
+	if int(ref.Step) >= s.Graph.Len() {
+		return job.ErrNotFound
 	}
-	var tk *Task
-	if !s.graph.Step(dag.StepID(ref.Step)).Single() {
+	var tk *job.Task
+	if !s.Graph.Step(dag.StepID(ref.Step)).Single() {
 		b := d.Get(record.KeyTask(ref))
 		if b == nil {
-			return ErrNotFound
+			return job.ErrNotFound
 		}
-		tk = DecodeTask(b)
+		tk = job.DecodeTask(b)
 	}
-	if e := &s.graph.Step(dag.StepID(ref.Step)).Input; tk != nil || e.Op != dag.OpInput && e.Op != dag.OpStep {
-		d.values = m.values // other tasks read other parts of the same values
-		s.r, s.values = d, m.values
+	if e := &s.Graph.Step(dag.StepID(ref.Step)).Input; tk != nil || e.Op != dag.OpInput && e.Op != dag.OpStep {
+		d.Values = m.Values // other tasks read other parts of the same values
+		s.R, s.Values = d, m.Values
 	}
-	return s.writeTaskInput(w, ref, tk)
+	return s.WriteTaskInput(w, ref, tk)
 }
 
 // TaskInputBytes returns the input of a leased task from the last committed state, or large when it
@@ -123,8 +116,8 @@ func (m *Machine) TaskInputBytes(ref record.TaskRef, max int) (doc []byte, large
 		return nil, false, err
 	}
 	defer m.Readers.Leave()
-	w := &limited{max: max}
-	if doc, large, err = w.result(m.TaskInput(w, m.reads, ref)); err != nil && !errors.Is(err, ErrNotFound) {
+	w := &job.CappedBuffer{Max: max}
+	if doc, large, err = w.Result(m.TaskInput(w, m.reads, ref)); err != nil && !errors.Is(err, job.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", ErrUnreadableInput, err)
 	}
 	return doc, large, err
@@ -142,30 +135,92 @@ func (m *Machine) JobResultBytes(id record.JobID, max int) (doc []byte, large bo
 		return nil, false, err
 	}
 	defer m.Readers.Leave()
-	w := &limited{max: max}
+	w := &job.CappedBuffer{Max: max}
 	err = m.Render(w, m.reads, id, func(g *dag.Graph) (*dag.Expr, error) { return &g.Output, nil })
-	return w.result(err)
+	return w.Result(err)
 }
 
-// limited collects at most max bytes.
-type limited struct {
-	buf  []byte
-	max  int
-	over bool
+// MayRetryAlone returns the refusal that RetryJob would give a child job that only its parent may
+// retry. It reads stored state only.
+func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
+	return manage.MayRetryAlone(manage.StoredAncestry{d, &m.Graphs}, j)
 }
 
-func (l *limited) Write(p []byte) (int, error) {
-	if len(l.buf)+len(p) > l.max {
-		l.over = true
-		return 0, io.ErrShortBuffer
+// sourceOf reads the values of a stored job, whose record is b.
+func (m *Machine) sourceOf(d job.Committed, id record.JobID, b []byte) job.Source {
+	s := job.Source{R: d, Id: id, Graph: m.Graphs.Get(d, job.GraphOf(b)), Did: d.Did}
+	if job.Single(s.Graph) {
+		s.InlineValues = job.DecodeJob(id, b).InlineValues
 	}
-	l.buf = append(l.buf, p...)
-	return len(p), nil
+	return s
 }
 
-func (l *limited) result(err error) ([]byte, bool, error) {
-	if l.over {
+// LoadInputs reads the inputs of leases that were just given, as far as they are stored values of at
+// most max bytes and not at hand, by one iterator. Tasks leave a backlog in the order in which they came
+// in, so their inputs lie side by side: stepping on costs a fraction of a look-up each. What it leaves
+// out, GrantInput reads.
+func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
+	defer record.Catch(&err)
+	missing := 0
+	for i := range grants {
+		if grants[i].Input == nil && grants[i].Stored != nil {
+			missing++
+		}
+	}
+	if missing < job.LoadFrom {
+		return nil
+	}
+	if err := m.Readers.Enter(); err != nil {
+		return err
+	}
+	defer m.Readers.Leave()
+	it := m.reads.Iter([]byte{record.TagData}, []byte{record.TagData + 1})
+	defer func() { err = errors.Join(err, it.Close()) }()
+	for i := range grants {
+		g := &grants[i]
+		if g.Input != nil || g.Stored == nil || !it.SeekGE(g.Stored) || !bytes.Equal(it.Key(), g.Stored) {
+			continue
+		}
+		b, err := it.ValueAndErr()
+		if err != nil {
+			return fmt.Errorf("fsm: read inputs: %w", err)
+		}
+		if doc := job.StoredValue(g.Stored, b).Inline; len(doc) <= max {
+			g.Input = bytes.Clone(doc)
+		}
+	}
+	return nil
+}
+
+// GrantInput returns the input of a lease that was just given, or large when it has more than max
+// bytes. It reads the last committed state, and is cheaper than TaskInputBytes.
+func (m *Machine) GrantInput(g *txn.Grant, max int) (doc []byte, large bool, err error) {
+	if g.Large && max <= job.InlineMax {
+		return nil, true, nil // to find that out would be to read it
+	}
+	if doc, err = m.storedInput(g); err != nil {
+		return nil, false, err
+	}
+	if doc == nil {
+		return m.TaskInputBytes(g.Task, max)
+	}
+	if len(doc) > max {
 		return nil, true, nil
 	}
-	return l.buf, false, err
+	return doc, false, nil
+}
+
+func (m *Machine) storedInput(g *txn.Grant) (doc []byte, err error) {
+	defer record.Catch(&err)
+	if g.Input != nil || g.Stored == nil {
+		return g.Input, nil
+	}
+	if err := m.Readers.Enter(); err != nil {
+		return nil, err
+	}
+	defer m.Readers.Leave()
+	if b := m.reads.Get(g.Stored); b != nil {
+		doc = job.StoredValue(g.Stored, b).Inline
+	}
+	return doc, nil
 }

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/fanfold/fanfold/fsm/internal/quarantine"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -27,15 +29,8 @@ const (
 	journalBytes   = 8 << 20
 )
 
-// failure is a panic that was caught.
-type failure struct {
-	op    operation
-	value any
-	stack string
-}
-
-// attempt applies an entry. A panic that a bug has caused is returned; the caller must then reload.
-func (m *Machine) attempt(e LogEntry) (res *Result, f *failure) {
+// tryApply applies an entry. A panic that a bug has caused is returned; the caller must then reload.
+func (m *Machine) tryApply(e txn.LogEntry) (res *txn.Result, f *txn.Failure) {
 	defer func() {
 		v := recover()
 		if v == nil {
@@ -44,7 +39,7 @@ func (m *Machine) attempt(e LogEntry) (res *Result, f *failure) {
 		if _, fault := v.(record.Fault); fault || m.strict() || inStore() {
 			panic(v)
 		}
-		f = &failure{op: m.tx.op, value: v, stack: string(debug.Stack())}
+		f = &txn.Failure{Op: m.Tx.Op, Value: v, Stack: string(debug.Stack())}
 	}()
 	return m.applyEntry(e), nil
 }
@@ -66,47 +61,47 @@ func inStore() bool {
 }
 
 // recoverEntry applies an entry whose first run has ended with first. It panics if no remedy helps.
-func (m *Machine) recoverEntry(e LogEntry, first *failure) *Result {
+func (m *Machine) recoverEntry(e txn.LogEntry, first *txn.Failure) *txn.Result {
 	begun := m.begunByQueue()
-	m.meters.after = max(m.meters.after, e.Index-1) // the journal is about to be replayed
+	m.Meters.After = max(m.Meters.After, e.Index-1) // the journal is about to be replayed
 	m.rollBack()
 	_, decoded := decodeEntry(e)
-	r := new(recovery)
+	r := new(txn.Recovery)
 	for {
 		m.reload()
 		m.restoreBegun(begun)
-		m.doing.apply(e.Index)
-		m.tx.recovery = r
-		res, f := m.attempt(e)
+		m.Progress.Apply(e.Index)
+		m.Tx.Recovery = r
+		res, f := m.tryApply(e)
 		if f == nil {
-			m.tx.recovery = nil
-			if len(r.remedies) == 0 {
+			m.Tx.Recovery = nil
+			if len(r.Remedies) == 0 {
 				m.noteTransient(first)
 			}
 			return res
 		}
-		if !r.escalate(f, decoded) {
-			m.Opts.Logger.Error("internal error that cannot be isolated", "index", e.Index, "panic", f.value, "stack", f.stack)
-			panic(f.value)
+		if !quarantine.Escalate(r, f, decoded) {
+			m.Opts.Logger.Error("internal error that cannot be isolated", "index", e.Index, "panic", f.Value, "stack", f.Stack)
+			panic(f.Value)
 		}
 	}
 }
 
 // rollBack makes the store hold every entry before the faulty one.
 func (m *Machine) rollBack() {
-	journal := m.tx.journal
+	journal := m.Tx.Journal
 	if len(journal) == 0 {
 		return
 	}
 	m.reload()
 	for _, e := range journal {
-		if _, f := m.attempt(e); f != nil {
+		if _, f := m.tryApply(e); f != nil {
 			// Clients have its results, so it must not end differently now.
-			m.doing.write()
-			panic(fmt.Sprintf("fsm: entry %d was applied, and panics when it is replayed: %v\n%s", e.Index, f.value, f.stack))
+			m.Progress.Write()
+			panic(fmt.Sprintf("fsm: entry %d was applied, and panics when it is replayed: %v\n%s", e.Index, f.Value, f.Stack))
 		}
 	}
-	m.tx.incidents = nil // reported the first time
+	m.Tx.Incidents = nil // reported the first time
 	m.commit()
 }
 
@@ -116,8 +111,8 @@ func (m *Machine) rollBack() {
 // only moves forward. The applied index stays as it was published, and uncommitted stays set until the
 // journal is committed, so a reader that needs those entries waits for them.
 func (m *Machine) reload() {
-	m.doing.advance()
-	m.resetMemory()
+	m.Progress.Advance()
+	m.ResetMemory()
 	m.load()
 	m.begin()
 }
@@ -126,13 +121,13 @@ func (m *Machine) reload() {
 func (m *Machine) begunByQueue() []uint64 {
 	begun := make([]uint64, len(m.Names.Queues))
 	for _, q := range m.Names.Queues[1:] {
-		begun[q.ID] = q.begun
+		begun[q.ID] = q.Begun
 	}
 	return begun
 }
 
 func (m *Machine) restoreBegun(begun []uint64) {
 	for _, q := range m.Names.Queues[1:min(len(begun), len(m.Names.Queues))] {
-		q.begun = begun[q.ID]
+		q.Begun = begun[q.ID]
 	}
 }

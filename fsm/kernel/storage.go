@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -45,16 +46,16 @@ func (m *Machine) SetConfiguration(index, term uint64, conf []byte) (err error) 
 	if index <= m.confIdx {
 		return nil
 	}
-	if m.tx != nil {
+	if m.Tx != nil {
 		m.commit()
 	}
 	if index > m.State.Index {
-		m.State.Index, m.State.term = index, term
+		m.State.Index, m.State.Term = index, term
 	}
 	var b store.Buffer
 	b.SetLast(record.KeyConf(), store.EncodeConfiguration(index, conf))
-	b.SetLast(record.KeyState(), m.State.encode())
-	record.Must(m.store.Commit(&b))
+	b.SetLast(record.KeyState(), m.State.Encode())
+	record.Must(m.Store.Commit(&b))
 	m.mu.Lock()
 	m.conf, m.confIdx = bytes.Clone(conf), index
 	m.mu.Unlock()
@@ -83,7 +84,7 @@ func (m *Machine) Flush() (Witness, error) {
 	w := m.stored
 	w.Configuration, w.ConfigurationIndex = m.conf, m.confIdx
 	m.mu.Unlock()
-	if err := m.store.Flush(); err != nil {
+	if err := m.Store.Flush(); err != nil {
 		return Witness{}, fmt.Errorf("fsm: flush: %w", err)
 	}
 	m.mu.Lock()
@@ -103,10 +104,10 @@ func (m *Machine) Flushed() Witness {
 
 // TableWrites counts the completed writes to the store's tables. A flush may take long on a busy
 // machine, but while this grows the disk does not hang.
-func (m *Machine) TableWrites() uint64 { return m.store.TableWrites() }
+func (m *Machine) TableWrites() uint64 { return m.Store.TableWrites() }
 
 // DiskBytes is the approximate size of the store's files, or 0 when it is closed.
-func (m *Machine) DiskBytes() uint64 { return m.store.DiskBytes() }
+func (m *Machine) DiskBytes() uint64 { return m.Store.DiskBytes() }
 
 // jobRecordBytes is what a job's records are taken to need beside its input and results.
 const jobRecordBytes = 256
@@ -119,20 +120,20 @@ func (m *Machine) keptBytes() uint64 {
 
 // Usage returns the size of the store's tables, and that of the jobs which it keeps: their inputs
 // and results, plus 256 bytes each. It does not wait for the disk or for Apply.
-func (m *Machine) Usage() (stored, kept uint64) { return m.store.TableBytes(), m.kept.Load() }
+func (m *Machine) Usage() (stored, kept uint64) { return m.Store.TableBytes(), m.kept.Load() }
 
 // Reclaim compacts the key ranges that hold mostly deleted data, if they are worth it. It does not
 // change the state, and runs beside Apply. One goroutine should call it every few seconds, with the
 // disk's free bytes, and with urgent set when the disk is nearly full. It returns when the
 // compactions are done, ctx is done or the machine closes.
 func (m *Machine) Reclaim(ctx context.Context, free uint64, urgent bool) error {
-	if m.store.NeedsFlush() { // as after many runs of a continue-as-new job with a map
+	if m.Store.NeedsFlush() { // as after many runs of a continue-as-new job with a map
 		if _, err := m.Flush(); err != nil {
 			return err
 		}
 	}
 	index, _ := m.Applied()
-	return m.store.Reclaim(ctx, store.Pressure{Index: index, LiveBytes: m.kept.Load(), FreeBytes: free, Urgent: urgent}, m.Settle)
+	return m.Store.Reclaim(ctx, store.Pressure{Index: index, LiveBytes: m.kept.Load(), FreeBytes: free, Urgent: urgent}, m.Settle)
 }
 
 // WriteSnapshot streams the committed state and returns its position. It may run beside Apply.
@@ -145,20 +146,20 @@ func (m *Machine) WriteBackup(w io.Writer) (Witness, error) {
 	return m.writeSnapshot(w, record.TagConf, record.TagNodes)
 }
 
-func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (meta Witness, err error) {
+func (m *Machine) writeSnapshot(w io.Writer, without ...byte) (at Witness, err error) {
 	defer record.Catch(&err)
 	m.Settle()
-	snapshot, err := m.store.Snapshot()
+	snapshot, err := m.Store.Snapshot()
 	if err != nil {
-		return meta, err
+		return at, err
 	}
 	defer func() { err = errors.Join(err, snapshot.Close()) }()
 	if b := snapshot.Get(record.KeyState()); b != nil {
-		s := decodeState(b)
-		meta.Index, meta.Term = s.Index, s.term
+		s := meta.DecodeState(b)
+		at.Index, at.Term = s.Index, s.Term
 	}
-	meta.ConfigurationIndex, meta.Configuration = snapshot.Configuration()
-	return meta, snapshot.WriteStream(w, meta, without...)
+	at.ConfigurationIndex, at.Configuration = snapshot.Configuration()
+	return at, snapshot.WriteStream(w, at, without...)
 }
 
 // StoredIndex returns the last entry that the closed state in dir has applied. It changes nothing.
@@ -166,7 +167,7 @@ func StoredIndex(fs vfs.FS, dir string) (index uint64, err error) {
 	defer record.Catch(&err)
 	b, err := store.ReadClosed(fs, dir, record.KeyState())
 	if b != nil {
-		index = decodeState(b).Index
+		index = meta.DecodeState(b).Index
 	}
 	return index, err
 }

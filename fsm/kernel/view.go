@@ -1,32 +1,157 @@
 package kernel
 
 import (
+	"bytes"
 	"encoding/hex"
-	"errors"
+	"fmt"
+	"strings"
+	"testing"
 
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/store"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+// DumpControls prints what is set, after the queues.
+func (v *View) DumpControls(b *strings.Builder, queues map[uint32]*dispatch.Queue) {
+	v.Disk.Scan([]byte{record.TagControl}, []byte{record.TagControl + 1}, func(k, val []byte) bool {
+		c, name := dispatch.DecodeControl(bytes.Clone(val)), "of the cluster"
+		if q := queues[record.BigEndian.Uint32(k[1:])]; q != nil {
+			name = "queue " + q.Name
+			fmt.Fprintf(b, "jobs %s unfinished %v", name, q.Live)
+			for i, s := range dispatch.EndedStates {
+				fmt.Fprintf(b, " %s %v", s, q.Ended[i])
+			}
+			b.WriteByte('\n')
+		}
+		fmt.Fprintf(b, "control %s draining %v budget %v", name, c.Draining, c.Budget)
+		for i, s := range dispatch.EndedStates {
+			if k := &c.Keep[i]; k.AgeMS > 0 || k.Bounded() {
+				fmt.Fprintf(b, " %s age %d count %d bytes %d listed %v due %d", s, k.AgeMS, k.Count, k.Bytes, k.Listed, k.Due)
+			}
+		}
+		fmt.Fprintf(b, " purge to %d, %d purged\n", c.PurgeSeq, c.Purged)
+		return true
+	})
+}
+
+// Incidents returns the internal errors up to the view's index.
+func (v *View) Incidents() (all txn.Incidents, err error) {
+	defer record.Catch(&err)
+	all = txn.DecodeIncidents(v.Disk.Get(txn.KeyIncidents()))
+	all.Total[txn.ActionRetried] = v.M.retried.Load()
+	return all, nil
+}
+
+// noteTransient notes a panic that depended on what this node had in memory.
+func (m *Machine) noteTransient(f *txn.Failure) {
+	m.retried.Add(1)
+	m.Tx.Incidents = append(m.Tx.Incidents, txn.Incident{
+		Index: m.Tx.Index, AtMS: m.Tx.Wall, Action: txn.ActionRetried, Operation: "entry", Panic: fmt.Sprint(f.Value), Stack: f.Stack,
+	})
+}
+
+func (m *Machine) reportIncidents() {
+	for _, i := range m.Tx.Incidents {
+		m.Opts.Logger.Error("internal error in the state machine", "action", i.Action.String(), "subject", i.Subject,
+			"operation", i.Operation, "index", i.Index, "panic", i.Panic, "stack", i.Stack)
+		if m.strict() {
+			panic("fsm: unexpected internal error: " + i.String())
+		}
+		if m.Opts.OnIncident != nil {
+			m.Opts.OnIncident(i)
+		}
+	}
+	m.Tx.Incidents = nil
+}
+
+// strict reports whether Apply passes a panic on instead of isolating it. That is so in every test
+// binary, a user's included, unless the test asks for incidents: a bug must not get past a test as
+// a failed job, and no harness can forget to check.
+func (m *Machine) strict() bool { return m.Opts.OnIncident == nil && testing.Testing() }
+
+// WhySkipped says why a step was passed over; "" if its job ended before it could begin.
+func (v *View) WhySkipped(j *job.Job, i uint32) string {
+	s := j.Plan.Steps[i].Step
+	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
+	if r := j.Plan.Graph.RaceOf(dag.StepID(i)); r != dag.NoStep && (j.Spared(i) || j.LostRace(i)) {
+		name := j.Plan.Graph.Step(r).Name
+		if j.Spared(i) {
+			return "it has failed, and step " + name + " could do without it"
+		}
+		return "step " + name + " had what it needs without it"
+	}
+	for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
+		if !job.Done(j.Steps[d].State) {
+			return ""
+		}
+	}
+	for c := range s.When {
+		w := s.When[c]
+		if value := j.Frozen(v.Disk, job.DecisionKey(&w)); value != nil {
+			if holds, err := job.WithValue(&w, value).Holds(job.Source{}); err == nil && !holds {
+				w.Not = !w.Not
+				return w.String() + " (decided before the input was changed)"
+			}
+			continue
+		}
+		if holds, err := w.Holds(job.Source{InlineValues: j.InlineValues, R: v.Disk, Id: j.ID, Graph: j.Plan.Graph}); err == nil && !holds && !w.Of.Lacks(skipped) {
+			w.Not = !w.Not
+			return w.String()
+		}
+	}
+	if s.Input.Lacks(skipped) {
+		return "its input is of a step that was skipped"
+	}
+	return ""
+}
+
+// Shown lists what a job shows.
+func (v *View) Shown(id record.JobID) (all []worker.Shown, err error) {
+	defer record.Catch(&err)
+	low := record.KeyData(id, record.PartShown)
+	v.Disk.Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
+		d := record.NewDecoder("view", b)
+		all = append(all, worker.Shown{Name: string(k[len(low):]), AtMS: v.State.Shown(d.Int()), Doc: bytes.Clone(d.Bytes())})
+		d.End()
+		return true
+	})
+	return all, nil
+}
+
+// JobOfKey returns the job that was last submitted with an idempotency key. It may be purged.
+func (v *View) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
+	if b := v.Disk.Get(record.KeyUserKey(submit.UserKeyHash(namespace, key))); b != nil {
+		return submit.DecodeUserKey(b).Job, true
+	}
+	return id, false
+}
 
 // View is the state as it was at one index: reads are consistent with each other. Close it soon; it
 // holds back the store's clean-up. It may be used from any goroutine, by one at a time.
 type View struct {
 	M        *Machine
 	snapshot store.Snapshot
-	Disk     disk
-	State    State
+	Disk     job.Committed
+	State    meta.State
 }
 
 // View opens a view of the last committed state. Of a machine that is closed, or closes meanwhile, every read ends with pebble.ErrClosed.
 func (m *Machine) View() *View {
 	m.Settle()
-	snapshot, err := m.store.Snapshot()
-	v := &View{M: m, snapshot: snapshot, Disk: disk{r: snapshot.Reader}}
+	snapshot, err := m.Store.Snapshot()
+	v := &View{M: m, snapshot: snapshot, Disk: job.Committed{R: snapshot.Reader}}
 	if err != nil {
 		return v
 	}
 	if b := snapshot.Uninterrupted().Get(record.KeyState()); b != nil {
-		v.State = decodeState(b)
+		v.State = meta.DecodeState(b)
 	}
 	return v
 }
@@ -41,17 +166,17 @@ func (v *View) Index() uint64 { return v.State.Index }
 func (v *View) NowMS() int64 { return v.State.NowMS }
 
 // WallMS is the wall time at that index. Every time that a view tells is one by this clock.
-func (v *View) WallMS() int64 { return v.State.wall() }
+func (v *View) WallMS() int64 { return v.State.Wall() }
 
 // Counters are what the cluster has done up to that index.
-func (v *View) Counters() Counters { return v.State.Counters }
+func (v *View) Counters() meta.Counters { return v.State.Counters }
 
 // ClusterID is the cluster's id in hex, "" before it has one.
 func (v *View) ClusterID() string {
-	if v.State.cluster == [16]byte{} {
+	if v.State.Cluster == [16]byte{} {
 		return ""
 	}
-	return hex.EncodeToString(v.State.cluster[:])
+	return hex.EncodeToString(v.State.Cluster[:])
 }
 
 // NextDueMS is when the earliest timer is due, as NowMS tells the time; 0 when there is none.
@@ -65,8 +190,5 @@ func (v *View) NextDueMS() (due int64) {
 		})
 		return due
 	}
-	return sooner(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))
+	return meta.Sooner(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))
 }
-
-// ErrNotFound is returned by a View for an id that the state does not have.
-var ErrNotFound = errors.New("fsm: not found")

@@ -1,0 +1,245 @@
+package dispatch
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+)
+
+// The choice of the next task of a queue. docs/internals/scheduling.md has the rule in words, and
+// TestMatch_GrantsEqualTheNaiveModel has it as a program that is slow and obviously right.
+
+// pick is a task that can be granted.
+type pick struct {
+	lane  *Lane
+	head  window.Item
+	taker *SlotGroup
+	rank  int64
+	tag   uint64
+	level int64
+}
+
+// rank is a task's virtual deadline: the start of its wait plus one aging period for each priority
+// level. The order by rank does not change with time, and starves no task.
+func (l *Lane) rank(i window.Item, ageing int64) int64 {
+	return meta.SinceMS(i.B) + int64(l.Prio-1)*ageing
+}
+
+// before is the order by place.
+func (p *pick) before(o *pick) bool {
+	if p.rank != o.rank {
+		return p.rank < o.rank
+	}
+	if p.head.B != o.head.B {
+		return p.head.B < o.head.B
+	}
+	return p.head.Ref.Compare(o.head.Ref) < 0
+}
+
+// best chooses a task that a free session offers and no limit throttles, and that session. The lane
+// is nil if there is none.
+func (d *Dispatcher) best(q *Queue, free []*SlotGroup) (*Lane, window.Item, *SlotGroup) {
+	if q.Paused || len(free) == 0 {
+		return nil, window.Item{}, nil
+	}
+	d.Granter.BeginChoice(q)
+	ahead := d.mayPrefetch(q)
+	classes := d.candidates(q, free, ahead)
+	d.work.Visits += len(classes)
+	var p *pick
+	if len(q.Parts) > 0 {
+		p = d.bestFair(q, classes, free, ahead)
+	} else {
+		p = d.bestPlain(q, classes, free, ahead)
+	}
+	d.Granter.EndChoice()
+	if p == nil {
+		return nil, window.Item{}, nil
+	}
+	return p.lane, p.head, p.taker
+}
+
+// bestPlain chooses the first task by place in a queue without fairness keys.
+func (d *Dispatcher) bestPlain(q *Queue, classes []*class, free []*SlotGroup, ahead bool) *pick {
+	var best, p pick
+	var kind uint32
+	var taker *SlotGroup
+	looked := false // at the limits of the kind
+	ageing := q.Ageing()
+	for _, c := range classes {
+		if c.Kind != kind {
+			kind = c.Kind
+			taker = mostFree(free, kind, ahead)
+			looked = false
+		}
+		if taker == nil {
+			continue
+		}
+		i, ok := c.plain.first(d)
+		if !ok {
+			continue
+		}
+		if !looked {
+			looked = true
+			if !d.open(q, kind) {
+				taker = nil
+				continue
+			}
+		}
+		p = pick{lane: c.plain, head: i, taker: taker, rank: c.plain.rank(i, ageing)}
+		if best.lane == nil || p.before(&best) {
+			best = p
+		}
+	}
+	if best.lane == nil {
+		return nil
+	}
+	return &best
+}
+
+// open reports whether the limits admit a task without a fairness key. If they will later, it
+// schedules another look at the queue.
+func (d *Dispatcher) open(q *Queue, kind uint32) bool {
+	k := d.names.KindAt(kind)
+	if len(q.Limits)+len(k.Limits)+len(d.Pauses) == 0 {
+		return true
+	}
+	return !d.waitFor(q, d.OverallLimits(q, k)) && !d.waitFor(q, d.PartitionLimits(q, k, ""))
+}
+
+// waitFor reports whether limits are full, and notes when match has to look at the queue again.
+func (d *Dispatcher) waitFor(q *Queue, f blockage) bool {
+	if f.Yes && f.on == nil && (q.wakeMS == 0 || f.until < q.wakeMS) {
+		q.wakeMS = f.until
+	}
+	return f.Yes
+}
+
+// bestFair chooses in a queue with fairness keys.
+//
+// Each priority has a level: its number, less one for every aging period that its oldest eligible
+// task has waited, and at least 0. The lowest level is served first, within it the partition with
+// the lowest tag, and within that the first task by place. A level for each task would let one
+// tenant's old backlog delay another tenant's new task until the backlog is gone.
+func (d *Dispatcher) bestFair(q *Queue, classes []*class, free []*SlotGroup, ahead bool) *pick {
+	picks := d.picks[:0]
+	var oldest [11]pick
+	var k *Kind
+	var kind uint32
+	var taker *SlotGroup
+	ageing := q.Ageing()
+	for _, c := range classes {
+		if k == nil || c.Kind != kind {
+			kind, k = c.Kind, d.names.KindAt(c.Kind)
+			taker = mostFree(free, c.Kind, ahead)
+			if taker != nil && d.waitFor(q, d.OverallLimits(q, k)) {
+				taker = nil
+			}
+		}
+		if taker == nil {
+			continue
+		}
+		first, served := d.heads(q, k, c, ageing)
+		if first.lane == nil {
+			continue
+		}
+		if o := &oldest[c.Prio]; o.lane == nil || first.before(o) {
+			*o = first
+		}
+		served.taker = taker
+		picks = append(picks, served)
+	}
+	d.picks = picks
+	var best *pick
+	for i := range picks {
+		p := &picks[i]
+		p.level = level(oldest[p.lane.Prio].rank, d.state.NowMS, ageing, p.lane.Prio)
+		if best == nil || p.fairBefore(best) {
+			best = p
+		}
+	}
+	return best
+}
+
+func (p *pick) fairBefore(o *pick) bool {
+	if p.level != o.level {
+		return p.level < o.level
+	}
+	if p.tag != o.tag {
+		return p.tag < o.tag
+	}
+	return p.before(o)
+}
+
+// level is a priority's number, lowered by the age of its oldest task.
+func level(rank, now, ageing int64, prio uint8) int64 {
+	l := rank - now
+	if l <= 0 {
+		return 0
+	}
+	return min((l+ageing-1)/ageing, int64(prio-1))
+}
+
+// heads returns the oldest task of a class that can be granted, and the one to serve: of the partition
+// with the lowest tag. Lanes that a limit holds back are parked on the way.
+func (d *Dispatcher) heads(q *Queue, k *Kind, c *class, ageing int64) (first, served pick) {
+	if i, ok := c.plain.first(d); ok && !d.waitFor(q, d.PartitionLimits(q, k, "")) {
+		first = pick{lane: c.plain, head: i, rank: c.plain.rank(i, ageing), tag: q.Tag}
+		served = first
+	}
+	if c.parts == nil {
+		return first, served
+	}
+	if l := d.minOpen(q, k, c.byPlace.Min); l != nil {
+		p := pick{lane: l, head: l.head, rank: l.rank(l.head, ageing), tag: l.tag}
+		if first.lane == nil || p.before(&first) {
+			first = p
+		}
+	}
+	if l := d.minOpen(q, k, c.byTag.Min); l != nil {
+		p := pick{lane: l, head: l.head, rank: l.rank(l.head, ageing), tag: l.tag}
+		if served.lane == nil || p.tag < served.tag || p.tag == served.tag && p.before(&served) {
+			served = p
+		}
+	}
+	return first, served
+}
+
+// minOpen is the first lane of a tree that no limit holds back.
+func (d *Dispatcher) minOpen(q *Queue, k *Kind, first func() (*Lane, bool)) *Lane {
+	for {
+		l, ok := first()
+		if !ok {
+			return nil
+		}
+		f := d.PartitionLimits(q, k, l.Part.Name)
+		if !f.Yes {
+			return l
+		}
+		d.park(l, f)
+	}
+}
+
+// mayPrefetch reports whether a queue's tasks may be prefetched (ahead.go). Tasks under a limit may not:
+// they would use its capacity while they wait in a worker.
+func (d *Dispatcher) mayPrefetch(q *Queue) bool {
+	if q.NoPrefetchTasks > 0 || len(q.Limits) > 0 {
+		return false
+	}
+	if d.TaskLimits == 0 {
+		return true
+	}
+	classes := q.classes
+	if x := d.indexOf(q); x != nil {
+		classes = x.limited
+	}
+	d.work.Visits += len(classes)
+	for _, c := range classes {
+		if len(d.names.KindAt(c.Kind).Limits) == 0 {
+			continue
+		}
+		if _, waits := c.plain.first(d); waits || len(c.parts) > 0 {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,222 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+)
+
+// IndexThreshold is the number of classes above which a queue gets a classIndex. Below it, visiting
+// every class is faster than keeping them sorted.
+var IndexThreshold = new(16) // a variable for tests
+
+// classIndex sorts the classes of a queue by their first tasks, so that a dispatch among thousands
+// of task types visits a few. It only nominates candidates: bestPlain and bestFair choose among
+// them by the same rule as among all classes.
+//
+// A dispatch still passes over the classes ahead of its choice whose workers are all busy, or whose
+// own limit is full. Classes that no worker offers are set aside until a worker connects.
+type classIndex struct {
+	trees   [dag.MaxPriority + 1][orders]ordered.Set[classEntry] // nil until needed
+	changed []*class                                             // whose entries are out of date
+	aside   []*class
+	plain   int      // classes with a task in their plain lane
+	limited []*class // whose kind has a limit
+	epoch   uint64   // dispatcher.epoch, as of aside and limited
+
+	candidates []*class
+}
+
+// The orders in which bestPlain and bestFair look for the minimum within one priority.
+const (
+	plainByPlace = iota
+	namedByPlace
+	namedByTag
+	orders
+)
+
+// classEntry is the first lane of a class in one order.
+type classEntry struct {
+	tag  uint64
+	head window.Item
+	c    *class // nil: the class has no such lane
+}
+
+func (x classEntry) less(y classEntry) bool {
+	// A task that moves to another class is in both until the index is brought up to date.
+	return cmp.Or(cmp.Compare(x.tag, y.tag), window.CompareItems(x.head, y.head), cmp.Compare(x.c.Kind, y.c.Kind)) < 0
+}
+
+// indexedClass is what the index knows about a class.
+type indexedClass struct {
+	index   *classIndex
+	entries [orders]classEntry
+	changed bool
+	aside   bool   // its entries are not in the trees
+	offered uint64 // 1 + the epoch in which a worker was last found to offer it
+}
+
+// Touch notes that the first lanes of a class may have changed.
+func (c *class) Touch() {
+	if x := c.indexed; x != nil && !x.changed {
+		x.changed = true
+		x.index.changed = append(x.index.changed, c)
+	}
+}
+
+func (x *classIndex) add(d *Dispatcher, c *class) {
+	c.indexed = &indexedClass{index: x}
+	c.Touch()
+	if len(d.names.KindAt(c.Kind).Limits) > 0 {
+		x.limited = append(x.limited, c)
+	}
+}
+
+// indexOf returns the up-to-date index of a queue, or nil if the queue has few classes.
+func (d *Dispatcher) indexOf(q *Queue) *classIndex {
+	if len(q.classes) <= *IndexThreshold {
+		return nil
+	}
+	x := q.index
+	if x == nil {
+		x = &classIndex{epoch: d.Epoch}
+		q.index = x
+		for _, c := range q.classes {
+			x.add(d, c)
+		}
+	}
+	if x.epoch != d.Epoch {
+		x.reconsider(d, q)
+	}
+	d.work.Visits += len(x.changed)
+	for _, c := range x.changed {
+		x.update(d, c)
+	}
+	x.changed = x.changed[:0]
+	return x
+}
+
+// reconsider follows a change of the workers or of the limits.
+func (x *classIndex) reconsider(d *Dispatcher, q *Queue) {
+	for _, c := range x.aside {
+		c.indexed.aside = false
+		c.Touch()
+	}
+	x.epoch, x.aside, x.limited = d.Epoch, x.aside[:0], x.limited[:0]
+	if d.TaskLimits == 0 {
+		return
+	}
+	d.work.Visits += len(q.classes)
+	for _, c := range q.classes {
+		if len(d.names.KindAt(c.Kind).Limits) > 0 {
+			x.limited = append(x.limited, c)
+		}
+	}
+}
+
+// update replaces the entries of a class.
+func (x *classIndex) update(d *Dispatcher, c *class) {
+	var entries [orders]classEntry
+	if head, ok := c.plain.first(d); ok {
+		entries[plainByPlace] = classEntry{head: head, c: c}
+		x.plain++
+	}
+	if c.indexed.entries[plainByPlace].c != nil {
+		x.plain--
+	}
+	if c.parts != nil && c.byPlace.Len() > 0 {
+		oldest, _ := c.byPlace.Min()
+		next, _ := c.byTag.Min()
+		entries[namedByPlace], entries[namedByTag] = classEntry{head: oldest.head, c: c}, classEntry{next.tag, next.head, c}
+	}
+	for order, e := range entries {
+		tree := &x.trees[c.Prio][order]
+		if old := c.indexed.entries[order]; old.c != nil && *tree != nil {
+			(*tree).Delete(old)
+		}
+		if e.c != nil && !c.indexed.aside {
+			if *tree == nil {
+				*tree = ordered.New(16, classEntry.less)
+			}
+			(*tree).ReplaceOrInsert(e)
+		}
+	}
+	c.indexed.entries, c.indexed.changed = entries, false
+}
+
+// noKind has no limits: with it, whole and narrow report the limits of the queue alone.
+var noKind Kind
+
+// candidates returns classes among which is the one to serve next. The slice is reused.
+func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, ahead bool) []*class {
+	x := d.indexOf(q)
+	if x == nil {
+		return q.classes
+	}
+	x.candidates = x.candidates[:0]
+	if !slices.ContainsFunc(free, func(g *SlotGroup) bool { return g.takes(ahead) }) {
+		return nil
+	}
+	for prio := range x.trees {
+		for order, tree := range x.trees[prio] {
+			// A full limit of the queue holds back every class, so none has to be visited.
+			if tree == nil || tree.Len() == 0 || d.waitFor(q, d.OverallLimits(q, &noKind)) ||
+				order == plainByPlace && d.waitFor(q, d.PartitionLimits(q, &noKind, "")) {
+				continue
+			}
+			var best classEntry
+			tree.Ascend(func(e classEntry) bool {
+				if best.c != nil && !e.less(best) {
+					return false
+				}
+				d.work.Visits++
+				if mostFree(free, e.c.Kind, ahead) == nil {
+					x.setAsideUnlessOffered(q, e.c)
+				} else if e, ok := d.firstOpen(q, e, order); ok && (best.c == nil || e.less(best)) {
+					best = e
+				}
+				return best != e
+			})
+			if best.c != nil {
+				x.candidates = append(x.candidates, best.c)
+			}
+		}
+	}
+	return x.candidates
+}
+
+// firstOpen returns the first lane of an entry's class that no limit holds back. It is never
+// before the entry, which is therefore a lower bound.
+func (d *Dispatcher) firstOpen(q *Queue, e classEntry, order int) (classEntry, bool) {
+	c := e.c
+	k := d.names.KindAt(c.Kind)
+	switch {
+	case order == plainByPlace:
+		return e, d.open(q, c.Kind)
+	case d.waitFor(q, d.OverallLimits(q, k)):
+	case order == namedByPlace:
+		if l := d.minOpen(q, k, c.byPlace.Min); l != nil {
+			return classEntry{head: l.head, c: c}, true
+		}
+	default:
+		if l := d.minOpen(q, k, c.byTag.Min); l != nil {
+			return classEntry{l.tag, l.head, c}, true
+		}
+	}
+	return e, false
+}
+
+func (x *classIndex) setAsideUnlessOffered(q *Queue, c *class) {
+	switch in := c.indexed; {
+	case in.aside || in.offered == x.epoch+1:
+	case slices.ContainsFunc(q.Slots, func(g *SlotGroup) bool { return g.S.Offers(c.Kind) }):
+		in.offered = x.epoch + 1
+	default:
+		in.aside = true
+		x.aside = append(x.aside, c)
+		c.Touch()
+	}
+}

@@ -1,0 +1,168 @@
+package dispatch
+
+import (
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// MaxPartitions limits the fairness keys that have a waiting or leased task or a limiter, since all
+// are in memory. At the limit, submissions that need another are rejected; existing jobs still get
+// theirs.
+var MaxPartitions = new(1_000_000) // a variable for tests
+
+// Partition is a fairness key of a queue while it has waiting or leased tasks. Its ID comes from
+// NextSeq and is never reused.
+//
+// Fairness is start-time fair queueing. A partition that begins to wait gets at least the queue's
+// virtual time as its tag. The lowest tag is served next. A grant advances the virtual time to that
+// tag, and the tag by an amount inversely proportional to the partition's weight.
+type Partition struct {
+	Id      uint64
+	Queue   uint32
+	Name    string
+	Waiting uint64 // runnable keys
+	Leased  uint64
+	Tag     uint64
+	dirty   bool
+
+	lanes []*Lane // those that have tasks; derived
+}
+
+// share is how far a grant moves the tag of a partition of weight 1.
+const share = 1 << 20
+
+func (p *Partition) Encode() []byte {
+	e := record.NewEncoder(40 + len(p.Name))
+	e.Uint(uint64(p.Queue))
+	e.Str(p.Name)
+	e.Uint(p.Waiting)
+	e.Uint(p.Leased)
+	e.Uint(p.Tag)
+	return e
+}
+
+func DecodePartition(id uint64, b []byte) *Partition {
+	d := record.NewDecoder("partition", b)
+	p := &Partition{Id: id, Queue: d.U32(), Name: d.Str(), Waiting: d.Uint(), Leased: d.Uint(), Tag: d.Uint()}
+	d.End()
+	return p
+}
+
+func (d *Dispatcher) addPartition(p *Partition) {
+	q := d.names.Queues[p.Queue]
+	if q.Parts == nil {
+		q.Parts = make(map[string]*Partition)
+	}
+	q.Parts[p.Name] = p
+	d.Parts[p.Id] = p
+}
+
+// Partition returns a queue's partition, which it creates if necessary. The empty key has none.
+func (d *Dispatcher) Partition(q *Queue, name string) *Partition {
+	if name == "" {
+		return nil
+	}
+	if p := q.Parts[name]; p != nil {
+		return p
+	}
+	p := &Partition{Id: d.state.AdvanceSeq(), Queue: q.ID, Name: name}
+	d.addPartition(p)
+	d.touchPartition(p)
+	return p
+}
+
+// Number is the ID in records, which is 0 for the empty key.
+func (p *Partition) Number() uint64 {
+	if p == nil {
+		return 0
+	}
+	return p.Id
+}
+
+// touchPartition marks a partition for the end of the entry: it is written then, or forgotten.
+func (d *Dispatcher) touchPartition(p *Partition) {
+	if !p.dirty {
+		p.dirty = true
+		d.dirtyParts = append(d.dirtyParts, p)
+	}
+}
+
+// Waits counts one more waiting task. A partition gets no credit for the time in which it was idle.
+func (d *Dispatcher) Waits(q *Queue, p *Partition) {
+	if p == nil {
+		if len(q.Parts) > 0 && q.Tag < q.Vtime && !d.plainWaits(q) {
+			q.Tag = q.Vtime
+			d.names.TouchQueue(q)
+		}
+		return
+	}
+	if p.Waiting == 0 {
+		p.Tag = max(p.Tag, q.Vtime)
+	}
+	p.Waiting++
+	d.touchPartition(p)
+}
+
+func (d *Dispatcher) WaitsNoMore(p *Partition) {
+	p.Waiting--
+	d.touchPartition(p)
+}
+
+// plainWaits reports whether a task of the partition "" waits in a queue.
+func (d *Dispatcher) plainWaits(q *Queue) bool {
+	if x := d.indexOf(q); x != nil {
+		return x.plain > 0
+	}
+	for _, c := range q.classes {
+		if _, ok := c.plain.first(d); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// served advances the tags after a grant. In a queue without fairness keys no tag moves.
+func (d *Dispatcher) served(q *Queue, p *Partition) {
+	switch {
+	case p != nil:
+		q.Vtime = max(q.Vtime, p.Tag)
+		p.Tag += share / q.weight(p.Name)
+		d.touchPartition(p)
+		for _, l := range p.lanes {
+			if l.ready {
+				l.out()
+				l.in(l.head)
+			}
+		}
+	case len(q.Parts) > 0:
+		q.Vtime = max(q.Vtime, q.Tag)
+		q.Tag += share / q.weight("")
+	}
+}
+
+func (q *Queue) weight(partition string) uint64 {
+	if w := q.Weights[partition]; w > 0 {
+		return uint64(w)
+	}
+	return 1
+}
+
+// flushPartitions writes the changed partitions and deletes the idle ones. A queue without
+// partitions restarts its virtual time at zero.
+func (d *Dispatcher) flushPartitions() {
+	for _, p := range d.dirtyParts {
+		p.dirty = false
+		if p.Waiting+p.Leased > 0 {
+			d.Records.Set(record.KeyPartition(p.Id), p.Encode())
+			continue
+		}
+		d.Records.Del(record.KeyPartition(p.Id))
+		q := d.names.Queues[p.Queue]
+		delete(q.Parts, p.Name)
+		delete(d.Parts, p.Id)
+		if len(q.Parts) == 0 && q.Vtime+q.Tag > 0 {
+			q.Vtime, q.Tag = 0, 0
+			d.names.TouchQueue(q)
+		}
+	}
+	d.dirtyParts = d.dirtyParts[:0]
+}

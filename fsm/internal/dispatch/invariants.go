@@ -1,0 +1,98 @@
+package dispatch
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// CheckLanes checks that partitions count their tasks, and that a lane with a task is in its class's trees, or
+// parked because a limit holds it back.
+func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uint64, bad func(string, ...any)) {
+	for id, p := range d.Parts { // Order-independent: only checks.
+		if p.Waiting != waiting[id] || p.Leased != leased[id] || p.Waiting+p.Leased == 0 {
+			bad("partition %q has %d waiting and %d leased tasks and says %d and %d", p.Name, waiting[id], leased[id], p.Waiting, p.Leased)
+		}
+		b := from.Get(record.KeyPartition(id))
+		if b == nil {
+			bad("partition %q is in memory and not stored", p.Name)
+		} else if s := DecodePartition(id, b); s.Tag != p.Tag || s.Waiting != p.Waiting || s.Leased != p.Leased {
+			bad("partition %q is stored otherwise", p.Name)
+		}
+		if p.Waiting > 0 && len(p.lanes) == 0 {
+			bad("partition %q waits in no lane", p.Name)
+		}
+		for _, l := range p.lanes {
+			q, k := d.names.Queues[l.Queue], d.names.KindAt(l.Kind)
+			switch {
+			case l.ready == (l.parked != nil):
+				bad("a lane of partition %q: ready %v, parked %v", p.Name, l.ready, l.parked != nil)
+			case l.ready && (l.tag != p.Tag || !l.byTag.Has(l) || !l.byPlace.Has(l)):
+				bad("a lane of partition %q is not in its trees", p.Name)
+			case l.parked != nil && !d.PartitionLimits(q, k, p.Name).Yes:
+				bad("a lane of partition %q is parked and no limit holds it back", p.Name)
+			}
+		}
+	}
+	stored := 0
+	from.Scan([]byte{record.TagPartition}, []byte{record.TagPartition + 1}, func(k, _ []byte) bool { stored++; return true })
+	if stored != len(d.Parts) {
+		bad("%d partitions are stored and %d in memory", stored, len(d.Parts))
+	}
+}
+
+// CheckLimits checks what limits have counted against the leases and the store.
+func (d *Dispatcher) CheckLimits(bad func(string, ...any)) {
+	for _, l := range d.Limits {
+		held := make(map[string]uint64)
+		for _, s := range d.Sessions { // Order-independent: only checks.
+			for _, x := range s.Leases { // Order-independent: only checks.
+				q, k := d.names.Queues[x.Queue], d.names.Kinds[x.Kind]
+				on := q.Name
+				if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK {
+					on = k.Name
+				}
+				if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
+					on = l.Name
+				}
+				if q.Namespace == l.Namespace && on == l.Name {
+					name := ""
+					if l.Per {
+						name = d.PartName(x.Part)
+					}
+					held[name]++
+				}
+			}
+		}
+		for name, s := range l.States { // Order-independent: only checks.
+			if l.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
+				if s.Held != held[name] || s.Held == 0 {
+					bad("limit %d has %d leases in %q and says %d", l.ID, held[name], name, s.Held)
+				}
+				delete(held, name)
+				continue
+			}
+			if !d.Expiries.Has(Expiry{At: s.Expires, Limit: l.ID, Name: name}) {
+				bad("what limit %d counts of %q has no end", l.ID, name)
+			}
+		}
+		if l.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY && len(held) > 0 {
+			bad("limit %d does not count %v", l.ID, held)
+		}
+	}
+}
+
+// CheckClassIndexes checks that every class is either marked as changed, or indexed by its first task.
+func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
+	for _, q := range d.names.Queues[1:] {
+		for _, class := range q.classes {
+			in := class.indexed
+			if in == nil || in.changed {
+				continue
+			}
+			head, waits := class.plain.W.Tree.Min()
+			if e := in.entries[plainByPlace]; e.head != head || waits && !in.aside && !q.index.trees[class.Prio][plainByPlace].Has(e) {
+				bad("queue %s has kind %d in its index under %v, and the first task is %v", q.Name, class.Kind, e.head, head)
+			}
+		}
+	}
+}

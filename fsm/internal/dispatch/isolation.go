@@ -1,0 +1,196 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A trial is the isolated run of a suspect (suspect.go). Its host is a session that takes no other
+// tasks. The trial starts when the host is empty, or has started nothing for the trial's length, so
+// that a task that crashes within that time would have done so. It is over when the suspect ends or
+// has run for that long; the host then takes the next suspect, or returns to ordinary work.
+
+// hostShare limits trials to one in so many of a queue's workers, but allows at least one.
+const hostShare = 4
+
+// hosting is the stored state of a session that is reserved for trials.
+type hosting struct {
+	reserved bool
+	sinceMS  int64        // it has been granted nothing after this
+	Trial    record.Fence // zero: no trial is under way
+	untilMS  int64        // the end of the trial
+}
+
+// Hosting reports whether the session is reserved for trials.
+func (s *Session) Hosting() bool { return s.Host.reserved }
+
+func (s *Session) onTrial() bool { return s.Host.Trial != record.Fence{} }
+
+// load is how many leases the session has.
+func (s *Session) load() (n uint32) {
+	for _, g := range s.Slots {
+		n += g.Used
+	}
+	return n
+}
+
+// solitary reports whether the session runs one task at a time, so that a trial costs it nothing.
+func (s *Session) solitary() bool {
+	return s.Shared == 1 || s.Shared == 0 && len(s.Slots) == 1 && s.Slots[0].Slots == 1
+}
+
+// noteTrials makes matchTrials look at a queue.
+func (d *Dispatcher) noteTrials(queue uint32) {
+	if i, ok := slices.BinarySearch(d.trialQueues, queue); !ok {
+		d.trialQueues = slices.Insert(d.trialQueues, i, queue)
+	}
+}
+
+func (d *Dispatcher) addHost(s *Session) {
+	if i, ok := slices.BinarySearchFunc(d.hosts, s.ID, func(o *Session, id uint64) int { return cmp.Compare(o.ID, id) }); !ok {
+		d.hosts = slices.Insert(d.hosts, i, s)
+	}
+}
+
+// matchTrials ends and starts trials. It runs before the ordinary dispatch of every entry while
+// there are hosts or suspects, and depends on the stored state alone.
+func (d *Dispatcher) matchTrials() {
+	for _, s := range d.hosts {
+		// A host that is away has probably crashed, and its trial is the evidence.
+		if l := s.Leases[s.Host.Trial]; !s.onTrial() || s.Away && l != nil {
+			continue
+		} else if l == nil || l.Revoked || d.state.NowMS >= s.Host.untilMS {
+			s.Host.Trial, s.Host.untilMS = record.Fence{}, 0
+			d.touchSession(s)
+		}
+	}
+	var needed []*Session
+	for _, id := range slices.Clone(d.trialQueues) {
+		q, waits := d.names.Queues[id], false
+		for _, c := range slices.Clone(q.classes) {
+			if c.Kind&laneTrial == 0 {
+				continue
+			}
+			if !q.Paused {
+				needed = d.startTrials(q, c, needed)
+			}
+			l, _ := d.firstSuspect(c)
+			waits = waits || l != nil
+		}
+		if !waits {
+			d.trialQueues = slices.DeleteFunc(d.trialQueues, func(other uint32) bool { return other == id })
+		}
+	}
+	d.hosts = slices.DeleteFunc(d.hosts, func(s *Session) bool {
+		if s.onTrial() && !s.Away {
+			d.wakeForTrials(s.Host.untilMS)
+		}
+		if s.onTrial() || slices.Contains(needed, s) {
+			return false
+		}
+		s.Host = hosting{}
+		d.touchSession(s)
+		for _, g := range s.Slots {
+			d.Look(d.names.Queues[g.Queue])
+		}
+		return true
+	})
+}
+
+func (d *Dispatcher) wakeForTrials(at int64) { d.trialWakeMS = meta.Sooner(d.trialWakeMS, at) }
+
+// firstSuspect returns the task of a class that has waited longest; the lane is nil if none does.
+func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head window.Item) {
+	if i, ok := c.plain.first(d); ok {
+		from, head = c.plain, i
+	}
+	if c.parts != nil {
+		if l, ok := c.byPlace.Min(); ok && (from == nil || window.LessItem(l.head, head)) {
+			from, head = l, l.head
+		}
+	}
+	return from, head
+}
+
+// startTrials starts the trials of one class that can start now. If the next one has to wait for
+// its host, it appends that host to needed.
+func (d *Dispatcher) startTrials(q *Queue, c *class, needed []*Session) []*Session {
+	for {
+		l, head := d.firstSuspect(c)
+		if l == nil {
+			return needed
+		}
+		if d.Granter.GrantedEnough() {
+			d.more = true
+			return append(needed, d.hosts...)
+		}
+		length := d.Granter.TrialLengthMS(l, head)
+		k := d.names.KindAt(c.Kind)
+		whole, narrow := d.OverallLimits(q, k), d.PartitionLimits(q, k, d.PartName(l.PartID()))
+		roomAt := max(whole.until, narrow.until)
+		if roomAt > d.state.NowMS+length { // no worker has to stand idle for a rate limit yet
+			d.wakeForTrials(roomAt - length)
+			return needed
+		}
+		g, ready := d.chooseHost(q, c.Kind&^laneTrial, length)
+		if g == nil {
+			return needed
+		}
+		s := g.S
+		if !s.Host.reserved {
+			s.Host = hosting{reserved: true, sinceMS: d.state.NowMS}
+			d.addHost(s)
+			d.touchSession(s)
+		}
+		if !ready || whole.Yes || narrow.Yes {
+			if at := max(s.Host.sinceMS+length, roomAt); !ready && at > d.state.NowMS {
+				d.wakeForTrials(at)
+			} else if roomAt > d.state.NowMS {
+				d.wakeForTrials(roomAt)
+			}
+			return append(needed, s)
+		}
+		s.Host = hosting{reserved: true, sinceMS: d.state.NowMS, Trial: d.Granter.UpcomingFence(), untilMS: d.state.NowMS + length}
+		d.touchSession(s)
+		d.Granter.Grant(l, head, g)
+	}
+}
+
+// chooseHost picks the session for the next trial of a kind: one that is ready for it, or else one
+// that is reserved already, or else the least loaded. It returns nil if no more may host a trial.
+func (d *Dispatcher) chooseHost(q *Queue, kind uint32, lengthMS int64) (host *SlotGroup, ready bool) {
+	d.work.Visits += len(q.Slots)
+	workers, trials := 0, 0
+	for _, g := range q.Slots {
+		if s := g.S; !s.Away && !s.Draining && !s.solitary() && s.Offers(kind) {
+			if workers++; s.onTrial() {
+				trials++
+			}
+		}
+	}
+	full := trials >= max(1, workers/hostShare)
+	for _, g := range q.Slots {
+		s := g.S
+		if s.Away || s.Draining || s.onTrial() || !s.Offers(kind) || full && !s.solitary() {
+			continue
+		}
+		hasSlot := s.Shared == 0 && g.Idle() > 0 || s.Shared > 0 && s.Used < s.Shared
+		if s.load() == 0 || s.Host.reserved && hasSlot && d.state.NowMS >= s.Host.sinceMS+lengthMS {
+			return g, true
+		}
+		if host == nil || !host.S.Host.reserved && (s.Host.reserved || s.load() < host.S.load()) {
+			host = g
+		}
+	}
+	return host, false
+}
+
+const (
+
+	// laneTrial marks the lane of tasks that wait for a trial. No session offers such a lane.
+	laneTrial = 1 << 31
+)

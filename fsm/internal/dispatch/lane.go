@@ -1,0 +1,189 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/google/btree"
+
+	"github.com/fanfold/fanfold/fsm/internal/ordered"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+const (
+	// laneWindow is the minimum number of a lane's tasks that a read brings into memory.
+	laneWindow = 256
+	// laneWindowSmall is the same for the lane of a fairness key, of which there can be a million.
+	laneWindowSmall = 8
+)
+
+// class groups the lanes of one task kind, pinned version and priority in a queue: the plain lane
+// for tasks without a fairness key, and one lane for each key.
+//
+// A grant must not visit a million lanes. So the keyed lanes that wait only for a slot are in two
+// trees: by their partition's tag, which is the order of service, and by place, because the oldest
+// task sets the urgency of the class. A throttled lane is in neither (park).
+type class struct {
+	Queue, Kind uint32
+	Prio        uint8
+	plain       *Lane
+	parts       map[uint64]*Lane // by partition; nil until there is one
+	byTag       ordered.Set[*Lane]
+	byPlace     ordered.Set[*Lane]
+	indexed     *indexedClass // nil unless its queue has a classIndex
+}
+
+// Lane is the runnable tasks of one class and fairness key, oldest first. Queues are split by kind
+// so that a task which no worker offers never blocks others.
+type Lane struct {
+	*class
+	Part *Partition // nil: ""
+	W    *window.Window
+
+	// A keyed lane is in the trees, under head and tag, while it has a task and is not parked.
+
+	ready  bool
+	head   window.Item
+	tag    uint64
+	parked *wake
+}
+
+func (l *Lane) PartID() uint64 { return l.Part.Number() }
+
+// Class returns the class of a kind and a priority, which it creates if necessary.
+func (d *Dispatcher) Class(q *Queue, kind uint32, prio uint8) *class {
+	i, ok := slices.BinarySearchFunc(q.classes, prioKind{kind, prio}, func(c *class, k prioKind) int {
+		if c.Kind != k.kind {
+			return cmp.Compare(c.Kind, k.kind)
+		}
+		return int(c.Prio) - int(k.prio)
+	})
+	if ok {
+		return q.classes[i]
+	}
+	c := &class{Queue: q.ID, Kind: kind, Prio: prio}
+	c.plain = &Lane{class: c, W: window.NewWindow(laneWindow)}
+	q.classes = slices.Insert(q.classes, i, c)
+	if q.index != nil {
+		q.index.add(d, c)
+	}
+	k := d.names.KindAt(kind)
+	if j, ok := slices.BinarySearch(k.queues, q.ID); !ok {
+		k.queues = slices.Insert(k.queues, j, q.ID)
+	}
+	return c
+}
+
+type prioKind struct {
+	kind uint32
+	prio uint8
+}
+
+// freeNodes is shared by the small trees: each would keep a list of its own.
+var freeNodes = btree.NewFreeListG[window.Item](1024)
+
+// Lane returns the lane of a partition, which it creates if necessary.
+func (c *class) Lane(p *Partition) *Lane {
+	if p == nil {
+		return c.plain
+	}
+	l := c.parts[p.Id]
+	if l != nil {
+		return l
+	}
+	if c.parts == nil {
+		c.parts = make(map[uint64]*Lane)
+		c.byTag = ordered.New(16, func(x, y *Lane) bool {
+			if x.tag != y.tag {
+				return x.tag < y.tag
+			}
+			return window.CompareItems(x.head, y.head) < 0
+		})
+		c.byPlace = ordered.New(16, func(x, y *Lane) bool { return window.CompareItems(x.head, y.head) < 0 })
+	}
+	w := &window.Window{Tree: btree.NewWithFreeListG(4, window.LessItem, freeNodes), Max: laneWindowSmall}
+	l = &Lane{class: c, Part: p, W: w}
+	c.parts[p.Id] = l
+	p.lanes = append(p.lanes, l)
+	return l
+}
+
+// first returns the head of the lane.
+func (l *Lane) first(d *Dispatcher) (window.Item, bool) {
+	return l.W.First(func(after window.Item, n int) []window.Item { return d.Granter.ReadLane(l, after, n) })
+}
+
+// Push adds a task whose key was stored to its lane.
+func (d *Dispatcher) Push(q *Queue, l *Lane, i window.Item) {
+	l.W.Push(i)
+	l.Touch()
+	if l.Part != nil {
+		d.Settle(l)
+	}
+	if l.Kind&laneTrial != 0 {
+		d.noteTrials(q.ID)
+	}
+}
+
+// Remove takes a task whose key was deleted out of its lane.
+func (d *Dispatcher) Remove(l *Lane, i window.Item) {
+	l.W.Remove(i)
+	l.Touch()
+	if l.Part != nil {
+		d.WaitsNoMore(l.Part)
+		d.Settle(l)
+	}
+}
+
+// Settle repositions a keyed lane after its head or its tag has changed, or drops it if it is
+// empty.
+func (d *Dispatcher) Settle(l *Lane) {
+	head, ok := l.first(d)
+	if !ok {
+		l.out()
+		d.unpark(l)
+		delete(l.parts, l.Part.Id)
+		l.Part.lanes = slices.DeleteFunc(l.Part.lanes, func(x *Lane) bool { return x == l })
+		return
+	}
+	if l.parked == nil && !(l.ready && l.head == head && l.tag == l.Part.Tag) {
+		l.out()
+		l.in(head)
+	}
+}
+
+// in puts a lane into the trees of its class.
+func (l *Lane) in(head window.Item) {
+	l.ready, l.head, l.tag = true, head, l.Part.Tag
+	l.byTag.ReplaceOrInsert(l)
+	l.byPlace.ReplaceOrInsert(l)
+	l.Touch()
+}
+
+// out removes a lane from the trees of its class.
+func (l *Lane) out() {
+	if l.ready {
+		l.byTag.Delete(l)
+		l.byPlace.Delete(l)
+		l.ready = false
+		l.Touch()
+	}
+}
+
+// CancelLive trusts a job's records: given a wrong one it panics, or lets a shared counter wrap.
+// The teardown of a damaged job trusts the leases and lanes instead, and removes what is really
+// there. Timers and lane entries that no record points to cannot be found without reading them
+// all. They are dropped when their turn comes (outlivesQuarantine, enterGrant).
+
+// LanePlace is where a task or a group is in its lane.
+type LanePlace struct {
+	Queue, Kind uint32
+	Part        uint64
+	Prio        uint8
+	Seq         uint64
+}
+
+func (p LanePlace) Key(shard uint64) []byte {
+	return record.KeyRunnable(p.Queue, p.Kind, p.Part, p.Prio, p.Seq, shard)
+}

@@ -1,0 +1,175 @@
+package dispatch
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+)
+
+// Look marks a queue in which a slot or a task has become available. The mark only narrows the
+// search: a restarted replica marks all queues and makes the same grants.
+func (d *Dispatcher) Look(q *Queue) {
+	d.work.Visits++
+	d.again = append(d.again, q.ID)
+	if !q.check {
+		q.check = true
+		i, _ := slices.BinarySearch(d.Checks, q.ID)
+		d.Checks = slices.Insert(d.Checks, i, q.ID)
+	}
+}
+
+// match gives runnable tasks to free slots. Before an entry, no task waits that a free slot could
+// run, except those beyond grantMax, so only marked queues are examined. Dedicated slots are filled
+// first, because shared slots can take what they cannot.
+func (d *Dispatcher) match() {
+	d.wakeDue()
+	if d.trialWakeMS = 0; len(d.hosts)+len(d.trialQueues) > 0 {
+		d.matchTrials()
+	}
+	if len(d.Checks) == 0 {
+		return
+	}
+	for d.again = d.again[:0]; ; d.again = d.again[:0] {
+		own := d.matchOwn
+		if d.TaskLimits > 0 {
+			own = d.matchJoint
+		}
+		if !own() || !d.matchShared() {
+			d.more = true
+			return
+		}
+		if len(d.again) == 0 {
+			break // a grant made no other task runnable
+		}
+	}
+	for _, id := range d.Checks {
+		q := d.names.Queues[id]
+		q.check = false
+		d.setWake(q, q.wakeMS)
+		q.wakeMS = 0
+	}
+	d.Checks = d.Checks[:0]
+}
+
+// matchOwn fills the dedicated slots of each queue. It returns false at the entry's grant limit.
+func (d *Dispatcher) matchOwn() bool {
+	for last := uint32(0); ; {
+		i, found := slices.BinarySearch(d.Checks, last+1)
+		if !found && i == len(d.Checks) {
+			return true
+		}
+		last = d.Checks[i]
+		if !d.matchQueue(d.names.Queues[last]) {
+			return false
+		}
+	}
+}
+
+// matchQueue grants until no session can take the head of any lane. It returns false at the entry's
+// grant limit.
+func (d *Dispatcher) matchQueue(q *Queue) bool {
+	free := d.freeSlots(q)
+	for len(free) > 0 {
+		l, i, g := d.best(q, free)
+		if l == nil {
+			return true
+		}
+		if d.Granter.GrantedEnough() {
+			return false
+		}
+		d.Granter.GrantSome(q, l, i, g)
+		if g.Free() == 0 {
+			free = slices.DeleteFunc(free, func(x *SlotGroup) bool { return x == g })
+		}
+	}
+	return true
+}
+
+// matchJoint replaces matchOwn when limits span queues. It serves the oldest task of all queues
+// first: otherwise the first queue would always use up such a limit.
+func (d *Dispatcher) matchJoint() bool {
+	picks := make(map[uint32]pick)
+	var ids []uint32 // that have, or had, a pick
+	look := func(id uint32) {
+		q := d.names.Queues[id]
+		l, i, g := d.best(q, d.freeSlots(q))
+		if l == nil {
+			delete(picks, id)
+			return
+		}
+		if i, ok := slices.BinarySearch(ids, id); !ok {
+			ids = slices.Insert(ids, i, id)
+		}
+		picks[id] = pick{lane: l, head: i, taker: g, rank: l.rank(i, q.Ageing())}
+	}
+	for _, id := range d.Checks {
+		look(id)
+	}
+	for {
+		d.work.Visits += len(ids)
+		var best *pick
+		for _, id := range ids {
+			if p, ok := picks[id]; ok && (best == nil || p.before(best)) {
+				best = &p
+			}
+		}
+		if best == nil {
+			return true
+		}
+		if d.state.Version >= meta.VersionQueueRules {
+			best = d.oldestWithShared(best)
+		}
+		if d.Granter.GrantedEnough() {
+			return false
+		}
+		l := best.lane
+		kind, queue := d.names.KindAt(l.Kind), l.Queue
+		d.again = d.again[:0]
+		d.Granter.Grant(l, best.head, best.taker)
+		look(queue)
+		if space := d.names.Queues[queue].Space; len(kind.Limits) > 0 || space.full() { // what it allows may be taken now
+			for _, id := range ids {
+				if _, ok := picks[id]; ok && id != queue && (kind.waitsIn(id) || d.names.Queues[id].Space == space) {
+					look(id)
+				}
+			}
+		}
+		for _, id := range slices.Clone(d.again) {
+			look(id)
+		}
+	}
+}
+
+// waitsIn reports whether tasks of the kind may wait in a queue.
+func (k *Kind) waitsIn(queue uint32) bool {
+	_, found := slices.BinarySearch(k.queues, queue)
+	return found
+}
+
+// freeSlots lists the sessions with a free slot of the queue's own, by id. The slice is reused.
+func (d *Dispatcher) freeSlots(q *Queue) []*SlotGroup {
+	d.free = d.free[:0]
+	d.work.Visits += len(q.Slots)
+	for _, g := range q.Slots {
+		if g.S.Shared == 0 && g.Free() > 0 {
+			d.free = append(d.free, g)
+		}
+	}
+	return d.free
+}
+
+// mostFree chooses the session with the most idle slots, then the most prefetch room, then the
+// oldest. So no task waits in one worker while another has an idle slot.
+func mostFree(free []*SlotGroup, kind uint32, ahead bool) *SlotGroup {
+	var best *SlotGroup
+	for _, g := range free {
+		if g.takes(ahead) && g.S.Offers(kind) && (best == nil || cmp.Or(cmp.Compare(g.Idle(), best.Idle()), cmp.Compare(g.Free(), best.Free())) > 0) {
+			best = g
+		}
+	}
+	return best
+}
+
+// takes reports whether a group with room may get a task, given whether its queue allows prefetch.
+func (g *SlotGroup) takes(ahead bool) bool { return ahead || g.S.Shared > 0 || g.Idle() > 0 }

@@ -1,0 +1,294 @@
+package dispatch
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Session is a worker's registration. All sessions and leases are in memory; slots limit their
+// number.
+type Session struct {
+	ID        uint64
+	Namespace string
+	Worker    string
+	Kinds     []*fsmpb.TaskKind
+	Labels    map[string]string
+	OpenedMS  int64
+	TtlMS     int64
+	Draining  bool
+	Away      bool // its connection has ended: SetConnected
+	Nonce     []byte
+	Version   string // of its tasks; "": it has not said
+
+	Announced bool  // see Announce
+	Isolate   bool  // if it is lost, its tasks become suspects
+	AwayMS    int64 // with isolate: when its connection ended
+	Host      hosting
+
+	Shared uint32 // slots that all its queues share; 0 = each queue has its own
+	Strict bool   // shared: the queue of the greatest weight first, always
+	Pass   uint64 // shared, not strict: the virtual time of its queues' turns
+
+	Slots  []*SlotGroup // in the order of the worker's list
+	Used   uint32       // leases, revoked ones included
+	dirty  bool
+	open   bool // in the list that openSessions makes
+	KindID map[uint32]bool
+	Bound  uint32 // the number of its version, while jobs are pinned to it
+	Leases map[record.Fence]*Lease
+}
+
+// SlotGroup is the slots that a session has in one queue.
+type SlotGroup struct {
+	S     *Session
+	Queue uint32
+	Slots uint32 // shared: the weight
+	// Prefetch is how many leases the session may hold beyond its slots, for tasks that are shorter
+	// than a round trip to the leader. It is 0 with shared slots.
+	Prefetch uint32
+	Pass     uint64 // shared, not strict: when it is its turn
+	Used     uint32 // leases, revoked ones included: the worker is still busy with them
+}
+
+// Free is how many more leases the session may get.
+func (g *SlotGroup) Free() uint32 {
+	if g.S.Resting() || g.Used >= g.Slots+g.Prefetch {
+		return 0
+	}
+	return g.Slots + g.Prefetch - g.Used
+}
+
+// Resting reports whether a session is granted nothing, except in trials.
+func (s *Session) Resting() bool { return s.Draining || s.Away || s.Host.reserved }
+
+// Idle is how many of those would start at once.
+func (g *SlotGroup) Idle() uint32 { return g.Slots - min(g.Slots, g.Used) }
+
+// Lease is the right of a session to run one attempt of a task.
+type Lease struct {
+	Ref     record.TaskRef
+	Queue   uint32
+	Kind    uint32
+	Part    uint64 // partition; 0 = ""
+	Revoked bool   // the attempt is over: only the slot is still taken
+	Cause   string
+
+	GrantedMS int64
+	LimitMS   int64 // when the attempt times out; 0 = never
+	PulseMS   int64 // the heartbeat timeout; 0 = none
+
+	Stored bool // Pebble has a record of it
+	Listed bool // in Tx.leases
+	Over   bool
+}
+
+func (s *Session) Encode() []byte {
+	e := record.NewEncoder(128)
+	e.Str(s.Namespace)
+	e.Str(s.Worker)
+	e.Int(s.OpenedMS)
+	e.Int(s.TtlMS)
+	e.Bool(s.Draining)
+	e.Bytes(s.Nonce)
+	e.Uint(uint64(len(s.Slots)))
+	for _, g := range s.Slots {
+		e.Uint(uint64(g.Queue))
+		e.Uint(uint64(g.Slots))
+		e.Uint(g.Pass)
+	}
+	e.Uint(uint64(s.Shared))
+	e.Bool(s.Strict)
+	e.Uint(s.Pass)
+	e.Uint(uint64(len(s.Kinds)))
+	for _, k := range s.Kinds {
+		e.Str(k.Name)
+		e.Str(k.Types)
+	}
+	e.Uint(uint64(len(s.Labels)))
+	for _, k := range slices.Sorted(maps.Keys(s.Labels)) {
+		e.Str(k)
+		e.Str(s.Labels[k])
+	}
+	extended := s.Announced || s.Host.reserved
+	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool { return g.Prefetch > 0 }) { // optional fields, in the order of their introduction
+		for _, g := range s.Slots {
+			e.Uint(uint64(g.Prefetch))
+		}
+	}
+	if extended || s.Away || s.Version != "" {
+		e.Bool(s.Away)
+	}
+	if extended || s.Version != "" {
+		e.Str(s.Version)
+	}
+	if extended {
+		e.Bool(s.Announced)
+		e.Bool(s.Isolate)
+		e.Int(s.AwayMS)
+		e.Bool(s.Host.reserved)
+		e.Int(s.Host.sinceMS)
+		e.Fence(s.Host.Trial)
+		e.Int(s.Host.untilMS)
+	}
+	return e
+}
+
+func DecodeSession(id uint64, b []byte) *Session {
+	d := record.NewDecoder("session", b)
+	s := &Session{ID: id, Namespace: d.Str(), Worker: d.Str(), OpenedMS: d.Int(), TtlMS: d.Int(), Draining: d.Bool(), Nonce: d.Bytes()}
+	for n := d.Uint(); n > 0 && !d.Bad; n-- {
+		s.Slots = append(s.Slots, &SlotGroup{S: s, Queue: d.U32(), Slots: d.U32(), Pass: d.Uint()})
+	}
+	s.Shared, s.Strict, s.Pass = d.U32(), d.Bool(), d.Uint()
+	for n := d.Uint(); n > 0 && !d.Bad; n-- {
+		s.Kinds = append(s.Kinds, &fsmpb.TaskKind{Name: d.Str(), Types: d.Str()})
+	}
+	for n := d.Uint(); n > 0 && !d.Bad; n-- {
+		if s.Labels == nil {
+			s.Labels = make(map[string]string)
+		}
+		k := d.Str()
+		s.Labels[k] = d.Str()
+	}
+	for i := 0; len(d.B) > 0 && !d.Bad && i < len(s.Slots); i++ {
+		s.Slots[i].Prefetch = d.U32()
+	}
+	if len(d.B) > 0 && !d.Bad {
+		s.Away = d.Bool()
+	}
+	if len(d.B) > 0 && !d.Bad {
+		s.Version = d.Str()
+	}
+	if len(d.B) > 0 && !d.Bad {
+		s.Announced, s.Isolate, s.AwayMS = d.Bool(), d.Bool(), d.Int()
+		s.Host = hosting{reserved: d.Bool(), sinceMS: d.Int(), Trial: d.Fence(), untilMS: d.Int()}
+	}
+	d.End()
+	return s
+}
+
+func EncodeLease(l *Lease) []byte {
+	e := record.NewEncoder(48)
+	e = record.AppendRef(e, l.Ref)
+	e.Uint(uint64(l.Queue))
+	e.Bool(l.Revoked)
+	e.Str(l.Cause)
+	e.Int(l.GrantedMS)
+	e.Int(l.LimitMS)
+	e.Uint(uint64(l.PulseMS))
+	e.Uint(uint64(l.Kind))
+	e.Uint(l.Part)
+	return e
+}
+
+func DecodeLease(b []byte) *Lease {
+	d := record.NewDecoder("lease", b)
+	l := new(Lease)
+	l.Ref, _ = record.ParseRef(d.Raw(record.RefBytes))
+	l.Queue = d.U32()
+	l.Revoked = d.Bool()
+	l.Cause = d.Str()
+	l.GrantedMS = d.Int()
+	l.LimitMS = d.Int()
+	l.PulseMS = int64(d.Uint())
+	l.Kind = d.U32()
+	l.Part = d.Uint()
+	d.End()
+	return l
+}
+
+// Attach puts a session into memory: its kinds, its slots.
+func (d *Dispatcher) Attach(s *Session) {
+	s.KindID = make(map[uint32]bool, len(s.Kinds))
+	s.Leases = make(map[record.Fence]*Lease)
+	s.Bound = d.names.BoundIDs[[2]string{s.Namespace, s.Version}]
+	for _, k := range s.Kinds {
+		kd := d.names.Kind(s.Namespace, k.Name)
+		kd.Sessions++
+		s.KindID[kd.ID] = true
+	}
+	for _, g := range s.Slots {
+		q := d.names.Queues[g.Queue]
+		q.Slots = append(q.Slots, g) // ids only grow
+		d.Look(q)
+	}
+	if s.Shared > 0 {
+		d.Sharing = append(d.Sharing, s) // ids only grow
+	}
+	if s.Host.reserved {
+		d.addHost(s)
+	}
+	d.Epoch++
+	d.Sessions[s.ID] = s
+	d.Nonces[string(s.Nonce)] = s.ID
+}
+
+// Detach takes a session out of memory. Precondition: it holds no leases.
+func (d *Dispatcher) Detach(s *Session) {
+	for _, k := range s.Kinds {
+		d.names.Kind(s.Namespace, k.Name).Sessions--
+	}
+	for _, g := range s.Slots {
+		q := d.names.Queues[g.Queue]
+		q.Slots = slices.DeleteFunc(q.Slots, func(x *SlotGroup) bool { return x == g })
+	}
+	d.Sharing = slices.DeleteFunc(d.Sharing, func(x *Session) bool { return x == s })
+	d.hosts = slices.DeleteFunc(d.hosts, func(x *Session) bool { return x == s })
+	d.Epoch++
+	delete(d.Sessions, s.ID)
+	delete(d.Nonces, string(s.Nonce))
+}
+
+func (s *Session) Group(queue uint32) *SlotGroup {
+	for _, g := range s.Slots {
+		if g.Queue == queue {
+			return g
+		}
+	}
+	return nil
+}
+
+// Leased takes a slot for a new lease, and counts it for fairness and in the limits.
+func (d *Dispatcher) Leased(g *SlotGroup, f record.Fence, l *Lease, part *Partition) {
+	q := d.names.Queues[l.Queue]
+	g.S.Leases[f] = l
+	d.Leases++
+	d.useSlot(g)
+	q.Started++
+	q.Begun++
+	d.names.TouchQueue(q)
+	name := ""
+	if part != nil {
+		part.Leased++
+		name = part.Name
+	}
+	d.served(q, part)
+	d.acquireLimits(q, l.Kind, name)
+}
+
+// Released is the inverse of leased.
+func (d *Dispatcher) Released(s *Session, f record.Fence, l *Lease) {
+	delete(s.Leases, f)
+	d.Leases--
+	d.FreeSlot(s.Group(l.Queue))
+	q := d.names.Queues[l.Queue]
+	q.Started--
+	d.names.TouchQueue(q)
+	if p := d.Parts[l.Part]; p != nil {
+		p.Leased--
+		d.touchPartition(p)
+	}
+	d.releaseLimits(q, l)
+}
+
+// Fences lists a session's leases in the order of their fences.
+func (s *Session) Fences() []record.Fence {
+	return slices.SortedFunc(maps.Keys(s.Leases), record.Fence.Compare)
+}
+
+const (
+	SlotsMax = 10_000 // of a session, in all its queues
+)

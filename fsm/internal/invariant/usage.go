@@ -1,0 +1,45 @@
+package invariant
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// The invariants of tallies, admission and retention (Check).
+
+// tally counts a job as the state should have counted it.
+func (c *Checker) tally(j *job.Job, home uint32) {
+	n := j.InputOf(c.M.Disk, j.ID).Size()
+	prefix := record.KeyData(j.ID, record.PartResult)
+	j.EachResult(c.M.Disk, prefix, record.PrefixEnd(prefix), func(_, b []byte) bool {
+		n += job.DecodeResult(b).Value.Size()
+		return true
+	})
+	if j.Input != nil && c.M.Disk.Get(record.KeyInput(j.ID)) != nil || j.Result != nil && c.M.Disk.Get(record.KeyResult(j.Ref(0))) != nil {
+		c.Bad("job %s carries a value that has a key too", j.ID)
+	}
+	if n != j.Bytes {
+		c.Bad("job %s has %d bytes of input and results and says %d", j.ID, n, j.Bytes)
+	}
+	q := c.Tallies[home]
+	if q == nil {
+		q = new(dispatch.Queue)
+		c.Tallies[home] = q
+	}
+	if !j.State.Ended() {
+		q.Live.Add(j.Bytes)
+		return
+	}
+	q.EndedTally(j.State).Add(j.Bytes)
+	k := c.M.Names.Queues[home].Keep(j.State)
+	if k.Bounded() {
+		key := string(record.KeyRetained(home, j.State, j.FinishedMS, j.ID))
+		if aside := record.KeySetAside(home, j.State, j.ID); c.M.Disk.Get(aside) != nil {
+			key = string(aside)
+		}
+		if k.Listed || c.M.Disk.Get([]byte(key)) != nil { // during the walk a job may be in the index or not yet
+			c.ended[key] = true
+		}
+	}
+}

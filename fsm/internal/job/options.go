@@ -1,0 +1,45 @@
+package job
+
+import (
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Fields of JobOptions that change while a job lives.
+const (
+	OptionVersion    protowire.Number = 100
+	OptionAttributes protowire.Number = 101
+	optionUnique     protowire.Number = 20
+	optionBatches    protowire.Number = 22
+)
+
+// SetUnique replaces a job's unique key with an encoded one.
+func (j *Job) SetUnique(encoded []byte) { j.SetOption(optionUnique, string(encoded)) }
+
+// SetOtherBatches replaces the IDs of the further batches that wait for a job.
+func (j *Job) SetOtherBatches(ids []string) { j.SetOption(optionBatches, ids...) }
+
+// SetOption replaces a field of a job's options, which is text or a message. All others stay byte for byte, so that every replica stores the
+// same.
+func (j *Job) SetOption(field protowire.Number, values ...string) {
+	raw := make([]byte, 0, len(j.Raw)+16)
+	for rest := j.Raw; len(rest) > 0; {
+		n, _, size := protowire.ConsumeField(rest)
+		record.Must(protowire.ParseError(size))
+		if n != field {
+			raw = append(raw, rest[:size]...)
+		}
+		rest = rest[size:]
+	}
+	for _, v := range values {
+		if v != "" {
+			raw = protowire.AppendString(protowire.AppendTag(raw, field, protowire.BytesType), v)
+		}
+	}
+	var err error
+	j.Raw = raw
+	j.Opts, err = ParseOptions(raw)
+	record.Must(err)
+	j.Dirty = true
+}

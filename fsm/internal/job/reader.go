@@ -1,0 +1,105 @@
+package job
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/store"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Committed reads what Pebble has committed, as of now or as of a snapshot.
+type Committed struct {
+	R store.Reader
+
+	Values *ValueCache // nil: Get copies every record
+	Did    *meter.Work // nil: nothing is counted
+}
+
+func (d Committed) Get(key []byte) []byte {
+	v, closer := d.R.Borrow(key)
+	if closer == nil {
+		return nil
+	}
+	copied := true
+	if d.Values != nil && len(v) >= largeValue && key[0] == record.TagData {
+		v, copied = d.Values.share(key, v)
+	} else {
+		v = append(make([]byte, 0, len(v)), v...)
+	}
+	if d.Did != nil {
+		d.Did.KeysRead++
+		if copied {
+			d.Did.BytesRead += len(v)
+		}
+	}
+	record.Must(closer.Close())
+	return v
+}
+
+func (d Committed) MustGet(key []byte) []byte { return Present(d.Get(key), key) }
+
+func Present(v, key []byte) []byte {
+	if v == nil {
+		panic(record.Fault{Err: fmt.Errorf("fsm: key %x is missing: the state is damaged", key)})
+	}
+	return v
+}
+
+// Scan calls f for every key in [low, high), in order, until f returns false. Key and value are
+// valid only during the call.
+func (d Committed) Scan(low, high []byte, f func(key, val []byte) bool) {
+	if skipped := d.R.Scan(low, high, f); d.Did != nil {
+		d.Did.Skipped += skipped
+	}
+}
+
+// Iter iterates over the keys in [low, high). The caller closes it.
+func (d Committed) Iter(low, high []byte) store.Iterator { return d.R.Iter(low, high) }
+
+func (k Committed) JobHead(id record.JobID) (namespace string, s record.JobState, err error) {
+	b := k.Get(record.KeyJob(id))
+	if b == nil {
+		return "", 0, ErrNotFound
+	}
+	d := record.NewDecoder("job", b)
+	namespace = d.Str()
+	d.Raw(len(record.GraphHash{})) // the graph
+	s = record.JobState(d.Byte())
+	d.End()
+	return namespace, s, nil
+}
+
+// CappedBuffer collects at most max bytes.
+type CappedBuffer struct {
+	Buf  []byte
+	Max  int
+	Over bool
+}
+
+func (l *CappedBuffer) Write(p []byte) (int, error) {
+	if len(l.Buf)+len(p) > l.Max {
+		l.Over = true
+		return 0, io.ErrShortBuffer
+	}
+	l.Buf = append(l.Buf, p...)
+	return len(p), nil
+}
+
+func (l *CappedBuffer) Result(err error) ([]byte, bool, error) {
+	if l.Over {
+		return nil, true, nil
+	}
+	return l.Buf, false, err
+}
+
+// Reader reads single keys. A value must not be modified, and stays valid.
+type Reader interface {
+	Get(key []byte) []byte     // nil: there is none
+	MustGet(key []byte) []byte // missing is a fault
+}
+
+// ErrNotFound is returned by a View for an id that the state does not have.
+var ErrNotFound = errors.New("fsm: not found")

@@ -1,0 +1,68 @@
+package lease
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// DecrementLeased counts a task out of its group's leased ones.
+func DecrementLeased(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+	if g := t.GroupOf(j, ref); g != nil {
+		g.Held--
+		g.Dirty = true
+	}
+}
+
+// Create gives a session an attempt of a task.
+func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holder, g *dispatch.SlotGroup, part *dispatch.Partition) {
+	sp := &j.Plan.Steps[ref.Step]
+	l := &dispatch.Lease{Ref: ref, Queue: sp.Queue, Kind: sp.KindOf(ref), Part: tk.Part}
+	leaseBegan(t, sp, ref, tk, l)
+	t.M.Leased(g, h.Fence, l, part)
+	t.KeepLease(h.Session, h.Fence, l)
+	t.MeterStart(j, ref, 1)
+	t.M.State.Grants++
+}
+
+func NextFence(t *txn.Tx) record.Fence {
+	t.Pos++
+	return record.Fence{Index: t.Index, Pos: t.Pos - 1}
+}
+
+// StepStarted moves a map or fold step to STARTED with its first lease.
+func StepStarted(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+	g := t.GroupOf(j, ref)
+	if g == nil {
+		return
+	}
+	g.Held++
+	g.Dirty = true
+	if s := &j.Steps[ref.Step]; s.State == record.TaskPending {
+		s.SetState(j.Ref(ref.Step), record.TaskStarted)
+		j.Touch(ref.Step)
+	}
+}
+
+// GrantOf describes a lease to the engine.
+func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant {
+	sp, m := &j.Plan.Steps[ref.Step], t.M
+	return txn.Grant{
+		Session: tk.Session, Fence: tk.Fence, Task: ref,
+		Kind: m.Names.Kinds[sp.KindOf(ref)].Name, Step: sp.Step.Name, Workflow: j.Plan.Graph.Name,
+		Queue: m.Names.Queues[sp.Queue].Name, Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: sp.Opts.TimeoutMS, HeartbeatMS: sp.Opts.HeartbeatMS,
+		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
+		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: sp.Open, Undone: j.TimesUndone(t, ref.Step, sp.Step),
+	}
+}
+
+// Drop ends a lease and frees its slot.
+func Drop(t *txn.Tx, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+	leaseOver(t, l)
+	l.Over = true
+	if l.Stored {
+		t.Del(record.KeyLease(s.ID, f))
+	}
+	t.M.Released(s, f, l)
+}

@@ -1,0 +1,175 @@
+package lease
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// CountNoPrefetch counts the runnable tasks that have to begin when they are granted. What waits beside the last one may go beyond the slots again.
+func CountNoPrefetch(t *txn.Tx, j *job.Job, q *dispatch.Queue, sp *job.StepPlan, kind uint32, delta int64) {
+	exact := j.BeginsAtGrant(sp)
+	if exact {
+		q.NoPrefetchTasks = uint64(int64(q.NoPrefetchTasks) + delta)
+		t.M.Names.TouchQueue(q)
+	}
+	if delta < 0 && (exact && q.NoPrefetchTasks == 0 || len(t.M.Names.KindAt(kind).Limits) > 0) {
+		t.M.Look(q)
+	}
+}
+
+// QueueGroup puts the group's cursor into its lane when it has shards to make and room for them.
+func QueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+	sp := &j.Plan.Steps[step]
+	if g.Queued || j.State == record.JobPaused || g.Waiting() == 0 || g.Live >= g.MaxParallel(sp) {
+		return
+	}
+	g.Queued, g.Dirty = true, true
+	ref := record.TaskRef{Job: j.ID, Step: step, Shard: meta.GroupShard}
+	p := partitionOf(t, j, ref)
+	g.Part = p.Number()
+	enqueue(t, j, ref, g.Seq, p, 0)
+}
+
+func UnqueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+	if g.Queued {
+		g.Queued, g.Dirty = false, true
+		dequeue(t, j, record.TaskRef{Job: j.ID, Step: step, Shard: meta.GroupShard}, g.Seq, g.Part, 0)
+	}
+}
+
+// partitionOf returns the partition of a task that becomes runnable: its job's, or the one that a
+// plain step reads from its input.
+func partitionOf(t *txn.Tx, j *job.Job, ref record.TaskRef) *dispatch.Partition {
+	sp := &j.Plan.Steps[ref.Step]
+	name := j.Opts.Partition
+	if sp.Plain() && sp.Opts.PartitionBy != "" {
+		// An encrypted input yields nothing, so its submitter sets the job's partition.
+		if read := payload.PartitionBy(t, j, ref, sp); read != "" || !t.Since(meta.VersionQueueRules) {
+			name = read
+		}
+	}
+	return t.M.Partition(t.M.Names.Queues[sp.Queue], name)
+}
+
+// OffLanes takes what of a job waits for a worker out of its lanes.
+func OffLanes(t *txn.Tx, j *job.Job) {
+	t.SpendJob(j)
+	t.M.Did.Steps += len(j.Steps)
+	eachGroup(t, j, func(i uint32, g *job.Group) {
+		UnqueueGroup(t, j, i, g)
+		AddPending(t, j, &j.Plan.Steps[i], -int64(g.Waiting()))
+	}, func(j *job.Job, ref record.TaskRef, tk *job.Task) { DequeueTask(t, j, ref, tk) })
+}
+
+// OntoLanes puts it back, in the places that it had.
+func OntoLanes(t *txn.Tx, j *job.Job) {
+	t.SpendJob(j)
+	t.M.Did.Steps += len(j.Steps)
+	eachGroup(t, j, func(i uint32, g *job.Group) {
+		AddPending(t, j, &j.Plan.Steps[i], int64(g.Waiting()))
+		QueueGroup(t, j, i, g)
+	}, func(j *job.Job, ref record.TaskRef, tk *job.Task) {
+		t.Mark(j, ref, tk)
+		EnqueueTask(t, j, ref, tk)
+	})
+}
+
+// eachGroup calls group for the maps and folds of a job that are under way, and task for each task that waits for a worker.
+func eachGroup(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task func(j *job.Job, ref record.TaskRef, tk *job.Task)) {
+	for i := range j.Steps {
+		i := uint32(i)
+		s := &j.Steps[i]
+		switch {
+		case j.Plan.Steps[i].Plain():
+			if s.State == record.TaskPending {
+				task(j, j.Ref(i), &s.Task)
+				j.Touch(i)
+			}
+		case s.State == record.TaskPending || s.State == record.TaskStarted:
+			g := t.Group(j, i)
+			group(i, g)
+			t.Spend(int(g.Dead+g.Left) / DeadPerCost)
+			t.EachLive(j.ID, i, func(ref record.TaskRef, tk *job.Task) {
+				t.Spend(txn.StepCost)
+				if tk.State == record.TaskPending {
+					task(j, ref, tk)
+				}
+			})
+		}
+	}
+}
+
+// enqueue makes a task (or a group) runnable at a place of its lane.
+func enqueue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq uint64, p *dispatch.Partition, sus job.Suspicion) {
+	sp := &j.Plan.Steps[ref.Step]
+	q, kind, prio := t.M.Names.Queues[sp.Queue], txn.LaneKind(j, sp.KindOf(ref))|sus.Lane(), j.Priority(sp)
+	l := t.M.Class(q, kind, prio).Lane(p)
+	t.M.Waits(q, p)
+	t.SetNew(record.KeyRunnable(sp.Queue, kind, l.PartID(), prio, seq, ref.Shard), record.AppendRef(make([]byte, 0, record.RefBytes), ref))
+	t.M.Push(q, l, window.Item{A: uint64(prio), B: seq, Ref: ref})
+	CountNoPrefetch(t, j, q, sp, kind, 1)
+	t.M.Look(q)
+}
+
+// dequeue takes it out of its lane.
+func dequeue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq, part uint64, sus job.Suspicion) {
+	sp := &j.Plan.Steps[ref.Step]
+	kind, prio, p := txn.LaneKind(j, sp.KindOf(ref))|sus.Lane(), j.Priority(sp), t.M.Parts[part]
+	t.Del(record.KeyRunnable(sp.Queue, kind, part, prio, seq, ref.Shard))
+	q := t.M.Names.Queues[sp.Queue]
+	t.M.Remove(t.M.Class(q, kind, prio).Lane(p), window.Item{A: uint64(prio), B: seq, Ref: ref})
+	CountNoPrefetch(t, j, q, sp, kind, -1)
+}
+
+// AddPending counts the runnable tasks of a queue, except those of paused jobs.
+func AddPending(t *txn.Tx, j *job.Job, sp *job.StepPlan, delta int64) {
+	if j.State == record.JobPaused {
+		return
+	}
+	q := t.M.Names.Queues[sp.Queue]
+	q.Pending = uint64(int64(q.Pending) + delta)
+	if sp.Meter != nil {
+		sp.Meter.Waiting += delta
+	}
+	t.M.Names.TouchQueue(q)
+}
+
+// Preload reads the jobs of a lane's next tasks into the cache with one iterator. Their keys are
+// mostly adjacent, so a step costs a fraction of a lookup.
+func Preload(t *txn.Tx, items []window.Item) {
+	ids := make([]record.JobID, 0, len(items))
+	for _, i := range items {
+		if _, ok := t.M.Jobs[i.Ref.Job]; !ok {
+			ids = append(ids, i.Ref.Job)
+		}
+	}
+	if len(ids) < 8 {
+		return
+	}
+	slices.SortFunc(ids, func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
+	it := t.M.Disk.Iter(record.KeyJob(ids[0]), []byte{record.TagJob + 1})
+	for _, id := range slices.Compact(ids) {
+		key := record.KeyJob(id)
+		if !it.SeekGE(key) || !bytes.Equal(it.Key(), key) {
+			continue // not committed yet, and so in the cache when it is needed
+		}
+		v, err := it.ValueAndErr()
+		record.Must(err)
+		t.M.Did.KeysRead++
+		t.M.Did.BytesRead += len(v)
+		if j := job.DecodeJob(id, bytes.Clone(v)); j.Blocks() <= 1 {
+			t.M.Jobs[id] = j
+			t.Loaded = append(t.Loaded, j)
+		}
+	}
+	record.Must(it.Error())
+	record.Must(it.Close())
+}

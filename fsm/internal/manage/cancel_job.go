@@ -1,0 +1,28 @@
+package manage
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// CancelJob ends a job: nothing of it starts any more, and the workers that run parts of it are told.
+// Proposed for Client.Cancel.
+//
+// Refusals: NOT_FOUND.
+// Again, or on an ended job: answers the job's state and changes nothing.
+func CancelJob(t *txn.Tx, c *fsmpb.CancelJob) txn.Answer {
+	j := t.Lookup(c.Job)
+	if j == nil {
+		return txn.UnknownJob(c.Job)
+	}
+	if !j.State.Ended() {
+		j.Reason = refusal.Truncate(c.Reason, 1024)
+		workflow.CancelLive(t, j, job.CauseCanceled)
+		workflow.End(t, j, record.JobCanceled)
+	}
+	return txn.Answer{Job: j.ID, State: j.State}
+}

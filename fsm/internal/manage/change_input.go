@@ -1,0 +1,272 @@
+package manage
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// forkInput returns the new input of a forked job, whose stored input also holds the results that
+// it has taken over (dag.Graph.Fork). Only the member with the original input is replaced.
+func forkInput(t *txn.Tx, j *job.Job, input job.Value) (job.Value, *refusal.Refusal) {
+	src := t.SourceFor(j, t)
+	stored, err := job.ReadAll(src.Value(j.InputOf(t, j.ID)))
+	if err != nil {
+		return job.Value{}, refusal.New(refusal.CodeInvalid, "the input of job %s cannot be read: %v", j.ID, err)
+	}
+	var old struct{ Steps json.RawMessage }
+	if json.Unmarshal(stored, &old) != nil || old.Steps == nil {
+		return job.Value{}, refusal.New(refusal.CodeConflict, "job %s has lost the results that it took over: fork the original job again", j.ID)
+	}
+	if size := input.Size() + uint64(len(old.Steps)); size > ForkMax {
+		return job.Value{}, refusal.New(refusal.CodeTooLarge, "the input and the results that job %s took over would have %d bytes; the limit is %d MiB", j.ID, size, ForkMax>>20)
+	}
+	given, err := job.ReadAll(src.Value(input))
+	if err != nil {
+		return job.Value{}, refusal.New(refusal.CodeInvalid, "the new input cannot be read: %v", err)
+	}
+	doc := fmt.Appendf(nil, `{%q:%s,%q:%s}`, dag.ForkInput, given, dag.ForkSteps, old.Steps)
+	t.Spend(len(doc) / txn.WritePerCost)
+	if len(doc) <= job.InlineMax {
+		return job.Value{Inline: doc}, nil
+	}
+	blob, r := payload.Upload(t, job.DerivedID(t.Wall, "fork input", string(j.ID[:]), strconv.FormatUint(t.NextSeq(), 10)), doc)
+	if r != nil {
+		return job.Value{}, r
+	}
+	return payload.CheckValue(t, blob, j.ID)
+}
+
+// ForkMax is the maximum size in bytes of the input and results that a fork takes over. Each of
+// its steps reads them.
+const ForkMax = 4 << 20
+
+// ChangeInput gives a job that has not ended another input, or one of its tasks that waits. Attempts that begin later get it; what is done stays as
+// it is. Proposed for Client.ChangeInput.
+//
+// Refusals: NOT_FOUND (the job, the step, a blob), TOO_LARGE, INVALID (the step is no plain task), CONFLICT (it has ended; the step runs, or goes over
+// the input as a list, or would be undone with another input than it had).
+// Again: answers the job's state.
+func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
+	j := t.Lookup(c.Job)
+	switch {
+	case !t.Since(meta.VersionSteer):
+		return txn.No(refusal.CodeInvalid, "changing an input needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSteer)
+	case j == nil:
+		return txn.UnknownJob(c.Job)
+	case j.State.Ended():
+		return txn.No(refusal.CodeConflict, "job %s has ended as %s: use `fanfold job fork` to start a new job with another input", j.ID, j.State)
+	}
+	input, r := payload.CheckValue(t, c.Input, j.ID)
+	switch {
+	case r != nil:
+	case c.Step != "":
+		r = changeTask(t, j, c.Step, input)
+	default:
+		r = changeJob(t, j, input)
+	}
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	j.InputChanged, j.Dirty = true, true
+	followInput(t, j, c.Step)
+	t.MarkChanged(j)
+	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// changeTask gives a task an input in place of what its graph says.
+func changeTask(t *txn.Tx, j *job.Job, name string, input job.Value) *refusal.Refusal {
+	id, ok := j.Plan.Graph.Lookup(name)
+	if !ok {
+		return refusal.New(refusal.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", j.ID, name)
+	}
+	i := uint32(id)
+	switch s := j.Plan.Steps[i].Step; {
+	case s.Kind != dag.StepTask:
+		return refusal.New(refusal.CodeInvalid, "step %s is a %s, and only a single task can have its own input: change the job's input instead", name, s.Kind)
+	case input.Blob != nil:
+		return refusal.New(refusal.CodeTooLarge, "a changed task input is limited to %d bytes: pass a reference to large values", job.InlineMax)
+	case j.Steps[i].State.Ended():
+		return refusal.New(refusal.CodeConflict, "step %s of job %s is %s: `fanfold job fork --from %s` runs it again in a new job", name, j.ID, j.Steps[i].State, name)
+	}
+	if r := mayChange(t, j, i); r != nil {
+		return r
+	}
+	t.Set(job.KeyInputOverride(j.ID, i), job.EncodeValue(input))
+	return nil
+}
+
+// mayChange refuses another input for a step that works with the one it has.
+func mayChange(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
+	s, sp := &j.Steps[i], &j.Plan.Steps[i]
+	begun := s.Attempts+s.Crashes > 0
+	switch s.State {
+	case record.TaskStarted:
+		return refusal.New(refusal.CodeConflict, "step %s of job %s is running with its current input: `fanfold job pause` lets it finish and starts nothing else", sp.Step.Name, j.ID)
+	case record.TaskSuccess:
+		begun = true
+	case record.TaskPending:
+		if !txn.GroupIsNew(j, t, i) {
+			return refusal.New(refusal.CodeConflict, "step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another", sp.Step.Name, j.ID, sp.Step.Name)
+		}
+	case record.TaskWaiting:
+		if sp.Opts.Subject != "" {
+			return refusal.New(refusal.CodeConflict, "step %s of job %s is waiting for a signal whose subject comes from its input: `fanfold job fork` starts a new job with another input", sp.Step.Name, j.ID)
+		}
+		if sp.Step.Kind == dag.StepJobs {
+			return refusal.New(refusal.CodeConflict, "step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another", sp.Step.Name, j.ID, sp.Step.Name)
+		}
+	}
+	if t.Since(meta.VersionRerun) && !s.Compensated() {
+		t.FlushGroups(j)
+		began := j.Began(t.SourceFor(j, t), i)
+		if over := !sp.Plain() || sp.Step.Kind == dag.StepJobs; over && began && (s.State != record.TaskPending || emptyFoldRan(t, j, i)) && s.State != record.TaskSuccess {
+			// It lost a race, or waits for its turn after a retry; it may still resume.
+			return refusal.New(refusal.CodeConflict, "step %s of job %s has processed a part of its list, so the list cannot change: `fanfold job fork --from %[1]s` starts it over with another", sp.Step.Name, j.ID)
+		}
+		if sp.Step.Compensable() && (begun || began && sp.Plain()) {
+			return refusal.New(refusal.CodeConflict, "step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one", sp.Step.Name, j.ID)
+		}
+	}
+	if begun && sp.Step.Undo != nil {
+		return refusal.New(refusal.CodeConflict, "step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one", sp.Step.Name, j.ID)
+	}
+	return nil
+}
+
+// emptyFoldRan reports whether the one task of a pending fold over an empty list has had an
+// attempt. The group's counters do not show it.
+func emptyFoldRan(t *txn.Tx, j *job.Job, i uint32) bool {
+	if j.Plan.Steps[i].Step.Kind != dag.StepFold {
+		return false
+	}
+	tk := t.Task(j, record.TaskRef{Job: j.ID, Step: i, Shard: dag.Node{Level: 1}.Shard()})
+	return tk != nil && tk.Fence != (record.Fence{})
+}
+
+// changeJob replaces the input of a job. Lists of which no item has begun are counted anew, and dates are looked at again.
+func changeJob(t *txn.Tx, j *job.Job, input job.Value) *refusal.Refusal {
+	t.SpendJob(j)
+	t.M.Did.Steps += len(j.Steps)
+	var lists, dates []uint32
+	for i := range j.Steps {
+		i := uint32(i)
+		if !readsInput(t, j, i) {
+			continue
+		}
+		if r := mayChange(t, j, i); r != nil {
+			return r
+		}
+		switch {
+		case j.Steps[i].State == record.TaskPending && !j.Plan.Steps[i].Plain():
+			lists = append(lists, i)
+		case j.Delayed(i) && j.Plan.Steps[i].Step.Until != nil && t.Get(j.DelayKey(i)) != nil:
+			dates = append(dates, i)
+		}
+	}
+	if t.Since(meta.VersionRerun) {
+		if j.Opts.ForkTakes {
+			var r *refusal.Refusal
+			if input, r = forkInput(t, j, input); r != nil {
+				return r
+			}
+		}
+		payload.FreezeDecisions(t, j)
+		j.InputChanged = true
+	}
+	for _, i := range lists {
+		for _, d := range j.Plan.Graph.Dependents(dag.StepID(i)) {
+			if workflow.Streams(t, j, uint32(d)) && j.Steps[d].State == record.TaskPending {
+				leaveList(t, j, uint32(d))
+			}
+		}
+		leaveList(t, j, i)
+	}
+	payload.ReplaceInput(t, j, input)
+	j.Known = nil
+	for i := range j.Steps {
+		t.M.Lists.Delete(j.Ref(uint32(i)))
+	}
+	for _, i := range dates {
+		workflow.DropDelay(t, j, i)
+		j.Steps[i].Due = 0
+		if !j.State.Ended() && !workflow.Delay(t, j, i) {
+			workflow.Activate(t, j, i)
+		}
+	}
+	for _, i := range lists {
+		if !j.State.Ended() {
+			workflow.Activate(t, j, i)
+		}
+	}
+	return nil
+}
+
+// readsInput reports whether a step depends on the job's input.
+func readsInput(t *txn.Tx, j *job.Job, i uint32) bool {
+	s := j.Plan.Steps[i].Step
+	if j.Opts.ForkTakes && t.Since(meta.VersionRerun) {
+		return s.ReadsForkInput()
+	}
+	return s.Reads(dag.OpInput)
+}
+
+// leaveList takes a map or fold of which nothing has begun back to before it was looked at.
+func leaveList(t *txn.Tx, j *job.Job, i uint32) {
+	g := t.Group(j, i)
+	if t.Since(meta.VersionRerun) {
+		lease.CancelGroup(t, j, i, g, job.CauseNotNeeded) // a fold over an empty list has queued its one node
+		clearGroup(t, j, i)
+	} else {
+		lease.UnqueueGroup(t, j, i, g)
+		lease.AddPending(t, j, &j.Plan.Steps[i], -int64(g.Waiting()))
+		clearStep(t, j, i)
+	}
+	j.Steps[i].SetState(j.Ref(i), record.TaskBlocked)
+	j.Touch(i)
+}
+
+// followInput updates what tasks have derived from an input that has just changed: checkpoints and
+// fairness keys. step names the task whose own input changed; "" stands for the job's input.
+func followInput(t *txn.Tx, j *job.Job, step string) {
+	if !t.Since(meta.VersionQueueRules) || j.State.Ended() {
+		return
+	}
+	deadlines := lease.QueueDeadlines(t, j)
+	for n := range j.Steps {
+		i, tk, sp := uint32(n), &j.Steps[n].Task, &j.Plan.Steps[n]
+		changed := sp.Step.Name == step || step == "" && readsInput(t, j, i) && t.Get(job.KeyInputOverride(j.ID, i)) == nil
+		if !changed || sp.Step.Kind != dag.StepTask || tk.State.Ended() {
+			continue
+		}
+		ref := j.Ref(i)
+		payload.DropSaved(t, ref, tk)
+		t.Mark(j, ref, tk)
+		if tk.State == record.TaskPending && sp.Opts.PartitionBy != "" {
+			lease.DequeueTask(t, j, ref, tk)
+			tk.Part = 0
+			lease.EnqueueTask(t, j, ref, tk)
+		}
+	}
+	lease.RestoreQueueDeadlines(t, j, deadlines)
+}
+
+// DropTaskInputs removes the inputs that were set for single tasks in place of the job's input.
+func DropTaskInputs(t *txn.Tx, j *job.Job) {
+	for i := uint32(0); j.InputChanged && int(i) < len(j.Steps); i++ {
+		if key := job.KeyInputOverride(j.ID, i); readsInput(t, j, i) && t.Get(key) != nil {
+			t.Del(key)
+		}
+	}
+}

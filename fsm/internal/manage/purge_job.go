@@ -1,0 +1,141 @@
+package manage
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Retention skips an ended job that is still needed. A job stops being needed in many ways: an
+// ancestor succeeds, is purged, continues as new or replaces it. Notifying up to 100,000 children
+// from each of these would be fragile, so a needed job checks again later instead.
+
+const (
+	minRecheckMS = 10_000
+	maxRecheckMS = 3_600_000
+)
+
+// RecheckAt returns when to check again whether an ended job is still needed. The interval grows
+// with the job's age, so a parent that waits for months costs one check per child and hour.
+func RecheckAt(t *txn.Tx, j *job.Job) int64 {
+	return t.Now + min(max(t.Now-j.FinishedMS, minRecheckMS), maxRecheckMS)
+}
+
+// Needed reports whether retention must keep an ended job: it is being compensated, it is the
+// failed compensation of a job that still exists, or its parent may still use it.
+func Needed(t *txn.Tx, j *job.Job) bool {
+	if !t.Since(meta.VersionFamily) {
+		return false
+	}
+	if workflow.Compensating(t, j) {
+		return true
+	}
+	if of := t.Lookup(j.Opts.UndoOf); of != nil {
+		return j.State != record.JobSuccess && workflow.CompensationOf(t, of) == j
+	}
+	return neededByParent(t, j)
+}
+
+// neededByParent reports whether the parent of c may still collect, retry or compensate it.
+func neededByParent(t *txn.Tx, c *job.Job) bool {
+	p, at := workflow.Parent(t, c)
+	if p == nil {
+		return false
+	}
+	t.Spend(3 * txn.KeyCost)
+	if p.Plan.Steps[at.Step].Opts.Detached { // a paused parent has yet to collect the result
+		return p.Steps[at.Step].State == record.TaskWaiting
+	}
+	return p.State != record.JobSuccess || workflow.Compensating(t, p) || neededByParent(t, p)
+}
+
+// FirePurge purges a job whose retention has ended, unless it is still needed. A job that was
+// ended twice has left a second timer, which may meet the job too early, or another job with its ID.
+func FirePurge(t *txn.Tx, id record.JobID) {
+	j := t.Job(id)
+	switch {
+	case j == nil || t.Since(meta.VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now):
+	case Needed(t, j):
+		t.SpendJob(j)
+		j.PurgeMS, j.Dirty = RecheckAt(t, j), true
+		t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: id})
+	default:
+		Purge(t, j)
+	}
+}
+
+// mayPurge rejects a manual purge that would leave a child's effects without compensation.
+func mayPurge(t *txn.Tx, j *job.Job) *refusal.Refusal {
+	if !t.Since(meta.VersionFamily) || j.State != record.JobSuccess || !j.Plan.Graph.Compensable() {
+		return nil
+	}
+	p, at := workflow.Parent(t, j)
+	if p == nil || p.Plan.Steps[at.Step].Opts.Detached || !neededByParent(t, j) {
+		return nil
+	}
+	return refusal.New(refusal.CodeConflict, "job %s is a child of job %s, which may still compensate it: wait until the parent has succeeded, or purge the parent first", j.ID, p.ID)
+}
+
+// PurgeJob removes an ended job with its results and blobs. Proposed for Client.Purge; a timer does
+// the same when the job's retention is over.
+//
+// Refusals: NOT_FOUND, NOT_ENDED, CONFLICT (it is a child that its parent may still compensate).
+func PurgeJob(t *txn.Tx, c *fsmpb.PurgeJob) txn.Answer {
+	j := t.Lookup(c.Job)
+	switch {
+	case j == nil:
+		return txn.UnknownJob(c.Job)
+	case !j.State.Ended():
+		return txn.No(refusal.CodeNotEnded, "job %s is running: cancel it before it can be purged", j.ID)
+	}
+	if r := mayPurge(t, j); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+	Purge(t, j)
+	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// Purge removes an ended job. Precondition: its purge timer is gone.
+func Purge(t *txn.Tx, j *job.Job) {
+	t.SpendJob(j)
+	t.M.Hooks.JobPurged(t, j)
+	if j.Blobs > 0 {
+		t.Scan(record.KeyData(j.ID, record.PartBlob), func(k, _ []byte) bool {
+			payload.DropBlob(t, record.BlobID(k[18:34]))
+			return true
+		})
+	}
+	if workflow.DeletableByKey(t, j) {
+		for i := range j.Steps {
+			ref := j.Ref(uint32(i))
+			payload.DropResult(t, j, ref)
+			lease.DropAttempts(t, ref, &j.Steps[i].Task)
+			if j.Failed && j.FailedAt == ref {
+				t.Del(record.KeyAttempt(ref, job.StepErrorNumber))
+			}
+		}
+		payload.DropInput(t, j)
+		if j.Plan.Graph.Again != nil {
+			t.Del(record.KeyData(j.ID, record.PartRun))
+		}
+	} else {
+		t.DropRange(j.ID)
+	}
+	t.M.Did.Steps += len(j.Steps)
+	t.M.Hooks.EndUndone(t, j)
+	t.Del(record.KeyJob(j.ID))
+	t.Unrefer(j.Graph)
+	for i := range j.Steps {
+		t.M.Lists.Delete(j.Ref(uint32(i))) // a job of the same id may come again, with another input
+	}
+	j.Purged = true
+	t.M.State.JobsPurged++
+	t.MarkChanged(j)
+}

@@ -1,0 +1,109 @@
+package manage
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// RetryJob runs a failed or canceled job again. dag.Graph.Rerun decides which steps are kept; the
+// others get fresh attempts. Proposed for Client.Retry.
+//
+// Refusals: NOT_FOUND, NOT_ENDED (it is running), CONFLICT (it has succeeded, is being compensated,
+// or is a child job that only its parent can retry), TYPE_MISMATCH (its tasks are now in use with
+// other types), EXISTS (another job now has its unique key).
+func RetryJob(t *txn.Tx, c *fsmpb.RetryJob) txn.Answer {
+	j := t.Lookup(c.Job)
+	if j == nil {
+		return txn.UnknownJob(c.Job)
+	}
+	r := j.MayRetry()
+	if r == nil && t.Since(meta.VersionRerun) {
+		r = MayRetryAlone(liveAncestry{t}, j)
+	}
+	if r == nil {
+		r = Reopen(t, j)
+	}
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// Reopen runs an ended job again. A parent calls it for a child job, which may have succeeded if
+// the parent has compensated it since (Compensated).
+func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
+	if r := submit.CheckKinds(t, j.Plan.Graph, j.Namespace); r != nil {
+		return r
+	}
+	if r := lease.MayBind(t, j.Namespace, j.Opts.GetVersion()); r != nil {
+		return r
+	}
+	if r := t.M.Hooks.MayReopen(t, j); r != nil {
+		return r
+	}
+	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+	t.M.Hooks.EndUndone(t, j)
+	j.State, j.FinishedMS, j.PurgeMS, j.Reason = record.JobRunning, 0, 0, ""
+	lease.Bind(t, j)
+	j.Round++
+	j.Dirty = true
+	if t.Since(meta.VersionRerun) {
+		if workflow.MayStart(t, j) {
+			j.NotBefore = 0
+		}
+		rerun(t, j)
+	} else {
+		retryV4(t, j)
+	}
+	job.Kinds(j.Plan.Graph, func(name, types string) {
+		k := t.M.Names.Kind(j.Namespace, name)
+		k.Live++
+		t.M.UseTypes(k, types)
+		t.M.Names.TouchKind(k)
+	})
+	t.MarkChanged(j)
+	t.M.Hooks.JobReopened(t, j)
+	workflow.Start(t, j)
+	if !t.Since(meta.VersionRerun) && j.State != record.JobFailure { // else it has failed again at once
+		j.Failed, j.FailedAt = false, record.TaskRef{}
+	}
+	return nil
+}
+
+// retryNow ends the backoff of a job's tasks in RETRY, as their timers would. Attempts are counted
+// as usual, and limits still apply. It is StartJob with the flag retries.
+//
+// Again: tasks that have failed once more in between are retried once more.
+func retryNow(t *txn.Tx, j *job.Job) txn.Answer {
+	a := txn.Answer{Job: j.ID, State: j.State}
+	if j.State.Ended() {
+		return a
+	}
+	wake := func(ref record.TaskRef) {
+		if tk := t.Task(j, ref); tk != nil && tk.State == record.TaskRetry {
+			t.Spend(2 * txn.KeyCost)
+			t.ClearTimer(tk.Due, record.DutyTask, ref)
+			lease.FireTask(t, ref)
+			a.Count++
+		}
+	}
+	t.SpendJob(j)
+	for i := range uint32(len(j.Steps)) {
+		if j.Plan.Steps[i].Plain() {
+			wake(j.Ref(i))
+		} else if g := t.Group(j, i); g != nil && g.Retry > 0 {
+			t.SplitStepRanges(j.ID, i)
+			for _, ref := range t.TaskRefs(record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), i)) {
+				wake(ref)
+			}
+		}
+	}
+	return a
+}

@@ -1,0 +1,168 @@
+package manage
+
+import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// rerun prepares the steps of an ended job for a retry, as dag.Graph.Rerun decides.
+func rerun(t *txn.Tx, j *job.Job) {
+	history := t.History(j)
+	adoptCompensation(t, j, history)
+	forgetFailure(t, j)
+	g := j.Plan.Graph
+	j.Left, j.Known = 0, nil
+	actions := g.Rerun(history)
+	payload.ThawDecisions(t, j, history, actions)
+	for n, action := range actions {
+		i, s := uint32(n), &j.Steps[n]
+		switch {
+		case action.Runs():
+			rerunStep(t, j, i, action, history[n])
+			j.Left++
+		case !history[n].Succeeded && s.State != record.TaskSkipped:
+			s.SetState(j.Ref(i), record.TaskBlocked)
+			s.SetState(j.Ref(i), record.TaskSkipped)
+			workflow.SkipGroup(t, j, i, true)
+		}
+		s.Waiting = 0
+		for _, d := range g.Dependencies(dag.StepID(i)) {
+			if !job.Done(j.Steps[d].State) {
+				s.Waiting++
+			}
+		}
+		j.Touch(i)
+	}
+}
+
+// forgetFailure clears what ended the job. A map that stopped below VersionRerun learns here which
+// item failed it.
+func forgetFailure(t *txn.Tx, j *job.Job) {
+	if !j.Failed {
+		return
+	}
+	if key := record.KeyAttempt(j.FailedAt, job.StepErrorNumber); t.Get(key) != nil {
+		t.Del(key) // the step failed, not one of its items
+	} else if g := t.GroupOf(j, j.FailedAt); g != nil && !j.Plan.Steps[j.FailedAt.Step].Opts.RunAll {
+		g.Fatal, g.Dirty = j.FailedAt.Shard+1, true
+	}
+	j.Failed, j.FailedAt = false, record.TaskRef{}
+}
+
+// rerunStep makes a step BLOCKED, with as much of its past as the action keeps.
+func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.StepHistory) {
+	s, sp, ref := &j.Steps[i], &j.Plan.Steps[i], j.Ref(i)
+	if h.Began && s.DelayDue == 0 && sp.Opts.DelayMS > 0 {
+		s.DelayDue = t.Now // it elapsed before due times were stored
+	}
+	if h.Began && len(sp.Step.When) > 0 && !h.NotTaken {
+		s.Marks |= job.MarkTaken // likewise
+	}
+	if key := record.KeyAttempt(ref, job.StepErrorNumber); j.Plan.Graph.Races() && t.Get(key) != nil {
+		t.Del(key) // a race went on without this step
+	}
+	switch {
+	case action != dag.RerunResume:
+		startClean(t, j, i, h)
+		if action == dag.RerunReset {
+			s.Marks, s.DelayDue = 0, 0
+		}
+	case h.Succeeded: // compensated child jobs run again in place and deliver a new result
+		j.Bytes -= job.DecodeResult(j.ResultOf(t, ref)).Value.Size()
+		payload.DropResult(t, j, ref)
+	case h.Began && workflow.Streams(t, j, i) && (s.Marked(job.MarkMissedItems) || s.State == record.TaskSkipped):
+		clearGroup(t, j, i)
+	}
+	workflow.SkipGroup(t, j, i, false)
+	t.M.Lists.Delete(ref)
+	s.Marks &^= job.MarkCompensated | job.MarkMissedItems | job.MarkLosersHandled | job.MarkPassedOver
+	s.SetState(ref, record.TaskBlocked)
+	s.Attempts, s.Crashes, s.Seq, s.Due, s.FirstLeaseMS = 0, 0, 0, 0, 0
+}
+
+// startClean removes what a step has produced and gives it a new idempotency key.
+func startClean(t *txn.Tx, j *job.Job, i uint32, h dag.StepHistory) {
+	s, sp := &j.Steps[i], &j.Plan.Steps[i]
+	if sp.Step.Waits() {
+		t.M.Hooks.StepCleared(t, j, i)
+	}
+	switch {
+	case !sp.Plain():
+		clearGroup(t, j, i)
+	case h.Began || sp.Step.Waits():
+		clearStep(t, j, i)
+		payload.DropSaved(t, j.Ref(i), &s.Task)
+	}
+	if h.Began || h.Compensated {
+		s.Epoch = min(s.Epoch+1, job.MaxEpoch)
+	}
+	s.Fence = record.Fence{}
+	s.Marks &^= job.MarkBegan
+}
+
+// clearGroup removes a map or fold with the attempts and checkpoints of its tasks. What an
+// operator has set for it (SetMap) waits for its next group.
+func clearGroup(t *txn.Tx, j *job.Job, i uint32) {
+	g := t.Group(j, i)
+	if g == nil {
+		return
+	}
+	if g.Tuned != (job.Tuned{}) {
+		t.Set(workflow.KeyTuning(j.Ref(i)), (&job.Group{Tuned: g.Tuned}).Encode())
+	}
+	clearStep(t, j, i)
+	dropStepPart(t, j, i, record.PartAttempt)
+	dropStepPart(t, j, i, record.PartSaved)
+}
+
+// clearStep removes the results of a step, and for a map or fold its group and its tasks.
+func clearStep(t *txn.Tx, j *job.Job, i uint32) {
+	if j.Result != nil {
+		j.Bytes -= job.DecodeResult(j.Result).Value.Size()
+		j.Result, j.Dirty = nil, true
+	}
+	dropStepPart(t, j, i, record.PartResult)
+	if j.Plan.Steps[i].Plain() {
+		return
+	}
+	t.EachTask(j.ID, i, func(ref record.TaskRef, _ *job.Task) { t.DropTask(ref) })
+	dropStepPart(t, j, i, record.PartNode)
+	t.Group(j, i) // allocates j.groups
+	j.Groups[i] = nil
+	t.Del(record.KeyGroup(j.ID, i))
+	t.M.Lists.Delete(j.Ref(i))
+}
+
+// dropStepPart deletes a step's keys in one part of its job's data.
+func dropStepPart(t *txn.Tx, j *job.Job, i uint32, part byte) {
+	t.Scan(record.BigEndian.AppendUint32(record.KeyData(j.ID, part), i), func(k, v []byte) bool {
+		if part == record.PartResult {
+			j.Bytes -= job.DecodeResult(v).Value.Size()
+			j.Dirty = true
+		}
+		t.Del(k)
+		t.Spend(txn.KeyCost)
+		return true
+	})
+}
+
+// adoptCompensation moves such a compensation into the marks of its steps. It has already counted
+// their new idempotency keys, which starting clean is about to do again.
+func adoptCompensation(t *txn.Tx, j *job.Job, history []dag.StepHistory) {
+	u := job.UndoingOf(t, j.ID)
+	if u == nil || u.Marked || u.State != job.UndoDone {
+		return
+	}
+	for n := range u.Times {
+		if i := u.Times[n].Step; history[i].Compensated {
+			u.Times[n].Times--
+			t.MarkStep(j, i, job.MarkCompensated)
+		}
+	}
+	u.Marked = true
+	t.SetUndoing(j.ID, u)
+}

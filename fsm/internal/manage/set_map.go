@@ -1,0 +1,62 @@
+package manage
+
+import (
+	"math"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// SetMap changes how many items of a map may be live, and how many may die. What runs goes on, and who is dead already counts. A job that has
+// failed can be changed before its retry. Proposed for Client.SetMap.
+//
+// Refusals: NOT_FOUND (the job, or the step), CONFLICT (the map has not begun, or is done), INVALID.
+func SetMap(t *txn.Tx, c *fsmpb.SetMap) txn.Answer {
+	j := t.Lookup(c.Job)
+	switch {
+	case !t.Since(meta.VersionSteer):
+		return txn.No(refusal.CodeInvalid, "changing a map needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSteer)
+	case j == nil:
+		return txn.UnknownJob(c.Job)
+	case c.MaxParallel != nil && (*c.MaxParallel == 0 || *c.MaxParallel > dag.MaxParallel):
+		return txn.No(refusal.CodeInvalid, "a parallelism of %d is not between 1 and %d; use `fanfold job pause` to stop all items", *c.MaxParallel, dag.MaxParallel)
+	}
+	id, ok := j.Plan.Graph.Lookup(c.Step)
+	if !ok {
+		return txn.No(refusal.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", j.ID, c.Step)
+	}
+	i := uint32(id)
+	sp, state := &j.Plan.Steps[i], j.Steps[i].State
+	if sp.Step.Kind != dag.StepMap {
+		return txn.No(refusal.CodeInvalid, "step %s is not a map", c.Step)
+	}
+	if c.Tolerate != nil && (sp.Opts.RunAll || sp.Opts.Settled || sp.Opts.Partial()) {
+		return txn.No(refusal.CodeInvalid, "the tolerance of map %s cannot be changed, because it uses RunAll, Settled or Need", c.Step)
+	}
+	g := t.Group(j, i)
+	if g == nil || job.Done(state) || j.State == record.JobSuccess {
+		return txn.No(refusal.CodeConflict, "map %s is %s: only a map that has started and not finished can be changed", c.Step, state)
+	}
+	if c.MaxParallel != nil {
+		g.Parallel = *c.MaxParallel
+	}
+	if c.Tolerate != nil {
+		g.Budget = min(*c.Tolerate, math.MaxInt64) + 1
+	}
+	g.Dirty = true
+	switch {
+	case state.Ended() || state == record.TaskBlocked: // its retry looks at it
+	case g.Live >= g.MaxParallel(sp):
+		lease.UnqueueGroup(t, j, i, g)
+	default:
+		lease.QueueGroup(t, j, i, g)
+	}
+	t.MarkChanged(j)
+	return txn.Answer{Job: j.ID, State: j.State}
+}

@@ -1,0 +1,56 @@
+package manage
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+)
+
+// StartJob begins a job that waits for its start time now, or moves that time. What counts from the start, the job's time limit
+// and how late it may start, moves with it. Proposed for Client.Start.
+//
+// Refusals: NOT_FOUND, INVALID (the time), CONFLICT (it has begun, or has to begin earlier).
+// Again: a job that has begun, or ended, is not begun again; the answer is its state.
+func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
+	j := t.Lookup(c.Job)
+	switch {
+	case j == nil:
+		return txn.UnknownJob(c.Job)
+	case c.Retries && t.Since(meta.VersionRetryNow):
+		return retryNow(t, j)
+	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || c.NotBeforeMs > 0 && c.StartInMs > 0:
+		return txn.No(refusal.CodeInvalid, "give either a start time or a delay from 0 to %d ms", int64(dag.MaxDurationMS))
+	}
+	at := cmp.Or(c.NotBeforeMs, t.Wall+c.StartInMs) // by the wall clock
+	now := at <= t.Wall
+	if !j.Waits(&t.M.State) {
+		if now {
+			return txn.Answer{Job: j.ID, State: j.State}
+		}
+		return txn.No(refusal.CodeConflict, "job %s is not waiting for a start time: it has already started or ended", j.ID)
+	}
+	if !now && j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE {
+		return txn.No(refusal.CodeConflict, "job %s is debounced, so its next submission sets its start time: start it now, or submit it again", j.ID)
+	}
+	if by := j.Opts.StartByMs; by > 0 && at >= by {
+		return txn.No(refusal.CodeConflict, "job %s must have started by %s: give an earlier time", j.ID, time.UnixMilli(by).UTC().Format(time.RFC3339))
+	}
+	workflow.UnwatchTime(t, j)
+	workflow.DropStart(t, j)
+	j.ByWall = c.NotBeforeMs > 0 && !now
+	if j.ByWall {
+		workflow.Postpone(t, j, at)
+	} else {
+		workflow.Postpone(t, j, t.Now+c.StartInMs)
+	}
+	workflow.WatchTime(t, j)
+	t.MarkChanged(j)
+	workflow.Start(t, j)
+	return txn.Answer{Job: j.ID, State: j.State}
+}

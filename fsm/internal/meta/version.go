@@ -1,0 +1,73 @@
+package meta
+
+import (
+	"fmt"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Cluster versions. Old and new binaries apply the same log and must reach the same state, so the
+// effect of an entry never changes. New behavior starts with a new version, on all replicas at the
+// index of FinishUpgrade. A release needs one version, and a new cluster starts at Version.
+const (
+	Version1 = 1 // commit 9d9adf1; also a state that stores no version
+	Version2 = 2 // commit 053bf33
+	Version3 = 3 // commit 5f62c72
+	Version4 = 4 // commit 98b4efe
+	Version5 = 5
+)
+
+// Version gates, named for what they enable. Code passes one of them to Tx.Since, never a number,
+// and keeps the old behavior beside the new. A command or field must not be proposed before its gate.
+const (
+	VersionByValue         = Version2 // Unique.by_value compares submissions by their decoded input
+	VersionConnected       = Version2 // SetConnected
+	VersionEntryCost       = Version2 // an entry defers work beyond its cost limit to the next
+	VersionEvolvingTypes   = Version2 // the worker's decoder replaces the check of type fingerprints
+	VersionRetentionGrace  = Version2 // retention by count spares jobs that have just ended
+	VersionScheduleBlocker = Version2 // a skipped run names the job that blocked it
+	VersionScheduleEdits   = Version2 // setting a schedule again keeps its phase and its due run
+	VersionStartJob        = Version2 // StartJob
+	VersionTokens          = Version2 // SetToken
+	VersionTwoClocks       = Version2 // entries carry elapsed time and wall time separately
+	VersionWebhookHeadroom = Version2 // a webhook's job may exceed the quotas
+	VersionZones           = Version2 // SetZones and SetSchedule.zone_release
+
+	VersionAudit        = Version3 // commands name their caller for the audit log
+	VersionBounds       = Version3 // token scopes and the backup role
+	VersionExactCounts  = Version3 // a job that its last step ends is counted once
+	VersionNamespaces   = Version3 // SetNamespace and DeleteNamespace
+	VersionSignals      = Version3 // signals and approval links
+	VersionSteer        = Version3 // pausing and changing running jobs
+	VersionTokenRenewal = Version3 // an expired token's name may be reused
+
+	VersionItems = Version4 // items of a map are granted and reported as ranges
+
+	VersionAnnounce      = Version5 // task defaults, isolation after a crash, and reports of stuck handlers
+	VersionEndOnce       = Version5 // a job cannot end twice, and wrong job counters are repaired
+	VersionEventPatterns = Version5 // wildcards and GitHub actions in a webhook source's event filter
+	VersionFamily        = Version5 // a child job follows its parent's pause, version and retention
+	VersionGraphSize     = Version5 // the error of an oversized graph also blames its steps
+	VersionNamespaceIDs  = Version5 // every namespace has an ID of its own
+	VersionNestedSagas   = Version5 // compensation covers child jobs, losers of races and finally steps
+	VersionPromptAgain   = Version5 // a job continues as new in the entry that ends its run
+	VersionQueueRules    = Version5 // keys, purges and quotas account for children and changed inputs
+	VersionRangeHash     = Version5 // HashState may ask for a key range
+	VersionRemovedNodes  = Version5 // the state records removed nodes
+	VersionRepeats       = Version5 // a repeated submission is compared by workflow name and input
+	VersionRerun         = Version5 // a retry follows dag.Graph.Rerun, and steps store their history
+	VersionRetryNow      = Version5 // StartJob can end backoffs
+	VersionReusedIDs     = Version5 // keys and timers that outlive a job ignore a new job with its ID
+	VersionSettled       = Version5 // schedules and unique keys wait for the end of compensation
+	VersionSignalBuffers = Version5 // signals outlive their job, and are delivered in order of arrival
+	VersionWording       = Version5 // stored messages use the terms of the manual
+)
+
+// Version is the newest that this binary supports. A later state or log is rejected with ErrFormat.
+const Version = Version5
+
+func CheckVersion(v uint32) {
+	if v > Version {
+		panic(record.Fault{Err: fmt.Errorf("%w (the cluster is at version %d, and this program knows %d)", record.ErrFormat, v, Version)})
+	}
+}

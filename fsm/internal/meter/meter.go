@@ -1,0 +1,102 @@
+package meter
+
+import (
+	"math/bits"
+)
+
+// Meters count attempts and their durations for each queue and task, for the history that a node
+// keeps. They are not part of the state, and no entry reads them. Plans point to their meters, so
+// counting needs no lookup.
+
+const (
+	// SampleMS is the interval of the log's wall time that one Sample covers.
+	SampleMS = 5000
+	// maxMeters and maxSamples limit memory. Beyond them, attempts count under the zero Route.
+	maxMeters  = 100_000
+	MaxSamples = 16_384
+)
+
+// Route names a task in a queue.
+type Route struct{ Namespace, Queue, Task string }
+
+// Histogram counts durations of up to 49 days in four buckets for each power of two.
+type Histogram [124]uint32
+
+func (h *Histogram) Add(ms int64, n uint32) {
+	v := uint32(min(max(ms, 0), 1<<32-1))
+	shift := max(bits.Len32(v), 3) - 3
+	h[4*shift+int(v>>shift)] += n
+}
+
+// Merge adds the counts of another histogram.
+func (h *Histogram) Merge(other *Histogram) {
+	for i, n := range other {
+		h[i] += min(n, ^h[i])
+	}
+}
+
+// Quantile returns the middle of the bucket that holds the q-quantile, or 0 if h is empty.
+func (h *Histogram) Quantile(q float64) (ms int64) {
+	var total, seen float64
+	for _, n := range h {
+		total += float64(n)
+	}
+	for i, n := range h {
+		if seen += float64(n); n > 0 && seen >= q*total {
+			shift := max(i/4-1, 0)
+			return int64(i-4*shift)<<shift + int64(1)<<shift/2
+		}
+	}
+	return 0
+}
+
+// Sample is what happened on a route in the SampleMS from WallMS. One interval may have several.
+type Sample struct {
+	Route
+	WallMS                     int64
+	Started, Succeeded, Failed uint64
+	Wait, Run                  Histogram
+}
+
+type Meter struct {
+	Route   Route
+	Waiting int64 // change in runnable tasks since the machine was opened
+	Sample  *Sample
+	Round   uint64 // of sample
+}
+
+type Meters struct {
+	byRoute map[Route]*Meter
+	All     []*Meter
+	Spill   Meter
+	On      bool
+	After   uint64 // entries up to this index have been counted before
+	Samples []*Sample
+	Round   uint64 // ends with each interval, and when the samples are taken
+	EndMS   int64
+}
+
+func (ms *Meters) Of(r Route) *Meter {
+	m := ms.byRoute[r]
+	if m == nil {
+		if len(ms.All) == maxMeters {
+			return &ms.Spill
+		}
+		if ms.byRoute == nil {
+			ms.byRoute = make(map[Route]*Meter)
+		}
+		m = &Meter{Route: r}
+		ms.byRoute[r], ms.All = m, append(ms.All, m)
+	}
+	return m
+}
+
+func (ms *Meters) Waiting() map[Route]int64 {
+	all := map[Route]int64{}
+	for _, m := range ms.All {
+		if m.Waiting != 0 {
+			all[m.Route] = m.Waiting
+		}
+	}
+	return all
+}

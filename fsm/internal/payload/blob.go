@@ -1,0 +1,131 @@
+package payload
+
+import (
+	"bytes"
+	"crypto/sha256"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Upload stores a document that the machine itself has made, for a job.
+func Upload(t *txn.Tx, id record.JobID, doc []byte) (*fsmpb.Value, *refusal.Refusal) {
+	sums := sha256.New()
+	for i := 0; i*job.ChunkBytes < len(doc); i++ {
+		chunk := bytes.Clone(doc[i*job.ChunkBytes : min(len(doc), (i+1)*job.ChunkBytes)])
+		if a := PutChunk(t, &fsmpb.PutChunk{Blob: id[:], Index: uint32(i), Data: chunk}); a.Refusal != nil {
+			return nil, a.Refusal
+		}
+		sum := sha256.Sum256(chunk)
+		sums.Write(sum[:])
+		t.Spend(len(chunk) / txn.WritePerCost)
+	}
+	return &fsmpb.Value{Blob: &fsmpb.Blob{Id: id[:], Size: uint64(len(doc)), Sha256: sums.Sum(nil)}}, nil
+}
+
+// PutChunk stores a part of a payload that is too large for one command. Chunks come in order; every
+// one but the last has 256 KiB. An upload that no job claims within an hour is removed.
+//
+// Refusals: INVALID (id, size, out of order), TOO_LARGE (over 64 MiB in all), CONFLICT (claimed already).
+// Again: the same chunk is accepted and changes nothing.
+func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
+	if len(c.Blob) != 16 {
+		return txn.No(refusal.CodeInvalid, "a blob is named by 16 random bytes")
+	}
+	if len(c.Data) == 0 || len(c.Data) > job.ChunkBytes {
+		return txn.No(refusal.CodeInvalid, "a chunk has 1 to %d bytes, this one %d", job.ChunkBytes, len(c.Data))
+	}
+	id := record.BlobID(c.Blob)
+	b := new(job.Blob)
+	if raw := t.Get(record.KeyBlob(id)); raw != nil {
+		b = job.DecodeBlob(raw)
+	}
+	sum := sha256.Sum256(c.Data)
+	if c.Index < b.Chunks && [32]byte(b.Sums[c.Index*32:]) == sum {
+		return txn.Answer{}
+	}
+	switch {
+	case !b.Owner.IsZero():
+		return txn.No(refusal.CodeConflict, "blob %x is in use: upload under a new id", c.Blob)
+	case c.Index != b.Chunks || b.Size != uint64(b.Chunks)*job.ChunkBytes:
+		return txn.No(refusal.CodeInvalid, "blob %x has %d chunks and %d bytes: send chunk %d next, and only the last one shorter than %d bytes", c.Blob, b.Chunks, b.Size, b.Chunks, job.ChunkBytes)
+	case b.Size+uint64(len(c.Data)) > job.BlobMax:
+		return txn.No(refusal.CodeTooLarge, "a payload has at most %d bytes: store it elsewhere and pass a reference, or split it", job.BlobMax)
+	}
+	if b.Expires != 0 {
+		t.ClearTimer(b.Expires, record.DutyBlob, job.BlobTimer(id))
+	}
+	b.Expires = t.Now + job.BlobUnclaimedMS
+	t.SetTimer(b.Expires, record.DutyBlob, job.BlobTimer(id))
+	t.Set(record.KeyChunk(id, c.Index), c.Data)
+	b.Chunks++
+	b.Size += uint64(len(c.Data))
+	b.Sums = append(b.Sums[:len(b.Sums):len(b.Sums)], sum[:]...)
+	t.Set(record.KeyBlob(id), b.Encode())
+	return txn.Answer{}
+}
+
+// CheckValue reads a message's value and refuses what cannot be stored. It changes nothing.
+func CheckValue(t *txn.Tx, p *fsmpb.Value, claim record.JobID) (job.Value, *refusal.Refusal) {
+	ref := p.GetBlob()
+	if ref == nil {
+		if len(p.GetInline()) > job.InlineMax {
+			return job.Value{}, refusal.New(refusal.CodeTooLarge, "the payload has %d bytes: above %d it has to be uploaded in chunks first (PutChunk)", len(p.GetInline()), job.InlineMax)
+		}
+		if len(p.GetInline()) == 0 {
+			return job.Value{}, refusal.New(refusal.CodeInvalid, "the payload is empty: send a JSON document, null for nothing")
+		}
+		return job.Value{Inline: p.GetInline()}, nil
+	}
+	if len(ref.Id) != 16 || len(ref.Sha256) != 32 {
+		return job.Value{}, refusal.New(refusal.CodeInvalid, "a blob is named by 16 bytes and a SHA-256 of 32")
+	}
+	v := job.Value{Blob: &job.BlobRef{ID: record.BlobID(ref.Id), Size: ref.Size, Sum: [32]byte(ref.Sha256)}}
+	raw := t.Get(record.KeyBlob(v.Blob.ID))
+	if raw == nil {
+		return job.Value{}, refusal.New(refusal.CodeNotFound, "blob %x is not here: upload it (again) with PutChunk; an unused upload is removed after an hour", ref.Id)
+	}
+	b := job.DecodeBlob(raw)
+	switch {
+	case b.Size != ref.Size || b.Sum() != v.Blob.Sum:
+		return job.Value{}, refusal.New(refusal.CodeInvalid, "blob %x has %d bytes and another content than named: upload it again under a new id", ref.Id, b.Size)
+	case !b.Owner.IsZero() && b.Owner != claim:
+		return job.Value{}, refusal.New(refusal.CodeConflict, "blob %x belongs to another job: upload the payload under a new id", ref.Id)
+	}
+	return v, nil
+}
+
+// Claim ties a checked value's blob to the job, which frees it in the end.
+func Claim(t *txn.Tx, v job.Value, j *job.Job) {
+	if v.Blob == nil {
+		return
+	}
+	owner := j.ID
+	b := job.DecodeBlob(t.MustGet(record.KeyBlob(v.Blob.ID)))
+	if b.Owner == owner {
+		return
+	}
+	t.ClearTimer(b.Expires, record.DutyBlob, job.BlobTimer(v.Blob.ID))
+	b.Owner, b.Expires = owner, 0
+	t.Set(record.KeyBlob(v.Blob.ID), b.Encode())
+	t.Set(record.KeyOwned(owner, v.Blob.ID), nil)
+	j.Blobs++
+	j.Dirty = true
+}
+
+// DropBlob removes a blob and its chunks.
+func DropBlob(t *txn.Tx, id record.BlobID) {
+	raw := t.Get(record.KeyBlob(id))
+	if raw == nil {
+		return
+	}
+	b := job.DecodeBlob(raw)
+	t.Spend(txn.KeyCost * int(b.Chunks))
+	for n := uint32(0); n < b.Chunks; n++ {
+		t.Del(record.KeyChunk(id, n))
+	}
+	t.Del(record.KeyBlob(id))
+}

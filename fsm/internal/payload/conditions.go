@@ -1,0 +1,44 @@
+package payload
+
+import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+)
+
+// Holds evaluates a condition, by its frozen value if there is one.
+func Holds(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
+	t.FlushGroups(j)
+	t.Spend(txn.KeyCost)
+	if j.InputChanged {
+		if value := j.Frozen(t, job.DecisionKey(c)); value != nil {
+			c = job.WithValue(c, value)
+		}
+	}
+	return c.Holds(t.SourceFor(j, t))
+}
+
+// FreezeDecisions stores the values that have decided something, before the input changes.
+func FreezeDecisions(t *txn.Tx, j *job.Job) {
+	if !j.Plan.Graph.Chooses() {
+		return
+	}
+	for _, d := range j.Decisions(t, j.Plan.Graph, t.History(j)) {
+		if d.Value != nil {
+			t.Spend(txn.KeyCost)
+			t.Set(job.KeyFrozen(j.ID, job.DecisionKey(&dag.Condition{Of: *d.Of})), d.Value)
+		}
+	}
+}
+
+// ThawDecisions removes the frozen values of the decisions that a retry makes again.
+func ThawDecisions(t *txn.Tx, j *job.Job, history []dag.StepHistory, actions []dag.RerunAction) {
+	if !j.InputChanged {
+		return
+	}
+	for _, d := range j.Decisions(t, j.Plan.Graph, history) {
+		if d.Value != nil && d.Reopened(actions) {
+			t.Del(job.KeyFrozen(j.ID, job.DecisionKey(&dag.Condition{Of: *d.Of})))
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package payload
+
+import (
+	"encoding/json"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// SetInput stores the input of a job that has none.
+func SetInput(t *txn.Tx, j *job.Job, v job.Value) {
+	b := job.EncodeValue(v) // a copy: v is a part of the log's entry
+	t.Spend(len(b) / txn.WritePerCost)
+	if !j.Carries(v, job.CarryInputMax) {
+		t.Set(record.KeyInput(j.ID), b)
+		return
+	}
+	j.Input, j.Dirty = b, true
+}
+
+// SetResult stores the result of a task.
+func SetResult(t *txn.Tx, j *job.Job, ref record.TaskRef, r job.TaskResult) {
+	b := job.EncodeResult(r)
+	if !j.Carries(r.Value, job.CarryResultMax) {
+		t.Set(record.KeyResult(ref), b)
+		return
+	}
+	j.Result, j.Dirty = b, true
+}
+
+// DropInput removes the input of a job that is to have another, or none.
+func DropInput(t *txn.Tx, j *job.Job) {
+	if j.Input == nil {
+		t.Del(record.KeyInput(j.ID))
+	}
+	j.Input = nil
+}
+
+func DropResult(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+	if j.Result == nil {
+		t.Del(record.KeyResult(ref))
+	}
+	j.Result = nil
+}
+
+// ReplaceInput gives a job another input.
+func ReplaceInput(t *txn.Tx, j *job.Job, input job.Value) {
+	old := j.InputOf(t, j.ID)
+	if old.Blob != nil && (input.Blob == nil || input.Blob.ID != old.Blob.ID) {
+		DropBlob(t, old.Blob.ID)
+		t.Del(record.KeyOwned(j.ID, old.Blob.ID))
+		j.Blobs--
+	}
+	t.TallyOut(j)
+	j.Bytes += input.Size() - old.Size()
+	j.Dirty = true
+	t.TallyIn(j)
+	DropInput(t, j)
+	SetInput(t, j, input)
+	Claim(t, input, j)
+}
+
+// KeepItemError stores the error of a settled item's child as the item's result.
+func KeepItemError(t *txn.Tx, j *job.Job, ref record.TaskRef, e *fsmpb.Error) {
+	v := settledError(e)
+	SetResult(t, j, ref, job.TaskResult{Fence: record.Fence{Index: t.Index}, Dead: true, Value: v})
+	t.Charge(j, v)
+}
+
+// KeepError makes the error of an item of a settled map its result.
+func KeepError(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
+	v := settledError(e)
+	SetResult(t, j, ref, job.TaskResult{Fence: tk.Fence, Dead: true, Value: v})
+	t.Charge(j, v)
+}
+
+// settledError is a dead item of a settled map as a value. encoding/json writes a struct's fields in
+// their order, so every replica writes the same bytes.
+func settledError(e *fsmpb.Error) job.Value {
+	type errorDoc struct {
+		Type    string `json:"type"`
+		Message string `json:"message"`
+	}
+	b, err := json.Marshal(struct {
+		Error errorDoc `json:"error"`
+	}{errorDoc{e.Type, e.Message}})
+	record.Must(err)
+	return job.Value{Inline: b}
+}
+
+// ReadCheckpoint reads a slot of a task.
+func ReadCheckpoint(t *txn.Tx, ref record.TaskRef, tk *job.Task, slot uint32) (s job.Checkpoint, ok bool) {
+	if slot >= tk.Saves {
+		return s, false
+	}
+	b := t.Get(record.KeySaved(ref, slot))
+	if b == nil {
+		return s, false // only slot 0 may be empty
+	}
+	return job.DecodeSaved(b), true
+}
+
+// DropSaved forgets what a task has saved: it is done.
+func DropSaved(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
+	for n := range tk.Saves {
+		t.Del(record.KeySaved(ref, n))
+	}
+	tk.Saves, tk.SavedBytes = 0, 0
+}

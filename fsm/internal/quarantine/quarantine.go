@@ -1,0 +1,104 @@
+package quarantine
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A quarantined job is a failed job with a fixed reason. It needs no record or flag of its own, so
+// a node that still runs the previous release can read a state that contains one.
+//
+// The faulty operation was rolled back, so the job's records are usually intact. Then it fails as
+// it would by its timeout, and can be retried. If its records contradict the leases and lanes, or
+// if a part of the quarantine had to be omitted, it is torn down by force (teardown.go) and counts
+// as damaged: running it again from those records could give a wrong result.
+//
+// These texts are replicated state: changing one needs a new cluster version.
+const (
+	// ErrorInternal is the error type of a quarantined job.
+	ErrorInternal = "fanfold.Internal"
+)
+
+// Parts of a quarantine that can be omitted. Features add theirs through Notifies.
+const (
+	partCancel   = "task cancellation"
+	partTeardown = "task cleanup"
+	partWaits    = "signal and child job cleanup"
+	partLeases   = "lease revocation"
+	partEnd      = "job counters"
+)
+
+// quarantine fails a job, and reports whether it did. A job that has ended keeps its outcome; only
+// leases that it should not have are revoked.
+func quarantine(t *txn.Tx, id record.JobID, r *txn.RecoveryAction) bool {
+	t.Enter(r.Site)
+	j := t.Job(id)
+	if j == nil || j.State.Ended() {
+		if t.Runs(id, partLeases) {
+			revokeAll(t, id, nil)
+		}
+		return false
+	}
+	t.Op.Quarantining = j
+	intact := t.Runs(id, partCancel) && intact(t, j)
+	blame(t, j, r, intact)
+	if intact {
+		workflow.CancelLive(t, j, job.CauseFailed)
+	} else {
+		tearDown(t, j)
+	}
+	switch {
+	case j.State.Ended(): // by the end of one of its child jobs
+	case t.Runs(id, partEnd):
+		workflow.End(t, j, record.JobFailure)
+	default:
+		forceEnd(t, j)
+	}
+	return true
+}
+
+// blame stores why the job fails. A job that was about to fail anyway keeps its own error, because
+// a retry goes by the task that has it.
+func blame(t *txn.Tx, j *job.Job, r *txn.RecoveryAction, intact bool) {
+	j.Reason, j.Dirty = job.ReasonQuarantined, true
+	if !intact || len(r.Omit) > 0 {
+		j.Reason = job.ReasonDamaged
+	}
+	if len(r.Omit) > 0 {
+		j.Reason += ". Skipped: " + strings.Join(r.Omit, ", ")
+	}
+	if j.Failed && intact {
+		return
+	}
+	step := slices.IndexFunc(j.Steps, func(s job.Step) bool { return s.State == record.TaskStarted })
+	if step < 0 {
+		step = slices.IndexFunc(j.Steps, func(s job.Step) bool { return !s.State.Ended() })
+	}
+	j.Failed, j.FailedAt = true, j.Ref(uint32(max(step, 0)))
+	lease.StepError(t, j.FailedAt, &fsmpb.Error{Type: ErrorInternal, Message: j.Reason})
+}
+
+// forceEnd is End without the counters of task kinds and versions.
+func forceEnd(t *txn.Tx, j *job.Job) {
+	j.State, j.FinishedMS, j.PurgeMS = record.JobFailure, t.Now, t.Now+workflow.RetainFailureMS
+	t.M.State.JobsFailed++
+	t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+	workflow.AnnounceEnd(t, j)
+}
+
+// OutlivesQuarantine reports whether a timer is one that the records of a quarantined job did not
+// account for. It must not bring a step back to life.
+func OutlivesQuarantine(t *txn.Tx, d record.Duty, ref record.TaskRef) bool {
+	if _, owner := txn.DescribeTimer(d); owner != txn.OwnerStep {
+		return false
+	}
+	j := t.Job(ref.Job)
+	return j != nil && j.Quarantined()
+}

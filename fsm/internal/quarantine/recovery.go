@@ -1,0 +1,245 @@
+package quarantine
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A remedy gets an entry past an operation that panics. The least harmful one is found by trial,
+// with one run of the entry for each step:
+//
+//  1. Quarantine the job that the operation is about, and leave the operation out.
+//  2. If the operation is about no single job, or if that quarantine panics in another job,
+//     quarantine the job in which the panic occurred and let the operation run. Suspects are tried
+//     alone first and then together, so a job that was only nearby is spared.
+//  3. If a part of a quarantine keeps panicking, omit that part and start over.
+//  4. Quarantine nothing, and only leave the operation out: reject the command, drop the timer, or
+//     remove the task from its queue.
+//  5. For dispatch, pause the queue.
+//
+// If all of that fails the node stops, and `fanfold debug skip` is what remains.
+//
+// The order is part of what an entry does: changing it needs a new cluster version.
+
+const (
+	// maxSuspects limits the jobs that are quarantined for one operation, such as the end of a
+	// session that holds tasks of many broken jobs. suspectsAlone of them are first tried alone.
+	maxSuspects   = 256
+	suspectsAlone = 3
+	// remediesPerEntry is after how many faulty operations an entry leaves its remaining timers,
+	// grants and deferrable commands to the next entry, so that other jobs get their turn.
+	remediesPerEntry = 8
+)
+
+// Escalate decides what the next run does about f. It returns false if nothing is left to try.
+func Escalate(r *txn.Recovery, f *txn.Failure, e *fsmpb.Entry) bool {
+	one := r.Find(f.Op.Site)
+	switch {
+	case f.Op.Phase == txn.PhaseEntry:
+		return false
+	case one != nil:
+	case f.Op.Phase == txn.PhaseGrant && !r.Limited && count(r, txn.PhaseGrant) >= remediesPerEntry:
+		r.MaxGrants, r.Limited = f.Op.Granted, true
+		return true
+	default:
+		one = newRemedy(f, e)
+		r.Remedies = append(r.Remedies, one)
+	}
+	return escalate(one, f)
+}
+
+func count(r *txn.Recovery, p txn.Phase) (n int) {
+	for _, one := range r.Remedies {
+		if one.Phase == p {
+			n++
+		}
+	}
+	return n
+}
+
+func newRemedy(f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
+	r := &txn.RecoveryAction{Site: f.Op.Site, Cause: f, What: "dispatch"}
+	switch r.Phase {
+	case txn.PhaseCommand:
+		c := e.Commands[r.N]
+		r.What, r.Subject = txn.DescribeCommand(c)
+		switch c.Kind.(type) {
+		case *fsmpb.Command_SubmitJob: // a job that has this ID already is not at fault
+			r.Subject = record.JobID{}
+		case *fsmpb.Command_CloseSession, *fsmpb.Command_SendSignal, *fsmpb.Command_UseLink:
+			r.Hunts = true
+		}
+	case txn.PhaseTimer:
+		var owner txn.TimerOwner
+		if r.What, owner = txn.DescribeTimer(f.Op.Duty); owner != txn.OwnerOther {
+			r.Subject = r.Ref.Job
+		}
+		r.Hunts = true
+	case txn.PhaseGrant:
+		l := f.Op.Lane
+		r.Subject, r.Place = r.Ref.Job, dispatch.LanePlace{l.Queue, l.Kind, l.PartID(), l.Prio, r.N}
+	case txn.PhaseCopy:
+		r.Subject = r.Ref.Job
+	case txn.PhaseChoose:
+		r.Place.Queue, r.Exhausted = uint32(r.N), true
+	}
+	return r
+}
+
+func escalate(r *txn.RecoveryAction, f *txn.Failure) bool {
+	if r.Exhausted {
+		if r.Pause || r.Phase != txn.PhaseGrant && r.Phase != txn.PhaseChoose {
+			return false
+		}
+		r.Skip, r.Pause = false, true
+		return true
+	}
+	if f.Op.Part != "" {
+		r.BadPart = f.Op.Part
+	}
+	switch id := suspect(r, f); {
+	case !id.IsZero() && !slices.Contains(r.Suspects, id) && len(r.Suspects) < maxSuspects:
+		r.Suspects = slices.Insert(r.Suspects, 0, id)
+		r.Together = r.Together || len(r.Suspects) > suspectsAlone
+	case !r.Together && len(r.Suspects) > 1:
+		r.Together = true
+	case r.BadPart != "" && !slices.Contains(r.Omit, r.BadPart):
+		r.Omit, r.BadPart = append(r.Omit, r.BadPart), ""
+		r.Suspects, r.Together = r.Suspects[len(r.Suspects)-1:], false
+	default:
+		r.Jobs, r.Skip, r.Exhausted = nil, true, true
+		return true
+	}
+	if r.Jobs = r.Suspects; !r.Together {
+		r.Jobs = r.Suspects[:1]
+	}
+	r.Skip = slices.Contains(r.Jobs, r.Subject)
+	return true
+}
+
+// suspect returns the job that a panic points to; zero if there is none.
+func suspect(r *txn.RecoveryAction, f *txn.Failure) record.JobID {
+	switch {
+	case f.Op.Part != "":
+		return f.Op.Last
+	case !r.Subject.IsZero() || !r.Hunts:
+		return r.Subject
+	case !f.Op.Focus.IsZero():
+		return f.Op.Focus
+	}
+	return f.Op.Last
+}
+
+// quarantineFor quarantines the jobs of a remedy, and reports whether its subject was among them.
+func quarantineFor(t *txn.Tx, r *txn.RecoveryAction) (subject bool) {
+	for _, id := range r.Jobs {
+		if quarantine(t, id, r) {
+			t.NoteIncident(txn.ActionQuarantined, r.What, "job "+id.String(), r.Cause)
+			subject = subject || id == r.Subject
+		}
+	}
+	t.Enter(r.Site)
+	return subject
+}
+
+// RemedyCommand applies the remedy of a command. If done is false, the command still runs.
+func RemedyCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.Answer, done bool) {
+	quarantined := quarantineFor(t, r)
+	t.Cost += *txn.EntryBudget / remediesPerEntry
+	if !r.Skip {
+		return a, false
+	}
+	a = txn.No(refusal.CodeInternal, "internal error: %s was not applied; the log of any node has the details", r.What)
+	switch {
+	case quarantined:
+		a = txn.No(refusal.CodeInternal, "internal error: %s was not applied and job %s was quarantined; the log of any node has the details", r.What, r.Subject)
+	case r.Subject.IsZero():
+		t.NoteIncident(txn.ActionRejected, r.What, "", r.Cause)
+	default:
+		t.NoteIncident(txn.ActionRejected, r.What, "job "+r.Subject.String(), r.Cause)
+	}
+	if r.Exhausted {
+		return a, true
+	}
+	// A worker lets go of a revoked lease with its report. Nothing else would free the slot.
+	switch k := c.Kind.(type) {
+	case *fsmpb.Command_CompleteTask:
+		a = rejectReport(t, k.CompleteTask.Session, k.CompleteTask.Fence, k.CompleteTask.Task)
+	case *fsmpb.Command_FailTask:
+		a = rejectReport(t, k.FailTask.Session, k.FailTask.Fence, k.FailTask.Task)
+	case *fsmpb.Command_ReleaseTask:
+		a = rejectReport(t, k.ReleaseTask.Session, k.ReleaseTask.Fence, k.ReleaseTask.Task)
+	case *fsmpb.Command_CompleteItems:
+		ref, _ := record.TaskRefOf(k.CompleteItems.Task)
+		a = worker.RefuseRange(ref)
+	}
+	return a, true
+}
+
+// rejectReport answers a report as for any job that has ended.
+func rejectReport(t *txn.Tx, session uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) txn.Answer {
+	ref, fence, s, l, _ := worker.Reported(t, session, f, task)
+	if l == nil {
+		return worker.Stale(t, ref, fence)
+	}
+	lease.Drop(t, s, fence, l)
+	return worker.Withdrawn(t, ref, fence, l)
+}
+
+// RemedyTimer applies the remedy of the timer with the given key, and reports whether the timer
+// still fires.
+func RemedyTimer(t *txn.Tx, r *txn.RecoveryAction, key []byte) (fires bool) {
+	quarantined := quarantineFor(t, r)
+	t.Cost += *txn.EntryBudget / remediesPerEntry
+	if !r.Skip {
+		return t.Get(key) != nil // a quarantine may have removed it
+	}
+	t.DropTimer(key)
+	switch {
+	case quarantined:
+	case r.Subject.IsZero():
+		t.NoteIncident(txn.ActionDisabled, r.What, t.M.Hooks.TimerSubject(t, r.Cause.Op.Duty, r.Ref), r.Cause)
+	default:
+		t.NoteIncident(txn.ActionDropped, r.What, "job "+r.Subject.String(), r.Cause)
+	}
+	return false
+}
+
+// RemedyDispatch applies the remedies of the entry's grants, before any task is granted.
+func RemedyDispatch(t *txn.Tx) {
+	if t.Recovery == nil {
+		return
+	}
+	for _, r := range t.Recovery.Remedies {
+		if r.Phase == txn.PhaseTimer || r.Phase == txn.PhaseCommand {
+			continue
+		}
+		t.Enter(r.Site)
+		quarantined := quarantineFor(t, r)
+		switch {
+		case r.Pause:
+			q := t.M.Names.Queues[r.Place.Queue]
+			q.Paused = true
+			t.M.Names.TouchQueue(q)
+			t.NoteIncident(txn.ActionPaused, r.What, q.Describe(), r.Cause)
+			continue
+		case !r.Skip:
+			continue
+		case r.Phase == txn.PhaseGrant:
+			dropRunnable(t, r.Place, r.Ref)
+		case r.Phase == txn.PhaseCopy:
+			t.Slow = slices.DeleteFunc(t.Slow, func(ref record.TaskRef) bool { return ref == r.Ref })
+		}
+		if !quarantined {
+			t.NoteIncident(txn.ActionDropped, r.What, "job "+r.Subject.String(), r.Cause)
+		}
+	}
+	t.Enter(txn.Site{})
+}

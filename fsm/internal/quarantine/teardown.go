@@ -1,0 +1,179 @@
+package quarantine
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// activeGroup returns the group of a map or fold that is under way, or nil.
+func activeGroup(t *txn.Tx, j *job.Job, step uint32) *job.Group {
+	if s := j.Steps[step].State; s != record.TaskPending && s != record.TaskStarted {
+		return nil
+	}
+	return t.GroupOf(j, j.Ref(step))
+}
+
+// eachUnfinished calls f for the unfinished tasks of a step, with their sequence number.
+func eachUnfinished(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRef, tk *job.Task, seq uint64)) {
+	if s := &j.Steps[step]; j.Plan.Steps[step].Plain() && !s.State.Ended() {
+		f(j.Ref(step), &s.Task, s.Seq)
+	} else if g := activeGroup(t, j, step); g != nil {
+		t.EachLive(j.ID, step, func(ref record.TaskRef, tk *job.Task) { f(ref, tk, g.Seq) })
+	}
+}
+
+// intact reports whether the records of an unfinished job agree with each other, and with its
+// leases, lane entries and retry timers.
+func intact(t *txn.Tx, j *job.Job) bool {
+	leases := leasesOf(t, j.ID)
+	ok, started, left := true, 0, uint32(0)
+	for i := range uint32(len(j.Steps)) {
+		s, live, waiting := &j.Steps[i], uint32(0), uint32(0)
+		eachUnfinished(t, j, i, func(ref record.TaskRef, tk *job.Task, seq uint64) {
+			live++
+			switch tk.State {
+			case record.TaskPending:
+				ok = ok && (j.State == record.JobPaused || t.Get(txn.PlaceOf(j, ref, seq, tk.Part, tk.Suspicion).Key(ref.Shard)) != nil)
+			case record.TaskRetry:
+				ok = ok && t.Get(record.KeyTimer(tk.Due, record.DutyTask, ref)) != nil
+			case record.TaskStarted:
+				for _, h := range []job.Holder{{tk.Session, tk.Fence}, tk.Speculative} {
+					if l := t.M.LeaseAt(h.Session, h.Fence, ref); l != nil && !l.Revoked {
+						started++
+					} else if h != tk.Speculative {
+						ok = false
+					}
+				}
+			}
+		})
+		if g := activeGroup(t, j, i); g != nil {
+			ref := record.TaskRef{Job: j.ID, Step: i, Shard: meta.GroupShard}
+			ok = ok && g.Live == live && g.Next <= g.Limit && g.Queued == (t.Get(txn.PlaceOf(j, ref, g.Seq, g.Part, 0).Key(meta.GroupShard)) != nil)
+		}
+		for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
+			if !job.Done(j.Steps[d].State) {
+				waiting++
+			}
+		}
+		if !job.Done(s.State) {
+			left++
+		}
+		ok = ok && waiting == s.Waiting
+	}
+	return ok && started == len(leases) && left == j.Left
+}
+
+// leasesOf returns the holders of a job's leases that are not revoked, in the order of the fences.
+func leasesOf(t *txn.Tx, id record.JobID) (all []job.Holder) {
+	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Ref.Job == id })
+	for _, s := range t.M.Sessions { // Order-independent: sorted below.
+		for f, l := range s.Leases { // Order-independent: sorted below.
+			if l.Ref.Job == id && !l.Revoked {
+				all = append(all, job.Holder{s.ID, f})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b job.Holder) int { return a.Fence.Compare(b.Fence) })
+	return all
+}
+
+// revokeAll revokes every lease of a job. With j it records the attempts, from which compensation
+// learns that their tasks may have had an effect.
+func revokeAll(t *txn.Tx, id record.JobID, j *job.Job) {
+	for _, h := range leasesOf(t, id) {
+		s := t.M.Sessions[h.Session]
+		l := s.Leases[h.Fence]
+		if j != nil {
+			if tk := t.Task(j, l.Ref); tk != nil {
+				lease.KeepAttempt(t, l.Ref, tk, s, h.Fence, l, job.EndCanceled, nil)
+				t.Mark(j, l.Ref, tk)
+			}
+		}
+		lease.Revoke(t, l.Ref, h.Fence, s, l, job.CauseFailed, job.ReasonQuarantined)
+	}
+}
+
+// tearDown takes every task of a damaged job out of work.
+func tearDown(t *txn.Tx, j *job.Job) {
+	if t.Runs(j.ID, partLeases) {
+		revokeAll(t, j.ID, j)
+	}
+	if t.Runs(j.ID, partWaits) {
+		for i := range j.Steps {
+			if s := &j.Steps[i]; s.State == record.TaskWaiting {
+				lease.StopWaiting(t, j, j.Ref(uint32(i)), &s.Task)
+			}
+		}
+	}
+	if t.Runs(j.ID, partTeardown) {
+		for i := range j.Steps {
+			tearDownStep(t, j, uint32(i))
+		}
+		workflow.DropStart(t, j)
+	}
+	for i := range j.Steps {
+		j.Steps[i].Abandon()
+		j.Touch(uint32(i))
+	}
+}
+
+func tearDownStep(t *txn.Tx, j *job.Job, step uint32) {
+	workflow.DropDelay(t, j, step)
+	g := activeGroup(t, j, step)
+	eachUnfinished(t, j, step, func(ref record.TaskRef, tk *job.Task, seq uint64) {
+		dropRunnable(t, txn.PlaceOf(j, ref, seq, tk.Part, tk.Suspicion), ref)
+		if tk.Due > 0 {
+			t.ClearTimer(tk.Due, record.DutyTask, ref)
+			t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
+		}
+		tk.Abandon()
+		t.Mark(j, ref, tk)
+	})
+	if g == nil {
+		return
+	}
+	ref := record.TaskRef{Job: j.ID, Step: step, Shard: meta.GroupShard}
+	dropRunnable(t, txn.PlaceOf(j, ref, g.Seq, g.Part, 0), ref)
+	lease.LookNoMore(t, j, step, g)
+	if sp := &j.Plan.Steps[step]; g.Next <= g.Limit {
+		lease.AddPending(t, j, sp, -int64(min(g.Waiting(), t.M.Names.Queues[sp.Queue].Pending)))
+	}
+	g.Live, g.Held, g.Retry, g.Queued, g.Dirty = 0, 0, 0, false, true
+}
+
+// dropRunnable removes a task or a group from a lane if it is there. Its job may be gone.
+func dropRunnable(t *txn.Tx, at dispatch.LanePlace, ref record.TaskRef) {
+	key := at.Key(ref.Shard)
+	if stored, ok := record.ParseRef(t.Get(key)); !ok || stored != ref {
+		return
+	}
+	t.Del(key)
+	q, p := t.M.Names.Queues[at.Queue], t.M.Parts[at.Part]
+	l := t.M.Class(q, at.Kind, at.Prio).Lane(p)
+	l.W.Remove(window.Item{A: uint64(at.Prio), B: at.Seq, Ref: ref})
+	l.Touch()
+	if p != nil {
+		if p.Waiting > 0 {
+			t.M.WaitsNoMore(p)
+		}
+		t.M.Settle(l)
+	}
+	if ref.Shard != meta.GroupShard && q.Pending > 0 {
+		q.Pending--
+	}
+	t.M.Names.TouchQueue(q)
+	if q.NoPrefetchTasks > 0 {
+		if j := t.Job(ref.Job); j != nil && int(ref.Step) < len(j.Steps) {
+			lease.CountNoPrefetch(t, j, q, &j.Plan.Steps[ref.Step], at.Kind, -1)
+		}
+	}
+}

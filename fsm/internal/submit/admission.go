@@ -1,0 +1,60 @@
+package submit
+
+import (
+	"crypto/sha256"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// AdmitPartition rejects a submission with an invalid fairness key or priority, or one that needs a
+// fairness key when there are too many.
+func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
+	known := len(t.M.Parts) + t.M.Expiries.Len()
+	switch {
+	case !refusal.ValidPartition(o.Partition):
+		return refusal.New(refusal.CodeInvalid, "a partition is at most 255 bytes without control characters")
+	case o.Priority > dag.MaxPriority:
+		return refusal.New(refusal.CodeInvalid, "a priority in a job's options is from 1 (first) to %d (last)", dag.MaxPriority)
+	case known >= *dispatch.MaxPartitions && (o.Partition != "" || partitions(t, c)):
+		return refusal.New(refusal.CodeOverloaded, t.StoredText(
+			"%d partitions have waiting or running tasks or are counted by limits, and the limit is %d: try again later, or use a coarser key",
+			"%d partitions have tasks that wait or run, or are counted by limits, and at most %d can: try again later, or partition by something coarser"), known, *dispatch.MaxPartitions)
+	}
+	return nil
+}
+
+// partitions reports whether tasks of a submission name their partitions themselves.
+func partitions(t *txn.Tx, c *fsmpb.SubmitJob) bool {
+	sum := sha256.Sum256(c.Graph)
+	g, err := t.Graph(record.GraphHash(sum[:16]), c.Graph)
+	return err == nil && slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Options.PartitionBy != "" })
+}
+
+// CheckTimes refuses limits that make no sense.
+func CheckTimes(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
+	in := workflow.StartIn(t, o)
+	switch {
+	case o.StartByMs < 0 || o.StartWithinMs < 0 || o.TimeoutMs < 0 || o.StartWithinMs > dag.MaxDurationMS || o.TimeoutMs > dag.MaxDurationMS:
+		return refusal.New(refusal.CodeInvalid, "start_by, start_within and timeout are times from 0 to %d ms", int64(dag.MaxDurationMS))
+	case in < 0 || in > dag.MaxDurationMS:
+		return refusal.New(refusal.CodeInvalid, "start_in is a time from 0 to %d ms", int64(dag.MaxDurationMS))
+	case in > 0 && o.Unique.GetMode() == fsmpb.Unique_DEBOUNCE:
+		return refusal.New(refusal.CodeInvalid, "debounce decides when the job starts: leave the start time out")
+	case o.StartByMs > 0 && o.StartWithinMs > 0:
+		return refusal.New(refusal.CodeInvalid, "start_by and start_within are both given: leave one out")
+	case o.StartByMs > 0 && o.StartByMs <= max(t.Wall+in, c.NotBeforeMs):
+		return refusal.New(refusal.CodeInvalid, t.StoredText(
+			"the job must start by %s, which is in the past or before its start time: give a later deadline",
+			"the job must start by %s, which is over (or before its start time): give a later time, or drop the job"),
+			time.UnixMilli(o.StartByMs).UTC().Format(time.RFC3339))
+	}
+	return nil
+}

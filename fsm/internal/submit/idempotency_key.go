@@ -1,0 +1,221 @@
+package submit
+
+import (
+	"cmp"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// The user's idempotency key makes a submission that is repeated, by another process or under another
+// id, the same job: for 24 h from the submission, and for as long as the job runs. After that the key is
+// as good as new.
+//
+// The naive way, the key's life being the job's, breaks both ways: a job that is purged after a minute
+// forgets its key in that minute, and one that is kept for a year blocks it for a year. So the key has a
+// record and a timer of its own, and a sum of what was submitted, for the job may be gone before it.
+
+// UserKeyMS is how long an idempotency key is remembered, from its submission on: 24 h.
+const UserKeyMS = 24 * 3_600_000
+
+// UserKey is the record of an idempotency key.
+//
+// Invariant: until is not 0 while the key has its timer; when that has fired, the record stays only
+// while the job runs.
+type UserKey struct {
+	Job   record.JobID
+	Sum   [16]byte // workflowSum, or submissionSum before VersionRepeats
+	Until int64    // unix ms
+
+	// From VersionQueueRules on:
+	namespace string
+	ended     record.JobState // how the job ended, once it is purged; 0 stands for success
+}
+
+func (k *UserKey) Encode() []byte {
+	e := record.NewEncoder(48)
+	e.Raw(k.Job[:])
+	e.Raw(k.Sum[:])
+	e.Int(k.Until)
+	if k.namespace != "" {
+		e.Str(k.namespace)
+		e.Byte(byte(k.ended))
+	}
+	return e
+}
+
+func DecodeUserKey(b []byte) *UserKey {
+	d := record.NewDecoder("idempotency key", b)
+	k := new(UserKey)
+	copy(k.Job[:], d.Raw(16))
+	copy(k.Sum[:], d.Raw(16))
+	k.Until = d.Int()
+	if len(d.B) > 0 {
+		k.namespace, k.ended = d.Str(), record.JobState(d.Byte())
+	}
+	d.End()
+	return k
+}
+
+func UserKeyHash(namespace, key string) record.KeyHash { return record.KeyHashOf(namespace, key) }
+
+// submissionSum tells two submissions apart that use the same key.
+func submissionSum(graph record.GraphHash, input *fsmpb.Value) [16]byte {
+	e := record.NewEncoder(64 + len(input.GetInline()))
+	e.Raw(graph[:])
+	return workflow.SumWithInput(e, input)
+}
+
+func readUserKey(t *txn.Tx, h record.KeyHash) *UserKey {
+	if b := t.Get(record.KeyUserKey(h)); b != nil {
+		return DecodeUserKey(b)
+	}
+	return nil
+}
+
+// submittedByKey answers a submission whose idempotency key is known.
+func submittedByKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
+	if c.Key == "" {
+		return txn.Answer{}, false
+	}
+	k := readUserKey(t, UserKeyHash(c.Namespace, c.Key))
+	if k == nil {
+		return txn.Answer{}, false
+	}
+	if t.Since(meta.VersionRepeats) {
+		if !repeatsKey(t, k, graph, c) {
+			return txn.No(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work", c.Key, k.Job), true
+		}
+	} else if k.Sum != submissionSum(graph, c.Input) {
+		return txn.No(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.Job), true
+	}
+	if lostItsJob(t, k) {
+		return txn.No(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, which was purged; another job has its ID now", c.Key, k.Job), true
+	}
+	return Existing(t, k.Job), true
+}
+
+// lostItsJob reports whether the ID in a key now belongs to a job that was created after the key.
+func lostItsJob(t *txn.Tx, k *UserKey) bool {
+	if k.Until == 0 || !t.Since(meta.VersionReusedIDs) { // without a timer the key lasts as long as its job
+		return false
+	}
+	j := t.Job(k.Job)
+	return j != nil && j.CreatedMS > k.Until-UserKeyMS
+}
+
+// Existing answers a submission with a job that was there before. The job may have been purged since.
+func Existing(t *txn.Tx, id record.JobID) txn.Answer {
+	a := txn.Answer{Job: id, Existing: true}
+	if j := t.Job(id); j != nil {
+		a.State = j.State
+	}
+	return a
+}
+
+// RememberKey ties a submission's idempotency key to the job that answered it. Precondition: the key is
+// free.
+func RememberKey(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) {
+	if c.Key != "" {
+		storeKey(t, c, graph, workflowOf(t, graph, c), id)
+	}
+}
+
+func storeKey(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, name string, id record.JobID) {
+	if c.Key == "" {
+		return
+	}
+	h := UserKeyHash(c.Namespace, c.Key)
+	k := &UserKey{Job: id, Until: t.Now + UserKeyMS}
+	if t.Since(meta.VersionQueueRules) {
+		k.namespace = c.Namespace
+	}
+	if t.Since(meta.VersionRepeats) {
+		k.Sum = workflow.WorkflowSum(name, c.Input)
+	} else {
+		k.Sum = submissionSum(graph, c.Input)
+	}
+	t.Set(record.KeyUserKey(h), k.Encode())
+	t.SetTimer(k.Until, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
+}
+
+// JobOfKey finds the job that was submitted with an idempotency key.
+func JobOfKey(t *txn.Tx, namespace, key string) (id record.JobID, ok bool) {
+	k := readUserKey(t, UserKeyHash(namespace, key))
+	if k == nil || lostItsJob(t, k) {
+		return id, false
+	}
+	return k.Job, true
+}
+
+// FireUserKey ends a key's 24 h.
+func FireUserKey(t *txn.Tx, h record.KeyHash) {
+	k := readUserKey(t, h)
+	j := t.Job(k.Job)
+	if j == nil || j.State.Ended() || UserKeyHash(j.Namespace, j.Key) != h {
+		t.Del(record.KeyUserKey(h))
+		return
+	}
+	k.Until = 0
+	t.Set(record.KeyUserKey(h), k.Encode())
+}
+
+// UserKeyEnded frees the key of a job that ran for longer than the key's 24 h.
+func UserKeyEnded(t *txn.Tx, j *job.Job) {
+	if j.Key == "" {
+		return
+	}
+	h := UserKeyHash(j.Namespace, j.Key)
+	if k := readUserKey(t, h); k != nil && k.Job == j.ID && k.Until == 0 {
+		t.Del(record.KeyUserKey(h))
+	}
+}
+
+// KeepEndInKey stores a job's outcome in its idempotency key, which may outlive the job. It is
+// called when an ended job is purged or retried. A first run that succeeded costs no write.
+func KeepEndInKey(t *txn.Tx, j *job.Job) {
+	if j.Key == "" || j.State == record.JobSuccess && j.Round == 0 || !t.Since(meta.VersionQueueRules) {
+		return
+	}
+	h := UserKeyHash(j.Namespace, j.Key)
+	if k := readUserKey(t, h); k != nil && k.Job == j.ID {
+		k.namespace, k.ended = j.Namespace, j.State
+		t.Set(record.KeyUserKey(h), k.Encode())
+	}
+}
+
+// EndOfKey returns how the purged job of an idempotency key ended.
+func EndOfKey(t *txn.Tx, namespace, key string) record.JobState {
+	if k := readUserKey(t, UserKeyHash(namespace, key)); k != nil {
+		return cmp.Or(k.ended, record.JobSuccess)
+	}
+	return record.JobSuccess
+}
+
+// DropUserKeyOf removes a job's idempotency key. Keys from before VersionQueueRules can be traced
+// to their namespace only through their job.
+func DropUserKeyOf(t *txn.Tx, j *job.Job) {
+	h := UserKeyHash(j.Namespace, j.Key)
+	if k := readUserKey(t, h); k != nil && k.Job == j.ID {
+		dropUserKey(t, h, k)
+	}
+}
+
+// DropUserKeyIn removes the stored idempotency key with hash h if it belongs to the namespace.
+func DropUserKeyIn(t *txn.Tx, namespace string, h record.KeyHash, stored []byte) {
+	if k := DecodeUserKey(stored); k.namespace == namespace {
+		dropUserKey(t, h, k)
+	}
+}
+
+func dropUserKey(t *txn.Tx, h record.KeyHash, k *UserKey) {
+	if k.Until != 0 {
+		t.ClearTimer(k.Until, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
+	}
+	t.Del(record.KeyUserKey(h))
+}

@@ -1,0 +1,193 @@
+package submit
+
+import (
+	"bytes"
+	"cmp"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Derive submits a child or compensation job of another job. The new job has the options o, and
+// inherits version, partition, priority, headers and, unless it is detached, retention.
+func Derive(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
+	value := &fsmpb.Value{Inline: input}
+	if len(input) > job.InlineMax {
+		var r *refusal.Refusal
+		if value, r = payload.Upload(t, id, input); r != nil {
+			return r
+		}
+	}
+	o.Version = of.Opts.GetVersion()
+	o.Partition, o.Priority, o.Headers = of.Opts.GetPartition(), of.Opts.GetPriority(), of.Opts.GetHeaders()
+	if t.Since(meta.VersionAnnounce) {
+		o.NoDefaults = of.Opts.GetNoDefaults()
+	}
+	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
+	record.Must(err)
+	c := &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: value, Options: options}
+	if detached := len(o.Parent) > 0 && of.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(meta.VersionFamily) {
+		c.RetainMs = of.RetainMS
+	}
+	if a := SubmitJob(t, c, txn.OfCluster); a.Refusal != nil {
+		return a.Refusal
+	}
+	return nil
+}
+
+// Resubmit submits a job for the cluster itself. c's input is inline, and may exceed InlineMax.
+func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
+	if doc := c.Input.GetInline(); len(doc) > job.InlineMax {
+		var r *refusal.Refusal
+		if c.Input, r = payload.Upload(t, record.JobID(c.Job), doc); r != nil {
+			return txn.Answer{Refusal: r}
+		}
+	}
+	return SubmitJob(t, c, txn.OfCluster)
+}
+
+// SubmitJob creates a job and makes its first steps runnable. Proposed for Client.Submit.
+//
+// Refusals: INVALID (id, namespace, key, graph, input), TOO_LARGE, NOT_FOUND (blob), TYPE_MISMATCH,
+// CONFLICT (the id or the key belongs to a job with another workflow or input), EXISTS (a unique key is held
+// and its policy is to reject). With a unique key the answer may be another job: Existing.
+// Again: the same id, or key, with the same workflow and input answers Existing and changes nothing (repeated.go).
+func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
+	id, ok := record.JobIDOf(c.Job)
+	if !ok {
+		return txn.No(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
+	}
+	if !refusal.ValidName(c.Namespace) {
+		return txn.No(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
+	}
+	if c.Key != "" && !refusal.ValidName(c.Key) {
+		return txn.No(refusal.CodeInvalid, "the idempotency key is at most 255 bytes without control characters")
+	}
+	hash := t.M.GraphHash(c.Graph)
+	if a, done := submitted(t, id, hash, c); done {
+		return a
+	}
+	graph, err := t.Graph(hash, c.Graph)
+	if err != nil {
+		if from == txn.OfCluster && !t.Since(meta.VersionWording) { // the text of a rejected plan is stored
+			err = cmp.Or(dag.Version4Error(c.Graph), err)
+		}
+		return txn.No(refusal.CodeInvalid, "the graph cannot be used: %v", err)
+	}
+	opts, err := job.ParseOptions(c.Options)
+	if err != nil {
+		return txn.No(refusal.CodeInvalid, "the options cannot be read: %v", err)
+	}
+	if graph.Internal() && len(opts.UndoOf) == 0 {
+		return txn.No(refusal.CodeInvalid, "the graph cannot be used: the step kind %s is reserved for compensation jobs", dag.StepCompensate)
+	}
+	input, r := payload.CheckValue(t, c.Input, id)
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	if r := lease.MayBind(t, c.Namespace, opts.GetVersion()); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	if r := CheckKinds(t, graph, c.Namespace); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	if r := resolve(t, c.Namespace, hash, graph, opts); r != nil {
+		// Callers may keep c to submit it again later, under the defaults of that time.
+		submittedGraph, submittedOptions := c.Graph, c.Options
+		defer func() { c.Graph, c.Options = submittedGraph, submittedOptions }()
+		if c.Options, opts = withJobTimeout(r, c.Options, opts); r.Graph != nil {
+			c.Graph, graph, hash = r.Encoded, r.Graph, r.Hash
+		}
+	}
+	plan := t.M.Plans.Get(job.PlanKey{hash, c.Namespace})
+	if plan == nil { // else its names are there
+		if r := t.M.CheckNames(c.Namespace, job.QueuesOf(graph), job.KindsOf(graph)); r != nil {
+			return txn.Answer{Refusal: r}
+		}
+	}
+
+	if a, done := t.M.Hooks.Admit(t, id, c, opts, from); done {
+		return a
+	}
+
+	t.Refer(hash, c.Graph)
+	if plan == nil {
+		plan = t.M.NewPlan(job.PlanKey{hash, c.Namespace}, graph, c.Graph)
+	}
+	// The job outlives the log entry that c may be a part of (hot.go).
+	j := &job.Job{
+		ID: id, Namespace: plan.Namespace, Graph: hash, State: record.JobRunning, CreatedMS: t.Now,
+		NotBefore: c.NotBeforeMs, RetainMS: c.RetainMs, Key: strings.Clone(c.Key), Raw: bytes.Clone(c.Options), Opts: opts,
+		Bytes: input.Size(), Left: uint32(graph.Len()), Steps: make([]job.Step, graph.Len()), Dirty: true, Listed: true, Plan: plan,
+		NoPrefetch: plan.Once && t.Since(meta.VersionAnnounce),
+	}
+	t.M.Did.Steps += len(j.Steps)
+	t.SpendJob(j)
+	workflow.SetStart(t, j)
+	for i := range j.Steps {
+		j.Steps[i].SetState(j.Ref(uint32(i)), record.TaskBlocked)
+		j.Steps[i].Waiting = uint32(len(graph.Dependencies(dag.StepID(i))))
+		j.Touch(uint32(i))
+	}
+	job.Kinds(graph, func(name, types string) {
+		k := t.M.Names.Kind(j.Namespace, name)
+		k.Live++
+		t.M.UseTypes(k, types)
+		t.M.Names.TouchKind(k)
+	})
+	lease.Bind(t, j)
+	t.M.Jobs[id] = j
+	t.M.Recent.Add(id)
+	t.Jobs = append(t.Jobs, j)
+	t.Loaded = append(t.Loaded, j)
+	payload.SetInput(t, j, input)
+	payload.Claim(t, input, j)
+	storeKey(t, c, hash, graph.Name, id)
+	t.M.State.JobsSubmitted++
+	t.MarkChanged(j)
+	t.M.Hooks.JobCreated(t, j)
+	workflow.Start(t, j)
+	return txn.Answer{Job: id, State: j.State}
+}
+
+// submitted answers a submission whose id or key is known.
+func submitted(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
+	var j *job.Job
+	if !t.M.Recent.Lacks(id) {
+		j = t.Job(id)
+	}
+	if j == nil {
+		return submittedByKey(t, hash, c)
+	}
+	if t.Since(meta.VersionRepeats) {
+		return repeatsJob(t, j, hash, c), true
+	}
+	same := j.Graph == hash && j.Namespace == c.Namespace
+	// The input of a debounced job is that of its last submission, and a person may have changed it.
+	changed := j.InputChanged || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE
+	if !same || !changed && !j.InputOf(t, j.ID).IsThat(c.Input) {
+		return txn.No(refusal.CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
+	}
+	return txn.Answer{Job: j.ID, Existing: true, State: j.State}, true
+}
+
+// CheckKinds refuses a graph whose tasks are in use with other types.
+func CheckKinds(t *txn.Tx, g *dag.Graph, namespace string) (r *refusal.Refusal) {
+	job.Kinds(g, func(name, types string) {
+		if r == nil {
+			r = t.M.CheckTypes(namespace, name, types)
+		}
+	})
+	return r
+}

@@ -1,0 +1,74 @@
+package submit
+
+import (
+	"bytes"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A new job gets the declared defaults of its tasks written into its graph, so later declarations
+// do not affect it. Every job passes through SubmitJob, which covers schedules, webhooks, callbacks
+// and child jobs too.
+
+// optionTimeout is the field number of JobOptions.timeout_ms.
+const optionTimeout protowire.Number = 12
+
+// resolve returns what the defaults change in a submission, or nil if they change nothing.
+func resolve(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.Graph, opts *fsmpb.JobOptions) *txn.Resolution {
+	m := t.M
+	d := m.Declarations()
+	if !d.Any() {
+		return nil
+	}
+	key := txn.ResolutionKey{job.PlanKey{hash, namespace}, strings.Join(opts.NoDefaults, " ")}
+	r := m.LastResolution
+	if r == nil || r.Key != key {
+		r = m.Resolutions.Get(key)
+	}
+	if r == nil || r.Declarations != d {
+		key.Namespace = strings.Clone(namespace) // it may be a part of a log entry
+		r = newResolution(key, d, g, opts.NoDefaults)
+		size := 256
+		if r.Graph != nil {
+			size += txn.GraphBytes(r.Graph, r.Encoded)
+		}
+		m.Resolutions.Put(key, r, size)
+	}
+	if m.LastResolution = r; r.Graph == nil && r.JobTimeoutMS == 0 {
+		return nil
+	}
+	return r
+}
+
+func newResolution(key txn.ResolutionKey, d *txn.Declarations, g *dag.Graph, unset []string) *txn.Resolution {
+	r, declared := &txn.Resolution{Key: key, Declarations: d}, d.In(key.Namespace)
+	if encoded := g.WithTaskDefaults(declared, unset); encoded != nil {
+		// Decode fails only if the defaults push the graph over its size limit. It then runs as submitted.
+		if filled, err := dag.Decode(encoded); err == nil {
+			r.Graph, r.Encoded, r.Hash = filled, encoded, job.GraphHashOf(encoded)
+		}
+	}
+	if job.Single(g) && g.Name == g.Step(0).Task {
+		o, _ := declared(g.Name)
+		r.JobTimeoutMS = o.JobTimeoutMS
+	}
+	return r
+}
+
+// withJobTimeout adds the task's declared job timeout to options that have none.
+func withJobTimeout(r *txn.Resolution, raw []byte, opts *fsmpb.JobOptions) ([]byte, *fsmpb.JobOptions) {
+	if r.JobTimeoutMS == 0 || opts.TimeoutMs != 0 {
+		return raw, opts
+	}
+	raw = protowire.AppendVarint(protowire.AppendTag(bytes.Clone(raw), optionTimeout, protowire.VarintType), uint64(r.JobTimeoutMS))
+	opts, err := job.ParseOptions(raw)
+	record.Must(err)
+	return raw, opts
+}

@@ -1,0 +1,59 @@
+package txn
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+)
+
+// An entry has a budget of work. Whoever waits for an answer waits for the entry before it, and a node that restarts goes through them
+// all again; so what an entry causes, at once or by timers, stops when the budget is used up and goes on in the next one, with other
+// callers' commands between.
+//
+// Replicas have to stop at the same place. So what counts is what the work takes by the state alone, about in microseconds of one
+// processor: no clock, and not what one of them happens to have in memory (for that see Work).
+//
+// EntryBudget is the budget, about a tenth of a second. The piece of work that passes it is the last. These numbers are part of what a
+// log entry does: a change of one needs a new version (version.go).
+var EntryBudget = new(100_000) // a variable for tests
+
+const (
+	// StepCost is what a step takes that is made, started, canceled or purged with its job: a record, and its place in a queue.
+	StepCost = 4
+	// KeyCost is what a key takes.
+	KeyCost = 2
+	// ReadPerCost and pickPerCost are bytes: so many of a document are gone through for its items, or for one member.
+	ReadPerCost, PickPerCost = 500, 200
+	// WritePerCost is bytes that are written and were not in the entry itself: the input of a schedule's job.
+	WritePerCost = 1000
+	// GrantCost is what a lease takes: its own record, its task's, its queue's.
+	GrantCost = 3 * KeyCost
+)
+
+// Spend counts work.
+func (t *Tx) Spend(cost int) {
+	t.Cost += cost
+	t.Op.spend(cost)
+	t.M.Did.Charged += cost
+}
+
+// SpendJob counts a turn of a job that takes all of its steps.
+func (t *Tx) SpendJob(j *job.Job) { t.Spend(KeyCost + StepCost*len(j.Steps)) }
+
+// Spent reports whether the rest has to wait for the next entry.
+func (t *Tx) Spent() bool {
+	t.Op.look(scanWeight)
+	return t.Cost >= *EntryBudget && t.Since(meta.VersionEntryCost)
+}
+
+// CanWait reports whether a command may come later than others of its entry. Those that can cost much have a caller that waits for the
+// answer, so nobody has relied on their order. What workers report comes in the order in which they said it.
+func CanWait(c *fsmpb.Command) bool {
+	switch c.Kind.(type) {
+	case *fsmpb.Command_SubmitJob, *fsmpb.Command_CancelJob, *fsmpb.Command_RetryJob, *fsmpb.Command_StartJob, *fsmpb.Command_PauseJob, *fsmpb.Command_BindJob, *fsmpb.Command_ChangeInput, *fsmpb.Command_PurgeJob, *fsmpb.Command_DiscardJob,
+		*fsmpb.Command_TriggerSchedule, *fsmpb.Command_BackfillSchedule, *fsmpb.Command_CancelBatch, *fsmpb.Command_PurgeQueue,
+		*fsmpb.Command_ReceiveWebhook, *fsmpb.Command_CreateLink, *fsmpb.Command_SendSignal, *fsmpb.Command_TellJob:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,131 @@
+package txn
+
+import (
+	"sync/atomic"
+
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/store"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Features use these methods instead of the fields of Machine, which stay exported only because
+// they were released. TestFeatures_DoNotUseMachineFields checks that.
+
+// Counters returns the cluster's counters for reading and incrementing.
+func (t *Tx) Counters() *meta.Counters { return &t.M.State.Counters }
+
+// Clock returns the machine's record, for converting between elapsed time and wall time.
+func (t *Tx) Clock() *meta.State { return &t.M.State }
+
+// LastSeq returns the latest result of NextSeq.
+func (t *Tx) LastSeq() uint64 { return t.M.State.NextSeq }
+
+// CountSteps adds decoded steps to the entry's Work.
+func (t *Tx) CountSteps(n int) { t.M.Did.Steps += n }
+
+// CachedJob returns a job if it is in memory, without marking it as used, or else nil.
+func (t *Tx) CachedJob(id record.JobID) *job.Job { return t.M.Jobs[id] }
+
+// EnsureQueue returns a queue, which it creates if necessary.
+func (t *Tx) EnsureQueue(namespace, name string) *dispatch.Queue {
+	return t.M.Names.Queue(namespace, name)
+}
+
+// TouchQueue marks a queue's record as changed.
+func (t *Tx) TouchQueue(q *dispatch.Queue) { t.M.Names.TouchQueue(q) }
+
+// SetClusterQuota stores the limits on ClusterUsage.
+func (t *Tx) SetClusterQuota(b dispatch.Quota) {
+	t.M.Names.Budget = &dispatch.QueueSettings{Budget: b}
+	t.Set(record.KeyControl(0), t.M.Names.Budget.Encode())
+}
+
+// AllLimits returns the limits by ascending ID. AddLimit and RemoveLimit change the slice.
+func (t *Tx) AllLimits() []*dispatch.Limit { return t.M.Limits }
+
+// DropExpiry cancels the expiry of a limiter whose limit is removed.
+func (t *Tx) DropExpiry(s *dispatch.Limiter) {
+	t.M.Expiries.Delete(dispatch.Expiry{At: s.Expires, Limit: s.L.ID, Name: s.Name})
+}
+
+// Control returns what is set for a queue, for changing it; the caller ends with SaveControl.
+func (t *Tx) Control(q *dispatch.Queue) *dispatch.QueueSettings {
+	if q.Control == nil {
+		q.Control = new(dispatch.QueueSettings)
+		t.M.Names.Controlled++
+	}
+	return q.Control
+}
+
+func (t *Tx) SaveControl(q *dispatch.Queue) { t.Set(record.KeyControl(q.ID), q.Control.Encode()) }
+
+// CountHeld counts the existing leases in a new concurrency limit. Lease ranges are split first.
+func (t *Tx) CountHeld(l *dispatch.Limit) {
+	t.SplitRanges(func(*LeaseRange) bool { return true })
+	t.M.CountHeld(l)
+}
+
+// LimitChanged makes dispatch reconsider everything that a limit applies to.
+func (t *Tx) LimitChanged(l *dispatch.Limit) { t.M.LimitChanged(l) }
+
+// BringForward applies a raised rate to the tasks that already wait for it.
+func (t *Tx) BringForward(s *dispatch.Limiter) { t.M.BringForward(s) }
+
+// Env is what a transaction works on.
+type Env struct {
+	Store    *store.Store
+	Disk     job.Committed // for Apply
+	Opts     Options
+	Progress applyProgress
+
+	memory
+	dispatch.Dispatcher // replaced together with memory
+	Hooks               hooks
+	Memory              [Memories]any // what features keep in memory; their Load replaces it
+
+	Releases     releases
+	Meters       meter.Meters
+	declarations atomic.Pointer[Declarations]
+	Values       *job.ValueCache
+}
+
+// memory is everything that the kernel derives from the store or has not written to it yet. After a
+// panic it is replaced as a whole (rollback.go).
+type memory struct {
+	State      meta.State
+	Names      dispatch.Names
+	Stretches  map[record.TaskRef][]*LeaseRange // by step, in the order of their items
+	Timers     *window.Window
+	WallTimers *window.Window
+	Tx         *Tx
+	Writes     store.Buffer                 // of tx, empty without one
+	Did        meter.Work                   // since the present entry began
+	Tasks      map[record.TaskRef]*HeldTask // of tx, and without one held
+	HeldTasks  []*HeldTask                  // records of tasks that run: most are needed again
+
+	// Caches of what the state says.
+
+	Jobs     map[record.JobID]*job.Job
+	JobOrder job.JobOrder
+	Caches
+
+	Recent    recentJobIDs
+	lastGraph []byte           // of the last submission
+	lastHash  record.GraphHash // its hash
+}
+
+func (m *Env) ResetMemory() {
+	m.memory = memory{
+		State: meta.State{Version: meta.Version1}, Names: dispatch.NewNames(),
+		Stretches: make(map[record.TaskRef][]*LeaseRange), Timers: window.NewWindow(timerWindow), WallTimers: window.NewWindow(timerWindow),
+		Jobs: make(map[record.JobID]*job.Job), Caches: NewCaches(&m.Opts),
+	}
+	m.Dispatcher = dispatch.NewDispatcher(&m.State, &m.Names, &m.Did)
+}
+
+// RepairSoon has Repair called at the end of the entry.
+func (t *Tx) RepairSoon() { t.Miscounted = true }

@@ -1,0 +1,188 @@
+package txn
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// CheckTypes refuses, in a cluster at version 1, a use of a task under types that differ from those of
+// unfinished jobs or live workers. When nobody uses the task the new types simply replace the old.
+//
+// Types grow: an optional field more, a wider number. A fingerprint says that two types differ, and not
+// whether the one reads what the other has written. From version 2 on the worker's decoder decides, for
+// each task by itself, and what it cannot read is an error of that job alone.
+func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
+	id, ok := m.Names.KindIDs[[2]string{namespace, name}]
+	if !ok || types == "" || m.State.Version >= meta.VersionEvolvingTypes {
+		return nil
+	}
+	k := m.Names.Kinds[id]
+	if k.Types == "" || k.Types == types || k.Live == 0 && k.Sessions == 0 {
+		return nil
+	}
+	return refusal.New(refusal.CodeTypeMismatch, m.Tx.StoredText(
+		"task %q is in use with other types: %s here, %s elsewhere (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those finish first",
+		"task %q is in use with other types: here %s, there %s (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those end first"),
+		name, types, k.Types, k.Live, k.Sessions, name)
+}
+
+// CheckNames refuses queues and kinds that would be more than maxNames of either: all names are in memory,
+// for ever. (Names may be given twice; near the bound that refuses a little early.)
+func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refusal {
+	unknown := func(names []string, ids map[[2]string]uint32) (n int) {
+		for _, name := range names {
+			if _, ok := ids[[2]string{namespace, name}]; !ok {
+				n++
+			}
+		}
+		return n
+	}
+	if q := unknown(queues, m.Names.QueueIDs); q > 0 && len(m.Names.Queues)+q > *dispatch.MaxNames {
+		return refusal.New(refusal.CodeTooLarge, m.Tx.StoredText(
+			"the cluster has %d queues, the limit is %d: reuse queues instead of creating one for each job",
+			"the cluster has %d queues, and at most %d: use the ones that are there, a queue is not made for each job"), len(m.Names.Queues)-1, *dispatch.MaxNames)
+	}
+	if k := unknown(kinds, m.Names.KindIDs); k > 0 && len(m.Names.Kinds)+k > *dispatch.MaxNames {
+		return refusal.New(refusal.CodeTooLarge, m.Tx.StoredText(
+			"the cluster has %d task names, the limit is %d: do not put data into task names",
+			"the cluster knows %d names of tasks, and at most %d: a task's name must not hold data"), len(m.Names.Kinds)-1, *dispatch.MaxNames)
+	}
+	return nil
+}
+
+// UseTypes records the types of a task for checkTypes, which accepted them.
+func (m *Env) UseTypes(k *dispatch.Kind, types string) {
+	if types != "" && k.Types != types && m.State.Version < meta.VersionEvolvingTypes {
+		k.Types = types
+		m.Names.TouchKind(k)
+	}
+}
+
+// PlanOf makes the plan of a stored graph.
+func (m *Env) PlanOf(r job.Reader, h record.GraphHash, namespace string) *job.Plan {
+	key := job.PlanKey{h, namespace}
+	if p := m.Plans.Get(key); p != nil {
+		return p
+	}
+	encoded := r.MustGet(record.KeyGraph(h))
+	g, err := dag.Decode(encoded)
+	record.Must(err)
+	return m.NewPlan(key, g, encoded)
+}
+
+func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
+	key.Namespace = strings.Clone(key.Namespace) // it may be a part of a log entry, and names stay for ever
+	m.Did.Steps += g.Len()
+	p := &job.Plan{Namespace: key.Namespace, Graph: g, Steps: make([]job.StepPlan, g.Len())}
+	for i := range p.Steps {
+		s := g.Step(dag.StepID(i))
+		o := s.Options.WithDefaults()
+		sp := job.StepPlan{Step: s, Opts: o, Retry: o.Retry.WithDefaults(), Priority: o.Priority, Open: g.Decides(dag.StepID(i))}
+		sp.Queue = m.Names.Queue(key.Namespace, o.Queue).ID
+		if !s.Waits() {
+			sp.Kind = m.Names.Kind(key.Namespace, s.Task).ID
+		}
+		sp.Merge = sp.Kind
+		if s.Merge != "" {
+			sp.Merge = m.Names.Kind(key.Namespace, s.Merge).ID
+		}
+		if !s.Waits() {
+			queue := m.Names.Queues[sp.Queue]
+			sp.Meter = m.Meters.Of(meter.Route{queue.Namespace, queue.Name, m.Names.Kinds[sp.Kind].Name})
+			sp.MergeMeter = m.Meters.Of(meter.Route{queue.Namespace, queue.Name, m.Names.Kinds[sp.Merge].Name})
+		}
+		p.Steps[i] = sp
+		p.Once = p.Once || sp.Retry.CrashLimit == 1
+	}
+	m.Plans.Put(key, p, GraphBytes(g, encoded))
+	return p
+}
+
+// GraphHash is GraphHashOf for submissions, of which many in a row have the same graph: to compare is a hundredth of the
+// price of the sum.
+func (m *Env) GraphHash(graph []byte) record.GraphHash {
+	if len(graph) == 0 || !bytes.Equal(graph, m.lastGraph) {
+		if r := m.LastResolution; r != nil && r.Graph != nil && bytes.Equal(graph, r.Encoded) {
+			return r.Hash // features see the graph with its defaults
+		}
+		m.lastGraph, m.lastHash = bytes.Clone(graph), job.GraphHashOf(graph)
+	}
+	return m.lastHash
+}
+
+// Graph decodes a submitted graph, or finds it decoded.
+func (t *Tx) Graph(h record.GraphHash, b []byte) (*dag.Graph, error) {
+	if g := t.M.decoded.Get(h); g != nil {
+		return g, nil
+	}
+	g, err := dag.Decode(b)
+	if err == nil && !t.Since(meta.Version) {
+		err = g.ForVersion(t.M.State.Version, b)
+	}
+	if err != nil {
+		return nil, t.GraphError(err)
+	}
+	t.M.decoded.Put(h, g, GraphBytes(g, b))
+	t.M.Did.Steps += g.Len()
+	return g, nil
+}
+
+// graphRefs is how many jobs and sources use a graph. A call counts in memory, and writes once.
+type graphRefs struct {
+	graph record.GraphHash
+	n     uint64
+	was   uint64 // stored
+}
+
+// Refer counts one more job that uses a graph, and stores the graph with the first.
+func (t *Tx) Refer(h record.GraphHash, b []byte) {
+	r := t.refsOf(h)
+	if r.n == 0 {
+		t.Set(record.KeyGraph(h), b)
+	}
+	r.n++
+}
+
+// Unrefer counts one less; the last one removes the graph.
+func (t *Tx) Unrefer(h record.GraphHash) {
+	r := t.refsOf(h)
+	if r.n--; r.n == 0 {
+		t.Del(record.KeyGraph(h))
+	}
+}
+
+func (t *Tx) refsOf(h record.GraphHash) *graphRefs {
+	if r := t.refs[h]; r != nil {
+		return r
+	}
+	if t.refs == nil {
+		t.refs = make(map[record.GraphHash]*graphRefs)
+	}
+	r := &graphRefs{graph: h}
+	if b := t.Get(record.KeyRefs(h)); b != nil {
+		r.n = record.DecodeCount("graph references", b)
+	}
+	r.was = r.n
+	t.refs[h] = r
+	t.heldRefs = append(t.heldRefs, r)
+	return r
+}
+
+func (t *Tx) flushRefs() {
+	for _, r := range t.heldRefs {
+		switch {
+		case r.n > 0 && r.n != r.was:
+			t.Set(record.KeyRefs(r.graph), record.EncodeCount(r.n))
+		case r.n == 0 && r.was > 0:
+			t.Del(record.KeyRefs(r.graph))
+		}
+	}
+}

@@ -1,0 +1,211 @@
+package txn
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// heldLease is a lease whose record is to be written.
+type heldLease struct {
+	*dispatch.Lease
+	session uint64
+	fence   record.Fence
+}
+
+// KeepLease writes a new or changed lease at the next commit, unless it has ended by then, as most
+// have.
+func (t *Tx) KeepLease(session uint64, f record.Fence, l *dispatch.Lease) {
+	t.M.Did.KeysWritten++
+	if !l.Listed {
+		l.Listed = true
+		t.Leases = append(t.Leases, heldLease{l, session, f})
+	}
+}
+
+// A stretch is consecutive items of a map that a session is granted together, to wait in its worker: tasks so short that the way there
+// and back would take longer than they do (slotGroup.Prefetch). Each is a task with a lease of its own, and stored as such. But as long as
+// nobody asks for one of them alone, they are one object in memory, are one message to the worker, and end by one command.
+//
+// The naive way, a task, a lease, a grant and a report for each of a million items, takes three times as long.
+//
+// What an entry does is the same whether a replica has a stretch or, after a restart, only its items. So whoever looks for a task or a
+// lease and does not find it takes the stretch apart first (loosen), and the end of a stretch does what the ends of its items would.
+type LeaseRange struct {
+	Ref     record.TaskRef // of the first item
+	Fence   record.Fence   // of the first; those of the others follow
+	Cursors []dag.Cursor   // where each item is in the map's list
+	S       *dispatch.Session
+	Queue   uint32
+	Kind    uint32
+	Granted int64 // unix ms
+	Stored  bool  // Pebble has the records of its items
+	over    bool  // it has ended, or was taken apart
+}
+
+const (
+	// StretchMost bounds the items of a stretch.
+	StretchMost = 128
+	// StretchBytes ends a stretch whose inputs are larger together.
+	StretchBytes = 64 << 10
+)
+
+func (x *LeaseRange) Len() int { return len(x.Cursors) }
+
+func (x *LeaseRange) RefOf(i int) record.TaskRef {
+	r := x.Ref
+	r.Shard += uint64(i)
+	return r
+}
+
+func (x *LeaseRange) FenceOf(i int) record.Fence {
+	f := x.Fence
+	f.Pos += uint32(i)
+	return f
+}
+
+func (x *LeaseRange) lease(i int) *dispatch.Lease {
+	return &dispatch.Lease{Ref: x.RefOf(i), Queue: x.Queue, Kind: x.Kind, GrantedMS: x.Granted, Stored: x.Stored}
+}
+
+func (x *LeaseRange) Task(i int) *job.Task {
+	return &job.Task{State: record.TaskStarted, Session: x.S.ID, Fence: x.FenceOf(i), ListCursor: x.Cursors[i]}
+}
+
+// Granted is how many leases this entry has given.
+func (t *Tx) Granted() int { return len(t.Result.Grants) + t.Extra }
+
+func (m *Env) KeepStretch(x *LeaseRange) {
+	step := record.TaskRef{Job: x.Ref.Job, Step: x.Ref.Step}
+	all := m.Stretches[step]
+	i, _ := findStretch(all, x.Ref.Shard)
+	m.Stretches[step] = slices.Insert(all, i, x)
+}
+
+func findStretch(all []*LeaseRange, shard uint64) (int, bool) {
+	return slices.BinarySearchFunc(all, shard, func(x *LeaseRange, shard uint64) int {
+		if x.Ref.Shard <= shard && shard < x.Ref.Shard+uint64(x.Len()) {
+			return 0
+		}
+		return cmp.Compare(x.Ref.Shard, shard)
+	})
+}
+
+// RangeOf finds the stretch that an item is in; nil: it is in none.
+func (m *Env) RangeOf(ref record.TaskRef) *LeaseRange {
+	if len(m.Stretches) == 0 {
+		return nil
+	}
+	all := m.Stretches[record.TaskRef{Job: ref.Job, Step: ref.Step}]
+	if i, ok := findStretch(all, ref.Shard); ok {
+		return all[i]
+	}
+	return nil
+}
+
+// LeaseAt finds a lease, one in a stretch too, or nil.
+func (m *Env) LeaseAt(session uint64, f record.Fence, ref record.TaskRef) *dispatch.Lease {
+	if x := m.RangeOf(ref); x != nil {
+		if i := int(ref.Shard - x.Ref.Shard); x.S.ID == session && x.FenceOf(i) == f {
+			return x.lease(i)
+		}
+		return nil
+	}
+	if s := m.Sessions[session]; s != nil && s.Leases[f] != nil && s.Leases[f].Ref == ref {
+		return s.Leases[f]
+	}
+	return nil
+}
+
+// ForgetStretch takes a stretch out of memory.
+func (m *Env) ForgetStretch(x *LeaseRange) {
+	x.over = true
+	step := record.TaskRef{Job: x.Ref.Job, Step: x.Ref.Step}
+	all := m.Stretches[step]
+	if len(all) == 1 {
+		delete(m.Stretches, step)
+		return
+	}
+	i, _ := findStretch(all, x.Ref.Shard)
+	m.Stretches[step] = slices.Delete(all, i, i+1)
+}
+
+// SplitRange makes of a stretch what its items would be if they had been granted one by one.
+func (t *Tx) SplitRange(x *LeaseRange) {
+	t.M.ForgetStretch(x)
+	t.M.Did.Visits += x.Len()
+	for i := range x.Cursors {
+		l := x.lease(i)
+		x.S.Leases[x.FenceOf(i)] = l
+		if x.Stored {
+			continue
+		}
+		t.KeepLease(x.S.ID, x.FenceOf(i), l)
+		t.NewTask(x.RefOf(i), x.Task(i)).Dirty = true
+	}
+}
+
+// SplitStepRanges does it for all stretches of a map.
+func (t *Tx) SplitStepRanges(id record.JobID, step uint32) {
+	for _, x := range slices.Clone(t.M.Stretches[record.TaskRef{Job: id, Step: step}]) {
+		t.SplitRange(x)
+	}
+}
+
+// SplitRanges does it for all that f chooses.
+func (t *Tx) SplitRanges(f func(*LeaseRange) bool) {
+	var all []*LeaseRange
+	// Order-independent: each range becomes its own leases and task records, at no cost to the
+	// budget.
+	for _, of := range t.M.Stretches {
+		for _, x := range of {
+			if f(x) {
+				all = append(all, x)
+			}
+		}
+	}
+	for _, x := range all {
+		t.SplitRange(x)
+	}
+}
+
+// flushStretches writes the items of those that came with this batch and still run.
+func (t *Tx) flushStretches() {
+	for _, x := range t.Stretches {
+		if x.over {
+			continue
+		}
+		for i := range x.Cursors {
+			t.setFinal(record.KeyTask(x.RefOf(i)), job.EncodeTask(x.Task(i)))
+		}
+		for i := range x.Cursors {
+			t.setFinal(record.KeyLease(x.S.ID, x.FenceOf(i)), dispatch.EncodeLease(x.lease(i)))
+		}
+		x.Stored = true
+	}
+	t.Stretches = t.Stretches[:0]
+}
+
+// EachGrant gives every lease a grant of its own.
+func EachGrant(grants []Grant) []Grant {
+	if !slices.ContainsFunc(grants, func(g Grant) bool { return g.Items != nil }) {
+		return grants
+	}
+	var all []Grant
+	for _, g := range grants {
+		items := g.Items
+		g.Items = nil
+		all = append(all, g)
+		for _, in := range items {
+			g.Fence.Pos++
+			g.Task.Shard++
+			g.Input = in
+			all = append(all, g)
+		}
+	}
+	return all
+}

@@ -1,0 +1,104 @@
+package txn
+
+import (
+	"sync"
+
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// sample returns where the current entry counts for a task, or nil if it does not count.
+func (t *Tx) sample(sp *job.StepPlan, ref record.TaskRef) *meter.Sample {
+	ms, m := &t.M.Meters, sp.Meter
+	if !ms.On || t.Index <= ms.After || m == nil {
+		return nil
+	}
+	if sp.KindOf(ref) != sp.Kind {
+		m = sp.MergeMeter
+	}
+	if t.Wall >= ms.EndMS || t.Wall < ms.EndMS-meter.SampleMS {
+		ms.Round, ms.EndMS = ms.Round+1, t.Wall-t.Wall%meter.SampleMS+meter.SampleMS
+	}
+	if m.Round == ms.Round {
+		return m.Sample
+	}
+	if len(ms.Samples) >= meter.MaxSamples {
+		m = &ms.Spill
+		if len(ms.Samples) > meter.MaxSamples {
+			return m.Sample
+		}
+	}
+	m.Sample, m.Round = &meter.Sample{Route: m.Route, WallMS: ms.EndMS - meter.SampleMS}, ms.Round
+	ms.Samples = append(ms.Samples, m.Sample)
+	return m.Sample
+}
+
+// MeterStart counts n attempts that begin now. The items of a map wait from the start of their step.
+func (t *Tx) MeterStart(j *job.Job, ref record.TaskRef, n uint32) {
+	if s := t.sample(&j.Plan.Steps[ref.Step], ref); s != nil {
+		seq := j.Steps[ref.Step].Seq
+		if int(ref.Step) < len(j.Groups) && j.Groups[ref.Step] != nil {
+			seq = j.Groups[ref.Step].Seq
+		}
+		s.Started += uint64(n)
+		s.Wait.Add(t.Now-meta.SinceMS(seq), n)
+	}
+}
+
+// MeterEnd counts n attempts that end now. Released, canceled and discarded attempts do not count.
+func (t *Tx) MeterEnd(j *job.Job, ref record.TaskRef, why job.End, grantedMS int64, n uint32) {
+	if why > job.EndWorkerLost {
+		return
+	}
+	if s := t.sample(&j.Plan.Steps[ref.Step], ref); s != nil {
+		if why == job.EndSuccess {
+			s.Succeeded += uint64(n)
+		} else {
+			s.Failed += uint64(n)
+		}
+		s.Run.Add(t.Now-grantedMS, n)
+	}
+}
+
+// Reading is what TakeReading returns.
+type Reading struct {
+	Index   uint64          // of the last entry that the samples include
+	Samples []*meter.Sample // since the previous reading, oldest first
+	// Queues has the waiting tasks of each queue that has any, under a Route without a task.
+	Queues map[meter.Route]int64
+	// Routes has the change in waiting tasks since the machine was opened, where there is one. The
+	// state counts by queue only, so BacklogView is needed to learn what waited before.
+	Routes  map[meter.Route]int64
+	Workers []Arrival
+}
+
+// Arrival is a live session that has declared a version.
+type Arrival struct {
+	Session            uint64
+	Namespace, Version string
+	WallMS             int64
+	Queues, Tasks      []string
+}
+
+// A release does not count as an attempt, so a task that workers always release is granted again
+// without end. Each node notes such tasks for `fanfold doctor`. The notes are not replicated state.
+
+const (
+	// RepeatedReleases is from how many releases in a row a task is noted.
+	RepeatedReleases = 10
+	MaxReleasedJobs  = 5
+)
+
+// ReleasedTask is a task whose latest RepeatedReleases attempts were all released.
+type ReleasedTask struct {
+	Job  record.JobID
+	Step string
+	AtMS int64 // wall time of the latest release, unix ms
+}
+
+type releases struct {
+	Mu    sync.Mutex
+	Tasks []ReleasedTask // one for each job, oldest first
+}

@@ -1,0 +1,155 @@
+package txn
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// An entry is a sequence of operations: timers, commands and grants. Apply notes which one it is
+// in, so that a panic can be attributed to it (remedy.go), and counts its work, so that an endless
+// loop becomes a panic.
+
+// Phase is the kind of an operation.
+type Phase uint8
+
+const (
+	PhaseEntry   Phase = iota // bookkeeping between operations
+	PhaseTimer                // n counts the entry's timers
+	PhaseCommand              // n is the command's position in the entry
+	PhaseChoose               // choosing the next task of queue n
+	PhaseGrant                // granting ref, which has sequence number n in its lane
+	PhaseCopy                 // speculative execution for the map ref
+)
+
+// Site identifies an operation within an entry. It is the same in every run of that entry.
+type Site struct {
+	Phase Phase
+	N     uint64
+	Ref   record.TaskRef
+}
+
+// operation is the operation in progress.
+type operation struct {
+	Site
+	Duty    record.Duty    // phaseTimer
+	Lane    *dispatch.Lane // phaseGrant
+	Granted int            // phaseGrant: the leases that the entry had given before
+	Focus   record.JobID   // set by an operation that goes through several jobs
+	Last    record.JobID   // the job that Tx.Job returned last
+
+	Quarantining *job.Job // nil outside a quarantine
+	Part         string   // of that quarantine; "" outside one
+
+	cost int // passed to Spend
+	idle int // look-ups since the last Spend, weighted
+}
+
+// The limits that stop an endless loop. They count what an operation does by the state alone, so
+// they do not depend on a clock or on a cache. Lowering one needs a new cluster version.
+const (
+	// maxOperationCost is about two minutes of work in the units of Spend. The watchdog ends a
+	// node after one minute, so no entry of an earlier version has reached it.
+	maxOperationCost = 1 << 27
+	// maxIdle stops a loop that calls Spent, Ascend or Job and never spends anything. It allows
+	// 131,072 scans in a row, which take less than a second.
+	maxIdle = 1 << 22
+	// scanWeight is what a scan or a budget check counts toward maxIdle. A job counts 1.
+	scanWeight = 32
+)
+
+const errEndless = "fsm: endless loop: the operation exceeded its work limit"
+
+func (t *Tx) Enter(s Site) { t.Op = operation{Site: s} }
+
+func (o *operation) spend(cost int) {
+	if cost > 0 {
+		o.idle = 0
+	}
+	if o.cost += cost; o.cost > maxOperationCost {
+		panic(errEndless)
+	}
+}
+
+func (o *operation) look(weight int) {
+	if o.idle += weight; o.idle > maxIdle {
+		panic(errEndless)
+	}
+}
+
+// AfterOperation calls Options.AfterOperation.
+func (t *Tx) AfterOperation(what string, id record.JobID) {
+	op, workflow := t.Op, ""
+	if j := t.Job(id); j != nil {
+		workflow = j.Plan.Graph.Name
+	}
+	t.Op = op
+	t.M.Opts.AfterOperation(what, id, workflow)
+}
+
+// DescribeCommand returns the name of a command and the job that it names, if any.
+func DescribeCommand(c *fsmpb.Command) (name string, id record.JobID) {
+	m := c.ProtoReflect()
+	field := m.WhichOneof(m.Descriptor().Oneofs().ByName("kind"))
+	if field == nil {
+		return "", id
+	}
+	switch body := m.Get(field).Message().Interface().(type) {
+	case interface{ GetTask() *fsmpb.TaskRef }:
+		id, _ = record.JobIDOf(body.GetTask().GetJob())
+	case interface{ GetJob() []byte }:
+		id, _ = record.JobIDOf(body.GetJob())
+	}
+	return string(field.Message().Name()), id
+}
+
+// TimerOwner says what the reference of a timer names.
+type TimerOwner uint8
+
+const (
+	OwnerOther TimerOwner = iota
+	ownerJob
+	OwnerStep // the timer exists only while a step of the job is in a certain state
+)
+
+// DescribeTimer returns the name of a timer kind, as incidents store it.
+func DescribeTimer(d record.Duty) (name string, owner TimerOwner) {
+	switch d {
+	case record.DutyTask:
+		return "retry timer", OwnerStep
+	case record.DutyStep:
+		return "delay timer", OwnerStep
+	case record.DutyLate:
+		return "signal timeout", OwnerStep
+	case record.DutyAttempt:
+		return "attempt timeout", OwnerStep
+	case record.DutyQueueWait:
+		return "queue wait timeout", OwnerStep
+	case record.DutyCopies:
+		return "speculative execution timer", OwnerStep
+	case record.DutyStart, record.DutyBegin, record.DutyUndo:
+		return "start timer", ownerJob
+	case record.DutyStartBy, record.DutyJobLimit:
+		return "job timeout", ownerJob
+	case record.DutyMany, record.DutyBind:
+		return "child job timer", ownerJob
+	case record.DutySignals:
+		return "signal delivery timer", ownerJob
+	case record.DutyPurge:
+		return "purge timer", ownerJob
+	case record.DutyTick, record.DutyRelease:
+		return "schedule timer", OwnerOther
+	case record.DutyRetain, record.DutyNeeded:
+		return "retention timer", OwnerOther
+	case record.DutyPurgeQueue:
+		return "queue purge timer", OwnerOther
+	case record.DutyBatch:
+		return "batch timer", OwnerOther
+	case record.DutyRedrive:
+		return "redrive timer", OwnerOther
+	case record.DutyNamespace:
+		return "namespace deletion timer", OwnerOther
+	}
+	return "timer", OwnerOther
+}

@@ -1,0 +1,102 @@
+package txn
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Notifies reports whether a feature is told that j has ended. It always is, unless j is being
+// quarantined and the feature has panicked in an earlier run. Users see the name.
+func (t *Tx) Notifies(j *job.Job, feature string) bool {
+	return t.Op.Quarantining != j || t.Runs(j.ID, feature)
+}
+
+// Runs begins a part of the quarantine of a job, and reports whether it is not omitted.
+func (t *Tx) Runs(id record.JobID, part string) bool {
+	t.Op.Part, t.Op.Last = part, id
+	if slices.Contains(t.Recovery.Find(t.Op.Site).Omit, part) {
+		return false
+	}
+	if t.M.Opts.AfterOperation != nil {
+		t.AfterOperation("quarantine: "+part, id)
+	}
+	return true
+}
+
+// EnterGrant begins the grant of the head of a lane, and returns its job.
+func (t *Tx) EnterGrant(l *dispatch.Lane, head window.Item) *job.Job {
+	t.Enter(Site{PhaseGrant, head.B, head.Ref})
+	t.Op.Lane, t.Op.Granted = l, t.Granted()
+	j := t.Job(head.Ref.Job)
+	if j.Quarantined() {
+		panic("fsm: task " + head.Ref.String() + " of a quarantined job is in a queue")
+	}
+	return j
+}
+
+// LeaveGrant ends it.
+func (t *Tx) LeaveGrant() {
+	if t.M.Opts.AfterOperation != nil {
+		t.AfterOperation("dispatch", t.Op.Ref.Job)
+	}
+	t.Op.Site = Site{}
+}
+
+// Recovery holds the remedies of one entry, in the order in which they were found.
+type Recovery struct {
+	Remedies  []*RecoveryAction
+	MaxGrants int // valid if limited
+	Limited   bool
+}
+
+type RecoveryAction struct {
+	Site
+	Cause   *Failure
+	What    string             // the operation, as incidents name it
+	Subject record.JobID       // the job that it is about; zero if there is none
+	Hunts   bool               // it must not be lost, so the jobs that it touches are suspects
+	Place   dispatch.LanePlace // phaseGrant
+
+	// What the next run does.
+
+	Jobs  []record.JobID // are quarantined first
+	Omit  []string       // parts that their quarantines leave out
+	Skip  bool           // the operation is left out
+	Pause bool           // the queue is paused
+
+	// The state of the search.
+
+	Suspects  []record.JobID // newest first
+	Together  bool
+	BadPart   string // the part of a quarantine that has panicked last
+	Exhausted bool   // no job is quarantined any more
+}
+
+// Find returns the remedy of an operation, or nil. It may be called on a nil recovery.
+func (r *Recovery) Find(s Site) *RecoveryAction {
+	if r == nil {
+		return nil
+	}
+	for _, one := range r.Remedies {
+		if one.Site == s {
+			return one
+		}
+	}
+	return nil
+}
+
+// StopsGrants reports whether the entry has given as many leases as it may.
+func (r *Recovery) StopsGrants(granted int) bool {
+	return r != nil && r.Limited && granted >= r.MaxGrants
+}
+
+// Failure is a panic that was caught.
+type Failure struct {
+	Op    operation
+	Value any
+	Stack string
+}

@@ -1,0 +1,83 @@
+package txn
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+func (m *Env) Serves(s *dispatch.Session, queue string) bool {
+	id, ok := m.Names.QueueIDs[[2]string{s.Namespace, queue}]
+	return ok && s.Group(id) != nil
+}
+
+// Offered reports whether a live session takes a kind of task from a queue.
+func (m *Env) Offered(k *dispatch.Kind, queue string) bool {
+	id, ok := m.Names.QueueIDs[[2]string{k.Namespace, queue}]
+	return ok && slices.ContainsFunc(m.Names.Queues[id].Slots, func(g *dispatch.SlotGroup) bool { return g.S.KindID[k.ID] })
+}
+
+// Declarations are the remembered defaults of all tasks. A value is immutable, so its address
+// identifies its content, and caches can be keyed by it.
+type Declarations struct {
+	Options map[[2]string]dag.Options // by namespace and task
+}
+
+// Any reports whether any task has defaults.
+func (d *Declarations) Any() bool { return len(d.Options) > 0 }
+
+// In returns the look-up for the tasks of one namespace.
+func (d *Declarations) In(namespace string) func(task string) (dag.Options, bool) {
+	return func(task string) (dag.Options, bool) {
+		o, ok := d.Options[[2]string{namespace, task}]
+		return o, ok
+	}
+}
+
+// Declarations returns the defaults as last applied. It is safe for concurrent use.
+func (m *Env) Declarations() *Declarations { return m.declarations.Load() }
+
+func (m *Env) DefaultsChanged(kinds []*dispatch.Kind) {
+	if len(kinds) == 0 {
+		return
+	}
+	for _, k := range kinds {
+		m.Names.TouchKind(k)
+	}
+	m.PublishDefaults(m.Declarations().Options, kinds)
+}
+
+// PublishDefaults publishes base, updated with the defaults of kinds.
+func (m *Env) PublishDefaults(base map[[2]string]dag.Options, kinds []*dispatch.Kind) {
+	next := make(map[[2]string]dag.Options, len(base))
+	maps.Copy(next, base)
+	for _, k := range kinds {
+		if name := [2]string{k.Namespace, k.Name}; k.Defaults == nil {
+			delete(next, name)
+		} else {
+			o, err := dag.ParseDefaults(k.Defaults)
+			record.Must(err)
+			next[name] = o
+		}
+	}
+	m.declarations.Store(&Declarations{next})
+}
+
+type ResolutionKey struct {
+	job.PlanKey
+	Unset string // JobOptions.no_defaults
+}
+
+// Resolution is the cached effect of the declarations on one submitted graph.
+type Resolution struct {
+	Key          ResolutionKey
+	Declarations *Declarations
+	Graph        *dag.Graph // nil: the submitted graph stays as it is
+	Encoded      []byte
+	Hash         record.GraphHash
+	JobTimeoutMS int64
+}

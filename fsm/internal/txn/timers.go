@@ -1,0 +1,201 @@
+package txn
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Some work cannot be done where its need arises, because the callers on the stack are still
+// looking at the job: starting the next run, or delivering buffered signals in order of arrival. A
+// plain timer costs a log entry and a millisecond each time. A prompt timer fires as soon as the
+// command or timer that set it returns, and as a plain timer only when the entry's budget is spent.
+
+// promptTimers is the list of the running operation. It is empty between operations, so it is no
+// state that a restart could lose.
+type promptTimers struct {
+	active bool
+	list   []window.Item
+}
+
+// SetPromptTimer arranges for duty d right after the running command or timer, or else in 1 ms.
+func (t *Tx) SetPromptTimer(d record.Duty, ref record.TaskRef) {
+	due := t.SetTimerSoon(d, ref)
+	if t.prompt.active {
+		t.prompt.list = append(t.prompt.list, window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+	}
+}
+
+// SetTimerSoon arranges for duty d in 1 ms, once, and returns the due time.
+func (t *Tx) SetTimerSoon(d record.Duty, ref record.TaskRef) (due int64) {
+	due = t.Now + 1
+	if key := record.KeyTimer(due, d, ref); t.Get(key) == nil {
+		t.SetNew(key, nil) // most are cleared before the next commit, and need no tombstone
+		t.M.Timers.Push(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+	}
+	return due
+}
+
+// WithPromptTimers runs a command or timer, and then the prompt timers that it has set.
+func (t *Tx) WithPromptTimers(op func()) {
+	if t.prompt.active {
+		op()
+		return
+	}
+	t.prompt.active = true
+	op()
+	for n := 0; n < len(t.prompt.list) && !t.Spent(); n++ {
+		i := t.prompt.list[n]
+		if due, d := int64(i.A), record.Duty(i.B); t.Get(record.KeyTimer(due, d, i.Ref)) != nil {
+			t.ClearTimer(due, d, i.Ref)
+			t.Spend(2 * KeyCost)
+			t.M.Hooks.Fire(t, d, i.Ref)
+		}
+	}
+	t.prompt = promptTimers{}
+}
+
+// What is left to the next entry, inside of a job. When a step ends, others begin, and some of these read their input at once: a map or
+// fold for the length of its list, a task for its partition. When a task dies, all others of its job are canceled. The naive way, to do
+// all of it, lets a thousand reports that share an entry read a thousand lists, or cancel a thousand large jobs: reports cannot wait
+// themselves (canWait). So once the entry's budget is used up, such a step stays BLOCKED with nothing to wait for, such a job RUNNING
+// with the step that ends it over, and a timer goes on with them.
+
+// DeferToNextEntry arranges for a job to go on in the next entry.
+func (t *Tx) DeferToNextEntry(j *job.Job) {
+	if due, at := t.Now+1, (record.TaskRef{Job: j.ID}); t.Get(record.KeyTimer(due, record.DutyBegin, at)) == nil {
+		t.SetTimer(due, record.DutyBegin, at)
+	}
+}
+
+// DropTimer removes a timer, which need not be there any more.
+func (t *Tx) DropTimer(key []byte) {
+	due, d, ref := record.ParseTimer(key)
+	if key[0] == record.TagWall {
+		t.TakeWallTimer(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+	} else {
+		t.ClearTimer(due, d, ref)
+	}
+}
+
+const (
+	timerWindow = 4096
+	// FireMax bounds the timers that one entry fires; what is left fires in the next.
+	FireMax = 1000
+	// FireWork bounds their work: the ticks that schedules step over, and the steps of the jobs that they make. After an
+	// outage a thousand schedules have hundreds of ticks each to look at. The duty that passes it is the last.
+	FireWork = 50_000
+)
+
+// SetTimer arranges for duty d. Times not after the machine's clock fire with the next entry.
+func (t *Tx) SetTimer(due int64, d record.Duty, ref record.TaskRef) {
+	t.Set(record.KeyTimer(due, d, ref), nil)
+	t.M.Timers.Push(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+}
+
+func (t *Tx) ClearTimer(due int64, d record.Duty, ref record.TaskRef) {
+	t.Del(record.KeyTimer(due, d, ref))
+	t.M.Timers.Remove(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+}
+
+func (t *Tx) firstTimer() (window.Item, bool) {
+	return t.M.Timers.First(func(after window.Item, n int) []window.Item {
+		return t.timersAfter(record.KeyTimer(int64(after.A), record.Duty(after.B), after.Ref), n)
+	})
+}
+
+// timersAfter reads up to n timers of an order after a key of it.
+func (t *Tx) timersAfter(key []byte, n int) (items []window.Item) {
+	t.AscendUncharged(append(key, 0), []byte{key[0] + 1}, n, func(k, _ []byte) {
+		due, d, ref := record.ParseTimer(k)
+		items = append(items, window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+	})
+	return items
+}
+
+func TimerKey(i window.Item, byWall bool) []byte {
+	if byWall {
+		return record.KeyWallTimer(int64(i.A), record.Duty(i.B), i.Ref)
+	}
+	return record.KeyTimer(int64(i.A), record.Duty(i.B), i.Ref)
+}
+
+// The machine has two times (engine/clock.go has where they come from). Every record, key and timer goes by the elapsed
+// time, Tx.Now, which only grows: what was set to take half an hour takes half an hour. The wall time is that and
+// State.AheadMS, which changes when the clocks of most members are set. It comes in in three places only:
+//
+//   - What a person has tied to a date waits for the wall clock: the ticks of schedules, the start of a job, the time by
+//     which it must have started. Their timers have an order of their own, so that a clock that is set moves none of them.
+//   - Views show every time as the wall clock tells it now. What happened an hour ago is an hour old, whatever was set since.
+//   - Filters by date are read the other way.
+//
+// The naive way, a single time that follows the wall clocks, either makes half an hour take no time at all when they are
+// set, or has to move each of a million timers then.
+//
+// Before version 2 both times are one, and all timers are in one order. Those that were set then stay there.
+
+// SetTimes takes the times of an entry. Whether the wall clock was set back is for the schedules.
+func (m *Env) SetTimes(t *Tx, e *fsmpb.Entry) {
+	before := m.State.Wall()
+	m.State.NowMS = max(m.State.NowMS, e.NowMs)
+	if t.Since(meta.VersionTwoClocks) && e.WallMs != 0 {
+		m.State.AheadMS = e.WallMs - e.NowMs
+	}
+	t.Now, t.Wall = m.State.NowMS, m.State.Wall()
+	if t.Wall < before {
+		m.Hooks.WallSetBack(t)
+	}
+}
+
+// SetWallTimer is SetTimer by the wall clock.
+func (t *Tx) SetWallTimer(due int64, d record.Duty, ref record.TaskRef) {
+	if !t.Since(meta.VersionTwoClocks) {
+		t.SetTimer(due, d, ref)
+		return
+	}
+	t.Set(record.KeyWallTimer(due, d, ref), nil)
+	t.M.WallTimers.Push(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+}
+
+// ClearWallTimer undoes SetWallTimer, also that of an earlier version.
+func (t *Tx) ClearWallTimer(due int64, d record.Duty, ref record.TaskRef) {
+	t.ClearTimer(due, d, ref)
+	if t.Since(meta.VersionTwoClocks) {
+		t.TakeWallTimer(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+	}
+}
+
+func (t *Tx) TakeWallTimer(i window.Item) {
+	t.Del(record.KeyWallTimer(int64(i.A), record.Duty(i.B), i.Ref))
+	t.M.WallTimers.Remove(i)
+}
+
+func (t *Tx) firstWallTimer() (window.Item, bool) {
+	return t.M.WallTimers.First(func(after window.Item, n int) []window.Item {
+		return t.timersAfter(record.KeyWallTimer(int64(after.A), record.Duty(after.B), after.Ref), n)
+	})
+}
+
+// DueTimer is the timer that is due for longest; ok is false when none is due.
+func (t *Tx) DueTimer() (i window.Item, byWall, ok bool) {
+	i, ok = t.firstTimer()
+	ok = ok && int64(i.A) <= t.Now
+	w, has := t.firstWallTimer()
+	if has && int64(w.A) <= t.Wall && (!ok || t.Wall-int64(w.A) > t.Now-int64(i.A)) {
+		return w, true, true
+	}
+	return i, false, ok
+}
+
+// NextDue is when the next timer is due, as elapsed time; 0 = none is set.
+func (t *Tx) NextDue() (due int64) {
+	if i, ok := t.firstTimer(); ok {
+		due = int64(i.A)
+	}
+	if w, ok := t.firstWallTimer(); ok {
+		due = meta.Sooner(due, max(1, t.M.State.Elapsed(int64(w.A))))
+	}
+	return due
+}

@@ -1,0 +1,429 @@
+package txn
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// LogEntry is one committed entry of the replicated log.
+type LogEntry struct {
+	Index, Term uint64
+	Data        []byte // EncodeEntry
+}
+
+// EndBatch has the current entry committed at once, so that it is never rolled back and replayed.
+func (t *Tx) EndBatch() { t.EndsBatch = true }
+
+func No(code refusal.Code, format string, args ...any) Answer {
+	return Answer{Refusal: refusal.New(code, format, args...)}
+}
+
+// Lookup finds the job that a command names.
+func (t *Tx) Lookup(id []byte) *job.Job {
+	if j, ok := record.JobIDOf(id); ok {
+		return t.Job(j)
+	}
+	return nil
+}
+
+func UnknownJob(id []byte) Answer {
+	if j, ok := record.JobIDOf(id); ok {
+		return No(refusal.CodeNotFound, "there is no job %s: it was never submitted, or was purged when its retention ended", j)
+	}
+	return No(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
+}
+
+// DropRange removes all data of a job by one range tombstone, and what this call has written of it.
+// The entry ends the batch (Apply), so that nothing reads below the tombstone.
+func (t *Tx) DropRange(id record.JobID) {
+	t.DropPrefix(record.KeyData(id, 0)[:17])
+	t.DropData(id, true)
+}
+
+// DropData notes that the data of a job was removed by a range: the whole of it, or that of a run.
+func (t *Tx) DropData(id record.JobID, whole bool) {
+	if t.dropped == nil {
+		t.dropped = make(map[record.JobID]bool)
+	}
+	t.dropped[id] = t.dropped[id] || whole
+	for _, h := range t.Held {
+		if h.Ref.Job == id {
+			h.Gone, h.Fresh = true, true
+		}
+	}
+}
+
+// NextSeq returns a new place at the end of every lane. The upper bits are the time in milliseconds
+// (SinceMS), so that a task's age needs no field.
+func (t *Tx) NextSeq() uint64 { return t.M.State.AdvanceSeq() }
+
+// Tx is the state between two commits: the store, overlaid by the write buffer and by the records
+// that are held in memory.
+type Tx struct {
+	M         *Env
+	Returned  bool                            // Apply has given Result away: others read it
+	Began     uint64                          // the index of the state before it
+	Worth     int                             // how many times batchChanges and batchBytes are worth a batch
+	refs      map[record.GraphHash]*graphRefs // counts that this call has read; nil: none yet
+	heldRefs  []*graphRefs                    // the same, in the order of reading
+	Work      int                             // of the timers that this entry has fired, see fireWork
+	Cost      int                             // of this entry, see EntryCost
+	Jobs      []*job.Job                      // touched
+	Loaded    []*job.Job                      // of these, new in the machine's cache
+	Tasks     map[record.TaskRef]*HeldTask
+	Held      []*HeldTask
+	Kept      int // of these, from before
+	Leases    []heldLease
+	Stretches []*LeaseRange         // granted since the last batch
+	Extra     int                   // leases of this entry beyond its Grants
+	dropped   map[record.JobID]bool // whose data is, or, false, that of a run; nil: none
+	prompt    promptTimers
+
+	Index  uint64
+	Now    int64  // elapsed time, unix ms: see wall.go
+	Wall   int64  // wall time, unix ms
+	Pos    uint32 // of the next fence in this entry
+	Result *Result
+
+	Retired int              // jobs that retention has purged or listed in this entry
+	Slow    []record.TaskRef // maps that may have slow items
+
+	HashRequest *fsmpb.HashState // of this entry, or nil
+	EndsBatch   bool             // see EndBatch
+	Miscounted  bool             // see RepairSoon
+
+	Op        operation
+	Journal   []LogEntry // applied since the last commit
+	Journaled int        // their bytes
+	Recovery  *Recovery  // nil unless this entry has panicked before
+	Incidents []Incident // of this entry
+}
+
+// HeldTask is a task record that this call has read or made.
+type HeldTask struct {
+	*job.Task
+	Ref   record.TaskRef
+	Fresh bool // there is no record in Pebble
+	Gone  bool // the record is to be removed
+}
+
+func (t *Tx) Get(key []byte) []byte {
+	t.M.Did.KeysRead++
+	if c := t.M.Writes.Find(key); c != nil {
+		return c.Value
+	}
+	if t.isDropped(key) {
+		return nil
+	}
+	b := t.M.Disk.Get(key)
+	t.M.Did.BytesRead += len(b)
+	return b
+}
+
+// isDropped reports whether a key, or all with a prefix, belongs to the data of a job that was removed by a range
+// in this entry. A job of the same id may come in the same entry, and must not find it.
+func (t *Tx) isDropped(key []byte) bool {
+	if t.dropped == nil || key[0] != record.TagData {
+		return false
+	}
+	whole, some := t.dropped[record.JobID(key[1:17])]
+	return whole || some && len(key) > 17 && bytes.IndexByte(record.PartsOfRun, key[17]) >= 0
+}
+
+func (t *Tx) MustGet(key []byte) []byte { return job.Present(t.Get(key), key) }
+
+func (t *Tx) Set(key, val []byte) { t.put(key, val, false) }
+
+// SetNew writes a key that was never written before, or not since it was deleted by setNew's
+// counterpart del: a sequence number or a fence is part of it.
+func (t *Tx) SetNew(key, val []byte) { t.put(key, val, true) }
+
+func (t *Tx) put(key, val []byte, fresh bool) {
+	if val == nil {
+		val = []byte{}
+	}
+	if t.M.floors.length[key[0]] != 0 {
+		t.M.floors.lower(key)
+	}
+	t.M.Did.KeysWritten++
+	t.M.Did.BytesWritten += len(val)
+	t.M.Writes.Set(key, val, fresh)
+}
+
+func (t *Tx) Del(key []byte) {
+	t.M.Did.KeysWritten++
+	t.M.Writes.Delete(key)
+}
+
+// setFinal is set for flush, after which nobody reads: the change comes after all others of the key, and need not be found.
+func (t *Tx) setFinal(key, val []byte) {
+	t.M.Did.KeysWritten++
+	t.M.Did.BytesWritten += len(val)
+	t.M.Writes.SetLast(key, val)
+}
+
+// Scan calls f for every key with the prefix, in order, this call's changes included, until f
+// returns false. f may change what it is called for. It is for rare commands (cancel, purge).
+func (t *Tx) Scan(prefix []byte, f func(key, val []byte) bool) {
+	type pair struct{ k, v []byte }
+	var all []pair
+	t.Ascend(prefix, record.PrefixEnd(prefix), 0, func(k, v []byte) {
+		all = append(all, pair{bytes.Clone(k), bytes.Clone(v)})
+	})
+	for _, p := range all {
+		if !f(p.k, p.v) {
+			return
+		}
+	}
+}
+
+// Ascend calls f for the keys in [low, high) in order, at most limit of them (0 = all), this call's
+// changes included; it looks at all of them. Key and value are valid only during the call.
+func (t *Tx) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
+	t.Op.look(scanWeight)
+	t.AscendUncharged(low, high, limit, f)
+}
+
+// AscendUncharged is Ascend for filling a cache, which must not count as work of the operation.
+func (t *Tx) AscendUncharged(low, high []byte, limit int, f func(key, val []byte)) {
+	own, visits := t.M.Writes.Between(low, high, limit)
+	t.M.Did.Visits += visits
+	n := 0
+	emit := func(k, v []byte) bool {
+		f(k, v)
+		n++
+		return limit == 0 || n < limit
+	}
+	more := true
+	t.ScanDisk(low, high, func(k, v []byte) bool {
+		for more && len(own) > 0 && own[0].Key < string(k) {
+			more = emit([]byte(own[0].Key), own[0].Value)
+			own = own[1:]
+		}
+		if more && t.M.Writes.Find(k) == nil {
+			more = emit(k, v)
+		}
+		return more
+	})
+	for _, c := range own {
+		if !more {
+			return
+		}
+		more = emit([]byte(c.Key), c.Value)
+	}
+}
+
+// ScanDisk calls f for the keys in [low, high) that Pebble has, but for those that this call removes. Data of jobs is
+// scanned job by job.
+func (t *Tx) ScanDisk(low, high []byte, f func(key, val []byte) bool) {
+	if t.isDropped(low) {
+		return
+	}
+	d := t.M.Disk
+	d.Did = &t.M.Did
+	skipped := t.M.Did.Skipped
+	d.Scan(low, high, func(k, v []byte) bool {
+		t.M.Did.KeysRead++
+		t.M.Did.BytesRead += len(v)
+		if c := t.M.Writes.Find(k); c != nil && c.Deleted {
+			return true
+		}
+		return f(k, v)
+	})
+	t.M.Store.NoteSkipped(t.M.Did.Skipped - skipped)
+}
+
+// Flush encodes the changed records that are held in memory into the write buffer.
+func (t *Tx) Flush() {
+	for _, j := range t.Jobs {
+		t.flushJob(j)
+	}
+	for _, h := range t.Held {
+		switch {
+		case !h.Gone && h.Dirty:
+			t.setFinal(record.KeyTask(h.Ref), job.EncodeTask(h.Task))
+		case h.Gone && !h.Fresh:
+			t.Del(record.KeyTask(h.Ref))
+		}
+	}
+	for _, l := range t.Leases {
+		if !l.Over {
+			t.setFinal(record.KeyLease(l.session, l.fence), dispatch.EncodeLease(l.Lease))
+		}
+	}
+	t.flushStretches()
+	t.flushRefs()
+	t.M.Hooks.Flush(t)
+	t.M.Names.FlushNames(t)
+}
+
+func (t *Tx) flushJob(j *job.Job) {
+	j.Listed = false
+	if j.Purged {
+		return // PurgeJob removed the keys
+	}
+	if j.Dirty {
+		t.setFinal(record.KeyJob(j.ID), j.Encode())
+		j.Dirty = false
+	}
+	for n := uint32(1); n < j.Blocks(); n++ {
+		if j.Far[n] {
+			t.setFinal(record.KeyBlock(j.ID, n), job.EncodeBlock(j.Block(n)))
+		}
+	}
+	j.Far = nil
+	for i := range j.Groups {
+		if g := j.Groups[i]; g != nil && g.Dirty {
+			t.setFinal(record.KeyGroup(j.ID, uint32(i)), g.Encode())
+			g.Dirty = false
+		}
+	}
+}
+
+// Job loads a job for reading and writing, or returns nil.
+func (t *Tx) Job(id record.JobID) *job.Job {
+	t.Op.look(1)
+	j := t.M.Jobs[id]
+	if j == nil {
+		if j = job.ReadJob(t, id); j == nil {
+			return nil
+		}
+		t.M.Jobs[id] = j
+		t.Loaded = append(t.Loaded, j)
+		t.M.Did.Steps += len(j.Steps)
+	}
+	if j.Purged {
+		return nil
+	}
+	t.Op.Last = id
+	if j.Plan == nil {
+		j.Plan = t.M.PlanOf(t, j.Graph, j.Namespace)
+		j.Bound = BoundID(&t.M.Names, j)
+	}
+	if !j.Listed {
+		j.Listed = true
+		t.Jobs = append(t.Jobs, j)
+	}
+	return j
+}
+
+// Group loads a map or fold step's group, or returns nil before the step has begun.
+func (t *Tx) Group(j *job.Job, step uint32) *job.Group {
+	if j.Groups == nil {
+		j.Groups = make([]*job.Group, len(j.Steps))
+	}
+	if j.Groups[step] == nil {
+		if b := t.Get(record.KeyGroup(j.ID, step)); b != nil {
+			j.Groups[step] = job.DecodeGroup(b)
+		}
+	}
+	return j.Groups[step]
+}
+
+// Task finds a task: in its job's record, or in one of its own. It returns nil when the task has
+// none: it was not made yet, or it is done.
+func (t *Tx) Task(j *job.Job, ref record.TaskRef) *job.Task {
+	if int(ref.Step) >= len(j.Steps) {
+		return nil
+	}
+	if j.Plan.Steps[ref.Step].Plain() {
+		if ref.Shard != 0 {
+			return nil
+		}
+		return &j.Steps[ref.Step].Task
+	}
+	if h := t.taskRecord(ref); h != nil {
+		return h.Task
+	}
+	return nil
+}
+
+func (t *Tx) taskRecord(ref record.TaskRef) *HeldTask {
+	if x := t.M.RangeOf(ref); x != nil {
+		t.SplitRange(x)
+	}
+	h, ok := t.Tasks[ref]
+	if !ok {
+		b := t.Get(record.KeyTask(ref))
+		if b == nil {
+			return nil
+		}
+		h = &HeldTask{Task: job.DecodeTask(b), Ref: ref}
+		t.Tasks[ref] = h
+		t.Held = append(t.Held, h)
+	}
+	if h.Gone {
+		return nil
+	}
+	return h
+}
+
+// TaskRefs lists the task records with a key prefix, this call's included, in order.
+func (t *Tx) TaskRefs(prefix []byte) []record.TaskRef {
+	seen := make(map[record.TaskRef]bool)
+	var refs []record.TaskRef
+	t.ScanDisk(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool {
+		ref := record.ParseTaskPart(k)
+		seen[ref] = true
+		refs = append(refs, ref)
+		return true
+	})
+	for _, h := range t.Held {
+		if !h.Gone && !seen[h.Ref] && bytes.HasPrefix(record.KeyTask(h.Ref), prefix) {
+			refs = append(refs, h.Ref)
+		}
+	}
+	slices.SortFunc(refs, record.TaskRef.Compare)
+	return refs
+}
+
+// NewTask makes a task record. Precondition: there is none.
+func (t *Tx) NewTask(ref record.TaskRef, tk *job.Task) *job.Task {
+	if h, ok := t.Tasks[ref]; ok {
+		h.Task, h.Gone = tk, false
+		return tk
+	}
+	h := &HeldTask{Task: tk, Ref: ref, Fresh: true}
+	t.Tasks[ref] = h
+	t.Held = append(t.Held, h)
+	return tk
+}
+
+// DropTask removes a task's record: the task is done.
+func (t *Tx) DropTask(ref record.TaskRef) {
+	if h := t.taskRecord(ref); h != nil {
+		h.Gone = true
+	}
+}
+
+// MarkChanged marks a job's status as changed.
+func (t *Tx) MarkChanged(j *job.Job) {
+	if j.Seen != t.Index {
+		j.Seen = t.Index
+		t.Result.Touched = append(t.Result.Touched, j.ID)
+	}
+}
+
+// Mark says that a task, and so its step's record, has changed.
+func (t *Tx) Mark(j *job.Job, ref record.TaskRef, tk *job.Task) {
+	tk.Dirty = true
+	if j.Plan.Steps[ref.Step].Plain() {
+		j.Touch(ref.Step)
+	}
+	t.MarkChanged(j)
+}
+
+// DropPrefix removes all keys with a prefix by one range tombstone, and what this call has written of them.
+// The entry ends the batch (Apply), so that nothing reads below the tombstone.
+func (t *Tx) DropPrefix(low []byte) {
+	t.M.Did.Visits += t.M.Writes.DeletePrefix(low)
+}
+
+// Since reports whether the cluster is at version v or later.
+func (t *Tx) Since(v uint32) bool { return t.M.State.Version >= v }

@@ -1,0 +1,147 @@
+package worker
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// CompleteItems stores the results of consecutive items of a map that one session was granted together. It does what a CompleteTask for each
+// would, or nothing.
+//
+// Refusals: CONFLICT (not all of the leases go on, or a result cannot be stored: report each item by itself), INVALID.
+func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
+	ref, ok := record.TaskRefOf(c.Task)
+	if !ok || len(c.Results) == 0 {
+		return txn.No(refusal.CodeInvalid, "a report must identify the job (16 bytes), the step and the shard, and have one result for each item")
+	}
+	size := 0
+	for _, doc := range c.Results {
+		if size += len(doc); len(doc) == 0 || size > job.InlineMax || len(c.Results) > txn.StretchMost {
+			return RefuseRange(ref)
+		}
+	}
+	fence := record.FenceOf(c.Fence)
+	if x := t.M.RangeOf(ref); x != nil && x.Ref == ref && x.Fence == fence && x.S.ID == c.Session && x.Len() == len(c.Results) {
+		return completeRange(t, x, c.Results)
+	}
+	for i := range c.Results {
+		if _, l := leaseOf(t, c.Session, nth(fence, i), nthItem(ref, i)); l == nil || l.Revoked {
+			return RefuseRange(ref)
+		}
+	}
+	var last txn.Answer
+	for _, one := range eachItem(c) {
+		last = CompleteTask(t, one.GetCompleteTask())
+	}
+	return last
+}
+
+func RefuseRange(ref record.TaskRef) txn.Answer {
+	return txn.No(refusal.CodeConflict, "the items from %s on cannot be completed together: report them one by one", ref)
+}
+
+func nth(f record.Fence, i int) record.Fence {
+	f.Pos += uint32(i)
+	return f
+}
+
+func nthItem(ref record.TaskRef, i int) record.TaskRef {
+	ref.Shard += uint64(i)
+	return ref
+}
+
+// eachItem is the commands that a CompleteItems stands for.
+func eachItem(c *fsmpb.CompleteItems) []*fsmpb.Command {
+	all := make([]*fsmpb.Command, len(c.Results))
+	for i, doc := range c.Results {
+		all[i] = &fsmpb.Command{Kind: &fsmpb.Command_CompleteTask{CompleteTask: &fsmpb.CompleteTask{
+			Session: c.Session,
+			Fence:   &fsmpb.Fence{Index: c.Fence.GetIndex(), Pos: c.Fence.GetPos() + uint32(i)},
+			Task:    &fsmpb.TaskRef{Job: c.Task.GetJob(), Step: c.Task.GetStep(), Shard: c.Task.GetShard() + uint64(i)},
+			Result:  &fsmpb.Value{Inline: doc},
+		}}}
+	}
+	return all
+}
+
+// EachReport has one command for each task in place of those that report several.
+func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command {
+	var all []*fsmpb.Command
+	for i, c := range cmds {
+		items := c.GetCompleteItems()
+		if items != nil && all == nil {
+			all = slices.Clone(cmds[:i])
+		}
+		if items != nil {
+			all = append(all, eachItem(items)...)
+		} else if all != nil {
+			all = append(all, c)
+		}
+	}
+	if all == nil {
+		return cmds
+	}
+	return all
+}
+
+// completeRange ends all items of a stretch with success.
+func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
+	j, n := t.Job(x.Ref.Job), uint32(x.Len())
+	t.M.ForgetStretch(x)
+	t.M.Leases -= int(n)
+	s, q := x.S, t.M.Names.Queues[x.Queue]
+	s.Group(x.Queue).Used -= n
+	q.Started -= uint64(n)
+	t.M.Names.TouchQueue(q)
+	t.M.Look(q)
+	if x.Stored {
+		for i := range x.Cursors {
+			t.Del(record.KeyTask(x.RefOf(i)))
+		}
+		for i := range x.Cursors {
+			t.Del(record.KeyLease(s.ID, x.FenceOf(i)))
+		}
+	}
+	by := job.Run{Number: 1, Round: j.Round, Session: s.ID, Worker: s.Worker, Began: x.Granted, Ended: t.Now}
+	size := 0
+	for i, doc := range results {
+		t.Set(record.KeyResult(x.RefOf(i)), job.EncodeResult(job.TaskResult{Fence: x.FenceOf(i), Value: job.Value{Inline: doc}, By: by}))
+		size += len(doc)
+	}
+	t.ChargeBytes(j, uint64(size))
+	t.M.State.Completions += uint64(n)
+	t.MeterEnd(j, x.Ref, job.EndSuccess, x.Granted, n)
+	t.MarkChanged(j)
+
+	g := t.Group(j, x.Ref.Step)
+	g.Held -= n
+	g.Ok += uint64(n)
+	g.Live -= n
+	g.Dirty = true
+	lease.QueueGroup(t, j, x.Ref.Step, g)
+	for _, d := range j.Plan.Graph.Dependents(dag.StepID(x.Ref.Step)) {
+		if j.Steps[d].State != record.TaskBlocked && workflow.Streams(t, j, uint32(d)) {
+			leavesDone(t, j, uint32(d), x.Ref.Shard, uint64(n))
+		}
+	}
+	workflow.GroupDone(t, j, x.Ref.Step, g)
+	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// leavesDone counts consecutive leaves of a fold, those of one parent at a time.
+func leavesDone(t *txn.Tx, j *job.Job, step uint32, first, n uint64) {
+	fanIn := uint64(j.Plan.Steps[step].Opts.FanIn)
+	for end := first + n; first < end; {
+		next := min(end, (first/fanIn+1)*fanIn)
+		workflow.ChildrenDone(t, j, step, dag.Node{Index: first}, uint32(next-first))
+		first = next
+	}
+}

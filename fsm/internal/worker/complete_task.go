@@ -1,0 +1,120 @@
+package worker
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// CompleteTask stores the result of an attempt and goes on: the slot is free, what waited for the task
+// is runnable, and both may be leased in this very entry. Proposed when a worker reports success.
+//
+// Refusals: STALE (the lease is over: another attempt has the task, or had it), CANCELED (the job has
+// ended; the slot is free now), TOO_LARGE, INVALID, NOT_FOUND (blob).
+// Again: the same fence with the same result is acknowledged as Duplicate, for the first reply may
+// have been lost.
+func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
+	ref, fence, s, l, refusal := Reported(t, c.Session, c.Fence, c.Task)
+	if refusal != nil {
+		return txn.Answer{Refusal: refusal}
+	}
+	if l == nil {
+		return lateResult(t, ref, fence, c.Result)
+	}
+	if l.Revoked {
+		lease.Drop(t, s, fence, l)
+		return Withdrawn(t, ref, fence, l)
+	}
+	j := t.Job(ref.Job)
+	v, r := payload.CheckValue(t, c.Result, ref.Job)
+	if r != nil {
+		// The lease stays: the worker has to say how the attempt ended.
+		return txn.Answer{Refusal: r}
+	}
+	lease.Drop(t, s, fence, l)
+	tk := t.Task(j, ref)
+	lease.CancelOtherAttempt(t, ref, tk, fence)
+	payload.SetResult(t, j, ref, job.TaskResult{Fence: fence, Value: v, By: lease.RunOf(t, tk, s, l)})
+	tk.Attempts++
+	tk.Session = 0
+	payload.DropSaved(t, ref, tk)
+	payload.Claim(t, v, j)
+	t.Charge(j, v)
+	t.M.State.Completions++
+	t.MeterEnd(j, ref, job.EndSuccess, l.GrantedMS, 1)
+	t.MarkChanged(j)
+	if j.Plan.Steps[ref.Step].Plain() {
+		workflow.StepDone(t, j, ref.Step)
+	} else {
+		lease.DecrementLeased(t, j, ref)
+		if j.Plan.Steps[ref.Step].Opts.CopySlow {
+			t.Group(j, ref.Step).SpentMS += uint64(t.Now - l.GrantedMS)
+		}
+		tk.SetState(ref, record.TaskSuccess)
+		workflow.ShardDone(t, j, ref)
+	}
+	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// Reported reads what every report names: the task, the fence, and the lease that it is under; l is nil
+// when that is over.
+func Reported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef, fence record.Fence, s *dispatch.Session, l *dispatch.Lease, r *refusal.Refusal) {
+	ref, ok := record.TaskRefOf(task)
+	if !ok {
+		return ref, fence, nil, nil, refusal.New(refusal.CodeInvalid, "a report must identify the job (16 bytes), the step and the shard")
+	}
+	fence = record.FenceOf(f)
+	s, l = leaseOf(t, id, fence, ref)
+	return ref, fence, s, l, nil
+}
+
+// leaseOf finds the lease that a report names, or nil.
+func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatch.Session, *dispatch.Lease) {
+	s := t.M.Sessions[id]
+	if s == nil {
+		return nil, nil
+	}
+	if x := t.M.RangeOf(ref); x != nil {
+		t.SplitRange(x)
+	}
+	if l := s.Leases[f]; l != nil && l.Ref == ref {
+		return s, l
+	}
+	return nil, nil
+}
+
+// lateResult answers a result whose lease is over. It changes nothing but the counters.
+func lateResult(t *txn.Tx, ref record.TaskRef, f record.Fence, p *fsmpb.Value) txn.Answer {
+	j := t.Job(ref.Job)
+	if j == nil {
+		return Stale(t, ref, f)
+	}
+	if b := j.ResultOf(t, ref); b != nil {
+		if r := job.DecodeResult(b); r.Fence == f {
+			if v, refusal := payload.CheckValue(t, p, ref.Job); refusal == nil && v.Equal(r.Value) {
+				t.M.State.Duplicates++
+				return txn.Answer{Job: ref.Job, Duplicate: true}
+			}
+		}
+	}
+	return Stale(t, ref, f)
+}
+
+func Stale(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
+	t.M.State.Stale++
+	return txn.No(refusal.CodeStale, "the lease %s of task %s is no longer valid: discard the result", f, ref)
+}
+
+// Withdrawn answers a report under a lease of which only the slot was left.
+func Withdrawn(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Lease) txn.Answer {
+	if l.Cause == job.CauseTimeout {
+		return Stale(t, ref, f)
+	}
+	return txn.No(refusal.CodeCanceled, "job %s has ended: the result is not needed", ref.Job)
+}

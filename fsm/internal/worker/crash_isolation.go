@@ -1,0 +1,124 @@
+package worker
+
+import (
+	"fmt"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// When a worker dies, any task that it held may have killed it. Counting a crash against all of
+// them kills the healthy ones along with the culprit, because they are dispatched together again.
+// Running every suspect alone would make recovery from a lost machine take hours.
+//
+// So all of them count a crash and run again as usual, until they have one run left. That run is a
+// trial (dispatch_trial.go), and a crash is fatal only if it points to one task. The price: a suspect waits
+// up to trialPatienceMS for its trial, and a culprit that is slow to crash, or that did not get its
+// trial in time, kills one worker more than its crash limit.
+
+const (
+	// minTrialMS is the shortest time for which a suspect has a worker to itself.
+	minTrialMS = 5_000
+	// crashBackoffStepMS rounds the backoff, so that thousands of suspects return in a few entries.
+	crashBackoffStepMS = 100
+)
+
+// crashBackoff is short, because most suspects are innocent. It spreads them out in time and lets a
+// supervisor restart the worker.
+var crashBackoff = dag.Retry{FirstMS: 500, CapMS: 2_000, JitterPercent: 80}
+
+// loss is what the leases of a lost session say about its cause.
+type loss struct {
+	atMS    int64
+	culprit record.Fence // the one attempt that can have caused it; zero: there is none
+	trial   record.Fence
+}
+
+// judge examines a lost session before its leases are dropped.
+func judge(t *txn.Tx, s *dispatch.Session, fences []record.Fence) loss {
+	v := loss{atMS: t.Now, trial: s.Host.Trial}
+	if s.Away && s.AwayMS > 0 {
+		v.atMS = s.AwayMS
+	}
+	if len(fences) != 1 && s.Leases[v.trial] == nil {
+		return v
+	}
+	var last []record.Fence
+	for _, f := range fences {
+		if l := s.Leases[f]; !l.Revoked {
+			t.Op.Focus = l.Ref.Job
+			j := t.Job(l.Ref.Job)
+			if limit := j.CrashLimit(l.Ref); limit > 1 && t.Task(j, l.Ref).Crashes+1 >= limit {
+				last = append(last, f)
+			}
+		}
+	}
+	// An earlier suspect that has outlived its trial may only be slower to crash this time.
+	if len(last) == 1 && (len(fences) == 1 || last[0] == v.trial) {
+		v.culprit = last[0]
+	}
+	return v
+}
+
+// suspect decides what becomes of a task whose worker was lost. Precondition: its crash limit is
+// above 1.
+func suspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, v loss) {
+	t.M.State.Crashes++
+	limit, convicted := j.CrashLimit(ref), v.culprit != record.Fence{}
+	trialMS := max(2*(v.atMS-l.GrantedMS), minTrialMS)
+	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}
+	next, counts := job.Suspected, false
+	switch {
+	case f == v.culprit:
+		lease.CancelOtherAttempt(t, ref, tk, f)
+		counts = true
+		e.Message = fmt.Sprintf("task %s crashed its worker %d times, which is its crash limit; the last time it ran in isolation, on worker %q: see that worker's log",
+			t.M.Names.Kinds[l.Kind].Name, tk.Crashes+1, s.Worker)
+	case convicted:
+		e.Message += "; another task crashed it, so this does not count"
+	case tk.Crashes+1 < limit:
+		counts = true
+		if tk.Crashes+2 == limit && 2*trialMS <= lease.TrialPatienceMS {
+			next = job.AwaitsTrial.WithTrial(trialMS)
+		}
+	default:
+		e.Message += " while it held other tasks too, so this does not count"
+		if f == v.trial || v.trial == (record.Fence{}) {
+			next = job.RequiresTrial.WithTrial(trialMS)
+		}
+	}
+	lease.KeepAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
+	if counts {
+		tk.Crashes++
+		if g := t.GroupOf(j, ref); g != nil {
+			g.Crash, g.Dirty = g.Crash+1, true
+		}
+	}
+	if f == v.culprit {
+		markDead(t, j, ref, tk, e)
+		return
+	}
+	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+		return
+	}
+	delay := crashBackoff.DelayMS(tk.Crashes, jitterSeed(j, ref)) / crashBackoffStepMS * crashBackoffStepMS
+	if f == v.trial {
+		delay = 1 // the prime suspect gets the next empty worker
+	}
+	lease.DecrementLeased(t, j, ref)
+	lease.EnterRetry(t, j, ref, tk, t.Now+delay)
+	tk.Suspicion = next
+}
+
+// skipTrial lets a suspect that has waited for trialPatienceMS run among other tasks.
+func skipTrial(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
+	lease.DequeueTask(t, j, ref, tk)
+	tk.Suspicion = job.Suspected
+	t.Mark(j, ref, tk)
+	lease.EnqueueTask(t, j, ref, tk)
+}

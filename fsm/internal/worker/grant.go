@@ -1,0 +1,160 @@
+package worker
+
+import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/window"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Granter leases the tasks that the dispatcher chooses.
+type Granter struct{ *txn.Tx }
+
+// grantMax limits the grants of one entry. The rest follow in the next.
+const grantMax = 2000
+
+func (t Granter) GrantedEnough() bool {
+	return t.Granted() >= grantMax || t.Spent() || t.Recovery.StopsGrants(t.Granted())
+}
+
+func (t Granter) Grant(from *dispatch.Lane, head window.Item, g *dispatch.SlotGroup) {
+	grantTask(t.Tx, t.EnterGrant(from, head), from, head, g)
+	t.LeaveGrant()
+}
+
+func (t Granter) GrantSome(q *dispatch.Queue, from *dispatch.Lane, head window.Item, g *dispatch.SlotGroup) {
+	if j := t.EnterGrant(from, head); !grantRange(t.Tx, q, j, head, g) {
+		grantTask(t.Tx, j, from, head, g)
+	}
+	t.LeaveGrant()
+}
+
+func (t Granter) BeginChoice(q *dispatch.Queue) {
+	t.Enter(txn.Site{Phase: txn.PhaseChoose, N: uint64(q.ID)})
+}
+
+func (t Granter) EndChoice() { t.Op.Site = txn.Site{} }
+
+func (t Granter) UpcomingFence() record.Fence { return record.Fence{Index: t.Index, Pos: t.Pos} }
+
+func (t Granter) TrialLengthMS(from *dispatch.Lane, head window.Item) int64 {
+	ms := t.Task(t.EnterGrant(from, head), head.Ref).Suspicion.TrialMS()
+	t.Op.Site = txn.Site{}
+	return ms
+}
+
+func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *dispatch.SlotGroup) {
+	t.Spend(txn.GrantCost)
+	ref := head.Ref
+	sp := &j.Plan.Steps[ref.Step]
+	var tk *job.Task
+	var input []byte
+	made := false
+	if ref.Shard == meta.GroupShard {
+		if g := t.Group(j, ref.Step); g.Left > 0 {
+			ref, tk = workflow.NextAgain(t, j, ref.Step, g)
+		} else if ref, tk, input, made = workflow.NextShard(t, j, ref.Step, g); !made {
+			return
+		}
+		lease.AddPending(t, j, sp, -1)
+	} else {
+		tk = t.Task(j, ref)
+		lease.DequeueTask(t, j, ref, tk)
+	}
+	tk.SetState(ref, record.TaskStarted)
+	tk.Session, tk.Fence, tk.Speculative = g.S.ID, lease.NextFence(t), job.Holder{}
+	t.Mark(j, ref, tk)
+	lease.StepStarted(t, j, ref)
+	t.M.Hooks.JobGranted(t, j)
+	lease.Create(t, j, ref, tk, job.Holder{tk.Session, tk.Fence}, g, from.Part)
+	lease.WatchSlow(t, j, ref.Step)
+	gr := lease.GrantOf(t, j, ref, tk)
+	gr.Input = input
+	gr.Large = input == nil && made
+	if input == nil {
+		gr.Input, gr.Stored = payload.GrantInput(t, j, ref)
+	}
+	t.Result.Grants = append(t.Result.Grants, gr)
+}
+
+func (t Granter) ReadLane(l *dispatch.Lane, after window.Item, n int) (items []window.Item) {
+	low := append(record.KeyRunnable(l.Queue, l.Kind, l.PartID(), l.Prio, after.B, after.Ref.Shard), 0)
+	t.AscendUncharged(low, record.PrefixEnd(record.KeyLane(l.Queue, l.Kind, l.PartID(), l.Prio)), n, func(k, v []byte) {
+		ref, _ := record.ParseRef(v)
+		items = append(items, window.Item{A: uint64(l.Prio), B: record.ParseRunnable(k).Seq, Ref: ref})
+	})
+	lease.Preload(t.Tx, items)
+	return items
+}
+
+// RangesPerPrefetch is how many stretches a session's room beyond its slots is for, at least: one is reported while others are worked on.
+var RangesPerPrefetch = new(uint32(8)) // a variable for tests
+
+// grantRange grants a session items of the map at the head of a lane, as many as may wait in it, and reports whether it did. What fills slots,
+// and all that limits and partitions have a say in, goes one by one.
+func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *dispatch.SlotGroup) bool {
+	if head.Ref.Shard != meta.GroupShard || g.S.Shared > 0 || g.Idle() > 0 || len(q.Parts) > 0 || t.M.TaskLimits > 0 || !t.Since(meta.VersionItems) {
+		return false
+	}
+	step := head.Ref.Step
+	sp, of := &j.Plan.Steps[step], t.Group(j, step)
+	most := min(uint64(max(g.Prefetch / *RangesPerPrefetch, 1)), txn.StretchMost, uint64(g.Free()), of.Limit-of.Next, uint64(of.MaxParallel(sp)-of.Live), uint64(grantMax-t.Granted()))
+	if most < 2 || of.Left > 0 || !sp.InStretches() {
+		return false
+	}
+	l, err := payload.OpenList(t, j, step)
+	if err != nil {
+		return false // the next grant says what is wrong with it
+	}
+	x := &txn.LeaseRange{Ref: record.TaskRef{Job: j.ID, Step: step, Shard: of.Next}, Fence: record.Fence{Index: t.Index, Pos: t.Pos}, S: g.S, Queue: q.ID, Kind: sp.Kind, Granted: t.Now,
+		Cursors: make([]dag.Cursor, 0, most)}
+	inputs := make([][]byte, 0, most)
+	for size := 0; len(inputs) < int(most) && size < txn.StretchBytes; {
+		input, next, more, err := l.Pass(of.Cursor, job.InlineMax, workflow.ChunkMax)
+		t.Spend(int(l.Taken() / txn.ReadPerCost))
+		if err != nil || !more || input == nil {
+			break // as above; a large one goes alone
+		}
+		x.Cursors, inputs = append(x.Cursors, of.Cursor), append(inputs, input)
+		of.Cursor = next
+		size += len(input)
+	}
+	n := uint32(len(inputs))
+	if n == 0 {
+		return false
+	}
+	t.Spend(txn.GrantCost * int(n))
+	t.Pos += n
+	of.Next += uint64(n)
+	of.Live += n
+	if of.Waiting() == 0 || of.Live >= of.MaxParallel(sp) {
+		lease.UnqueueGroup(t, j, step, of)
+	}
+	lease.AddPending(t, j, sp, -int64(n))
+	lease.StepStarted(t, j, x.Ref)
+	of.Held += n - 1
+	t.MarkChanged(j)
+	t.M.Hooks.JobGranted(t, j)
+
+	t.M.Leases += int(n)
+	g.Used += n
+	q.Started += uint64(n)
+	q.Begun += uint64(n)
+	t.MeterStart(j, x.Ref, n)
+	t.M.Names.TouchQueue(q)
+	t.M.State.Grants += uint64(n)
+	t.M.KeepStretch(x)
+	t.Stretches = append(t.Stretches, x)
+
+	gr := lease.GrantOf(t, j, x.Ref, x.Task(0))
+	gr.Input, gr.Items = inputs[0], inputs[1:]
+	t.Result.Grants = append(t.Result.Grants, gr)
+	t.Extra += len(gr.Items)
+	return true
+}

@@ -1,0 +1,129 @@
+package worker
+
+import (
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+const (
+	// AttributesMax is how many attributes a job may have, and AttributesBytes what they may have together: each change of a job writes them.
+	AttributesMax   = 32
+	AttributesBytes = 4 << 10
+	// ShownMax bounds what a job may show under one name, in bytes, and ShownNames under how many.
+	ShownMax   = 64 << 10
+	ShownNames = 16
+)
+
+// TellJob keeps what a task says of its job: attributes that it is found by, which are a part of its options, and what it shows to those who
+// follow it. Proposed for sdk.SetAttributes and View.Publish.
+//
+// Refusals: STALE, CANCELED, INVALID, as for SaveTask; TOO_LARGE.
+// Again: the same is there already, and changes nothing.
+func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
+	ref, fence, _, l, refused := Reported(t, c.Session, c.Fence, c.Task)
+	switch {
+	case !t.Since(meta.VersionSteer):
+		return txn.No(refusal.CodeInvalid, "job attributes and views need cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSteer)
+	case refused != nil:
+		return txn.Answer{Refusal: refused}
+	case l == nil || l.Revoked && l.Cause == job.CauseTimeout:
+		t.M.State.Stale++
+		return txn.No(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
+	case l.Revoked:
+		return txn.No(refusal.CodeCanceled, "job %s has ended%s: it can no longer publish attributes or views", ref.Job, refusal.Because(workflow.EndReason(t, ref.Job)))
+	}
+	j := t.Job(ref.Job)
+	all := maps.Clone(j.Opts.GetAttributes())
+	if all == nil {
+		all = make(map[string]string)
+	}
+	for name, value := range c.Attributes { // Order-independent: merges one map into another.
+		if value == "" {
+			delete(all, name)
+		} else {
+			all[name] = value
+		}
+	}
+	if r := CheckAttributes(all); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	if c.Show != "" {
+		if r := show(t, j, c.Show, c.Value); r != nil {
+			return txn.Answer{Refusal: r}
+		}
+	}
+	if !maps.Equal(all, j.Opts.GetAttributes()) {
+		var entries []string
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			e := protowire.AppendString(protowire.AppendTag(nil, 1, protowire.BytesType), name)
+			entries = append(entries, string(protowire.AppendString(protowire.AppendTag(e, 2, protowire.BytesType), all[name])))
+		}
+		j.SetOption(job.OptionAttributes, entries...)
+	}
+	t.MarkChanged(j)
+	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// CheckAttributes refuses attributes that a job may not have.
+func CheckAttributes(all map[string]string) *refusal.Refusal {
+	if len(all) > AttributesMax {
+		return refusal.New(refusal.CodeTooLarge, "the job would have %d attributes, the limit is %d: attributes are for searching; publish other data as a view", len(all), AttributesMax)
+	}
+	size := 0
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if !dag.ValidName(name) {
+			return refusal.New(refusal.CodeInvalid, "attribute %.64q: a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -", name)
+		}
+		size += len(name) + len(all[name])
+	}
+	if size > AttributesBytes {
+		return refusal.New(refusal.CodeTooLarge, "the job's attributes would have %d bytes, the limit is %d: attributes are for searching; publish other data as a view", size, AttributesBytes)
+	}
+	return nil
+}
+
+func keyShown(id record.JobID, name string) []byte {
+	return append(record.KeyData(id, record.PartShown), name...)
+}
+
+// show keeps a document that the job shows under a name.
+func show(t *txn.Tx, j *job.Job, name string, doc []byte) *refusal.Refusal {
+	k := keyShown(j.ID, name)
+	switch {
+	case !dag.ValidName(name):
+		return refusal.New(refusal.CodeInvalid, "view %.64q: a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -", name)
+	case len(doc) == 0 || len(doc) > ShownMax:
+		return refusal.New(refusal.CodeTooLarge, "view %s has %d bytes, but must have 1 to %d: publish a summary and a reference to the rest", name, len(doc), ShownMax)
+	case t.Get(k) == nil:
+		n := 0
+		t.Scan(record.KeyData(j.ID, record.PartShown), func([]byte, []byte) bool { n++; return true })
+		if n >= ShownNames {
+			return refusal.New(refusal.CodeTooLarge, "job %s already has %d views, the maximum: combine some of them", j.ID, n)
+		}
+	}
+	e := record.NewEncoder(16 + len(doc))
+	e.Int(t.Now)
+	e.Bytes(doc)
+	t.Set(k, e)
+	t.Spend(len(doc) / txn.WritePerCost)
+	j.HasViews, j.Dirty = true, true
+	return nil
+}
+
+// Shown is what a job shows under a name.
+type Shown struct {
+	Name string
+	AtMS int64
+	Doc  []byte
+}

@@ -1,0 +1,285 @@
+package worker
+
+import (
+	"fmt"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// CloseSession ends a session: its leases return to PENDING in this entry and are granted elsewhere
+// at once. Proposed by the engine when a worker has fallen silent for its TTL (lost: each lease counts
+// as a crash), or when a worker says goodbye (its leases are handed back). What a lost worker held beyond its slots
+// had not begun there, for it begins tasks in the order of their leases: it is handed back. Else a task that kills its
+// workers would take hundreds with it. A worker that has announced isolation gets the finer rules of suspect.go.
+//
+// Again: a session that is not there has been closed; nothing changes.
+func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
+	s := t.M.Sessions[c.Session]
+	if s == nil {
+		return txn.Answer{Session: c.Session}
+	}
+	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.S == s })
+	held := make(map[uint32]uint32) // by queue: looked up only
+	fences, suspects := s.Fences(), c.Lost && s.Isolate
+	var verdict loss
+	if suspects {
+		verdict = judge(t, s, fences)
+	}
+	for _, f := range fences {
+		l := s.Leases[f]
+		t.Op.Focus = l.Ref.Job
+		lease.Drop(t, s, f, l)
+		if l.Revoked {
+			continue
+		}
+		j := t.Job(l.Ref.Job)
+		tk := t.Task(j, l.Ref)
+		held[l.Queue]++
+		begun := s.Shared > 0 || held[l.Queue] <= s.Group(l.Queue).Slots
+		switch {
+		case suspects && j.CrashLimit(l.Ref) > 1:
+			suspect(t, j, l.Ref, tk, s, f, l, verdict)
+		case c.Lost && begun:
+			crashed(t, j, l.Ref, tk, s, f, l)
+		default:
+			handBack(t, j, l.Ref, tk, s, f, l)
+		}
+	}
+	t.Op.Focus, t.Op.Last = record.JobID{}, record.JobID{}
+	t.Del(record.KeySession(s.ID))
+	t.M.Detach(s)
+	if c.Lost {
+		t.M.State.SessionsLost++
+	}
+	t.Result.ClosedSessions = append(t.Result.ClosedSessions, s.ID)
+	return txn.Answer{Session: s.ID}
+}
+
+// crashed returns a task whose worker was lost to its place in the queue, or declares it dead: a task
+// that kills its workers must not wander through the fleet.
+func crashed(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+	t.M.State.Crashes++
+	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}
+	if tk.Crashes+1 >= j.Plan.Steps[ref.Step].Retry.CrashLimit {
+		lease.CancelOtherAttempt(t, ref, tk, f)
+		e.Message = fmt.Sprintf(t.StoredText(
+			"the worker crashed %d times while running this task, which is its crash limit (the last worker was %q); see that worker's log",
+			"the task lost its worker %d times, its crash limit (the last one was %q); see that worker's log"), tk.Crashes+1, s.Worker)
+	}
+	lease.KeepAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
+	tk.Crashes++
+	if g := t.GroupOf(j, ref); g != nil {
+		g.Crash, g.Dirty = g.Crash+1, true
+	}
+	if limit := j.Plan.Steps[ref.Step].Retry.CrashLimit; tk.Crashes >= limit {
+		markDead(t, j, ref, tk, e)
+		return
+	}
+	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+		return
+	}
+	lease.DecrementLeased(t, j, ref)
+	lease.MakePending(t, j, ref, tk)
+}
+
+// handBack returns an unfinished task to its place; no attempt is charged.
+func handBack(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+	t.M.State.Releases++
+	lease.KeepAttempt(t, ref, tk, s, f, l, job.EndReleased, nil)
+	lease.NoteRelease(t, j, ref, tk)
+	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+		return
+	}
+	lease.RestartRetryClock(t, tk, l)
+	lease.DecrementLeased(t, j, ref)
+	lease.MakePending(t, j, ref, tk)
+}
+
+// DrainSession stops grants to a session; what it holds goes on. Proposed when a worker shuts down.
+func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
+	s := t.M.Sessions[c.Session]
+	if s == nil {
+		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
+	}
+	s.Draining = true
+	t.Set(record.KeySession(s.ID), s.Encode())
+	return txn.Answer{Session: s.ID}
+}
+
+const (
+	queuesMax     = 1_000  // of a session
+	kindsMax      = 10_000 // of a session
+	labelsMax     = 64
+	sessionMinTTL = 1_000     // ms
+	sessionMaxTTL = 3_600_000 // ms
+)
+
+// OpenSession registers a worker and leases waiting tasks to it in the same entry. Proposed when a
+// worker connects.
+//
+// Refusals: INVALID, TOO_LARGE (too many names), TYPE_MISMATCH (a task of that name is in use with other types).
+// Again: the same nonce answers the living session.
+func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
+	if r := checkSession(t, c); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	if id, ok := t.M.Nonces[string(c.Nonce)]; ok {
+		return txn.Answer{Session: id}
+	}
+	var queues, kinds []string
+	for _, q := range c.Queues {
+		queues = append(queues, q.Queue)
+	}
+	for _, k := range c.Kinds {
+		kinds = append(kinds, k.Name)
+	}
+	if r := t.M.CheckNames(c.Namespace, queues, kinds); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	announces := c.Announce != nil && t.Since(meta.VersionAnnounce)
+	defaults, r := parseDefaults(c.Announce)
+	if r != nil && announces {
+		return txn.Answer{Refusal: r}
+	}
+	t.M.State.NextSession++
+	s := &dispatch.Session{
+		ID: t.M.State.NextSession, Namespace: c.Namespace, Worker: c.Worker, Kinds: c.Kinds, Labels: c.Labels,
+		OpenedMS: t.Now, TtlMS: c.TtlMs, Nonce: c.Nonce, Shared: c.Slots, Strict: c.Strict && c.Slots > 0,
+		Version: c.Version,
+	}
+	for _, q := range c.Queues {
+		s.Slots = append(s.Slots, &dispatch.SlotGroup{S: s, Queue: t.M.Names.Queue(c.Namespace, q.Queue).ID, Slots: q.Slots})
+	}
+	t.M.Attach(s)
+	for _, k := range c.Kinds {
+		t.M.UseTypes(t.M.Names.Kind(c.Namespace, k.Name), k.Types)
+	}
+	if announces {
+		announce(t, s, c.Announce, defaults)
+	}
+	t.Set(record.KeySession(s.ID), s.Encode())
+	t.M.State.SessionsOpened++
+	return txn.Answer{Session: s.ID}
+}
+
+func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
+	switch {
+	case !refusal.ValidName(c.Namespace):
+		return refusal.New(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
+	case len(c.Worker) > 255:
+		return refusal.New(refusal.CodeInvalid, "a worker name must be at most 255 bytes")
+	case c.Version != "" && !refusal.ValidName(c.Version):
+		return refusal.New(refusal.CodeInvalid, "a worker version must be at most 255 bytes, without control characters")
+	case len(c.Nonce) != 16:
+		return refusal.New(refusal.CodeInvalid, "a session's nonce has 16 bytes")
+	case len(c.Queues) == 0 || len(c.Queues) > queuesMax:
+		return refusal.New(refusal.CodeInvalid, "a worker must serve 1 to %d queues", queuesMax)
+	case len(c.Kinds) == 0 || len(c.Kinds) > kindsMax:
+		return refusal.New(refusal.CodeInvalid, "a worker must offer 1 to %d tasks: register them before Run", kindsMax)
+	case len(c.Labels) > labelsMax:
+		return refusal.New(refusal.CodeInvalid, "a worker can have at most %d labels", labelsMax)
+	case c.TtlMs < sessionMinTTL || c.TtlMs > sessionMaxTTL:
+		return refusal.New(refusal.CodeInvalid, "the lease TTL must be from %d to %d ms", sessionMinTTL, sessionMaxTTL)
+	}
+	var slots uint64
+	seen := make(map[string]bool)
+	for _, q := range c.Queues {
+		if !refusal.ValidName(q.Queue) || q.Slots == 0 || seen["q"+q.Queue] {
+			return refusal.New(refusal.CodeInvalid, "queue %q must be listed once, with at least one slot", q.Queue)
+		}
+		if c.Slots > 0 && q.Slots > dispatch.WeightMax {
+			return refusal.New(refusal.CodeInvalid, "queue %q: with shared slots, each queue needs a weight from 1 to %d", q.Queue, dispatch.WeightMax)
+		}
+		seen["q"+q.Queue] = true
+		slots += uint64(q.Slots)
+	}
+	if c.Slots > 0 {
+		slots = uint64(c.Slots)
+	}
+	if slots > dispatch.SlotsMax {
+		return refusal.New(refusal.CodeInvalid, "a worker can have at most %d slots: start more workers", dispatch.SlotsMax)
+	}
+	for _, k := range c.Kinds {
+		if !refusal.ValidName(k.Name) || seen["k"+k.Name] {
+			return refusal.New(refusal.CodeInvalid, "task %q must be registered once, with a name of 1 to 255 bytes", k.Name)
+		}
+		seen["k"+k.Name] = true
+		if r := t.M.CheckTypes(c.Namespace, k.Name, k.Types); r != nil {
+			return r
+		}
+	}
+	return nil
+}
+
+// SetConnected stops grants to a session whose connection has ended, and lets them go on when its worker is back. What it
+// holds goes on meanwhile. Proposed by the engine, from version2 on: granted to a program that has just ended, a task would
+// wait there until the session is closed, while the next program is idle.
+//
+// Refusals: NOT_FOUND (the session has ended).
+// Again: nothing changes.
+func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
+	s := t.M.Sessions[c.Session]
+	if s == nil {
+		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
+	}
+	if s.Away != c.Connected {
+		return txn.Answer{Session: s.ID}
+	}
+	s.Away, s.AwayMS = !c.Connected, 0
+	if s.Away && s.Isolate {
+		s.AwayMS = t.Now
+	}
+	t.Set(record.KeySession(s.ID), s.Encode())
+	t.M.Did.Visits += len(s.Slots)
+	for _, g := range s.Slots {
+		if q := t.M.Names.Queues[g.Queue]; !s.Away && q.Pending > 0 {
+			t.M.Look(q)
+		}
+	}
+	return txn.Answer{Session: s.ID}
+}
+
+// SetPrefetch says how many tasks of a queue a session may hold beyond its slots there. Proposed when a worker
+// measures that its tasks are done in less time than the next ones take to come (or no longer are). Where it
+// falls, what the session holds goes on: the worker hands back what it has not begun.
+//
+// Refusals: NOT_FOUND (the session has ended, or does not take from that queue), INVALID (its queues share slots,
+// or it would have more than slotsMax with it).
+// Again: the same number changes nothing.
+func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
+	s := t.M.Sessions[c.Session]
+	if s == nil {
+		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
+	}
+	var all uint64
+	var of *dispatch.SlotGroup
+	for _, g := range s.Slots {
+		if t.M.Names.Queues[g.Queue].Name == c.Queue {
+			of = g
+			all += uint64(c.Tasks)
+		} else {
+			all += uint64(g.Prefetch)
+		}
+		all += uint64(g.Slots)
+	}
+	switch {
+	case of == nil:
+		return txn.No(refusal.CodeNotFound, "session %d does not take tasks from queue %q", c.Session, c.Queue)
+	case s.Shared > 0:
+		return txn.No(refusal.CodeInvalid, "the queues of session %d share its slots, so it cannot prefetch", c.Session)
+	case all > dispatch.SlotsMax && c.Tasks > of.Prefetch:
+		return txn.No(refusal.CodeInvalid, "%d slots and prefetched tasks exceed the limit of %d", all, dispatch.SlotsMax)
+	case of.Prefetch != c.Tasks:
+		of.Prefetch = c.Tasks
+		t.M.Look(t.M.Names.Queues[of.Queue])
+		t.Set(record.KeySession(s.ID), s.Encode())
+	}
+	return txn.Answer{Session: s.ID}
+}

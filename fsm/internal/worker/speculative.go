@@ -1,0 +1,130 @@
+package worker
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+const (
+	// slowFactor is how many times the mean time of an item another one has to take.
+	slowFactor = 2
+	// copiesAmong bounds the live items among which is looked.
+	copiesAmong = 1_000
+)
+
+// FireCopies leaves the map to the end of the entry: only then is known which slots nobody else needs.
+func FireCopies(t *txn.Tx, ref record.TaskRef) {
+	g := t.Group(t.Job(ref.Job), ref.Step)
+	g.LookMS, g.Dirty = 0, true
+	t.Slow = append(t.Slow, ref)
+}
+
+// CopySlow looks at the maps whose time to do so has come.
+func CopySlow(t *txn.Tx) {
+	for _, ref := range t.Slow {
+		t.Enter(txn.Site{Phase: txn.PhaseCopy, Ref: ref})
+		j := t.Job(ref.Job)
+		if j == nil || j.State.Ended() || !mayCopy(t, j, ref.Step) {
+			continue
+		}
+		g := t.Group(j, ref.Step)
+		lease.LookNoMore(t, j, ref.Step, g) // a lease of this very entry may have set it
+		if next := copyItems(t, j, ref.Step, g); next > 0 && g.Waiting() == 0 {
+			lease.LookAgain(t, j, ref.Step, g, next)
+		}
+	}
+	t.Slow = t.Slow[:0]
+}
+
+// mayCopy reports whether a step is a running map with speculative execution. The job of the timer
+// may have been purged in this entry, and its ID reused for another graph.
+func mayCopy(t *txn.Tx, j *job.Job, step uint32) bool {
+	if int(step) >= len(j.Steps) || j.Plan.Steps[step].Plain() || j.Steps[step].State != record.TaskStarted {
+		return false
+	}
+	return j.Plan.Steps[step].Opts.CopySlow || !t.Since(meta.VersionReusedIDs)
+}
+
+// copyItems has slow items run a second time, and returns when to look again, 0 if the next lease decides.
+func copyItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int64) {
+	if 2*g.Ok < g.Total || g.Live > copiesAmong || t.Result.More || t.Spent() {
+		return t.Now + lease.SlowLeastMS
+	}
+	slow := max(slowFactor*int64(g.SpentMS/max(g.Ok, 1)), lease.SlowLeastMS)
+	retry := t.Now + max(slow/4, lease.SlowLeastMS)
+	t.Spend(int(g.Dead) / lease.DeadPerCost)
+	t.EachLive(j.ID, step, func(ref record.TaskRef, tk *job.Task) {
+		t.Spend(txn.StepCost)
+		if tk.State != record.TaskStarted || tk.Saves > 0 || tk.Speculative.Fence != (record.Fence{}) {
+			return
+		}
+		if t.M.Sessions[tk.Session].Host.Trial == tk.Fence { // a copy could crash a second worker
+			return
+		}
+		due := t.M.Sessions[tk.Session].Leases[tk.Fence].GrantedMS + slow
+		if due <= t.Now {
+			if copyItem(t, j, ref, tk) {
+				return
+			}
+			due = retry
+		}
+		if next == 0 || due < next {
+			next = due
+		}
+	})
+	return next
+}
+
+// copyItem leases an item a second time, if a slot is free for it.
+func copyItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
+	sp := &j.Plan.Steps[ref.Step]
+	q, k, part := t.M.Names.Queues[sp.Queue], t.M.Names.Kinds[sp.Kind], t.M.PartName(tk.Part)
+	if q.Paused || j.State == record.JobPaused && t.Since(meta.VersionFamily) || t.M.OverallLimits(q, k).Yes || t.M.PartitionLimits(q, k, part).Yes {
+		return false
+	}
+	g := copyTaker(t, q, txn.LaneKind(j, sp.Kind), tk.Session)
+	if g == nil {
+		return false
+	}
+	tk.Speculative = job.Holder{g.S.ID, lease.NextFence(t)}
+	t.Mark(j, ref, tk)
+	lease.Create(t, j, ref, tk, tk.Speculative, g, t.M.Parts[tk.Part])
+	gr := lease.GrantOf(t, j, ref, tk)
+	gr.Session, gr.Fence = tk.Speculative.Session, tk.Speculative.Fence
+	t.Result.Grants = append(t.Result.Grants, gr)
+	return true
+}
+
+// copyTaker chooses the session with the most idle slots, then the oldest. What makes an item slow is often its worker: that one gets the
+// copy only if there is no other.
+func copyTaker(t *txn.Tx, q *dispatch.Queue, kind uint32, has uint64) *dispatch.SlotGroup {
+	var best, same *dispatch.SlotGroup
+	others, most := false, uint32(0)
+	t.M.Did.Visits += len(q.Slots)
+	idle := func(g *dispatch.SlotGroup) uint32 {
+		if g.S.Shared > 0 || g.Free() == 0 {
+			return g.S.FreeShared()
+		}
+		return g.Idle()
+	}
+	for _, g := range q.Slots {
+		switch {
+		case !g.S.Offers(kind):
+		case g.S.ID == has:
+			same = g
+		default:
+			others = true
+			if n := idle(g); n > most {
+				best, most = g, n
+			}
+		}
+	}
+	if !others && same != nil && idle(same) > 0 {
+		return same
+	}
+	return best
+}

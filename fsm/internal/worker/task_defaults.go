@@ -1,0 +1,102 @@
+package worker
+
+import (
+	"bytes"
+	"cmp"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Announce applies the announcement of a worker whose session was opened before VersionAnnounce.
+// Later sessions bring it in OpenSession.
+//
+// Refusals: NOT_FOUND (the session has ended), INVALID.
+// Again: a session announces once; nothing changes.
+func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
+	s := t.M.Sessions[c.Session]
+	switch {
+	case !t.Since(meta.VersionAnnounce):
+		return txn.No(refusal.CodeInvalid, "announcing task defaults needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionAnnounce)
+	case s == nil:
+		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
+	case s.Announced:
+		return txn.Answer{Session: s.ID}
+	}
+	defaults, r := parseDefaults(c)
+	if r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	announce(t, s, c, defaults)
+	t.Set(record.KeySession(s.ID), s.Encode())
+	return txn.Answer{Session: s.ID}
+}
+
+func parseDefaults(c *fsmpb.Announce) (all []dag.Options, r *refusal.Refusal) {
+	if len(c.GetDefaults()) > kindsMax {
+		return nil, refusal.New(refusal.CodeInvalid, "a worker can announce the defaults of at most %d tasks", kindsMax)
+	}
+	for _, d := range c.GetDefaults() {
+		var o dag.Options
+		if string(d.Options) != "{}" {
+			var err error
+			if o, err = dag.ParseDefaults(d.Options); err != nil {
+				return nil, refusal.New(refusal.CodeInvalid, "the defaults of task %.255q are invalid: %v", d.Task, err)
+			}
+		}
+		all = append(all, o)
+	}
+	return all, nil
+}
+
+// announce remembers the defaults of the tasks that the session offers.
+func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.Options) {
+	s.Announced, s.Isolate = true, c.Isolate
+	m := t.M
+	current := m.Declarations()
+	var changed []*dispatch.Kind
+	for i, d := range c.Defaults {
+		id := m.Names.KindIDs[[2]string{s.Namespace, d.Task}]
+		if !s.KindID[id] {
+			continue
+		}
+		k, o := m.Names.Kinds[id], defaults[i]
+		old := current.Options[[2]string{s.Namespace, d.Task}]
+		home := cmp.Or(old.Queue, dag.DefaultQueue)
+		// A token that is limited to some queues must not divert a task that runs in another one.
+		if c.Scoped && !m.Serves(s, home) && m.Offered(k, home) {
+			continue
+		}
+		if o.Queue != "" && o.Queue != old.Queue && !m.Serves(s, o.Queue) {
+			if o.Queue = ""; old.Queue != "" && m.Offered(k, old.Queue) {
+				o.Queue = old.Queue
+			}
+		}
+		encoded := dag.EncodeDefaults(o)
+		if string(encoded) == "{}" {
+			encoded = nil
+		}
+		if !bytes.Equal(encoded, k.Defaults) {
+			k.Defaults = encoded
+			changed = append(changed, k)
+		}
+	}
+	m.DefaultsChanged(changed)
+}
+
+// ForgetDefaults drops the defaults of a namespace's tasks, except those of connected workers.
+func ForgetDefaults(t *txn.Tx, namespace string) {
+	var changed []*dispatch.Kind
+	for _, k := range t.M.Names.Kinds[1:] {
+		if k.Defaults != nil && k.Namespace == namespace && k.Sessions == 0 {
+			k.Defaults = nil
+			changed = append(changed, k)
+		}
+	}
+	t.M.DefaultsChanged(changed)
+}

@@ -1,0 +1,103 @@
+package workflow
+
+import (
+	"bytes"
+
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A parent stores the ID of each child (record.KeyChild), and a child stores its parent's ID, step
+// and item. Either job may be purged and its ID reused, so a link counts only if both ends agree.
+
+// childPage is how many links EachChild reads at once.
+const childPage = 128
+
+// Child returns the child job of a step or item, or nil if there is none or it was purged.
+func Child(t *txn.Tx, at record.TaskRef) *job.Job {
+	link := t.Get(record.KeyChild(at))
+	if link == nil {
+		return nil
+	}
+	c := t.Job(record.JobID(link))
+	if c == nil {
+		return nil
+	}
+	if place, _ := c.Place(); place != at && t.Since(meta.VersionFamily) {
+		return nil
+	}
+	return c
+}
+
+// Parent returns the parent of c and c's place in it. It returns nil if c has no parent, or if the
+// parent was purged, has continued as new or has replaced c.
+func Parent(t *txn.Tx, c *job.Job) (parent *job.Job, at record.TaskRef) {
+	at, ok := c.Place()
+	if !ok || !bytes.HasPrefix(t.Get(record.KeyChild(at)), c.ID[:]) {
+		return nil, at
+	}
+	return t.Job(at.Job), at
+}
+
+// EachChild calls f for the places of a job that have a link to a child, in order and starting at
+// from, until f returns false.
+func EachChild(t *txn.Tx, from record.TaskRef, f func(at record.TaskRef) bool) {
+	low, high := record.KeyChild(from), record.PrefixEnd(record.KeyData(from.Job, record.PartChild))
+	for {
+		page := make([]record.TaskRef, 0, childPage)
+		t.Ascend(low, high, childPage, func(k, _ []byte) { page = append(page, record.ParseChild(k)) })
+		for _, at := range page {
+			t.Spend(txn.KeyCost)
+			if !f(at) {
+				return
+			}
+		}
+		if len(page) < childPage {
+			return
+		}
+		low = append(record.KeyChild(page[childPage-1]), 0)
+	}
+}
+
+// CompensationOf returns the latest compensation job of j, or nil if there is none.
+func CompensationOf(t *txn.Tx, j *job.Job) *job.Job {
+	if u := job.UndoingOf(t, j.ID); u != nil && !u.By.IsZero() {
+		if by := t.Job(u.By); by != nil && bytes.Equal(by.Opts.UndoOf, j.ID[:]) {
+			return by
+		}
+	}
+	return nil
+}
+
+// AdvanceChildren makes a step look at its child jobs in the next entry.
+func AdvanceChildren(t *txn.Tx, step record.TaskRef) {
+	if due := t.Now + 1; t.Get(record.KeyTimer(due, record.DutyMany, step)) == nil {
+		t.SetTimer(due, record.DutyMany, step)
+	}
+}
+
+// ParentOf returns the job that submitted a child job, or nil if there is none any more. Job ids
+// can be reused after a purge; a job that is younger than the child is not its parent.
+func ParentOf(t *txn.Tx, child *job.Job) *job.Job {
+	return IfParent(t.Lookup(child.Opts.Parent), child)
+}
+
+// IfParent returns p, which has the id of the child's parent, if it is that parent.
+func IfParent(p, child *job.Job) *job.Job {
+	if i := child.Opts.ParentStep; p == nil || p.CreatedMS > child.CreatedMS || int(i) >= len(p.Steps) || !p.Plan.Steps[i].Step.Child() {
+		return nil
+	}
+	return p
+}
+
+// AttachedParent is ParentOf for a child job that is not detached.
+func AttachedParent(t *txn.Tx, child *job.Job) *job.Job { return IfAttached(ParentOf(t, child), child) }
+
+func IfAttached(p, child *job.Job) *job.Job {
+	if p != nil && !p.Plan.Steps[child.Opts.ParentStep].Opts.Detached {
+		return p
+	}
+	return nil
+}

@@ -1,0 +1,303 @@
+package workflow
+
+import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// activateMap begins a map step: it counts the items of its list and puts the group, one object
+// however many items there are, into its lane. Folds over the map that wait for nothing else begin
+// with it, so that they fold as results land.
+func activateMap(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
+	g := t.Group(j, ref.Step)
+	if g != nil {
+		activateStreams(t, j, ref.Step)
+		resumeGroup(t, j, sp, ref, g)
+		return
+	}
+	total, err := payload.Count(t, j, &sp.Step.Input)
+	if err != nil {
+		badInput(t, j, ref, err)
+		return
+	}
+	g = newGroup(t, j, ref.Step, &job.Group{Total: total, Limit: total})
+	restoreTuning(t, j, ref.Step, g)
+	activateStreams(t, j, ref.Step)
+	if total == 0 {
+		StepDone(t, j, ref.Step)
+		return
+	}
+	j.Steps[ref.Step].SetState(ref, record.TaskPending)
+	lease.QueueGroup(t, j, ref.Step, g)
+	lease.AddPending(t, j, sp, int64(total))
+}
+
+// streamsMax bounds the folds that take a map's results as they land: each of them costs something with every item. Where there are
+// more, those above it begin when the map is done, as other steps do.
+const streamsMax = 16
+
+// activateStreams begins the folds that take a map's results as they land.
+func activateStreams(t *txn.Tx, j *job.Job, step uint32) {
+	n := 0
+	for _, d := range j.Plan.Graph.Dependents(dag.StepID(step)) {
+		if !Streams(t, j, uint32(d)) || j.Steps[d].State != record.TaskBlocked {
+			continue
+		}
+		if n++; n > streamsMax && t.Since(meta.VersionEntryCost) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
+			continue
+		}
+		if t.Since(meta.VersionRerun) && !mayStream(t, j, step, uint32(d)) {
+			continue
+		}
+		activateFold(t, j, &j.Plan.Steps[d], j.Ref(uint32(d)))
+	}
+}
+
+// mayStream reports whether a fold can start together with its map. A fold without a group would
+// miss the items that a resumed map has already finished, so it waits for the whole map.
+func mayStream(t *txn.Tx, j *job.Job, mapStep, fold uint32) bool {
+	g := t.Group(j, mapStep)
+	return !j.LostRace(fold) && (t.Group(j, fold) != nil || g.Ok+g.Dead == 0)
+}
+
+// skipStreams skips the folds that were running over a map that was skipped: their remaining
+// inputs will never arrive.
+func skipStreams(t *txn.Tx, j *job.Job, step uint32) {
+	for _, d := range j.Plan.Graph.Dependents(dag.StepID(step)) {
+		s := j.Steps[d].State
+		if !j.State.Ended() && Streams(t, j, uint32(d)) && (s == record.TaskPending || s == record.TaskStarted) {
+			CancelAndSkipStep(t, j, uint32(d))
+		}
+	}
+}
+
+// Streams reports whether a step is a fold that takes a map's results as they land.
+func Streams(t *txn.Tx, j *job.Job, step uint32) bool {
+	return j.Plan.Graph.Streams(dag.StepID(step)) && len(j.Plan.Graph.Dependencies(dag.StepID(step))) == 1
+}
+
+// activateFold begins a fold step. Over a map its leaves come one by one (arrived); over a stored list
+// a cursor makes the leaf nodes, as in a map.
+func activateFold(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
+	stopBefore(t, j, ref.Step) // activateStreams comes here by itself
+	s := &j.Steps[ref.Step]
+	if g := t.Group(j, ref.Step); g != nil {
+		resumeGroup(t, j, sp, ref, g)
+		return
+	}
+	g := &job.Group{}
+	if Streams(t, j, ref.Step) && j.Steps[sp.Step.Input.StepID()].State != record.TaskSuccess {
+		g.Total = t.Group(j, uint32(sp.Step.Input.StepID())).Total
+	} else {
+		n, err := payload.Count(t, j, &sp.Step.Input)
+		if err != nil {
+			badInput(t, j, ref, err)
+			return
+		}
+		g.Total = n
+		if n > 0 {
+			g.Limit = g.Tree(&sp.Opts).Width(1)
+		}
+	}
+	newGroup(t, j, ref.Step, g)
+	s.SetState(ref, record.TaskPending)
+	j.Touch(ref.Step)
+	switch {
+	case g.Total == 0:
+		makeNode(t, j, sp, ref, g, dag.Node{Level: 1})
+	case g.Limit > 0:
+		lease.QueueGroup(t, j, ref.Step, g)
+		lease.AddPending(t, j, sp, int64(g.Limit))
+	}
+}
+
+func newGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *job.Group {
+	t.Group(j, step) // makes room
+	g.Seq = t.NextSeq()
+	g.Dirty = true
+	j.Groups[step] = g
+	return g
+}
+
+// resumeGroup goes on with the group of a retried job: canceled tasks and the one that failed run again.
+func resumeGroup(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef, g *job.Group) {
+	j.Steps[ref.Step].SetState(ref, record.TaskPending)
+	j.Touch(ref.Step)
+	g.Dirty = true
+	if sp.Opts.RunAll {
+		runAgain(t, j, ref.Step, g)
+	}
+	if w := g.Waiting(); w > 0 {
+		lease.AddPending(t, j, sp, int64(w))
+	}
+	if !sp.Opts.RunAll {
+		fatal := j.FailedAt
+		if t.Since(meta.VersionRerun) {
+			fatal = fatalTask(t, j, ref.Step, g)
+		}
+		t.EachTask(j.ID, ref.Step, func(r record.TaskRef, tk *job.Task) {
+			if tk.State == record.TaskCanceled || tk.State == record.TaskExpired || r == fatal {
+				tk.Attempts, tk.Crashes, tk.FirstLeaseMS = 0, 0, 0
+				g.Live++
+				lease.MakePending(t, j, r, tk)
+			}
+		})
+	}
+	lease.QueueGroup(t, j, ref.Step, g)
+	GroupDone(t, j, ref.Step, g)
+}
+
+// ChunkMax bounds an item that chunk makes of others, in bytes: four of the largest values.
+const ChunkMax = 4 * job.BlobMax
+
+// NextShard makes the record of the next shard of a group that is at the head of its lane, and
+// returns its input, nil when it is large. ok is false when the input list turned out to be damaged: the job has failed.
+func NextShard(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.TaskRef, tk *job.Task, input []byte, ok bool) {
+	sp := &j.Plan.Steps[step]
+	l, err := payload.OpenList(t, j, step)
+	if err == nil {
+		var more bool
+		tk = &job.Task{ListCursor: g.Cursor, Part: g.Part}
+		most := uint64(0)
+		if t.Since(meta.VersionEntryCost) {
+			most = ChunkMax
+		}
+		if input, g.Cursor, more, err = l.Pass(g.Cursor, job.InlineMax, most); err == nil && !more {
+			err = dag.ErrNotList
+		}
+		t.Spend(int(l.Taken() / txn.ReadPerCost))
+	}
+	if err != nil {
+		FailStep(t, j, j.Ref(step), &fsmpb.Error{Type: "fanfold.BadInput", Message: err.Error()})
+		return ref, nil, nil, false
+	}
+	shard := g.Next
+	if sp.Step.Kind == dag.StepFold {
+		shard = dag.Node{Level: 1, Index: g.Next}.Shard()
+	}
+	ref = record.TaskRef{Job: j.ID, Step: step, Shard: shard}
+	g.Next++
+	g.Live++
+	g.Dirty = true
+	t.NewTask(ref, tk).SetState(ref, record.TaskPending)
+	if g.Waiting() == 0 || g.Live >= g.MaxParallel(sp) {
+		lease.UnqueueGroup(t, j, step, g)
+	}
+	return ref, tk, input, true
+}
+
+// ShardDone counts a shard or node that succeeded, and tells the folds that wait for it.
+func ShardDone(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+	g := t.Group(j, ref.Step)
+	g.Ok++
+	ShardLeft(t, j, ref, g)
+	t.DropTask(ref)
+	NotifyFolds(t, j, ref)
+	GroupDone(t, j, ref.Step, g)
+}
+
+// ShardLeft counts a task out of its group's live ones.
+func ShardLeft(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group) {
+	g.Live--
+	g.Dirty = true
+	lease.QueueGroup(t, j, ref.Step, g)
+}
+
+// GroupDone ends the step when nothing of its group is left to do.
+func GroupDone(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+	sp := &j.Plan.Steps[step]
+	if j.State.Ended() || j.Steps[step].State.Ended() {
+		return
+	}
+	if sp.HasEnough(g) {
+		lease.CancelGroup(t, j, step, g, job.CauseNotNeeded)
+		StepDone(t, j, step)
+		return
+	}
+	if g.Live > 0 || g.Waiting() > 0 {
+		return
+	}
+	if sp.Step.Kind == dag.StepFold {
+		root := g.Tree(&sp.Opts).Root()
+		if j.ResultOf(t, record.TaskRef{Job: j.ID, Step: step, Shard: root.Shard()}) == nil {
+			return
+		}
+	}
+	lease.LookNoMore(t, j, step, g)
+	if sp.Opts.RunAll && g.Dead > g.Discarded {
+		itemsFailed(t, j, step, g)
+		return
+	}
+	StepDone(t, j, step)
+}
+
+// NotifyFolds tells whoever folds over a shard or node that it is there (or, dead and tolerated, will
+// never be): the node whose last child it is becomes a task.
+func NotifyFolds(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+	if j.Plan.Steps[ref.Step].Step.Kind == dag.StepFold {
+		childDone(t, j, ref.Step, dag.NodeOf(ref.Shard))
+		return
+	}
+	for _, d := range j.Plan.Graph.Dependents(dag.StepID(ref.Step)) {
+		if j.Steps[d].State != record.TaskBlocked && Streams(t, j, uint32(d)) {
+			childDone(t, j, uint32(d), dag.Node{Level: 0, Index: ref.Shard})
+		}
+	}
+}
+
+func childDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node) {
+	ChildrenDone(t, j, step, child, 1)
+}
+
+// ChildrenDone counts n children of one node of a fold, from the given one on; level 0 are the leaves.
+func ChildrenDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node, n uint32) {
+	sp, g := &j.Plan.Steps[step], t.Group(j, step)
+	if g == nil {
+		return
+	}
+	if j.Steps[step].State.Ended() {
+		t.MarkStep(j, step, job.MarkMissedItems)
+		return
+	}
+	tree := g.Tree(&sp.Opts)
+	if child.Level >= tree.Levels() {
+		return // the root
+	}
+	parent := dag.Node{Level: child.Level + 1, Index: child.Index / uint64(sp.Opts.FanIn)}
+	key := record.KeyNode(record.TaskRef{Job: j.ID, Step: step, Shard: parent.Shard()})
+	_, missing := tree.Children(parent)
+	if b := t.Get(key); b != nil {
+		missing = uint32(record.DecodeCount("fold node", b))
+	}
+	if missing -= n; missing > 0 {
+		t.Set(key, record.EncodeCount(uint64(missing)))
+		return
+	}
+	t.Del(key)
+	makeNode(t, j, sp, j.Ref(step), g, parent)
+}
+
+// makeNode makes a fold's node a task: its children are there.
+func makeNode(t *txn.Tx, j *job.Job, sp *job.StepPlan, step record.TaskRef, g *job.Group, n dag.Node) {
+	ref := step
+	ref.Shard = n.Shard()
+	g.Live++
+	g.Dirty = true
+	tk := t.NewTask(ref, &job.Task{})
+	lease.MakePending(t, j, ref, tk)
+}
+
+// badInput fails a job because a step's input is no list.
+func badInput(t *txn.Tx, j *job.Job, ref record.TaskRef, err error) {
+	t.MarkStep(j, ref.Step, job.MarkBegan)
+	FailStep(t, j, ref, &fsmpb.Error{
+		Type:    "fanfold.BadInput",
+		Message: "step " + j.Plan.Steps[ref.Step].Step.Name + t.StoredText(" needs a list: ", " goes over a list: ") + err.Error(),
+	})
+}

@@ -1,0 +1,143 @@
+package workflow
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// A map that runs all (dag.Options.RunAll) goes on when an item is dead, and fails when there is nothing left to run. A dead item keeps its
+// record, and the folds over the map wait for it. When the job is retried, the map's cursor goes over these records before it makes
+// further items: as many at a time as MaxParallel allows, while the rest waits as one object.
+
+// MaxFailedItems is how many items may fail before the map does so at once: canceling or retrying it goes over their records. A
+// variable for tests.
+var MaxFailedItems = new(uint64(100_000))
+
+const (
+	// failureKinds is how many different errors of items are counted apart.
+	failureKinds = 4
+	// failureText bounds each of them in the error of the step.
+	failureText = 150
+)
+
+// ItemFailed goes on after the death of an item.
+func ItemFailed(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group, e *fsmpb.Error) {
+	g.Dead++
+	print := job.Fingerprint(e)
+	if i := slices.IndexFunc(g.Failures, func(f job.ItemError) bool { return f.Print == print }); i >= 0 {
+		g.Failures[i].N++
+	} else if len(g.Failures) < failureKinds {
+		g.Failures = append(g.Failures, job.ItemError{Print: print, Shard: ref.Shard, N: 1})
+	}
+	ShardLeft(t, j, ref, g)
+	if g.Dead-g.Discarded >= *MaxFailedItems {
+		itemsFailed(t, j, ref.Step, g)
+		return
+	}
+	GroupDone(t, j, ref.Step, g)
+}
+
+// itemsFailed ends a job with a map that has dead items, unless the end of the job is left over already (endLater): a retry goes by the
+// task that was the first.
+func itemsFailed(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+	if j.Failed {
+		return
+	}
+	at := j.Ref(step)
+	lease.StepError(t, at, failuresOf(t, j, step, g))
+	if !DeferJobEnd(t, j, at, record.TaskDead) {
+		FailStep(t, j, at, nil)
+	}
+}
+
+// failuresOf sums up why items died. Its type is that of the most frequent error.
+func failuresOf(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.Error {
+	all := slices.Clone(g.Failures)
+	slices.SortStableFunc(all, func(x, y job.ItemError) int { return cmp.Compare(y.N, x.N) })
+	sum := &fsmpb.Error{}
+	others := g.Dead - g.Discarded
+	var parts []string
+	for i, f := range all {
+		e := lease.LastError(t, j, record.TaskRef{Job: j.ID, Step: step, Shard: f.Shard})
+		if i == 0 {
+			sum.Type = e.GetType()
+		}
+		others -= f.N
+		parts = append(parts, refusal.Truncate(cmp.Or(e.GetMessage(), e.GetType()), failureText))
+		if len(all) > 1 {
+			parts[i] += fmt.Sprintf(" (%d)", f.N)
+		}
+	}
+	if others > 0 {
+		parts = append(parts, fmt.Sprintf("other errors (%d)", others))
+	}
+	sum.Message = fmt.Sprintf("%d of %d items failed: %s", g.Dead-g.Discarded, g.Total, strings.Join(parts, "; "))
+	return sum
+}
+
+// runAgain has the items of a retried job that ended without a result run again.
+func runAgain(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+	g.ItemRetries = job.ItemRetries{}
+	t.SplitStepRanges(j.ID, step)
+	for _, ref := range t.TaskRefs(record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), step)) {
+		if h := t.Tasks[ref]; h == nil || !h.Gone {
+			g.Left++
+		}
+	}
+	t.Spend(txn.KeyCost * int(g.Left))
+	g.Dead = g.Discarded
+}
+
+// NextAgain makes the next of these items runnable, which is at the head of its lane.
+func NextAgain(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.TaskRef, tk *job.Task) {
+	if len(g.Page) == 0 {
+		g.Page = nextPage(t, j, step, g)
+	}
+	ref = record.TaskRef{Job: j.ID, Step: step, Shard: g.Page[0]}
+	g.Page = g.Page[1:]
+	tk = t.Task(j, ref)
+	tk.Attempts, tk.Crashes, tk.FirstLeaseMS, tk.Part = 0, 0, 0, g.Part
+	tk.SetState(ref, record.TaskPending)
+	g.Left--
+	g.From = ref.Shard + 1
+	if g.Left == 0 {
+		g.From = 0 // encode may leave it out: a replica that restarts would not have it
+	}
+	g.Live++
+	g.Dirty = true
+	if g.Waiting() == 0 || g.Live >= g.MaxParallel(&j.Plan.Steps[step]) {
+		lease.UnqueueGroup(t, j, step, g)
+	}
+	return ref, tk
+}
+
+// againPage is how many shards nextAgain looks up at once.
+const againPage = 1024
+
+// nextPage finds the next records from g.from on.
+func nextPage(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (shards []uint64) {
+	from := record.TaskRef{Job: j.ID, Step: step, Shard: g.From}
+	t.ScanDisk(record.KeyTask(from), record.PrefixEnd(record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), step)), func(k, _ []byte) bool {
+		ref := record.ParseTaskPart(k)
+		if h := t.Tasks[ref]; h == nil {
+			shards = append(shards, ref.Shard)
+		}
+		return len(shards) < againPage
+	})
+	for _, h := range t.Held {
+		if !h.Gone && h.Ref.Job == j.ID && h.Ref.Step == step && h.Ref.Shard >= g.From {
+			shards = append(shards, h.Ref.Shard)
+		}
+	}
+	slices.Sort(shards)
+	return shards[:min(len(shards), againPage)]
+}

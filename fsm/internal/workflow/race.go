@@ -1,0 +1,194 @@
+package workflow
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// isReady reports whether a step can begin: what it needs is done, or as much of it as it takes.
+func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
+	s, step := &j.Steps[i], j.Plan.Steps[i].Step
+	if s.Waiting == 0 || step.Kind != dag.StepSome || s.State.Ended() {
+		return s.Waiting == 0 && !step.Finally // windDown starts those
+	}
+	for c := range step.When {
+		if !step.When[c].Of.Ready(func(d dag.StepID) bool { return job.Done(j.Steps[d].State) }) {
+			return false
+		}
+	}
+	t.M.Did.Steps += len(step.Input.Any)
+	there, open := j.RaceValues(i)
+	return len(there) >= step.Enough() || len(there)+open < step.Enough()
+}
+
+// decideRace ends a step of the kind some with the values that are there.
+func decideRace(t *txn.Tx, j *job.Job, i uint32) {
+	step := j.Plan.Steps[i].Step
+	there, _ := j.RaceValues(i)
+	if len(there) < step.Enough() {
+		FailStep(t, j, j.Ref(i), tooFew(step, len(there)))
+		return
+	}
+	there = there[:step.Enough()]
+	t.FlushGroups(j)
+	w := &job.CappedBuffer{Max: job.BlobMax}
+	w.Buf = append(w.Buf, `{"values":[`...)
+	var err error
+	for n, at := range there {
+		if n > 0 {
+			w.Buf = append(w.Buf, ',')
+		}
+		if err == nil {
+			err = dag.Render(w, &step.Input.Any[at], t.SourceFor(j, t))
+		}
+	}
+	w.Buf = append(w.Buf, `],"of":[`...)
+	for n, at := range there {
+		if n > 0 {
+			w.Buf = append(w.Buf, ',')
+		}
+		w.Buf = strconv.AppendInt(w.Buf, int64(at), 10)
+	}
+	t.Spend(len(w.Buf) / txn.ReadPerCost)
+	if err != nil {
+		FailStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadInput", Message: "step " + step.Name + " takes the first values that are there: " + err.Error()})
+		return
+	}
+	CompleteWait(t, j, i, append(w.Buf, "]}"...))
+}
+
+func tooFew(s *dag.Step, n int) *fsmpb.Error {
+	return &fsmpb.Error{Type: "fanfold.TooFew", Message: "step " + s.Name + " needs " + strconv.Itoa(s.Enough()) + " of " + strconv.Itoa(len(s.Input.Any)) +
+		" values, and only " + strconv.Itoa(n) + " can be had"}
+}
+
+// races looks whether steps of the kind some have enough now that a step is over.
+func races(t *txn.Tx, j *job.Job, over uint32) {
+	if !j.Plan.Graph.Races() {
+		return
+	}
+	if j.Plan.Steps[over].Step.Kind == dag.StepSome {
+		cancelRaceLosers(t, j, over)
+	}
+	for _, d := range j.Plan.Graph.Dependents(dag.StepID(over)) {
+		i := uint32(d)
+		switch s := &j.Steps[i]; {
+		case j.State.Ended():
+			return
+		case s.Waiting == 0 || s.State != record.TaskBlocked || !isReady(t, j, i):
+		case t.Spent():
+			t.DeferToNextEntry(j)
+		case !Skip(t, j, i):
+			Activate(t, j, i)
+		}
+	}
+}
+
+// cancelRaceLosers cancels what nobody needs now that a step of the kind some is over. What has not begun is skipped when its turn comes (needless).
+func cancelRaceLosers(t *txn.Tx, j *job.Job, race uint32) {
+	for i := range race {
+		s := &j.Steps[i]
+		if j.State.Ended() {
+			return
+		}
+		if s.State.Ended() || s.State == record.TaskBlocked || !j.LostRace(i) {
+			continue
+		}
+		CancelAndSkipStep(t, j, i)
+	}
+	if !j.State.Ended() && j.Plan.Graph.Compensable() {
+		t.M.Hooks.RaceDecided(t, j)
+	}
+}
+
+// leaveRunning marks the steps that a race which is about to end must not cancel, and unmarks the
+// others in its branches. It runs before the race has its state, so needless still reports what
+// other races have decided.
+func leaveRunning(t *txn.Tx, j *job.Job, race uint32, how record.TaskState) {
+	g := j.Plan.Graph
+	won := how == record.TaskSuccess
+	if won && g.Steps[race].Options.LetRun {
+		return
+	}
+	var left []dag.StepID
+	letRun := func(s dag.Step) bool { return s.Options.LetRun }
+	if slices.ContainsFunc(g.Steps[:race], letRun) {
+		history := t.History(j)
+		if won {
+			history[race].Succeeded, history[race].Winners = true, job.Winners(t.SourceFor(j, t), j.Ref(race))
+		}
+		left = slices.DeleteFunc(g.LeftRunning(dag.StepID(race), history), func(d dag.StepID) bool { return j.LostRace(uint32(d)) })
+	}
+	for i := range race {
+		if s := &j.Steps[i]; s.Marked(job.MarkLeftRunning) && g.InRace(dag.StepID(i), dag.StepID(race)) {
+			s.Marks &^= job.MarkLeftRunning
+			j.Touch(i)
+		}
+	}
+	for _, d := range left {
+		t.MarkStep(j, uint32(d), job.MarkLeftRunning)
+	}
+}
+
+// CancelAndSkipStep cancels a step that has begun, or waits for its delay, and skips it.
+func CancelAndSkipStep(t *txn.Tx, j *job.Job, i uint32) {
+	s, ref := &j.Steps[i], j.Ref(i)
+	t.Spend(txn.StepCost)
+	DropDelay(t, j, i)
+	if j.Plan.Steps[i].Plain() {
+		lease.CancelTask(t, j, ref, &s.Task, job.CauseNotNeeded)
+	} else {
+		if g := t.Group(j, i); g != nil {
+			lease.CancelGroup(t, j, i, g, job.CauseNotNeeded)
+		}
+		s.SetState(ref, record.TaskCanceled)
+		s.Due = 0
+	}
+	FinishStep(t, j, i, record.TaskSkipped)
+}
+
+// judgeWaits tells the features, for each signal wait that succeeded in the region of a race that
+// is being decided, whether the decision interrupts the work that its signal started.
+func judgeWaits(t *txn.Tx, j *job.Job, race uint32) {
+	g := j.Plan.Graph
+	step := g.Step(dag.StepID(race))
+	if !g.Listens() || step.Options.LetRun {
+		return
+	}
+	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
+	seen := map[dag.StepID]bool{}
+	var visit func(d dag.StepID, interrupted bool)
+	visit = func(d dag.StepID, interrupted bool) {
+		if seen[d] || !g.InRace(d, dag.StepID(race)) {
+			return
+		}
+		seen[d] = true
+		t.Spend(1)
+		if g.Step(d).Kind == dag.StepSignal && j.Steps[d].State == record.TaskSuccess {
+			t.M.Hooks.WaitJudged(t, j, uint32(d), race, interrupted)
+		}
+		for _, dep := range g.Dependencies(d) {
+			visit(dep, interrupted)
+		}
+	}
+	values := step.Input.Any
+	there, _ := j.RaceValues(race)
+	for _, n := range there[:step.Enough()] {
+		values[n].EachStep(func(d dag.StepID) { visit(d, false) })
+	}
+	for n := range values {
+		if !values[n].Lacks(skipped) {
+			values[n].EachStep(func(d dag.StepID) { visit(d, true) })
+		}
+	}
+	for _, d := range g.Dependencies(dag.StepID(race)) { // branches that failed keep their signals
+		visit(d, false)
+	}
+}

@@ -1,0 +1,55 @@
+package workflow
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+func KeyTuning(step record.TaskRef) []byte {
+	return append(job.KeyInputOverride(step.Job, step.Step), 't')
+}
+
+// restoreTuning gives a new group the settings that clearGroup has kept.
+func restoreTuning(t *txn.Tx, j *job.Job, i uint32, g *job.Group) {
+	if j.Steps[i].Epoch == 0 && !j.InputChanged {
+		return
+	}
+	if b := t.Get(KeyTuning(j.Ref(i))); b != nil {
+		g.Tuned = job.DecodeGroup(b).Tuned
+		t.Del(KeyTuning(j.Ref(i)))
+	}
+}
+
+// SkipGroup records whether a map or fold that began was skipped, so that expressions do not take
+// its partial results for its result.
+func SkipGroup(t *txn.Tx, j *job.Job, i uint32, skipped bool) {
+	if g := t.GroupOf(j, j.Ref(i)); g != nil && g.Skipped != skipped {
+		g.Skipped, g.Dirty = skipped, true
+	}
+}
+
+// fatalTask returns the task whose death stopped a group, if there is one. Other dead tasks were
+// tolerated and stay dead.
+func fatalTask(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (fatal record.TaskRef) {
+	if g.Fatal > 0 {
+		fatal = record.TaskRef{Job: j.ID, Step: step, Shard: g.Fatal - 1}
+		g.Fatal = 0
+		return fatal
+	}
+	// Below VersionRerun a group did not record it. It is the one dead task that is not counted.
+	var dead uint64
+	var last record.Fence
+	t.EachTask(j.ID, step, func(ref record.TaskRef, tk *job.Task) {
+		if tk.State != record.TaskDead {
+			return
+		}
+		if dead++; tk.Fence.Index >= last.Index {
+			fatal, last = ref, tk.Fence
+		}
+	})
+	if dead <= g.Dead-g.Discarded {
+		return record.TaskRef{}
+	}
+	return fatal
+}

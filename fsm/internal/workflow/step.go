@@ -1,0 +1,249 @@
+package workflow
+
+import (
+	"cmp"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Start begins a job, or a retried one, or waits for its time: every step without an unfinished
+// dependency becomes runnable.
+func Start(t *txn.Tx, j *job.Job) {
+	due := MayStart(t, j)
+	if !due {
+		awaitStart(t, j)
+	} else if t.M.Hooks.JobDue(t, j) {
+		return // the end of another job starts it
+	}
+	t.M.Did.Steps += len(j.Steps)
+	t.SpendJob(j)
+	for i := range j.Steps {
+		s := &j.Steps[i]
+		switch {
+		case j.State.Ended():
+			return // a bad input ended it
+		case s.State != record.TaskBlocked && s.State != record.TaskScheduled || !isReady(t, j, uint32(i)):
+		case due && j.Decides(uint32(i)) && t.Spent():
+			s.Due = 0 // it waits for no time any more
+			j.Touch(uint32(i))
+			t.DeferToNextEntry(j)
+		case due:
+			if !Skip(t, j, uint32(i)) && !delayAgain(t, j, uint32(i)) && !deferStep(t, j, uint32(i)) {
+				Activate(t, j, uint32(i))
+			}
+		case s.State == record.TaskBlocked:
+			s.SetState(j.Ref(uint32(i)), record.TaskScheduled)
+			s.Due = j.NotBefore
+			j.Touch(uint32(i))
+		}
+	}
+	if due && finishRun(t, j) && !(j.State.Ended() && t.Since(meta.VersionExactCounts)) { // its last step may have ended it; until version 3 such a job was counted twice
+		succeed(t, j)
+	}
+}
+
+// Activate makes a step runnable: its dependencies are done, or it is a fold that streams.
+func Activate(t *txn.Tx, j *job.Job, i uint32) {
+	if j.Plan.Graph.Races() && t.Since(meta.VersionRerun) && j.LostRace(i) { // it lost while a pause held it back
+		FinishStep(t, j, i, record.TaskSkipped)
+		return
+	}
+	stopBefore(t, j, i)
+	s, sp, ref := &j.Steps[i], &j.Plan.Steps[i], j.Ref(i)
+	s.Due = 0
+	j.Touch(i)
+	switch sp.Step.Kind {
+	case dag.StepMap:
+		activateMap(t, j, sp, ref)
+	case dag.StepFold:
+		activateFold(t, j, sp, ref)
+	case dag.StepSignal, dag.StepJob, dag.StepJobs, dag.StepExpand, dag.StepCompensate:
+		if !beginsLater(t, j, i) {
+			t.MarkStep(j, i, job.MarkBegan)
+			await(t, j, i)
+		}
+	case dag.StepSome:
+		decideRace(t, j, i)
+	default:
+		lease.MakePending(t, j, ref, &s.Task)
+	}
+}
+
+// StepDone ends a step with success.
+func StepDone(t *txn.Tx, j *job.Job, i uint32) { FinishStep(t, j, i, record.TaskSuccess) }
+
+// FinishStep ends a step with success, or passes it over, and makes runnable what waited for it. The whole of it costs
+// the out-degree of the step.
+func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
+	if j.Plan.Graph.Races() && j.Plan.Steps[i].Step.Kind == dag.StepSome && t.Since(meta.VersionNestedSagas) {
+		leaveRunning(t, j, i, how)
+	}
+	s := &j.Steps[i]
+	if s.State != how { // what has not begun is SKIPPED by its cancel
+		s.SetState(j.Ref(i), how)
+	}
+	j.Touch(i)
+	skipped := how == record.TaskSkipped && t.Since(meta.VersionRerun)
+	if skipped {
+		SkipGroup(t, j, i, true)
+	}
+	t.MarkChanged(j)
+	j.Left--
+	j.Dirty = true
+	var ready []dag.StepID
+	j.Plan.Graph.Release(dag.StepID(i),
+		func(d dag.StepID) int {
+			j.Steps[d].Waiting--
+			j.Touch(uint32(d))
+			return int(j.Steps[d].Waiting)
+		},
+		func(d dag.StepID) { ready = append(ready, d) })
+	later := false
+	for _, d := range ready {
+		if s := &j.Steps[d]; j.State.Ended() || s.State != record.TaskBlocked { // a fold that streams runs already
+			continue
+		}
+		if j.Plan.Steps[d].Step.Finally { // windDown starts it
+			continue
+		}
+		if !j.Decides(uint32(d)) || !later && !t.Spent() {
+			if Skip(t, j, uint32(d)) || Delay(t, j, uint32(d)) {
+				continue
+			}
+		}
+		if later {
+			continue
+		}
+		if t.Spent() {
+			t.DeferToNextEntry(j)
+			later = true
+			continue
+		}
+		t.Spend(txn.StepCost)
+		Activate(t, j, uint32(d))
+	}
+	if skipped {
+		skipStreams(t, j, i)
+	}
+	races(t, j, i)
+	if finishRun(t, j) && !j.State.Ended() {
+		succeed(t, j)
+	}
+}
+
+// FailStep ends a job because one of its tasks is dead. e is an error that no attempt has, nil when the last
+// attempt says what was wrong.
+func FailStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
+	if j.Failed && j.FailedAt != at && t.Since(meta.VersionRerun) {
+		// The job is about to end by an earlier failure (endLater), which a race must not forgive.
+		endAsFailed(t, j)
+		return
+	}
+	j.Failed, j.FailedAt = true, at
+	if e != nil {
+		lease.StepError(t, at, e)
+	}
+	if s := &j.Steps[at.Step]; !s.State.Ended() {
+		if g := t.GroupOf(j, at); g != nil {
+			lease.CancelGroup(t, j, at.Step, g, job.CauseFailed)
+		}
+		s.SetState(j.Ref(at.Step), record.TaskDead)
+		j.Touch(at.Step)
+	}
+	if j.ToleratesFailure(at.Step) {
+		j.Failed, j.FailedAt = false, record.TaskRef{}
+		t.MarkStep(j, at.Step, job.MarkPassedOver)
+		FinishStep(t, j, at.Step, record.TaskSkipped)
+		return
+	}
+	CancelLive(t, j, job.CauseFailed)
+	End(t, j, record.JobFailure)
+}
+
+const (
+	retainSuccessMS = 24 * 3_600_000
+	RetainFailureMS = 7 * 24 * 3_600_000
+)
+
+// End moves a job into a terminal state. What it was and its results stay until they are purged.
+func End(t *txn.Tx, j *job.Job, s record.JobState) {
+	if j.State.Ended() && t.Since(meta.VersionEndOnce) {
+		panic("fsm: job " + j.ID.String() + " has ended as " + j.State.String() + " and cannot end again as " + s.String())
+	}
+	j.State = s
+	lease.Unbind(t, j)
+	DropHalt(t, j)
+	j.FinishedMS = t.Now
+	j.Dirty = true
+	t.M.Did.Steps += len(j.Steps)
+	job.Kinds(j.Plan.Graph, func(name, _ string) {
+		k := t.M.Names.Kind(j.Namespace, name)
+		k.Live--
+		t.M.Names.TouchKind(k)
+	})
+	retain := cmp.Or(j.RetainMS, t.Home(j).AgeMS(s))
+	switch s {
+	case record.JobSuccess:
+		t.M.State.JobsSucceeded++
+		retain = cmp.Or(retain, retainSuccessMS)
+	case record.JobFailure:
+		t.M.State.JobsFailed++
+		retain = cmp.Or(retain, RetainFailureMS)
+	case record.JobCanceled:
+		t.M.State.JobsCanceled++
+		retain = cmp.Or(retain, RetainFailureMS)
+	}
+	retain = min(retain, dag.MaxDurationMS) // the sum must not overflow
+	t.SetTimer(j.FinishedMS+retain, record.DutyPurge, record.TaskRef{Job: j.ID})
+	j.PurgeMS = j.FinishedMS + retain
+	AnnounceEnd(t, j)
+}
+
+// AnnounceEnd tells clients and features that a job has ended.
+func AnnounceEnd(t *txn.Tx, j *job.Job) {
+	t.MarkChanged(j)
+	t.Result.Finished = append(t.Result.Finished, txn.FinishedOf(j))
+	t.M.Hooks.JobEnded(t, j)
+	if !j.Plan.Graph.Compensable() || !job.Unsettled(t, j.ID) {
+		t.M.Hooks.JobSettled(t, j)
+	}
+}
+
+// CancelLive takes every task of a job out of work: queued tasks leave their lanes, leases are
+// revoked. A revoked lease keeps its slot until the worker says that it is done with it.
+func CancelLive(t *txn.Tx, j *job.Job, cause string) {
+	t.SpendJob(j)
+	t.M.Did.Steps += len(j.Steps)
+	for i := range j.Steps {
+		s, ref := &j.Steps[i], j.Ref(uint32(i))
+		DropDelay(t, j, uint32(i))
+		if !j.Plan.Steps[i].Plain() {
+			if g := t.Group(j, uint32(i)); g != nil {
+				lease.CancelGroup(t, j, uint32(i), g, cause)
+			}
+		} else if !s.State.Ended() {
+			lease.CancelTask(t, j, ref, &s.Task, cause)
+			continue
+		}
+		if !s.State.Ended() {
+			s.SetState(ref, job.StateAfterJobEnd(s.State, cause))
+			s.Due = 0
+			j.Touch(uint32(i))
+		}
+	}
+	DropStart(t, j)
+}
+
+// EndReason is why a job has ended, "" when it is not known any more.
+func EndReason(t *txn.Tx, id record.JobID) string {
+	if j := t.Job(id); j != nil {
+		return j.EndReason(j.Plan.Graph)
+	}
+	return ""
+}

@@ -1,0 +1,119 @@
+package workflow
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// MsText writes milliseconds as people do.
+func MsText(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+
+// ExpireJob ends a job that has come too late to be wanted.
+func ExpireJob(t *txn.Tx, j *job.Job, reason string) {
+	t.M.State.JobsExpired++
+	j.Reason = reason
+	CancelLive(t, j, job.CauseExpired)
+	End(t, j, record.JobCanceled)
+}
+
+// clearStartBy removes the timer that expires a job which has not started.
+func clearStartBy(t *txn.Tx, j *job.Job) {
+	at := record.TaskRef{Job: j.ID}
+	if by, byWall := j.StartBy(); byWall { // one that is due may not have fired yet
+		t.ClearWallTimer(by, record.DutyStartBy, at)
+	} else if by > 0 {
+		t.ClearTimer(by, record.DutyStartBy, at)
+	}
+}
+
+// WatchTime sets the timers of a job that begins, or begins again.
+func WatchTime(t *txn.Tx, j *job.Job) {
+	at := record.TaskRef{Job: j.ID}
+	if by, byWall := j.StartBy(); byWall {
+		t.SetWallTimer(by, record.DutyStartBy, at)
+	} else if by > 0 {
+		t.SetTimer(by, record.DutyStartBy, at)
+	}
+	if !t.M.Hooks.JobHeld(t, j) {
+		LimitTime(t, j)
+	}
+}
+
+// LimitTime bounds the time of a job from now on, or from its start.
+func LimitTime(t *txn.Tx, j *job.Job) {
+	if ms := j.Opts.TimeoutMs; ms > 0 && !j.ByWall {
+		if j.State == record.JobPaused {
+			j.LimitMS, j.Dirty = -ms, true
+			return
+		}
+		j.LimitMS, j.Dirty = max(t.Now, j.NotBefore)+ms, true
+		t.SetTimer(j.LimitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+	}
+}
+
+// UnwatchTime removes them when the job ends, or is put off.
+func UnwatchTime(t *txn.Tx, j *job.Job) {
+	at := record.TaskRef{Job: j.ID}
+	clearStartBy(t, j)
+	if j.LimitMS > 0 {
+		t.ClearTimer(j.LimitMS, record.DutyJobLimit, at)
+	}
+	j.LimitMS = 0
+}
+
+func FireStartBy(t *txn.Tx, id record.JobID) {
+	if j := t.Job(id); j != nil && !j.State.Ended() && !started(t, j) {
+		ExpireJob(t, j, "EXPIRED: nothing of the job had started by the time given at its submission")
+	}
+}
+
+// started reports whether any task of a job was ever leased, or a step with child jobs has begun.
+func started(t *txn.Tx, j *job.Job) bool {
+	t.M.Did.Steps += len(j.Steps)
+	if j.Plan.Graph.Again != nil && job.ReadRunInfo(t, j.ID).Number > 0 {
+		return true
+	}
+	for i := range j.Steps {
+		if j.Plan.Steps[i].Step.Child() && j.Steps[i].Marked(job.MarkBegan) { // marks are from VersionRerun on
+			return true
+		}
+		if j.Plan.Steps[i].Plain() {
+			if j.Steps[i].Fence != (record.Fence{}) {
+				return true
+			}
+		} else if j.Steps[i].State == record.TaskStarted || j.Steps[i].State == record.TaskSuccess {
+			return true
+		} else if j.Steps[i].Marked(job.MarkPassedOver) { // it ran and failed, and a race continued without it
+			return true
+		}
+	}
+	return false
+}
+
+// FireJobLimit ends a job that is out of time. Its error names the first step that was not done.
+func FireJobLimit(t *txn.Tx, id record.JobID) {
+	j := t.Job(id)
+	if j == nil || j.State.Ended() {
+		return
+	}
+	at := record.TaskRef{Job: id}
+	for i := range j.Steps {
+		if !j.Steps[i].State.Ended() {
+			at.Step = uint32(i)
+			break
+		}
+	}
+	j.LimitMS = 0 // this very timer
+	j.Failed, j.FailedAt = true, at
+	j.Reason = refusal.Truncate(fmt.Sprintf("the job ran for %v, its limit; step %s was not done", MsText(j.Opts.TimeoutMs), j.Plan.Steps[at.Step].Step.Name), 1024)
+	lease.StepError(t, at, &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason})
+	CancelLive(t, j, job.CauseFailed)
+	End(t, j, record.JobFailure)
+}

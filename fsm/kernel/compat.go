@@ -1,0 +1,567 @@
+package kernel
+
+import (
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/quarantine"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// This file keeps released names. Nothing is added to it.
+
+type (
+	Turn         = job.RunInfo
+	Declarations = txn.Declarations
+	LogEntry     = txn.LogEntry
+	End          = job.End
+	Run          = job.Run
+	Bound        = dispatch.PinnedVersion
+	Control      = dispatch.QueueSettings
+	FsmBudget    = dispatch.Quota
+	Keep         = dispatch.Retention
+	Decision     = job.Decision
+	Limit        = dispatch.Limit
+	Limiter      = dispatch.Limiter
+	Began        = dispatch.Began
+	Expiry       = dispatch.Expiry
+	Session      = dispatch.Session
+	Lease        = dispatch.Lease
+	Doing        = txn.Doing
+	Origin       = txn.Origin
+	Group        = job.Group
+	Action       = txn.Action
+	Incident     = txn.Incident
+	Incidents    = txn.Incidents
+	Job          = job.Job
+	Step         = job.Step
+	State        = meta.State
+	Route        = meter.Route
+	Histogram    = meter.Histogram
+	Sample       = meter.Sample
+	Reading      = txn.Reading
+	Arrival      = txn.Arrival
+	Queue        = dispatch.Queue
+	Kind         = dispatch.Kind
+	Options      = txn.Options
+	Halt         = job.PauseState
+	Plan         = job.Plan
+	StepPlan     = job.StepPlan
+	ReleasedTask = txn.ReleasedTask
+	Result       = txn.Result
+	Answer       = txn.Answer
+	Code         = refusal.Code
+	Refusal      = refusal.Refusal
+	Grant        = txn.Grant
+	Revoke       = txn.Revoke
+	Finished     = txn.Finished
+	HashResult   = txn.HashResult
+	Counters     = meta.Counters
+	Space        = dispatch.NamespaceUsage
+	Tally        = dispatch.Tally
+	Task         = job.Task
+	Shown        = worker.Shown
+	UndoState    = job.UndoState
+	Undoing      = job.Compensation
+	Undone       = job.Undone
+	Value        = job.Value
+	Work         = meter.Work
+)
+
+const (
+	EndSuccess             = job.EndSuccess
+	EndError               = job.EndError
+	EndTimeout             = job.EndTimeout
+	EndSilent              = job.EndSilent
+	EndWorkerLost          = job.EndWorkerLost
+	EndReleased            = job.EndReleased
+	EndCanceled            = job.EndCanceled
+	EndDiscarded           = job.EndDiscarded
+	AttemptsKept           = job.AttemptsKept
+	StepErrorNumber        = job.StepErrorNumber
+	BoundsMax              = dispatch.BoundsMax
+	KeyCost                = txn.KeyCost
+	ReadPerCost            = txn.ReadPerCost
+	WritePerCost           = txn.WritePerCost
+	CarryInputMax          = job.CarryInputMax
+	CarryResultMax         = job.CarryResultMax
+	ForkMax                = manage.ForkMax
+	GraceMS                = dispatch.GraceMS
+	MemoryWebhooks         = txn.MemoryWebhooks
+	MemorySchedules        = txn.MemorySchedules
+	MemoryBatches          = txn.MemoryBatches
+	MemoryUnique           = txn.MemoryUnique
+	MemoryDead             = txn.MemoryDead
+	MemoryTokens           = txn.MemoryTokens
+	MemoryAudit            = txn.MemoryAudit
+	MemoryNamespaces       = txn.MemoryNamespaces
+	MemorySignals          = txn.MemorySignals
+	OfCluster              = txn.OfCluster
+	OfCaller               = txn.OfCaller
+	OfMessage              = txn.OfMessage
+	GroupShard             = meta.GroupShard
+	ActionQuarantined      = txn.ActionQuarantined
+	ActionRejected         = txn.ActionRejected
+	ActionDropped          = txn.ActionDropped
+	ActionDisabled         = txn.ActionDisabled
+	ActionPaused           = txn.ActionPaused
+	ActionRecounted        = txn.ActionRecounted
+	ActionRetried          = txn.ActionRetried
+	SampleMS               = meter.SampleMS
+	DefaultAgeingMS        = dispatch.DefaultAgeingMS
+	AgeingOff              = dispatch.AgeingOff
+	WeightMax              = dispatch.WeightMax
+	WeightsMax             = dispatch.WeightsMax
+	ErrorInternal          = quarantine.ErrorInternal
+	RepeatedReleases       = txn.RepeatedReleases
+	CodeExists             = refusal.CodeExists
+	CodeNotFound           = refusal.CodeNotFound
+	CodeInvalid            = refusal.CodeInvalid
+	CodeConflict           = refusal.CodeConflict
+	CodeTooLarge           = refusal.CodeTooLarge
+	CodeTypeMismatch       = refusal.CodeTypeMismatch
+	CodeStale              = refusal.CodeStale
+	CodeNotEnded           = refusal.CodeNotEnded
+	CodeCanceled           = refusal.CodeCanceled
+	CodeOverloaded         = refusal.CodeOverloaded
+	CodeInternal           = refusal.CodeInternal
+	CodeWebhookPaused      = refusal.CodeWebhookPaused
+	CodeQueueDraining      = refusal.CodeQueueDraining
+	CodeOverBudget         = refusal.CodeOverBudget
+	DeadPerCost            = lease.DeadPerCost
+	SaveMax                = worker.SaveMax
+	SavedMax               = worker.SavedMax
+	SavedSlots             = worker.SavedSlots
+	AttributesMax          = worker.AttributesMax
+	AttributesBytes        = worker.AttributesBytes
+	ShownMax               = worker.ShownMax
+	ShownNames             = worker.ShownNames
+	CausePurged            = job.CausePurged
+	CauseTimeout           = job.CauseTimeout
+	FireMax                = txn.FireMax
+	UndoRuns               = job.UndoRuns
+	UndoDone               = job.UndoDone
+	UndoStuck              = job.UndoStuck
+	UndoSuffix             = job.UndoSuffix
+	UserKeyMS              = submit.UserKeyMS
+	InlineMax              = job.InlineMax
+	ChunkBytes             = job.ChunkBytes
+	BlobMax                = job.BlobMax
+	Version1               = meta.Version1
+	Version2               = meta.Version2
+	Version3               = meta.Version3
+	Version4               = meta.Version4
+	Version5               = meta.Version5
+	VersionByValue         = meta.VersionByValue
+	VersionConnected       = meta.VersionConnected
+	VersionEntryCost       = meta.VersionEntryCost
+	VersionEvolvingTypes   = meta.VersionEvolvingTypes
+	VersionRetentionGrace  = meta.VersionRetentionGrace
+	VersionScheduleBlocker = meta.VersionScheduleBlocker
+	VersionScheduleEdits   = meta.VersionScheduleEdits
+	VersionStartJob        = meta.VersionStartJob
+	VersionTokens          = meta.VersionTokens
+	VersionTwoClocks       = meta.VersionTwoClocks
+	VersionWebhookHeadroom = meta.VersionWebhookHeadroom
+	VersionZones           = meta.VersionZones
+	VersionAudit           = meta.VersionAudit
+	VersionBounds          = meta.VersionBounds
+	VersionExactCounts     = meta.VersionExactCounts
+	VersionNamespaces      = meta.VersionNamespaces
+	VersionSignals         = meta.VersionSignals
+	VersionSteer           = meta.VersionSteer
+	VersionTokenRenewal    = meta.VersionTokenRenewal
+	VersionItems           = meta.VersionItems
+	VersionAnnounce        = meta.VersionAnnounce
+	VersionEndOnce         = meta.VersionEndOnce
+	VersionEventPatterns   = meta.VersionEventPatterns
+	VersionFamily          = meta.VersionFamily
+	VersionGraphSize       = meta.VersionGraphSize
+	VersionNamespaceIDs    = meta.VersionNamespaceIDs
+	VersionNestedSagas     = meta.VersionNestedSagas
+	VersionPromptAgain     = meta.VersionPromptAgain
+	VersionQueueRules      = meta.VersionQueueRules
+	VersionRangeHash       = meta.VersionRangeHash
+	VersionRemovedNodes    = meta.VersionRemovedNodes
+	VersionRepeats         = meta.VersionRepeats
+	VersionRerun           = meta.VersionRerun
+	VersionRetryNow        = meta.VersionRetryNow
+	VersionReusedIDs       = meta.VersionReusedIDs
+	VersionSettled         = meta.VersionSettled
+	VersionSignalBuffers   = meta.VersionSignalBuffers
+	VersionWording         = meta.VersionWording
+	Version                = meta.Version
+)
+
+var (
+	ErrItemMissing = payload.ErrItemMissing
+	EndedStates    = dispatch.EndedStates
+	ErrNotFound    = job.ErrNotFound
+)
+
+func TurnOf(r job.Reader, id record.JobID) Turn { return job.ReadRunInfo(r, id) }
+
+func Announce(t *Tx, c *fsmpb.Announce) Answer { return worker.Announce(&t.Tx, c) }
+
+func (t *Tx) ForgetDefaults(namespace string) { worker.ForgetDefaults(&t.Tx, namespace) }
+
+func Refuse(code Code, format string, args ...any) *Refusal {
+	return refusal.New(code, format, args...)
+}
+
+func No(code Code, format string, args ...any) Answer { return txn.No(code, format, args...) }
+
+func DecodeAttempt(b []byte) *job.Attempt { return job.DecodeAttempt(b) }
+
+func (t *Tx) GiveUp(j *Job, i uint32, e *fsmpb.Error) { workflow.FailWait(&t.Tx, j, i, e) }
+
+func (t *Tx) Arrived(j *Job, i uint32, doc []byte) { workflow.CompleteWait(&t.Tx, j, i, doc) }
+
+func (t *Tx) LateFired(j *Job, i uint32) { workflow.LateFired(&t.Tx, j, i) }
+
+func (t *Tx) FireBind(from record.TaskRef) { manage.FireBind(&t.Tx, from) }
+
+func MayRunAgain(r job.Reader, j *Job) bool { return job.MayRunAgain(r, j) }
+
+func DecodeBound(id uint32, v []byte) *Bound { return dispatch.DecodeBound(id, v) }
+
+func BindJob(t *Tx, c *fsmpb.BindJob) Answer { return manage.BindJob(&t.Tx, c) }
+
+func CancelJob(t *Tx, c *fsmpb.CancelJob) Answer { return manage.CancelJob(&t.Tx, c) }
+
+func UnknownJob(id []byte) Answer { return txn.UnknownJob(id) }
+
+func Truncate(s string, n int) string { return refusal.Truncate(s, n) }
+
+func Because(reason string) string { return refusal.Because(reason) }
+
+func (t *Tx) SetInput(j *Job, v Value) { payload.SetInput(&t.Tx, j, v) }
+
+func (t *Tx) DropInput(j *Job) { payload.DropInput(&t.Tx, j) }
+
+func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer { return manage.ChangeInput(&t.Tx, c) }
+
+func (t *Tx) ReplaceInput(j *Job, input Value) { payload.ReplaceInput(&t.Tx, j, input) }
+
+func (t *Tx) Caught(j *Job, i uint32, e *fsmpb.Error) { workflow.Caught(&t.Tx, j, i, e) }
+
+func (t *Tx) KeepItemError(j *Job, ref record.TaskRef, e *fsmpb.Error) {
+	payload.KeepItemError(&t.Tx, j, ref, e)
+}
+
+func (t *Tx) JobError(j *Job) *fsmpb.Error { return lease.JobError(&t.Tx, j) }
+
+func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer { return worker.CloseSession(&t.Tx, c) }
+
+func DrainSession(t *Tx, c *fsmpb.DrainSession) Answer { return worker.DrainSession(&t.Tx, c) }
+
+func CompleteItems(t *Tx, c *fsmpb.CompleteItems) Answer { return worker.CompleteItems(&t.Tx, c) }
+
+func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command { return worker.EachReport(cmds) }
+
+func CompleteTask(t *Tx, c *fsmpb.CompleteTask) Answer { return worker.CompleteTask(&t.Tx, c) }
+
+func (t *Tx) Reported(id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (record.TaskRef, record.Fence, *Session, *Lease, *Refusal) {
+	return worker.Reported(&t.Tx, id, f, task)
+}
+
+func DecodeControl(b []byte) *Control { return dispatch.DecodeControl(b) }
+
+func (t *Tx) FireCopies(ref record.TaskRef) { worker.FireCopies(&t.Tx, ref) }
+
+func DecisionKey(c *dag.Condition) record.KeyHash { return job.DecisionKey(c) }
+
+func (t *Tx) FireStep(ref record.TaskRef) { workflow.FireStep(&t.Tx, ref) }
+
+func DerivedID(wallMS int64, cause ...string) record.JobID { return job.DerivedID(wallMS, cause...) }
+
+func (t *Tx) Derive(of *Job, id record.JobID, graph []byte, input []byte, o *fsmpb.JobOptions) error {
+	return submit.Derive(&t.Tx, of, id, graph, input, o)
+}
+
+func (t *Tx) DropTaskInputs(j *Job) { manage.DropTaskInputs(&t.Tx, j) }
+
+func DecodePartition(id uint64, b []byte) *dispatch.Partition { return dispatch.DecodePartition(id, b) }
+
+func DecodeLimit(id uint32, b []byte) *Limit { return dispatch.DecodeLimit(id, b) }
+
+func DecodeRate(b []byte) (uint64, uint64) { return dispatch.DecodeRate(b) }
+
+func DecodeBegan(b []byte) uint64 { return dispatch.DecodeBegan(b) }
+
+func DecodePause(b []byte) int64 { return dispatch.DecodePause(b) }
+
+func DecodeSession(id uint64, b []byte) *Session { return dispatch.DecodeSession(id, b) }
+
+func DecodeLease(b []byte) *Lease { return dispatch.DecodeLease(b) }
+
+func (t *Tx) InputDoc(j *Job, step uint32, max int) ([]byte, error) {
+	return payload.InputDoc(&t.Tx, j, step, max)
+}
+
+func (t *Tx) OutputDoc(j *Job) ([]byte, error) { return payload.OutputDoc(&t.Tx, j) }
+
+func (t *Tx) ResultDoc(j *Job, ref record.TaskRef) ([]byte, error) {
+	return payload.ResultDoc(&t.Tx, j, ref)
+}
+
+func FailTask(t *Tx, c *fsmpb.FailTask) Answer { return worker.FailTask(&t.Tx, c) }
+
+func (t *Tx) ScalarOfInput(j *Job, i uint32, pointer string) string {
+	return payload.ScalarOfInput(&t.Tx, j, i, pointer)
+}
+
+func (t *Tx) AdmitPartition(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
+	return submit.AdmitPartition(&t.Tx, c, o)
+}
+
+func (t *Tx) Child(at record.TaskRef) *Job { return workflow.Child(&t.Tx, at) }
+
+func (t *Tx) Parent(c *Job) (*Job, record.TaskRef) { return workflow.Parent(&t.Tx, c) }
+
+func (t *Tx) EachChild(from record.TaskRef, f func(at record.TaskRef) bool) {
+	workflow.EachChild(&t.Tx, from, f)
+}
+
+func (t *Tx) AdvanceChildren(step record.TaskRef) { workflow.AdvanceChildren(&t.Tx, step) }
+
+func (t *Tx) ResumeLater(j *Job) { workflow.ResumeLater(&t.Tx, j) }
+
+func (t *Tx) FinallyDue(j *Job, i uint32) bool { return workflow.FinallyDue(&t.Tx, j, i) }
+
+func (t *Tx) Reached(j *Job) bool { return workflow.Reached(&t.Tx, j) }
+
+func Fingerprint(e *fsmpb.Error) uint64 { return job.Fingerprint(e) }
+
+func LiftVersion(t *Tx, c *fsmpb.FinishUpgrade) Answer { return manage.LiftVersion(&t.Tx, c) }
+
+func DecodeGroup(b []byte) *Group { return job.DecodeGroup(b) }
+
+func InitCluster(t *Tx, c *fsmpb.InitCluster) Answer { return manage.InitCluster(&t.Tx, c) }
+
+func HashState(a0 *Tx, a1 *fsmpb.HashState) Answer { return manage.HashState(&a0.Tx, a1) }
+
+func (t *Tx) CountItems(j *Job, i uint32) (uint64, error) { return payload.CountItems(&t.Tx, j, i) }
+
+func (t *Tx) ItemAt(j *Job, i uint32, at dag.Cursor) ([]byte, dag.Cursor, bool, error) {
+	return payload.ItemAt(&t.Tx, j, i, at)
+}
+
+func (t *Tx) HasItem(ref record.TaskRef) bool { return payload.HasItem(&t.Tx, ref) }
+
+func (t *Tx) KeepItem(j *Job, ref record.TaskRef, doc []byte) *Refusal {
+	return payload.KeepItem(&t.Tx, j, ref, doc)
+}
+
+func (t *Tx) TakeItems(j *Job, i uint32, total uint64) ([]byte, error) {
+	return payload.TakeItems(&t.Tx, j, i, total)
+}
+
+func (t *Tx) DropItem(j *Job, ref record.TaskRef) { payload.DropItem(&t.Tx, j, ref) }
+
+func DecodeJob(id record.JobID, b []byte) *Job { return job.DecodeJob(id, b) }
+
+func ParseOptions(raw []byte) (*fsmpb.JobOptions, error) { return job.ParseOptions(raw) }
+
+func GraphOf(b []byte) record.GraphHash { return job.GraphOf(b) }
+
+func ReadJob(r job.Reader, id record.JobID) *Job { return job.ReadJob(r, id) }
+
+func DecodeQueue(id uint32, b []byte) *Queue { return dispatch.DecodeQueue(id, b) }
+
+func DecodeKind(id uint32, b []byte) *Kind { return dispatch.DecodeKind(id, b) }
+
+func ValidName(s string) bool { return refusal.ValidName(s) }
+
+func ValidPartition(s string) bool { return refusal.ValidPartition(s) }
+
+func (t *Tx) RecheckAt(j *Job) int64 { return manage.RecheckAt(&t.Tx, j) }
+
+func (t *Tx) Needed(j *Job) bool { return manage.Needed(&t.Tx, j) }
+
+func (t *Tx) FirePurge(id record.JobID) { manage.FirePurge(&t.Tx, id) }
+
+func OpenSession(t *Tx, c *fsmpb.OpenSession) Answer { return worker.OpenSession(&t.Tx, c) }
+
+func PauseJob(t *Tx, c *fsmpb.PauseJob) Answer { return manage.PauseJob(&t.Tx, c) }
+
+func (t *Tx) LateLater(j *Job, i uint32) bool { return workflow.DeferWaitTimeout(&t.Tx, j, i) }
+
+func QueuesOf(g *dag.Graph) []string { return job.QueuesOf(g) }
+
+func KindsOf(g *dag.Graph) []string { return job.KindsOf(g) }
+
+func (t *Tx) Start(j *Job) { workflow.Start(&t.Tx, j) }
+
+func (t *Tx) End(j *Job, s record.JobState) { workflow.End(&t.Tx, j, s) }
+
+func (t *Tx) CancelLive(j *Job, cause string) { workflow.CancelLive(&t.Tx, j, cause) }
+
+func PurgeJob(t *Tx, c *fsmpb.PurgeJob) Answer { return manage.PurgeJob(&t.Tx, c) }
+
+func (t *Tx) Purge(j *Job) { manage.Purge(&t.Tx, j) }
+
+func PutChunk(t *Tx, c *fsmpb.PutChunk) Answer { return payload.PutChunk(&t.Tx, c) }
+
+func (t *Tx) FireBegin(id record.JobID) { workflow.ContinueDeferred(&t.Tx, id) }
+
+func RefuseDamaged(j *Job) *Refusal { return job.RefuseDamaged(j) }
+
+func (t *Tx) DropPauses(namespace string) { worker.DropPauses(&t.Tx, namespace) }
+
+func (t *Tx) Repair() { manage.Repair(&t.Tx) }
+
+func (t *Tx) CountersWrapped() bool { return manage.CountersWrapped(&t.Tx) }
+
+func ReleaseTask(t *Tx, c *fsmpb.ReleaseTask) Answer { return worker.ReleaseTask(&t.Tx, c) }
+
+func (t *Tx) SubmittedInput(c *fsmpb.SubmitJob) ([]byte, bool) {
+	return payload.SubmittedInput(&t.Tx, c)
+}
+
+func (t *Tx) Resubmit(c *fsmpb.SubmitJob) Answer { return submit.Resubmit(&t.Tx, c) }
+
+func (t *Tx) ParentOf(child *Job) *Job { return workflow.ParentOf(&t.Tx, child) }
+
+func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer { return manage.RetryJob(&t.Tx, c) }
+
+func (t *Tx) Reopen(j *Job) *Refusal { return manage.Reopen(&t.Tx, j) }
+
+func SinceMS(seq uint64) int64 { return meta.SinceMS(seq) }
+
+func SaveTask(t *Tx, c *fsmpb.SaveTask) Answer { return worker.SaveTask(&t.Tx, c) }
+
+func DecodeSaved(b []byte) job.Checkpoint { return job.DecodeSaved(b) }
+
+func SetConnected(t *Tx, c *fsmpb.SetConnected) Answer { return worker.SetConnected(&t.Tx, c) }
+
+func SetMap(t *Tx, c *fsmpb.SetMap) Answer { return manage.SetMap(&t.Tx, c) }
+
+func SetPrefetch(t *Tx, c *fsmpb.SetPrefetch) Answer { return worker.SetPrefetch(&t.Tx, c) }
+
+func Done(s record.TaskState) bool { return job.Done(s) }
+
+func StartJob(t *Tx, c *fsmpb.StartJob) Answer { return manage.StartJob(&t.Tx, c) }
+
+func (t *Tx) Postpone(j *Job, due int64) { workflow.Postpone(&t.Tx, j, due) }
+
+func (t *Tx) MayStart(j *Job) bool { return workflow.MayStart(&t.Tx, j) }
+
+func (t *Tx) FireStart(id record.JobID) { workflow.FireStart(&t.Tx, id) }
+
+func EachGrant(grants []Grant) []Grant { return txn.EachGrant(grants) }
+
+func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
+	return submit.SubmitJob(&t.Tx, c, from)
+}
+
+func GraphHashOf(graph []byte) record.GraphHash { return job.GraphHashOf(graph) }
+
+func (t *Tx) CheckKinds(g *dag.Graph, namespace string) *Refusal {
+	return submit.CheckKinds(&t.Tx, g, namespace)
+}
+
+func DecodeTask(b []byte) *Task { return job.DecodeTask(b) }
+
+func TellJob(t *Tx, c *fsmpb.TellJob) Answer { return worker.TellJob(&t.Tx, c) }
+
+func CheckAttributes(all map[string]string) *Refusal { return worker.CheckAttributes(all) }
+
+func (t *Tx) FireAttempt(ref record.TaskRef) { worker.FireAttempt(&t.Tx, ref) }
+
+func TimeOutTask(t *Tx, c *fsmpb.TimeOutTask) Answer { return worker.TimeOutTask(&t.Tx, c) }
+
+func (t *Tx) FireQueueWait(ref record.TaskRef) { worker.FireQueueWait(&t.Tx, ref) }
+
+func (t *Tx) CheckTimes(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
+	return submit.CheckTimes(&t.Tx, c, o)
+}
+
+func (t *Tx) WatchTime(j *Job) { workflow.WatchTime(&t.Tx, j) }
+
+func (t *Tx) LimitTime(j *Job) { workflow.LimitTime(&t.Tx, j) }
+
+func (t *Tx) UnwatchTime(j *Job) { workflow.UnwatchTime(&t.Tx, j) }
+
+func (t *Tx) FireStartBy(id record.JobID) { workflow.FireStartBy(&t.Tx, id) }
+
+func (t *Tx) FireJobLimit(id record.JobID) { workflow.FireJobLimit(&t.Tx, id) }
+
+func (t *Tx) FireTask(ref record.TaskRef) { lease.FireTask(&t.Tx, ref) }
+
+func (t *Tx) Saw(j *Job) { t.Tx.MarkChanged(j) }
+
+func DecodeUndoing(b []byte) *Undoing { return job.DecodeUndoing(b) }
+
+func UndoingOf(r job.Reader, id record.JobID) *Undoing { return job.UndoingOf(r, id) }
+
+func (t *Tx) Undid(j *Job, u *Undoing, step uint32) { workflow.MarkCompensated(&t.Tx, j, u, step) }
+
+func (t *Tx) Compensating(j *Job) bool { return workflow.Compensating(&t.Tx, j) }
+
+func (t *Tx) Compensated(j *Job) bool { return workflow.Compensated(&t.Tx, j) }
+
+func Unsettled(r job.Reader, id record.JobID) bool { return job.Unsettled(r, id) }
+
+func (t *Tx) Settle(j *Job) { workflow.Settle(&t.Tx, j) }
+
+func (t *Tx) TakeLosers(j *Job) []bool { return workflow.TakeLosers(&t.Tx, j) }
+
+func (t *Tx) Draining(id record.JobID) bool { return workflow.Draining(&t.Tx, id) }
+
+func (t *Tx) DrainingJobs(id record.JobID) []record.JobID { return workflow.DrainingJobs(&t.Tx, id) }
+
+func (t *Tx) Loose(id record.JobID) bool { return workflow.HasLeases(&t.Tx, id) }
+
+func (t *Tx) Took(j *Job, ref record.TaskRef) (bool, bool) { return workflow.HadEffect(&t.Tx, j, ref) }
+
+func (t *Tx) EachBegun(j *Job, step uint32, f func(ref record.TaskRef, item []byte) bool) error {
+	return workflow.EachBegun(&t.Tx, j, step, f)
+}
+
+func (t *Tx) Existing(id record.JobID) Answer { return submit.Existing(&t.Tx, id) }
+
+func (t *Tx) RememberKey(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) {
+	submit.RememberKey(&t.Tx, c, graph, id)
+}
+
+func (t *Tx) JobOfKey(namespace string, key string) (record.JobID, bool) {
+	return submit.JobOfKey(&t.Tx, namespace, key)
+}
+
+func (t *Tx) FireUserKey(h record.KeyHash) { submit.FireUserKey(&t.Tx, h) }
+
+func (t *Tx) UserKeyEnded(j *Job) { submit.UserKeyEnded(&t.Tx, j) }
+
+func (t *Tx) KeepEndInKey(j *Job) { submit.KeepEndInKey(&t.Tx, j) }
+
+func (t *Tx) EndOfKey(namespace string, key string) record.JobState {
+	return submit.EndOfKey(&t.Tx, namespace, key)
+}
+
+func (t *Tx) DropUserKeyOf(j *Job) { submit.DropUserKeyOf(&t.Tx, j) }
+
+func (t *Tx) DropUserKeyIn(namespace string, h record.KeyHash, stored []byte) {
+	submit.DropUserKeyIn(&t.Tx, namespace, h, stored)
+}
+
+func DecodeResult(b []byte) job.TaskResult { return job.DecodeResult(b) }
+
+func (t *Tx) CheckValue(p *fsmpb.Value, claim record.JobID) (Value, *Refusal) {
+	return payload.CheckValue(&t.Tx, p, claim)
+}
+
+func (t *Tx) Claim(v Value, j *Job) { payload.Claim(&t.Tx, v, j) }
+
+func (t *Tx) DropBlob(id record.BlobID) { payload.DropBlob(&t.Tx, id) }

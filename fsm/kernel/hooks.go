@@ -1,0 +1,141 @@
+package kernel
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/invariant"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Tx is the transaction as features see it. Its methods beyond the embedded ones are in compat.go.
+type Tx struct {
+	txn.Tx
+	M *Machine
+}
+
+// Checker is the invariant checker as features see it.
+type Checker struct {
+	invariant.Checker
+	M *Machine
+}
+
+// features is the hooks of a transaction, with the released types.
+type features interface {
+	Run(t *Tx, c *fsmpb.Command) (a txn.Answer, known bool)
+	Fire(t *Tx, d record.Duty, ref record.TaskRef)
+	Load(m *Machine)
+	Flush(t *Tx)
+	WallSetBack(t *Tx)
+	Upgraded(t *Tx, from uint32)
+	Recount(t *Tx)
+	TimerSubject(t *Tx, d record.Duty, ref record.TaskRef) string
+
+	Admit(t *Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) (a txn.Answer, done bool)
+	JobCreated(t *Tx, j *job.Job)
+	JobDue(t *Tx, j *job.Job) (held bool)
+	JobHeld(t *Tx, j *job.Job) bool
+	AtQuota(t *Tx, namespace string) bool
+	JobGranted(t *Tx, j *job.Job)
+	TaskDead(t *Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error)
+	StepWaits(t *Tx, j *job.Job, i uint32)
+	WaitOver(t *Tx, j *job.Job, i uint32)
+	WaitJudged(t *Tx, j *job.Job, i, race uint32, interrupted bool)
+	RunEnded(t *Tx, j *job.Job) (consumed bool)
+	JobEnded(t *Tx, j *job.Job)
+	JobSettled(t *Tx, j *job.Job)
+	RaceDecided(t *Tx, j *job.Job)
+	LosersPending(t *Tx, j *job.Job) bool
+	StepCleared(t *Tx, j *job.Job, i uint32)
+	MayReopen(t *Tx, j *job.Job) *refusal.Refusal
+	EndUndone(t *Tx, j *job.Job)
+	JobPurged(t *Tx, j *job.Job)
+	JobReopened(t *Tx, j *job.Job)
+
+	CheckJob(c *Checker, j *job.Job) (held bool)
+	Check(c *Checker)
+}
+
+// featureHooks passes the hooks of a transaction on to the features.
+type featureHooks struct{ m *Machine }
+
+func (h featureHooks) Run(_ *txn.Tx, c *fsmpb.Command) (a txn.Answer, known bool) {
+	return h.m.features.Run(h.m.api, c)
+}
+
+func (h featureHooks) Fire(_ *txn.Tx, d record.Duty, ref record.TaskRef) {
+	h.m.features.Fire(h.m.api, d, ref)
+}
+
+func (h featureHooks) Flush(_ *txn.Tx) { h.m.features.Flush(h.m.api) }
+
+func (h featureHooks) WallSetBack(_ *txn.Tx) { h.m.features.WallSetBack(h.m.api) }
+
+func (h featureHooks) Upgraded(_ *txn.Tx, from uint32) { h.m.features.Upgraded(h.m.api, from) }
+
+func (h featureHooks) Recount(_ *txn.Tx) { h.m.features.Recount(h.m.api) }
+
+func (h featureHooks) TimerSubject(_ *txn.Tx, d record.Duty, ref record.TaskRef) string {
+	return h.m.features.TimerSubject(h.m.api, d, ref)
+}
+
+func (h featureHooks) Admit(_ *txn.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) (a txn.Answer, done bool) {
+	return h.m.features.Admit(h.m.api, id, c, o, from)
+}
+
+func (h featureHooks) JobCreated(_ *txn.Tx, j *job.Job) { h.m.features.JobCreated(h.m.api, j) }
+
+func (h featureHooks) JobDue(_ *txn.Tx, j *job.Job) (held bool) {
+	return h.m.features.JobDue(h.m.api, j)
+}
+
+func (h featureHooks) JobHeld(_ *txn.Tx, j *job.Job) bool { return h.m.features.JobHeld(h.m.api, j) }
+
+func (h featureHooks) AtQuota(_ *txn.Tx, namespace string) bool {
+	return h.m.features.AtQuota(h.m.api, namespace)
+}
+
+func (h featureHooks) JobGranted(_ *txn.Tx, j *job.Job) { h.m.features.JobGranted(h.m.api, j) }
+
+func (h featureHooks) TaskDead(_ *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
+	h.m.features.TaskDead(h.m.api, j, ref, tk, e)
+}
+
+func (h featureHooks) StepWaits(_ *txn.Tx, j *job.Job, i uint32) {
+	h.m.features.StepWaits(h.m.api, j, i)
+}
+
+func (h featureHooks) WaitOver(_ *txn.Tx, j *job.Job, i uint32) { h.m.features.WaitOver(h.m.api, j, i) }
+
+func (h featureHooks) WaitJudged(_ *txn.Tx, j *job.Job, i, race uint32, interrupted bool) {
+	h.m.features.WaitJudged(h.m.api, j, i, race, interrupted)
+}
+
+func (h featureHooks) RunEnded(_ *txn.Tx, j *job.Job) (consumed bool) {
+	return h.m.features.RunEnded(h.m.api, j)
+}
+
+func (h featureHooks) JobEnded(_ *txn.Tx, j *job.Job) { h.m.features.JobEnded(h.m.api, j) }
+
+func (h featureHooks) JobSettled(_ *txn.Tx, j *job.Job) { h.m.features.JobSettled(h.m.api, j) }
+
+func (h featureHooks) RaceDecided(_ *txn.Tx, j *job.Job) { h.m.features.RaceDecided(h.m.api, j) }
+
+func (h featureHooks) LosersPending(_ *txn.Tx, j *job.Job) bool {
+	return h.m.features.LosersPending(h.m.api, j)
+}
+
+func (h featureHooks) StepCleared(_ *txn.Tx, j *job.Job, i uint32) {
+	h.m.features.StepCleared(h.m.api, j, i)
+}
+
+func (h featureHooks) MayReopen(_ *txn.Tx, j *job.Job) *refusal.Refusal {
+	return h.m.features.MayReopen(h.m.api, j)
+}
+
+func (h featureHooks) EndUndone(_ *txn.Tx, j *job.Job) { h.m.features.EndUndone(h.m.api, j) }
+
+func (h featureHooks) JobPurged(_ *txn.Tx, j *job.Job) { h.m.features.JobPurged(h.m.api, j) }
+
+func (h featureHooks) JobReopened(_ *txn.Tx, j *job.Job) { h.m.features.JobReopened(h.m.api, j) }

@@ -1,0 +1,186 @@
+package kernel
+
+import (
+	"cmp"
+	"encoding/hex"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+)
+
+// Demand is Lines with Line.Runnable filled in.
+func (m *Machine) Demand() []Line {
+	return m.lines(m.EstimateDemand())
+}
+
+// Doing may be called at any time.
+func (m *Machine) Doing() txn.Doing {
+	d := &m.Progress
+	d.Mu.Lock()
+	defer d.Mu.Unlock()
+	at := txn.Doing{Index: d.Index, Firing: d.Firing, Writing: d.Writing, Progress: d.Progress}
+	if d.Fired {
+		at.Timer = hex.EncodeToString(txn.TimerKey(d.Timer, d.ByWall))
+	}
+	return at
+}
+
+// Line is a queue as this replica has it in memory. Who looks every few seconds reads nothing from the store.
+type Line struct {
+	Namespace, Name  string
+	Waiting, Running uint64 // tasks; the waiting shards of a map are counted too
+	Slots            uint64 // of the workers that serve it; what they share among queues counts for each
+	Runnable         uint64 // waiting tasks that no pause or limit holds back; set only by Demand
+	Paused           bool
+	Begun            uint64 // leases since this replica was opened
+	// OldestMS is since when the first task in line waits, by the elapsed time (View.NowMS); 0: none does.
+	OldestMS int64
+	// ThrottledMS is OldestMS among the tasks that a limit holds back.
+	ThrottledMS int64
+	// Full is the part of the queue's budget that is used: from 1 on it takes no jobs. 0: it has none.
+	Full float64
+}
+
+// Lines returns the queues by namespace and name.
+func (m *Machine) Lines() []Line { return m.lines(func(*dispatch.Queue) uint64 { return 0 }) }
+
+func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	all := make([]Line, 0, len(m.Names.Queues))
+	for _, q := range m.Names.Queues[1:] {
+		l := Line{Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Runnable: runnable(q), Paused: q.Paused, Begun: q.Begun}
+		for _, g := range q.Slots {
+			if g.S.Shared > 0 {
+				l.Slots += uint64(g.S.Shared)
+			} else {
+				l.Slots += uint64(g.Slots)
+			}
+		}
+		if first := q.First(); first != 0 {
+			l.OldestMS = meta.SinceMS(first)
+		}
+		l.ThrottledMS = meta.SinceMS(m.FirstThrottled(q))
+		l.OldestMS = meta.Sooner(l.OldestMS, l.ThrottledMS)
+		if q.Control != nil {
+			l.Full = q.Control.Budget.Full(q.Live)
+		}
+		all = append(all, l)
+	}
+	slices.SortFunc(all, func(a, b Line) int { return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name)) })
+	return all
+}
+
+// Full is the part of the cluster's budget that is used, as Line.Full is that of a queue.
+func (m *Machine) Full() float64 {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	if m.Names.Budget == nil {
+		return 0
+	}
+	return m.Names.Budget.Budget.Full(dispatch.Tally{m.Names.Total.Jobs, m.Names.Total.Bytes})
+}
+
+// StartSampling makes the entries after an index produce samples.
+func (m *Machine) StartSampling(after uint64) {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	m.Meters.On, m.Meters.After = true, after
+}
+
+// TakeReading returns the meters, and the sessions that were opened after the given one. It reads
+// nothing from the store.
+func (m *Machine) TakeReading(afterSession uint64) txn.Reading {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	ms := &m.Meters
+	r := txn.Reading{Index: max(m.State.Index, ms.After), Samples: ms.Samples, Queues: map[meter.Route]int64{}, Routes: ms.Waiting()}
+	ms.Samples, ms.Round = nil, ms.Round+1
+	for _, m := range ms.All {
+		m.Sample = nil
+	}
+	for _, q := range m.Names.Queues[1:] {
+		if q.Pending > 0 {
+			r.Queues[meter.Route{Namespace: q.Namespace, Queue: q.Name}] = int64(q.Pending)
+		}
+	}
+	for _, s := range m.Sessions { // Order-independent: no entry depends on a reading.
+		if s.ID <= afterSession || s.Version == "" {
+			continue
+		}
+		a := txn.Arrival{Session: s.ID, Namespace: s.Namespace, Version: s.Version, WallMS: m.State.Shown(s.OpenedMS)}
+		for _, g := range s.Slots {
+			a.Queues = append(a.Queues, m.Names.Queues[g.Queue].Name)
+		}
+		for _, k := range s.Kinds {
+			a.Tasks = append(a.Tasks, k.GetName())
+		}
+		r.Workers = append(r.Workers, a)
+	}
+	return r
+}
+
+// BacklogView returns a view, which the caller closes, and Reading.Routes at the same index.
+func (m *Machine) BacklogView() (v *View, routes map[meter.Route]int64, err error) {
+	if err := m.Readers.Enter(); err != nil {
+		return nil, nil, err
+	}
+	defer m.Readers.Leave()
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	if err := m.commitPendingLocked(); err != nil {
+		return nil, nil, err
+	}
+	return m.View(), m.Meters.Waiting(), nil
+}
+
+// ReleasedTasks returns the latest tasks that this node has seen released repeatedly, oldest first.
+// It is safe for concurrent use.
+func (m *Machine) ReleasedTasks() []txn.ReleasedTask {
+	m.Releases.Mu.Lock()
+	defer m.Releases.Mu.Unlock()
+	return slices.Clone(m.Releases.Tasks)
+}
+
+// Throttle is what holds back the waiting tasks of a route and partition, as memory has it.
+type Throttle struct {
+	Held    bool
+	Limit   *fsmpb.Limit // nil: a handler has reported a rate limit
+	UntilMS int64        // when there is room, unix ms; 0: when a lease ends
+	// PerPartition is false if the answer is the same for every partition.
+	PerPartition bool
+	QueuePaused  bool
+}
+
+// ThrottleOf reports which limit holds back a task. Of several, it is the one that lasts longest.
+func (m *Machine) ThrottleOf(r meter.Route, partition string) (t Throttle) {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	queue, kind := m.Names.QueueIDs[[2]string{r.Namespace, r.Queue}], m.Names.KindIDs[[2]string{r.Namespace, r.Task}]
+	if queue == 0 || kind == 0 {
+		return t
+	}
+	q, now := m.Names.Queues[queue], m.State.NowMS
+	t.QueuePaused, t.PerPartition = q.Paused, len(m.Pauses) > 0
+	if until := m.Pauses[dispatch.PauseKey{kind, partition}]; until > now {
+		t.Held, t.UntilMS = true, until
+	}
+	for _, l := range slices.Concat(q.Limits, m.Names.Kinds[kind].Limits) {
+		s := l.States[""]
+		if l.Per {
+			s, t.PerPartition = l.States[partition], true
+		}
+		if s == nil {
+			continue
+		}
+		if ok, until := s.Room(now); !ok && (!t.Held || until > t.UntilMS) {
+			t.Held, t.Limit, t.UntilMS = true, l.Proto(), until
+		}
+	}
+	t.UntilMS = m.State.Shown(t.UntilMS)
+	return t
+}
