@@ -1,10 +1,21 @@
 package fsm
 
 import (
+	"reflect"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
 	"github.com/fanfold/fanfold/fsm/queues"
@@ -16,170 +27,183 @@ import (
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
-// Run applies one command, and notes by whom it is.
+// commands lists everything that a log entry can contain. A node stops at a command that has no row
+// here, because skipping it would make its state diverge.
+var commands = []command{
+	// Jobs.
+	row(deferrable, (*fsmpb.Command).GetSubmitJob, submitJob),
+	core(inOrder, (*fsmpb.Command).GetPutChunk, payload.PutChunk),
+	core(deferrable, (*fsmpb.Command).GetCancelJob, manage.CancelJob),
+	core(deferrable, (*fsmpb.Command).GetRetryJob, manage.RetryJob),
+	core(deferrable, (*fsmpb.Command).GetStartJob, manage.StartJob),
+	core(deferrable, (*fsmpb.Command).GetPurgeJob, manage.PurgeJob),
+	core(deferrable, (*fsmpb.Command).GetPauseJob, manage.PauseJob),
+	core(deferrable, (*fsmpb.Command).GetBindJob, manage.BindJob),
+	feature(deferrable, (*fsmpb.Command).GetChangeInput, unique.In, unique.Tx.ChangeInput),
+	core(inOrder, (*fsmpb.Command).GetSetMap, manage.SetMap),
+
+	// Worker sessions.
+	core(inOrder, (*fsmpb.Command).GetOpenSession, worker.OpenSession),
+	core(inOrder, (*fsmpb.Command).GetCloseSession, worker.CloseSession),
+	core(inOrder, (*fsmpb.Command).GetDrainSession, worker.DrainSession),
+	core(inOrder, (*fsmpb.Command).GetSetPrefetch, worker.SetPrefetch),
+	core(inOrder, (*fsmpb.Command).GetSetConnected, worker.SetConnected),
+	core(inOrder, (*fsmpb.Command).GetAnnounce, worker.Announce),
+
+	// Reports about tasks.
+	core(inOrder, (*fsmpb.Command).GetCompleteTask, worker.CompleteTask),
+	core(inOrder, (*fsmpb.Command).GetCompleteItems, worker.CompleteItems),
+	core(inOrder, (*fsmpb.Command).GetFailTask, worker.FailTask),
+	core(inOrder, (*fsmpb.Command).GetReleaseTask, worker.ReleaseTask),
+	core(inOrder, (*fsmpb.Command).GetTimeOutTask, worker.TimeOutTask),
+	core(inOrder, (*fsmpb.Command).GetSaveTask, worker.SaveTask),
+	core(deferrable, (*fsmpb.Command).GetTellJob, worker.TellJob),
+	feature(inOrder, (*fsmpb.Command).GetLogTask, tasklog.In, tasklog.Tx.LogTask),
+
+	// The cluster.
+	core(inOrder, (*fsmpb.Command).GetInitCluster, manage.InitCluster),
+	core(inOrder, (*fsmpb.Command).GetFinishUpgrade, manage.LiftVersion),
+	core(inOrder, (*fsmpb.Command).GetHashState, manage.HashState),
+	feature(inOrder, (*fsmpb.Command).GetSetNodeRemoved, tokens.In, tokens.Tx.SetNodeRemoved),
+
+	// Queues, limits and quotas.
+	feature(inOrder, (*fsmpb.Command).GetSetQueue, queues.In, queues.Tx.SetQueue),
+	feature(inOrder, (*fsmpb.Command).GetSetLimit, queues.In, queues.Tx.SetLimit),
+	feature(inOrder, (*fsmpb.Command).GetDeleteLimit, queues.In, queues.Tx.DeleteLimit),
+	feature(inOrder, (*fsmpb.Command).GetSetBudget, queues.In, queues.Tx.SetBudget),
+	feature(inOrder, (*fsmpb.Command).GetPauseQueue, queues.In, queues.Tx.PauseQueue),
+	row(inOrder, (*fsmpb.Command).GetResumeQueue, resumeQueue),
+	feature(inOrder, (*fsmpb.Command).GetDrainQueue, queues.In, queues.Tx.DrainQueue),
+	feature(inOrder, (*fsmpb.Command).GetUndrainQueue, queues.In, queues.Tx.UndrainQueue),
+	feature(deferrable, (*fsmpb.Command).GetPurgeQueue, queues.In, queues.Tx.PurgeQueue),
+
+	// Schedules.
+	feature(inOrder, (*fsmpb.Command).GetSetSchedule, schedules.In, schedules.Tx.SetSchedule),
+	feature(inOrder, (*fsmpb.Command).GetSetZones, schedules.In, schedules.Tx.SetZones),
+	feature(inOrder, (*fsmpb.Command).GetDeleteSchedule, schedules.In, schedules.Tx.DeleteSchedule),
+	feature(inOrder, (*fsmpb.Command).GetPauseSchedule, schedules.In, schedules.Tx.PauseSchedule),
+	feature(deferrable, (*fsmpb.Command).GetTriggerSchedule, schedules.In, schedules.Tx.TriggerSchedule),
+	feature(deferrable, (*fsmpb.Command).GetBackfillSchedule, schedules.In, schedules.Tx.BackfillSchedule),
+
+	// The dead-letter queue.
+	feature(inOrder, (*fsmpb.Command).GetStartRedrive, dead.In, dead.Tx.StartRedrive),
+	feature(inOrder, (*fsmpb.Command).GetStopRedrive, dead.In, dead.Tx.StopRedrive),
+	feature(deferrable, (*fsmpb.Command).GetDiscardJob, dead.In, dead.Tx.DiscardJob),
+
+	// Batches.
+	feature(inOrder, (*fsmpb.Command).GetCreateBatch, batches.In, batches.Tx.CreateBatch),
+	feature(inOrder, (*fsmpb.Command).GetCloseBatch, batches.In, batches.Tx.CloseBatch),
+	feature(inOrder, (*fsmpb.Command).GetReopenBatch, batches.In, batches.Tx.ReopenBatch),
+	feature(deferrable, (*fsmpb.Command).GetCancelBatch, batches.In, batches.Tx.CancelBatch),
+	feature(inOrder, (*fsmpb.Command).GetPurgeBatch, batches.In, batches.Tx.PurgeBatch),
+
+	// Webhooks.
+	feature(inOrder, (*fsmpb.Command).GetSetWebhook, webhooks.In, webhooks.Tx.SetWebhook),
+	feature(inOrder, (*fsmpb.Command).GetChangeWebhook, webhooks.In, webhooks.Tx.ChangeWebhook),
+	feature(deferrable, (*fsmpb.Command).GetReceiveWebhook, webhooks.In, webhooks.Tx.ReceiveWebhook),
+	feature(inOrder, (*fsmpb.Command).GetReportDelivery, webhooks.In, webhooks.Tx.ReportDelivery),
+	feature(inOrder, (*fsmpb.Command).GetReplayDelivery, webhooks.In, webhooks.Tx.ReplayDelivery),
+
+	// Tokens and the audit log.
+	feature(inOrder, (*fsmpb.Command).GetSetToken, tokens.In, tokens.Tx.SetToken),
+	feature(inOrder, (*fsmpb.Command).GetDeleteToken, tokens.In, tokens.Tx.DeleteToken),
+	row(inOrder, (*fsmpb.Command).GetNote, note),
+
+	// Namespaces.
+	feature(inOrder, (*fsmpb.Command).GetSetNamespace, namespaces.In, namespaces.Tx.SetNamespace),
+	feature(inOrder, (*fsmpb.Command).GetDeleteNamespace, namespaces.In, namespaces.Tx.DeleteNamespace),
+
+	// Signals and approval links.
+	feature(deferrable, (*fsmpb.Command).GetSendSignal, signals.In, signals.Tx.SendSignal),
+	feature(deferrable, (*fsmpb.Command).GetCreateLink, signals.In, signals.Tx.CreateLink),
+	feature(inOrder, (*fsmpb.Command).GetUseLink, signals.In, signals.Tx.UseLink),
+}
+
+func submitJob(t *kernel.Tx, c *fsmpb.SubmitJob) kernel.Answer {
+	return batches.In(t).Adopt(c, submit.SubmitJob(&t.Tx, c, kernel.OfCaller))
+}
+
+func resumeQueue(t *kernel.Tx, c *fsmpb.ResumeQueue) kernel.Answer {
+	if r := namespaces.In(t).Deleting(c.Namespace); r != nil {
+		return kernel.Answer{Refusal: r}
+	}
+	return queues.In(t).ResumeQueue(c)
+}
+
+// note has no effect of its own. It carries an audit event, which Run records for any command.
+func note(*kernel.Tx, *fsmpb.Note) kernel.Answer { return kernel.Answer{} }
+
+// ordering says what happens to a command whose entry has spent its work budget. It is part of the
+// entry's effect, so the ordering of an existing command must not change.
+type ordering bool
+
+const (
+	// inOrder commands always run. Workers rely on the order of their reports.
+	inOrder ordering = false
+	// deferrable commands are answered with Again, and the leader proposes them in a later entry.
+	// They can be expensive, and their callers wait for the answer instead of relying on their order.
+	deferrable ordering = true
+)
+
+// command is a row of commands.
+type command struct {
+	message  proto.Message // a nil pointer of the command's type
+	ordering ordering
+	run      func(*kernel.Tx, *fsmpb.Command) kernel.Answer
+}
+
+// row declares a command whose handler takes the transaction of the features.
+func row[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*kernel.Tx, M) kernel.Answer) command {
+	return command{get(nil), o, func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer { return run(t, get(c)) }}
+}
+
+// core declares a command whose handler is a function in fsm/internal.
+func core[M proto.Message](o ordering, get func(*fsmpb.Command) M, run func(*txn.Tx, M) kernel.Answer) command {
+	return command{get(nil), o, func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer { return run(&t.Tx, get(c)) }}
+}
+
+// feature declares a command whose handler is a method of a feature's transaction, which in returns.
+func feature[M proto.Message, T any](
+	o ordering, get func(*fsmpb.Command) M, in func(*kernel.Tx) T, run func(T, M) kernel.Answer,
+) command {
+	return command{get(nil), o, func(t *kernel.Tx, c *fsmpb.Command) kernel.Answer { return run(in(t), get(c)) }}
+}
+
+// commandsByKind indexes commands by the Go type of Command.Kind. It is built on first use, so that
+// a binary that applies no log does not load the descriptors.
+var commandsByKind = sync.OnceValue(func() map[reflect.Type]*command {
+	byMessage := make(map[protoreflect.MessageDescriptor]*command, len(commands))
+	for i := range commands {
+		byMessage[commands[i].message.ProtoReflect().Descriptor()] = &commands[i]
+	}
+	byKind := make(map[reflect.Type]*command, len(commands))
+	sample := new(fsmpb.Command)
+	kinds := sample.ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
+	for i := range kinds.Len() {
+		sample.ProtoReflect().Mutable(kinds.Get(i))
+		byKind[reflect.TypeOf(sample.Kind)] = byMessage[kinds.Get(i).Message()]
+	}
+	return byKind
+})
+
+// commandOf returns the row of a command, or nil if this binary does not know its kind.
+func commandOf(c *fsmpb.Command) *command { return commandsByKind()[reflect.TypeOf(c.Kind)] }
+
+// Run applies one command, and records its caller in the audit log.
 func (joined) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
-	t.WithPromptTimers(func() { a, known = run(t, c) })
+	cmd := commandOf(c)
+	if cmd == nil {
+		return a, false
+	}
+	t.WithPromptTimers(func() { a = cmd.run(t, c) })
 	if c.By != nil && a.Refusal == nil {
 		audit.In(t).Note(c.By)
 	}
-	return a, known
+	return a, true
 }
 
-// run is the list of all that can ever be in the log. A kind that this binary does not know stops the node: skipping it would make the
-// node diverge.
-func run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
-	switch k := c.Kind.(type) {
-	case *fsmpb.Command_SubmitJob:
-		return batches.In(t).Adopt(k.SubmitJob, kernel.SubmitJob(t, k.SubmitJob, kernel.OfCaller)), true
-	case *fsmpb.Command_CancelJob:
-		return kernel.CancelJob(t, k.CancelJob), true
-	case *fsmpb.Command_RetryJob:
-		return kernel.RetryJob(t, k.RetryJob), true
-	case *fsmpb.Command_StartJob:
-		return kernel.StartJob(t, k.StartJob), true
-	case *fsmpb.Command_PurgeJob:
-		return kernel.PurgeJob(t, k.PurgeJob), true
-	case *fsmpb.Command_OpenSession:
-		return kernel.OpenSession(t, k.OpenSession), true
-	case *fsmpb.Command_CloseSession:
-		return kernel.CloseSession(t, k.CloseSession), true
-	case *fsmpb.Command_DrainSession:
-		return kernel.DrainSession(t, k.DrainSession), true
-	case *fsmpb.Command_SetPrefetch:
-		return kernel.SetPrefetch(t, k.SetPrefetch), true
-	case *fsmpb.Command_Announce:
-		return kernel.Announce(t, k.Announce), true
-	case *fsmpb.Command_SetConnected:
-		return kernel.SetConnected(t, k.SetConnected), true
-	case *fsmpb.Command_CompleteTask:
-		return kernel.CompleteTask(t, k.CompleteTask), true
-	case *fsmpb.Command_FailTask:
-		return kernel.FailTask(t, k.FailTask), true
-	case *fsmpb.Command_ReleaseTask:
-		return kernel.ReleaseTask(t, k.ReleaseTask), true
-	case *fsmpb.Command_PutChunk:
-		return kernel.PutChunk(t, k.PutChunk), true
-	case *fsmpb.Command_HashState:
-		return kernel.HashState(t, k.HashState), true
-	case *fsmpb.Command_InitCluster:
-		return kernel.InitCluster(t, k.InitCluster), true
-	case *fsmpb.Command_FinishUpgrade:
-		return kernel.LiftVersion(t, k.FinishUpgrade), true
-
-		// Queues, keys and limits.
-	case *fsmpb.Command_SetQueue:
-		return queues.In(t).SetQueue(k.SetQueue), true
-	case *fsmpb.Command_SetLimit:
-		return queues.In(t).SetLimit(k.SetLimit), true
-	case *fsmpb.Command_DeleteLimit:
-		return queues.In(t).DeleteLimit(k.DeleteLimit), true
-	case *fsmpb.Command_SetBudget:
-		return queues.In(t).SetBudget(k.SetBudget), true
-	case *fsmpb.Command_PauseQueue:
-		return queues.In(t).PauseQueue(k.PauseQueue), true
-	case *fsmpb.Command_ResumeQueue:
-		if r := namespaces.In(t).Deleting(k.ResumeQueue.Namespace); r != nil {
-			return kernel.Answer{Refusal: r}, true
-		}
-		return queues.In(t).ResumeQueue(k.ResumeQueue), true
-	case *fsmpb.Command_DrainQueue:
-		return queues.In(t).DrainQueue(k.DrainQueue), true
-	case *fsmpb.Command_UndrainQueue:
-		return queues.In(t).UndrainQueue(k.UndrainQueue), true
-	case *fsmpb.Command_PurgeQueue:
-		return queues.In(t).PurgeQueue(k.PurgeQueue), true
-
-		// Schedules.
-	case *fsmpb.Command_SetSchedule:
-		return schedules.In(t).SetSchedule(k.SetSchedule), true
-	case *fsmpb.Command_SetZones:
-		return schedules.In(t).SetZones(k.SetZones), true
-	case *fsmpb.Command_DeleteSchedule:
-		return schedules.In(t).DeleteSchedule(k.DeleteSchedule), true
-	case *fsmpb.Command_PauseSchedule:
-		return schedules.In(t).PauseSchedule(k.PauseSchedule), true
-	case *fsmpb.Command_TriggerSchedule:
-		return schedules.In(t).TriggerSchedule(k.TriggerSchedule), true
-	case *fsmpb.Command_BackfillSchedule:
-		return schedules.In(t).BackfillSchedule(k.BackfillSchedule), true
-
-		// Retries, dead jobs and time limits.
-	case *fsmpb.Command_StartRedrive:
-		return dead.In(t).StartRedrive(k.StartRedrive), true
-	case *fsmpb.Command_StopRedrive:
-		return dead.In(t).StopRedrive(k.StopRedrive), true
-	case *fsmpb.Command_DiscardJob:
-		return dead.In(t).DiscardJob(k.DiscardJob), true
-	case *fsmpb.Command_TimeOutTask:
-		return kernel.TimeOutTask(t, k.TimeOutTask), true
-
-		// Unique jobs and batches.
-	case *fsmpb.Command_CreateBatch:
-		return batches.In(t).CreateBatch(k.CreateBatch), true
-	case *fsmpb.Command_CloseBatch:
-		return batches.In(t).CloseBatch(k.CloseBatch), true
-	case *fsmpb.Command_ReopenBatch:
-		return batches.In(t).ReopenBatch(k.ReopenBatch), true
-	case *fsmpb.Command_CancelBatch:
-		return batches.In(t).CancelBatch(k.CancelBatch), true
-	case *fsmpb.Command_PurgeBatch:
-		return batches.In(t).PurgeBatch(k.PurgeBatch), true
-
-		// Webhooks.
-	case *fsmpb.Command_SetWebhook:
-		return webhooks.In(t).SetWebhook(k.SetWebhook), true
-	case *fsmpb.Command_ChangeWebhook:
-		return webhooks.In(t).ChangeWebhook(k.ChangeWebhook), true
-	case *fsmpb.Command_ReceiveWebhook:
-		return webhooks.In(t).ReceiveWebhook(k.ReceiveWebhook), true
-	case *fsmpb.Command_ReportDelivery:
-		return webhooks.In(t).ReportDelivery(k.ReportDelivery), true
-	case *fsmpb.Command_ReplayDelivery:
-		return webhooks.In(t).ReplayDelivery(k.ReplayDelivery), true
-
-		// Tokens, and what people change.
-	case *fsmpb.Command_SetToken:
-		return tokens.In(t).SetToken(k.SetToken), true
-	case *fsmpb.Command_DeleteToken:
-		return tokens.In(t).DeleteToken(k.DeleteToken), true
-	case *fsmpb.Command_SetNodeRemoved:
-		return tokens.In(t).SetNodeRemoved(k.SetNodeRemoved), true
-	case *fsmpb.Command_Note:
-		return kernel.Answer{}, true
-
-		// Namespaces.
-	case *fsmpb.Command_SetNamespace:
-		return namespaces.In(t).SetNamespace(k.SetNamespace), true
-	case *fsmpb.Command_DeleteNamespace:
-		return namespaces.In(t).DeleteNamespace(k.DeleteNamespace), true
-
-		// Signals.
-	case *fsmpb.Command_SendSignal:
-		return signals.In(t).SendSignal(k.SendSignal), true
-	case *fsmpb.Command_CreateLink:
-		return signals.In(t).CreateLink(k.CreateLink), true
-	case *fsmpb.Command_UseLink:
-		return signals.In(t).UseLink(k.UseLink), true
-
-		// Steering one job.
-	case *fsmpb.Command_PauseJob:
-		return kernel.PauseJob(t, k.PauseJob), true
-	case *fsmpb.Command_BindJob:
-		return kernel.BindJob(t, k.BindJob), true
-	case *fsmpb.Command_TellJob:
-		return kernel.TellJob(t, k.TellJob), true
-	case *fsmpb.Command_ChangeInput:
-		return unique.In(t).ChangeInput(k.ChangeInput), true
-	case *fsmpb.Command_CompleteItems:
-		return kernel.CompleteItems(t, k.CompleteItems), true
-	case *fsmpb.Command_SetMap:
-		return kernel.SetMap(t, k.SetMap), true
-
-		// Checkpoints and logs of tasks.
-	case *fsmpb.Command_SaveTask:
-		return kernel.SaveTask(t, k.SaveTask), true
-	case *fsmpb.Command_LogTask:
-		return tasklog.In(t).LogTask(k.LogTask), true
-	}
-	return kernel.Answer{}, false
+// Deferrable reports whether a command may be put into a later entry when the budget is spent.
+func (joined) Deferrable(c *fsmpb.Command) bool {
+	cmd := commandOf(c)
+	return cmd != nil && cmd.ordering == deferrable
 }

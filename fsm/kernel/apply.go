@@ -103,7 +103,7 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	t.Cost = 0 // what is due must not keep out who calls
 	for i, c := range entry.Commands {
 		t.Enter(txn.Site{Phase: txn.PhaseCommand, N: uint64(i)})
-		if i > 0 && t.Spent() && txn.CanWait(c) {
+		if i > 0 && t.Spent() && m.features.Deferrable(c) {
 			t.Result.Answers[i].Again = true
 			continue
 		}

@@ -24,6 +24,8 @@ type Checker struct {
 // features is the hooks of a transaction, with the released types.
 type features interface {
 	Run(t *Tx, c *fsmpb.Command) (a txn.Answer, known bool)
+	// Deferrable reports whether a command may be put into a later entry when the budget is spent.
+	Deferrable(c *fsmpb.Command) bool
 	Fire(t *Tx, d record.Duty, ref record.TaskRef)
 	Load(m *Machine)
 	Flush(t *Tx)

@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 )
@@ -44,16 +43,4 @@ func (t *Tx) SpendJob(j *job.Job) { t.Spend(KeyCost + StepCost*len(j.Steps)) }
 func (t *Tx) Spent() bool {
 	t.Op.look(scanWeight)
 	return t.Cost >= *EntryBudget && t.Since(meta.VersionEntryCost)
-}
-
-// CanWait reports whether a command may come later than others of its entry. Those that can cost much have a caller that waits for the
-// answer, so nobody has relied on their order. What workers report comes in the order in which they said it.
-func CanWait(c *fsmpb.Command) bool {
-	switch c.Kind.(type) {
-	case *fsmpb.Command_SubmitJob, *fsmpb.Command_CancelJob, *fsmpb.Command_RetryJob, *fsmpb.Command_StartJob, *fsmpb.Command_PauseJob, *fsmpb.Command_BindJob, *fsmpb.Command_ChangeInput, *fsmpb.Command_PurgeJob, *fsmpb.Command_DiscardJob,
-		*fsmpb.Command_TriggerSchedule, *fsmpb.Command_BackfillSchedule, *fsmpb.Command_CancelBatch, *fsmpb.Command_PurgeQueue,
-		*fsmpb.Command_ReceiveWebhook, *fsmpb.Command_CreateLink, *fsmpb.Command_SendSignal, *fsmpb.Command_TellJob:
-		return true
-	}
-	return false
 }
