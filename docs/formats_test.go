@@ -1,7 +1,10 @@
 package docs_test
 
 import (
+	"flag"
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -29,21 +32,34 @@ func TestFormats_KeysAreThoseOfTheCode(t *testing.T) {
 	}
 }
 
-func TestFormats_CommandsAreThoseOfTheLog(t *testing.T) {
-	var want, got []string
-	fields := (&fsmpb.Command{}).ProtoReflect().Descriptor().Fields()
-	for i := range fields.Len() {
-		f := fields.Get(i)
-		if f.ContainingOneof() == nil { // who has asked for it
-			continue
+var rewrite = flag.Bool("rewrite", false, "regenerate the table of commands in "+recordsPage)
+
+// commandTable returns the manual's table of commands, built from the comments in command.proto.
+func commandTable(t *testing.T) string {
+	t.Helper()
+	source := read(t, "../fsm/fsmpb/command.proto")
+	table := "| Number | Command | Proposed by |\n|---|---|---|\n"
+	kinds := new(fsmpb.Command).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
+	for i := range kinds.Len() {
+		kind := kinds.Get(i)
+		comment := regexp.MustCompile(fmt.Sprintf(` %s = %d; +// (.+)`, kind.Name(), kind.Number())).FindStringSubmatch(source)
+		if comment == nil {
+			t.Fatalf("command.proto: add a comment after %s that says who proposes it", kind.Name())
 		}
-		want = append(want, fmt.Sprint(f.Number(), " ", f.Message().Name()))
+		table += fmt.Sprintf("| %d | %s | %s |\n", kind.Number(), kind.Message().Name(), comment[1])
 	}
-	for _, row := range rows(t, recordsPage, "Commands") {
-		got = append(got, row[0]+" "+row[1])
-	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("the table of commands is not that of the log (-program +page):\n%s", diff)
+	return table
+}
+
+func TestFormats_CommandsAreThoseOfTheLog(t *testing.T) {
+	page, want := read(t, recordsPage), commandTable(t)
+	got := regexp.MustCompile(`(?m)^\| Number \| Command .*\n(\|.*\n)*`).FindString(page)
+	if *rewrite && got != "" {
+		if err := os.WriteFile(recordsPage, []byte(strings.Replace(page, got, want, 1)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the table of commands is stale; run this test with -rewrite (-command.proto +page):\n%s", diff)
 	}
 }
 

@@ -1,3 +1,3 @@
-// Package fsmpb holds the generated protobuf messages of the replicated log: no behaviour.
-// command.proto beside this file is the reference.
+// Package fsmpb holds the generated protobuf messages of the replicated log. They are documented in
+// command.proto and unique.proto.
 package fsmpb
