@@ -13,7 +13,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
-// dump is the one text form of the state.
 func dump(m *kernel.Machine) string {
 	var b strings.Builder
 	v := m.View()

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"fmt"
+
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/batches"
@@ -20,13 +22,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
-// joined is the features that stand on the kernel, and this is where each of them joins it: the turns of a job's life, and who has a
-// stake in each. Whatever hangs on jobs (unique keys, batches, schedules, webhooks, the dead set) is told here and nowhere else, in this
-// order. The commands are in commands.go, and what is done by time in timers.go.
+// joined implements the kernel's hooks by calling the features: unique keys, batches, schedules,
+// webhooks and so on. Features learn about a job's life cycle only here. The order of the calls is
+// part of a log entry's effect, so it must not change. Commands are in commands.go, and timers in
+// timers.go.
 type joined struct{}
 
-// Admit decides on a submission that is valid by itself, before anything of it is stored. done: the
-// answer is final, and no job is made.
+// Admit decides whether a well-formed submission creates a job, before anything is stored. If done
+// is true, a is the final answer and no job is created.
 func (joined) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) (a kernel.Answer, done bool) {
 	if r := t.AdmitPartition(c, o); r != nil {
 		return kernel.Answer{Refusal: r}, true
@@ -50,7 +53,7 @@ func (joined) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.
 			return kernel.Answer{Refusal: r}, true
 		}
 	}
-	if o.Unique != nil { // the last of all: it may cancel the job that holds the key
+	if o.Unique != nil { // Last, because it may cancel the job that holds the key.
 		if r := unique.Check(o.Unique, c); r != nil {
 			return kernel.Answer{Refusal: r}, true
 		}
@@ -80,8 +83,8 @@ func (joined) JobCreated(t *kernel.Tx, j *kernel.Job) {
 	t.WatchTime(j)
 }
 
-// JobEnded is called when a job has reached a terminal state. Each call stands behind Notifies, so
-// that a quarantine can leave out the one that panics.
+// JobEnded is called when a job has reached a terminal state. Each call is guarded by Notifies, so
+// that a quarantine can skip the one that panics.
 func (joined) JobEnded(t *kernel.Tx, j *kernel.Job) {
 	if t.Notifies(j, "idempotency key") {
 		t.UserKeyEnded(j)
@@ -114,7 +117,7 @@ func (joined) JobEnded(t *kernel.Tx, j *kernel.Job) {
 		undo.In(t).JobEnded(j)
 	}
 	if t.Notifies(j, "parent job") {
-		children.In(t).JobEnded(j) // the last: another job goes on by it
+		children.In(t).JobEnded(j) // Last, because it lets the parent job continue.
 	}
 }
 
@@ -137,11 +140,11 @@ func (joined) RaceDecided(t *kernel.Tx, j *kernel.Job) { undo.In(t).RaceDecided(
 // LosersPending reports whether a job must wait for the losers of its races to be compensated.
 func (joined) LosersPending(t *kernel.Tx, j *kernel.Job) bool { return undo.In(t).LosersPending(j) }
 
-// StepCleared is called when a retry makes a step that waits start clean.
+// StepCleared is called when a retry resets a step that waits for a signal or child jobs.
 func (joined) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
 	signals.In(t).StepCleared(j, i)
 	if j.Plan.Steps[i].Step.Child() {
-		undo.In(t).StepCleared(j, i) // first: it reads the links to the child jobs
+		undo.In(t).StepCleared(j, i) // First, because it reads the links to the child jobs.
 		children.In(t).StepCleared(j, i)
 	}
 }
@@ -154,7 +157,7 @@ func (joined) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
 		if j.Opts.Unique != nil && t.Since(kernel.VersionQueueRules) {
-			unique.In(t).JobStarted(j) // a job whose work is in child jobs gets no lease of its own
+			unique.In(t).JobStarted(j) // A job whose work is all in child jobs gets no lease of its own.
 		}
 		children.In(t).StepWaits(j, i)
 		return
@@ -162,10 +165,10 @@ func (joined) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 	signals.In(t).StepWaits(j, i)
 }
 
-// WaitOver is called when such a wait ends without it.
+// WaitOver is called when such a wait is abandoned before its value has arrived.
 func (joined) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
-		return // the compensation of the child jobs continues by itself
+		return // The compensation of the child jobs continues by itself.
 	}
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal {
 		children.In(t).WaitOver(j, i)
@@ -182,7 +185,7 @@ func (joined) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrupte
 // RunEnded is called before a job that continues as new drops the data of its run.
 func (joined) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
 	if j.Plan.Graph.Parental() {
-		children.In(t).JobPurged(j) // the links to the children go with the run
+		children.In(t).JobPurged(j) // The links to the child jobs are part of the run's data.
 	}
 	tasklog.In(t).RunEnded(j)
 	return signals.In(t).RunEnded(j)
@@ -213,7 +216,7 @@ func (joined) JobGranted(t *kernel.Tx, j *kernel.Job) {
 	}
 }
 
-// TaskDead is called when a task is dead: its attempts or crashes are used up, or its error is permanent.
+// TaskDead is called when a task has failed permanently, or has used up its attempts or crashes.
 func (joined) TaskDead(t *kernel.Tx, j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmpb.Error) {
 	webhooks.In(t).TaskDead(j, ref, tk, e)
 }
@@ -232,14 +235,14 @@ func (joined) JobReopened(t *kernel.Tx, j *kernel.Job) {
 	t.WatchTime(j)
 }
 
-// EndUndone is called when an ended job is removed, or is about to run again; it still has the time of its end.
+// EndUndone is called before a finished job is purged or retried, while it still has its end time.
 func (joined) EndUndone(t *kernel.Tx, j *kernel.Job) {
 	t.KeepEndInKey(j)
 	queues.In(t).EndUndone(j)
 	dead.In(t).EndUndone(j)
 }
 
-// JobPurged is called when an ended job is about to be removed, with all that it has.
+// JobPurged is called before a finished job and all of its data are removed.
 func (joined) JobPurged(t *kernel.Tx, j *kernel.Job) {
 	undo.In(t).JobPurged(j)
 	signals.In(t).JobPurged(j)
@@ -248,17 +251,18 @@ func (joined) JobPurged(t *kernel.Tx, j *kernel.Job) {
 	}
 }
 
-// JobDue is asked when a job's start time has come. held: it has to wait for the holder of its key.
+// JobDue is called when a job's start time has come. It returns true if the job must still wait,
+// for the holder of its unique key or for the job that it compensates.
 func (joined) JobDue(t *kernel.Tx, j *kernel.Job) (held bool) {
 	return j.Opts.Unique != nil && unique.In(t).JobDue(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobDue(j)
 }
 
-// JobHeld reports whether a job waits for the end of the one that has its key.
+// JobHeld reports whether a job is waiting for one of the reasons of JobDue.
 func (joined) JobHeld(t *kernel.Tx, j *kernel.Job) bool {
 	return j.Opts.Unique != nil && unique.In(t).JobHeld(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobHeld(j)
 }
 
-// AtQuota reports whether the cluster or a namespace has as many unfinished jobs as it may.
+// AtQuota reports whether the cluster or a namespace has reached its quota of unfinished jobs.
 func (joined) AtQuota(t *kernel.Tx, namespace string) bool {
 	return queues.In(t).ClusterAtQuota() || namespaces.In(t).AtQuota(namespace)
 }
@@ -274,10 +278,10 @@ func redriveWaits(t *kernel.Tx, j *kernel.Job) string {
 	return ""
 }
 
-// WallSetBack is called when the wall clock shows an earlier time than in the entry before.
+// WallSetBack is called when an entry's wall time is earlier than that of the previous entry.
 func (joined) WallSetBack(t *kernel.Tx) { schedules.In(t).WallSetBack() }
 
-// Load reads what features keep in memory.
+// Load rebuilds the in-memory state of the features from the store.
 func (joined) Load(m *kernel.Machine) {
 	webhooks.Load(m)
 	schedules.Load(m)
@@ -287,14 +291,15 @@ func (joined) Load(m *kernel.Machine) {
 	namespaces.Load(m)
 }
 
-// Flush writes what has changed there.
+// Flush writes the changes to that in-memory state before a commit.
 func (joined) Flush(t *kernel.Tx) {
 	schedules.In(t).Flush()
 	webhooks.In(t).Flush()
 	namespaces.In(t).Flush()
 }
 
-// CheckJob notes what features imply about a job, and reports whether one of them keeps it waiting.
+// CheckJob checks the features' invariants for one job, and reports whether one of them holds it
+// back.
 func (joined) CheckJob(c *kernel.Checker, j *kernel.Job) (held bool) {
 	dead.For(c).CheckJob(j)
 	children.For(c).CheckJob(j)
@@ -304,7 +309,7 @@ func (joined) CheckJob(c *kernel.Checker, j *kernel.Job) (held bool) {
 	return unique.For(c).CheckJob(j) || undo.For(c).CheckJob(j)
 }
 
-// Check compares what features say twice.
+// Check verifies the features' invariants that span jobs, such as counters and indexes.
 func (joined) Check(c *kernel.Checker) {
 	schedules.For(c).Check()
 	unique.For(c).Check()
@@ -316,4 +321,40 @@ func (joined) Check(c *kernel.Checker) {
 	audit.For(c).Check()
 	namespaces.For(c).Check()
 	signals.For(c).Check()
+}
+
+// TimerSubject describes the subject of a timer that belongs to no job, for an incident report.
+func (joined) TimerSubject(t *kernel.Tx, d record.Duty, ref record.TaskRef) string {
+	switch d {
+	case record.DutyTick, record.DutyRelease:
+		return schedules.In(t).Describe(schedules.ScheduleID(ref.Job))
+	case record.DutyNamespace:
+		return namespaces.In(t).Describe(ref.Shard)
+	case record.DutyBatch:
+		return "batch " + ref.Job.String()
+	case record.DutyRedrive:
+		return "redrive " + ref.Job.String()
+	case record.DutyRetain, record.DutyPurgeQueue:
+		if queues := t.M.AllQueues(); ref.Step > 0 && int(ref.Step) < len(queues) {
+			return queues[ref.Step].Describe()
+		}
+	}
+	return fmt.Sprintf("timer of kind %d for %s", d, ref)
+}
+
+// Recount recomputes the job counters that features keep.
+func (joined) Recount(t *kernel.Tx) { schedules.In(t).Recount() }
+
+// Upgraded repairs the state that bugs of earlier versions left behind. from is the previous
+// cluster version.
+func (joined) Upgraded(t *kernel.Tx, from uint32) {
+	if from < kernel.VersionNamespaceIDs && t.Since(kernel.VersionNamespaceIDs) {
+		namespaces.In(t).ResumeDeletions()
+	}
+	if from < kernel.VersionFamily && t.Since(kernel.VersionFamily) {
+		children.In(t).StartRecount()
+	}
+	if from < kernel.VersionEndOnce && t.Since(kernel.VersionEndOnce) && (t.CountersWrapped() || schedules.In(t).Miscounted()) {
+		t.Repair()
+	}
 }

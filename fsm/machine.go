@@ -18,11 +18,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
-// Machine is the replicated state: Apply is its only way to change. Reads go through View, at any
-// time, from any goroutine.
+// Machine is the replicated state machine. Only Apply changes it. Reads go through View, at any
+// time and from any goroutine.
 type Machine struct{ *kernel.Machine }
 
-// Open opens the state in dir, or begins it. All memory state is rebuilt from what is stored.
+// Open opens or creates the state in dir, and rebuilds the in-memory state from it.
 func Open(fs vfs.FS, dir string, o Options) (*Machine, error) {
 	m, err := kernel.Open(fs, dir, o, joined{})
 	if err != nil {
@@ -31,8 +31,8 @@ func Open(fs vfs.FS, dir string, o Options) (*Machine, error) {
 	return &Machine{m}, nil
 }
 
-// Restore builds the state in the fresh directory dir, verifies all of it, makes it durable, and opens it. On an error, a disk without room for it
-// among them, the directory is removed: there is no half-restored state.
+// Restore builds the state from a snapshot in the new directory dir, verifies it, makes it durable
+// and opens it. After an error, such as a full disk, it removes the directory.
 func Restore(fs vfs.FS, dir string, r io.Reader, o Options) (*Machine, Witness, error) {
 	m, w, err := kernel.Restore(fs, dir, r, o, joined{})
 	if err != nil {
@@ -41,7 +41,7 @@ func Restore(fs vfs.FS, dir string, r io.Reader, o Options) (*Machine, Witness, 
 	return &Machine{m}, w, nil
 }
 
-// RestoreSnapshot is Restore for who does not need the state open.
+// RestoreSnapshot is like Restore, but closes the restored state.
 func RestoreSnapshot(fs vfs.FS, dir string, r io.Reader, o Options) (Witness, error) {
 	m, w, err := Restore(fs, dir, r, o)
 	if err != nil {
@@ -50,9 +50,9 @@ func RestoreSnapshot(fs vfs.FS, dir string, r io.Reader, o Options) (Witness, er
 	return w, m.Close()
 }
 
-// View is the state as it was at one index: reads are consistent with each other. Close it soon; it
-// holds back the store's clean-up. It may be used from any goroutine, by one at a time. What there is to read is in the packages of the
-// features, and of jobs, tasks, queues and workers in package view.
+// View is a consistent snapshot of the state at one log index. Close it promptly, because it keeps
+// the store from reclaiming space. It is not safe for concurrent use. Its methods come from package
+// view (jobs, tasks, queues and workers) and from the packages of the features.
 type View struct {
 	*kernel.View
 	ofJobs
@@ -78,24 +78,45 @@ type (
 	ofSignals    = signals.View
 )
 
-// View opens a view of the last committed state. Of a machine that is closed, or closes meanwhile, every read ends with pebble.ErrClosed.
+// View opens a view of the last committed state. Once the machine is closing, its reads fail with
+// pebble.ErrClosed.
 func (m *Machine) View() *View {
 	v := m.Machine.View()
 	return &View{v, view.Of(v), schedules.Of(v), batches.Of(v), dead.Of(v), tasklog.Of(v), webhooks.Of(v), audit.Of(v), namespaces.Of(v), signals.Of(v)}
 }
 
-// Tokens are those that callers have to show; nil: there is none, and nobody has to.
+// Tokens returns the cluster's API tokens. It returns nil if there are none, in which case callers
+// need no token.
 func (m *Machine) Tokens() *Tokens { return tokens.Of(m.Machine) }
 
 // NodeRemoved reports whether a node is recorded as removed. It is safe for concurrent use.
 func (m *Machine) NodeRemoved(id string) bool { return tokens.NodeRemoved(m.Machine, id) }
 
-// Dump is the one text form of the state: tests compare it, `fanfold debug` prints it, bug reports
-// carry it. It reads everything.
+// Dump returns the whole state as text, for tests, `fanfold debug` and bug reports. It reads every
+// record.
 func (m *Machine) Dump() string { return dump(m.Machine) }
 
-// WarnOfSchedules looks at up to n stored schedules, from the one that from stands for on (nil: the first), and writes
-// to the log which of them do not tick as they were meant. It returns where to go on, nil after the last.
+// WarnOfSchedules logs a warning for each stored schedule that does not run as its author probably
+// intended. It examines up to n schedules, starting at the cursor from (nil for the first), and
+// returns the next cursor, or nil after the last schedule.
 func (m *Machine) WarnOfSchedules(from []byte, n int) (next []byte, err error) {
 	return schedules.WarnOfSchedules(m.Machine, from, n)
+}
+
+// BacklogOffsets returns what must be added to Reading.Routes to get the waiting tasks of each
+// route. It reads every job.
+func (m *Machine) BacklogOffsets() (map[Route]int64, error) {
+	v, counted, err := m.BacklogView()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	offsets, err := view.Of(v).Backlog()
+	if err != nil {
+		return nil, err
+	}
+	for r, n := range counted { // Order-independent: each route is adjusted by itself.
+		offsets[r] -= n
+	}
+	return offsets, nil
 }

@@ -18,43 +18,44 @@ import (
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
-// What other packages know of the state machine by this one's name.
+// This file re-exports what the rest of the server uses from the packages below fsm, so that it
+// needs a single import.
 
 type (
 	// LogEntry is one committed entry of the replicated log.
 	LogEntry = kernel.LogEntry
-	// End says why an attempt is over.
+	// End is the reason why an attempt ended.
 	End = kernel.End
-	// Doing is where Apply is, for whoever finds that it does not come back.
+	// Doing is the progress of Apply, which the watchdog reads to diagnose a stuck Apply.
 	Doing = kernel.Doing
-	// Line is a queue as this replica has it in memory.
+	// Line is the in-memory status of a queue on this replica.
 	Line = kernel.Line
 	// Options configure a Machine.
 	Options = kernel.Options
-	// Result is what applying one log entry did: an answer to each command, and what the engine has to pass on.
+	// Result is the outcome of one log entry: an answer per command, and events for the engine.
 	Result = kernel.Result
 	// Answer is what one command returned.
 	Answer = kernel.Answer
-	// Code names a refusal.
+	// Code classifies a Refusal.
 	Code = kernel.Code
-	// Refusal is a deterministic "no": replicated truth, the same on every node.
+	// Refusal is the deterministic rejection of a command, which is the same on every replica.
 	Refusal = kernel.Refusal
-	// Grant is a lease that was given: the right of a session to run one attempt of a task.
+	// Grant is a new lease: a session's right to run one attempt of a task.
 	Grant = kernel.Grant
-	// Revoke tells a session that an attempt is pointless: its job has ended.
+	// Revoke tells a session to stop an attempt whose result is no longer wanted.
 	Revoke = kernel.Revoke
 	// Finished is a job that reached a terminal state.
 	Finished = kernel.Finished
 	// HashResult is the state hash at one index, asked for by a HashState command.
 	HashResult = kernel.HashResult
-	// Witness says how far the state is on disk: everything up to Index, and the Raft configuration that was in force then.
+	// Witness is snapshot metadata: the last index and term, and the Raft configuration then.
 	Witness = kernel.Witness
-	// Counters are replicated and exact: what the cluster has done since it began.
+	// Counters are the cluster's exact, replicated totals since its creation.
 	Counters = kernel.Counters
-	// Work counts what applying an entry did.
+	// Work measures the cost of applying an entry.
 	Work = kernel.Work
 
-	// UniqueView is a job's key as it stands.
+	// UniqueView is the current state of a job's unique key.
 	UniqueView = batches.UniqueView
 	// BatchView is a batch as users see it.
 	BatchView = batches.BatchView
@@ -65,25 +66,25 @@ type (
 	RedriveState = dead.RedriveState
 	// RedriveView is a redrive as users see it.
 	RedriveView = dead.RedriveView
-	// DeadView is a job of the dead set as users see it.
+	// DeadView is a job in the dead-letter queue.
 	DeadView = dead.DeadView
-	// DeadToken is a place in the dead set.
+	// DeadToken is a position in the dead-letter queue, for paging.
 	DeadToken = dead.DeadToken
-	// DeadGroup is the dead jobs of one error.
+	// DeadGroup is a set of dead jobs with the same error.
 	DeadGroup = dead.DeadGroup
 
-	// Packer compresses entries before they are proposed: every byte of one is written to the disks of all replicas, which each submission waits for (docs/decisions/0037-an-entry-on-its-way.md).
+	// Packer compresses log entries before they are proposed.
 	Packer = entry.Packer
 
-	// BatchID names a batch: a ULID, as a job's id.
+	// BatchID identifies a batch. It is a ULID.
 	BatchID = record.BatchID
 	// BatchState is the state of a batch.
 	BatchState = record.BatchState
-	// DeliveryRef names a delivery: the endpoint's number and the delivery's.
+	// DeliveryRef identifies a webhook delivery within its endpoint.
 	DeliveryRef = record.DeliveryRef
-	// JobID names a job: a ULID chosen by the submitter, so that submitting again under the same id is recognised and changes nothing.
+	// JobID is a ULID that the submitter chooses, which makes a repeated submission harmless.
 	JobID = record.JobID
-	// Fence proves the right to one attempt: the log index of the grant and its position in that entry.
+	// Fence is the fencing token of an attempt: the log index and position of its lease.
 	Fence = record.Fence
 	// TaskRef names a task.
 	TaskRef = record.TaskRef
@@ -91,16 +92,16 @@ type (
 	JobState = record.JobState
 	// TaskState is the state of a task, and of a step.
 	TaskState = record.TaskState
-	// Move is one legal move of a task.
+	// Move is a legal transition between task states.
 	Move = record.Move
 
-	// Outcome says what became of a tick.
+	// Outcome is what happened to a scheduled run.
 	Outcome = schedules.Outcome
-	// HoldingJob is the oldest job that holds back the ticks of a schedule.
+	// HoldingJob is the oldest job that blocks the runs of a schedule.
 	HoldingJob = schedules.HoldingJob
 	// ScheduleView is a schedule as users see it.
 	ScheduleView = schedules.ScheduleView
-	// TickView is a tick that was decided on, or, in a preview, one that will be.
+	// TickView is a past scheduled run, or a future one in a preview.
 	TickView = schedules.TickView
 
 	// LogView is one line of a job's log.
@@ -113,90 +114,93 @@ type (
 	// NamespaceView is a namespace as users see it.
 	NamespaceView = namespaces.NamespaceView
 
-	// Deed is a change that somebody has made.
+	// Deed is an audit event.
 	Deed = audit.Deed
-	// DeedFilter selects deeds.
+	// DeedFilter selects audit events.
 	DeedFilter = audit.Filter
-	// DeedPlace is a place in the list of deeds.
+	// DeedPlace is a position in the audit log, for paging.
 	DeedPlace = audit.Place
 
-	// Tokens is the tokens of a cluster as they were at one moment.
+	// Tokens is an immutable set of the cluster's API tokens.
 	Tokens = tokens.Set
-	// Token is a secret that callers show, and what it is good for.
+	// Token is an API token with its role and scope.
 	Token = tokens.Token
-	// Bound is the part of a cluster that a token is good for.
+	// Bound is the scope of a token.
 	Bound = tokens.Bound
 	// Role is what the holder of a token may do.
 	Role = tokens.Role
 
-	// Route names a task in a queue.
+	// Route identifies a task type in a queue.
 	Route = kernel.Route
-	// Reading is what the meters have counted.
+	// Reading is a snapshot of this replica's task statistics.
 	Reading = kernel.Reading
-	// Sample is what happened on a route in an interval.
+	// Sample holds the statistics of one route for one interval.
 	Sample = kernel.Sample
 	// Histogram counts durations.
 	Histogram = kernel.Histogram
-	// Arrival is a worker that has declared a version.
+	// Arrival is a live session that has declared a worker version.
 	Arrival = kernel.Arrival
 	// Feed lists the jobs that have changed.
 	Feed = kernel.Feed
-	// Throttle is what holds back a waiting task.
+	// Throttle describes the limit that blocks a waiting task.
 	Throttle = kernel.Throttle
 	// Activity is what a job is doing.
 	Activity = view.Activity
-	// ActivityView describes it.
+	// ActivityView is a job's activity with its details.
 	ActivityView = view.ActivityView
-	// Summary is what filters and counts need to know of a job.
+	// Summary holds the fields of a job that filters and counts need.
 	Summary = view.Summary
 	// StepActivity is an activity of a step.
 	StepActivity = view.Doing
-	// RetryView is a task that waits out its backoff.
+	// RetryView is a task in its retry backoff.
 	RetryView = view.RetryView
 
 	// RerunStep says what a retry or a fork would do with a step.
 	RerunStep = view.RerunStep
 	// Fork is a new job that continues from a step of another.
 	Fork = view.Fork
-	// Why says what a task waits for, or what became of it.
+	// Why explains the state of a task, such as what it waits for.
 	Why = view.Why
-	// Reason is one answer to why a task is not done.
+	// Reason is one cause of a task not being done.
 	Reason = view.Reason
 	// Explanation says why a task is not done.
 	Explanation = view.Explanation
 	// AttemptView is one attempt of a task as users see it.
 	AttemptView = view.AttemptView
-	// AttemptToken is a place in a list of attempts.
+	// AttemptToken is a position in a list of attempts, for paging.
 	AttemptToken = view.AttemptToken
 	// AttemptFilter selects attempts of one job.
 	AttemptFilter = view.AttemptFilter
-	// LimitView is a limit as users see it, with what it counts now: of the whole, or, of a limit per partition, summed over the partitions that it knows of.
+	// LimitView is a limit and its current usage, summed over fairness keys if it applies per key.
 	LimitView = view.LimitView
-	// Pulse is an attempt whose function has to give a sign of life.
+	// Pulse is an attempt that has a heartbeat timeout.
 	Pulse = view.Pulse
 	// Tally counts jobs and the bytes of their inputs and results.
 	Tally = view.Tally
-	// Retention bounds the ended jobs of a state; zero fields: the default age, no bound.
+	// Retention limits the finished jobs in one state. Zero fields mean the default age and no
+	// limit.
 	Retention = view.Retention
-	// Budget bounds what is taken in; 0 = no bound.
+	// Budget is a quota. Zero fields mean unlimited.
 	Budget = view.Budget
-	// QueueJobs are the jobs whose first step is in a queue, and what bounds them.
+	// QueueJobs are the usage and quotas of the jobs whose first step is in a queue.
 	QueueJobs = view.QueueJobs
-	// SavedView is what a task has saved in one slot: the checkpoint in slot 0, sub-steps in the ones after it.
+	// SavedView is what a task has saved in one slot: its checkpoint in slot 0, or else a sub-step.
 	SavedView = view.SavedView
-	// WhyNot says what stands between a task and its lease.
+	// WhyNot lists what prevents the dispatch of a task.
 	WhyNot = view.WhyNot
 	// LimitFull is a limit that has no room for a task.
 	LimitFull = view.LimitFull
 	// JobView is a job as users see it.
 	JobView = view.JobView
-	// TaskError is a failure with its place.
+	// TaskError is an error and the task that returned it.
 	TaskError = view.TaskError
-	Undoing   = kernel.Undoing
-	HaltView  = view.HaltView
-	// Shown is what a job shows under a name.
+	// Undoing is the state of a job's compensation.
+	Undoing = kernel.Undoing
+	// HaltView describes why and where a job is paused.
+	HaltView = view.HaltView
+	// Shown is a named view that a job has published.
 	Shown = kernel.Shown
-	// InUse is a workflow as unfinished jobs have it.
+	// InUse is a graph that unfinished jobs use, with the worker version that they are pinned to.
 	InUse = view.InUse
 	// StepView is a step of a job as users see it.
 	StepView = view.StepView
@@ -210,16 +214,16 @@ type (
 	QueueSlots = view.QueueSlots
 	// QueueView is a queue as users see it.
 	QueueView = view.QueueView
-	// GraphHash names a graph that is stored.
+	// GraphHash identifies a stored graph by its content.
 	GraphHash = record.GraphHash
-	// Known is what people may know a job by.
+	// Known holds the searchable text of a job.
 	Known = view.Known
 	// JobFilter selects jobs; empty fields select all.
 	JobFilter = view.JobFilter
-	// Having is attributes that a job has to have.
+	// Having selects jobs by their attributes.
 	Having = view.Having
 
-	// DeliveryState is where a delivery stands.
+	// DeliveryState is the state of a webhook delivery.
 	DeliveryState = webhooks.DeliveryState
 	// SourceView is a webhook source.
 	SourceView = webhooks.SourceView
@@ -275,7 +279,9 @@ const (
 	VersionRemovedNodes = kernel.VersionRemovedNodes
 	// VersionEventPatterns is the version from which event filters may have wildcards and actions.
 	VersionEventPatterns = kernel.VersionEventPatterns
-	Version              = kernel.Version
+	// VersionAnnounce is the version from which workers' announcements may be proposed.
+	VersionAnnounce = kernel.VersionAnnounce
+	Version         = kernel.Version
 
 	RedriveRunning = dead.RedriveRunning
 	RedriveDone    = dead.RedriveDone
@@ -371,29 +377,30 @@ const (
 var (
 	// ErrSnapshot is returned for a snapshot that is damaged, cut short, or of another version.
 	ErrSnapshot = kernel.ErrSnapshot
-	// ErrNotFound is returned by a View for an id that the state does not have.
+	// ErrNotFound is returned by a View for an unknown ID.
 	ErrNotFound = kernel.ErrNotFound
-	// CheckAttributes refuses attributes that a job may not have.
+	// CheckAttributes validates the search attributes of a job.
 	CheckAttributes = kernel.CheckAttributes
 
-	// ErrFormat is returned for a log entry or a record that this binary is too old (or too new) to read.
+	// ErrFormat is returned for a log entry or record in a format that this binary does not
+	// support.
 	ErrFormat = record.ErrFormat
-	// Moves is the whole life of a task as data.
+	// Moves lists every legal transition between task states.
 	Moves = record.Moves
 
-	// Events are those that an endpoint may choose from.
+	// Events lists the event types that an endpoint can subscribe to.
 	Events = webhooks.Events
 )
 
-// WithoutCommands is an entry of the log without its commands: what is due by its time stays.
+// WithoutCommands returns a log entry without its commands. It still fires the timers that are due.
 func WithoutCommands(data []byte) ([]byte, error) {
 	return entry.WithoutCommands(data)
 }
 
-// ForBackup is an entry of the log with zeros for what nodes know each other by.
+// ForBackup returns a log entry in which the inter-node key is zeroed.
 func ForBackup(data []byte) ([]byte, error) { return entry.ForBackup(data) }
 
-// WithoutTimer is an entry of the log that removes a timer, as Doing names it, before it does anything else.
+// WithoutTimer returns a log entry that first removes a timer, named as in Doing.
 func WithoutTimer(data []byte, timer string) ([]byte, error) {
 	return entry.WithoutTimer(data, timer)
 }
@@ -403,7 +410,7 @@ func ParseBatchState(name string) (BatchState, bool) {
 	return record.ParseBatchState(name)
 }
 
-// EncodeEntry makes the data of a log entry.
+// EncodeEntry returns the data of a log entry.
 func EncodeEntry(nowMS int64, cmds []*fsmpb.Command) ([]byte, error) {
 	return entry.EncodeEntry(nowMS, cmds)
 }
@@ -413,7 +420,7 @@ func AppendHeader(b []byte, nowMS int64) []byte {
 	return entry.AppendHeader(b, nowMS)
 }
 
-// AppendTimes is AppendHeader with both times of the cluster, which are told apart from version 2 on.
+// AppendTimes is AppendHeader with separate elapsed and wall times. It requires cluster version 2.
 func AppendTimes(b []byte, nowMS int64, wallMS int64) []byte {
 	return entry.AppendTimes(b, nowMS, wallMS)
 }
@@ -438,7 +445,7 @@ func ParseDeliveryState(text string) (DeliveryState, bool) {
 	return webhooks.ParseDeliveryState(text)
 }
 
-// DeliveryID is a delivery's name to the outside, the header webhook-id: the same in every attempt.
+// DeliveryID returns a delivery's webhook-id header, which is the same in every attempt.
 func DeliveryID(cluster string, r DeliveryRef) string {
 	return webhooks.DeliveryID(cluster, r)
 }
@@ -448,25 +455,23 @@ func ParseDeliveryID(id string) (r DeliveryRef, ok bool) {
 	return webhooks.ParseDeliveryID(id)
 }
 
-// FoundCluster is what the first entry of a new cluster has: its name, and the newest version that all founders know.
+// FoundCluster returns the commands that bootstrap a cluster: its ID, and the highest version that
+// all of its initial nodes support.
 func FoundCluster(id [16]byte, version uint32) []*fsmpb.Command {
 	return kernel.FoundCluster(id, version)
 }
 
-// FinishUpgrade is the command that raises the version of the cluster.
+// FinishUpgrade returns the command that raises the cluster version.
 func FinishUpgrade(version uint32) *fsmpb.Command {
 	return kernel.FinishUpgrade(version)
 }
 
-// VersionAnnounce is the cluster version from which workers' announcements may be proposed.
-const VersionAnnounce = kernel.VersionAnnounce
-
-// EachGrant gives every lease a grant of its own: items of a map may come together (Grant.Items).
+// EachGrant expands lease ranges (Grant.Items) into one grant per lease.
 func EachGrant(grants []Grant) []Grant {
 	return kernel.EachGrant(grants)
 }
 
-// EachReport has one command for each task in place of those that report several.
+// EachReport expands commands that report several tasks into one command per task.
 func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command {
 	return kernel.EachReport(cmds)
 }
@@ -476,22 +481,22 @@ func ParseJobID(s string) (JobID, error) {
 	return record.ParseJobID(s)
 }
 
-// FenceOf is the fence of a message; no message is the fence of no lease.
+// FenceOf converts a protobuf fencing token. The result for nil matches no lease.
 func FenceOf(p *fsmpb.Fence) Fence {
 	return record.FenceOf(p)
 }
 
-// Kinds says, for people, which commands an entry of the log has: "SubmitJob × 3, CompleteTask".
+// Kinds summarizes the commands of a log entry for display: "SubmitJob × 3, CompleteTask".
 func Kinds(data []byte) string {
 	return entry.Kinds(data)
 }
 
-// ExitCode is the exit code that an error of Apply, Flush or SetConfiguration ends the process with.
+// ExitCode returns the process's exit code for an error of Apply, Flush or SetConfiguration.
 func ExitCode(err error) int {
 	return kernel.ExitCode(err)
 }
 
-// PreviewSchedule lists the first n ticks after a time of a schedule that is not stored.
+// PreviewSchedule lists the first n runs after afterMS of a schedule, without storing it.
 func PreviewSchedule(c *fsmpb.SetSchedule, afterMS int64, n int) ([]TickView, error) {
 	return schedules.PreviewSchedule(c, afterMS, n)
 }
@@ -506,7 +511,7 @@ func ParseTaskState(name string) (TaskState, bool) {
 	return record.ParseTaskState(name)
 }
 
-// StoredIndex is the last entry that the closed state in dir has applied.
+// StoredIndex returns the applied index of the state in dir, which must not be open.
 func StoredIndex(fs vfs.FS, dir string) (index uint64, err error) {
 	return kernel.StoredIndex(fs, dir)
 }
@@ -516,5 +521,36 @@ func ParseRole(name string) (Role, bool) {
 	return tokens.ParseRole(name)
 }
 
-// NodesRecord is where random bytes are stored that nodes know each other by, and how.
+// NodesRecord returns the stored key and value of an inter-node key.
 func NodesRecord(random []byte) (key, value []byte) { return tokens.NodesRecord(random) }
+
+// Activities of a job. When its steps differ, the first that applies describes the job.
+const (
+	ActivityPaused       = view.ActivityPaused
+	ActivityCompensating = view.ActivityCompensating
+	ActivityStarted      = view.ActivityStarted
+	ActivityRetry        = view.ActivityRetry
+	ActivityThrottled    = view.ActivityThrottled
+	ActivityPending      = view.ActivityPending
+	ActivityWaiting      = view.ActivityWaiting
+	ActivityScheduled    = view.ActivityScheduled
+)
+
+// SampleMS is the interval that a Sample covers.
+const SampleMS = kernel.SampleMS
+
+// ParseActivity reads a name as Activity.String prints it.
+func ParseActivity(name string) (Activity, bool) { return view.ParseActivity(name) }
+
+type (
+	// Incident is an internal error that the state machine has isolated.
+	Incident = kernel.Incident
+	// Action is what the state machine did about an internal error.
+	Action = kernel.Action
+)
+
+// CodeInternal is the refusal of a command that ran into an internal error.
+const CodeInternal = kernel.CodeInternal
+
+// ErrUnreadableInput means that a job's records do not yield the input of one of its tasks.
+var ErrUnreadableInput = kernel.ErrUnreadableInput
