@@ -86,6 +86,23 @@ func TestReleased_GoNamesStillExist(t *testing.T) {
 	compareWithReleases(t, "go", have)
 }
 
+// isSupported reports whether a Go name belongs to the supported API. A release records only such
+// names. The server's names that releases up to 0.3 recorded must keep compiling too.
+func isSupported(name string) bool {
+	return strings.HasPrefix(name, "sdk.") || strings.HasPrefix(name, "sdk/") || strings.HasPrefix(name, "dag.")
+}
+
+func TestReleased_LaterReleasesRecordOnlyTheSupportedAPI(t *testing.T) {
+	for name, want := range map[string]bool{
+		"sdk.NewTask": true, "sdk/data.Table": true, "dag.Graph": true,
+		"dag/fuzz.Run": false, "fsm.Machine": false, "fsm/kernel.Tx": false, "engine.Engine": false, "cluster.Config": false,
+	} {
+		if isSupported(name) != want {
+			t.Errorf("isSupported(%q) = %v", name, !want)
+		}
+	}
+}
+
 // exportedNames returns a package's names, and the fields and methods of its types, including
 // promoted ones. Of a protobuf message it returns only the fields, which imply the methods.
 func exportedNames(pkg *types.Package) map[string]types.Object {
@@ -202,7 +219,7 @@ func compareWithReleases(t *testing.T, kind string, have []string) {
 		}
 	}
 	if *recordRelease != "" {
-		added := slices.DeleteFunc(have, func(entry string) bool { return released[entry] })
+		added := slices.DeleteFunc(have, func(entry string) bool { return released[entry] || kind == "go" && !isSupported(entry) })
 		file := fmt.Sprintf("%s/%s.%s.txt", releasedDir, *recordRelease, kind)
 		if _, err := os.Stat(file); err == nil {
 			t.Fatalf("%s exists already", file)
