@@ -2,7 +2,7 @@ package audit
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// Check counts the list, and demands that each deed will be forgotten.
+// Check verifies the in-memory count of events, and that every event has an expiry timer.
 func (c Checker) Check() {
 	stored := 0
 	c.M.Stored().Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func(k, b []byte) bool {

@@ -2,7 +2,7 @@ package audit
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// Deed is a change that somebody has made.
+// Deed is an audit event: a change that a caller made, with who made it and from where.
 type Deed struct {
 	Place       Place
 	AtMS        int64 // wall time
@@ -13,7 +13,7 @@ type Deed struct {
 	Namespace   string
 	What        string
 
-	dueMS int64 // elapsed time at which it is forgotten
+	dueMS int64 // elapsed time at which the event expires
 }
 
 func (d *Deed) encode() []byte {

@@ -1,4 +1,8 @@
-// Package audit keeps what people change: who, what, when and from where. Begin with Note, which writes it beside the change, in the same entry.
+// Package audit keeps the audit log: who changed what, when, and from where.
+//
+// Tx.Note stores an event (Deed) in the same log entry as the change that it describes, so neither
+// exists without the other. View.Deeds lists the events. Each event has a timer that expires it
+// after 400 days, and the oldest is deleted early once there are more than 100,000.
 package audit
 
 import (
@@ -6,32 +10,32 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Tx is the kernel's transaction, with what the list does in it.
+// Tx adds the operations of this package to a kernel transaction.
 type Tx struct{ *kernel.Tx }
 
-// In is t as the list has it.
+// In returns t as this package's Tx.
 func In(t *kernel.Tx) Tx { return Tx{t} }
 
-// View is the kernel's view, with what there is to read of the list.
+// View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
 
-// Of is v as the list has it.
+// Of returns v as this package's View.
 func Of(v *kernel.View) View { return View{v} }
 
-// Checker is the kernel's check, with the invariants of the list.
+// Checker adds the invariants of the audit log to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 
-// For is c as the list has it.
+// For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }
 
-// list is what is in memory.
+// memory is the in-memory state of the audit log.
 type list struct {
 	deeds int
-	index uint64 // of the last entry that has added to it, ...
-	in    uint32 // ... and how many
+	index uint64 // the latest log entry that added events
+	in    uint32 // the number of events that it added
 }
 
-// Load counts what is stored.
+// Load initializes the in-memory state by counting the stored events.
 func Load(m *kernel.Machine) {
 	l := new(list)
 	m.Stored().Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func([]byte, []byte) bool {

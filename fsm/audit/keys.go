@@ -2,7 +2,8 @@ package audit
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// Place is where a deed stands in the list: the entry of the log, and its number there.
+// Place is the position of an event in the audit log: the index of the Raft log entry that added
+// it, and its number among the events of that entry.
 type Place struct {
 	Index uint64
 	Pos   uint32
@@ -16,7 +17,7 @@ func parseDeed(k []byte) Place {
 	return Place{record.BigEndian.Uint64(k[1:]), record.BigEndian.Uint32(k[9:])}
 }
 
-// ref is how the timer of a deed names it.
+// ref encodes the position as the reference of the event's expiry timer.
 func (p Place) ref() (ref record.TaskRef) {
 	copy(ref.Job[:], keyDeed(p)[1:])
 	return ref

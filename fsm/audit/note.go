@@ -7,19 +7,19 @@ import (
 )
 
 const (
-	// deedsMax bounds the list: beyond it the oldest gives way.
+	// eventsMax limits the number of events. Beyond it, the oldest is deleted.
 	deedsMax = 100_000
-	// keepMS is how long a deed stays at most: a year, and a month to look at it.
+	// retentionMS is how long an event is kept: a year, plus a month in which to review it.
 	keepMS = 400 * 24 * 3600 * 1000
-	// nameMax and whatMax bound its texts; they are cut.
+	// nameMax and whatMax are the lengths, in bytes, to which an event's fields are truncated.
 	nameMax = 255
 	whatMax = 1024
 )
 
-var most = deedsMax // a variable for tests
+var most = deedsMax // a variable so that tests can lower it
 
-// Note adds a deed to the list, in the entry of the change that it is about. It is called for each command that says by whom it is and was
-// not refused.
+// Note adds an event to the audit log. It is called for every command that identifies its caller
+// and was not rejected, in the same entry as that command.
 func (t Tx) Note(by *fsmpb.Deed) {
 	if !t.Since(kernel.VersionAudit) {
 		return
@@ -49,7 +49,7 @@ func (t Tx) dropOldest() {
 	t.FireDeed(oldest.Place.ref())
 }
 
-// FireDeed forgets a deed.
+// FireDeed deletes an expired event.
 func (t Tx) FireDeed(ref record.TaskRef) {
 	t.Del(append(record.NewKey(record.TagDeed), ref.Job[:12]...))
 	of(t.M).deeds--

@@ -6,13 +6,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Filter selects deeds. Empty fields select all.
+// Filter selects audit events. An empty field matches every event.
 type Filter struct {
 	Namespace string
-	Who       string // name of the token, the certificate or the person
-	Call      string // as PauseQueue
-	Text      string // a part of what was changed, or of from where
-	SinceMS   int64  // wall time, as the next one
+	Who       string // name of the token, certificate or user
+	Call      string // name of the API call, such as PauseQueue
+	Text      string // substring of Deed.What or Deed.From
+	SinceMS   int64  // wall time, as is UntilMS
 	UntilMS   int64
 }
 
@@ -22,7 +22,9 @@ func (f *Filter) selects(d *Deed) bool {
 		d.AtMS >= f.SinceMS && (f.UntilMS == 0 || d.AtMS < f.UntilMS)
 }
 
-// Deeds lists what people have changed, the newest first, from after a place on (zero: from the newest), at most limit. next is zero on the last page.
+// Deeds returns up to limit events that match f, newest first, starting after the given position
+// (zero for the first page). The position next starts the following page, and is zero on the last
+// one.
 func (v View) Deeds(f Filter, after Place, limit int) (all []*Deed, next Place, err error) {
 	defer record.Catch(&err)
 	high := []byte{record.TagDeed + 1}

@@ -8,10 +8,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A batch waits for whichever job does the work of a submission: an existing job that answered it,
-// or a later job that superseded it. Such a job lists the batch in its option other_batches.
+// A batch waits for whichever job does the work of a submission. That may be an existing job that
+// deduplicated the submission, or a later job that superseded it. Such a job lists the batch in its
+// option other_batches.
 
-// otherBatchesMax limits the further batches that may wait for one job.
+// otherBatchesMax limits how many batches may wait for one job, besides the one it was submitted
+// to.
 const otherBatchesMax = 100
 
 // Member reports whether a job belongs to any batch.
@@ -26,7 +28,8 @@ func batchesOf(j *kernel.Job) (ids []record.BatchID) {
 	return ids
 }
 
-// Adopt adds the existing job that has answered a submission to the submission's batch.
+// Adopt adds an existing job to the batch of a submission that was deduplicated against that job.
+// It returns a, or a refusal.
 //
 // Refusals: those of MayJoin, and TOO_LARGE.
 func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
@@ -40,7 +43,7 @@ func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
 	}
 	b, j := t.batch(id), t.Job(a.Job)
 	if b == nil || j == nil && t.Get(keyMember(id, a.Job)) != nil || j != nil && slices.Contains(batchesOf(j), id) {
-		return a // a repetition
+		return a // the batch is gone, or already has the job
 	}
 	if r := t.MayJoin(c, o.Batch); r != nil {
 		return kernel.Answer{Refusal: r}
@@ -60,7 +63,8 @@ func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
 	return a
 }
 
-// list notes a further batch in a job, and forgets those that are gone. It fails at the limit.
+// linkBatch adds a batch to the job's other batches, and drops those that were deleted. It reports
+// false if the job is at the limit.
 func (t Tx) list(j *kernel.Job, id record.BatchID) bool {
 	if slices.Contains(batchesOf(j), id) {
 		return true
@@ -79,8 +83,8 @@ func (t Tx) list(j *kernel.Job, id record.BatchID) bool {
 	return true
 }
 
-// Supersede takes a job that is about to be replaced out of its batches. They go on counting it
-// until Inherit puts the new job in its place, so that none can finish in between.
+// Supersede removes a job that is about to be replaced from its batches. They keep counting it
+// until Inherit adds the replacement, so that none of them can finish in between.
 func (t Tx) Supersede(old *kernel.Job, by record.JobID) {
 	if !t.Since(kernel.VersionQueueRules) {
 		return
@@ -105,7 +109,7 @@ func (t Tx) Inherit(j *kernel.Job) {
 	s.successor, s.inherited = record.JobID{}, nil
 	for _, id := range inherited {
 		b := t.batch(id)
-		t.list(j, id) // Supersede has kept to the limit
+		t.list(j, id) // cannot fail: Supersede has applied the limit
 		t.addMember(b, j.ID)
 		b.total--
 		b.live--

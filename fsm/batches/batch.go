@@ -5,7 +5,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Callbacks of a batch, in the order in which they are made when one entry decides several.
+// The callbacks of a batch, in the order in which they are submitted when several are due at once.
 const (
 	onDeath = iota
 	onComplete
@@ -15,12 +15,12 @@ const (
 
 var callbackNames = [callbacks]string{"death", "complete", "success"}
 
-// batch is a group of jobs. Its members have a key each, with the state in which they ended; the counts
-// follow those keys, one step for a change of one key, so that no report that comes twice counts twice
-// (docs/internals/rationale.md, 6).
+// batch is the record of a group of jobs. Each member has its own key, which holds the state in
+// which it ended. A counter changes only when a member key does, so an event that is reported twice
+// is counted once (docs/internals/rationale.md, section 6).
 //
-// Invariant: total, live and the counts are those of the member keys; due is not 0 exactly while the
-// batch has a timer.
+// Invariant: the counters match the member keys, and due is nonzero exactly while the batch has a
+// timer.
 type batch struct {
 	id         record.BatchID
 	namespace  string
@@ -34,16 +34,16 @@ type batch struct {
 
 	total, live, succeeded, failed, canceled uint64
 
-	ending record.BatchState // CANCELED or EXPIRED from when its jobs are being canceled on
+	ending record.BatchState // CANCELED or EXPIRED once the cancellation of its jobs has started
 	reason string
-	cursor record.JobID // ending: members up to this one have been canceled
-	gone   bool         // its members are being removed, and then it
+	cursor record.JobID // while ending: members up to this one have been canceled
+	gone   bool         // the batch is being deleted, members first
 
-	has   uint8 // callbacks that were asked for, by bit
-	owed  uint8 // decided, and could not be made yet
+	has   uint8 // bit set of the callbacks that the batch has
+	owed  uint8 // bit set of the callbacks that are due but not submitted yet
 	made  [callbacks]record.JobID
-	error string       // why one could not be made
-	died  record.JobID // the first job that failed
+	error string       // why the last attempt to submit a callback failed
+	died  record.JobID // the first member that failed
 }
 
 func (b *batch) encode() []byte {
@@ -99,11 +99,11 @@ func decodeBatch(id record.BatchID, raw []byte) *batch {
 	return b
 }
 
-// batch reads a batch, or returns nil. Every caller that changes it puts it back with setBatch before it
-// does anything that can end a job.
+// batch reads a batch, or returns nil if it does not exist. The result is a copy: a caller that
+// changes it must call setBatch before doing anything that can end a job.
 func (t Tx) batch(id record.BatchID) *batch { return readBatch(t.Tx, id) }
 
-// reader is the state within an entry, or a view of it.
+// reader reads from a transaction or from a view.
 type reader interface{ Get(key []byte) []byte }
 
 func readBatch(r reader, id record.BatchID) *batch {
@@ -115,7 +115,7 @@ func readBatch(r reader, id record.BatchID) *batch {
 	return nil
 }
 
-// setBatch writes a batch and moves its timer to where the batch says.
+// setBatch stores a batch and reschedules its timer.
 func (t Tx) setBatch(b *batch) {
 	if due := t.batchWake(b); due != b.due {
 		if b.due != 0 {
@@ -128,11 +128,12 @@ func (t Tx) setBatch(b *batch) {
 	t.Set(keyBatch(b.id), b.encode())
 }
 
-// CallbackRetryMS is the pause before a callback that was refused is tried again: 10 s.
+// CallbackRetryMS is the delay before a rejected callback is submitted again.
 const CallbackRetryMS = 10_000
 
-// batchWake is when a batch has something to do by itself, 0 = never. Its next piece comes behind what is due now: else a large batch
-// takes whole entries, one after the other.
+// nextTimer returns when the batch's timer should fire, or 0 if it needs none. A cancellation or
+// deletion continues 1 ms later, after the other timers that are due now; otherwise a large batch
+// would monopolize entry after entry.
 func (t Tx) batchWake(b *batch) (due int64) {
 	now := t.Now
 	switch {
@@ -159,7 +160,7 @@ func (t Tx) batchWake(b *batch) (due int64) {
 	return min(due, retry)
 }
 
-// count is where members are counted that have ended in a state.
+// counter returns the counter of the members that ended in state s.
 func (b *batch) count(s record.JobState) *uint64 {
 	switch s {
 	case record.JobSuccess:

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	// SweepMax bounds the jobs of a batch that one entry cancels.
+	// SweepMax limits how many jobs of a batch one entry cancels.
 	SweepMax = 100
-	// ForgetMax bounds the members of a batch that one entry removes.
+	// ForgetMax limits how many member keys of a batch one entry deletes.
 	ForgetMax = 1000
 )
 
-// lookupBatch finds the batch that a command names.
+// lookupBatch returns the batch with the ID from a command, or nil.
 func (t Tx) lookupBatch(raw []byte) *batch {
 	if id, ok := record.JobIDOf(raw); ok {
 		return t.batch(id)
@@ -28,11 +28,11 @@ func unknownBatch(raw []byte) kernel.Answer {
 	return kernel.No(kernel.CodeInvalid, "a batch id has 16 bytes that are not all zero (a ULID)")
 }
 
-// CloseBatch says that no more jobs come from outside: the batch is decided when its last job has
-// ended, at once if none lives. Its own jobs may still add some.
+// CloseBatch declares that the submitter has added all of its jobs. The batch finishes when its
+// last job ends, or at once if none is unfinished. Its own jobs may still add more until then. If
+// the batch is not open, CloseBatch only returns its state.
 //
 // Refusals: NOT_FOUND.
-// Again, or on a batch that has ended: answers its state and changes nothing.
 func (t Tx) CloseBatch(c *fsmpb.CloseBatch) kernel.Answer {
 	b := t.lookupBatch(c.Batch)
 	if b == nil {
@@ -45,9 +45,9 @@ func (t Tx) CloseBatch(c *fsmpb.CloseBatch) kernel.Answer {
 	return kernel.Answer{Job: b.id, Batch: b.state}
 }
 
-// ReopenBatch takes back CloseBatch, while a job of the batch lives.
+// ReopenBatch reverses CloseBatch, as long as the batch has an unfinished job.
 //
-// Refusals: NOT_FOUND, CONFLICT (it has ended, or is being canceled).
+// Refusals: NOT_FOUND, CONFLICT (the batch has ended or is being canceled).
 func (t Tx) ReopenBatch(c *fsmpb.ReopenBatch) kernel.Answer {
 	b := t.lookupBatch(c.Batch)
 	switch {
@@ -61,11 +61,11 @@ func (t Tx) ReopenBatch(c *fsmpb.ReopenBatch) kernel.Answer {
 	return kernel.Answer{Job: b.id, Batch: b.state}
 }
 
-// CancelBatch cancels the living jobs of a batch, a piece in each entry. The batch has ended when all of
-// them have: it is complete then, and has not succeeded.
+// CancelBatch cancels the unfinished jobs of a batch, over several entries if there are many. Once
+// all have ended, the batch ends and runs its completion callback, but not its success callback. If
+// the batch has ended or is already being canceled, CancelBatch only returns its state.
 //
 // Refusals: NOT_FOUND.
-// Again, or on a batch that has ended: answers its state and changes nothing.
 func (t Tx) CancelBatch(c *fsmpb.CancelBatch) kernel.Answer {
 	b := t.lookupBatch(c.Batch)
 	if b == nil {
@@ -78,14 +78,14 @@ func (t Tx) CancelBatch(c *fsmpb.CancelBatch) kernel.Answer {
 	return kernel.Answer{Job: b.id, Batch: b.state}
 }
 
-// endBatch begins the end of a batch before its time.
+// abortBatch starts to cancel the jobs of a batch. The batch will end in state as.
 func (t Tx) endBatch(b *batch, as record.BatchState, reason string) {
 	b.state, b.ending, b.reason = record.BatchClosed, as, reason
 	t.decide(b)
 	t.sweepBatch(b.id)
 }
 
-// sweepBatch cancels the next living jobs of a batch that ends before its time.
+// sweepBatch cancels the next unfinished jobs of a batch that was canceled or has expired.
 func (t Tx) sweepBatch(id record.BatchID) {
 	b := t.batch(id)
 	if b.state.Ended() {
@@ -107,7 +107,7 @@ func (t Tx) sweepBatch(id record.BatchID) {
 		reason = "batch " + id.String() + " has expired"
 	}
 	t.setBatch(b)
-	for n, member := range live { // each end of a job changes the batch: see JobEnded
+	for n, member := range live { // ending a job changes the stored batch, so b goes stale
 		if n > 0 && t.Spent() {
 			b = t.batch(id)
 			b.cursor = live[n-1]
@@ -122,7 +122,8 @@ func (t Tx) sweepBatch(id record.BatchID) {
 	}
 }
 
-// PurgeBatch removes a batch that has ended; its jobs stay. What is many goes a piece in each entry.
+// PurgeBatch deletes a batch that has ended, over several entries if it is large. Its jobs are
+// kept.
 //
 // Refusals: NOT_FOUND, NOT_ENDED.
 func (t Tx) PurgeBatch(c *fsmpb.PurgeBatch) kernel.Answer {
@@ -137,7 +138,7 @@ func (t Tx) PurgeBatch(c *fsmpb.PurgeBatch) kernel.Answer {
 	return kernel.Answer{Job: b.id, Batch: b.state}
 }
 
-// forgetBatch removes the next members of a batch, and with the last of them the batch.
+// deleteBatch deletes the next member keys of a batch, and the batch itself once none is left.
 func (t Tx) forgetBatch(b *batch) {
 	b.gone = true
 	var keys [][]byte
@@ -159,7 +160,8 @@ func (t Tx) forgetBatch(b *batch) {
 	t.Del(keyBatchCallbacks(b.id))
 }
 
-// FireBatch does what a batch has to do by itself.
+// FireBatch handles a batch's timer: it retries callbacks, and expires, cancels or deletes the
+// batch.
 func (t Tx) FireBatch(id record.BatchID) {
 	b := decodeBatch(id, t.MustGet(keyBatch(id)))
 	b.due = 0

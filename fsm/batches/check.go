@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Check counts the members again.
+// Check recounts the members of every batch and compares the result with its counters and state.
 func (c Checker) Check() {
 	type counts struct{ total, live, succeeded, failed, canceled uint64 }
 	of := make(map[record.BatchID]*counts)
@@ -70,7 +70,8 @@ func (c Checker) Check() {
 	}
 }
 
-// jobInBatch: a purged job's id may come again outside its batch.
+// jobInBatch reports whether the job with this ID belongs to the batch. The ID of a purged member
+// may have been reused by an unrelated job.
 func jobInBatch(m *kernel.Machine, id record.JobID, batch record.BatchID) bool {
 	j := kernel.ReadJob(m.Stored(), id)
 	return j != nil && slices.Contains(batchesOf(j), batch)

@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// BatchRetainMS is how long a batch is kept after its end, unless it says otherwise: 7 days.
+	// BatchRetainMS is how long a batch is kept after it ends, by default: 7 days.
 	BatchRetainMS = 7 * 24 * 3_600_000
-	// callbackDataMax bounds what a submitter adds to the input of a callback, in bytes.
+	// callbackDataMax limits the data that a submitter adds to a callback's input, in bytes.
 	callbackDataMax = 64 << 10
 )
 
-// CreateBatch makes an empty, open batch. Proposed for Client.NewBatch.
+// CreateBatch creates an empty, open batch, for Client.NewBatch. Repeating the command returns
+// Existing and changes nothing.
 //
-// Refusals: INVALID (id, names, times, a callback's graph or data), TOO_LARGE, TYPE_MISMATCH, CONFLICT (the
-// id belongs to a batch that differs).
-// Again: the same batch answers Existing and changes nothing.
+// Refusals: INVALID (ID, names, times, or a callback's graph or data), TOO_LARGE, TYPE_MISMATCH,
+// CONFLICT (the ID belongs to a batch with other settings).
 func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	id, ok := record.JobIDOf(c.Batch)
 	switch {
@@ -66,7 +66,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	return kernel.Answer{Job: id, Batch: b.state}
 }
 
-// checkCallback refuses a callback that could not be made.
+// checkCallback rejects a callback whose job could not be submitted.
 func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *kernel.Refusal {
 	if cb == nil {
 		return nil
@@ -88,7 +88,8 @@ func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *kernel.Ref
 	return t.M.CheckNames(namespace, kernel.QueuesOf(g), kernel.KindsOf(g))
 }
 
-// encodeCallbacks is the part of a batch that never changes: all that it was created with.
+// encodeCallbacks encodes the immutable part of a batch: its callbacks and the other settings that
+// it was created with.
 func encodeCallbacks(c *fsmpb.CreateBatch, all [callbacks]*fsmpb.BatchCallback) []byte {
 	e := record.NewEncoder(64)
 	e.Str(c.Namespace)

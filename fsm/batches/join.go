@@ -1,22 +1,30 @@
-// Package batches groups jobs, counts how they end, and makes jobs of its callbacks. Begin with CreateBatch, and with member.go, which counts.
+// Package batches groups jobs into batches, counts how they end, and submits a batch's callbacks as
+// jobs: on the first failure, on completion, and on success.
+//
+// Tx.CreateBatch creates a batch, and a job joins it through its submission options. member.go
+// counts the jobs as they start and end. View.Batch returns a BatchView.
+//
+// A batch's counters always match its member keys, so no job is counted twice. A batch finishes
+// only when it is closed and has no unfinished job. Each callback is submitted at most once, and a
+// rejected one is retried.
 package batches
 
 import "github.com/fanfold/fanfold/fsm/kernel"
 
-// Tx is the kernel's transaction, with what batches do in it.
+// Tx adds the operations of this package to a kernel transaction.
 type Tx struct{ *kernel.Tx }
 
-// In is t as batches have it.
+// In returns t as this package's Tx.
 func In(t *kernel.Tx) Tx { return Tx{t} }
 
-// View is the kernel's view, with what there is to read of batches.
+// View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
 
-// Of is v as batches have it.
+// Of returns v as this package's View.
 func Of(v *kernel.View) View { return View{v} }
 
-// Checker is the kernel's check, with the invariants of batches.
+// Checker adds the invariants of batches to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 
-// For is c as batches have it.
+// For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }

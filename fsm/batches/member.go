@@ -8,10 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// batchJobsMax bounds the jobs of a batch.
+// batchJobsMax limits the number of jobs in a batch.
 const batchJobsMax = 10_000_000
 
-// MayJoin refuses a job whose batch does not take it. It changes nothing.
+// MayJoin rejects a submission if the batch with ID raw does not accept it. It changes nothing.
 func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *kernel.Refusal {
 	id, ok := record.JobIDOf(raw)
 	if !ok {
@@ -31,29 +31,31 @@ func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *kernel.Refusal {
 	return nil
 }
 
-// joined is the batch that a job is being submitted to. It is not decided until the job has joined it: the last job that lives in it may be
-// the one that the new job replaces.
+// joining returns the batch to which a job is being submitted. That batch must not finish until the
+// job has joined it, although the new job may replace, and so cancel, its last unfinished member.
 func (t Tx) joined() *record.BatchID { return &t.submission().joined }
 
-// submission is what batches remember between the admission of a job and its creation.
+// submission is the in-memory state that lasts from the admission of a job until its creation.
 type submission struct {
 	joined    record.BatchID
-	successor record.JobID     // the job that is being admitted ...
-	inherited []record.BatchID // ... and the batches of the jobs that it supersedes
+	successor record.JobID     // the job that is being admitted
+	inherited []record.BatchID // the batches of the jobs that it supersedes
 }
 
 func (t Tx) submission() *submission { return t.M.FeatureMemory(kernel.MemoryBatches).(*submission) }
 
+// Joining keeps a batch from finishing while a job is being submitted to it. Nil clears the mark.
 func (t Tx) Joining(batch []byte) {
 	b := t.joined()
 	*b = record.BatchID{}
 	copy(b[:], batch)
 }
 
+// Load initializes the in-memory state.
 func Load(m *kernel.Machine) { m.SetFeatureMemory(kernel.MemoryBatches, new(submission)) }
 
-// JobCreated counts a new job.
-// A job whose id was purged and comes again is the same member.
+// JobCreated adds a new job to its batch. A job that reuses the ID of a purged member takes that
+// member's place.
 func (t Tx) JobCreated(j *kernel.Job) {
 	t.Joining(nil)
 	b := t.batch(record.BatchID(j.Opts.Batch))
@@ -76,7 +78,8 @@ func (t Tx) addMember(b *batch, id record.JobID) {
 	t.Set(key, encodeMember(record.JobRunning))
 }
 
-// JobEnded counts a job that has ended, once: its member key says whether it was counted.
+// JobEnded counts the end of a job in each of its batches. The member key ensures that it is
+// counted only once.
 func (t Tx) JobEnded(j *kernel.Job) {
 	for _, id := range batchesOf(j) {
 		if b := t.batch(id); b != nil {
@@ -100,7 +103,7 @@ func (t Tx) memberEnded(b *batch, id record.JobID, state record.JobState) {
 	t.decide(b)
 }
 
-// MayReopen refuses to run a job again whose batch is being canceled.
+// MayReopen rejects the retry of a job if one of its batches is being canceled.
 func MayReopen(r reader, j *kernel.Job) *kernel.Refusal {
 	for _, id := range batchesOf(j) {
 		if b := readBatch(r, id); b != nil && b.ending != 0 && !b.state.Ended() {
@@ -110,8 +113,8 @@ func MayReopen(r reader, j *kernel.Job) *kernel.Refusal {
 	return nil
 }
 
-// JobReopened: a job that had ended runs again, so the batch is not complete. A batch that was
-// canceled or has expired stays so.
+// JobReopened counts a retried job as unfinished again, so a COMPLETE batch returns to CLOSED. A
+// canceled or expired batch keeps its state.
 func (t Tx) JobReopened(j *kernel.Job) {
 	for _, id := range batchesOf(j) {
 		if b := t.batch(id); b != nil {
@@ -132,7 +135,7 @@ func (t Tx) memberReopened(b *batch, j *kernel.Job) {
 	if b.state == record.BatchComplete {
 		b.state, b.finishedMS = record.BatchClosed, 0
 		if b.expiresMS <= t.Now && t.Since(kernel.VersionQueueRules) {
-			b.expiresMS = 0 // the batch had finished in time
+			b.expiresMS = 0 // the batch had finished in time, so it must not expire now
 		}
 	}
 	t.setBatch(b)
@@ -151,14 +154,15 @@ func decodeMember(raw []byte) record.JobState {
 	return s
 }
 
-// owe notes a callback that has to be made, if it was asked for and not made before.
+// markDue marks a callback as due, if the batch has that callback and has not submitted it yet.
 func (b *batch) owe(callback int) {
 	if b.has&(1<<callback) != 0 && b.made[callback].IsZero() {
 		b.owed |= 1 << callback
 	}
 }
 
-// decide ends a batch whose last job has ended, makes the callbacks that are owed, and writes it.
+// advance finishes a closed batch that has no unfinished job, submits the callbacks that are due,
+// and stores the batch.
 func (t Tx) decide(b *batch) {
 	if b.state == record.BatchClosed && b.live == 0 && b.id != *t.joined() {
 		b.finishedMS = t.Now
@@ -181,9 +185,9 @@ func (t Tx) decide(b *batch) {
 	t.setBatch(b)
 }
 
-// makeCallback makes the job of a callback. It is no member of a batch and has no unique key, so it
-// ends nothing but itself here. A refusal (its task is in use with other types, its queue is full)
-// must not lose it: it is tried again.
+// submitCallback submits the job of a callback. That job has no batch and no unique key, so
+// submitting it cannot end another job. If the submission is rejected, for example because its task
+// is in use with other types, the callback stays due and is retried.
 func (t Tx) makeCallback(b *batch, callback int) {
 	cb := decodeCallbacks(t.MustGet(keyBatchCallbacks(b.id)))[callback]
 	id := kernel.DerivedID(t.Wall, "batch", string(b.id[:]), callbackNames[callback])
@@ -201,8 +205,8 @@ func (t Tx) makeCallback(b *batch, callback int) {
 	t.Counters().BatchCallbacks++
 }
 
-// outcome is the input of a callback. encoding/json writes a struct's fields in their order, so every
-// replica writes the same bytes.
+// callbackInput returns the JSON input of a callback's job. It is the same on every replica,
+// because encoding/json writes struct fields in declaration order.
 func (b *batch) outcome(callback int, data []byte) []byte {
 	var job string
 	if callback == onDeath {

@@ -6,8 +6,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RemoveSome looks at up to so many batches from after an id on, and ends and removes those of a namespace. next is where to go on, zero after the last;
-// found is how many were there: one that has living jobs, or many members, takes several goes.
+// RemoveSome scans at most the given number of batches after an ID, and cancels and deletes those
+// of a namespace. It returns the ID at which to continue, or zero at the end, and the number of the
+// namespace's batches that it found. A batch with unfinished jobs or many members needs several
+// calls.
 func (t Tx) RemoveSome(namespace string, after record.BatchID, most int) (next record.BatchID, found int) {
 	low := keyBatch(after)
 	if !after.IsZero() {
@@ -25,7 +27,7 @@ func (t Tx) RemoveSome(namespace string, after record.BatchID, most int) (next r
 	for _, id := range all {
 		t.Spend(4 * kernel.KeyCost)
 		t.CancelBatch(&fsmpb.CancelBatch{Batch: id[:], Reason: "its namespace is deleted"})
-		t.PurgeBatch(&fsmpb.PurgeBatch{Batch: id[:]}) // refused while a job of it lives
+		t.PurgeBatch(&fsmpb.PurgeBatch{Batch: id[:]}) // rejected while the batch has an unfinished job
 	}
 	if looked < most {
 		next = record.BatchID{}

@@ -9,10 +9,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/unique"
 )
 
-// UniqueView is a job's key as it stands.
+// UniqueView is the current state of a job's unique key.
 type UniqueView struct {
 	Unique   *fsmpb.Unique
-	Holds    bool         // the key is the job's now
+	Holds    bool         // the job holds the key
 	WaitsFor record.JobID // KEEP_LATEST: the job that has to end first
 }
 
@@ -24,18 +24,19 @@ type BatchView struct {
 	Total, Live, Succeeded, Failed, Canceled uint64
 	CreatedMS                                int64
 	ExpiresMS                                int64 // 0 = never
-	FinishedMS                               int64 // 0 while a job lives or may come
+	FinishedMS                               int64 // 0 until the batch has ended
 	CancelReason                             string
-	SuccessJob, CompleteJob, DeathJob        record.JobID // the callbacks that were made
-	CallbackError                            string       // why one could not be made yet
+	SuccessJob, CompleteJob, DeathJob        record.JobID // the callback jobs that were submitted
+	CallbackError                            string       // why a callback could not be submitted yet
 }
 
 // BatchJobView is a job of a batch.
 type BatchJobView struct {
 	ID    record.JobID
-	State record.JobState // RUNNING until it has ended; known also after the job was purged
+	State record.JobState // RUNNING until the job ends; remains known after it is purged
 }
 
+// Unique returns the state of a job's unique key, or nil if the job has none.
 func (v View) Unique(j *kernel.Job, workflow string) *UniqueView {
 	u := j.Opts.Unique
 	if u == nil {
@@ -75,9 +76,9 @@ func (v View) batch(b *batch) *BatchView {
 	}
 }
 
-// Batches lists the batches of a namespace, the youngest ids first, from after the given id on (zero: from the
-// start), at most limit of them, in one state (0: in all). next is where the following page begins; zero when
-// this is the last one.
+// Batches returns up to limit batches of a namespace in a state (0 for any), newest ID first,
+// starting after the given ID (zero for the first page). The ID next starts the following page, and
+// is zero on the last one.
 func (v View) Batches(namespace string, state record.BatchState, after record.BatchID, limit int) (all []*BatchView, next record.BatchID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagBatch}, []byte{record.TagBatch + 1})
@@ -99,7 +100,7 @@ func (v View) Batches(namespace string, state record.BatchState, after record.Ba
 	return all, record.BatchID{}, nil
 }
 
-// BatchJobs lists the jobs of a batch by their ids, the oldest first, as Batches lists batches.
+// BatchJobs returns the jobs of a batch, oldest ID first. Filtering and paging work as in Batches.
 func (v View) BatchJobs(id record.BatchID, state record.JobState, after record.JobID, limit int) (all []BatchJobView, next record.JobID, err error) {
 	defer record.Catch(&err)
 	low := keyMembers(id)

@@ -28,8 +28,8 @@ func (t Tx) cancel(j *kernel.Job, at record.TaskRef) (ran bool) {
 	return true
 }
 
-// manyOver cancels the children of a step's items. What exceeds the entry's budget follows by a
-// timer. Precondition: the step ignores their ends.
+// cancelAllItems starts to cancel the children of a step's items. A timer continues the work that
+// exceeds the entry's budget. Precondition: the step ignores the ends of its children.
 func (t Tx) manyOver(j *kernel.Job, i uint32) {
 	ref := j.Ref(i)
 	m := ManyOf(t, ref)
@@ -42,7 +42,7 @@ func (t Tx) manyOver(j *kernel.Job, i uint32) {
 		t.AdvanceChildren(ref)
 		return
 	}
-	// The latest items come first. They are the ones that run, and would start further tasks.
+	// Start with the latest items: they are the ones that are running and would start more tasks.
 	for n, live := m.Next, m.Live; n > 0 && live > 0 && !t.Spent(); n-- {
 		t.Spend(kernel.KeyCost)
 		if at := item(ref, n-1); !t.HasItem(at) && t.cancel(j, at) {
@@ -52,7 +52,7 @@ func (t Tx) manyOver(j *kernel.Job, i uint32) {
 	t.sweep(j, ref, m)
 }
 
-// sweep cancels as many of them as the entry's budget allows.
+// sweep continues to cancel the children of a step's items, as far as the entry's budget allows.
 func (t Tx) sweep(j *kernel.Job, ref record.TaskRef, m *Many) {
 	if t.Since(kernel.VersionFamily) {
 		t.cancelItems(j, ref, m, t.Spent)
@@ -70,7 +70,8 @@ func (t Tx) sweep(j *kernel.Job, ref record.TaskRef, m *Many) {
 }
 
 // cancelItems cancels the children that the sweep has not reached, until stop returns true. It
-// follows the links, because children from before a retry may be running beyond m.Next.
+// iterates over the stored links to children, because children from before a retry may be running
+// beyond m.Next.
 func (t Tx) cancelItems(j *kernel.Job, ref record.TaskRef, m *Many, stop func() bool) {
 	t.EachChild(item(ref, m.swept), func(at record.TaskRef) bool {
 		if at.Step != ref.Step {
@@ -89,8 +90,8 @@ func (t Tx) cancelItems(j *kernel.Job, ref record.TaskRef, m *Many, stop func() 
 	t.setMany(ref, m)
 }
 
-// JobPurged finishes the sweeps of a job that is about to lose its links to its children: it is
-// purged or continues as new.
+// JobPurged finishes canceling the children of a job that is about to lose its links to them,
+// because it is purged or continues as new.
 func (t Tx) JobPurged(j *kernel.Job) {
 	for i := range j.Steps {
 		t.finishSweep(j, j.Ref(uint32(i)))
@@ -113,7 +114,8 @@ func (t Tx) finishSweep(j *kernel.Job, ref record.TaskRef) {
 	}
 }
 
-// StepCleared forgets the children of a step that starts clean, so that it gets new ones.
+// StepCleared unlinks the children of a step that a retry restarts from scratch, so that the step
+// gets new ones.
 func (t Tx) StepCleared(j *kernel.Job, i uint32) {
 	ref := j.Ref(i)
 	t.finishSweep(j, ref)

@@ -5,13 +5,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Checker is the kernel's check, with the invariants of child jobs.
+// Checker adds the invariants of child jobs to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 
-// For returns c with these invariants.
+// For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }
 
-// CheckJob compares the count of live items with the items.
+// CheckJob verifies Many.Live for each step of a job that waits for child jobs.
 func (c Checker) CheckJob(j *kernel.Job) {
 	if !j.Plan.Graph.Parental() || c.M.Version() < kernel.VersionFamily {
 		return

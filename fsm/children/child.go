@@ -12,14 +12,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// depthMax limits how deeply child jobs nest: a plan may contain plans.
+// depthMax limits how deeply child jobs nest. A limit is needed because a plan, the graph that a
+// task computes at run time, may contain further plans.
 const depthMax = 32
 
-// KeyChild is the key of the link from a step or item to its child job.
+// KeyChild returns the key of the link from a step or item to its child job.
+//
+// Deprecated: Use record.KeyChild.
 func KeyChild(ref record.TaskRef) []byte { return record.KeyChild(ref) }
 
-// StepWaits starts a step that runs child jobs. After a retry the step may have a child already: it
-// is reopened if it failed or was compensated, and otherwise taken as it is.
+// StepWaits starts a step that runs child jobs. After a retry the step may already have a child.
+// That child is retried if it failed or was compensated, and is otherwise reused.
 func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 	ref := j.Ref(i)
 	if j.Plan.Steps[i].Step.Kind == dag.StepJobs {
@@ -49,6 +52,8 @@ func (t Tx) mustReopen(c *kernel.Job) bool {
 	return c.State.Ended() && (c.State != record.JobSuccess || t.Compensated(c))
 }
 
+// submit creates the child job of a step that has one child. The graph is the step's own, or for
+// dag.StepExpand the plan in its input.
 func (t Tx) submit(j *kernel.Job, i uint32) error {
 	s := j.Plan.Steps[i].Step
 	input, err := t.InputDoc(j, i, kernel.BlobMax)
@@ -71,7 +76,7 @@ func (t Tx) submit(j *kernel.Job, i uint32) error {
 	return t.derive(j, j.Ref(i), graph, input)
 }
 
-// withQueue gives a queue to the steps of a plan that name none. It returns an invalid plan
+// withQueue assigns a queue to the steps of a plan that have none. It returns an invalid plan
 // unchanged, for the submission to reject.
 func (t Tx) withQueue(plan []byte, queue string) []byte {
 	if queue == "" {
@@ -85,8 +90,8 @@ func (t Tx) withQueue(plan []byte, queue string) []byte {
 	return s.Graph
 }
 
-// confine rejects a plan that uses a queue outside a scope, and passes the scope on to its own plans.
-// It returns an invalid plan unchanged, for the submission to reject.
+// applyScope rejects a plan that uses a queue outside a token's scope, and passes the scope on to
+// nested plans. It returns an invalid plan unchanged, for the submission to reject.
 func (t Tx) confine(namespace string, plan []byte, scope []string) ([]byte, error) {
 	if scope == nil {
 		return plan, nil
@@ -116,10 +121,10 @@ func (t Tx) confine(namespace string, plan []byte, scope []string) ([]byte, erro
 // planBytesPerCost is how many bytes of a plan are decoded and encoded per unit of entry budget.
 const planBytesPerCost = 20
 
-// derive creates the child job of a step or item.
+// createChild creates the child job of a step or item.
 func (t Tx) derive(j *kernel.Job, at record.TaskRef, graph, input []byte) error {
 	id, depth := t.newID(j, at), j.Opts.Depth+1
-	t.Set(record.KeyChild(at), id[:]) // first, because the child may end as it starts
+	t.Set(record.KeyChild(at), id[:]) // store the link first, because the child may end as soon as it starts
 	err := fmt.Errorf(t.StoredText(
 		"child jobs are nested %d deep, the maximum: make the plans less recursive",
 		"jobs lie %d deep in each other, and at most that deep: have fewer of them plan others"), depthMax)
@@ -169,7 +174,7 @@ func (t Tx) JobEnded(c *kernel.Job) {
 	}
 }
 
-// collect ends a waiting step that has one child, if that child is finished.
+// collect ends a waiting step that has one child, if that child has finished.
 func (t Tx) collect(j *kernel.Job, i uint32) {
 	if t.paused(j) {
 		return
@@ -193,6 +198,7 @@ func (t Tx) collect(j *kernel.Job, i uint32) {
 	}
 }
 
+// deliver completes step i of job j with the result of its child c.
 func (t Tx) deliver(c, j *kernel.Job, i uint32) {
 	doc, err := t.OutputDoc(c)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A parent that tolerates or catches the failure of a child writes the child off: it appends the
+// A parent that tolerates or catches the failure of a child "writes the child off": it appends the
 // error to its link to the child. The link outlives the step's results and the child itself, so no
 // retry runs that child again. The parent continues when the child's compensation has finished.
 
@@ -69,14 +69,14 @@ func (t Tx) howEnded(c *kernel.Job) string {
 	return text
 }
 
-// failed fails a step because of its child.
+// failStep fails a step that runs child jobs, and cancels the children of its items.
 func (t Tx) failed(j *kernel.Job, i uint32, why string) {
 	j.Steps[i].Seq = 0 // the step ignores the ends that follow
 	t.manyOver(j, i)
 	t.GiveUp(j, i, &fsmpb.Error{Type: errorJobFailed, Message: kernel.Truncate(why, maxErrorBytes)})
 }
 
-// JobSettled lets a parent continue that was waiting for the compensation of a child it wrote off.
+// JobSettled resumes a parent that was waiting for the compensation of a child that it wrote off.
 func (t Tx) JobSettled(c *kernel.Job) {
 	j, at := t.Parent(c)
 	if j == nil || !waits(j, at.Step) || !WrittenOff(t, at) {

@@ -10,9 +10,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A step may run a child job for each item of a list. The results are stored under the step and
-// become one list at the end. Work on many items is driven by a timer, in pieces that the budget of
-// an entry ends.
+// A step may run a child job for each item of a list. The results are stored under the step and are
+// combined into one list at the end. A timer drives the work, so that it can stop when an entry's
+// budget is spent and continue in the next entry.
 
 const (
 	// itemsMax limits the length of the list.
@@ -21,7 +21,8 @@ const (
 	parallelMax = 1_000
 )
 
-// manyWait starts a step, or restarts it at its first item after a retry.
+// startItems starts a step that runs a child for each item. After a retry it starts over at the
+// first item.
 func (t Tx) manyWait(j *kernel.Job, i uint32) {
 	total, err := t.CountItems(j, i)
 	if err == nil && total > itemsMax {
@@ -36,7 +37,7 @@ func (t Tx) manyWait(j *kernel.Job, i uint32) {
 	t.restart(j.Ref(i), total)
 }
 
-// restart makes a step look at all of its items again, and so recount the live ones.
+// restart makes a step visit all of its items again, which recounts the live ones.
 func (t Tx) restart(ref record.TaskRef, total uint64) {
 	m := &Many{Total: total}
 	if old := ManyOf(t, ref); old != nil {
@@ -46,7 +47,7 @@ func (t Tx) restart(ref record.TaskRef, total uint64) {
 	t.AdvanceChildren(ref)
 }
 
-// FireMany advances a step that has child jobs.
+// FireMany handles the timer that advances a step with child jobs.
 func (t Tx) FireMany(ref record.TaskRef) {
 	j, m := t.Job(ref.Job), ManyOf(t, ref)
 	switch {
@@ -94,8 +95,8 @@ func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 	}
 }
 
-// mayAdd reports whether quotas allow another child job. One may always run: its parent counts
-// toward the quota too, and could never finish otherwise.
+// mayAdd reports whether quotas allow another child job. The first child is always allowed, because
+// the parent counts toward the quota too and could otherwise never finish.
 func (t Tx) mayAdd(j *kernel.Job, m *Many) bool { return m.Live == 0 || !t.AtQuota(j.Namespace) }
 
 func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
@@ -106,14 +107,14 @@ func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
 	case err != nil:
 		t.failed(j, ref.Step, t.StoredText("cannot combine the results into a list: ", "the results make no list: ")+err.Error())
 	default:
-		if m.Dead == 0 { // otherwise a retry after compensation needs the count
+		if m.Dead == 0 { // otherwise keep the record: a retry after compensation needs the count
 			t.Del(keyMany(ref))
 		}
 		t.Arrived(j, ref.Step, doc)
 	}
 }
 
-// beginNext counts the next item as live and begins it.
+// beginNext counts the next item as live and starts it.
 func (t Tx) beginNext(j *kernel.Job, ref record.TaskRef, m *Many) error {
 	n := m.Next
 	doc, next, ok, err := t.ItemAt(j, ref.Step, m.at)
@@ -121,14 +122,14 @@ func (t Tx) beginNext(j *kernel.Job, ref record.TaskRef, m *Many) error {
 		return fmt.Errorf("item %d cannot be read: %v", n, err)
 	}
 	m.at, m.Next, m.Live = next, n+1, m.Live+1
-	t.setMany(ref, m) // first, because the child may end as it starts
+	t.setMany(ref, m) // store first, because the child may end as soon as it starts
 	if err := t.begin(j, item(ref, n), doc); err != nil {
 		return fmt.Errorf("item %d: %w", n, err)
 	}
 	return nil
 }
 
-// begin makes the child of an item run, unless the item is done.
+// begin creates or retries the child of an item, unless the item is already done.
 func (t Tx) begin(j *kernel.Job, at record.TaskRef, doc []byte) error {
 	if WrittenOff(t, at) {
 		return t.collectItem(j, at)
@@ -160,8 +161,9 @@ func (t Tx) begin(j *kernel.Job, at record.TaskRef, doc []byte) error {
 func (t Tx) itemEnded(c, j *kernel.Job, at record.TaskRef) {
 	m := ManyOf(t, at)
 	if t.Since(kernel.VersionFamily) {
-		// An item from Next on has run since before a retry; begin will find it ended. An item that
-		// is done had its child retried directly.
+		// Ignore an item at or beyond Next: its child dates from before a retry, and begin will see
+		// that it has ended. Also ignore an item that is already done, whose child was retried
+		// directly.
 		if at.Shard > m.Next || t.HasItem(at) || WrittenOff(t, at) || slices.Contains(m.deferred, at.Shard) {
 			return
 		}
@@ -178,7 +180,8 @@ func (t Tx) itemEnded(c, j *kernel.Job, at record.TaskRef) {
 	}
 }
 
-// collectItem finishes a live item if its child is finished. An error fails the step.
+// collectItem finishes a live item if its child has finished. The caller fails the step on an
+// error.
 func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
 	c, m, opts := t.Child(at), ManyOf(t, at), &j.Plan.Steps[at.Step].Opts
 	switch {
@@ -212,7 +215,7 @@ func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
 	return fmt.Errorf("job %s, of item %d, %s", c.ID, at.Shard-1, t.howEnded(c))
 }
 
-// keep stores the result of an item's child.
+// storeResult stores the result of an item's child and finishes the item.
 func (t Tx) keep(c, j *kernel.Job, at record.TaskRef) error {
 	doc, err := t.OutputDoc(c)
 	if err != nil {
@@ -227,7 +230,7 @@ func (t Tx) keep(c, j *kernel.Job, at record.TaskRef) error {
 	return nil
 }
 
-// itemOver frees the place of an item that is done.
+// itemDone frees the concurrency slot of a finished item and wakes its step.
 func (t Tx) itemOver(at record.TaskRef) {
 	at.Shard = 0
 	m := ManyOf(t, at)

@@ -13,10 +13,10 @@ import (
 // that have no result and are not written off.
 type Many struct {
 	Total uint64
-	Next  uint64 // index of the first item that has not been looked at since the last retry
-	Live  uint64 // items that occupy one of the step's MaxParallel places
+	Next  uint64 // index of the first item that has not been visited since the last retry
+	Live  uint64 // items that count toward the step's MaxParallel
 	Over  bool   // the step no longer waits, and its running children are being canceled
-	swept uint64 // items that this cancellation has looked at
+	swept uint64 // items that this cancellation has visited
 	at    []uint64
 
 	// Since cluster version 5. Stored only if one of them is set.
@@ -68,7 +68,7 @@ func keyMany(ref record.TaskRef) []byte {
 	return record.BigEndian.AppendUint32(record.KeyData(ref.Job, record.PartMany), ref.Step)
 }
 
-// item returns the place of the item with index n: the step itself has shard 0.
+// item returns the reference of the item with index n. Shard 0 is the step itself.
 func item(ref record.TaskRef, n uint64) record.TaskRef {
 	ref.Shard = n + 1
 	return ref

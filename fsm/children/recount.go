@@ -5,18 +5,20 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// recountPage is how many jobs one timer reads. Jobs can be large.
+// recountPage is how many jobs one firing of the timer reads. It is small because jobs can be
+// large.
 const recountPage = 50
 
-// StartRecount starts a walk over all jobs at the upgrade to version 5. Before that version, a
-// cancel and a retry could wrap Many.Live around, and no timer or child would wake such a step.
+// StartRecount starts a scan of all jobs at the upgrade to version 5. Before that version, a
+// cancellation followed by a retry could make Many.Live underflow, and nothing would ever wake such
+// a step.
 func (t Tx) StartRecount() {
 	if t.M.ClusterUsage().Jobs > 0 {
 		t.SetTimer(t.Now+1, record.DutyRecount, record.TaskRef{})
 	}
 }
 
-// FireRecount recounts the live items of the waiting steps in the next jobs after an ID.
+// FireRecount recounts the live items of the waiting steps in the next page of jobs after an ID.
 func (t Tx) FireRecount(after record.JobID) {
 	page := queues.In(t.Tx).JobsAfter(after, recountPage)
 	for _, j := range page {
@@ -30,7 +32,8 @@ func (t Tx) FireRecount(after record.JobID) {
 			if !waits(j, ref.Step) {
 				continue
 			}
-			// Only a paused parent defers items. A restart would reopen their children.
+			// Skip a step with deferred items, which only a paused parent has: a restart would
+			// retry their children.
 			if m := ManyOf(t, ref); m != nil && len(m.deferred) == 0 {
 				t.restart(ref, m.Total)
 			}
@@ -42,5 +45,5 @@ func (t Tx) FireRecount(after record.JobID) {
 	}
 }
 
-// recountWork is what a page counts toward the work of an entry's timers: 20 pages fill an entry.
+// recountWork is the amount of timer work that one page counts as. 20 pages fill an entry.
 const recountWork = 2500

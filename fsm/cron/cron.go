@@ -1,14 +1,16 @@
-// Package cron says when the ticks of a schedule are: cron expressions of five and six fields in a time
-// zone, and fixed intervals. It computes, and nothing else: no clock, no files. Time zones come as the
-// location of the time that is asked about.
+// Package cron computes the times at which a schedule fires, called ticks. Spec handles cron
+// expressions with five or six fields, and Every handles fixed intervals. The package is pure: it
+// reads no clock and no files. The time zone is the location of the time.Time argument.
 //
-// What a change of the clocks does is a rule and not an accident. A cron expression whose hour is fixed (a
-// number, a list, a range, a name) ticks once for each local time that it names, on each local date: a
-// time that the clocks jump over ticks at the first instant after the gap, and a time that comes twice
-// ticks the first time. An expression whose hour is a wildcard (*, or a step over *) goes by real time: it
-// ticks whenever the clock shows a time that it names, so "every 15 minutes" neither stops nor bunches up.
-// The idea is Vixie cron's; the sets are defined exactly, and tested against an oracle that walks every
-// minute of all time zones.
+// Daylight saving and other offset changes follow two rules, which come from Vixie cron:
+//
+//   - An expression with a fixed hour (a number, list or range) fires once for each matching local
+//     time on each local date. A time that the clocks skip fires at the first instant after the
+//     gap, and a time that occurs twice fires the first time.
+//   - An expression with a wildcard hour (* or */n) follows real time. It fires whenever the clock
+//     shows a matching time, so "every 15 minutes" neither pauses nor fires in a burst.
+//
+// The tests compare both rules with an oracle that visits every minute in all time zones.
 package cron
 
 import (
@@ -16,23 +18,25 @@ import (
 	"time"
 )
 
-// Spec is a cron expression. The zero value is not valid; Parse makes one. It is immutable.
+// Spec is a parsed cron expression. It is immutable. The zero value is not valid; use Parse.
 type Spec struct {
-	second, minute, hour uint64 // bit n: n is named
+	second, minute, hour uint64 // bit sets: bit n is set if the value n matches
 	day, month, weekday  uint64
-	// either: day and weekday are both restricted, and a date has to match one of them. Otherwise both.
+	// eitherDay is set if both the day of month and the day of week are restricted. A date then has
+	// to match only one of them; otherwise it has to match both.
 	either bool
-	// real: the hour is a wildcard, and ticks go by real time.
+	// realTime is set if the hour is a wildcard, so that ticks follow real time.
 	real bool
 }
 
-// horizon is how far Next and Prev look, in seconds. Of what ticks at all, the rarest is a 29th of February: it
-// comes within 8 years, and on a certain weekday within 40. The search ends there, whatever the expression: one
-// that names no day, and that some log has, must not hold up a node.
+// horizon is how far Next and Prev search, in seconds. The rarest date that can match is February
+// 29, which occurs within 8 years, and on a given weekday within 40. The search must be finite
+// because old logs may contain an expression that matches no day, which would otherwise hang a
+// node.
 const horizon = 50 * 366 * day
 
-// Next is the first tick after a time, in that time's location; the zero time when there is none in the
-// next 50 years.
+// Next returns the first tick after the given time, in that time's location. It returns the zero
+// time if there is none within 50 years.
 func (s *Spec) Next(after time.Time) time.Time {
 	at := after.Unix() + 1
 	for limit := at + horizon; at < limit; {
@@ -48,8 +52,8 @@ func (s *Spec) Next(after time.Time) time.Time {
 	return time.Time{}
 }
 
-// Prev is the last tick before a time, in that time's location; the zero time when there is none in the
-// 50 years before.
+// Prev returns the last tick before the given time, in that time's location. It returns the zero
+// time if there is none within 50 years.
 func (s *Spec) Prev(before time.Time) time.Time {
 	at := before.Unix()
 	if before.Nanosecond() == 0 {
@@ -68,7 +72,7 @@ func (s *Spec) Prev(before time.Time) time.Time {
 	return time.Time{}
 }
 
-// names reports whether the expression names a local time in [from, end).
+// matchesIn reports whether the expression matches any local time in [from, end).
 func (s *Spec) names(from, end int64) bool {
 	_, ok := s.from(from, end)
 	return ok
@@ -76,9 +80,9 @@ func (s *Spec) names(from, end int64) bool {
 
 const day = 24 * 3600
 
-// Local times are counted in seconds, as if the local clock were UTC.
+// The functions below represent a local time in Unix seconds, as if the local clock were UTC.
 
-// from is the first local time in [at, end) that the expression names.
+// firstMatch returns the first local time in [at, end) that the expression matches.
 func (s *Spec) from(at, end int64) (int64, bool) {
 	for d, sod := split(at); d*day < end; d, sod = d+1, 0 {
 		skip, ok := s.onDay(d)
@@ -93,7 +97,7 @@ func (s *Spec) from(at, end int64) (int64, bool) {
 	return 0, false
 }
 
-// to is the last local time in [begin, at] that the expression names.
+// lastMatch returns the last local time in [begin, at] that the expression matches.
 func (s *Spec) to(at, begin int64) (int64, bool) {
 	for d, sod := split(at); d*day+day > begin; d, sod = d-1, day-1 {
 		if _, ok := s.onDay(d); ok {
@@ -105,7 +109,7 @@ func (s *Spec) to(at, begin int64) (int64, bool) {
 	return 0, false
 }
 
-// split makes a day's number and the second of the day.
+// split divides a local time into the day since 1970 and the second of that day.
 func split(at int64) (d int64, sod int) {
 	d = at / day
 	if at%day < 0 {
@@ -114,8 +118,8 @@ func split(at int64) (d int64, sod int) {
 	return d, int(at - d*day)
 }
 
-// onDay reports whether the expression names a day; skip, when it is not 0, is how many days there are to
-// the next month, because this one is not named at all.
+// matchesDay reports whether the expression matches day d. If the whole month does not match, skip
+// is the number of days until the next month.
 func (s *Spec) onDay(d int64) (skip int64, ok bool) {
 	year, month, dom := time.Unix(d*day, 0).UTC().Date()
 	if s.month>>month&1 == 0 {
@@ -136,7 +140,7 @@ func daysIn(year int, month time.Month) int {
 	return time.Date(year, month+1, 0, 0, 0, 0, 0, time.UTC).Day()
 }
 
-// timeFrom is the first second of the day, from sod on, that the expression names; -1 when there is none.
+// timeFrom returns the first matching second of the day at or after sod, or -1.
 func (s *Spec) timeFrom(sod int) int {
 	h, m, sec := sod/3600, sod/60%60, sod%60
 	if up(s.hour, h) == h {
@@ -157,7 +161,7 @@ func (s *Spec) timeFrom(sod int) int {
 	return -1
 }
 
-// timeTo is the last second of the day, up to sod, that the expression names; -1 when there is none.
+// timeTo returns the last matching second of the day at or before sod, or -1.
 func (s *Spec) timeTo(sod int) int {
 	h, m, sec := sod/3600, sod/60%60, sod%60
 	if down(s.hour, h) == h {
@@ -178,7 +182,7 @@ func (s *Spec) timeTo(sod int) int {
 	return -1
 }
 
-// up is the lowest bit of set that is not below n, -1 when there is none.
+// nextBit returns the lowest set bit at or above position n, or -1.
 func up(set uint64, n int) int {
 	if set >>= n; set == 0 {
 		return -1
@@ -186,7 +190,7 @@ func up(set uint64, n int) int {
 	return n + bits.TrailingZeros64(set)
 }
 
-// down is the highest bit of set that is not above n, -1 when there is none.
+// prevBit returns the highest set bit at or below position n, or -1.
 func down(set uint64, n int) int {
 	if n < 0 {
 		return -1

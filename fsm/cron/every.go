@@ -5,25 +5,26 @@ import (
 	"time"
 )
 
-// Every ticks at Anchor and every Interval before and after it, by real time. Interval is positive.
+// Every is a schedule that fires at Anchor and at every multiple of Interval before and after it.
+// It ignores time zones. Interval must be positive.
 type Every struct {
 	Anchor   time.Time
 	Interval time.Duration
 }
 
-// Next is the first tick after a time.
+// Next returns the first tick after the given time.
 func (e Every) Next(after time.Time) time.Time {
 	return e.Prev(after.Add(1)).Add(e.Interval)
 }
 
-// Prev is the last tick before a time.
+// Prev returns the last tick before the given time.
 func (e Every) Prev(before time.Time) time.Time {
 	at := before.Add(-1)
 	return at.Add(-e.since(at)).In(e.Anchor.Location())
 }
 
-// since is how long before a time the last tick was that is not after it. A duration ends after 292 years, and
-// the anchor may be further away: the distance has 128 bits.
+// since returns the time from the latest tick at or before at until at. It uses 128-bit arithmetic,
+// because the anchor may be further away than the 292 years that a time.Duration can hold.
 func (e Every) since(at time.Time) time.Duration {
 	from, to := e.Anchor, at
 	if at.Before(e.Anchor) {

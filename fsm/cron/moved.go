@@ -2,9 +2,9 @@ package cron
 
 import "time"
 
-// Moved finds the place of a tick under other rules of its zone: the first instant at which a clock in the location to has
-// shown all that the clock of the tick has shown by then. What comes after it is what the tick did not stand for. A tick
-// by real time stays where it is.
+// Moved translates a tick to new rules for its time zone. It returns the first instant at which the
+// clock in location to has reached the tick's local time. Ticks after that instant are therefore
+// new ones, not repeats of this one. A tick that follows real time keeps its instant.
 func (s *Spec) Moved(tick time.Time, to *time.Location) time.Time {
 	if s.real {
 		return tick.In(to)

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// field is a place in an expression.
+// field describes one field of an expression: its name and its range of values.
 type field struct {
 	name     string
 	low, top int
-	names    []string // of low, low+1, ...
+	names    []string // names for the values low, low+1, ...
 }
 
 var (
@@ -30,15 +30,22 @@ var macros = map[string]string{
 	"@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
 }
 
-// Parse reads a cron expression: minute, hour, day of month, month, day of week; with six fields the
-// first is the second. A field is a list of *, n, a-b, each with an optional step (/n), of numbers or
-// English names (jan, mon; Sunday is 0 and 7), and a~b: one number of that range, chosen by a hash of seed,
-// so that schedules with different seeds spread themselves. When both the day of month and the day of
-// week are restricted, a date has to match one of them. @yearly, @monthly, @weekly, @daily and @hourly
-// stand for what they say.
+// Parse parses a cron expression. The five fields are minute, hour, day of month, month and day of
+// week; with six fields, the first is the second. A field is a comma-separated list of items, each
+// with an optional step (/n):
 //
-// An expression that can never tick is an error, and all problems are reported together. A step that begins at 7 as
-// the day of week is lost: Whole sees to it, and without it an expression may never tick.
+//   - * matches every value.
+//   - n and a-b match a value and a range. Values are numbers or English names (jan, mon). Sunday
+//     is both 0 and 7.
+//   - a~b matches one value in the range, chosen by a hash of seed, so that schedules with
+//     different seeds spread out.
+//
+// If both the day of month and the day of week are restricted, a date has to match only one of
+// them. The macros @yearly, @monthly, @weekly, @daily and @hourly are accepted too.
+//
+// Parse rejects an expression that can never fire, and reports the errors of all fields together.
+// The exception is a stepped day of week that starts at 7, which matches no day; pass the text
+// through Whole first.
 func Parse(text, seed string) (*Spec, error) {
 	expr := strings.ToLower(strings.TrimSpace(text))
 	if m, ok := macros[expr]; ok {
@@ -80,7 +87,8 @@ func Parse(text, seed string) (*Spec, error) {
 	return s, nil
 }
 
-// strange names what other programs put into an expression and this one does not take.
+// checkUnsupported rejects syntax that other cron implementations accept, and says what to use
+// instead.
 func strange(expr string) error {
 	switch {
 	case strings.HasPrefix(expr, "tz=") || strings.HasPrefix(expr, "cron_tz="):
@@ -95,7 +103,7 @@ func strange(expr string) error {
 
 func wild(part string) bool { return part == "?" || strings.HasPrefix(part, "*") }
 
-// possible reports whether some month that is named has a day that is.
+// possible reports whether the expression matches any date: "February 30" does not.
 func (s *Spec) possible() bool {
 	if s.either {
 		return true
@@ -120,7 +128,7 @@ func (f *field) parse(text, seed string) (set uint64, err error) {
 	return set, nil
 }
 
-// item reads one of a list: *, n, a-b or a~b, and a step.
+// item parses one list item: *, n, a-b or a~b, with an optional step.
 func (f *field) item(text, seed string) (set uint64, err error) {
 	span, by, stepped := strings.Cut(text, "/")
 	step := 1
@@ -131,7 +139,7 @@ func (f *field) item(text, seed string) (set uint64, err error) {
 	}
 	top := f.top
 	if top == 7 {
-		top = 6 // of the week: 7 is another name of 0
+		top = 6 // day of week: 7 is an alias for 0
 	}
 	low, high := f.low, top
 	first, last, ranged := strings.Cut(span, "-")
@@ -164,7 +172,8 @@ func (f *field) item(text, seed string) (set uint64, err error) {
 	return set, nil
 }
 
-// span reads the two ends of a range. An end that is left out, as in ~30, is the field's own.
+// span parses the two ends of a range. An omitted end, as in ~30, defaults to the field's minimum
+// or maximum.
 func (f *field) span(from, to string) (low, high int, err error) {
 	low, high = f.low, f.top
 	if f.top == 7 {
@@ -182,7 +191,7 @@ func (f *field) span(from, to string) (low, high int, err error) {
 	}
 	if high < low {
 		if to == "" {
-			to = strconv.Itoa(high) // 7~ of the week
+			to = strconv.Itoa(high) // only "7~" as the day of week gets here
 		}
 		return 0, 0, fmt.Errorf("%s is after %s: write two ranges with a comma between", from, to)
 	}

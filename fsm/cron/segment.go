@@ -5,27 +5,29 @@ import (
 	"time"
 )
 
-// segment is a time in which the local clock runs evenly: [start, end) in Unix seconds.
+// segment is an interval [start, end), in Unix seconds, during which the UTC offset is constant.
 type segment struct {
 	start, end int64
 	offset     int64 // local time = Unix time + offset
-	// shown is the local time up to which everything has been shown, or jumped over, before start. After
-	// a jump forward it is less than start + offset: between them is the gap. After a jump back it is
-	// more: up to it, times come again. By real time nothing is a gap and nothing comes again.
+	// shown is the highest local time that the clock had reached before start. After a jump forward
+	// it is less than start+offset, and the times between them were skipped. After a jump back it
+	// is greater, and the times up to it occur a second time. For an expression that follows real
+	// time it equals start+offset, so nothing counts as skipped or repeated.
 	shown int64
 }
 
+// gap reports whether the clock skipped some local times at the start of the segment.
 func (g *segment) gap() bool { return g.shown < g.start+g.offset }
 
 const (
 	farPast   = math.MinInt64 / 4
 	farFuture = math.MaxInt64 / 4
-	// lookBack is how far before a segment the clock may have shown later times than at its start: more
-	// than any jump back.
+	// lookBack is how far before a segment to search for later local times than the one at its
+	// start. It exceeds any backward jump of a clock.
 	lookBack = 2 * day
 )
 
-// segment finds the one that a Unix time is in.
+// segment returns the segment that contains the Unix time at.
 func (s *Spec) segment(at int64, loc *time.Location) segment {
 	g := bounds(at, loc)
 	g.shown = g.start + g.offset
@@ -42,8 +44,9 @@ func (s *Spec) segment(at int64, loc *time.Location) segment {
 	return g
 }
 
-// bounds asks package time. From the rule at the end of a zone's data it makes years of 365 days: in a
-// leap year the last day is outside of the bounds that it answers.
+// zoneSegment returns the bounds and offset of the segment that contains at. It works around a flaw
+// in Time.ZoneBounds: when extrapolating from a zone's final rule, that method assumes 365-day
+// years, so the last day of a leap year lies outside the bounds that it returns.
 func bounds(at int64, loc *time.Location) segment {
 	t := time.Unix(at, 0).In(loc)
 	_, offset := t.Zone()

@@ -2,11 +2,13 @@ package cron
 
 import "strings"
 
-// Whole writes an expression so that Parse finds every day that it names. The one thing that Parse loses is a step
-// that begins at 7, the Sunday at the end of the week, as in 7/2, or in 5~7/2 when ~ chose the 7: it takes that for
-// no day at all, and has to, because the logs of clusters have such expressions, and what became of them there
-// must not change. Sunday is 7 and 0, so Whole writes 0/2 for the one, every second day from Sunday on, and 7 for
-// the other, whose range ends there. It returns any other text as it is, also one that is wrong.
+// Whole rewrites an expression so that Parse matches every day that it is meant to.
+//
+// Parse has one known bug: a stepped day of week that starts at 7 (Sunday) matches no day. Examples
+// are 7/2, and 5~7/2 when the hash picks 7. The bug cannot be fixed in Parse, because existing logs
+// contain such expressions and must replay unchanged. Whole rewrites the first example to 0/2
+// (every second day from Sunday) and the second to 7. It returns any other text unchanged, even if
+// it is invalid.
 func Whole(text, seed string) string {
 	parts := strings.Fields(text)
 	if len(parts) != 5 && len(parts) != 6 {

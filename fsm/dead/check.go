@@ -5,7 +5,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// dead: the dead set is the jobs in FAILURE, each with its last error.
+// CheckJob verifies that a job in FAILURE is in the dead-letter queue, with its last error.
 func (c Checker) CheckJob(j *kernel.Job) {
 	if j.State != record.JobFailure {
 		return
@@ -25,7 +25,8 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	}
 }
 
-// Check compares the dead set, and adds the timers of redrives.
+// Check verifies that the dead-letter queue holds no other jobs, and that every running redrive has
+// its timer.
 func (c Checker) Check() {
 	dead, _ := c.Memory[kernel.MemoryDead].(map[string]bool)
 	c.Index("dead job", record.TagDead, dead)

@@ -6,10 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The dead set is the jobs in FAILURE, by namespace and the time of their end. Its entries hold what people
-// look for, so that neither a list nor a redrive reads the jobs themselves.
-
-// deadJob is an entry of the dead set.
+// deadJob is an entry of the dead-letter queue. It copies the fields that users filter by, so that
+// listing and filtering need not read the jobs.
 type deadJob struct {
 	namespace   string
 	finishedMS  int64
@@ -22,7 +20,7 @@ type deadJob struct {
 	fingerprint uint64
 }
 
-// deadMessageMax is how much of an error's message an entry of the dead set has.
+// deadMessageMax is the length, in bytes, to which an entry truncates the error message.
 const deadMessageMax = 200
 
 func (e *deadJob) encode() []byte {
@@ -56,7 +54,7 @@ func (e *deadJob) matches(f *fsmpb.DeadFilter) bool {
 		(f.GetUntilMs() == 0 || e.finishedMS < f.UntilMs)
 }
 
-// JobEnded adds a job that has failed to the dead set.
+// JobEnded adds a failed job to the dead-letter queue.
 func (t Tx) JobEnded(j *kernel.Job) {
 	if j.State == record.JobFailure {
 		e := deadOf(j, t.deathOf(j), func(id uint32) string { return t.M.QueueByID(id).Name })
@@ -64,7 +62,8 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 }
 
-// EndUndone takes a job out of the dead set. Precondition: it still has the time of its end.
+// EndUndone removes a job that is being purged or retried from the dead-letter queue. Precondition:
+// j.FinishedMS is still set.
 func (t Tx) EndUndone(j *kernel.Job) {
 	if j.State == record.JobFailure {
 		t.Del(keyDead(j.Namespace, j.FinishedMS, j.ID))
@@ -73,7 +72,7 @@ func (t Tx) EndUndone(j *kernel.Job) {
 
 func (e *deadJob) key() []byte { return keyDead(e.namespace, e.finishedMS, e.id) }
 
-// deadOf makes the entry of a job; e is the error that ended it.
+// newDeadJob builds the entry for a job that failed with error e.
 func deadOf(j *kernel.Job, e *fsmpb.Error, queueName func(uint32) string) *deadJob {
 	sp := &j.Plan.Steps[j.FailedAt.Step]
 	return &deadJob{
@@ -83,7 +82,8 @@ func deadOf(j *kernel.Job, e *fsmpb.Error, queueName func(uint32) string) *deadJ
 	}
 }
 
-// deathOf is the error that ended a job: of the step itself, or of the last attempt there.
+// failureOf returns the error that failed a job: the error of the step itself, or else that of the
+// failed task's last attempt.
 func (t Tx) deathOf(j *kernel.Job) *fsmpb.Error {
 	if b := t.Get(record.KeyAttempt(j.FailedAt, kernel.StepErrorNumber)); b != nil {
 		return kernel.DecodeAttempt(b).Err
@@ -94,10 +94,11 @@ func (t Tx) deathOf(j *kernel.Job) *fsmpb.Error {
 	return nil
 }
 
-// DiscardJob removes a dead job for good. Proposed for Client.DiscardDead, by people who have seen it and
-// say why.
+// DiscardJob permanently deletes a job from the dead-letter queue, for Client.DiscardDead. The
+// caller must give a reason.
 //
-// Refusals: NOT_FOUND, CONFLICT (it is not dead), INVALID (there is no reason).
+// Refusals: NOT_FOUND, CONFLICT (the job has not failed), INVALID (the reason is missing or too
+// long).
 func (t Tx) DiscardJob(c *fsmpb.DiscardJob) kernel.Answer {
 	j := t.Lookup(c.Job)
 	switch {
@@ -112,7 +113,7 @@ func (t Tx) DiscardJob(c *fsmpb.DiscardJob) kernel.Answer {
 	return kernel.Answer{Job: j.ID, State: record.JobFailure}
 }
 
-// reasonMax bounds the reasons that people give, in bytes.
+// reasonMax limits the reason for a discard, in bytes.
 const reasonMax = 1024
 
 func (t Tx) discard(j *kernel.Job) {

@@ -1,22 +1,27 @@
-// Package dead keeps the set of jobs that have failed, groups them by their errors, and has them run again or removed. Begin with StartRedrive.
+// Package dead implements the dead-letter queue: an index of the jobs in FAILURE, ordered by
+// namespace and end time. A job is in the index exactly while it is in that state.
+//
+// View.Dead lists the jobs, and View.DeadGroups groups them by error. Tx.DiscardJob deletes one
+// job. Tx.StartRedrive starts a redrive, which retries or discards all matching jobs at a limited
+// rate.
 package dead
 
 import "github.com/fanfold/fanfold/fsm/kernel"
 
-// Tx is the kernel's transaction, with what dead jobs do in it.
+// Tx adds the operations of this package to a kernel transaction.
 type Tx struct{ *kernel.Tx }
 
-// In is t as dead jobs have it.
+// In returns t as this package's Tx.
 func In(t *kernel.Tx) Tx { return Tx{t} }
 
-// View is the kernel's view, with what there is to read of dead jobs.
+// View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
 
-// Of is v as dead jobs have it.
+// Of returns v as this package's View.
 func Of(v *kernel.View) View { return View{v} }
 
-// Checker is the kernel's check, with the invariants of dead jobs.
+// Checker adds the invariants of the dead-letter queue to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 
-// For is c as dead jobs have it.
+// For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }

@@ -12,16 +12,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A redrive goes through the dead jobs of a namespace and retries or discards those that match, at a rate. It
-// is a record with a cursor, and a timer takes its next jobs: it goes on when the leader dies, and can be
-// stopped. A thousand jobs that died of one outage must not come back in one second and make the next.
+// A redrive scans the dead jobs of a namespace and retries or discards those that match a filter.
+// It is rate-limited, so that a thousand jobs that failed in one outage do not all return at once
+// and cause the next. Its state is a record with a cursor, and a timer processes a few jobs at a
+// time. So it survives a change of leader and can be stopped.
 
-// RedriveID is 16 bytes chosen by who starts it, a ULID.
+// RedriveID identifies a redrive. It is a ULID chosen by the caller.
 type RedriveID [16]byte
 
-// RedriveState is the state of a redrive. The numbers are on disk: append only.
+// RedriveState is the state of a redrive. The numbers are stored: never change or reuse one.
 type RedriveState uint8
 
+// The states of a redrive.
 const (
 	RedriveRunning RedriveState = 1
 	RedriveDone    RedriveState = 2
@@ -36,34 +38,37 @@ func (s RedriveState) String() string { return redriveStateNames[s] }
 // redrive is the record of a redrive.
 type redrive struct {
 	id        RedriveID
-	raw       []byte              // of start, as the log has it
-	start     *fsmpb.StartRedrive // what was asked for, defaults filled in
+	raw       []byte              // the encoding of start
+	start     *fsmpb.StartRedrive // the command, with defaults filled in
 	state     RedriveState
 	startedMS int64
 	endedMS   int64
-	dueMS     int64 // RUNNING: of the timer
-	// cursor is the last entry of the dead set that was looked at.
+	dueMS     int64 // while RUNNING: when the timer fires
+	// The cursor is the last entry of the dead-letter queue that was scanned.
 	cursorMS  int64
 	cursorJob record.JobID
-	done      uint64 // jobs retried, or discarded
+	done      uint64 // jobs that were retried or discarded
 	refused   uint64
-	refusal   string // the last one
+	refusal   string // the latest rejection, or the reason for waiting
 }
 
 const (
-	// redrivesRunning bounds the redrives that run at once in the cluster.
+	// redrivesRunning limits how many redrives run at a time in the cluster.
 	redrivesRunning = 20
-	// redrivesKept bounds those that are kept after their end, for people; the oldest go first.
+	// redrivesKept limits how many finished redrives are kept for display. The oldest are deleted
+	// first.
 	redrivesKept = 100
-	// redriveLook bounds the entries of the dead set that one turn looks at.
+	// redriveScan limits how many entries of the dead-letter queue one firing of the timer scans.
 	redriveLook = 1000
-	// redriveSteps bounds the steps of the jobs that one turn takes; the job that passes it is the last.
+	// redriveSteps limits the total steps of the jobs that one firing processes. The job that
+	// crosses the limit is the last.
 	redriveSteps = 20_000
-	// redriveTurnMS is the least time between two turns.
+	// redriveIntervalMS is the interval at which a fast redrive fires, and the shortest period of a
+	// rate.
 	redriveTurnMS = 100
-	// redriveRecheckMS is when a redrive that has to wait looks again.
+	// redriveRecheckMS is the minimum delay before a blocked redrive tries again.
 	redriveRecheckMS = 250
-	// redriveJobsMax bounds the jobs of one period, and so of one turn.
+	// redriveJobsMax limits the jobs per period, and therefore per firing.
 	redriveJobsMax = 1000
 )
 
@@ -94,17 +99,18 @@ func decodeRedrive(id RedriveID, b []byte) *redrive {
 	return r
 }
 
-// turn is how many jobs a turn takes, and how long it is until the next one, in milliseconds.
+// pace returns how many jobs one firing processes, and the delay until the next firing.
 func (r *redrive) turn() (jobs int, waitMS int64) {
 	n := int64(r.start.Jobs)
 	k := max(1, n*redriveTurnMS/r.start.PeriodMs)
 	return int(k), (k*r.start.PeriodMs + n - 1) / n
 }
 
-// StartRedrive begins to retry (or discard) dead jobs. Proposed for Client.Redrive.
+// StartRedrive starts to retry or discard dead jobs, for Client.Redrive. Repeating the command
+// returns Existing and changes nothing.
 //
-// Refusals: INVALID, CONFLICT (the id is another redrive's), TOO_LARGE (20 run already).
-// Again: the same id answers Existing and changes nothing.
+// Refusals: INVALID, CONFLICT (the ID belongs to a redrive with other settings), TOO_LARGE (20 are
+// already running).
 func (t Tx) StartRedrive(c *fsmpb.StartRedrive) kernel.Answer {
 	id, r := checkRedrive(c)
 	if r != nil {
@@ -150,12 +156,12 @@ func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *kernel.Refusal) {
 	return RedriveID(id), nil
 }
 
-// roomForRedrive removes the oldest redrives that have ended when there are many, and refuses one more when
-// too many run.
+// roomForRedrive rejects a new redrive if too many are running. Otherwise it deletes the oldest
+// finished ones that exceed redrivesKept.
 func (t Tx) roomForRedrive() *kernel.Refusal {
 	running := 0
 	var ended [][]byte
-	t.Scan([]byte{record.TagRedrive}, func(k, b []byte) bool { // at most redrivesKept and redrivesRunning
+	t.Scan([]byte{record.TagRedrive}, func(k, b []byte) bool { // at most redrivesKept + redrivesRunning records
 		if decodeRedrive(RedriveID(k[1:]), b).state == RedriveRunning {
 			running++
 		} else {
@@ -173,10 +179,10 @@ func (t Tx) roomForRedrive() *kernel.Refusal {
 	return nil
 }
 
-// StopRedrive ends a redrive where it is. Proposed for Client.StopRedrive.
+// StopRedrive stops a running redrive, for Client.StopRedrive. If the redrive has already ended, it
+// returns Existing and changes nothing.
 //
 // Refusals: NOT_FOUND.
-// Again, or after its end: answers Existing and changes nothing.
 func (t Tx) StopRedrive(c *fsmpb.StopRedrive) kernel.Answer {
 	id, ok := record.JobIDOf(c.Id)
 	if !ok {
@@ -209,8 +215,9 @@ func (t Tx) fireAgain(d *redrive, due int64) {
 	t.Set(keyRedrive(d.id), d.encode())
 }
 
-// FireRedrive takes a redrive's next jobs. It looks at a bounded number of entries; when few of them match, it
-// goes on at once. It stops before a job for which waits returns a reason, and tries again later.
+// FireRedrive processes the next jobs of a redrive. It scans a limited number of entries, and
+// continues in the next entry if too few of them matched. If waits returns a reason for a job, the
+// redrive stops before that job and tries again later.
 func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string) {
 	d := decodeRedrive(id, t.MustGet(keyRedrive(id)))
 	jobs, wait := d.turn()
@@ -224,11 +231,11 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 		}
 		j := t.Job(e.id)
 		if j == nil {
-			continue // purged together with an earlier job of this turn
+			continue // purged together with an earlier job of this firing
 		}
 		if !d.start.Discard && t.Since(kernel.VersionQueueRules) {
 			if !j.State.Ended() {
-				continue // its parent has retried it in this turn
+				continue // retried by its parent during this firing
 			}
 			if why := waits(t.Tx, j); why != "" {
 				if d.cursorMS, d.cursorJob = fromMS, fromJob; n > 0 {
@@ -266,8 +273,9 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 	}
 }
 
-// nextDead moves the cursor on to the next jobs that match, at most n. Jobs that died after the redrive's
-// start are not meant: one that dies again at once must not be retried for ever.
+// nextDead advances the cursor and returns up to n matching jobs, and the number of entries that it
+// scanned. It ignores jobs that failed after the redrive started, or a job that fails again at once
+// would be retried forever.
 func (t Tx) nextDead(d *redrive, n int) (dead []*deadJob, looked int) {
 	filter := t.Clock().Filter(d.start.Filter)
 	low := append(keyDead(d.start.Namespace, max(d.cursorMS, filter.GetSinceMs()), d.cursorJob), 0)
@@ -295,11 +303,11 @@ type RedriveView struct {
 	EndedMS   int64
 	Done      uint64
 	Refused   uint64
-	Refusal   string // the last one
+	Refusal   string // the latest rejection, or the reason for waiting
 }
 
-// Redrives lists the redrives of a namespace, the oldest first: those that run, and the last hundred of all
-// namespaces that have ended.
+// Redrives lists the redrives of a namespace, oldest first. Of the finished ones, the cluster keeps
+// only the last 100.
 func (v View) Redrives(namespace string) (all []RedriveView, err error) {
 	defer record.Catch(&err)
 	v.Disk.Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {

@@ -11,22 +11,22 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// DeadView is a job of the dead set as users see it.
+// DeadView is a job in the dead-letter queue as users see it.
 type DeadView struct {
 	ID                    record.JobID
 	FinishedMS            int64
 	Workflow, Step, Queue string
-	ErrorType, Message    string // of the message at most 200 bytes
+	ErrorType, Message    string // Message is truncated to 200 bytes
 	Fingerprint           uint64
 }
 
-// DeadToken is a place in the dead set. Zero: its newest end.
+// DeadToken is a page token for the dead-letter queue. The zero value starts at the newest job.
 type DeadToken struct {
 	FinishedMS int64
 	ID         record.JobID
 }
 
-// DeadGroup is the dead jobs of one error.
+// DeadGroup summarizes the dead jobs whose errors have the same fingerprint.
 type DeadGroup struct {
 	Fingerprint       uint64
 	Jobs              uint64
@@ -35,15 +35,15 @@ type DeadGroup struct {
 	Workflows, Queues []string // at most 10 of each
 }
 
-// deadLook bounds the entries that one call looks at.
+// deadScan limits how many entries one call scans.
 const deadLook = 100_000
 
-// Dead lists the dead jobs of a namespace that a filter selects, the newest first, from after a place on, at
-// most limit of them. next is zero on the last page. A page may have fewer when a hundred thousand
-// entries were looked at.
+// Dead returns up to limit dead jobs of a namespace that match f, newest first, starting after a
+// token. The token next is zero on the last page. An earlier page may also be short, because one
+// call scans at most 100,000 entries.
 func (v View) Dead(namespace string, f *fsmpb.DeadFilter, after DeadToken, limit int) (all []DeadView, next DeadToken, err error) {
 	f = v.State.Filter(f)
-	var last DeadToken // its time is the elapsed one: the wall clock may be set before the next page
+	var last DeadToken // holds elapsed time, because the wall clock may change between pages
 	err = v.eachDead(namespace, after, func(e *deadJob, looked int) bool {
 		if e.matches(f) {
 			if len(all) == limit {
@@ -61,8 +61,8 @@ func (v View) Dead(namespace string, f *fsmpb.DeadFilter, after DeadToken, limit
 	return all, next, err
 }
 
-// DeadGroups groups the dead jobs of a namespace that a filter selects by their errors' fingerprints, the
-// largest group first. partial: only the newest hundred thousand entries were looked at.
+// DeadGroups groups the dead jobs of a namespace that match f by error fingerprint, largest group
+// first. If partial is true, only the newest 100,000 entries were scanned.
 func (v View) DeadGroups(namespace string, f *fsmpb.DeadFilter) (groups []DeadGroup, partial bool, err error) {
 	f = v.State.Filter(f)
 	index := make(map[uint64]int)
@@ -122,8 +122,8 @@ func (v View) dead(e *deadJob) DeadView {
 	}
 }
 
-// NotUndone counts the jobs, of all namespaces, whose effects could not be undone: those that were to do it are dead. It looks at a hundred
-// thousand entries at most.
+// NotUndone counts the compensation jobs in the dead-letter queue, across all namespaces. Each
+// stands for a job whose effects could not be compensated. It scans at most 100,000 entries.
 func (v View) NotUndone() (n uint64, err error) {
 	defer record.Catch(&err)
 	left := deadLook

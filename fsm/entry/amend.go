@@ -13,13 +13,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// An entry that panics or never ends does so on every replica, and again after each start. A person amends it then, on all of them: its commands are
-// left out, or a timer that is due is removed before anything fires. Everything else of it is applied.
+// A log entry that makes Apply panic or hang does so on every replica, and again after each
+// restart. To recover, an operator amends the entry on all replicas: either its commands are
+// removed, or a due timer is deleted before any timer fires. The rest of the entry is applied as
+// usual.
 
-// FormatAmended is the first byte of an entry that was amended: how many timers are removed, each one's key with its length, and the entry.
+// FormatAmended is the first byte of an amended entry. It is followed by the number of timers to
+// delete, their length-prefixed keys, and the inner entry.
 const FormatAmended = 4
 
-// Amended takes an entry apart.
+// Amended splits an entry into the keys of the timers to delete and the inner entry. An entry that
+// was not amended is returned unchanged.
 func Amended(data []byte) (timers [][]byte, entry []byte, err error) {
 	if len(data) == 0 || data[0] != FormatAmended {
 		return nil, data, nil
@@ -47,7 +51,8 @@ func amend(timers [][]byte, entry []byte) []byte {
 	return append(b, entry...)
 }
 
-// WithoutCommands is an entry of the log without its commands: what is due by its time stays.
+// WithoutCommands returns an entry with its commands removed. The entry keeps its time, so the
+// timers that are due still fire.
 func WithoutCommands(data []byte) ([]byte, error) {
 	return rewrite(data, func(e *fsmpb.Entry) bool {
 		e.Commands = nil
@@ -55,7 +60,8 @@ func WithoutCommands(data []byte) ([]byte, error) {
 	})
 }
 
-// ForBackup is an entry of the log with zeros for what nodes know each other by: a backup is read by people who are no node.
+// ForBackup returns an entry with the inter-node key zeroed out, so that someone who reads a backup
+// cannot impersonate a node.
 func ForBackup(data []byte) ([]byte, error) {
 	return rewrite(data, func(e *fsmpb.Entry) (changed bool) {
 		for _, c := range e.Commands {
@@ -67,7 +73,8 @@ func ForBackup(data []byte) ([]byte, error) {
 	})
 }
 
-// rewrite is an entry as change leaves it, which reports whether it has done anything.
+// rewrite decodes an entry, applies change, and encodes the result. If change reports that it
+// changed nothing, rewrite returns data itself.
 func rewrite(data []byte, change func(*fsmpb.Entry) bool) ([]byte, error) {
 	timers, entry, err := Amended(data)
 	if err != nil {
@@ -84,7 +91,8 @@ func rewrite(data []byte, change func(*fsmpb.Entry) bool) ([]byte, error) {
 	return amend(timers, append([]byte{FormatEntry}, changed...)), err
 }
 
-// WithoutTimer is an entry of the log that removes a timer, as Doing names it, before it does anything else.
+// WithoutTimer returns an entry that deletes a timer before it does anything else. The timer is
+// given as its key in hex, as Machine.Doing reports it.
 func WithoutTimer(data []byte, timer string) ([]byte, error) {
 	timers, entry, err := Amended(data)
 	if err != nil {

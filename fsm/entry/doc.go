@@ -1,3 +1,10 @@
-// Package entry writes and reads the entries of the replicated log: EncodeEntry and DecodeEntry, a compressed form of large ones (Packer), and what a
-// person can leave out of one that no replica gets over (WithoutCommands, WithoutTimer).
+// Package entry encodes and decodes the entries of the replicated log. An entry is a format byte
+// followed by a protobuf fsmpb.Entry, which holds the proposer's time and a list of commands.
+//
+// EncodeEntry and DecodeEntry handle the plain format, and Packer compresses large entries.
+// WithoutCommands and WithoutTimer let an operator amend an entry that no replica can apply.
+//
+// The most frequent commands use generated codecs (fast_path.go). These must produce the same bytes
+// and the same messages as the protobuf library. A decoded entry may alias its input, so the state
+// machine must copy whatever it keeps in memory.
 package entry

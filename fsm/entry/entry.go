@@ -10,11 +10,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// FormatEntry is the first byte of a log entry that is not packed: the version of what follows. A node that meets
-// one that it does not know stops (exit code 73): skipping an entry would make it diverge.
+// FormatEntry is the first byte of an uncompressed log entry, and identifies the format of the
+// rest. A node that sees an unknown format exits with code 73, because skipping the entry would
+// make it diverge.
 const FormatEntry = 2
 
-// EncodeEntry makes the data of a log entry. NowMS is the proposer's clock in unix milliseconds.
+// EncodeEntry encodes a log entry. The time nowMS is the proposer's clock in Unix milliseconds.
 func EncodeEntry(nowMS int64, cmds []*fsmpb.Command) ([]byte, error) {
 	b := AppendHeader(nil, nowMS)
 	for _, c := range cmds {
@@ -26,7 +27,7 @@ func EncodeEntry(nowMS int64, cmds []*fsmpb.Command) ([]byte, error) {
 	return b, nil
 }
 
-// AppendHeader begins an entry: the format byte and the proposer's clock in unix milliseconds.
+// AppendHeader starts an entry with the format byte and the proposer's clock in Unix milliseconds.
 func AppendHeader(b []byte, nowMS int64) []byte {
 	b = append(b, FormatEntry)
 	if nowMS == 0 {
@@ -36,14 +37,15 @@ func AppendHeader(b []byte, nowMS int64) []byte {
 	return protowire.AppendVarint(b, uint64(nowMS))
 }
 
-// AppendTimes is AppendHeader with both times of the cluster, which are told apart from version 2 on.
+// AppendTimes is like AppendHeader, but writes both the elapsed time and the wall time, which are
+// separate from cluster version 2.
 func AppendTimes(b []byte, nowMS, wallMS int64) []byte {
 	b = protowire.AppendTag(AppendHeader(b, nowMS), fieldEntryWall, protowire.VarintType)
 	return protowire.AppendVarint(b, uint64(wallMS))
 }
 
-// AppendCommand adds a command to an entry. The bytes do not depend on what is before them, so
-// commands can be encoded where they are made and gathered into an entry later.
+// AppendCommand appends a command to an entry. Its encoding does not depend on the preceding bytes,
+// so commands can be encoded separately and concatenated into an entry later.
 func AppendCommand(b []byte, c *fsmpb.Command) ([]byte, error) {
 	if m, field := hotOf(c); m != nil && m.ValidUTF8() {
 		return appendHot(b, field, m)
@@ -58,14 +60,14 @@ func AppendCommand(b []byte, c *fsmpb.Command) ([]byte, error) {
 	return b, nil
 }
 
-// CommandSize is the most that AppendCommand adds for a command, in bytes.
+// CommandSize returns an upper bound on the number of bytes that AppendCommand appends for c.
 func CommandSize(c *fsmpb.Command) int {
 	const tagAndLength = 6
 	return commandSize(c) + tagAndLength
 }
 
-// DecodeEntry reads what EncodeEntry wrote. The entry may hold parts of data (hot.go), which must not change while it
-// is in use.
+// DecodeEntry decodes a plain, compressed or amended entry. The result may alias data, which must
+// not change while the result is in use.
 func DecodeEntry(data []byte) (*fsmpb.Entry, error) {
 	_, data, err := Amended(data)
 	if err != nil {

@@ -9,25 +9,27 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Nearly all commands are of five kinds: what a job and each of its tasks cost. The naive way, to leave them to the
-// protobuf library as the others, costs a copy of each graph and input and a tenth of a node's processor time. So
-// these go by generated codecs, and reading them copies nothing.
+// This file is the fast path for the five commands that every job and task generates, which make up
+// nearly all of the log. The protobuf library would copy each graph and input, and use a tenth of a
+// node's CPU time. These commands use generated codecs instead, which decode without copying.
 //
-// The price: their strings and bytes are parts of the log entry, which may have hundreds of KiB and which Raft keeps
-// only for a while. Whatever stays in memory once it is written (behind.go) has to be a copy: one job's key would keep the whole entry.
-// The harness of the tests wipes each entry that was applied and written, so a part that was kept shows.
+// The price is that their strings and byte slices alias the log entry, which may be hundreds of KiB
+// and which Raft keeps only briefly. Anything that stays in memory after it is committed must be a
+// copy, or one job's key would keep the whole entry alive. The test harness overwrites each entry
+// once it is applied and committed, which exposes such aliasing.
 //
-// The library stays the judge: what the codecs refuse is left to it, and so are strings that are no UTF-8, which they do
-// not look at. They do let numbers of more than 64 bits pass, cut short, which no encoder writes.
+// The library remains authoritative: decoding falls back to it for any input that the codecs
+// reject, and for strings that are not valid UTF-8. The one difference is that the codecs truncate
+// varints of more than 64 bits instead of rejecting them. No encoder writes those.
 
-// hot is what protoc-gen-go-codecs gives the messages that are worth it.
+// fastMessage is a message for which protoc-gen-go-codecs has generated a codec.
 type hot interface {
 	SizeVT() int
 	MarshalToSizedBufferVT([]byte) (int, error)
 	ValidUTF8() bool
 }
 
-// Numbers of fields in fsmpb.Entry, and of the hot kinds in fsmpb.Command.
+// Field numbers in fsmpb.Entry, and of the fast-path commands in fsmpb.Command.
 const (
 	fieldEntryNow      = 1
 	fieldEntryCommands = 2
@@ -40,7 +42,7 @@ const (
 	fieldCompleteItems = 91
 )
 
-// hotOf returns a command's message and its number, or nil.
+// fastMessageOf returns the message and field number of a fast-path command, or nil for any other.
 func hotOf(c *fsmpb.Command) (hot, protowire.Number) {
 	switch k := c.GetKind().(type) {
 	case *fsmpb.Command_SubmitJob:
@@ -57,7 +59,7 @@ func hotOf(c *fsmpb.Command) (hot, protowire.Number) {
 	return nil, 0
 }
 
-// commandSize is the bytes of a command without the tag and the length before it.
+// commandSize returns the encoded size of a command, without its tag and length prefix.
 func commandSize(c *fsmpb.Command) int {
 	if m, field := hotOf(c); m != nil {
 		return protowire.SizeTag(field) + protowire.SizeBytes(m.SizeVT())
@@ -65,8 +67,8 @@ func commandSize(c *fsmpb.Command) int {
 	return proto.Size(c)
 }
 
-// appendHot adds a command to an entry. The codecs write the fields in the order of their numbers, as the library
-// does: golden bytes pin it.
+// appendFast appends a fast-path command to an entry. Like the library, the codecs write fields in
+// the order of their numbers; a golden test pins the bytes.
 func appendHot(b []byte, field protowire.Number, m hot) ([]byte, error) {
 	size := m.SizeVT()
 	b = protowire.AppendTag(b, fieldEntryCommands, protowire.BytesType)
@@ -79,7 +81,8 @@ func appendHot(b []byte, field protowire.Number, m hot) ([]byte, error) {
 	return b, err
 }
 
-// decodeEntry reads an entry behind its format byte. ok: it is what the library would have read.
+// decodeEntry decodes the bytes that follow the format byte. If ok is true, e is what the library
+// would have decoded. Otherwise the caller must fall back to the library.
 func decodeEntry(b []byte) (e *fsmpb.Entry, ok bool) {
 	e = new(fsmpb.Entry)
 	for len(b) > 0 {
@@ -120,7 +123,7 @@ func decodeEntry(b []byte) (e *fsmpb.Entry, ok bool) {
 
 func decodeCommand(raw []byte) (*fsmpb.Command, bool) {
 	if field, kind, n := protowire.ConsumeTag(raw); n > 0 && kind == protowire.BytesType {
-		if b, m := protowire.ConsumeBytes(raw[n:]); n+m == len(raw) { // else there is more than one field
+		if b, m := protowire.ConsumeBytes(raw[n:]); n+m == len(raw) { // the command has exactly one field
 			if c, ok := decodeHot(field, b); c != nil {
 				return c, ok
 			}
@@ -130,8 +133,10 @@ func decodeCommand(raw []byte) (*fsmpb.Command, bool) {
 	return c, proto.Unmarshal(raw, c) == nil
 }
 
-// decodeHot returns nil for a kind that is not hot. A command and all that is always in it are one allocation: they live
-// and die together. A part that is empty may not have been there, which the library would tell apart: it is asked.
+// decodeFast decodes a fast-path command, and returns nil for any other field. A command and the
+// submessages that it normally has share one allocation, because they have the same lifetime. That
+// hides the difference between an empty submessage and an absent one, so in that case ok is false
+// and the library decides.
 func decodeHot(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 	switch field {
 	case fieldSubmitJob:
@@ -163,7 +168,7 @@ func decodeHot(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 	case fieldReleaseTask:
 		m := new(fsmpb.ReleaseTask)
 		return &fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: m}}, m.UnmarshalVTUnsafe(b) == nil && m.ValidUTF8()
-	case fieldFailTask: // a copy: its error goes many ways
+	case fieldFailTask: // decoded by copying, because its error is kept in many places
 		m := new(fsmpb.FailTask)
 		return &fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: m}}, m.UnmarshalVT(b) == nil && m.ValidUTF8()
 	}

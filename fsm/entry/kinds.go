@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Kinds says, for people, which commands an entry of the log has: "SubmitJob × 3, CompleteTask". An entry without any, a tick, gives "".
+// Kinds summarizes the commands of an entry for display, as in "SubmitJob × 3, CompleteTask". It
+// returns "" for an entry that only advances the clock.
 func Kinds(data []byte) string {
 	entry, err := DecodeEntry(data)
 	if err != nil {

@@ -7,19 +7,22 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// FormatPacked is the first byte of an entry that is compressed: what follows is an S2 block with an entry of FormatEntry in it.
+// FormatPacked is the first byte of a compressed entry. It is followed by an S2 block that contains
+// an entry in FormatEntry.
 const FormatPacked = 3
 
 const (
-	packMin = 4 << 10  // bytes of an entry; one block of a disk is written anyway
-	packMax = 64 << 20 // so that nobody is made to unpack more; no entry comes near it
+	packMin = 4 << 10  // smaller entries are not compressed: a disk writes a whole block anyway
+	packMax = 64 << 20 // limits the memory that decompression allocates; real entries are far smaller
 )
 
-// Packer compresses entries before they are proposed: every byte of one is written to the disks of all replicas, which each
-// submission waits for (docs/decisions/0037-an-entry-on-its-way.md). The zero value is ready. It is not safe for concurrent use.
+// Packer compresses entries before they are proposed. That shortens submissions, which wait until
+// every byte of the entry is on the replicas' disks (docs/decisions/0037-an-entry-on-its-way.md).
+// The zero value is ready to use. A Packer is not safe for concurrent use.
 type Packer struct{ scratch []byte }
 
-// Pack returns the entry that is to be proposed for data: a compressed one in new memory, or data itself where that would save less than an eighth.
+// Pack returns a newly allocated, compressed form of data, or data itself if compression would save
+// less than an eighth.
 func (p *Packer) Pack(data []byte) []byte {
 	if len(data) < packMin || len(data) > packMax {
 		return data
@@ -33,10 +36,10 @@ func (p *Packer) Pack(data []byte) []byte {
 	if len(packed) > len(data)-len(data)/8 {
 		return data
 	}
-	return bytes.Clone(packed) // Raft keeps it for some time
+	return bytes.Clone(packed) // Raft retains the result, so it cannot share scratch
 }
 
-// unpack is the entry in a packed one.
+// unpack decompresses an entry in FormatPacked.
 func unpack(data []byte) ([]byte, error) {
 	if n, err := s2.DecodedLen(data[1:]); err == nil && n > packMax {
 		return nil, fmt.Errorf("fsm: unpack entry: it would have %d bytes, and none has more than %d", n, packMax)

@@ -6,11 +6,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/queues"
 )
 
-// retryMS is the hint of when there may be room again, as for the budgets of queues.
+// retryMS is the retry delay suggested to a caller that is over quota. Queue quotas use the same
+// one.
 const retryMS = 1000
 
-// Admit decides whether a new job may come into its namespace. The callback of a batch is a promise that was given before; what webhooks and schedules
-// make has its own rhythm, and does not count for the rate.
+// Admit applies a namespace's quotas to a new job. Jobs that the cluster has already committed to,
+// such as batch callbacks, are exempt. Jobs from webhooks and schedules are exempt from the rate
+// limit.
 func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *kernel.Refusal {
 	if len(t.all()) == 0 {
 		return nil
@@ -39,6 +41,7 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *
 	return t.count(n)
 }
 
+// checkQuota rejects a submission if the namespace is at its quota of jobs or bytes.
 func (n *namespace) full(t Tx, used kernel.Tally) *kernel.Refusal {
 	var r *kernel.Refusal
 	switch {
@@ -57,7 +60,8 @@ func (n *namespace) full(t Tx, used kernel.Tally) *kernel.Refusal {
 	return r
 }
 
-// count takes a submission of the rate, or says when there is one.
+// checkRate counts a submission against the rate limit, or rejects it with the delay after which it
+// would be accepted.
 func (t Tx) count(n *namespace) *kernel.Refusal {
 	now := uint64(max(t.Now, 0)) * n.Rate
 	at := max(n.arrival, now)
@@ -77,7 +81,7 @@ func (t Tx) count(n *namespace) *kernel.Refusal {
 	return nil
 }
 
-// AtQuota reports whether a namespace has as many unfinished jobs as it may.
+// AtQuota reports whether a namespace has reached its quota of unfinished jobs.
 func (t Tx) AtQuota(name string) bool {
 	n, s := t.all()[name], t.M.FindSpace(name)
 	return n != nil && s != nil && n.Jobs > 0 && s.Total.Jobs >= n.Jobs

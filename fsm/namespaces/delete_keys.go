@@ -8,9 +8,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/unique"
 )
 
-// removeKeys passes the next page of the records under a tag to drop, and reports whether that was
-// the last. Keys are stored by hash, so those of all namespaces are visited; an index by namespace
-// would cost every keyed submission another write.
+// removeKeys calls drop for the next page of records under a tag, and reports whether that page was
+// the last. These records are keyed by hash, so it has to visit those of all namespaces. An index
+// by namespace would add a write to every submission with a key.
 func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h record.KeyHash, stored []byte)) (done bool) {
 	var hashes []record.KeyHash
 	var records [][]byte
@@ -32,8 +32,8 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 	return done
 }
 
-// dropKeysOf removes the keys of a job, which do not name their namespace if an earlier release
-// stored them.
+// dropKeysOf deletes a job's idempotency key and unique key. removeKeys would miss them if an
+// earlier release stored them, because those records do not contain their namespace.
 func (t Tx) dropKeysOf(j *kernel.Job) {
 	if !t.Since(kernel.VersionQueueRules) {
 		return

@@ -17,45 +17,48 @@ import (
 )
 
 const (
-	// pieceMax bounds the schedules, webhooks or batches that one entry removes, and pageMax the jobs of all namespaces that it looks at.
+	// deletesPerEntry limits how many schedules, webhooks or batches one entry deletes.
+	// scansPerEntry limits how many jobs or keys, of any namespace, it scans.
 	pieceMax = 100
 	pageMax  = 1000
-	// pageJobs is how many jobs are read at once: they can be large.
+	// pageJobs is how many jobs are read at a time. It is small because jobs can be large.
 	pageJobs = 50
 )
 
-// stage is how far a removal is. The numbers are on disk: append only.
+// stage is the phase of a namespace's deletion. The numbers are stored: never change or reuse one.
 type stage uint8
 
 const (
-	stageMakers  stage = 1 // what makes jobs: schedules, webhooks, redrives
+	stageMakers  stage = 1 // whatever creates jobs: schedules, webhooks and redrives
 	stageJobs    stage = 2
 	stageBatches stage = 3
-	// Once nothing else is left: the keys that outlive their jobs.
+	// These stages run once nothing else is left, and delete the records that outlive their jobs.
 	stageUserKeys   stage = 4
 	stageUniqueKeys stage = 5
 	stageSignals    stage = 6
 	stageSignalKeys stage = 7
 )
 
-// removal goes round through all that there is, until a round finds nothing more: what was on its way when it began may have added something.
+// deletion is the progress of deleting a namespace. The stages for producers, jobs and batches
+// repeat until a whole round finds nothing, because work that was in flight may have added more.
 type removal struct {
-	stage   stage // 0: none
+	stage   stage // 0 if the namespace is not being deleted
 	dueMS   int64
-	cursor  [16]byte // the last job, or batch, that was looked at
-	removed uint64   // jobs
-	found   bool     // something, in this round
+	cursor  [16]byte // the last job, batch or key that was scanned
+	removed uint64   // number of jobs deleted so far
+	found   bool     // the current round has found something to delete
 }
 
 func (n *namespace) goes() *kernel.Refusal {
 	return kernel.Refuse(kernel.CodeConflict, "namespace %s is being deleted: use another one, or wait until `fanfold namespace list` does not show it any more", n.name)
 }
 
-// DeleteNamespace removes all that is in a namespace: jobs with their results, schedules, webhooks, batches, limits, and what is set for its queues.
-// It takes nothing new from now on, and goes a piece in each entry. Workers stay connected, and get nothing. Proposed for Client.DeleteNamespace.
+// DeleteNamespace deletes everything in a namespace, for Client.DeleteNamespace: jobs and their
+// results, schedules, webhooks, batches, limits and queue settings. The namespace rejects new work
+// at once, and the deletion continues over the following entries. Workers stay connected but get no
+// tasks. Repeating the command during the deletion returns Existing.
 //
 // Refusals: INVALID.
-// Again, while it goes on: answers Existing.
 func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 	switch {
 	case !t.Since(kernel.VersionNamespaces):
@@ -75,7 +78,7 @@ func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 	}
 	n.removal = removal{stage: stageMakers}
 	if s := t.M.FindSpace(n.name); s != nil && t.Since(kernel.VersionQueueRules) {
-		for _, id := range s.Queues { // nothing starts any more; end resumes them
+		for _, id := range s.Queues { // no more tasks start; finishDeletion resumes the queues
 			queues.In(t.Tx).PauseQueue(&fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.QueueByID(id).Name})
 		}
 	}
@@ -83,6 +86,8 @@ func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 	return kernel.Answer{}
 }
 
+// continueLater stores a namespace and sets the timer that continues its deletion in the next
+// entry.
 func (t Tx) again(n *namespace) {
 	n.dueMS = t.Now + 1
 	t.SetTimer(n.dueMS, record.DutyNamespace, n.timer())
@@ -91,14 +96,15 @@ func (t Tx) again(n *namespace) {
 
 func (n *namespace) timer() record.TaskRef { return record.TaskRef{Shard: n.id} }
 
-// FireNamespace removes the next piece of each namespace that the timer stands for.
+// FireNamespace continues the deletion of each namespace with the given ID.
 func (t Tx) FireNamespace(id uint64) {
 	all := t.where(func(n *namespace) bool { return n.id == id })
 	if len(all) == 1 && !t.Since(kernel.VersionNamespaceIDs) {
 		t.removePiece(all[0])
 		return
 	}
-	// Earlier releases picked one of several at random, so this needs no version.
+	// Several namespaces may share the ID. Earlier releases picked one of them at random, so there
+	// is no old behavior to preserve with a version gate.
 	begun := false
 	for _, n := range all {
 		switch {
@@ -112,7 +118,8 @@ func (t Tx) FireNamespace(id uint64) {
 	}
 }
 
-// ResumeDeletions restarts the deletions whose timer a namespace with the same ID has consumed.
+// ResumeDeletions restarts the deletions that have lost their timer to another namespace with the
+// same ID.
 func (t Tx) ResumeDeletions() {
 	for _, n := range t.where(func(n *namespace) bool { return n.stage != 0 }) {
 		t.resume(n)
@@ -125,7 +132,7 @@ func (t Tx) resume(n *namespace) {
 	}
 }
 
-// where returns the namespaces that match, by name.
+// where returns the namespaces that match, sorted by name.
 func (t Tx) where(match func(*namespace) bool) (all []*namespace) {
 	for _, n := range t.all() { // Order-independent: sorted below.
 		if match(n) {
@@ -136,7 +143,7 @@ func (t Tx) where(match func(*namespace) bool) (all []*namespace) {
 	return all
 }
 
-// Describe names the namespace of a deletion timer in an incident.
+// Describe returns the name of a deletion timer's namespace, for the report of an internal error.
 func (t Tx) Describe(id uint64) string {
 	if all := t.where(func(n *namespace) bool { return n.id == id && n.stage != 0 }); len(all) > 0 {
 		return "namespace " + all[0].name
@@ -144,6 +151,7 @@ func (t Tx) Describe(id uint64) string {
 	return "a deleted namespace"
 }
 
+// deleteSome does one entry's share of a deletion, and schedules the rest.
 func (t Tx) removePiece(n *namespace) {
 	switch n.stage {
 	case stageMakers:
@@ -190,7 +198,8 @@ func (t Tx) removePiece(n *namespace) {
 	t.again(n)
 }
 
-// removeJobs cancels and purges the next jobs, and reports whether there are no more.
+// removeJobs cancels and purges the next jobs of a namespace, and reports whether it has reached
+// the end.
 func (t Tx) removeJobs(n *namespace) (done bool) {
 	for looked := 0; looked < pageMax; looked += pageJobs {
 		if t.jobs(n.name) == 0 {
@@ -227,7 +236,7 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 	return false
 }
 
-// jobs is how many a namespace has, ended ones too.
+// jobCount returns the number of jobs in a namespace, including those that have ended.
 func (t Tx) jobs(name string) (all uint64) {
 	s := t.M.FindSpace(name)
 	if s == nil {
@@ -242,7 +251,7 @@ func (t Tx) jobs(name string) (all uint64) {
 	return all
 }
 
-// end removes what was set, and with it the namespace.
+// finishDeletion removes a namespace's limits and queue settings, and then its record.
 func (t Tx) end(n *namespace) {
 	queues.In(t.Tx).DropLimits(n.name)
 	if t.Since(kernel.VersionQueueRules) {

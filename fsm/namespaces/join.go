@@ -1,5 +1,9 @@
-// Package namespaces bounds what a part of the users may take of a cluster, and removes all that they have. A namespace is there as soon as something
-// is in it; it has a record only when something is set. Begin with SetNamespace, and with Admit, which every submission passes.
+// Package namespaces enforces per-namespace quotas and deletes namespaces.
+//
+// A namespace exists as soon as anything is in it. It has a record only while it has a Quota or is
+// being deleted, and all such records are also kept in memory. Tx.SetNamespace sets the quotas, and
+// Tx.Admit applies them to every submission. Tx.DeleteNamespace starts a deletion, which a timer
+// continues in limited steps while the namespace rejects new work.
 package namespaces
 
 import (
@@ -9,31 +13,32 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Tx is the kernel's transaction, with what namespaces do in it.
+// Tx adds the operations of this package to a kernel transaction.
 type Tx struct{ *kernel.Tx }
 
-// In is t as namespaces have it.
+// In returns t as this package's Tx.
 func In(t *kernel.Tx) Tx { return Tx{t} }
 
-// View is the kernel's view, with what there is to read of namespaces.
+// View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
 
-// Of is v as namespaces have it.
+// Of returns v as this package's View.
 func Of(v *kernel.View) View { return View{v} }
 
-// Checker is the kernel's check, with the invariants of namespaces.
+// Checker adds the invariants of namespaces to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 
-// For is c as namespaces have it.
+// For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }
 
-// memory is the namespaces for which something is set: a submission looks its own up.
+// memory holds the namespaces that have a record, so that a submission needs no read from the
+// store.
 type memory struct {
 	all     map[string]*namespace
-	touched []*namespace // have counted submissions since the last commit, which writes them
+	touched []*namespace // namespaces whose rate limiter has changed since the last commit
 }
 
-// Load reads them.
+// Load reads the namespace records into memory.
 func Load(m *kernel.Machine) {
 	of := &memory{all: map[string]*namespace{}}
 	m.Stored().Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
@@ -48,7 +53,7 @@ func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryN
 
 func (t Tx) all() map[string]*namespace { return memoryOf(t.M).all }
 
-// Flush writes what submissions have counted since the last commit.
+// Flush stores the rate limiters that have changed since the last commit.
 func (t Tx) Flush() {
 	m := memoryOf(t.M)
 	for _, n := range m.touched {

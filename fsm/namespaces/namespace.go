@@ -2,22 +2,22 @@ package namespaces
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// Quota bounds what a namespace takes of the cluster. 0 is no bound.
+// Quota limits a namespace's share of the cluster. A zero field means no limit.
 type Quota struct {
-	Jobs     uint64 // unfinished
-	Bytes    uint64 // of the inputs and results of all its jobs
-	Rate     uint64 // submissions ...
-	PeriodMS int64  // ... in so long, all of them at once if need be
-	Slots    uint64 // tasks that run at a time; a limit holds it
+	Jobs     uint64 // unfinished jobs
+	Bytes    uint64 // total size of the inputs and results of all its jobs
+	Rate     uint64 // submissions per period; all of them may arrive in one burst
+	PeriodMS int64  // the period of Rate
+	Slots    uint64 // tasks that run at a time, enforced by a concurrency limit
 }
 
-// namespace is one for which something is set.
+// namespace is the record of a namespace that has a quota or is being deleted.
 type namespace struct {
 	name string
 	Quota
-	id      uint64 // names its timer; those created by one entry before version 5 share it
-	arrival uint64 // the theoretical time of the next submission (GCRA), in units of 1/Rate ms
-	removal        // under way, or none
+	id      uint64 // identifies its timer; before version 5, shared by those that one entry created
+	arrival uint64 // theoretical arrival time of the rate limiter (GCRA), in units of 1/Rate ms
+	removal        // zero unless the namespace is being deleted
 
 	dirty bool
 }

@@ -7,18 +7,20 @@ import (
 )
 
 const (
-	// namespacesMax bounds those for which something is set: they are in memory.
+	// namespacesMax limits the number of namespace records, all of which are kept in memory.
 	namespacesMax = 10_000
-	// boundMax keeps sums of bounds far from the end of a number.
+	// quotaMax limits a quota of jobs or bytes, so that sums of quotas cannot overflow.
 	boundMax = 1 << 60
 	rateMax  = 1_000_000
-	// periodMax keeps times in units of the greatest rate within a number.
+	// periodMax limits the period of a rate, so that the limiter's arithmetic cannot overflow.
 	periodMax = 24 * 3600 * 1000
 )
 
-// SetNamespace bounds what a namespace takes of the cluster. What the command does not name stays. Proposed for Client.SetNamespace.
+// SetNamespace sets the quotas of a namespace, for Client.SetNamespace. Quotas that the command
+// omits keep their values.
 //
-// Refusals: INVALID, TOO_LARGE (too many), CONFLICT (it is being deleted).
+// Refusals: INVALID, TOO_LARGE (too many namespaces have quotas), CONFLICT (the namespace is being
+// deleted).
 func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 	n := t.all()[c.Name]
 	switch {
@@ -64,7 +66,7 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 
 func (t Tx) add(name string) *namespace {
 	n := &namespace{name: name, id: t.Index}
-	if t.Since(kernel.VersionNamespaceIDs) { // one entry can create several
+	if t.Since(kernel.VersionNamespaceIDs) { // the log index is not unique: one entry can create several
 		n.id = t.NextSeq()
 	}
 	t.all()[name] = n

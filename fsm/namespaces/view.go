@@ -14,25 +14,25 @@ import (
 type NamespaceView struct {
 	Name      string
 	Quota     Quota
-	Used      kernel.Tally // unfinished jobs, and the bytes of all
-	Ended     uint64       // jobs
-	Running   uint64       // tasks
+	Used      kernel.Tally // unfinished jobs, and the bytes of all jobs
+	Ended     uint64       // jobs that have ended
+	Running   uint64       // tasks that are running
 	Waiting   uint64
 	Workers   uint64
-	Schedules uint64 // these three of one namespace alone
+	Schedules uint64 // this and the next two are set only by View.Namespace
 	Webhooks  uint64
 	Batches   uint64
 	Deleting  bool
-	Removed   uint64 // jobs so far
-	Bounded   bool   // something is set
+	Removed   uint64 // jobs that the deletion has removed so far
+	Bounded   bool   // the namespace has a quota
 }
 
-// Empty reports whether there is nothing in it.
+// Empty reports whether the namespace contains nothing, has no quota and is not being deleted.
 func (v *NamespaceView) Empty() bool {
 	return v.Used.Jobs+v.Ended+v.Workers+v.Schedules+v.Webhooks+v.Batches == 0 && !v.Bounded && !v.Deleting
 }
 
-// Namespaces lists those that have jobs, workers, or bounds, by name.
+// Namespaces lists the namespaces that have jobs, workers or quotas, sorted by name.
 func (v View) Namespaces() (all []NamespaceView, err error) {
 	defer record.Catch(&err)
 	byName := map[string]*NamespaceView{}
@@ -73,7 +73,7 @@ func (v View) Namespaces() (all []NamespaceView, err error) {
 	return all, err
 }
 
-// Namespace returns one with all that is counted; what is not there has nothing.
+// Namespace returns one namespace with all of its counts. For an unknown name they are all zero.
 func (v View) Namespace(name string) (n NamespaceView, err error) {
 	defer record.Catch(&err)
 	all, err := v.Namespaces()

@@ -9,22 +9,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// overBudgetRetryMS is the hint that goes with OVER_BUDGET. Room comes as jobs end or are purged; the state
-// does not know when, and a client that asks once a second costs next to nothing.
+// overBudgetRetryMS is the retry delay suggested with OVER_BUDGET. The state machine cannot know
+// when jobs will end or be purged, and a client that retries once a second costs almost nothing.
 const overBudgetRetryMS = 1000
 
 const (
-	// SpareJobs and SpareBytes are what messages may fill a queue and the cluster with beyond their budgets, and a drained
-	// queue. Many senders never repeat a message that was refused.
+	// SpareJobs and SpareBytes are the headroom for webhook messages: how far they may exceed a
+	// quota, and how much they may add to a drained queue. Many senders never retry a rejected
+	// message.
 	SpareJobs  = 100_000
 	SpareBytes = 256 << 20
 )
 
-// OverBudget decides whether a new job from outside may come in. The callback of a batch is a promise
-// that was given before, and always may; a tick of a schedule asks by itself (schedule_tick.go).
+// OverBudget rejects a submission that exceeds the quota of the cluster or of its queue, or that
+// uses a drained queue. It is not called for jobs that the cluster has already committed to, such
+// as batch callbacks.
 //
-// A job counts for the queue of its first step; a queue that is drained refuses every graph that names it.
-// The last job let in may pass the bound of bytes by what its results add.
+// A job counts toward the quota of its first step's queue, but a drained queue rejects every graph
+// that uses it. The byte quota is checked only on admission, so results may take the usage beyond
+// it.
 func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 	total := *t.M.ClusterUsage()
 	if b := t.M.ClusterQuota(); b != nil && !Spares(&b.Budget, total, from) {
@@ -38,7 +41,7 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 	sum := sha256.Sum256(c.Graph)
 	graph, err := t.Graph(record.GraphHash(sum[:16]), c.Graph)
 	if err != nil {
-		return nil // refused before
+		return nil // an invalid graph was rejected earlier
 	}
 	for i, name := range append(kernel.QueuesOf(graph), t.childQueues(graph)...) {
 		q := t.M.FindQueue(c.Namespace, name)
@@ -58,7 +61,7 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 	return nil
 }
 
-// childQueues lists the queues that the child workflows of a graph name, at any depth.
+// childQueues lists the queues that a graph's child workflows use, at any depth.
 func (t Tx) childQueues(g *dag.Graph) (names []string) {
 	if !g.Parental() || !t.Since(kernel.VersionQueueRules) {
 		return nil
@@ -73,18 +76,20 @@ func (t Tx) childQueues(g *dag.Graph) (names []string) {
 	return names
 }
 
-// ClusterAtQuota reports whether the cluster has as many unfinished jobs as it may.
+// ClusterAtQuota reports whether the cluster has reached its quota of unfinished jobs.
 func (t Tx) ClusterAtQuota() bool {
 	b := t.M.ClusterQuota()
 	return b != nil && b.Budget.Jobs > 0 && t.M.ClusterUsage().Jobs >= b.Budget.Jobs
 }
 
-// Closed reports whether the queue that a job counts for is drained or at its quota of jobs.
+// Closed reports whether the queue of a job's first step is drained or has reached its job quota.
 func (t Tx) Closed(j *kernel.Job) bool {
 	q := t.Home(j)
 	return q.Control != nil && (q.Control.Draining || q.Control.Budget.Jobs > 0 && q.Live.Jobs >= q.Control.Budget.Jobs)
 }
 
+// checkQuota rejects a submission if usage n has reached quota b. For the message, who names the
+// owner of the quota, and how the command that raises it.
 func (t Tx) refuses(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kernel.Refusal {
 	var r *kernel.Refusal
 	switch {
@@ -103,10 +108,9 @@ func (t Tx) refuses(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kerne
 	return r
 }
 
-// SetBudget bounds what the whole cluster takes in. Proposed for Client.SetBudget.
+// SetBudget sets the quota of the whole cluster, for Client.SetBudget. It is idempotent.
 //
 // Refusals: INVALID.
-// Again: changes nothing.
 func (t Tx) SetBudget(c *fsmpb.SetBudget) kernel.Answer {
 	b, r := budgetOf(c.Budget)
 	if r != nil {
@@ -116,7 +120,7 @@ func (t Tx) SetBudget(c *fsmpb.SetBudget) kernel.Answer {
 	return kernel.Answer{}
 }
 
-// boundMax keeps sums of bounds far from the end of a number.
+// quotaMax limits a quota of jobs or bytes, so that sums of quotas cannot overflow.
 const boundMax = 1 << 60
 
 func budgetOf(b *fsmpb.Budget) (kernel.FsmBudget, *kernel.Refusal) {
@@ -133,7 +137,7 @@ func retentionOf(r *fsmpb.Retention) (kernel.Keep, *kernel.Refusal) {
 	return kernel.Keep{AgeMS: r.GetAgeMs(), Count: r.GetCount(), Bytes: r.GetBytes()}, nil
 }
 
-// checkBounds refuses what SetQueue cannot set.
+// checkQuotaAndRetention validates the quota and the retention limits in a SetQueue command.
 func checkBounds(c *fsmpb.SetQueue) *kernel.Refusal {
 	for _, p := range []*fsmpb.Retention{c.Success, c.Failure, c.Canceled} {
 		if _, r := retentionOf(p); r != nil {
@@ -144,7 +148,7 @@ func checkBounds(c *fsmpb.SetQueue) *kernel.Refusal {
 	return r
 }
 
-// setBounds sets what SetQueue names of retention and budget.
+// setQuotaAndRetention applies the quota and the retention limits that a SetQueue command contains.
 func (t Tx) setBounds(q *kernel.Queue, c *fsmpb.SetQueue) {
 	if c.Success == nil && c.Failure == nil && c.Canceled == nil && c.Budget == nil {
 		return
@@ -162,7 +166,8 @@ func (t Tx) setBounds(q *kernel.Queue, c *fsmpb.SetQueue) {
 	t.SaveControl(q)
 }
 
-// Spares reports whether a message is taken although a budget is used up.
+// Spares reports whether a submission is a webhook message that fits within quota b plus the
+// headroom for messages, given usage n.
 func Spares(b *kernel.FsmBudget, n kernel.Tally, from kernel.Origin) bool {
 	return from == kernel.OfMessage && (b.Jobs == 0 || n.Jobs < b.Jobs+SpareJobs) && (b.Bytes == 0 || n.Bytes < b.Bytes+SpareBytes)
 }

@@ -5,7 +5,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Check compares the tallies, and adds the timers that retention and purges have.
+// Check compares the usage counters of queues, namespaces and the cluster with the stored jobs, and
+// verifies the timers of retention and purges.
 func (c Checker) Check() {
 	var total kernel.Tally
 	controlled := 0

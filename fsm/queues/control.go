@@ -2,8 +2,8 @@ package queues
 
 import "github.com/fanfold/fanfold/fsm/kernel"
 
-// knownQueue finds the queue that an operator names. A name that nothing has used is a mistake more often
-// than a wish.
+// knownQueue returns the queue that an operator's command names. It rejects an unknown name instead
+// of creating the queue, because such a name is usually a typo.
 func (t Tx) knownQueue(namespace, name string) (*kernel.Queue, *kernel.Refusal) {
 	if q := t.M.FindQueue(namespace, name); q != nil {
 		return q, nil

@@ -5,19 +5,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// DrainQueue makes a queue refuse new jobs (QUEUE_DRAINING); what waits in it, and what running jobs still
-// send to it, runs out. Proposed for Client.DrainQueue.
+// DrainQueue makes a queue reject new jobs with QUEUE_DRAINING, for Client.DrainQueue. The tasks
+// that are queued, and those that running jobs add later, still run. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-// Again: changes nothing.
 func (t Tx) DrainQueue(c *fsmpb.DrainQueue) kernel.Answer {
 	return t.setDraining(c.Namespace, c.Queue, true)
 }
 
-// UndrainQueue lets a queue take new jobs again. Proposed for Client.UndrainQueue.
+// UndrainQueue makes a queue accept new jobs again, for Client.UndrainQueue. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-// Again: changes nothing.
 func (t Tx) UndrainQueue(c *fsmpb.UndrainQueue) kernel.Answer {
 	return t.setDraining(c.Namespace, c.Queue, false)
 }

@@ -5,11 +5,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Retention by count and bytes must skip a job that is still needed (kernel.Tx.Needed). If such a
-// job kept counting toward the limit, the children of a failed job would push their own parent out.
-// So it is set aside: it leaves the list and the count, and a timer puts it back once it is free.
+// Retention by count and size must skip a job that is still needed (kernel.Tx.Needed). If such a
+// job kept counting toward the limit, the children of a failed job would push out their own parent.
+// So the job is set aside: it leaves the retention index and the count, and a timer puts it back
+// once it is no longer needed.
 
-// setAside exempts an ended job from its queue's limit. The caller saves the control.
+// setAside exempts an ended job from its queue's retention limit. The caller must call SaveControl.
 func (t Tx) setAside(q *kernel.Queue, k *kernel.Keep, j *kernel.Job) {
 	t.SpendJob(j)
 	t.Del(record.KeyRetained(q.ID, j.State, j.FinishedMS, j.ID))
@@ -33,7 +34,7 @@ func decodeAside(b []byte) (bytes uint64, due int64) {
 	return bytes, due
 }
 
-// aside returns the record of a job that is set aside, or nil.
+// asideRecord returns the record of a job that is set aside, or nil.
 func (t Tx) aside(q *kernel.Queue, j *kernel.Job) []byte {
 	if q.Keep(j.State).Aside.Jobs == 0 {
 		return nil
@@ -54,8 +55,8 @@ func (t Tx) dropAside(q *kernel.Queue, j *kernel.Job) {
 	t.SaveControl(q)
 }
 
-// FireNeeded puts a job back into its queue's list if it is no longer needed. The timer may be left
-// over from a limit that was removed.
+// FireNeeded returns a job to its queue's retention index if it is no longer needed. The timer may
+// be left over from a limit that was removed.
 func (t Tx) FireNeeded(id record.JobID) {
 	j := t.Job(id)
 	if j == nil || !j.State.Ended() {
@@ -79,7 +80,7 @@ func (t Tx) FireNeeded(id record.JobID) {
 	}
 }
 
-// aside compares a queue's count of the jobs that are set aside with their records.
+// checkAside compares a queue's count of the jobs that are set aside with their records.
 func (c Checker) aside(q *kernel.Queue, s record.JobState) {
 	var want kernel.Tally
 	c.M.Stored().Scan(record.KeySetAside(q.ID, s, record.JobID{}), record.PrefixEnd(record.KeyRetainedAll(q.ID, s)), func(k, b []byte) bool {

@@ -5,19 +5,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// PauseQueue stops the grants of a queue: what runs goes on, what waits keeps its place and waits. Proposed
-// for Client.PauseQueue.
+// PauseQueue stops the dispatch of a queue's tasks, for Client.PauseQueue. Running tasks continue,
+// and queued tasks keep their positions. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-// Again: changes nothing.
 func (t Tx) PauseQueue(c *fsmpb.PauseQueue) kernel.Answer {
 	return t.pauseOrResume(c.Namespace, c.Queue, true)
 }
 
-// ResumeQueue lets a queue grant again, in this entry. Proposed for Client.ResumeQueue.
+// ResumeQueue resumes the dispatch of a queue's tasks, for Client.ResumeQueue. Dispatch starts in
+// the same entry. It is idempotent.
 //
 // Refusals: NOT_FOUND.
-// Again: changes nothing.
 func (t Tx) ResumeQueue(c *fsmpb.ResumeQueue) kernel.Answer {
 	return t.pauseOrResume(c.Namespace, c.Queue, false)
 }

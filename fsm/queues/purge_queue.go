@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// purgeKeysMax and purgeStepsMax bound a piece of a purge: runnable keys that it looks at, and steps of the
-	// jobs behind them.
+	// purgeKeysMax and purgeStepsMax limit one entry's share of a purge: the queued tasks that it
+	// scans, and the total steps of their jobs.
 	purgeKeysMax  = 500
 	purgeStepsMax = 20_000
 )
 
-// PurgeQueue cancels the jobs that only wait in a queue: nothing of them runs, and whatever of them may run
-// is in this queue. Others keep their tasks, and so do jobs that come after the command. The first piece is
-// done in this entry, the rest in the ones that follow. Proposed for Client.PurgeQueue.
+// PurgeQueue cancels the jobs that are only waiting in a queue, for Client.PurgeQueue: those with
+// no running task and no runnable task in another queue. It leaves alone the jobs that are queued
+// after the command. The purge starts in this entry and continues in the following ones. Repeating
+// the command extends it to the jobs that were queued in the meantime.
 //
 // Refusals: NOT_FOUND.
-// Again: what has come since is purged too.
 func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) kernel.Answer {
 	q, r := t.knownQueue(c.Namespace, c.Queue)
 	if r != nil {
@@ -39,9 +39,10 @@ func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) kernel.Answer {
 
 func purgeTimer(q *kernel.Queue) record.TaskRef { return record.TaskRef{Step: q.ID} }
 
+// FirePurgeQueue handles the timer that continues a purge.
 func (t Tx) FirePurgeQueue(q *kernel.Queue) { t.purgePiece(q) }
 
-// purgePiece goes on with a purge from where it stopped.
+// continuePurge does one entry's share of a purge, and schedules the rest.
 func (t Tx) purgePiece(q *kernel.Queue) {
 	k := q.Control
 	prefix := record.BigEndian.AppendUint32([]byte{record.TagRunnable}, q.ID)
@@ -80,7 +81,8 @@ func (t Tx) purgePiece(q *kernel.Queue) {
 	t.SaveControl(q)
 }
 
-// purgeWaiting cancels a job of the queue if it waited when the purge was asked for, and only waits.
+// purgeWaiting cancels a job if its task ref was queued before the purge started, and the job is
+// doing nothing but waiting in q.
 func (t Tx) purgeWaiting(q *kernel.Queue, j *kernel.Job, ref record.TaskRef) {
 	seq := j.Steps[ref.Step].Seq
 	if g := t.GroupOf(j, ref); g != nil {
@@ -95,7 +97,7 @@ func (t Tx) purgeWaiting(q *kernel.Queue, j *kernel.Job, ref record.TaskRef) {
 	q.Control.Purged++
 }
 
-// onlyWaits reports that nothing of a job runs, and that nothing of it waits in another queue.
+// onlyWaits reports whether a job has no running task and no runnable task outside q.
 func (t Tx) onlyWaits(j *kernel.Job, q *kernel.Queue) bool {
 	t.CountSteps(len(j.Steps))
 	for i := range j.Steps {
@@ -120,8 +122,9 @@ func (t Tx) onlyWaits(j *kernel.Job, q *kernel.Queue) bool {
 	return true
 }
 
-// spared reports whether a purge skips a job although none of its own tasks runs: it compensates
-// another job, or a step of it waits for a child job, a delay or a retry.
+// exemptFromPurge reports whether a purge skips a job although none of its own tasks is running.
+// That is the case if it compensates another job, or if one of its steps waits for a child job, a
+// delay or a retry.
 func (t Tx) spared(j *kernel.Job) bool {
 	if !t.Since(kernel.VersionQueueRules) {
 		return false

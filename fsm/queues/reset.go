@@ -2,7 +2,7 @@ package queues
 
 import "github.com/fanfold/fanfold/fsm/kernel"
 
-// Reset undoes what operators have set for a queue.
+// Reset restores the default settings of a queue.
 func (t Tx) Reset(q *kernel.Queue) {
 	if q.Paused {
 		t.setPaused(q, false)

@@ -8,25 +8,27 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Retention by count and bytes. A queue that has a bound for a state lists its ended jobs of that state by
-// the time of their end (KeyRetained); what is above the bound is purged from the old end, in the entries after
-// the one that went over it. A queue without such a bound, as most are, lists nothing: its jobs have only
-// the timer of their age.
+// This file limits ended jobs by count and size. A queue with such a limit for a state indexes its
+// jobs in that state by end time (record.KeyRetained). When the limit is exceeded, the following
+// entries purge the oldest jobs. Most queues have no such limit and no index, and their jobs expire
+// only by age.
 //
-// Who submits a job and then asks for its end comes after it, and a caller whose connection broke asks again. So a job that has just ended
-// stays for GraceMS whatever the bounds are. A fast queue would pile up jobs without end in that time: above SparedJobs or sparedBytes over a
-// bound the oldest go at once, as if there were no grace.
+// A client may ask for a result only after the job has ended, for example when it reconnects. So a
+// job is kept for a grace period (kernel.GraceMS) regardless of the limits. That could let a fast
+// queue pile up jobs without bound, so the grace period is ignored once a limit is exceeded by too
+// much (kernel.Keep.Overfull).
 //
-// A bound that is set on a queue that has ended jobs already needs the list first. It is made by a walk over
-// all jobs, retireMax an entry, and nothing is purged before it is complete: the oldest would not be known.
+// When a limit is set on a queue that already has ended jobs, the index is first built by a scan of
+// all jobs, retireMax per entry. Nothing is purged until then, because the oldest job is not known.
 
-// retireMax bounds how many jobs one entry lists or purges for retention, in all queues.
+// retireMax limits how many jobs one entry indexes or purges for retention, across all queues.
 const retireMax = 1000
 
-// listPage is how many are read at once to be listed: they can be large.
+// indexPage is how many jobs are read at a time to build the index. It is small because jobs can be
+// large.
 const listPage = 50
 
-// JobEnded takes note of a job that has ended.
+// JobEnded updates the usage counters for a job that has ended, and adds it to the retention index.
 func (t Tx) JobEnded(j *kernel.Job) {
 	q := t.Home(j)
 	if q.Live.Jobs == 0 && t.Since(kernel.VersionEndOnce) {
@@ -43,7 +45,8 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 }
 
-// EndUndone forgets an ended job: it is purged, or runs again.
+// EndUndone removes an ended job from the usage counters and the retention index, because it is
+// being purged or retried.
 func (t Tx) EndUndone(j *kernel.Job) {
 	q := t.Home(j)
 	t.TallyOut(j)
@@ -57,10 +60,11 @@ func retainTimer(q *kernel.Queue, s record.JobState) record.TaskRef {
 	return record.TaskRef{Step: q.ID, Shard: uint64(s)}
 }
 
-// checkRetention arranges for a purge when there is more than the bound, in the next entry: how old the oldest is, is seen there.
+// checkRetention sets the retention timer for the next entry if the limit is exceeded. The timer's
+// handler checks the grace period.
 func (t Tx) checkRetention(q *kernel.Queue, s record.JobState) {
 	k := &q.Control.Keep[s-record.JobSuccess]
-	if k.Due > t.Now+1 && k.Overfull(q.EndedTally(s)) { // it waits for a grace that is over
+	if k.Due > t.Now+1 && k.Overfull(q.EndedTally(s)) { // the timer waits for a grace period that no longer applies
 		t.ClearTimer(k.Due, record.DutyRetain, retainTimer(q, s))
 		k.Due = 0
 	}
@@ -75,7 +79,8 @@ func (t Tx) armRetention(q *kernel.Queue, s record.JobState, k *kernel.Keep, due
 	t.SaveControl(q)
 }
 
-// setRetention changes the bounds of a state. The caller saves the control.
+// setRetention changes a queue's retention limits for one job state. The caller must call
+// SaveControl.
 func (t Tx) setRetention(q *kernel.Queue, s record.JobState, to kernel.Keep) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	was := k.Bounded()
@@ -97,7 +102,8 @@ func (t Tx) setRetention(q *kernel.Queue, s record.JobState, to kernel.Keep) {
 	}
 }
 
-// FireRetain goes on with listing, or with purging.
+// FireRetain handles the retention timer: it continues to build the index, or else purges the
+// oldest jobs.
 func (t Tx) FireRetain(q *kernel.Queue, s record.JobState) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	k.Due = 0
@@ -107,7 +113,7 @@ func (t Tx) FireRetain(q *kernel.Queue, s record.JobState) {
 	} else {
 		due = max(due, t.retire(q, s, k))
 	}
-	// A purge can end another job of the queue, which has then set the timer already.
+	// Purging a job can end another job of the queue, which may already have set the timer.
 	armed := k.Due != 0 && t.Since(kernel.VersionEndOnce)
 	if !armed && (!k.Listed || k.Exceeded(q.EndedTally(s))) {
 		t.armRetention(q, s, k, due)
@@ -115,13 +121,14 @@ func (t Tx) FireRetain(q *kernel.Queue, s record.JobState) {
 	t.SaveControl(q)
 }
 
-// retained is an ended job as the list has it.
+// retained is an entry of the retention index.
 type retained struct {
 	endedMS int64
 	id      record.JobID
 }
 
-// retire purges the oldest jobs while there are more than the bound. What it returns is when the grace of the next one ends; 0: it may go now.
+// purgeOldest purges the oldest jobs while the limit is exceeded. If it stops at a job in its grace
+// period, it returns the end of that period, and otherwise 0.
 func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 	for k.Exceeded(q.EndedTally(s)) && t.Retired < retireMax && !t.Spent() {
 		low := record.BigEndian.AppendUint64(record.KeyRetainedAll(q.ID, s), uint64(k.From))
@@ -130,7 +137,7 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 			endedMS, id := record.ParseRetained(key)
 			page = append(page, retained{endedMS, id})
 		})
-		if len(page) == 0 { // the counters or the list are wrong
+		if len(page) == 0 { // the counters or the index are wrong
 			t.Repair()
 			if k.Exceeded(q.EndedTally(s)) {
 				k.Listed, k.Cursor, k.From = false, record.JobID{}, 0
@@ -147,7 +154,7 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 			j := t.Job(r.id)
 			k.From = r.endedMS
 			if j == nil || t.Since(kernel.VersionEndOnce) && (j.State != s || j.FinishedMS != r.endedMS) {
-				t.Del(record.KeyRetained(q.ID, s, r.endedMS, r.id)) // left by a job that ended twice
+				t.Del(record.KeyRetained(q.ID, s, r.endedMS, r.id)) // a stale entry, left by a job that ended twice
 				t.Retired++
 				continue
 			}
@@ -163,8 +170,8 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 	return 0
 }
 
-// listEnded goes on with the walk that lists the ended jobs of a state. Those that end meanwhile list
-// themselves.
+// buildIndex continues the scan that indexes a queue's jobs in state s. Jobs that end during the
+// scan are indexed by JobEnded.
 func (t Tx) listEnded(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
 	for t.Retired < retireMax && !k.Listed && !t.Spent() {
 		n := retireMax - t.Retired
@@ -189,8 +196,9 @@ func (t Tx) listEnded(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
 	}
 }
 
-// JobsAfter returns the first n jobs with a greater id, in order, as this call has left them. A job that the
-// call has made is not stored yet; pages must not depend on how entries are grouped into calls.
+// JobsAfter returns the first n jobs with IDs greater than id, in order. It includes the changes
+// that are not committed yet, such as new jobs, because the result must not depend on how entries
+// are grouped into calls of Apply.
 func (t Tx) JobsAfter(id record.JobID, n int) []*kernel.Job {
 	var page []*kernel.Job
 	low := record.KeyJob(id)

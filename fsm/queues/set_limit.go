@@ -9,16 +9,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// Maximum number of limits, and maximum values of their settings.
 const (
 	limitsMax      = 10_000 // in the cluster
 	LimitNMax      = 1_000_000
-	LimitWindowMax = 10_000              // n of a window: each grant in it is remembered
-	LimitPeriodMax = 30 * 24 * 3_600_000 // ms
+	LimitWindowMax = 10_000              // N of a window limit, which stores every grant
+	LimitPeriodMax = 30 * 24 * 3_600_000 // 30 days, in milliseconds
 )
 
-// SetLimit makes a limit, or changes the one with the same identity. It holds from this entry on, and
-// counts what it knows: a concurrency limit all leases that there are, a window and a rate the grants
-// since the limit was made. Proposed for Client.SetLimit.
+// SetLimit creates a rate, window or concurrency limit, or changes the one with the same identity,
+// for Client.SetLimit. The limit applies from this entry on. A concurrency limit counts the
+// existing leases too; a window or rate limit counts only the grants since its creation.
 //
 // Refusals: INVALID, TOO_LARGE (too many limits or names).
 func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
@@ -57,7 +58,7 @@ func (t Tx) makeLimit(p *fsmpb.Limit) {
 	t.LimitChanged(l)
 }
 
-// SetSlots bounds how many tasks of a namespace may run at a time; 0: nothing does.
+// SetSlots limits how many tasks of a namespace may run at a time. An n of 0 removes the limit.
 func (t Tx) SetSlots(namespace string, n uint64) {
 	p := &fsmpb.Limit{Namespace: namespace, Scope: fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE, Name: namespace, Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: n}
 	i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(p) })
@@ -80,8 +81,8 @@ func (t Tx) DropLimits(namespace string) {
 	}
 }
 
-// DeleteLimit removes a limit; what waited for it alone is granted in this entry. Proposed for
-// Client.DeleteLimit.
+// DeleteLimit removes a limit, for Client.DeleteLimit. Tasks that only this limit held back are
+// dispatched in the same entry.
 //
 // Refusals: NOT_FOUND, INVALID.
 func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) kernel.Answer {
@@ -110,7 +111,7 @@ func (t Tx) dropLimit(l *kernel.Limit) {
 	t.DropPrefix(record.BigEndian.AppendUint32([]byte{record.TagBegan}, l.ID))
 }
 
-// changeLimit gives a limit other numbers.
+// changeLimit updates the count, burst and period of a limit.
 func (t Tx) changeLimit(l *kernel.Limit, p *fsmpb.Limit) {
 	l.N, l.Burst, l.Period = p.N, p.Burst, p.PeriodMs
 	t.Set(record.KeyLimit(l.ID), l.Encode())
@@ -125,7 +126,7 @@ func (t Tx) changeLimit(l *kernel.Limit, p *fsmpb.Limit) {
 	t.LimitChanged(l)
 }
 
-// checkLimit refuses what cannot be a limit, and fills in defaults.
+// checkLimit validates a limit and returns a copy with the defaults filled in.
 func checkLimit(p *fsmpb.Limit) (*fsmpb.Limit, *kernel.Refusal) {
 	if p == nil {
 		return nil, kernel.Refuse(kernel.CodeInvalid, "the command names no limit")

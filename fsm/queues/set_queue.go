@@ -8,10 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// SetQueue changes settings of a queue, and makes the queue when it is not there. What the command does
-// not name stays. Proposed for Client.SetQueue.
+// SetQueue changes the settings of a queue, for Client.SetQueue, and creates the queue if
+// necessary. Settings that the command omits keep their values.
 //
-// Refusals: INVALID, TOO_LARGE (too many queues, or weights).
+// Refusals: INVALID, TOO_LARGE (too many queues or weights).
 func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 	if !kernel.ValidName(c.Namespace) || !kernel.ValidName(c.Queue) {
 		return kernel.No(kernel.CodeInvalid, "namespace and queue names must be 1 to 255 bytes, without control characters")
@@ -43,7 +43,8 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 	return kernel.Answer{}
 }
 
-// mergeWeights returns a new map, so that a refusal leaves the old one as it was.
+// mergeWeights applies changes to a queue's partition weights. It returns a new map, so that a
+// refusal leaves the old one untouched.
 func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Refusal) {
 	merged := maps.Clone(old)
 	for _, name := range slices.Sorted(maps.Keys(change)) {
@@ -71,7 +72,7 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Ref
 	return merged, nil
 }
 
-// setPaused stops or starts the grants of a queue.
+// setPaused stops or resumes the dispatch of a queue's tasks.
 func (t Tx) setPaused(q *kernel.Queue, paused bool) {
 	q.Paused = paused
 	t.TouchQueue(q)

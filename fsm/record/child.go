@@ -1,7 +1,8 @@
 package record
 
-// KeyChild holds the id of a step's child job. Shard n+1 is the child job of item n.
-// The child's error follows the id if the parent tolerates its failure.
+// KeyChild returns the key of the link from a step to its child job. Shard n+1 is the link of item
+// n. The value is the child's ID, followed by the child's error if the parent tolerates its
+// failure.
 func KeyChild(ref TaskRef) []byte {
 	k := BigEndian.AppendUint32(KeyData(ref.Job, PartChild), ref.Step)
 	if ref.Shard > 0 {
@@ -10,7 +11,7 @@ func KeyChild(ref TaskRef) []byte {
 	return k
 }
 
-// ParseChild reads such a key.
+// ParseChild is the inverse of KeyChild.
 func ParseChild(k []byte) TaskRef {
 	r := TaskRef{Job: JobID(k[1:17]), Step: BigEndian.Uint32(k[18:])}
 	if len(k) > 22 {

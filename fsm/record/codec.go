@@ -6,24 +6,27 @@ import (
 	"fmt"
 )
 
-// Records are hand-laid: a version byte, then varints and byte strings in a fixed order. The naive
-// way, protobuf, costs 0.6-1 us and 4-20 allocations a record, ten times this, several times per
-// task on every replica (docs/decisions/0006-hand-laid-records.md). The price: a field can only be added at the end, under
-// a new version, and golden bytes in testdata/records.golden pin each record.
+// Format versions of records. A record is encoded by hand: a version byte, then varints and byte
+// strings in a fixed order. Protobuf would cost 0.6-1 µs and 4-20 allocations per record, ten times
+// as much, several times per task on every replica (docs/decisions/0006-hand-laid-records.md). The
+// price is that a field can be added only at the end, under a new version. Golden bytes in each
+// package's testdata pin the encoding.
 const (
-	RecordVersion      = 2 // docs/formats.md
-	RecordVersionState = 3 // of the machine's own record, in a cluster beyond version 1: it ends with the version
+	RecordVersion      = 2 // see docs/formats.md
+	RecordVersionState = 3 // the machine's own record from cluster version 2, which ends with that version
 )
 
+// Encoder builds a record by appending fields to it.
 type Encoder []byte
 
-// EncodeCount is a record that is one number.
+// EncodeCount encodes a record that consists of one number.
 func EncodeCount(n uint64) []byte {
 	e := NewEncoder(11)
 	e.Uint(n)
 	return e
 }
 
+// DecodeCount is the inverse of EncodeCount. The argument what names the record in errors.
 func DecodeCount(what string, b []byte) uint64 {
 	d := NewDecoder(what, b)
 	n := d.Uint()
@@ -31,22 +34,31 @@ func DecodeCount(what string, b []byte) uint64 {
 	return n
 }
 
+// NewEncoder starts a record with the version byte. The size is a capacity hint.
 func NewEncoder(size int) Encoder { return append(make(Encoder, 0, size), RecordVersion) }
 
+// Uint appends an unsigned varint.
 func (e *Encoder) Uint(v uint64) { *e = binary.AppendUvarint(*e, v) }
 
+// Int appends a signed varint.
 func (e *Encoder) Int(v int64) { *e = binary.AppendVarint(*e, v) }
 
+// Byte appends one byte.
 func (e *Encoder) Byte(v byte) { *e = append(*e, v) }
 
+// Raw appends b without a length prefix.
 func (e *Encoder) Raw(b []byte) { *e = append(*e, b...) }
 
+// Bytes appends b with a length prefix.
 func (e *Encoder) Bytes(b []byte) { e.Uint(uint64(len(b))); e.Raw(b) }
 
+// Str appends s with a length prefix.
 func (e *Encoder) Str(s string) { e.Uint(uint64(len(s))); *e = append(*e, s...) }
 
+// Fence appends a fencing token.
 func (e *Encoder) Fence(f Fence) { e.Uint(f.Index); e.Uint(uint64(f.Pos)) }
 
+// Bool appends one byte, 0 or 1.
 func (e *Encoder) Bool(v bool) {
 	if v {
 		e.Byte(1)
@@ -55,6 +67,7 @@ func (e *Encoder) Bool(v bool) {
 	}
 }
 
+// Uints appends a count and that many unsigned varints.
 func (e *Encoder) Uints(v []uint64) {
 	e.Uint(uint64(len(v)))
 	for _, x := range v {
@@ -62,6 +75,7 @@ func (e *Encoder) Uints(v []uint64) {
 	}
 }
 
+// Strs appends a count and that many strings.
 func (e *Encoder) Strs(v []string) {
 	e.Uint(uint64(len(v)))
 	for _, s := range v {
@@ -69,6 +83,7 @@ func (e *Encoder) Strs(v []string) {
 	}
 }
 
+// List appends a count and that many byte strings.
 func (e *Encoder) List(v [][]byte) {
 	e.Uint(uint64(len(v)))
 	for _, b := range v {
@@ -76,13 +91,15 @@ func (e *Encoder) List(v [][]byte) {
 	}
 }
 
-// Decoder reads what enc wrote. The first problem sticks; end reports it.
+// Decoder reads the fields that an Encoder wrote. Errors are sticky: a failed read sets Bad, and
+// End reports it. B is the unread input, and What names the record in errors.
 type Decoder struct {
 	B    []byte
 	What string
 	Bad  bool
 }
 
+// NewDecoder checks the version byte of b and returns a decoder for the fields that follow.
 func NewDecoder(what string, b []byte) *Decoder {
 	d := &Decoder{B: b, What: what}
 	if d.Byte() != RecordVersion {
@@ -91,6 +108,7 @@ func NewDecoder(what string, b []byte) *Decoder {
 	return d
 }
 
+// Uint reads an unsigned varint.
 func (d *Decoder) Uint() uint64 {
 	v, n := binary.Uvarint(d.B)
 	if n <= 0 {
@@ -101,6 +119,7 @@ func (d *Decoder) Uint() uint64 {
 	return v
 }
 
+// Int reads a signed varint.
 func (d *Decoder) Int() int64 {
 	v, n := binary.Varint(d.B)
 	if n <= 0 {
@@ -111,6 +130,7 @@ func (d *Decoder) Int() int64 {
 	return v
 }
 
+// Byte reads one byte.
 func (d *Decoder) Byte() byte {
 	if b := d.Raw(1); b != nil {
 		return b[0]
@@ -118,8 +138,10 @@ func (d *Decoder) Byte() byte {
 	return 0
 }
 
+// Bool reads one byte and reports whether it is nonzero.
 func (d *Decoder) Bool() bool { return d.Byte() != 0 }
 
+// Raw reads n bytes. The result aliases the input.
 func (d *Decoder) Raw(n int) []byte {
 	if n < 0 || n > len(d.B) {
 		d.Bad = true
@@ -131,6 +153,7 @@ func (d *Decoder) Raw(n int) []byte {
 	return b
 }
 
+// Bytes reads a length-prefixed byte string. The result aliases the input.
 func (d *Decoder) Bytes() []byte {
 	n := d.Uint()
 	if n > uint64(len(d.B)) {
@@ -140,7 +163,7 @@ func (d *Decoder) Bytes() []byte {
 	return d.Raw(int(n))
 }
 
-// Some is a byte string that is nil when it is empty.
+// Some is like Bytes, but returns nil for an empty string.
 func (d *Decoder) Some() []byte {
 	if b := d.Bytes(); len(b) > 0 {
 		return b
@@ -148,12 +171,16 @@ func (d *Decoder) Some() []byte {
 	return nil
 }
 
+// Str reads a length-prefixed string.
 func (d *Decoder) Str() string { return string(d.Bytes()) }
 
+// U32 reads an unsigned varint and truncates it to 32 bits.
 func (d *Decoder) U32() uint32 { return uint32(d.Uint()) }
 
+// Fence reads a fencing token.
 func (d *Decoder) Fence() Fence { return Fence{Index: d.Uint(), Pos: d.U32()} }
 
+// Uints reads a list of unsigned varints.
 func (d *Decoder) Uints() []uint64 {
 	n := d.Uint()
 	if n == 0 || n > uint64(len(d.B)) {
@@ -167,7 +194,7 @@ func (d *Decoder) Uints() []uint64 {
 	return v
 }
 
-// Strs and list return copies.
+// Strs reads a list of strings.
 func (d *Decoder) Strs() (v []string) {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		v = append(v, d.Str())
@@ -175,6 +202,7 @@ func (d *Decoder) Strs() (v []string) {
 	return v
 }
 
+// List reads a list of byte strings. Unlike Bytes, it returns copies.
 func (d *Decoder) List() (v [][]byte) {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		v = append(v, bytes.Clone(d.Bytes()))
@@ -182,7 +210,8 @@ func (d *Decoder) List() (v [][]byte) {
 	return v
 }
 
-// End panics with a fault if the record could not be read: the store is damaged or newer.
+// End panics with a Fault if any read has failed, which means that the store is corrupt or was
+// written by a newer release.
 func (d *Decoder) End() {
 	if d.Bad {
 		panic(Fault{fmt.Errorf("fsm: %s record: %w", d.What, ErrFormat)})

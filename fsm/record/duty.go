@@ -2,49 +2,53 @@ package record
 
 import "slices"
 
-// Duty is what a timer does when it is due. The numbers are on disk: append only.
+// Duty is the kind of a timer: it selects the action that runs when the timer fires. The numbers
+// are stored: never change or reuse one.
 type Duty uint8
 
+// Timer kinds. Every timer carries a TaskRef, called ref below, that identifies what it is for.
+// Timers that are not about a task store another identifier in it, as noted.
 const (
-	DutyUnique  Duty = 17 // ref.Job is a key's hash: a unique key's period is over
-	DutyUserKey Duty = 18 // ref.Job is a key's hash: an idempotency key's 24 h are over
-	DutyBatch   Duty = 19 // ref.Job is a batch id: it expires, goes on being canceled, tries a callback again, or is removed
+	DutyUnique  Duty = 17 // ends the period of a unique key; ref.Job is the key's hash
+	DutyUserKey Duty = 18 // expires an idempotency key after 24 h; ref.Job is the key's hash
+	DutyBatch   Duty = 19 // expires, cancels or deletes a batch, or retries its callbacks; ref.Job is its ID
 
-	DutyTask    Duty = 1  // ref: a task in RETRY becomes PENDING
-	DutyStart   Duty = 2  // ref.Job: a scheduled job begins
-	DutyPurge   Duty = 3  // ref.Job: an ended job's retention is over
-	DutyBlob    Duty = 4  // ref.Job is a blob id: an unused upload is removed
-	DutyTick    Duty = 10 // ref.Job is a schedule's id: its next tick is due
-	DutyRelease Duty = 11 // ref.Job is a schedule's id: the tick that waited may make its job
+	DutyTask    Duty = 1  // ends the backoff of task ref, which moves from RETRY to PENDING
+	DutyStart   Duty = 2  // starts the delayed job ref.Job
+	DutyPurge   Duty = 3  // purges job ref.Job at the end of its retention
+	DutyBlob    Duty = 4  // deletes an unused upload; ref.Job is the blob ID
+	DutyTick    Duty = 10 // handles a schedule's next run; ref.Job is the schedule ID
+	DutyRelease Duty = 11 // starts a schedule's waiting run; ref.Job is the schedule ID
 
-	DutyReceipt    Duty = 20 // ref.Job is a hash: a webhook's message is forgotten
-	DutyRetain     Duty = 23 // ref.Step: a queue whose ended jobs of the state ref.Shard are above a bound, or are being listed
-	DutyPurgeQueue Duty = 24 // ref.Step: a queue that is being purged
-	DutyBegin      Duty = 25 // ref.Job: steps begin that the budget of an entry had left over
-	DutyRedrive    Duty = 12 // ref.Job is a redrive's id: its next jobs
-	DutyAttempt    Duty = 13 // ref: an attempt is out of time
-	DutyQueueWait  Duty = 14 // ref: a task has waited for too long
-	DutyStartBy    Duty = 15 // ref.Job: a job that has not started expires
-	DutyJobLimit   Duty = 16 // ref.Job: a job is out of time
-	DutyStep       Duty = 32 // ref: a step begins that waited after what it needs
-	DutyLate       Duty = 40 // ref: a step has waited for its signal for too long
-	DutyLetter     Duty = 41 // ref.Job is the hash of a subject, ref.Shard the place of a signal that nobody has taken
-	DutySignalKey  Duty = 42 // ref.Job is the hash of a signal's key: it may come again
-	DutySignals    Duty = 60 // ref.Job: its buffered signals go to the steps that wait for them
-	DutySubject    Duty = 61 // ref.Job is the hash of a subject: the same for its signals
-	DutyUndo       Duty = 43 // ref.Job begins to undo another, once no worker runs a part of that any more
-	DutyMany       Duty = 44 // ref: a step of which each item is a job goes on
-	DutyBind       Duty = 45 // ref: the children of ref.Job, from this step and item on, take its version
-	DutyNeeded     Duty = 46 // ref.Job was set aside by its queue's retention and may be free by now
-	DutyRecount    Duty = 47 // the jobs after ref.Job recount their live children, once, at version 5
-	DutySetBack    Duty = 30 // ref.Job is a schedule's id: those after it have to hear that the wall clock was set back
-	DutyDeed       Duty = 33 // ref.Job begins with a deed's place: it is forgotten
-	DutyNamespace  Duty = 34 // ref.Shard is a namespace's id: the next piece of it is removed
-	DutyCopies     Duty = 56 // ref: a map has slow items run a second time
-	DutyZones      Duty = 31 // ref.Job is a schedule's id: those after it take the newest rules of their zones; ref.Step 1: it alone
+	DutyReceipt    Duty = 20 // expires the receipt of a webhook message; ref.Job is its hash
+	DutyRetain     Duty = 23 // enforces the retention limit of queue ref.Step for job state ref.Shard
+	DutyPurgeQueue Duty = 24 // continues the purge of queue ref.Step
+	DutyBegin      Duty = 25 // starts the steps of job ref.Job that an earlier entry deferred
+	DutyRedrive    Duty = 12 // processes the next jobs of a redrive; ref.Job is its ID
+	DutyAttempt    Duty = 13 // times out the running attempt of task ref
+	DutyQueueWait  Duty = 14 // times out task ref, which has waited too long in its queue
+	DutyStartBy    Duty = 15 // expires job ref.Job, which has not started by its deadline
+	DutyJobLimit   Duty = 16 // times out job ref.Job
+	DutyStep       Duty = 32 // starts step ref after its delay
+	DutyLate       Duty = 40 // times out step ref, which waits for a signal
+	DutyLetter     Duty = 41 // expires buffered signal number ref.Shard; ref.Job is its subject's hash
+	DutySignalKey  Duty = 42 // expires a signal's deduplication key; ref.Job is the key's hash
+	DutySignals    Duty = 60 // delivers the buffered signals of job ref.Job to its waiting steps
+	DutySubject    Duty = 61 // delivers the buffered signals of a subject; ref.Job is its hash
+	DutyUndo       Duty = 43 // starts or continues compensation for job ref.Job; see package undo
+	DutyMany       Duty = 44 // advances step ref, which runs child jobs
+	DutyBind       Duty = 45 // pins the children of job ref.Job to its version, from this step and item on
+	DutyNeeded     Duty = 46 // checks whether job ref.Job is still exempt from its queue's retention limit
+	DutyRecount    Duty = 47 // recounts the live children of the jobs after ref.Job, once, at version 5
+	DutySetBack    Duty = 30 // adjusts the schedules after ID ref.Job to a wall clock that was set back
+	DutyDeed       Duty = 33 // expires an audit event; ref.Job starts with its position
+	DutyNamespace  Duty = 34 // continues the deletion of a namespace; ref.Shard is its ID
+	DutyCopies     Duty = 56 // starts speculative attempts for the slow items of map step ref
+	DutyZones      Duty = 31 // updates zone rules in the schedules after ID ref.Job; if ref.Step is 1, in that one
 )
 
-// OfNoRecord reports whether a timer is of no single record, or of none that says so.
+// OfNoRecord reports whether key is a timer that no stored record refers to. The consistency check
+// cannot predict such timers.
 func OfNoRecord(key []byte) bool {
 	return (key[0] == TagTimer || key[0] == TagWall) && slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyRecount}, Duty(key[9]))
 }

@@ -2,39 +2,40 @@ package record
 
 import "encoding/binary"
 
-// The keyspace, in physical order. Numbers are big-endian, so that key order is meaning. A tag is on
-// disk: append only. Nothing else in the project spells a key.
+// The keyspace. Every key starts with a one-byte tag, shown in hex. Numbers are big-endian, so keys
+// sort numerically. Tags are stored: never change or reuse one. This list is complete, and a test
+// compares it with docs/internals/records.md.
 //
 //	01 "state"                             machine record: applied index and term, time, counters
 //	02 "conf"                              Raft configuration and its index
-//	10 <job>                               job: header and its first 32 steps; of one plain step, small values too
-//	11 <job> a <sum>                       link by which a person can answer the job, by the sum of its secret
+//	10 <job>                               job: header and first 32 steps; a single-task job also has its small values here
+//	11 <job> a <sum>                       approval link, by the hash of its secret
 //	11 <job> b <block u32>                 further steps of the job, 32 to a block
-//	11 <job> f <step u32>                  step that is a job for each item: how far it is
+//	11 <job> f <step u32>                  progress of a step that runs a child job for each item
 //	11 <job> g <seq u64>                   signal that was buffered for the job before version 5
 //	11 <job> h <step u32> <shard u64> <n u32>   attempt of a task that did not succeed
-//	11 <job> i                             input of the job, if that does not carry it
-//	11 <job> k <step u32> [<item u64>]     job that is a step of the job, or an item of one
-//	11 <job> o <step u32>                  input of a task that has another one than its graph says
-//	11 <job> o <step u32> t                settings of a map that starts clean
+//	11 <job> i                             input of the job, unless it is in the job's record
+//	11 <job> k <step u32> [<item u64>]     link to the child job of a step or item
+//	11 <job> o <step u32>                  overridden input of a task
+//	11 <job> o <step u32> t                settings of a map that restarts from scratch
 //	11 <job> o ffffffff <hash>             value of a branch decision, frozen when the input changed
-//	11 <job> p                             how the job is paused, or before which steps it will be
+//	11 <job> p                             pause state, and the steps before which the job will pause
 //	11 <job> l c <n u64>                   chunk of the job's log: lines of one task
-//	11 <job> l h                           head of the job's log
-//	11 <job> l t <step u32> <shard u64>    head of a task's log: which chunks are its
+//	11 <job> l h                           header of the job's log
+//	11 <job> l t <step u32> <shard u64>    header of a task's log: the list of its chunks
 //	11 <job> m <step u32>                  group: a map or fold step's cursor and counts
 //	11 <job> n <step u32> <node u64>       how many children a fold node still waits for
 //	11 <job> q h                           inbox: the job's queues of buffered signals, one per name
 //	11 <job> q r <step u32>                receipt: where the signal that a step took came from
 //	11 <job> q s                           submission from which an entity's next job would start
-//	11 <job> r <step u32> <shard u64>      result of a task, written once, if the job does not carry it
-//	11 <job> s <step u32> <shard u64> <slot u32>   what a task has saved for its next attempt
+//	11 <job> r <step u32> <shard u64>      result of a task, written once, unless it is in the job's record
+//	11 <job> s <step u32> <shard u64> <slot u32>   checkpoint or sub-step result of a task
 //	11 <job> t <step u32> <shard u64>      task of a map or fold step, while it is not done
 //	11 <job> u                             the job's compensation
 //	11 <job> u c <job>                     child job that was purged with nothing left to compensate
 //	11 <job> u p <step u32>                progress of a step that compensates child jobs
-//	11 <job> v <name>                      what the job shows to those who follow it
-//	11 <job> w                             how often the job has started itself anew
+//	11 <job> v <name>                      value that the job has published
+//	11 <job> w                             how often the job has continued as new
 //	11 <job> x <blob>                      the job owns this blob
 //	12 <graph>                             graph, by content hash
 //	13 <graph>                             how many jobs refer to the graph
@@ -46,46 +47,46 @@ import "encoding/binary"
 //	18 <queue u32>                         queue
 //	19 <kind u32>                          kind of task
 //	1a <hash>                              the user's idempotency key -> job, by hash of namespace and key
-//	1b <blob>                              blob: size and sums
+//	1b <blob>                              blob: size and checksums
 //	1c <blob> <chunk u32>                  a blob's bytes, 256 KiB to a chunk
 //	20 <part u64>                          partition that has tasks in a queue
 //	21 <limit u32>                         limit
-//	24 <queue u32>                         what is set for a queue: drain, purge, budgets; queue 0 is the cluster
-//	25 <queue u32> <state u8> <ended u64> <job>   ended jobs of a queue that has a bound for them, oldest first
-//	25 <queue u32> <state u8> ff..ff <job>        such a job that is still needed, and so is set aside
-//	26 <namespace> 00 <name>               schedule: what the user has said
-//	27 <schedule>                          schedule: how far it is
+//	24 <queue u32>                         queue settings: drain, purge, quota, retention; queue 0 is the cluster
+//	25 <queue u32> <state u8> <ended u64> <job>   retention index: ended jobs of a queue with a retention limit, oldest first
+//	25 <queue u32> <state u8> ff..ff <job>        ended job that is still needed, and so is exempt from that limit
+//	26 <namespace> 00 <name>               schedule: definition
+//	27 <schedule>                          schedule: progress
 //	28 <schedule> <job>                    a job of the schedule that has not ended, or is being compensated
-//	34 <zone>                              time zone that a schedule has: its rules
-//	35 <name>                              token: its sum, and what its holder may do
-//	36 <index u64> <n u32>                 deed: what somebody has changed
-//	38 <name>                              namespace: its bounds, and its removal
-//	37 "nodes"                             what nodes know each other by; in no backup
+//	34 <zone>                              rules of a time zone that a schedule uses
+//	35 <name>                              token: hash of its secret, role and scope
+//	36 <index u64> <n u32>                 audit event
+//	38 <name>                              namespace: quotas, and progress of its deletion
+//	37 "nodes"                             inter-node key; left out of backups
 //	39 <node>                              node that was removed: its certificates are rejected
 //	40 <hash> <seq u64>                    step that waits for a signal, by hash of namespace, signal and subject
 //	41 <hash> <seq u64>                    signal for a subject that no step has waited for yet
-//	42 <hash>                              key of a signal that has come
-//	43                                     how many signals wait for somebody, and their bytes
+//	42 <hash>                              deduplication key of a signal
+//	43                                     number and size of the signals that are buffered for subjects
 //	43 i                                   sequence number from which subjects have an index
 //	44 <queue u64> <seq u64>               signal buffered for a job, in a queue of its inbox
 //	45 <hash>                              index of a subject: first and count of its signals and waiting steps
-//	50 <version u32>                       version of tasks that unfinished jobs are bound to
+//	50 <version u32>                       worker version that unfinished jobs are pinned to
 //	5f                                     internal errors: how many, and the latest
 //	2f <namespace> 00 <name>               webhook source
 //	30 <hash>                              webhook receipt: a message that has become a job
 //	31 <namespace> 00 <name>               webhook endpoint
 //	32 <endpoint u64> d <seq u64>          delivery
-//	32 <endpoint u64> e <place u64>        delivery that has ended, in the order of ends
-//	32 <endpoint u64> p <due u64> <seq u64>  delivery that is pending
-//	22 <limit u32> <partition>             what a rate limit has counted
+//	32 <endpoint u64> e <place u64>        index of ended deliveries, in the order in which they ended
+//	32 <endpoint u64> p <due u64> <seq u64>  index of pending deliveries, by due time
+//	22 <limit u32> <partition>             state of a rate limit
 //	22 00000000 <kind u32> <partition>     until when a handler has paused its kind
-//	23 <limit u32> <partition> 00 <ms u64> how many attempts began at that time, of a window
-//	29 <namespace> 00 <finished u64> <job>   dead set: a job in FAILURE
-//	2a <redrive>                           redrive: dead jobs run again, at a rate
+//	23 <limit u32> <partition> 00 <ms u64> window limit: how many attempts started at that time
+//	29 <namespace> 00 <finished u64> <job>   dead-letter queue: a job in FAILURE
+//	2a <redrive>                           redrive: a rate-limited retry or discard of dead jobs
 //	2c <hash>                              unique key -> job that holds it, by hash of namespace, workflow, mode and key
 //	2d <batch>                             batch: state and counts
 //	2e <batch> m <job>                     job of a batch: the state in which it has ended
-//	2e <batch> s                           what the batch was created with: its callbacks
+//	2e <batch> s                           callbacks and other settings of the batch
 const (
 	tagState    = 0x01
 	TagConf     = 0x02
@@ -135,7 +136,7 @@ const (
 	TagIncidents = 0x5f
 )
 
-// Tags of the scheduler.
+// Tags of the dispatcher's records.
 const (
 	TagPartition = 0x20
 	TagLimit     = 0x21
@@ -143,12 +144,12 @@ const (
 	TagBegan     = 0x23
 )
 
-// Parts of a job's data.
+// Parts of a job's data: the byte that follows the job ID in a TagData key.
 const (
 	partBlock   = 'b'
 	PartSignal  = 'g'
 	PartInbox   = 'q'
-	PartAttempt = 'h' // 'e' was the last error of a task, in format 1
+	PartAttempt = 'h' // 'e' held the last error of a task in format 1
 	PartInput   = 'i'
 	PartLink    = 'a'
 	PartLog     = 'l'
@@ -167,10 +168,10 @@ const (
 	PartBlob    = 'x'
 )
 
-// PartsOfRun are the parts that go when a job starts itself anew.
+// PartsOfRun lists the parts that are deleted when a job continues as new.
 var PartsOfRun = []byte{PartAttempt, PartInput, PartChild, PartMany, PartLog, partGroup, PartNode, PartResult, PartSaved, PartTask, PartUndo, PartOther, PartBlob}
 
-// Unique keys and batches.
+// Tags of unique keys and batches.
 const (
 	TagUnique = 0x2c
 	TagBatch  = 0x2d
@@ -182,102 +183,130 @@ const (
 	PartCallbacks = 's'
 )
 
-// BlobID names a blob: 16 bytes chosen at random by the uploader.
+// BlobID identifies a blob. The uploader chooses the 16 bytes at random.
 type BlobID [16]byte
 
 // GraphHash is the first half of the SHA-256 of a graph's canonical encoding.
 type GraphHash [16]byte
 
+// BigEndian is the byte order of all numbers in keys.
 var BigEndian = binary.BigEndian
 
+// KeyState returns the key of the machine's own record.
 func KeyState() []byte { return []byte{tagState, 's', 't', 'a', 't', 'e'} }
 
+// KeyConf returns the key of the Raft configuration.
 func KeyConf() []byte { return []byte{TagConf, 'c', 'o', 'n', 'f'} }
 
-// NewKey begins a key. Its capacity is a constant, so that a key that is only looked at, or copied into the
-// changes of a call, stays on the stack.
+// NewKey starts a key with its tag. The capacity is constant, so a key that does not escape is
+// allocated on the stack.
 func NewKey(tag byte) []byte { return append(make([]byte, 0, 56), tag) }
 
+// KeyJob returns the key of a job's record.
 func KeyJob(id JobID) []byte { return append(NewKey(TagJob), id[:]...) }
 
+// ParseJobKey is the inverse of KeyJob.
 func ParseJobKey(k []byte) JobID { return JobID(k[1:17]) }
 
+// KeyData returns the prefix of one part of a job's data.
 func KeyData(id JobID, part byte) []byte {
 	return append(append(NewKey(TagData), id[:]...), part)
 }
 
+// KeyBlock returns the key of a block of steps that do not fit into the job's record.
 func KeyBlock(id JobID, block uint32) []byte {
 	return BigEndian.AppendUint32(KeyData(id, partBlock), block)
 }
 
+// KeyInput returns the key of a job's input.
 func KeyInput(id JobID) []byte { return KeyData(id, PartInput) }
 
+// KeyGroup returns the key of the progress record of a map or fold step.
 func KeyGroup(id JobID, step uint32) []byte {
 	return BigEndian.AppendUint32(KeyData(id, partGroup), step)
 }
 
+// KeyOwned returns the key that records that a job owns a blob.
 func KeyOwned(id JobID, b BlobID) []byte { return append(KeyData(id, PartBlob), b[:]...) }
 
+// KeyTaskPart returns the key of a task in one part of its job's data.
 func KeyTaskPart(part byte, r TaskRef) []byte {
 	return BigEndian.AppendUint64(BigEndian.AppendUint32(KeyData(r.Job, part), r.Step), r.Shard)
 }
 
+// KeyTask returns the key of a task of a map or fold step.
 func KeyTask(r TaskRef) []byte { return KeyTaskPart(PartTask, r) }
 
+// KeyNode returns the key that counts the inputs for which a fold node still waits.
 func KeyNode(r TaskRef) []byte { return KeyTaskPart(PartNode, r) }
 
+// KeyResult returns the key of a task's result.
 func KeyResult(r TaskRef) []byte { return KeyTaskPart(PartResult, r) }
 
+// KeyAttempts returns the prefix of a task's unsuccessful attempts.
 func KeyAttempts(r TaskRef) []byte { return KeyTaskPart(PartAttempt, r) }
 
+// KeyAttempt returns the key of unsuccessful attempt n of a task.
 func KeyAttempt(r TaskRef, n uint32) []byte { return BigEndian.AppendUint32(KeyAttempts(r), n) }
 
+// ParseAttempt is the inverse of KeyAttempt.
 func ParseAttempt(k []byte) (r TaskRef, n uint32) { return ParseTaskPart(k), BigEndian.Uint32(k[30:]) }
 
+// KeySaved returns the key of one checkpoint slot of a task.
 func KeySaved(r TaskRef, slot uint32) []byte {
 	return BigEndian.AppendUint32(KeyTaskPart(PartSaved, r), slot)
 }
 
+// KeyJobLog returns the key of the header of a job's log.
 func KeyJobLog(id JobID) []byte { return append(KeyData(id, PartLog), 'h') }
 
-// KeyLogChunks is the prefix of the chunks of a job's log.
+// KeyLogChunks returns the prefix of the chunks of a job's log.
 func KeyLogChunks(id JobID) []byte { return append(KeyData(id, PartLog), 'c') }
 
+// KeyLogChunk returns the key of chunk n of a job's log.
 func KeyLogChunk(id JobID, n uint64) []byte {
 	return BigEndian.AppendUint64(KeyLogChunks(id), n)
 }
 
+// ParseLogChunk returns the chunk number in a KeyLogChunk key.
 func ParseLogChunk(k []byte) (n uint64) { return BigEndian.Uint64(k[19:]) }
 
+// KeyTaskLog returns the key of the header of a task's log.
 func KeyTaskLog(r TaskRef) []byte {
 	return BigEndian.AppendUint64(BigEndian.AppendUint32(append(KeyData(r.Job, PartLog), 't'), r.Step), r.Shard)
 }
 
+// ParseTaskLog is the inverse of KeyTaskLog.
 func ParseTaskLog(k []byte) TaskRef {
 	return TaskRef{Job: JobID(k[1:17]), Step: BigEndian.Uint32(k[19:]), Shard: BigEndian.Uint64(k[23:])}
 }
 
-// ParseTaskPart reads the keys of tasks, nodes, results, attempts and checkpoints.
+// ParseTaskPart returns the task in the key of a task, fold node, result, attempt or checkpoint.
 func ParseTaskPart(k []byte) TaskRef {
 	return TaskRef{Job: JobID(k[1:17]), Step: BigEndian.Uint32(k[18:]), Shard: BigEndian.Uint64(k[22:])}
 }
 
+// KeyGraph returns the key of a graph.
 func KeyGraph(h GraphHash) []byte { return append(NewKey(tagGraph), h[:]...) }
 
+// KeyRefs returns the key of a graph's reference count.
 func KeyRefs(h GraphHash) []byte { return append(NewKey(TagRefs), h[:]...) }
 
+// KeyLane returns the prefix of a lane: the runnable tasks that share a queue, task kind, partition
+// and priority.
 func KeyLane(queue, kind uint32, part uint64, prio uint8) []byte {
 	k := BigEndian.AppendUint32(BigEndian.AppendUint32(NewKey(TagRunnable), queue), kind)
 	return append(BigEndian.AppendUint64(k, part), prio)
 }
 
-// KeyRunnable has the shard last: the tasks of a group share the group's place, each before the next,
-// and the group itself (GroupShard) after all of them.
+// KeyRunnable returns the key of a runnable task in its lane. The shard comes last because all
+// tasks of a map or fold share one sequence number: they sort by shard, followed by the entry for
+// the items that have no task yet (GroupShard).
 func KeyRunnable(queue, kind uint32, part uint64, prio uint8, seq, shard uint64) []byte {
 	return BigEndian.AppendUint64(BigEndian.AppendUint64(KeyLane(queue, kind, part, prio), seq), shard)
 }
 
-// place is what a runnable key says.
+// runnableKey holds the fields of a KeyRunnable key, except the shard.
 type place struct {
 	Queue, Kind uint32
 	Part        uint64
@@ -285,95 +314,119 @@ type place struct {
 	Seq         uint64
 }
 
+// ParseRunnable parses a KeyRunnable key.
 func ParseRunnable(k []byte) place {
 	return place{BigEndian.Uint32(k[1:]), BigEndian.Uint32(k[5:]), BigEndian.Uint64(k[9:]), k[17], BigEndian.Uint64(k[18:])}
 }
 
+// KeyTimer returns the key of a timer that is due at an elapsed time.
 func KeyTimer(due int64, duty Duty, r TaskRef) []byte {
 	k := append(BigEndian.AppendUint64(NewKey(TagTimer), uint64(due)), byte(duty))
 	return AppendRef(k, r)
 }
 
+// KeyWallTimer returns the key of a timer that is due at a wall-clock time.
 func KeyWallTimer(due int64, duty Duty, r TaskRef) []byte {
 	k := KeyTimer(due, duty, r)
 	k[0] = TagWall
 	return k
 }
 
-// ParseTimer reads the keys of both orders.
+// ParseTimer is the inverse of KeyTimer and KeyWallTimer.
 func ParseTimer(k []byte) (due int64, d Duty, r TaskRef) {
 	r, _ = ParseRef(k[10:])
 	return int64(BigEndian.Uint64(k[1:])), Duty(k[9]), r
 }
 
+// KeySession returns the key of a worker session.
 func KeySession(id uint64) []byte { return BigEndian.AppendUint64(NewKey(TagSession), id) }
 
+// KeyLease returns the key of a lease that a session holds.
 func KeyLease(session uint64, f Fence) []byte {
 	return BigEndian.AppendUint32(BigEndian.AppendUint64(BigEndian.AppendUint64(NewKey(TagLease), session), f.Index), f.Pos)
 }
 
+// ParseLease is the inverse of KeyLease.
 func ParseLease(k []byte) (session uint64, f Fence) {
 	return BigEndian.Uint64(k[1:]), Fence{Index: BigEndian.Uint64(k[9:]), Pos: BigEndian.Uint32(k[17:])}
 }
 
+// KeyQueue returns the key of a queue.
 func KeyQueue(id uint32) []byte { return BigEndian.AppendUint32(NewKey(TagQueue), id) }
 
+// KeyKind returns the key of a task kind.
 func KeyKind(id uint32) []byte { return BigEndian.AppendUint32(NewKey(TagKind), id) }
 
+// KeyPartition returns the key of a partition (a fairness key).
 func KeyPartition(id uint64) []byte { return BigEndian.AppendUint64(NewKey(TagPartition), id) }
 
+// KeyLimiter returns the key of a rate limit's state for one partition.
 func KeyLimiter(limit uint32, partition string) []byte {
 	return append(BigEndian.AppendUint32(NewKey(TagLimiter), limit), partition...)
 }
 
+// KeyPause returns the key that records until when a handler has paused a task kind in a partition.
 func KeyPause(kind uint32, partition string) []byte {
 	return append(BigEndian.AppendUint32(KeyLimiter(0, ""), kind), partition...)
 }
 
+// KeyBegan returns the key that counts the attempts that started at time ms, for a window limit.
 func KeyBegan(limit uint32, partition string, ms int64) []byte {
 	k := append(BigEndian.AppendUint32(NewKey(TagBegan), limit), partition...)
 	return BigEndian.AppendUint64(append(k, 0), uint64(ms))
 }
 
+// ParseBegan is the inverse of KeyBegan.
 func ParseBegan(k []byte) (limit uint32, partition string, ms int64) {
 	at := len(k) - 8
 	return BigEndian.Uint32(k[1:]), string(k[5 : at-1]), int64(BigEndian.Uint64(k[at:]))
 }
 
+// KeyLimit returns the key of a limit.
 func KeyLimit(id uint32) []byte { return BigEndian.AppendUint32(NewKey(TagLimit), id) }
 
+// KeyUserKey returns the storage key of an idempotency key.
 func KeyUserKey(h KeyHash) []byte { return append(NewKey(TagUserKey), h[:]...) }
 
+// KeyBlob returns the key of a blob's size and checksums.
 func KeyBlob(b BlobID) []byte { return append(NewKey(TagBlob), b[:]...) }
 
+// KeyChunk returns the key of chunk n of a blob.
 func KeyChunk(b BlobID, n uint32) []byte {
 	return BigEndian.AppendUint32(append(NewKey(TagChunk), b[:]...), n)
 }
 
+// KeyControl returns the key of a queue's operator settings. Queue 0 stands for the cluster.
 func KeyControl(queue uint32) []byte { return BigEndian.AppendUint32(NewKey(TagControl), queue) }
 
-// KeyRetained lists ended jobs by the time of their end.
+// KeyRetained returns a job's key in its queue's retention index, which is ordered by end time.
 func KeyRetained(queue uint32, s JobState, endedMS int64, id JobID) []byte {
 	return append(BigEndian.AppendUint64(KeyRetainedAll(queue, s), uint64(endedMS)), id[:]...)
 }
 
-// KeySetAside replaces the KeyRetained of a job that is still needed. It sorts after all of those.
+// KeySetAside returns the key that replaces KeyRetained while a job is exempt from retention. It
+// sorts after every KeyRetained key of the same queue and state.
 func KeySetAside(queue uint32, s JobState, id JobID) []byte { return KeyRetained(queue, s, -1, id) }
 
+// KeyRetainedAll returns the prefix of a queue's retention index for one job state.
 func KeyRetainedAll(queue uint32, s JobState) []byte {
 	return append(BigEndian.AppendUint32(NewKey(TagEnded), queue), byte(s))
 }
 
+// ParseRetained returns the end time and the job in a KeyRetained key.
 func ParseRetained(k []byte) (endedMS int64, id JobID) {
 	return int64(BigEndian.Uint64(k[6:])), JobID(k[14:30])
 }
 
+// RefBytes is the size of an encoded TaskRef.
 const RefBytes = 16 + 4 + 8
 
+// AppendRef appends the fixed-size encoding of r to b.
 func AppendRef(b []byte, r TaskRef) []byte {
 	return BigEndian.AppendUint64(BigEndian.AppendUint32(append(b, r.Job[:]...), r.Step), r.Shard)
 }
 
+// ParseRef decodes the TaskRef at the start of b. It reports false if b is too short.
 func ParseRef(b []byte) (TaskRef, bool) {
 	if len(b) < RefBytes {
 		return TaskRef{}, false
@@ -381,7 +434,7 @@ func ParseRef(b []byte) (TaskRef, bool) {
 	return TaskRef{Job: JobID(b[:16]), Step: BigEndian.Uint32(b[16:]), Shard: BigEndian.Uint64(b[20:])}, true
 }
 
-// PrefixEnd is the first key after all keys that begin with prefix.
+// PrefixEnd returns the first key after all keys with the prefix, or nil if there is none.
 func PrefixEnd(prefix []byte) []byte {
 	end := append([]byte(nil), prefix...)
 	for i := len(end) - 1; i >= 0; i-- {

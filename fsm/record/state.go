@@ -1,8 +1,9 @@
 package record
 
-// JobState is the state of a job. The numbers are on disk: append only.
+// JobState is the state of a job. The numbers are stored: never change or reuse one.
 type JobState uint8
 
+// The states of a job.
 const (
 	JobRunning  JobState = 1
 	JobPaused   JobState = 2
@@ -21,7 +22,7 @@ func (s JobState) String() string { return jobStateNames[s] }
 // Ended reports whether the state is terminal.
 func (s JobState) Ended() bool { return s >= JobSuccess }
 
-// ParseJobState reads a name as String prints it.
+// ParseJobState is the inverse of JobState.String.
 func ParseJobState(name string) (JobState, bool) {
 	for s := JobRunning; s <= JobCanceled; s++ {
 		if jobStateNames[s] == name {
@@ -31,22 +32,23 @@ func ParseJobState(name string) (JobState, bool) {
 	return 0, false
 }
 
-// TaskState is the state of a task, and of a step. The numbers are on disk: append only.
+// TaskState is the state of a task or step. The numbers are stored: never change or reuse one.
 type TaskState uint8
 
+// The states of a task.
 const (
-	TaskBlocked   TaskState = 1 // waits for parents
+	TaskBlocked   TaskState = 1 // waits for its dependencies
 	TaskScheduled TaskState = 2 // not yet due
 	TaskPending   TaskState = 3 // may be leased now
 	TaskStarted   TaskState = 4 // leased to a session
-	TaskRetry     TaskState = 5 // an attempt failed, waits for its backoff
+	TaskRetry     TaskState = 5 // an attempt has failed, and the task waits out its backoff
 	TaskSuccess   TaskState = 6
-	TaskDead      TaskState = 7 // attempts or crash limit used up
+	TaskDead      TaskState = 7 // has used up its attempts or reached its crash limit
 	TaskCanceled  TaskState = 8
-	TaskSkipped   TaskState = 9  // a condition did not hold, or its job failed before it could run
-	TaskExpired   TaskState = 10 // nobody started it in time
-	TaskWaiting   TaskState = 11 // waits for a signal, or for a job of its own
-	TaskUndone    TaskState = 12 // it had run, and was undone after its job had failed
+	TaskSkipped   TaskState = 9  // its condition was false, or its job failed before it could run
+	TaskExpired   TaskState = 10 // did not start before its deadline
+	TaskWaiting   TaskState = 11 // waits for a signal or a child job
+	TaskUndone    TaskState = 12 // ran, and was then compensated
 )
 
 var taskStateNames = map[TaskState]string{
@@ -60,15 +62,16 @@ func (s TaskState) String() string { return taskStateNames[s] }
 // Ended reports whether the state is terminal.
 func (s TaskState) Ended() bool { return s >= TaskSuccess && s != TaskWaiting }
 
-// Move is one legal move of a task.
+// Move is one legal state transition of a task.
 type Move struct {
 	From TaskState
 	On   string // the command or event that causes it
 	To   TaskState
 }
 
-// Moves is the whole life of a task as data. setState refuses what is not here by a panic (a bug),
-// and docs/internals/state-machine.md draws the same table; a test compares the two. From 0 means "made".
+// Moves is the state machine of a task. The kernel treats any other transition as a bug and panics.
+// A From of 0 means that the task is being created. A test compares this table with the diagram in
+// docs/internals/state-machine.md.
 var Moves = []Move{
 	{0, "SubmitJob", TaskBlocked},
 	{0, "Expand", TaskPending},
@@ -125,7 +128,7 @@ var Moves = []Move{
 	{TaskPending, "ChangeInput", TaskBlocked},
 }
 
-// ParseTaskState reads a name as String prints it.
+// ParseTaskState is the inverse of TaskState.String.
 func ParseTaskState(name string) (TaskState, bool) {
 	for s := TaskBlocked; s <= TaskUndone; s++ {
 		if taskStateNames[s] == name {
@@ -135,6 +138,7 @@ func ParseTaskState(name string) (TaskState, bool) {
 	return 0, false
 }
 
+// LegalMove reports whether Moves contains a transition between the two states.
 func LegalMove(from, to TaskState) bool {
 	for _, m := range Moves {
 		if m.From == from && m.To == to {

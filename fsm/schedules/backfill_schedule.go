@@ -5,19 +5,20 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
+// Limits of one BackfillSchedule command.
 const (
 	backfillTicks = 1000
-	backfillSteps = 50_000 // of the jobs that are made
+	backfillSteps = 50_000 // total steps of the jobs that it creates
 )
 
-// BackfillSchedule makes the jobs of past ticks, oldest first, whatever the pause and the overlap policy
-// say. The job of a tick has the id that it always has: one that is there, because the tick was fired or
-// backfilled before, is left alone. Proposed for Client.BackfillSchedule.
+// BackfillSchedule creates the jobs of past runs, oldest first, for Client.BackfillSchedule. It
+// ignores the schedule's pause and overlap policy. A run's job ID is deterministic (TickJob), so a
+// run whose job exists is skipped.
 //
-// It stops after 1,000 ticks, 50,000 steps of jobs, or when the entry's budget is used up; Answer.NextMS says where to go on. It stops, too,
-// before a tick whose job is refused.
+// It stops after 1,000 runs or 50,000 steps, when the entry's budget is spent, or before a run
+// whose job is rejected. Answer.NextMS is then the time at which to continue.
 //
-// Refusals: NOT_FOUND, INVALID, and what SubmitJob refuses, if it is the job of the first tick.
+// Refusals: NOT_FOUND, INVALID, and those of SubmitJob if the job of the first run is rejected.
 func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) kernel.Answer {
 	s := t.schedule(c.Namespace, c.Name)
 	switch {

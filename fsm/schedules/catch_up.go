@@ -5,13 +5,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// The missed runs of fire-all are all due at once, so the overlap policy would drop all but one.
-// Instead they take turns as the schedule's waiting run, and the tick timer stands still meanwhile.
+// With the policy FIRE_ALL, all missed runs are due at once, so the overlap policy would drop all
+// but one. Instead they become the schedule's waiting run one after another, and the run timer is
+// suspended in the meantime.
 
-// catchUpRecheckMS is when that timer fires again if no job's end has moved it.
+// catchUpRecheckMS is the delay after which a suspended run timer fires, unless the end of a job
+// resumes it earlier.
 const catchUpRecheckMS = 60_000
 
-// catchUpWaits reports whether the next run must stay undecided until the waiting run has its job.
+// catchUpWaits reports whether the next run must wait until the waiting run has started.
 func (t Tx) catchUpWaits(s *schedule, a *agenda) bool {
 	if a.waiting == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || !t.Since(kernel.VersionQueueRules) {
 		return false
@@ -19,13 +21,13 @@ func (t Tx) catchUpWaits(s *schedule, a *agenda) bool {
 	return a.waiting <= a.until || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(t.clock(s)) > a.next
 }
 
-// continueCatchUp resumes the tick timer after the waiting run at has got its job.
+// continueCatchUp resumes the run timer after the waiting run, scheduled for time at, has started.
 func (t Tx) continueCatchUp(s *schedule, a *agenda, at int64) {
 	if a.next == 0 || !t.Since(kernel.VersionQueueRules) {
 		return
 	}
 	if at == a.until && s.newest(t.clock(s)) == a.next {
-		a.until = a.next // it fell due during the catch-up; catchUp extends this itself for several
+		a.until = a.next // one more run fell due during the catch-up; catchUp handles several
 	}
 	t.arm(s, a)
 }

@@ -2,11 +2,13 @@ package schedules
 
 import "github.com/fanfold/fanfold/fsm/kernel"
 
-// startNow is how far from the present a start may be that means "now", by the clock of whoever gives it.
+// nowToleranceMS is how far a start time may be from the present and still be taken to mean "now".
+// It allows for the caller's clock skew.
 const startNow = 60_000
 
-// keepStart leaves the ticks of an interval where they are when its schedule is set again with a start of now. Programs do so whenever
-// they begin; each time the ticks would begin anew, and one that is restarted more often than the schedule ticks would never see one.
+// keepStart preserves the phase of an interval schedule that is set again with a start time of
+// "now". Applications do that on every startup. Without this, an application that restarts more
+// often than the interval would never get a run.
 func (t Tx) keepStart(s, old *schedule) {
 	near := s.startMS > t.Wall-startNow && s.startMS < t.Wall+startNow
 	if t.Since(kernel.VersionScheduleEdits) && near && old.startMS <= t.Wall && s.everyMS == old.everyMS && s.cron == old.cron {
@@ -14,7 +16,8 @@ func (t Tx) keepStart(s, old *schedule) {
 	}
 }
 
-// fireWaiting decides on the tick that waits for its jitter, before other times begin.
+// fireJittered fires a run whose time has come but that is still delayed by jitter, before the
+// schedule's times are changed.
 func (t Tx) fireWaiting(old *schedule, a *agenda) {
 	if t.Since(kernel.VersionScheduleEdits) && !a.paused && a.next != 0 && a.next <= t.clock(old) && a.due > t.clock(old) {
 		t.disarm(a)

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CheckJob notes a job that its schedule counts as running.
+// CheckJob records a job that its schedule must count as running.
 func (c Checker) CheckJob(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 || j.State.Ended() && !kernel.Unsettled(c.M.Stored(), j.ID) {
@@ -20,7 +20,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	c.Memory[kernel.MemorySchedules].(map[string]bool)[string(keyRunning(ScheduleID(id), j.ID))] = true
 }
 
-// Check recomputes the timers and counts of schedules.
+// Check verifies the timers and counters of all schedules, and their index of running jobs.
 func (c Checker) Check() {
 	m := c.M
 	running := make(map[ScheduleID]uint64)
@@ -79,6 +79,7 @@ func (c Checker) agenda(s *schedule, a *agenda, running uint64) {
 	}
 }
 
+// DumpSchedules writes one line for each schedule, for tests.
 func (v View) DumpSchedules(b *strings.Builder) {
 	v.Disk.Scan([]byte{record.TagSchedule}, []byte{record.TagSchedule + 1}, func(k, raw []byte) bool {
 		ns, name := parseSchedule(k)

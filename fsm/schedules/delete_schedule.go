@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// DeleteSchedule removes a schedule. Its jobs go on. Proposed for Client.DeleteSchedule.
+// DeleteSchedule deletes a schedule, for Client.DeleteSchedule. Its running jobs continue.
 //
 // Refusals: NOT_FOUND.
 func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {

@@ -7,26 +7,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
-// A job of a schedule that has not ended holds back the ticks after it, unless the overlap policy says otherwise. A job
-// that fails again and again has not ended either: its next attempt may be days away. So everybody who looks is told.
-
-// HoldingJob is the oldest job that holds back the ticks of a schedule.
+// HoldingJob is the oldest unfinished job that blocks a schedule's runs under its overlap policy.
+// It is shown to users because the cause is easy to miss: a job that keeps failing is unfinished
+// too, and its next attempt may be days away.
 type HoldingJob struct {
 	Job     record.JobID
-	SinceMS int64            // when the job was made
-	State   record.TaskState // of the task that says most about it
-	Text    string           // what it waits for, a sentence
-	UntilMS int64            // when that ends by itself, unix ms; 0 = not known
+	SinceMS int64            // when the job was created
+	State   record.TaskState // state of the task that best explains the delay
+	Text    string           // a sentence that says what the job waits for
+	UntilMS int64            // when that wait ends, in Unix ms; 0 if unknown
 }
 
-// runningJob is the oldest job of a schedule that has not ended, zero when there is none.
+// runningJob returns the oldest job that a schedule counts as running, or the zero ID.
 func (t Tx) runningJob(id ScheduleID) (job record.JobID) {
 	prefix := keyRunning(id, record.JobID{})[:17]
 	t.Head(prefix, 1, func(k, _ []byte) { _, job = parseRunning(k) })
 	return job
 }
 
-// whoHeld names the job that a tick was left out for.
+// skipReason describes the job that caused a run to be skipped.
 func (t Tx) whoHeld(a *agenda) string {
 	if a.running == 0 && len(a.stopping) > 0 {
 		return "a worker was still running job " + a.stopping[0].String()
@@ -41,7 +40,7 @@ func (t Tx) whoHeld(a *agenda) string {
 	return "job " + id.String() + " had not ended"
 }
 
-// holding finds the job that the next tick would not start beside; nil: there is none.
+// blockingJob returns the job that would block the schedule's next run, or nil.
 func (v View) holding(s *schedule, a *agenda) *HoldingJob {
 	if a.running == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD {
 		return nil

@@ -8,11 +8,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The log of a cluster may have schedules whose day of week is a step from 7 on, such as 7/2, which this machine has
-// always taken for no day. Nothing proposes them any more (cron.Whole), and what became of them must stay: replicas
-// of other versions, and a replay, have the same ticks, which may be none. So they are kept as they are, and said.
+// Older releases could store a cron expression whose day of week is a step from 7, such as 7/2,
+// which cron.Parse treats as matching no day. New commands avoid that with cron.Whole. Stored
+// expressions cannot be repaired, because replicas of other versions and replays must compute the
+// same runs, even if there are none. So they are kept, and users are warned.
 
-// misread says what is wrong with a cron expression as it is stored; "" when nothing is.
+// cronProblem describes the lost Sunday in a stored cron expression, or returns "" if it is
+// correct.
 func misread(namespace, name, text string) string {
 	if cron.Whole(text, namespace+"/"+name) == text {
 		return ""
@@ -20,15 +22,16 @@ func misread(namespace, name, text string) string {
 	return fmt.Sprintf("cron %q was stored without its Sunday, by an older version: set the schedule again", text)
 }
 
-// warnMisread writes it to the log of this node.
+// warnCronProblem logs the result of cronProblem, if there is one.
 func warnMisread(m *kernel.Machine, namespace, name, text string) {
 	if problem := misread(namespace, name, text); problem != "" {
 		m.Logger().Warn("a schedule does not tick as it was meant", "namespace", namespace, "schedule", name, "problem", problem)
 	}
 }
 
-// WarnOfSchedules looks at up to n stored schedules, from the one that next stands for on (nil: the first), and writes
-// to the log which of them do not tick as they were meant. It returns where to go on, nil after the last.
+// WarnOfSchedules scans up to n schedules, starting at key from (nil for the first), and logs a
+// warning for each cron expression that has lost its Sunday. It returns the key at which to
+// continue, or nil at the end.
 func WarnOfSchedules(m *kernel.Machine, from []byte, n int) (next []byte, err error) {
 	defer record.Catch(&err)
 	if err := m.Enter(); err != nil {
@@ -51,7 +54,8 @@ func WarnOfSchedules(m *kernel.Machine, from []byte, n int) (next []byte, err er
 	return next, nil
 }
 
-// storedCron reads no more of a schedule's record than is needed: the graph and the input may be large.
+// storedCron decodes only the cron expression of a schedule's record, whose graph and input may be
+// large.
 func storedCron(b []byte) string {
 	d := record.NewDecoder("schedule", b)
 	d.Raw(len(ScheduleID{}))
@@ -60,7 +64,8 @@ func storedCron(b []byte) string {
 	return d.Str()
 }
 
-// note is what people are told beside the state of a schedule.
+// note returns the text that is shown with a schedule: its pause note and any problem with its cron
+// expression.
 func (s *schedule) note(a *agenda) string {
 	switch problem := misread(s.namespace, s.name, s.cron); {
 	case problem == "":

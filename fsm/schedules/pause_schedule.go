@@ -5,12 +5,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// PauseSchedule stops a schedule's ticks, or lets them go on from now: what would have ticked meanwhile
-// was never due, and is not missed. A tick that waited for a running job is left out. Proposed for
-// Client.PauseSchedule and Client.ResumeSchedule.
+// PauseSchedule pauses or resumes a schedule, for Client.PauseSchedule and Client.ResumeSchedule.
+// Runs that fall within the pause do not count as missed, and a run that is waiting for a running
+// job is skipped. Pausing again replaces the note, and resuming a schedule that is not paused
+// changes nothing.
 //
 // Refusals: NOT_FOUND.
-// Again: a pause keeps the newer note; resuming what is not paused changes nothing.
 func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) kernel.Answer {
 	s := t.schedule(c.Namespace, c.Name)
 	if s == nil {

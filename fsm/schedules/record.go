@@ -114,7 +114,7 @@ func decodeAgenda(id ScheduleID, b []byte) *agenda {
 	return a
 }
 
-// schedule finds a schedule by its name, nil when there is none.
+// schedule returns the definition of a schedule, or nil if there is none.
 func (t Tx) schedule(namespace, name string) *schedule {
 	if s := t.remembered().decoded.Get([2]string{namespace, name}); s != nil {
 		return s
@@ -128,15 +128,16 @@ func (t Tx) schedule(namespace, name string) *schedule {
 	return s
 }
 
-// scheduleCacheBytes limits the schedules that are kept decoded.
+// scheduleCacheBytes limits the size of the cache of decoded definitions.
 const scheduleCacheBytes = 32 << 20
 
-// cache keeps a schedule that is stored.
+// cache adds a stored definition to the cache.
 func (t Tx) cache(s *schedule) {
 	t.remembered().decoded.Put([2]string{s.namespace, s.name}, s, 1024+len(s.encode()))
 }
 
-// agenda loads how far a schedule is, for reading and writing; nil when it was deleted.
+// progress returns the progress of a schedule, or nil if the schedule was deleted. A caller that
+// changes it must set dirty, so that Flush stores it.
 func (t Tx) agenda(id ScheduleID) *agenda {
 	if a := t.remembered().agendas[id]; a != nil {
 		if a.gone {
@@ -151,7 +152,7 @@ func (t Tx) agenda(id ScheduleID) *agenda {
 	return t.hold(decodeAgenda(id, b))
 }
 
-// hold keeps an agenda for the rest of this call of Apply, whose end writes it.
+// track keeps a progress record in memory until the next Flush.
 func (t Tx) hold(a *agenda) *agenda {
 	k := t.remembered()
 	k.agendas[a.id] = a
@@ -159,6 +160,7 @@ func (t Tx) hold(a *agenda) *agenda {
 	return a
 }
 
+// Flush stores the progress records that have changed since the last commit.
 func (t Tx) Flush() {
 	k := t.remembered()
 	for _, a := range k.held {
@@ -175,15 +177,16 @@ func (t Tx) Flush() {
 	}
 }
 
-// remembered is what the machine remembers of schedules.
+// memory is the in-memory state of schedules.
 type remembered struct {
-	decoded *lru.Cache[[2]string, *schedule] // by namespace and name
-	agendas map[ScheduleID]*agenda           // read since the last commit, which writes them
-	held    []*agenda                        // the same, in the order of reading
+	decoded *lru.Cache[[2]string, *schedule] // definitions, by namespace and name
+	agendas map[ScheduleID]*agenda           // progress records that were loaded since the last commit
+	held    []*agenda                        // the same records, in the order of loading
 }
 
 func (t Tx) remembered() *remembered { return t.M.FeatureMemory(kernel.MemorySchedules).(*remembered) }
 
+// Load initializes the in-memory state.
 func Load(m *kernel.Machine) {
 	m.SetFeatureMemory(kernel.MemorySchedules, &remembered{decoded: lru.New[[2]string, *schedule](m.CacheSize(scheduleCacheBytes)), agendas: make(map[ScheduleID]*agenda)})
 }

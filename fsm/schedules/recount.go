@@ -2,7 +2,7 @@ package schedules
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// Describe names a schedule in an incident.
+// Describe returns the name of a schedule, for the report of an internal error.
 func (t Tx) Describe(id ScheduleID) string {
 	a := t.agenda(id)
 	if a == nil {
@@ -28,8 +28,9 @@ func (t Tx) Recount() {
 	})
 }
 
-// eachCounted calls f for every schedule, with the number of its running jobs by the index. It goes
-// by the definitions, because a new agenda has no key before the next commit.
+// eachCounted calls f for every schedule, with the number of its entries in the index of running
+// jobs. It iterates over the definitions, because a new progress record is not stored until the
+// next commit.
 func (t Tx) eachCounted(f func(a *agenda, running uint64)) {
 	running := make(map[ScheduleID]uint64)
 	t.Ascend([]byte{record.TagRunning}, []byte{record.TagRunning + 1}, 0, func(k, _ []byte) {

@@ -6,7 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RemoveSome deletes up to so many schedules of a namespace, and says how many there were.
+// RemoveSome deletes at most the given number of a namespace's schedules, and returns how many it
+// deleted.
 func (t Tx) RemoveSome(namespace string, most int) (removed int) {
 	var names []string
 	low := keySchedule(namespace, "")

@@ -12,15 +12,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A schedule makes jobs by the clock. It is two records: what the user has said, which ticks only read, and
-// how far it is, which each tick writes. The rules of its time zone are part of the first: replicas with
-// different tz databases, and a replay in ten years, find the same ticks.
-//
-// The ticks of a cron expression are wall times, those of an interval elapsed times (wall.go): what is to run every hour runs
-// every hour, whatever the clocks are set to. Each of the two times below is of the kind that its schedule goes by, but for
-// created, updated and tick.at, which are elapsed times.
+// In the records below, the times of runs are wall times for a cron schedule and elapsed times for
+// an interval schedule. The fields createdMS, updatedMS and tick.at are always elapsed times.
 
-// SchedulesMax bounds the schedules of a cluster. A variable for tests.
+// SchedulesMax limits the number of schedules in a cluster. It is a variable so that tests can
+// lower it.
 var SchedulesMax uint64 = 1_000_000
 
 const (
@@ -30,19 +26,19 @@ const (
 	jitterMaxMS      = 7 * 24 * 3_600_000
 	missedDefault    = 100
 	missedLimit      = 1000
-	lateSkipMS       = 60_000 // late_ms of SKIP, when none is given
+	lateSkipMS       = 60_000 // default of late_ms for the policy MISSED_SKIP
 	recentTicks      = 10
 	noteMax          = 1024
 	timeMaxMS        = 253_402_300_799_000 // the end of the year 9999
 )
 
-// ScheduleID names a schedule from when it was made until it is deleted; a later one of the same name has
-// another.
+// ScheduleID identifies a schedule from its creation to its deletion. A later schedule with the
+// same name has a different ID.
 type ScheduleID [16]byte
 
 func (id ScheduleID) ref() record.TaskRef { return record.TaskRef{Job: record.JobID(id)} }
 
-// schedule is what the user has said.
+// schedule is the definition of a schedule, as the user has set it.
 type schedule struct {
 	id              ScheduleID
 	namespace, name string
@@ -63,9 +59,9 @@ type schedule struct {
 	startMS, endMS  int64
 	jitterMS        int64
 	lateMS          int64
-	aheadMS         int64 // an interval: of the wall time, when start and end were set
+	aheadMS         int64 // interval only: wall time minus elapsed time when start and end were set
 
-	// What follows is derived.
+	// The remaining fields are computed by derive, and are not stored.
 
 	ticks ticker
 	loc   *time.Location
@@ -77,34 +73,35 @@ type ticker interface {
 	Prev(before time.Time) time.Time
 }
 
-// agenda is how far a schedule is.
+// progress is the part of a schedule that changes as it runs. A run is "handled" once it has been
+// started, skipped, counted as missed or made the waiting run.
 //
-// Invariant: a timer DutyTick at due exists while due is not 0, and one DutyRelease at release likewise;
-// running is the number of keyRunning.
+// Invariant: a DutyTick timer exists at due if that is nonzero, and likewise a DutyRelease timer at
+// release. The field running equals the number of the schedule's keyRunning keys.
 type agenda struct {
 	id              ScheduleID
 	namespace, name string
 	paused          bool
 	note            string
-	decided         int64 // the newest tick that was decided on; 0 = none yet
-	last            int64 // the same, or a later time, after which the ticks began anew
-	next            int64 // the tick after it; 0 = none, or paused
+	decided         int64 // the latest run that was handled; 0 if none
+	last            int64 // next is computed from this: lastHandled, or the time of a later restart
+	next            int64 // the next run; 0 if there is none or the schedule is paused
 	due             int64
-	until           int64 // ticks up to it are being caught up with, one after another
-	waiting         int64 // QUEUE_ONE, CANCEL_OLD: the tick that waits for the running jobs
+	until           int64 // the missed runs up to this time are being started one by one
+	waiting         int64 // the run that waits for the running jobs to end; 0 if none
 	release         int64
 	running         uint64
-	stopping        []record.JobID // ended jobs that workers may still run
+	stopping        []record.JobID // ended jobs that workers may still be running
 	fired, skipped  uint64
 	missed, refused uint64
 	recent          []tick // newest first
-	since           int64  // every tick from it to last was decided on; 0 = every one up to last
-	passes          []pass // others that were: see schedule_setback.go
+	since           int64  // all runs in [since, last] were handled; 0 means all up to last
+	passes          []pass // other intervals whose runs were handled; see clock_setback.go
 
 	dirty, gone bool
 }
 
-// tick is one that was decided on.
+// tick records the outcome of a run: tick is its scheduled time, and at is when it was handled.
 type tick struct {
 	tick, at int64
 	outcome  Outcome
@@ -112,23 +109,24 @@ type tick struct {
 	reason   string
 }
 
-// Outcome says what became of a tick. The numbers are on disk: append only.
+// Outcome says what happened to a scheduled run. The numbers are stored: never change or reuse one.
 type Outcome uint8
 
+// The outcomes of a run.
 const (
-	TickFired      Outcome = 1 // it made its job
-	TickSkipped    Outcome = 2 // a job of the schedule was running
-	TickWaiting    Outcome = 3 // it waits for the end of that job
-	TickMissed     Outcome = 4 // it could not be fired in time
-	TickRefused    Outcome = 5 // its job was refused
-	TickExisting   Outcome = 6 // its job was there already
-	TickTriggered  Outcome = 7 // a person asked for it
-	TickBackfilled Outcome = 8 // a person asked for it, with others of the past
+	TickFired      Outcome = 1 // its job was created
+	TickSkipped    Outcome = 2 // a job of the schedule was still running
+	TickWaiting    Outcome = 3 // it waits for the running jobs to end
+	TickMissed     Outcome = 4 // it could not be started in time
+	TickRefused    Outcome = 5 // its job was rejected
+	TickExisting   Outcome = 6 // its job already existed
+	TickTriggered  Outcome = 7 // a user started it with TriggerSchedule
+	TickBackfilled Outcome = 8 // a user started it with BackfillSchedule
 )
 
 var outcomes = [...]string{"", "FIRED", "SKIPPED", "WAITING", "MISSED", "REFUSED", "EXISTING", "TRIGGERED", "BACKFILLED"}
 
-// String is the name that users see.
+// String returns the name that users see.
 func (o Outcome) String() string {
 	if int(o) < len(outcomes) {
 		return outcomes[o]
@@ -136,8 +134,9 @@ func (o Outcome) String() string {
 	return ""
 }
 
-// TickJob is the id of a tick's job: the same for the same tick, whoever makes it and when. It sorts by the
-// time of the tick, as ids drawn by submitters do.
+// TickJob returns the job ID of a scheduled run. It depends only on the arguments, so a run has the
+// same ID no matter when or how it is started. Like any ULID it sorts by time, here that of the
+// run.
 func TickJob(namespace, name string, tickMS int64) record.JobID {
 	h := sha256.New()
 	h.Write([]byte("fanfold tick\x00" + namespace + "\x00" + name + "\x00"))
@@ -148,7 +147,7 @@ func TickJob(namespace, name string, tickMS int64) record.JobID {
 	return id
 }
 
-// after is the first tick after a time, 0 when there is none. All in unix milliseconds.
+// after returns the first run after time ms, or 0 if there is none. Times are Unix milliseconds.
 func (s *schedule) after(ms int64) int64 {
 	start, end := s.bounds()
 	ms = max(ms, start-1, 0)
@@ -159,7 +158,7 @@ func (s *schedule) after(ms int64) int64 {
 	return 0
 }
 
-// before is the last tick before a time, 0 when there is none.
+// before returns the last run before time ms, or 0 if there is none.
 func (s *schedule) before(ms int64) int64 {
 	start, end := s.bounds()
 	if end > 0 {
@@ -172,7 +171,8 @@ func (s *schedule) before(ms int64) int64 {
 	return 0
 }
 
-// bounds are start and end as the ticks go; 0 = none.
+// bounds returns the start and end times on the schedule's own clock. Zero means that one is not
+// set.
 func (s *schedule) bounds() (start, end int64) {
 	if start = s.startMS; start != 0 {
 		start -= s.aheadMS
@@ -183,8 +183,8 @@ func (s *schedule) bounds() (start, end int64) {
 	return start, end
 }
 
-// dueAt is when a tick is fired: with its jitter, which is a hash of the tick, and less than the time to
-// the tick after it, so that ticks stay in order.
+// dueAt returns the time at which a run fires, which is its scheduled time plus jitter. The jitter
+// is a hash of the run, and is less than the gap to the next run, so runs stay in order.
 func (s *schedule) dueAt(tickMS int64) int64 {
 	if s.jitterMS == 0 {
 		return tickMS
@@ -197,7 +197,7 @@ func (s *schedule) dueAt(tickMS int64) int64 {
 	return tickMS + int64(record.BigEndian.Uint64(id[8:])%uint64(most+1))
 }
 
-// newest is the last tick that is due by now, 0 when there is none.
+// newest returns the latest run that is due at time now, or 0 if there is none.
 func (s *schedule) newest(now int64) int64 {
 	at := s.before(now + 1)
 	for at > 0 && s.dueAt(at) > now {
@@ -206,7 +206,7 @@ func (s *schedule) newest(now int64) int64 {
 	return at
 }
 
-// late is the bound of a tick's lateness; 0 = none.
+// lateLimit returns how late a run may start before it counts as missed, or 0 for no limit.
 func (s *schedule) late() int64 {
 	if s.lateMS == 0 && s.missed == fsmpb.Missed_MISSED_SKIP {
 		return lateSkipMS
@@ -214,8 +214,9 @@ func (s *schedule) late() int64 {
 	return s.lateMS
 }
 
-// jobOptions are those that the user has given, and the schedule's own. Joined encodings of a protobuf
-// message are the message with the fields of both; written by hand, they are the same bytes for ever.
+// jobOptions returns the user's encoded job options, followed by the schedule's name, the run's
+// time and the schedule's ID. Concatenating protobuf encodings merges the messages. The fields are
+// encoded by hand so that the bytes never depend on the version of the protobuf library.
 func (s *schedule) jobOptions(tickMS int64) []byte {
 	b := slices.Clip(s.options)
 	b = protowire.AppendTag(b, 30, protowire.BytesType)
@@ -226,7 +227,8 @@ func (s *schedule) jobOptions(tickMS int64) []byte {
 	return protowire.AppendBytes(b, s.id[:])
 }
 
-// derive computes the fields that are not stored. What is stored has passed it before.
+// derive computes the fields that are not stored. It succeeds for every stored schedule, because
+// SetSchedule has already run it.
 func (s *schedule) derive() (err error) {
 	s.loc = time.UTC
 	if len(s.zoneData) > 0 {

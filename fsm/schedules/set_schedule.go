@@ -10,13 +10,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SetSchedule makes a schedule, or changes the one of that name: Answer.Existing. Proposed for
-// Client.SetSchedule. Its first tick is the first after now; past ones are BackfillSchedule's. A change of
-// the times begins them anew from now; any other change leaves what is due as it is, and takes effect
-// with the next tick. The jobs that run go on, and a tick whose time has come has its job.
+// SetSchedule creates a schedule, or updates the one with the same name and returns Existing. It
+// implements Client.SetSchedule. The first run is the first one after now; BackfillSchedule starts
+// earlier ones.
 //
-// Refusals: INVALID, TOO_LARGE (graph, input, the number of schedules), TYPE_MISMATCH.
-// Again: changes nothing but the time of the change.
+// Changing the times restarts the sequence of runs from now, after firing a run that only its
+// jitter has delayed. Any other change takes effect with the next run. Running jobs continue.
+// Repeating the command changes only the update time.
+//
+// Refusals: INVALID, TOO_LARGE (graph, input or number of schedules), TYPE_MISMATCH.
 func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	s, r := newSchedule(c)
 	if r == nil {
@@ -47,15 +49,16 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 		s.id, s.createdMS = old.id, old.createdMS
 	} else {
 		cause := record.BigEndian.AppendUint64([]byte(s.namespace+"\x00"+s.name+"\x00"), t.Index)
-		sum := sha256.Sum256(record.BigEndian.AppendUint64(cause, t.Counters().SchedulesCreated)) // an entry may make two of a name
+		// one entry may create the same name twice
+		sum := sha256.Sum256(record.BigEndian.AppendUint64(cause, t.Counters().SchedulesCreated))
 		s.id = ScheduleID(sum[:16])
 	}
-	record.Must(s.derive()) // newSchedule has tried it
+	record.Must(s.derive()) // newSchedule has already run it
 	warnMisread(t.M, s.namespace, s.name, s.cron)
 	t.Set(keySchedule(s.namespace, s.name), s.encode())
 	t.cache(s)
 	if old == nil {
-		t.Set(keyAgenda(s.id), nil) // its record comes at the end of the call; FireSetBack goes by the key
+		t.Set(keyAgenda(s.id), nil) // a placeholder until Flush, because FireSetBack scans these keys
 		a := t.hold(&agenda{id: s.id, namespace: s.namespace, name: s.name, paused: c.Paused, dirty: true})
 		t.Counters().SchedulesCreated++
 		t.begin(s, a)
@@ -63,7 +66,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	}
 	a := t.agenda(s.id)
 	if s.overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && s.overlap != old.overlap && a.waiting != 0 {
-		t.dropWaiting(a) // by the new policy none waits
+		t.dropWaiting(a) // the new policy has no waiting run
 	}
 	if !s.sameTimes(old) {
 		t.begin(s, a)
@@ -71,7 +74,7 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	return kernel.Answer{Existing: true}
 }
 
-// begin starts a schedule's ticks from now on.
+// restart starts a schedule's sequence of runs from the current time.
 func (t Tx) begin(s *schedule, a *agenda) {
 	if t.goesByWall(s) {
 		a.passTo(t.Wall)
@@ -88,7 +91,7 @@ func (s *schedule) sameTimes(o *schedule) bool {
 		s.startMS == o.startMS && s.endMS == o.endMS && s.jitterMS == o.jitterMS
 }
 
-// newSchedule reads a command, and refuses what is wrong by itself.
+// newSchedule builds a definition from a command, and makes the checks that need no state.
 func newSchedule(c *fsmpb.SetSchedule) (*schedule, *kernel.Refusal) {
 	s := &schedule{
 		namespace: c.Namespace, name: c.Name, cron: c.Cron, everyMS: c.EveryMs, zone: c.Zone, zoneData: c.ZoneData,
@@ -128,7 +131,7 @@ func newSchedule(c *fsmpb.SetSchedule) (*schedule, *kernel.Refusal) {
 	return s, nil
 }
 
-// checkScheduledJob refuses a schedule whose jobs would all be refused.
+// checkScheduledJob rejects a schedule whose jobs would all be rejected.
 func (t Tx) checkScheduledJob(s *schedule, c *fsmpb.SetSchedule) *kernel.Refusal {
 	switch {
 	case c.Input.GetBlob() != nil || len(s.input) > kernel.InlineMax:

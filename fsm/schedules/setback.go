@@ -8,28 +8,29 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// When the wall clock is set back, times come again. A tick that was decided on is not decided on again, for no tick has
-// two jobs; one that the clock had jumped over has its time after all. So a schedule that goes by the wall clock remembers
-// which stretches of time the clock has passed through.
+// When the wall clock is set back, some times occur again. A run that was already handled must not
+// be handled twice, but a run that the clock had jumped over must now fire. So a cron schedule
+// records the intervals that the clock has passed through, called passes.
 //
-// Mostly there is one, from when the schedule was made to its last tick, and nothing to remember but where it began. A clock
-// that was two hours ahead for a minute leaves a second one, of a minute, which is left out when its time comes.
+// Usually there is a single pass, from the schedule's creation to its last run, and only its start
+// is stored. A clock that was two hours ahead for one minute leaves a second pass of one minute,
+// whose runs are left out when that time comes again.
 
-// pass is a stretch of time whose ticks were all decided on, both ends included.
+// pass is a closed interval of time in which all runs were handled.
 type pass struct{ from, to int64 }
 
 const (
-	// PassesMax bounds the passes of a schedule beside that of its last tick. Above it the two oldest become one, and what
-	// the clock has jumped over between them never ticks.
+	// PassesMax limits the passes that a schedule stores besides the current one. Beyond it the two
+	// earliest are merged, and the runs in the gap between them never fire.
 	PassesMax = 4
-	// SetBackMax bounds the schedules that one firing looks at.
+	// SetBackMax limits how many schedules one firing of a timer visits.
 	SetBackMax = 1000
 )
 
-// goesByWall reports whether the time of a schedule may come again.
+// usesWallClock reports whether a schedule follows the wall clock, which can be set back.
 func (t Tx) goesByWall(s *schedule) bool { return s.everyMS == 0 && t.Since(kernel.VersionTwoClocks) }
 
-// passTo ends the pass of the last tick and begins another at a later time.
+// startPass closes the current pass and starts a new one at the given time.
 func (a *agenda) passTo(at int64) {
 	if a.last != 0 {
 		a.addPass(pass{a.since, a.last})
@@ -46,12 +47,13 @@ func (a *agenda) addPass(p pass) {
 	}
 }
 
-// passed reports whether a tick was decided on in another pass than that of the last one.
+// inOtherPass reports whether a run was handled in a pass other than the current one.
 func (a *agenda) passed(at int64) bool {
 	return slices.ContainsFunc(a.passes, func(p pass) bool { return p.from <= at && at <= p.to })
 }
 
-// follow finds the next tick that was not decided on before. A pass that the last one reaches becomes a part of its own.
+// findNext sets next to the first run after last that has not been handled. It merges any pass that
+// it reaches into the current one.
 func (a *agenda) follow(s *schedule) {
 	a.next = s.after(a.last)
 	for i := 0; i < len(a.passes); {
@@ -66,10 +68,10 @@ func (a *agenda) follow(s *schedule) {
 	}
 }
 
-// WallSetBack begins to tell all schedules that the wall clock was set back.
+// WallSetBack starts a scan that adjusts all schedules to a wall clock that was set back.
 func (t Tx) WallSetBack() { t.SetTimer(t.Now, record.DutySetBack, record.TaskRef{}) }
 
-// FireSetBack tells the next schedules in the order of their ids.
+// FireSetBack continues that scan with the schedules whose IDs follow after.
 func (t Tx) FireSetBack(after ScheduleID) {
 	var ids []ScheduleID
 	t.Ascend(append(keyAgenda(after), 0), []byte{record.TagAgenda + 1}, SetBackMax, func(k, _ []byte) {
@@ -86,19 +88,20 @@ func (t Tx) FireSetBack(after ScheduleID) {
 	}
 }
 
-// goBack has a schedule whose last tick is in the future go on from now. If the clock passed through the present on its way
-// there, there is nothing to do until it is back where it was.
+// rewind makes a schedule whose last run is now in the future continue from the present. If the
+// current pass includes the present, its runs were already handled, and the schedule just waits for
+// the clock to catch up.
 func (t Tx) goBack(s *schedule, a *agenda) {
 	if !t.goesByWall(s) || a.since <= t.Wall {
 		return
 	}
-	a.passTo(t.Wall - 1) // a tick that is due this very millisecond is
+	a.passTo(t.Wall - 1) // minus 1, so that a run that is due in this millisecond fires
 	a.until = 0
 	a.follow(s)
 	t.arm(s, a)
 }
 
-// label is the tick of a schedule as people read it, and unlabel the tick that they mean.
+// toWall converts a time on the schedule's own clock to the wall time that users see.
 func (s *schedule) label(now *kernel.State, at int64) int64 {
 	if s.everyMS > 0 {
 		return now.Shown(at)
@@ -106,6 +109,7 @@ func (s *schedule) label(now *kernel.State, at int64) int64 {
 	return at
 }
 
+// fromWall is the inverse of toWall.
 func (s *schedule) unlabel(now *kernel.State, ms int64) int64 {
 	if s.everyMS > 0 {
 		return now.Elapsed(ms)
@@ -114,7 +118,7 @@ func (s *schedule) unlabel(now *kernel.State, ms int64) int64 {
 }
 
 func (a *agenda) encodePasses(e *record.Encoder) {
-	if a.since == 0 && len(a.passes) == 0 && len(a.stopping) == 0 { // nothing follows either
+	if a.since == 0 && len(a.passes) == 0 && len(a.stopping) == 0 { // these trailing fields are omitted if all are empty
 		return
 	}
 	e.Int(a.since)

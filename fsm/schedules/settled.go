@@ -7,14 +7,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// JobEnded stops counting a job as running, unless it may need compensation first.
+// JobEnded stops counting a job as running. From VersionSettled it leaves that to JobSettled,
+// because the job may need compensation first.
 func (t Tx) JobEnded(j *kernel.Job) {
 	if !t.Since(kernel.VersionSettled) {
 		t.jobOver(j)
 	}
 }
 
-// JobSettled stops counting an ended job whose compensation is over, if it is still counted.
+// JobSettled stops counting an ended job as running once its compensation, if any, is over.
 func (t Tx) JobSettled(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) == 16 && t.Since(kernel.VersionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
@@ -22,9 +23,9 @@ func (t Tx) JobSettled(j *kernel.Job) {
 	}
 }
 
-// replaceRunning is the policy CANCEL_OLD: it cancels the running jobs and starts the scheduled run,
-// or has the run wait until they have stopped and are compensated.
-// It returns false if there are more jobs to cancel.
+// replaceRunning implements the overlap policy CANCEL_OLD. It cancels the running jobs and starts
+// the run, or makes the run wait until those jobs have stopped and are compensated. It returns
+// false if there are more jobs to cancel.
 func (t Tx) replaceRunning(s *schedule, a *agenda, at int64) bool {
 	t.dropWaiting(a) // the newest run wins
 	if !t.cancelRunning(s, a) {
@@ -38,7 +39,8 @@ func (t Tx) replaceRunning(s *schedule, a *agenda, at int64) bool {
 	return true
 }
 
-// cancelRunning cancels a schedule's unfinished jobs, oldest first, and reports whether none is left.
+// cancelRunning cancels a schedule's unfinished jobs, oldest first, except those of backfills. It
+// reports false if it stopped early because of the entry's limits.
 func (t Tx) cancelRunning(s *schedule, a *agenda) bool {
 	var page []record.JobID
 	spared := map[record.JobID]bool{}

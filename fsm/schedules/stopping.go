@@ -7,13 +7,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A job that was canceled or timed out still runs until its workers have let go of it, and the
-// overlap policy treats it so. A waiting run polls, because a lease does not know its schedule.
+// A job that was canceled or timed out keeps running until its workers release their leases, and
+// the overlap policy treats it as running until then. A waiting run has to poll for that, because a
+// lease does not refer to its schedule.
 
-// stopRecheckMS is how often a waiting run checks whether the workers have let go.
+// stopRecheckMS is the interval of that polling.
 const stopRecheckMS = 50
 
-// noteStopping remembers a settled job that a worker still runs.
+// noteStopping records a job that has ended and needs no more compensation, but that a worker is
+// still running.
 func (t Tx) noteStopping(a *agenda, j *kernel.Job) {
 	if j.State == record.JobSuccess || !t.Since(kernel.VersionQueueRules) {
 		return
@@ -30,9 +32,9 @@ func (t Tx) busy(a *agenda) bool {
 	return a.running > 0 || len(a.stopping) > 0
 }
 
-// wait makes a run the one that waits for the schedule's jobs.
+// wait makes the run at time at the schedule's waiting run.
 func (t Tx) wait(a *agenda, at int64) {
 	a.waiting = at
 	a.remember(tick{tick: at, at: t.Now, outcome: TickWaiting})
-	t.releaseWaiting(a) // no job's end will, if they are only stopping
+	t.releaseWaiting(a) // if the jobs have ended and are only stopping, nothing else would wake it
 }

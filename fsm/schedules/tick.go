@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// countMax bounds how many ticks of a gap are counted as missed: a schedule by the second that was
-	// down for a year has 31 million.
+	// countMax limits how many runs in one gap are counted as missed. A schedule that fires every
+	// second has 31 million after a year of downtime.
 	countMax = 100
-	// cancelMax bounds the jobs that CANCEL_OLD cancels at a time.
+	// cancelMax limits how many jobs CANCEL_OLD cancels in one firing.
 	cancelMax = 100
 )
 
-// arm sets the timer of a schedule's next tick.
+// arm sets the timer for a schedule's next run.
 func (t Tx) arm(s *schedule, a *agenda) {
 	t.disarm(a)
 	if a.next != 0 && !a.paused {
@@ -33,7 +33,8 @@ func (t Tx) armAt(s *schedule, a *agenda, due int64) {
 	}
 }
 
-// clock is the time that the ticks of a schedule go by.
+// clock returns the current time on the schedule's own clock: elapsed time for an interval, and
+// wall time for a cron expression.
 func (t Tx) clock(s *schedule) int64 {
 	if s.everyMS > 0 {
 		return t.Now
@@ -48,14 +49,14 @@ func (t Tx) disarm(a *agenda) {
 	}
 }
 
-// FireTick decides on a schedule's next tick, and on those that were missed. One firing makes one job at
-// most: what is to be caught up with fires again, under the bound of an entry, and the oldest tick of all
-// schedules goes first.
+// FireTick handles a schedule's next run and accounts for any missed runs. One firing creates at
+// most one job. To catch up, the timer fires again, so the work stays within the entry's limits and
+// the oldest run of all schedules goes first.
 func (t Tx) FireTick(id ScheduleID) {
 	a := t.agenda(id)
 	s := t.schedule(a.namespace, a.name)
 	now := t.clock(s)
-	if a.due > now { // it was set before version 2, when there was one time
+	if a.due > now { // the timer dates from before version 2, which separated the two clocks
 		t.armAt(s, a, a.due)
 		return
 	}
@@ -71,7 +72,7 @@ func (t Tx) FireTick(id ScheduleID) {
 	}
 	late := s.late()
 	switch {
-	case a.passed(at): // the clock has been there before
+	case a.passed(at): // already handled before the clock was set back
 	case late > 0 && now-s.dueAt(at) > late:
 		t.missedTicks(a, at, 1)
 	case !t.overlaps(a), s.overlap == fsmpb.Overlap_OVERLAP_ALLOW:
@@ -85,7 +86,7 @@ func (t Tx) FireTick(id ScheduleID) {
 		}
 	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD:
 		if !t.cancelOld(s, a) {
-			t.armAt(s, a, now+1) // the same tick again, when more of them are canceled
+			t.armAt(s, a, now+1) // retry the same run, to cancel the remaining jobs
 			return
 		}
 		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
@@ -99,8 +100,9 @@ func (t Tx) FireTick(id ScheduleID) {
 	t.arm(s, a)
 }
 
-// catchUp returns the tick to decide on: the next one, unless later ones are due too. Then it was missed,
-// and the policy chooses.
+// catchUp returns the run to handle. That is the next run, unless later ones are due as well. In
+// that case the missed-run policy chooses, and the runs before the chosen one are counted as
+// missed.
 func (t Tx) catchUp(s *schedule, a *agenda) int64 {
 	if a.next <= a.until {
 		return a.next
@@ -134,8 +136,8 @@ func (t Tx) catchUp(s *schedule, a *agenda) int64 {
 
 func (t Tx) overlaps(a *agenda) bool { return t.busy(a) || a.waiting != 0 }
 
-// makeJob makes the job of a tick, unless it is there. A refusal is noted when the clock asked for the job,
-// and is the answer when a person did.
+// submitRun submits the job of a run, unless it already exists. A rejection is recorded in the
+// schedule's history if the timer started the run, and is only returned if a user did.
 func (t Tx) makeJob(s *schedule, a *agenda, at int64, id record.JobID, outcome Outcome) kernel.Answer {
 	answer := kernel.Answer{Job: id, Existing: true}
 	if j := t.Job(id); j != nil {
@@ -144,7 +146,7 @@ func (t Tx) makeJob(s *schedule, a *agenda, at int64, id record.JobID, outcome O
 		answer = kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{
 			Job: id[:], Namespace: s.namespace, Graph: s.graph, Input: &fsmpb.Value{Inline: s.input},
 			RetainMs: s.retainMS, Options: s.jobOptions(s.label(t.Clock(), at)),
-		}, kernel.OfCaller) // a queue that is drained, or over its budget, takes nothing from a schedule either
+		}, kernel.OfCaller) // quotas and drained queues apply to scheduled jobs too
 	}
 	k := tick{tick: at, at: t.Now, outcome: outcome, job: answer.Job}
 	switch {
@@ -165,7 +167,8 @@ func (t Tx) makeJob(s *schedule, a *agenda, at int64, id record.JobID, outcome O
 	return answer
 }
 
-// cancelOld cancels the running jobs of a schedule, oldest tick first, and reports whether that were all.
+// cancelOld implements CANCEL_OLD before VersionSettled. It cancels the running jobs of a schedule,
+// oldest first, and reports whether none is left.
 func (t Tx) cancelOld(s *schedule, a *agenda) bool {
 	prefix := keyRunning(a.id, record.JobID{})[:17]
 	var old []record.JobID
@@ -201,14 +204,14 @@ func (t Tx) missedTicks(a *agenda, newest int64, n uint64) {
 	t.Counters().TicksMissed += n
 }
 
-// remember keeps a tick among the last ten.
+// addRecent adds a run to the schedule's history of the last ten.
 func (a *agenda) remember(k tick) {
 	a.recent = append([]tick{k}, a.recent[:min(len(a.recent), recentTicks-1)]...)
 	a.dirty = true
 }
 
-// FireRelease makes the job of the tick that waited for the running ones. If others have begun meanwhile,
-// by a trigger, it waits for those too.
+// FireRelease starts the waiting run. If another job of the schedule has started in the meantime,
+// for example by a trigger, the run waits for that one too.
 func (t Tx) FireRelease(id ScheduleID) {
 	a := t.agenda(id)
 	a.release, a.dirty = 0, true
@@ -227,7 +230,7 @@ func (t Tx) FireRelease(id ScheduleID) {
 	t.continueCatchUp(s, a, at)
 }
 
-// JobRuns notes a job of a schedule that begins, or begins again.
+// JobRuns counts a job of a schedule as running, when it is created or retried.
 func (t Tx) JobRuns(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 {
@@ -240,8 +243,8 @@ func (t Tx) JobRuns(j *kernel.Job) {
 	}
 }
 
-// jobOver stops counting a job as running. A scheduled run that waited for it starts by a timer,
-// because this entry is in the middle of ending a job.
+// jobOver stops counting a job as running. A run that waited for it is started by a timer, because
+// the caller is in the middle of ending a job.
 func (t Tx) jobOver(j *kernel.Job) {
 	id := j.Opts.GetScheduleId()
 	if len(id) != 16 {
@@ -258,7 +261,7 @@ func (t Tx) jobOver(j *kernel.Job) {
 	t.releaseWaiting(a)
 }
 
-// releaseWaiting lets the run that waits for the schedule's jobs start once none is left.
+// releaseWaiting sets the timer that starts the waiting run, if no job is running.
 func (t Tx) releaseWaiting(a *agenda) {
 	if a.running == 0 && a.waiting != 0 && a.release == 0 {
 		a.release = t.Now
@@ -266,7 +269,7 @@ func (t Tx) releaseWaiting(a *agenda) {
 	}
 }
 
-// dropWaiting gives up the tick that waits for the running jobs.
+// dropWaiting skips the waiting run, if there is one.
 func (t Tx) dropWaiting(a *agenda) {
 	if a.waiting == 0 {
 		return

@@ -6,12 +6,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TriggerSchedule makes a job of a schedule at once. It asks neither for the times nor for a pause nor for
-// the overlap policy: a person wants it. The job counts as one of the schedule's, so that a tick under SKIP
-// is left out while it runs. Proposed for Client.TriggerSchedule.
+// TriggerSchedule starts a job of a schedule immediately, for Client.TriggerSchedule. It ignores
+// the schedule's times, pause and overlap policy. The job counts as one of the schedule's, so the
+// overlap policy applies to later runs while it is running. Repeating the command with the same job
+// ID returns Existing and changes nothing.
 //
-// Refusals: NOT_FOUND, INVALID, CONFLICT (the id is another job's), and what SubmitJob refuses.
-// Again: the same job id answers Existing and changes nothing.
+// Refusals: NOT_FOUND, INVALID, CONFLICT (the ID belongs to an unrelated job), and those of
+// SubmitJob.
 func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) kernel.Answer {
 	s := t.schedule(c.Namespace, c.Name)
 	if s == nil {

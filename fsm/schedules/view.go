@@ -11,30 +11,30 @@ import (
 
 // ScheduleView is a schedule as users see it.
 type ScheduleView struct {
-	Set                  *fsmpb.SetSchedule // what the user has said; Paused is as it is now
+	Set                  *fsmpb.SetSchedule // the definition, with the current value of Paused
 	Workflow             string
 	CreatedMS, UpdatedMS int64
-	Note                 string // why it is paused, or what is wrong with its times
-	NextTickMS           int64  // 0: paused, or no tick is left
-	NextDueMS            int64  // NextTickMS with its jitter
-	LastTickMS           int64  // 0: none was decided on yet
-	WaitingTickMS        int64  // QUEUE_ONE: the tick that waits for the running jobs
+	Note                 string // why it is paused, or a problem with its cron expression
+	NextTickMS           int64  // 0 if it is paused or has no more runs
+	NextDueMS            int64  // NextTickMS plus jitter
+	LastTickMS           int64  // 0 if no run has been handled yet
+	WaitingTickMS        int64  // the run that waits for the running jobs; 0 if none
 	Running              uint64 // jobs that have not ended
 	Fired, Skipped       uint64
 	Missed, Refused      uint64
 	Recent               []TickView  // newest first, at most ten
-	Holding              *HoldingJob // nil: the next tick makes its job
-	ZoneRelease          string      // of the database that the rules of its zone are from; "" = not known, or about to change
+	Holding              *HoldingJob // the job that blocks the next run; nil if none
+	ZoneRelease          string      // tz database release of its zone rules; "" if unknown or about to change
 }
 
-// TickView is a tick that was decided on, or, in a preview, one that will be.
+// TickView is a past run of a schedule, or a future one in a preview.
 type TickView struct {
 	TickMS  int64
-	DueMS   int64 // preview: with its jitter
-	AtMS    int64 // when it was decided on
+	DueMS   int64 // in a preview: TickMS plus jitter
+	AtMS    int64 // when the run was handled
 	Outcome Outcome
-	Job     record.JobID // zero: none was made
-	Reason  string       // why it was refused; which job it was left out for; how many more were missed
+	Job     record.JobID // zero if no job was created
+	Reason  string       // why it was rejected or skipped, or how many earlier runs were missed too
 	Local   time.Time
 }
 
@@ -47,8 +47,8 @@ func (v View) Schedule(namespace, name string) (s *ScheduleView, err error) {
 	return s, nil
 }
 
-// Schedules lists the schedules of a namespace by name, from after the given one on ("": from the start),
-// at most limit of them. next is where the following page begins, "" when this is the last one.
+// Schedules returns up to limit schedules of a namespace, sorted by name, starting after the given
+// name ("" for the first page). The name next starts the following page, and is "" on the last one.
 func (v View) Schedules(namespace, after string, limit int) (all []*ScheduleView, next string, err error) {
 	defer record.Catch(&err)
 	low := keySchedule(namespace, after)
@@ -103,7 +103,7 @@ func (v View) schedule(namespace, name string) *ScheduleView {
 	return view
 }
 
-// PreviewSchedule lists the first n ticks of a schedule after a time, or ErrNotFound.
+// PreviewSchedule returns the first n runs of a stored schedule after a time, or ErrNotFound.
 func (v View) PreviewSchedule(namespace, name string, afterMS int64, n int) (ticks []TickView, err error) {
 	defer record.Catch(&err)
 	s := v.storedSchedule(namespace, name)
@@ -119,8 +119,8 @@ func (v View) PreviewSchedule(namespace, name string, afterMS int64, n int) (tic
 	return ticks, nil
 }
 
-// PreviewSchedule lists the first n ticks after a time of a schedule that is not stored. The error is a
-// *Refusal that says what is wrong with its times; its job is not looked at.
+// PreviewSchedule returns the first n runs after a time for a schedule that is not stored. It
+// validates the times but not the job. The error is a *kernel.Refusal.
 func PreviewSchedule(c *fsmpb.SetSchedule, afterMS int64, n int) ([]TickView, error) {
 	s, r := newSchedule(c)
 	if r != nil {

@@ -11,24 +11,27 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Countries change their clocks, often with a notice of weeks. So the rules of the zones that schedules have are records of
-// their own, which a leader with a newer release of the database replaces by a command. Schedules keep a copy of what they go
-// by, and take the new rules one after another, under the budget of an entry: until then a schedule ticks by its old ones,
-// and each of its ticks comes from one set of rules.
+// Countries change their time zone rules, often at a few weeks' notice. So the cluster stores the
+// rules of each zone in use as a separate record, and a leader with a newer tz database replaces
+// them by a command. Each schedule has its own copy, and a timer updates the copies one by one
+// within the entry's budget. Until then a schedule follows its old rules, so every run is computed
+// from one consistent set of rules.
 
-// VersionZones is the version that SetZones may be proposed from, and SetSchedule.zone_release.
+// VersionZones is the cluster version from which SetZones and SetSchedule.zone_release may be
+// proposed.
 const VersionZones = kernel.VersionZones
 
 const (
-	// zonesMax bounds the zones of a command. The database has 600.
+	// zonesMax limits the number of zones in one command. The tz database has about 600.
 	zonesMax = 1000
-	// takeCost is what it takes a schedule to find its next tick by other rules.
+	// updateCost is the share of the entry's budget that switching one schedule to new rules costs.
 	takeCost = 50
-	// pastMax bounds the ticks that are looked at when new rules put some into the past.
+	// pastMax limits how many past runs are examined when new rules move runs into the past.
 	pastMax = 100
 )
 
-// zoneRules are those of a zone, as the log has them.
+// zoneRules holds the replicated rules of one time zone, and the tz database release that they are
+// from.
 type zoneRules struct {
 	release string
 	data    []byte
@@ -48,7 +51,7 @@ func decodeZone(b []byte) *zoneRules {
 	return z
 }
 
-// zone finds the rules of a zone that the log has, nil when it has none. The result is not to be changed.
+// zone returns the replicated rules of a time zone, or nil if there are none.
 func (t Tx) zone(name string) *zoneRules {
 	if b := t.Get(keyZone(name)); b != nil {
 		return decodeZone(bytes.Clone(b))
@@ -56,11 +59,11 @@ func (t Tx) zone(name string) *zoneRules {
 	return nil
 }
 
-// SetZones takes newer rules of time zones, and has the stored schedules follow. Proposed by a leader whose database is newer
-// than what the log has.
+// SetZones stores newer time zone rules and starts a scan that updates the schedules. The leader
+// proposes it when its tz database is newer than the replicated rules. Repeating the command
+// repeats the scan.
 //
 // Refusals: INVALID.
-// Again: looks at the schedules again.
 func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
 	if !t.Since(kernel.VersionZones) || len(c.Zones) > zonesMax {
 		return kernel.No(kernel.CodeInvalid, "at most %d time zones can be set, and only from cluster version %d", zonesMax, kernel.VersionZones)
@@ -76,7 +79,7 @@ func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
 		if old == nil || old.release < z.Release {
 			t.Set(keyZone(z.Name), (&zoneRules{z.Release, z.Data}).encode())
 		}
-		news = news || old == nil || old.release <= z.Release // the same: there are schedules of before version 2
+		news = news || old == nil || old.release <= z.Release // equal too: schedules from before version 2 may be stale
 	}
 	if news {
 		t.SetTimer(t.Now, record.DutyZones, record.TaskRef{})
@@ -84,8 +87,9 @@ func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
 	return kernel.Answer{}
 }
 
-// rulesFor gives a schedule that is being set the rules that the log has. One that is there keeps its own: it takes others by FireZones,
-// and its ticks must not begin anew for it.
+// chooseRules gives a schedule that is being set the replicated rules of its zone, or stores the
+// schedule's rules if there are none. An existing schedule keeps its own rules until FireZones
+// updates them, because a change here would restart its sequence of runs.
 func (t Tx) rulesFor(s, old *schedule, release string) {
 	if s.zone == "" || !t.Since(kernel.VersionZones) {
 		return
@@ -102,7 +106,8 @@ func (t Tx) rulesFor(s, old *schedule, release string) {
 	}
 }
 
-// FireZones has the next schedules in the order of their ids take the rules that the log has for their zones; alone: this one.
+// FireZones updates the zone rules of the next schedules whose IDs follow id. If alone is set, it
+// updates only the schedule id itself.
 func (t Tx) FireZones(id ScheduleID, alone bool) {
 	if alone {
 		t.takeRules(id)
@@ -121,7 +126,7 @@ func (t Tx) FireZones(id ScheduleID, alone bool) {
 	}
 }
 
-// takeRules has a schedule take the rules that the log has for its zone.
+// updateRules switches a schedule to the replicated rules of its zone.
 func (t Tx) takeRules(id ScheduleID) {
 	t.Spend(2 * kernel.KeyCost)
 	a := t.agenda(id)
@@ -140,16 +145,16 @@ func (t Tx) takeRules(id ScheduleID) {
 	}
 	t.Spend(takeCost)
 	s := t.schedule(a.namespace, a.name)
-	if a.next != 0 && a.next <= t.Wall { // it waits for its jitter, or for its turn: first comes what is due
+	if a.next != 0 && a.next <= t.Wall { // a run is due but delayed: let it fire first, then try again
 		due := a.due
 		t.disarm(a)
-		t.armAt(s, a, due) // its timer may be of before version 2, and go by a clock that is hours behind
+		t.armAt(s, a, due) // a timer from before version 2 uses elapsed time, which may be hours behind
 		t.SetWallTimer(due+1, record.DutyZones, record.TaskRef{Job: record.JobID(id), Step: 1})
 		return
 	}
 	next := *s
 	next.zoneData = z.data
-	record.Must(next.derive()) // SetZones has read them
+	record.Must(next.derive()) // SetZones has validated the rules
 	t.Set(keySchedule(s.namespace, s.name), next.encode())
 	t.cache(&next)
 	a.takeRules(s, &next, t.Clock().Shown(s.createdMS))
@@ -159,9 +164,10 @@ func (t Tx) takeRules(id ScheduleID) {
 	t.arm(&next, a)
 }
 
-// takeRules moves the last tick to where it is by the new rules, so that none comes twice and none is lost. What it stood for is a time
-// that its clock showed: when by the new rules that time is still to come, the ticks go on after it. When it is long past, others may have
-// passed with it that nobody has fired. As of all that were missed at once, the newest is.
+// rebase moves the schedule's position from the rules of old to those of s, so that no run fires
+// twice and none is lost. The last run stands for a local time. If that time is later under the new
+// rules, the schedule continues after it. If it is earlier, the new rules may have runs in between
+// that never fired. These are treated like any missed runs: only the newest fires.
 func (a *agenda) takeRules(old, s *schedule, createdMS int64) {
 	a.until, a.dirty = 0, true
 	spec, ok := s.ticks.(*cron.Spec)
@@ -178,7 +184,7 @@ func (a *agenda) takeRules(old, s *schedule, createdMS int64) {
 	}
 	at := s.before(a.last + 1)
 	for n := 0; n < pastMax && at > max(moved, a.since, createdMS); n++ {
-		if old.before(at+1) != at { // no tick by the old rules
+		if old.before(at+1) != at { // not a run under the old rules
 			a.addPass(pass{at + 1, a.last})
 			a.last = at - 1
 			a.since = min(a.since, a.last)
@@ -188,7 +194,7 @@ func (a *agenda) takeRules(old, s *schedule, createdMS int64) {
 	}
 }
 
-// storedZone reads the zone of a schedule's record, and no more.
+// storedZone decodes only the time zone of a schedule's record.
 func storedZone(b []byte) (name string, data []byte) {
 	d := record.NewDecoder("schedule", b)
 	d.Raw(len(ScheduleID{}))
@@ -199,7 +205,7 @@ func storedZone(b []byte) (name string, data []byte) {
 	return d.Str(), d.Bytes()
 }
 
-// ZoneRules are the rules of a time zone that the log has; ErrNotFound: it has none.
+// ZoneRules returns the replicated rules of a time zone, or ErrNotFound.
 func (v View) ZoneRules(name string) (release string, data []byte, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(keyZone(name))
@@ -210,7 +216,7 @@ func (v View) ZoneRules(name string) (release string, data []byte, err error) {
 	return z.release, z.data, nil
 }
 
-// ZoneReleases are the releases of the rules that the log has, by zone.
+// ZoneReleases returns the tz database release of the replicated rules of each zone.
 func (v View) ZoneReleases() (all map[string]string, err error) {
 	defer record.Catch(&err)
 	all = map[string]string{}
@@ -221,8 +227,9 @@ func (v View) ZoneReleases() (all map[string]string, err error) {
 	return all, nil
 }
 
-// StaleZones adds to stale the zones of which the log has no rules, or others than a schedule goes by. It looks at up to n schedules, from
-// the one that from stands for on (nil: the first), and returns where to go on, nil after the last.
+// StaleZones scans up to n schedules, starting at key from (nil for the first). It adds a
+// schedule's zone to stale if the zone has no replicated rules, or if they differ from the
+// schedule's copy. It returns the key at which to continue, or nil at the end.
 func (v View) StaleZones(from []byte, n int, stale map[string]bool) (next []byte, err error) {
 	defer record.Catch(&err)
 	if from == nil {

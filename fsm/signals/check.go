@@ -8,11 +8,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// expected is what the jobs imply about the records of signals.
+// expected collects the signal records that should exist, given the jobs.
 type expected struct {
-	waits    map[string]bool       // keys of waiting steps, by subject
-	buffered uint64                // signals in inboxes
-	due      map[record.JobID]bool // jobs and subjects whose delivery was left to a timer
+	waits    map[string]bool       // keys of the steps that wait for a subject
+	buffered uint64                // number of signals in inboxes
+	due      map[record.JobID]bool // jobs and subjects that have a delivery timer
 }
 
 func (c Checker) expected() *expected {
@@ -30,8 +30,8 @@ func (c Checker) expected() *expected {
 	return e
 }
 
-// CheckJob verifies a job's inbox, notes the subjects that its steps wait for, and looks for signals
-// that should have been delivered.
+// CheckJob verifies a job's inbox, records the subjects that its steps wait for, and reports
+// signals that should already have been delivered.
 func (c Checker) CheckJob(j *kernel.Job) {
 	if !j.Plan.Graph.Listens() {
 		return
@@ -59,7 +59,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 		if subject := c.ScalarOfInput(j, ref.Step, sp.Opts.Subject); subject != "" {
 			h := subjectOf(j.Namespace, sp.Step.Task, subject)
 			if key := keyWaits(h, s.Seq); listens(j, ref.Step) || c.M.Stored().Get(key) != nil {
-				e.waits[string(key)] = true // a closed guard is dropped when it is next found
+				e.waits[string(key)] = true // a step that lost its select stays until firstWaiter drops it
 			}
 			if overdue && !e.due[record.JobID(h)] && c.describe(prefixLetters(h)).count > 0 {
 				c.Bad("step %s waits for a signal that is there for its subject", ref)
@@ -68,7 +68,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	}
 }
 
-// checkInbox returns the names of a job's buffered signals.
+// checkInbox verifies a job's inbox and returns the names of its buffered signals.
 func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
 	names := make(map[string]bool)
 	low := record.KeyData(j.ID, record.PartSignal)
@@ -96,7 +96,7 @@ func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
 	return names
 }
 
-// describe counts the records under a prefix.
+// scanFifo computes the fifo that describes the records under a prefix.
 func (c Checker) describe(prefix []byte) (q fifo) {
 	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool { q.note(seqOf(k)); return true })
 	return q

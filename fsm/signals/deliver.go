@@ -11,16 +11,18 @@ import (
 )
 
 // Every signal goes through a buffer, and one rule empties the buffers: the oldest signal that a
-// listening step can take is delivered first. A step that begins to wait takes nothing by itself,
-// because the other cases of its select, which begin in the same operation, may have older signals.
+// listening step can receive is delivered first. A step that starts to wait does not take a signal
+// at once, because the other cases of its select start in the same operation and may have older
+// signals.
 
-// listens reports whether a step would take a signal now.
+// listens reports whether a step is waiting for a signal and can receive one now.
 func listens(j *kernel.Job, i uint32) bool {
 	return j.Steps[i].State == record.TaskWaiting && j.Plan.Steps[i].Step.Kind == dag.StepSignal &&
 		!j.GuardClosed(j.Plan.Graph, i)
 }
 
-// StepWaits is called when a signal wait begins.
+// StepWaits registers a step that starts to wait for a signal, and schedules a delivery if one is
+// buffered.
 func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 	if !t.Since(kernel.VersionSignalBuffers) {
 		t.stepWaitsV4(j, i)
@@ -41,7 +43,7 @@ func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 	}
 }
 
-// WaitOver is called when a step stops waiting.
+// WaitOver unregisters a step that stops waiting for a signal.
 func (t Tx) WaitOver(j *kernel.Job, i uint32) {
 	if t.Since(kernel.VersionSignalBuffers) {
 		t.unlisten(j, i)
@@ -67,14 +69,15 @@ func (t Tx) deliverBuffered(j *kernel.Job) {
 	}
 }
 
-// match pairs a listening step with the oldest signal that it can take.
+// match pairs a listening step with the oldest signal that it can receive.
 type match struct {
 	step    uint32
 	seq     uint64
-	subject record.KeyHash // zero: the signal is in the job's inbox
+	subject record.KeyHash // zero if the signal is in the job's inbox
 }
 
-// oldestMatch finds the next delivery. Of several steps, the one that has waited longest gets it.
+// oldestMatch finds the next delivery. If several steps can receive the signal, the one that has
+// waited longest gets it.
 func (t Tx) oldestMatch(j *kernel.Job, in *inbox) (best match, ok bool) {
 	consider := func(m match) {
 		older := !ok || m.seq < best.seq || m.seq == best.seq && j.Steps[m.step].Seq < j.Steps[best.step].Seq
@@ -100,8 +103,8 @@ func (t Tx) oldestMatch(j *kernel.Job, in *inbox) (best match, ok bool) {
 	return best, ok
 }
 
-// rivalDeferred reports whether a wait in a race is ready, but was left to the next entry because
-// this one's budget is spent. It may have the oldest signal.
+// rivalDeferred reports whether a signal step in a race is ready to start, but was deferred to the
+// next entry because the budget was spent. The oldest signal may be for that step.
 func rivalDeferred(j *kernel.Job) bool {
 	for n := range j.Steps {
 		s, step := &j.Steps[n], j.Plan.Steps[n].Step
@@ -113,8 +116,8 @@ func rivalDeferred(j *kernel.Job) bool {
 	return false
 }
 
-// deliverOldest makes one delivery and reports whether it did. Unless urgent, it waits for a
-// deferred rival.
+// deliverOldest delivers one signal to a job and reports whether it did. Unless urgent is set, it
+// postpones the delivery while rivalDeferred holds.
 func (t Tx) deliverOldest(j *kernel.Job, urgent bool) bool {
 	if j.State.Ended() {
 		return false
@@ -142,13 +145,14 @@ func (t Tx) deliverOldest(j *kernel.Job, urgent bool) bool {
 	return true
 }
 
-// endWait gives a waiting step its result.
+// endWait completes a waiting step with the result doc.
 func (t Tx) endWait(j *kernel.Job, i uint32, doc []byte) {
 	t.WaitOver(j, i)
 	t.Arrived(j, i, doc)
 }
 
-// FireLate ends a wait that has timed out. Invariant: the timer exists only while the step waits.
+// FireLate handles the timeout of a signal wait. Invariant: the timer exists only while the step
+// waits.
 func (t Tx) FireLate(ref record.TaskRef) {
 	j, i := t.Job(ref.Job), ref.Step
 	sp := &j.Plan.Steps[i]
@@ -157,7 +161,8 @@ func (t Tx) FireLate(ref record.TaskRef) {
 		return
 	}
 	if t.Since(kernel.VersionSignalBuffers) {
-		// A signal that arrived in time may be waiting for an entry with budget to spare.
+		// A signal that arrived in time may still be buffered because earlier entries ran out of
+		// budget.
 		for listens(j, i) && t.deliverOldest(j, true) {
 		}
 		if !listens(j, i) {

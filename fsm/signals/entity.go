@@ -11,10 +11,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// An entity is a job with a unique key whose senders submit it along with their signals. A signal
-// that arrives just after its end starts the key's next job, so one that arrives just before, and
-// is left over, does the same. Other jobs never get a successor: a second "approve" must not run an
-// order twice.
+// An entity is a job with a unique key that is started by signal-with-start: each signal carries
+// the job's submission. A signal that arrives just after the job ends starts the next job for the
+// key. For consistency, a signal that arrived just before the end and was not consumed does the
+// same. Other jobs never get a successor, because a second "approve" must not run an order twice.
 
 // keepSubmission stores the submission from which an entity's next job would start.
 func (t Tx) keepSubmission(j *kernel.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions) {
@@ -23,7 +23,7 @@ func (t Tx) keepSubmission(j *kernel.Job, c *fsmpb.SubmitJob, opts *fsmpb.JobOpt
 		return
 	}
 	opts = proto.CloneOf(opts)
-	opts.Batch = nil // it may have completed by then
+	opts.Batch = nil // the batch may have finished by then
 	kept := &fsmpb.SubmitJob{Input: &fsmpb.Value{Inline: input}, NotBeforeMs: c.NotBeforeMs, RetainMs: c.RetainMs, Options: marshal(opts)}
 	if t.M.GraphHash(c.Graph) != j.Graph {
 		kept.Graph = c.Graph
@@ -41,7 +41,8 @@ func marshal(m proto.Message) []byte {
 	return b
 }
 
-// JobEnded drops a job's links. Its buffered signals stay, unless an entity's next job takes them.
+// JobEnded deletes a job's approval links. Its buffered signals stay, unless it is an entity and
+// its next job inherits them.
 func (t Tx) JobEnded(j *kernel.Job) {
 	if !j.Plan.Graph.Listens() {
 		return
@@ -53,8 +54,8 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	t.dropAll(j, record.PartLink)
 	consumed := j.State == record.JobSuccess && t.putBackInterrupted(j)
 	in := t.inbox(j)
-	// A job that consumed no signal, and got none beyond those it started with, would only be
-	// followed by one that does the same.
+	// Start no successor if the job consumed no signal and received none beyond those it started
+	// with: the successor would do the same, forever.
 	if n := in.count(); j.State == record.JobSuccess && j.Opts.Unique != nil && n > 0 && (consumed || n != in.inherited) {
 		t.startNext(j, in)
 	}
@@ -73,8 +74,8 @@ func (t Tx) dropAll(j *kernel.Job, parts ...byte) {
 	t.Spend(kernel.KeyCost * len(keys))
 }
 
-// startNext submits an entity's next job and hands it the inbox. If the submission is rejected, the
-// signals stay with the job that has ended, where its status shows them.
+// startNext submits an entity's next job and moves the buffered signals to it. If the submission is
+// rejected, the signals stay with the ended job, whose status shows them.
 func (t Tx) startNext(j *kernel.Job, in *inbox) {
 	b := t.Get(keySubmission(j.ID))
 	if b == nil {
@@ -92,7 +93,7 @@ func (t Tx) startNext(j *kernel.Job, in *inbox) {
 	if a.Refusal != nil {
 		return
 	}
-	next := t.Job(a.Job) // an existing job, if the key's period ran out and another one took it
+	next := t.Job(a.Job) // may be an existing job, if the key expired and another job took it
 	if next == nil || next.State.Ended() || !next.Plan.Graph.Listens() {
 		return
 	}
@@ -100,7 +101,7 @@ func (t Tx) startNext(j *kernel.Job, in *inbox) {
 	t.moveSignals(in, heir)
 	heir.inherited = 0
 	if !a.Existing {
-		kept.Graph = nil // it is the new job's own
+		kept.Graph = nil // the new job stores the graph itself
 		t.Set(keySubmission(next.ID), marshal(kept))
 		t.Spend(len(b) / kernel.WritePerCost)
 		heir.inherited = heir.count()
@@ -112,7 +113,8 @@ func (t Tx) startNext(j *kernel.Job, in *inbox) {
 	t.SetPromptTimer(record.DutySignals, record.TaskRef{Job: next.ID})
 }
 
-// chain returns the first job, and its creation time, of those that handed their signals on to j.
+// chain returns the ID and creation time of the first job in the chain of jobs whose signals j has
+// inherited. That is j itself if it inherited none.
 func (in *inbox) chain(j *kernel.Job) (origin record.JobID, sinceMS int64) {
 	if in.origin.IsZero() {
 		return j.ID, j.CreatedMS

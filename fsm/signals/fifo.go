@@ -7,11 +7,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// fifo describes the records whose keys are a common prefix and a sequence number.
+// fifo describes a queue of records whose keys are a common prefix followed by a sequence number.
 //
 // A scan from the start of the prefix would step over the tombstone of every record that was ever
-// taken, which makes a busy job or subject quadratic. The fifo knows its first record and its
-// length, so each tombstone is passed once.
+// removed, which takes quadratic time for a busy job or subject. The fifo stores its first record
+// and its length, so each tombstone is passed only once.
 type fifo struct {
 	first uint64 // sequence number of the oldest record; 0 when empty
 	count uint64
@@ -24,7 +24,7 @@ func (q *fifo) encode(e *record.Encoder) {
 
 func decodeFifo(d *record.Decoder) fifo { return fifo{first: d.Uint(), count: d.Uint()} }
 
-// note counts a record that is stored already.
+// note counts a record that is already stored.
 func (q *fifo) note(seq uint64) {
 	if q.count == 0 || seq < q.first {
 		q.first = seq
@@ -36,7 +36,7 @@ func keyAt(prefix []byte, seq uint64) []byte {
 	return record.BigEndian.AppendUint64(bytes.Clone(prefix), seq)
 }
 
-// push inserts a record at the place of its sequence number.
+// push stores a record. Its sequence number determines its position in the queue.
 func (t Tx) push(q *fifo, prefix []byte, seq uint64, value []byte) {
 	t.Set(keyAt(prefix, seq), value)
 	t.Spend(kernel.KeyCost + len(value)/kernel.WritePerCost)

@@ -9,11 +9,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// maxHintJobs is how many descendants childHint looks at.
+// maxHintJobs limits how many descendants childHint examines.
 const maxHintJobs = 32
 
-// childHint completes the rejection of a signal that was probably meant for one of the job's
-// running child jobs. It returns "" when it finds none.
+// childHint returns a hint to append to a rejection, if the signal was probably meant for one of
+// the job's running descendants. Otherwise it returns "".
 func (t Tx) childHint(j *kernel.Job, name string) string {
 	if !t.Since(kernel.VersionSignalBuffers) {
 		return ""
@@ -61,7 +61,7 @@ func (t Tx) childOf(parent *kernel.Job, i uint32) *kernel.Job {
 	return child
 }
 
-// hasWait reports whether a graph has a step that waits for a signal.
+// hasWait reports whether a graph has a step that waits for the named signal.
 func hasWait(g *dag.Graph, name string) bool {
 	for i := range g.Steps {
 		if g.Steps[i].Kind == dag.StepSignal && g.Steps[i].Task == name {

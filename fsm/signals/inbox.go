@@ -8,20 +8,21 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// inbox lists the signals that were sent to a job and that no step has taken. It stays with the job
-// until that is purged, so that a retry finds them.
+// inbox lists the signals that were sent to a job and that no step has received. It is kept until
+// the job is purged, so that a retry finds them.
 //
-// The signals lie outside the job's own keys, in one queue per name. An entity's next job inherits
-// a queue by its id, without copying the signals.
+// The signals are stored outside the job's key range, in one queue per signal name. So an entity's
+// next job can inherit a queue by its ID, without copying the signals.
 type inbox struct {
-	queues []queue // none is empty
-	// inherited is how many signals the job started with, until another one arrives; then 0.
+	queues []queue // never contains an empty queue
+	// inherited is the number of signals that the job started with. It becomes 0 when another one
+	// arrives.
 	inherited uint64
-	// origin is the first job of the chain that handed its signals on to this one, and originMS
-	// its creation time. Zero: this job inherited nothing.
+	// origin is the first job in the chain of jobs whose signals this one has inherited, and
+	// originMS is its creation time. Both are zero if this job inherited nothing.
 	origin   record.JobID
 	originMS int64
-	next     record.JobID // the job that inherited this one's signals; zero: none
+	next     record.JobID // the job that inherited this job's signals; zero if none
 }
 
 // queue holds the buffered signals of one name.
@@ -77,8 +78,9 @@ func (in *inbox) count() (n uint64) {
 	return n
 }
 
-// inbox reads a job's inbox. On first use it moves in the signals that were buffered before
-// VersionSignalBuffers. The result is a copy: save it before anything else can change the job.
+// inbox reads a job's inbox. On first use it migrates the signals that were buffered before
+// VersionSignalBuffers. The result is a copy: a caller that changes it must call saveInbox before
+// anything else can change the job.
 func (t Tx) inbox(j *kernel.Job) *inbox {
 	t.Spend(kernel.KeyCost)
 	if b := t.Get(keyInbox(j.ID)); b != nil {
@@ -102,7 +104,7 @@ func (t Tx) saveInbox(j *kernel.Job, in *inbox) {
 	t.Saw(j)
 }
 
-// buffer adds an encoded signal to an inbox, at the place of its arrival.
+// buffer adds an encoded signal to an inbox, ordered by its arrival number seq.
 func (t Tx) buffer(in *inbox, name string, seq uint64, signal []byte) {
 	if in.find(name) == nil {
 		in.queues = append(in.queues, queue{name: name, id: t.NextSeq()})
@@ -111,10 +113,11 @@ func (t Tx) buffer(in *inbox, name string, seq uint64, signal []byte) {
 	t.push(&q.fifo, q.prefix(), seq, signal)
 }
 
-// maxPointDeletes is up to how many signals of a purged job's queue are deleted one by one.
+// maxPointDeletes is the longest queue whose signals are deleted one by one when its job is purged.
+// A longer queue is deleted by prefix.
 const maxPointDeletes = 16
 
-// JobPurged deletes what is kept about a job's signals.
+// JobPurged deletes a job's buffered signals, stored submission and receipts.
 func (t Tx) JobPurged(j *kernel.Job) {
 	if !j.Plan.Graph.Listens() || !t.Since(kernel.VersionSignalBuffers) {
 		return

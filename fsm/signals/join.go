@@ -1,24 +1,38 @@
-// Package signals brings messages from outside to steps that wait for them. Begin with SendSignal.
+// Package signals delivers messages from outside the cluster to the steps that wait for them.
+//
+// Tx.SendSignal addresses a signal in one of three ways:
+//
+//   - To a job, by ID or key. The signal goes into the job's inbox (inbox.go).
+//   - To a subject, such as an order number, which a waiting step reads from its input
+//     (subject.go).
+//   - To a job that is submitted together with the signal unless it exists (start.go, entity.go).
+//
+// An approval link (Link) lets a person send a signal without credentials.
+//
+// A signal that arrives early is buffered, and signals are delivered in order of arrival
+// (deliver.go). Each goes to one step. If a retry or a lost race discards that step's work, the
+// signal returns to its buffer (receipt.go). A signal with a key is accepted only once within a
+// week (dedup.go).
 package signals
 
 import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// Tx is the kernel's transaction, with what signals do in it.
+// Tx adds the operations of this package to a kernel transaction.
 type Tx struct{ *kernel.Tx }
 
-// In is t as signals have it.
+// In returns t as this package's Tx.
 func In(t *kernel.Tx) Tx { return Tx{t} }
 
-// View is the kernel's view, with what there is to read of signals.
+// View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
 
-// Of is v as signals have it.
+// Of returns v as this package's View.
 func Of(v *kernel.View) View { return View{v} }
 
-// Checker is the kernel's check, with the invariants of signals.
+// Checker adds the invariants of signals to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 
-// For is c as signals have it.
+// For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }

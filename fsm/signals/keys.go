@@ -2,12 +2,13 @@ package signals
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// subjectOf names what a signal is about, for senders who do not know the job.
+// subjectOf returns the hash that identifies a subject for one signal name in a namespace.
 func subjectOf(namespace, name, subject string) record.KeyHash {
 	return record.KeyHashOf(namespace, name, subject)
 }
 
-// onceOf names a signal by the key that its sender has given it. to is its job or its subject.
+// dedupHash returns the hash that identifies a sender's deduplication key. The target to identifies
+// the signal's job or subject.
 func onceOf(namespace, name, to, key string) record.KeyHash {
 	return record.KeyHashOf(namespace, name, to, "key", key)
 }
@@ -42,7 +43,7 @@ func keyReceipt(ref record.TaskRef) []byte {
 	return record.BigEndian.AppendUint32(append(record.KeyData(ref.Job, record.PartInbox), 'r'), ref.Step)
 }
 
-// keyUnread is a signal that was buffered for a job before VersionSignalBuffers.
+// keyInboxV4 returns the key of a signal that was buffered for a job before VersionSignalBuffers.
 func keyUnread(id record.JobID, seq uint64) []byte {
 	return record.BigEndian.AppendUint64(record.KeyData(id, record.PartSignal), seq)
 }

@@ -8,16 +8,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// letter is a signal that waits for a step to take it.
+// bufferedSignal is a signal that no step has received yet.
 type letter struct {
 	name  string
 	value []byte
 	by    string
 	key   string
-	link  string // token of who has made the link that it came by
-	at    int64  // wall time
-	until int64  // of one for a subject: when it is given up, elapsed time
-	// rendered marks a signal that a step had taken and gave back. value is then that step's result.
+	link  string // if it was sent through an approval link: the link's creator
+	at    int64  // when it was sent, in wall time
+	until int64  // if it is for a subject: when it expires, in elapsed time
+	// rendered marks a signal that a step had received and that was put back. In that case value is
+	// the step's whole result.
 	rendered bool
 }
 
@@ -44,7 +45,8 @@ func decodeLetter(b []byte) *letter {
 	return l
 }
 
-// received is the result of a step that has waited for a signal. encoding/json writes the members in this order, on every replica.
+// received is the JSON result of a step that waited for a signal. Its encoding is the same on every
+// replica, because encoding/json writes fields in declaration order.
 type received struct {
 	Value    json.RawMessage `json:"value,omitempty"`
 	By       string          `json:"by,omitempty"`

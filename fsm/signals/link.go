@@ -13,31 +13,33 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A person who is asked by mail has no token and no program. So a job gives out links: whoever knows the secret in one gives one of its answers,
-// once, in the name of the person that it is for. The state has a sum of the secret alone, so that nobody who reads a backup can answer.
+// An approval link lets a person without a token or a client answer a job, for example from an
+// email. Whoever knows the link's secret can choose one of its answers, once, in the name of the
+// recipient. Only a hash of the secret is stored, so someone who reads a backup cannot answer.
 
 const (
-	// linksMax bounds the links of a job that are not over.
+	// linksMax limits the open links of a job.
 	linksMax = 100
-	// linkAnswersMax and linkBytesMax bound what is on a page.
+	// linkAnswersMax limits a link's answers, questionMax the bytes of its question, and
+	// linkBytesMax the bytes of both together.
 	linkAnswersMax = 20
 	linkBytesMax   = 64 << 10
 	asksMax        = 4000
 )
 
-// Link is a question to one person.
+// Link is an approval link: a question to one person, with the possible answers.
 type Link struct {
 	Signal, Person string
 	Workflow       string
-	By             string // who has made it: a name, or that of a token
-	Asks           string // as text
-	UntilMS        int64  // wall time
+	By             string // who created the link: a given name, or the name of a token
+	Asks           string // the question, as plain text
+	UntilMS        int64  // when the link expires, in wall time
 	Answers        []Offer
-	Chosen         int // number of the answer that was given, from 1; 0: none
+	Chosen         int // number of the chosen answer, from 1; 0 if unanswered
 	ChosenMS       int64
 }
 
-// Offer is an answer that can be given.
+// Offer is one possible answer to a link.
 type Offer struct {
 	Label string
 	value []byte
@@ -71,17 +73,18 @@ func decodeLink(b []byte) *Link {
 	return l
 }
 
-// over reports whether nobody can answer by the link any more.
+// closed reports whether the link has been answered or has expired.
 func (l *Link) over(wallMS int64) bool { return l.Chosen > 0 || wallMS >= l.UntilMS }
 
 func keyLink(id record.JobID, sum []byte) []byte {
 	return append(record.KeyData(id, record.PartLink), sum...)
 }
 
-// CreateLink lets one person answer a job once. Proposed for CreateLink.
+// CreateLink creates an approval link for a job. Repeating the command with the same secret returns
+// Existing and changes nothing.
 //
-// Refusals: INVALID, NOT_FOUND (the job), CONFLICT (it has ended, or no step of it will take the signal), TOO_LARGE.
-// Again: the same secret answers Existing and changes nothing.
+// Refusals: INVALID, NOT_FOUND (the job), CONFLICT (the job has ended, or none of its steps will
+// receive the signal), TOO_LARGE.
 func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
 	if r := t.checkLink(c); r != nil {
 		return kernel.Answer{Refusal: r}
@@ -155,10 +158,12 @@ func (t Tx) checkLink(c *fsmpb.CreateLink) *kernel.Refusal {
 	return nil
 }
 
-// UseLink answers a job by a link, which is used up in the same entry. Proposed by the node that got the answer.
+// UseLink sends the chosen answer of a link as a signal, and closes the link in the same entry. The
+// node that received the answer proposes it. Repeating the same answer returns Existing and changes
+// nothing.
 //
-// Refusals: NOT_FOUND (there is no such link any more), CONFLICT (it is over, or the job needs no answer any more), and those of SendSignal.
-// Again: the same answer answers Existing and changes nothing.
+// Refusals: NOT_FOUND (the link does not exist), CONFLICT (the link is closed, or the job no longer
+// needs an answer), and those of SendSignal.
 func (t Tx) UseLink(c *fsmpb.UseLink) kernel.Answer {
 	id, _ := record.JobIDOf(c.Job)
 	b := t.Get(keyLink(id, c.Sha256))
@@ -177,14 +182,14 @@ func (t Tx) UseLink(c *fsmpb.UseLink) kernel.Answer {
 		return kernel.No(kernel.CodeInvalid, "the link has the answers 1 to %d", len(l.Answers))
 	}
 	a := t.send(&fsmpb.SendSignal{Namespace: j.Namespace, Name: l.Signal, Job: c.Job, Value: l.Answers[c.Answer-1].value, By: l.Person}, l.By, kernel.OfCaller)
-	if a.Refusal == nil && !j.State.Ended() { // of one that has, JobEnded has dropped them all
+	if a.Refusal == nil && !j.State.Ended() { // if the signal ended the job, JobEnded has deleted its links
 		l.Chosen, l.ChosenMS = int(c.Answer), t.Wall
 		t.Set(keyLink(id, c.Sha256), l.encode())
 	}
 	return a
 }
 
-// Link returns the link whose secret has a sum, or ErrNotFound.
+// Link returns the link whose secret has the SHA-256 hash sum, or ErrNotFound.
 func (v View) Link(id record.JobID, sum []byte) (l *Link, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(keyLink(id, sum))

@@ -5,8 +5,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// repeated reports whether a signal key was used in the last week. A use before sinceMS does not
-// count, and is forgotten: it was for a purged job that had the same id.
+// repeated reports whether a deduplication key was used in the last week. A use before sinceMS was
+// for a purged job with the same ID, so it is deleted and does not count.
 func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o once, yes bool) {
 	b := t.Get(keyOnce(h))
 	if key == "" || b == nil {
@@ -21,11 +21,11 @@ func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o once, yes b
 	return o, true
 }
 
-// remember keeps the key of a signal, so that its repetition is known.
+// remember stores a signal's deduplication key, so that a repetition is recognized.
 func (t Tx) remember(key string, h record.KeyHash) { t.rememberIn("", key, h) }
 
-// rememberIn is remember for a key that has to be deleted with its namespace, because it is not tied
-// to the ID of one job.
+// rememberIn is like remember, for a key that is not tied to one job's ID. It records the
+// namespace, so that deleting the namespace deletes the key.
 func (t Tx) rememberIn(namespace, key string, h record.KeyHash) {
 	if key == "" {
 		return
@@ -35,10 +35,10 @@ func (t Tx) rememberIn(namespace, key string, h record.KeyHash) {
 	t.SetTimer(until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
 }
 
-// once is a signal's key that has come.
+// dedupRecord is the record of a deduplication key that has been used.
 type once struct {
 	until int64
-	job   record.JobID // that the signal went to with its submission; zero: it had none
+	job   record.JobID // for signal-with-start: the job that got the signal; otherwise zero
 
 	namespace string // see rememberIn
 }
@@ -68,5 +68,5 @@ func decodeOnce(b []byte) (o once) {
 	return o
 }
 
-// FireKey forgets a key.
+// FireKey deletes an expired deduplication key.
 func (t Tx) FireKey(h record.KeyHash) { t.Del(keyOnce(h)) }

@@ -8,16 +8,16 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// receipt records where the signal that a step took came from, so that it can be put back: when a
-// retry clears the step, or when a race has interrupted the work that the signal started. The
-// signal itself is the step's result.
+// receipt records which buffer a step's signal came from, so that the signal can be put back. That
+// happens when a retry clears the step, or when a race interrupts the work that the signal started.
+// The signal's value is not copied here: it is the step's result.
 //
-// An interrupted signal goes back when the run ends, not when the race is decided. Until then a
+// An interrupted signal is put back when the run ends, not when the race is decided. Until then a
 // retry may run the race again and keep the step, and the signal would be delivered twice.
 type receipt struct {
-	seq      uint64         // the signal's place in the order of arrival
-	subject  record.KeyHash // zero: it came from the job's inbox
-	lostRace uint32         // 1 + the race that interrupted it; 0: none
+	seq      uint64         // the signal's arrival number
+	subject  record.KeyHash // zero if it came from the job's inbox
+	lostRace uint32         // 1 + the step index of the race that interrupted it; 0 if none
 	returned bool
 }
 
@@ -41,7 +41,7 @@ func decodeReceipt(b []byte) *receipt {
 
 func (t Tx) saveReceipt(j *kernel.Job, i uint32, r *receipt) { t.Set(keyReceipt(j.Ref(i)), r.encode()) }
 
-// receiptOf returns the receipt of a wait, or nil when the wait has taken no signal.
+// receiptOf returns the receipt of a signal step, or nil if the step has received no signal.
 func (t Tx) receiptOf(j *kernel.Job, i uint32) *receipt {
 	t.Spend(kernel.KeyCost)
 	if b := t.Get(keyReceipt(j.Ref(i))); b != nil {
@@ -51,8 +51,9 @@ func (t Tx) receiptOf(j *kernel.Job, i uint32) *receipt {
 	if b == nil || isTimeout(t.resultOf(j, i)) {
 		return nil
 	}
-	// Taken before VersionSignalBuffers. The log index of the delivery stands in for the arrival:
-	// it is far below all sequence numbers, which are times in units of 1/4096 ms.
+	// The signal was received before VersionSignalBuffers and has no receipt. Derive its arrival
+	// number from the log index of the delivery. That sorts before all real sequence numbers, which
+	// are times in units of 1/4096 ms.
 	const stepBits = 14
 	return &receipt{seq: kernel.DecodeResult(b).Fence.Index<<stepBits | uint64(i)}
 }
@@ -63,7 +64,8 @@ func (t Tx) resultOf(j *kernel.Job, i uint32) []byte {
 	return doc
 }
 
-// isTimeout reports whether a wait's result is a timeout. That of a signal ends with its time.
+// isTimeout reports whether the result of a signal step is a timeout. A signal's value cannot
+// imitate the suffix, because the result of a signal ends with the field "at".
 func isTimeout(doc []byte) bool { return bytes.HasSuffix(doc, []byte(`"timed_out":true}`)) }
 
 // eachReceipt calls f for the stored receipts of a job.
@@ -83,7 +85,8 @@ func (t Tx) dropReceipts(j *kernel.Job) {
 	t.eachReceipt(j, func(i uint32, _ *receipt) { t.Del(keyReceipt(j.Ref(i))) })
 }
 
-// putBack returns the signal that a step took to its buffer. No limit applies: it was acknowledged.
+// putBack returns a step's signal to its buffer. Buffer limits do not apply, because the sender was
+// already told that the signal was accepted.
 func (t Tx) putBack(j *kernel.Job, i uint32, r *receipt) {
 	if r.returned {
 		return
@@ -100,7 +103,7 @@ func (t Tx) putBack(j *kernel.Job, i uint32, r *receipt) {
 	t.saveInbox(j, in)
 }
 
-// StepCleared is called before a retry removes the result of a stale step.
+// StepCleared puts back the signal of a step whose result a retry is about to delete.
 func (t Tx) StepCleared(j *kernel.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind != dag.StepSignal || !t.Since(kernel.VersionSignalBuffers) {
 		return
@@ -111,8 +114,8 @@ func (t Tx) StepCleared(j *kernel.Job, i uint32) {
 	}
 }
 
-// WaitJudged records whether the decision of a race interrupts the work that a wait's signal
-// started. It replaces the verdict of an earlier decision of the same race.
+// WaitJudged records whether the outcome of a race interrupts the work that the signal of step i
+// started. It overrides what an earlier decision of the same race recorded.
 func (t Tx) WaitJudged(j *kernel.Job, i, race uint32, interrupted bool) {
 	r := t.receiptOf(j, i)
 	switch {
@@ -126,8 +129,8 @@ func (t Tx) WaitJudged(j *kernel.Job, i, race uint32, interrupted bool) {
 	}
 }
 
-// putBackInterrupted is called when a run has succeeded. It reports whether the run has consumed
-// any signal for good.
+// putBackInterrupted puts back the signals whose work a race interrupted, after a run has
+// succeeded. It reports whether the run has permanently consumed any other signal.
 func (t Tx) putBackInterrupted(j *kernel.Job) (consumed bool) {
 	t.eachReceipt(j, func(i uint32, r *receipt) {
 		if r.lostRace == 0 {
@@ -135,7 +138,7 @@ func (t Tx) putBackInterrupted(j *kernel.Job) (consumed bool) {
 			return
 		}
 		t.putBack(j, i, r)
-		t.saveReceipt(j, i, r) // a parent may reopen a child that has succeeded
+		t.saveReceipt(j, i, r) // keep the receipt: a parent may retry a child that has succeeded
 	})
 	return consumed
 }

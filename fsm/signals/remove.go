@@ -5,8 +5,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// DropSubjectIn removes the buffered signals of the subject with hash h if it belongs to the
-// namespace. stored is its index.
+// DropSubjectIn deletes the buffered signals of the subject with hash h, if the subject belongs to
+// the namespace. The argument stored is its encoded index.
 func (t Tx) DropSubjectIn(namespace string, h record.KeyHash, stored []byte) {
 	x := decodeSubjectIndex(stored)
 	if x.namespace != namespace {
@@ -18,7 +18,8 @@ func (t Tx) DropSubjectIn(namespace string, h record.KeyHash, stored []byte) {
 	}
 }
 
-// DropKeyIn removes the stored signal key with hash h if it belongs to the namespace.
+// DropKeyIn deletes the deduplication key with hash h, if it belongs to the namespace. The argument
+// stored is its record.
 func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
 	if o := decodeOnce(stored); o.namespace == namespace {
 		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})

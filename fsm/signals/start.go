@@ -6,11 +6,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A signal may come before the job that it is for: the first change of a cart. So it can bring the submission of that job along, which makes it
-// unless another job has its unique key. The naive way, a submission and then a signal, loses the signal when the sender dies between them, or
-// the job ends.
+// Signal-with-start: a signal may be the first event for its job, such as the first change to a
+// shopping cart. Such a signal carries a submission, which creates the job unless one already holds
+// the unique key. With two separate commands, the signal would be lost if the sender crashed or the
+// job ended between them.
 
-// start sends a signal to the job of a submission.
+// signalWithStart submits the signal's job unless it exists, and sends the signal to it.
 func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Answer {
 	to, opts, r := t.startable(c)
 	if r != nil {
@@ -50,11 +51,13 @@ func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Ans
 		t.Set(keyOnce(h), o.encode())
 	}
 	a.State = j.State
-	a.Existing = a.Existing && from != kernel.OfMessage // whoever sends messages is told whether this one had come before, not whether its job had
+	// for a message, Existing means a duplicate message, not an existing job
+	a.Existing = a.Existing && from != kernel.OfMessage
 	return a
 }
 
-// acceptWithSubmission gives a job a signal that came with a submission. created: that made the job.
+// acceptWithSubmission gives a job a signal that came with a submission. The flag created says
+// whether that submission created the job.
 func (t Tx) acceptWithSubmission(j *kernel.Job, l *letter, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool) *kernel.Refusal {
 	entity := opts.Unique != nil && j.Opts.Unique != nil
 	if r := t.accept(j, l, entity || created); r != nil {
@@ -72,7 +75,8 @@ func (t Tx) acceptWithSubmission(j *kernel.Job, l *letter, c *fsmpb.SubmitJob, o
 	return nil
 }
 
-// startable checks the submission that comes with a signal, and names the job that it is for: by its key, or its id.
+// checkStart validates the submission that comes with a signal. The result to identifies the job
+// for deduplication: by its unique key, its idempotency key, or else its ID.
 func (t Tx) startable(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *kernel.Refusal) {
 	s := c.Start
 	if _, ok := record.JobIDOf(s.Job); !ok || s.Namespace != c.Namespace {

@@ -6,10 +6,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A webhook of a payment provider knows the order and not the job. So a step can wait for a signal with a subject, which it reads from
-// its input: the number of the order. Signals for a subject that nobody waits for yet are kept for a week.
+// A sender may not know the job: a payment provider's webhook knows only the order. So a step can
+// wait for a signal with a subject, such as the order number, which it reads from its input. A
+// signal for a subject that no step waits for is buffered for a week.
 
-// tally is how many signals wait for somebody, and their bytes.
+// usage is the number and total size of the signals that are buffered for all subjects.
 type tally struct{ n, bytes uint64 }
 
 func (a tally) encode() []byte {
@@ -29,13 +30,13 @@ func decodeTally(b []byte) (a tally) {
 	return a
 }
 
-// countLetters adds a signal of the given size to the tally, or with n = -1 removes it.
+// addUsage adds a signal of the given size to the usage, or removes it if n is -1.
 func (t Tx) countLetters(n, size int) {
 	a := decodeTally(t.Get(keyTally()))
 	t.Set(keyTally(), tally{a.n + uint64(n), a.bytes + uint64(n*size)}.encode())
 }
 
-// toSubject gives a signal to the step that has waited longest for its subject, or buffers it.
+// toSubject delivers a signal to the step that has waited longest for its subject, or buffers it.
 func (t Tx) toSubject(c *fsmpb.SendSignal, l *letter) kernel.Answer {
 	if !t.Since(kernel.VersionSignalBuffers) {
 		return t.toSubjectV4(c, l)
@@ -58,7 +59,7 @@ func (t Tx) toSubject(c *fsmpb.SendSignal, l *letter) kernel.Answer {
 	return kernel.Answer{Job: waiter.ID, State: waiter.State}
 }
 
-// FireLetter discards a signal that no step has waited for within a week.
+// FireLetter deletes a signal for a subject that no step has received within a week.
 func (t Tx) FireLetter(h record.KeyHash, seq uint64) {
 	b := t.Get(keyLetter(h, seq))
 	if b == nil {
@@ -74,7 +75,7 @@ func (t Tx) FireLetter(h record.KeyHash, seq uint64) {
 	t.saveSubject(h, x)
 }
 
-// aboutWhat is the subject by which a step waits; "" for none.
+// subjectText returns the subject that a step waits for, or "" if it has none.
 func (t Tx) aboutWhat(j *kernel.Job, i uint32) string {
 	sp := &j.Plan.Steps[i]
 	if sp.Opts.Subject == "" {

@@ -8,8 +8,8 @@ import (
 )
 
 // subjectIndex describes the buffered signals and the waiting steps of one subject. It is stored
-// while there are any. Records from before VersionSignalBuffers have no index until their subject
-// is next used; they all lie below the sequence number that keyIndexedFrom holds.
+// only while there are any. Records from before VersionSignalBuffers have no index until their
+// subject is next used. Their sequence numbers are all below the one stored under keyIndexedFrom.
 type subjectIndex struct {
 	signals, waits fifo
 	namespace      string // set once a signal has been buffered
@@ -35,7 +35,7 @@ func decodeSubjectIndex(b []byte) *subjectIndex {
 	return x
 }
 
-// unindexedBelow is the sequence number below which records may lack an index.
+// unindexedBelow returns the sequence number below which records may lack an index.
 func unindexedBelow(get func(key []byte) []byte) uint64 {
 	if b := get(keyIndexedFrom()); b != nil {
 		return record.DecodeCount("first indexed signal", b)
@@ -43,7 +43,8 @@ func unindexedBelow(get func(key []byte) []byte) uint64 {
 	return math.MaxUint64
 }
 
-// subject reads the index of a subject. The result is a copy, as that of inbox is.
+// subject reads the index of a subject, and builds it for old records if necessary. The result is a
+// copy: a caller that changes it must call saveSubject before anything else uses the subject.
 func (t Tx) subject(h record.KeyHash) *subjectIndex {
 	t.Spend(kernel.KeyCost)
 	if b := t.Get(keySubject(h)); b != nil {
@@ -70,7 +71,7 @@ func (t Tx) saveSubject(h record.KeyHash, x *subjectIndex) {
 	t.Set(keySubject(h), x.encode())
 }
 
-// bufferForSubject keeps a signal for a week, at the place of its arrival.
+// bufferForSubject buffers a signal for up to a week, ordered by its arrival number seq.
 func (t Tx) bufferForSubject(namespace string, h record.KeyHash, seq uint64, l *letter) {
 	l.until = t.Now + keptMS
 	b, x := l.encode(), t.subject(h)
@@ -92,7 +93,7 @@ func (t Tx) popForSubject(h record.KeyHash) (seq uint64, l *letter) {
 	return seq, l
 }
 
-// subjectOfStep names the subject by which a step waits; ok is false when it has none.
+// subjectOfStep returns the hash of the subject that a step waits for, and whether it has one.
 func (t Tx) subjectOfStep(j *kernel.Job, i uint32) (h record.KeyHash, ok bool) {
 	about := t.aboutWhat(j, i)
 	if about == "" {
@@ -115,8 +116,9 @@ func (t Tx) dropWaiter(h record.KeyHash, seq uint64) {
 	t.saveSubject(h, x)
 }
 
-// firstWaiter returns the job whose step has waited longest for a subject, or nil. It drops entries
-// whose step no longer waits: a stored job id is never trusted.
+// firstWaiter returns the job whose step has waited longest for a subject, or nil. It checks each
+// entry against its job, whose ID may have been reused, and drops the entries of steps that no
+// longer wait.
 func (t Tx) firstWaiter(h record.KeyHash) *kernel.Job {
 	for {
 		waits := t.subject(h).waits
@@ -134,7 +136,7 @@ func (t Tx) firstWaiter(h record.KeyHash) *kernel.Job {
 	}
 }
 
-// serveSubject delivers a subject's buffered signals to its waiters, oldest to oldest.
+// serveSubject delivers a subject's buffered signals to its waiting steps, both in FIFO order.
 func (t Tx) serveSubject(h record.KeyHash) {
 	for t.subject(h).signals.count > 0 {
 		j := t.firstWaiter(h)

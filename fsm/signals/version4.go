@@ -8,9 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// What log entries do before VersionSignalBuffers. Old logs are replayed with it: do not change it.
+// This file implements signals as they were before VersionSignalBuffers. Old logs are replayed with
+// it, so its behavior must not change.
 
-// toJobV4 gives a signal to a job: to the step that waits for it, or for the first that will.
+// toJobV4 delivers a signal to the step of a job that waits for it, or buffers it for a later step.
 func (t Tx) toJobV4(j *kernel.Job, l *letter, key string, once record.KeyHash) kernel.Answer {
 	if j.State.Ended() {
 		return kernel.No(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
@@ -36,7 +37,7 @@ func (t Tx) toJobV4(j *kernel.Job, l *letter, key string, once record.KeyHash) k
 	return kernel.Answer{Job: j.ID, State: j.State}
 }
 
-// toSubjectV4 brings a signal to the step that has waited longest for one with this subject.
+// toSubjectV4 delivers a signal to the step that has waited longest for its subject, or buffers it.
 func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *letter) kernel.Answer {
 	once := onceOf(c.Namespace, c.Name, c.Subject, c.Key)
 	if c.Key != "" && t.Get(keyOnce(once)) != nil {
@@ -72,7 +73,8 @@ func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *letter) kernel.Answer {
 	return kernel.Answer{}
 }
 
-// stepWaitsV4 is called when a step begins to wait: it takes the oldest signal that is there for it.
+// stepWaitsV4 gives a step that starts to wait its oldest buffered signal. If there is none, it
+// registers the step under its subject.
 func (t Tx) stepWaitsV4(j *kernel.Job, i uint32) {
 	name := j.Plan.Steps[i].Step.Task
 	low := record.KeyData(j.ID, record.PartSignal)

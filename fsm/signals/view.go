@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/unique"
 )
 
-// Listener is the graph of the job to which a signal would go now, if it names that or a subject; nil: there is none, or nobody knows yet.
+// Listener returns the graph of the job that would receive a signal now. It handles signals that
+// are addressed by job ID or by subject, and returns nil if the job is not known.
 func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, err error) {
 	defer record.Catch(&err)
 	id, ok := record.JobIDOf(c.Job)
@@ -37,8 +38,8 @@ func (v View) Listener(c *fsmpb.SendSignal) (g *dag.Graph, err error) {
 	return v.StoredGraph(kernel.GraphOf(b)), nil
 }
 
-// Buffered returns how many signals a job holds that no step has taken, and the job that inherited
-// its leftovers, if any.
+// Buffered returns the number of a job's buffered signals, and the job that inherited its
+// unconsumed signals, if any.
 func (v View) Buffered(id record.JobID) (n uint64, next record.JobID) {
 	if b := v.Disk.Get(keyInbox(id)); b != nil {
 		in := decodeInbox(b)
@@ -49,7 +50,8 @@ func (v View) Buffered(id record.JobID) (n uint64, next record.JobID) {
 	return n, next
 }
 
-// Holders lists the jobs that a signal for a unique key of a workflow can reach.
+// Holders returns the jobs that hold a unique key of a workflow, in any mode. A signal that is
+// addressed to the key goes to one of them.
 func (v View) Holders(namespace, workflow, key string) (all []record.JobID) {
 	for mode := fsmpb.Unique_UNIQUE; mode <= fsmpb.Unique_KEEP_LATEST; mode++ {
 		h := unique.UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: mode, Key: key})

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CheckJob compares a job's log with its heads.
+// CheckJob compares the chunks of a job's log with the headers of the job and of its tasks.
 func (c Checker) CheckJob(j *kernel.Job) {
 	head := c.M.Stored().Get(record.KeyJobLog(j.ID))
 	if (head != nil) != j.Logged {

@@ -5,8 +5,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RunEnded deletes the log of a run before its job continues as new. Every run uses the same keys,
-// so they are deleted by name: a scan would step over the versions of all earlier runs.
+// RunEnded deletes the log of a run before its job continues as new. Every run reuses the same
+// keys, so a scan would step over the tombstones of all earlier runs. A short log is therefore read
+// key by key.
 func (t Tx) RunEnded(j *kernel.Job) {
 	if !j.Logged {
 		return
@@ -19,7 +20,7 @@ func (t Tx) RunEnded(j *kernel.Job) {
 		t.Del(key)
 		t.Spend(2*kernel.KeyCost + len(chunk)/kernel.ReadPerCost)
 	}
-	if log.Next-log.First > LogChunksMax { // a long log has gaps, where tasks dropped their chunks
+	if log.Next-log.First > LogChunksMax { // a long log may have large gaps, where chunks were evicted
 		t.Scan(record.KeyLogChunks(j.ID), func(key, chunk []byte) bool { drop(key, chunk); return true })
 	} else {
 		for n := log.First; n < log.Next; n++ {

@@ -7,22 +7,21 @@ import (
 )
 
 const (
-	// LogTextMax is the longest line of a task's log, in bytes; what is longer is cut.
+	// LogTextMax is the length, in bytes, to which a log line is truncated.
 	LogTextMax = 4 << 10
-	// LogTaskMax is how many bytes of the log of one task are kept, and LogChunksMax how many pieces.
+	// LogTaskMax and LogChunksMax limit the bytes and the chunks that are kept for one task.
 	LogTaskMax   = 64 << 10
 	LogChunksMax = 256
-	// LogJobMax is how many bytes of the logs of all tasks of a job are kept.
+	// LogJobMax limits the bytes that are kept for all tasks of a job.
 	LogJobMax = 4 << 20
 )
 
-// LogTask keeps lines that running tasks have logged: for each task a ring of 64 KiB, and for a job one
-// of 4 MiB, in which the oldest lines give way. The lines of one command and task are one chunk. Chunks
-// are numbered through the job, so that a reader follows all tasks by one cursor. The logs of a job are
-// kept with it. Proposed for what a worker's tasks write to sdk.Log.
+// LogTask stores the lines that running tasks have logged, and evicts the oldest lines beyond 64
+// KiB per task or 4 MiB per job.
 //
-// Lines of an attempt whose lease is over are dropped and counted; those of a revoked one are taken, for
-// they may say how the task was cut short. It refuses nothing.
+// It never rejects the command. Lines from an attempt whose lease has ended are dropped and
+// counted. Lines from a revoked attempt are accepted, because they may show how the task was
+// interrupted.
 func (t Tx) LogTask(c *fsmpb.LogTask) kernel.Answer {
 	for _, l := range c.Tasks {
 		ref, fence, _, held, refusal := t.Reported(c.Session, l.Fence, l.Task)
@@ -33,8 +32,9 @@ func (t Tx) LogTask(c *fsmpb.LogTask) kernel.Answer {
 	return kernel.Answer{}
 }
 
-// appendLog adds a chunk to a job's log and lets the oldest ones go. false: the attempt belongs to a job
-// that was purged (another of the same id may have come), and nothing was kept.
+// appendLog adds a chunk to a job's log and evicts old chunks as needed. It stores nothing and
+// reports false if the attempt does not belong to the job, as when the job was purged and its ID
+// reused.
 func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines) bool {
 	j := t.Job(ref.Job)
 	if j == nil {
@@ -72,7 +72,7 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 	return true
 }
 
-// dropLogChunk removes the oldest chunk of a task.
+// dropLogChunk evicts the oldest chunk of a task.
 func (t Tx) dropLogChunk(j *kernel.Job, log *jobLog, one *taskLog) {
 	key := record.KeyLogChunk(j.ID, one.chunks[0].n)
 	lines := uint64(len(decodeLogChunk(t.MustGet(key)).lines))
@@ -84,7 +84,8 @@ func (t Tx) dropLogChunk(j *kernel.Job, log *jobLog, one *taskLog) {
 	t.Counters().LogLinesDropped += lines
 }
 
-// dropOldestLog removes the oldest chunk of a job. Its numbers have gaps, where tasks dropped their own.
+// dropOldestLog evicts the oldest chunk of a job. It has to search for it, because evictions by
+// dropLogChunk leave gaps in the numbering.
 func (t Tx) dropOldestLog(j *kernel.Job, log *jobLog) {
 	var ref record.TaskRef
 	t.Ascend(record.KeyLogChunk(j.ID, log.First), record.KeyLogChunk(j.ID, log.Next), 1, func(k, v []byte) {
@@ -101,11 +102,11 @@ func (t Tx) dropOldestLog(j *kernel.Job, log *jobLog) {
 	t.Set(record.KeyTaskLog(ref), one.encode())
 }
 
-// jobLog is the head of a job's log. Its chunks are in [first, next).
+// jobLog is the header of a job's log. Its chunks have numbers in [First, Next).
 type jobLog struct {
 	First, Next uint64
 	Bytes       uint64
-	Dropped     uint64 // lines
+	Dropped     uint64 // number of lines that were dropped
 }
 
 func (l *jobLog) encode() []byte {
@@ -117,6 +118,7 @@ func (l *jobLog) encode() []byte {
 	return e
 }
 
+// DecodeJobLog decodes the header of a job's log.
 func DecodeJobLog(b []byte) *jobLog {
 	d := record.NewDecoder("job log", b)
 	l := &jobLog{First: d.Uint(), Next: d.Uint(), Bytes: d.Uint(), Dropped: d.Uint()}
@@ -132,12 +134,13 @@ func (t Tx) jobLog(j *kernel.Job) *jobLog {
 	return &jobLog{First: 1, Next: 1}
 }
 
-// taskLog is the head of a task's log: its chunks, oldest first.
+// taskLog is the header of a task's log. It lists the task's chunks, oldest first.
 type taskLog struct {
 	bytes  uint64
 	chunks []logPiece
 }
 
+// chunkInfo is the number and the size in bytes of one chunk.
 type logPiece struct{ n, size uint64 }
 
 func (l *taskLog) encode() []byte {
@@ -168,9 +171,9 @@ func (t Tx) taskLog(ref record.TaskRef) *taskLog {
 	return new(taskLog)
 }
 
-// logChunk is lines of one attempt.
+// logChunk holds consecutive lines of one attempt.
 type logChunk struct {
-	ref     record.TaskRef // without the job
+	ref     record.TaskRef // the job ID is not stored
 	fence   record.Fence
 	attempt uint32
 	lines   []*fsmpb.LogLine

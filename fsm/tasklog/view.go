@@ -14,8 +14,8 @@ type LogView struct {
 	Step    string
 	Shard   uint64
 	Attempt uint32 // from 1
-	TimeMS  int64  // the worker's clock
-	Level   int32  // as of log/slog
+	TimeMS  int64  // by the worker's clock
+	Level   int32  // a log/slog level
 	Text    string
 }
 
@@ -26,17 +26,17 @@ type LogFilter struct {
 	MinLevel int32
 }
 
-// LogPage is a part of a job's log.
+// LogPage is one page of a job's log.
 type LogPage struct {
 	Lines   []LogView
-	Next    uint64 // where the next page begins
-	More    bool   // there is one now
+	Next    uint64 // position at which the next page starts
+	More    bool   // more chunks are already available
 	Ended   bool   // the job has ended
-	Dropped uint64 // lines of the job that are not here any more, for the log's bounds
+	Dropped uint64 // lines of the job that were dropped because of size limits
 }
 
-// Logs reads a job's log, oldest first, from after the position given (0: from the start), and looks at
-// up to limit chunks of lines. ErrNotFound: there is no such job.
+// Logs reads up to limit chunks of a job's log, oldest first, starting at position after (0 for the
+// beginning). It returns ErrNotFound for an unknown job.
 func (v View) Logs(id record.JobID, f LogFilter, after uint64, limit int) (p LogPage, err error) {
 	defer record.Catch(&err)
 	_, state, err := v.Disk.JobHead(id)

@@ -6,24 +6,26 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// boundsMax bounds the names that a token is bounded to, of each kind: every call of its holder looks them through.
+// scopeMax limits the namespaces, and separately the queues, in a token's scope. Every call
+// searches these lists.
 const boundsMax = 100
 
-// Bound is the part of a cluster that a token is good for. The zero value is all of it.
+// Bound is the scope of a token: the namespaces and queues that it may access. The zero value
+// allows the whole cluster.
 type Bound struct {
-	Namespaces []string // none: all
-	Queues     []string // none: all
+	Namespaces []string // empty means all
+	Queues     []string // empty means all
 }
 
-// Whole reports whether nothing is left out.
+// Whole reports whether the scope is the whole cluster.
 func (b Bound) Whole() bool { return len(b.Namespaces) == 0 && len(b.Queues) == 0 }
 
-// HasNamespace reports whether a namespace is within the bound.
+// HasNamespace reports whether a namespace is in the scope.
 func (b Bound) HasNamespace(name string) bool {
 	return len(b.Namespaces) == 0 || slices.Contains(b.Namespaces, name)
 }
 
-// HasQueue reports whether a queue is within the bound.
+// HasQueue reports whether a queue is in the scope.
 func (b Bound) HasQueue(name string) bool {
 	return len(b.Queues) == 0 || slices.Contains(b.Queues, name)
 }
@@ -32,7 +34,7 @@ func (b Bound) equal(c Bound) bool {
 	return slices.Equal(b.Namespaces, c.Namespaces) && slices.Equal(b.Queues, c.Queues)
 }
 
-// check refuses a bound that a token of a role cannot have.
+// check rejects a scope that is malformed, or that a token with this role cannot have.
 func (b Bound) check(role Role) *kernel.Refusal {
 	if whose := map[Role]string{Admin: "an admin's", Join: "a joining node's"}[role]; whose != "" && !b.Whole() {
 		return kernel.Refuse(kernel.CodeInvalid, "%s token applies to the whole cluster and cannot be scoped: for namespaces or queues, use the role %s", whose, Operate)

@@ -7,7 +7,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Check compares the tokens in memory with those that are stored.
+// Check compares the tokens, the inter-node key and the removed nodes in memory with the stored
+// ones, and verifies that a permanent admin token exists if any token does.
 func (c Checker) Check() {
 	stored, lasting := 0, false
 	set := of(c.M).Load()

@@ -7,9 +7,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// DeleteToken makes a token worth nothing. After the last one the cluster asks nobody who calls. Proposed for DeleteToken.
+// DeleteToken revokes a token. Deleting the last token turns authentication off.
 //
-// Refusals: NOT_FOUND, CONFLICT (it is the last one that can make others, and there are others).
+// Refusals: NOT_FOUND, CONFLICT (it is the last admin token without an expiry, and other tokens
+// exist).
 func (t Tx) DeleteToken(c *fsmpb.DeleteToken) kernel.Answer {
 	set := of(t.M).Load()
 	if set == nil || set.all[c.Name] == nil {

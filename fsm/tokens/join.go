@@ -1,4 +1,12 @@
-// Package tokens has who may call the cluster, and what. Begin with SetToken, and with Set, by which nodes know a caller.
+// Package tokens stores the cluster's access tokens, and the list of nodes that were removed from
+// it.
+//
+// A Token has a Role and a scope (Bound). Only the hash of its secret is stored. Tx.SetToken and
+// Tx.DeleteToken change the tokens, and Of returns an immutable Set with which any goroutine can
+// authenticate a caller.
+//
+// Authentication is on exactly while at least one token exists. One of them is then always an admin
+// token without an expiry, so the operators cannot be locked out.
 package tokens
 
 import (
@@ -8,19 +16,19 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Tx is the kernel's transaction, with what tokens do in it.
+// Tx adds the operations of this package to a kernel transaction.
 type Tx struct{ *kernel.Tx }
 
-// In is t as tokens have it.
+// In returns t as this package's Tx.
 func In(t *kernel.Tx) Tx { return Tx{t} }
 
-// Checker is the kernel's check, with the invariants of tokens.
+// Checker adds the invariants of tokens to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 
-// For is c as tokens have it.
+// For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }
 
-// Load reads all tokens: every call asks for one, so they are in memory.
+// Load reads all tokens into memory, because every API call looks one up.
 func Load(m *kernel.Machine) {
 	all := map[string]*Token{}
 	m.Stored().Scan([]byte{record.TagToken}, []byte{record.TagToken + 1}, func(k, b []byte) bool {
@@ -28,7 +36,7 @@ func Load(m *kernel.Machine) {
 		all[t.Name] = t
 		return true
 	})
-	if m.FeatureMemory(kernel.MemoryTokens) == nil { // else this is a reload, and other goroutines read it
+	if m.FeatureMemory(kernel.MemoryTokens) == nil { // on a reload, keep the object that other goroutines are reading
 		m.SetFeatureMemory(kernel.MemoryTokens, new(memory))
 	}
 	removed := storedRemovedNodes(m)
@@ -36,14 +44,15 @@ func Load(m *kernel.Machine) {
 	of(m).Store(newSet(all, decodeNodes(m.Stored().Get(keyNodes()))))
 }
 
-// publish makes a change of the tokens visible. The entry is committed at once: a later rollback
-// would otherwise show callers the tokens of before for a moment.
+// publish makes a new set of tokens visible to other goroutines. It also has the entry committed at
+// once. Otherwise a later rollback would briefly expose the previous tokens again.
 func (t Tx) publish(s *Set) {
 	of(t.M).Store(s)
 	t.EndBatch()
 }
 
-// memory is replaced on each change, so that any goroutine can read it.
+// memory is the in-memory state. Its values are immutable and are replaced atomically, so any
+// goroutine can read them.
 type memory struct {
 	tokens  atomic.Pointer[Set]
 	removed atomic.Pointer[map[string]bool] // node IDs
@@ -53,5 +62,6 @@ func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryT
 
 func of(m *kernel.Machine) *atomic.Pointer[Set] { return &memoryOf(m).tokens }
 
-// Of is the tokens that a cluster has by now, from any goroutine; nil: none, and it asks nobody for one.
+// Of returns the cluster's current tokens, or nil if there are none and authentication is off. It
+// is safe for concurrent use.
 func Of(m *kernel.Machine) *Set { return of(m).Load() }

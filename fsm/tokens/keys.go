@@ -10,7 +10,9 @@ func keyToken(name string) []byte { return append(record.NewKey(record.TagToken)
 
 func parseToken(k []byte) (name string) { return string(k[1:]) }
 
-// NodesRecord is where random bytes are stored that nodes know each other by, and how. No backup has them, so that a backup opens no cluster.
+// NodesRecord returns the storage key and value for the inter-node key: the random bytes from which
+// nodes derive the secret that authenticates them to each other. Backups omit this record, so a
+// backup gives no access to the cluster.
 func NodesRecord(random []byte) (key, value []byte) {
 	e := record.NewEncoder(40)
 	e.Bytes(random)

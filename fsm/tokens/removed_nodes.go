@@ -8,10 +8,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SetNodeRemoved records that a node is removed from the cluster, so that every member rejects its
-// certificate, or that it may join again. The leader proposes it before it changes the membership.
+// SetNodeRemoved marks a node as removed, so that every member rejects its certificate, or clears
+// the mark so that it may join again. The leader proposes it before it changes the membership. It
+// is idempotent.
 //
-// Refusals: INVALID. Again: changes nothing.
+// Refusals: INVALID.
 func (t Tx) SetNodeRemoved(c *fsmpb.SetNodeRemoved) kernel.Answer {
 	switch {
 	case !t.Since(kernel.VersionRemovedNodes):

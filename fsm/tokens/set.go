@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// Set is the tokens of a cluster as they were at one moment. It never changes, and may be read by anybody.
+// Set is an immutable snapshot of a cluster's tokens. It is safe for concurrent use.
 type Set struct {
 	all   map[string]*Token
 	bySum map[[32]byte]*Token
-	nodes []string // what nodes show each other, see NodeSecret
+	nodes []string // one for each permanent admin token; see NodeSecret
 
-	random []byte // that these are made with
+	random []byte // the inter-node key, from which nodeSecrets are derived
 }
 
 func newSet(all map[string]*Token, random []byte) *Set {
@@ -35,7 +35,7 @@ func newSet(all map[string]*Token, random []byte) *Set {
 
 const nodePrefix = "node-"
 
-// List is the tokens by name.
+// List returns the tokens, sorted by name.
 func (s *Set) List() (all []Token) {
 	if s == nil {
 		return nil
@@ -46,7 +46,8 @@ func (s *Set) List() (all []Token) {
 	return all
 }
 
-// Find finds the token that a secret belongs to, unless it has expired. now is the wall time in unix milliseconds.
+// Find returns the token with a secret, unless it has expired. The time now is wall time in Unix
+// milliseconds.
 func (s *Set) Find(secret string, now int64) (t Token, ok bool) {
 	found := s.bySum[sha256.Sum256([]byte(secret))]
 	if found == nil || found.expired(now) {
@@ -55,7 +56,7 @@ func (s *Set) Find(secret string, now int64) (t Token, ok bool) {
 	return *found, true
 }
 
-// Named finds a token by its name.
+// Named returns the token with a name.
 func (s *Set) Named(name string) (t Token, ok bool) {
 	if found := s.all[name]; found != nil {
 		return *found, true
@@ -63,11 +64,12 @@ func (s *Set) Named(name string) (t Token, ok bool) {
 	return Token{}, false
 }
 
-// NodeSecret is what a node shows to others where no certificate says who it is. It follows from the sum of an admin's token and random
-// bytes, which only nodes know.
+// NodeSecret returns the secret with which a node authenticates to other nodes when no certificate
+// identifies it. It is derived from the hash of an admin token and from the inter-node key, which
+// only nodes know.
 func (s *Set) NodeSecret() string { return s.nodes[0] }
 
-// IsNode reports whether a secret is a node's.
+// IsNode reports whether secret is a valid node secret.
 func (s *Set) IsNode(secret string) bool {
 	return strings.HasPrefix(secret, nodePrefix) && slices.Contains(s.nodes, secret)
 }

@@ -7,16 +7,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// tokensMax bounds the tokens of a cluster: they are in memory, and each change makes the whole set anew.
+// tokensMax limits the tokens of a cluster. They are kept in memory, and each change copies the
+// whole set.
 const tokensMax = 1000
 
 const nodesMax = 64 // bytes
 
-// SetToken lets in whoever knows a secret, and from the first one on nobody else. That one is an admin's without an end, and while there are
-// others one of that kind stays: else nobody could make the next. Proposed for CreateToken.
+// SetToken creates a token, for the API call CreateToken. The first token turns authentication on,
+// so it must be an admin token without an expiry; otherwise nobody could create more. Repeating the
+// command returns Existing and changes nothing.
 //
-// Refusals: INVALID, TOO_LARGE, CONFLICT (the name or the secret is in use, or the first one is not an admin's).
-// Again: the same token answers Existing and changes nothing.
+// Refusals: INVALID, TOO_LARGE, CONFLICT (the name or secret is in use, or the first token is not a
+// permanent admin token).
 func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	role := Role(c.Role)
 	switch {
@@ -58,13 +60,13 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 		return kernel.No(kernel.CodeTooLarge, "the cluster has %d tokens, the maximum: revoke unused ones", tokensMax)
 	}
 	random := set.random
-	if len(random) == 0 { // the first token was made before there was this
+	if len(random) == 0 { // the first token predates inter-node keys
 		random = t.nodes(c.Nodes)
 	}
 	return t.keep(next, set.all, random)
 }
 
-// nodes stores what nodes know each other by from now on.
+// storeNodeKey stores the inter-node key, unless it is empty, and returns it.
 func (t Tx) nodes(random []byte) []byte {
 	if len(random) > 0 {
 		t.Tx.Set(NodesRecord(random))

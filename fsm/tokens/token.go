@@ -4,22 +4,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Role is what the holder of a token may do. The numbers are on disk: append only.
+// Role determines what the holder of a token may do. The numbers are stored: never change or reuse
+// one.
 type Role uint8
 
+// The roles.
 const (
-	Read    Role = 1 // see everything
-	Submit  Role = 2 // see everything, and submit, start and cancel jobs
+	Read    Role = 1 // read everything
+	Submit  Role = 2 // read everything, and submit, start and cancel jobs
 	Work    Role = 3 // run tasks
-	Operate Role = 4 // all that is about jobs, queues, schedules and webhooks
-	Admin   Role = 5 // everything: nodes, tokens and backups too
-	Backup  Role = 6 // take backups, and run tasks: those of a schedule that takes them
-	Join    Role = 7 // start a node that joins, which then has all that the others have
+	Operate Role = 4 // manage jobs, queues, schedules and webhooks
+	Admin   Role = 5 // everything, including nodes, tokens and backups
+	Backup  Role = 6 // take backups, and run tasks, as a scheduled backup requires
+	Join    Role = 7 // join a node to the cluster, which gives that node all data
 )
 
 var roleNames = [...]string{"", "read", "submit", "work", "operate", "admin", "backup", "join"}
 
-// String is the name that users see.
+// String returns the name that users see.
 func (r Role) String() string {
 	if int(r) < len(roleNames) {
 		return roleNames[r]
@@ -27,7 +29,7 @@ func (r Role) String() string {
 	return ""
 }
 
-// ParseRole reads a name as String prints it.
+// ParseRole is the inverse of Role.String.
 func ParseRole(name string) (Role, bool) {
 	for r := Read; r <= Join; r++ {
 		if r.String() == name {
@@ -37,13 +39,13 @@ func ParseRole(name string) (Role, bool) {
 	return 0, false
 }
 
-// Token is a secret that callers show, and what it is good for. The secret itself is nowhere.
+// Token describes an access token and its permissions. The secret itself is never stored.
 type Token struct {
 	Name      string
 	Sum       [32]byte // SHA-256 of the secret
 	Role      Role
-	CreatedMS int64 // wall time, as the next one
-	ExpiresMS int64 // 0: never
+	CreatedMS int64 // wall time, as is ExpiresMS
+	ExpiresMS int64 // 0 means never
 	Bound
 }
 
@@ -51,10 +53,10 @@ func (t *Token) equal(u *Token) bool {
 	return t.Name == u.Name && t.Sum == u.Sum && t.Role == u.Role && t.CreatedMS == u.CreatedMS && t.ExpiresMS == u.ExpiresMS && t.Bound.equal(u.Bound)
 }
 
-// lasting reports whether a token can always make others.
+// permanentAdmin reports whether t is an admin token without an expiry.
 func (t *Token) lasting() bool { return t.Role == Admin && t.ExpiresMS == 0 }
 
-// expired says so at a wall time in unix milliseconds.
+// expired reports whether t has expired at wall time now, in Unix milliseconds.
 func (t *Token) expired(now int64) bool { return t.ExpiresMS != 0 && t.ExpiresMS <= now }
 
 func (t *Token) encode() []byte {

@@ -5,7 +5,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CheckJob compares a job that undoes with what the other says, and reports whether it waits for workers.
+// CheckJob compares the state of a job, or of a compensation job, with the compensation record. It
+// reports whether compensation explains why the job is idle.
 func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	if len(j.Opts.UndoOf) == 0 {
 		u := kernel.UndoingOf(c.M.Stored(), j.ID)

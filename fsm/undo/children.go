@@ -12,15 +12,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Sagas nest: a step of the kind dag.StepCompensate has each child job of a parent's step start
-// its own compensation job, and waits for them. Copying the children's steps into the parent's
-// compensation job instead would not fit 100,000 children, nor wait for one that is already
-// compensating itself.
+// Sagas nest. A step of kind dag.StepCompensate makes each child job of a parent's step start its
+// own compensation job, and waits for them. Copying the children's steps into the parent's
+// compensation job would not scale to 100,000 children, and could not wait for a child that is
+// already being compensated.
+//
+// In this file, the parameter by is the parent's compensation job.
 
 // maxParallelChildren is how many child jobs of one step are compensated at a time.
 const maxParallelChildren = 1_000
 
-// children adds the ids of the child jobs of a step that may need compensation.
+// addChildren appends to doc the IDs of a step's child jobs that may need compensation.
 func (t Tx) children(j *kernel.Job, i uint32, doc *document) (added bool, err error) {
 	if !t.Since(kernel.VersionNestedSagas) {
 		return false, nil
@@ -46,8 +48,8 @@ func (t Tx) children(j *kernel.Job, i uint32, doc *document) (added bool, err er
 	return true, nil
 }
 
-// mayNeedCompensation rules out a child job where that is cheap. The jobs of a list's items are
-// too many to load in one entry.
+// mayNeedCompensation reports false if a cheap check shows that a child job needs no compensation.
+// It does not check the children of a list's items, which are too many to load in one entry.
 func (t Tx) mayNeedCompensation(j *kernel.Job, i uint32, id record.JobID) bool {
 	kind := j.Plan.Steps[i].Step.Kind
 	if kind == dag.StepJobs {
@@ -55,7 +57,7 @@ func (t Tx) mayNeedCompensation(j *kernel.Job, i uint32, id record.JobID) bool {
 	}
 	child := t.child(j.ID, id)
 	switch {
-	case child == nil: // its graph is known only if it was not planned by a task
+	case child == nil: // purged; only a dag.StepJob step says which graph its child had
 		return kind == dag.StepJob && j.Steps[i].State == record.TaskSuccess && t.Get(keyPurgedChild(j.ID, id)) == nil
 	case !child.Plan.Graph.Compensable():
 		return false
@@ -97,15 +99,15 @@ func boolByte(b bool) byte {
 	return 0
 }
 
-// progress is how far a step that compensates child jobs is.
+// progress is the state of a step that compensates child jobs.
 type progress struct {
-	started, finished     uint64       // children whose compensation was requested, and is over
-	startedAt, finishedAt dag.Cursor   // their positions in the step's input
-	reverted              bool         // the result of a child that had succeeded no longer stands
-	stuck, lost           uint64       // children whose compensation can be retried, and cannot
-	why                   string       // of the first of them
+	started, finished     uint64       // children whose compensation was requested, and has ended
+	startedAt, finishedAt dag.Cursor   // the matching positions in the step's input
+	reverted              bool         // a child that had succeeded was compensated
+	stuck, lost           uint64       // children whose failed compensation can, and cannot, be retried
+	why                   string       // error message for one of those children
 	awaited               record.JobID // the compensation job that the step waits for
-	lostReported          bool         // an earlier run of the step has failed because of lost children
+	lostReported          bool         // an earlier run of the step has already failed because of lost children
 }
 
 func keyProgress(step record.TaskRef) []byte {
@@ -114,7 +116,7 @@ func keyProgress(step record.TaskRef) []byte {
 
 type reader interface{ Get(key []byte) []byte }
 
-// AwaitedBy returns the compensation job of the child that a step waits for; zero if there is none.
+// AwaitedBy returns the child's compensation job that a step waits for, or the zero ID.
 func AwaitedBy(r reader, step record.TaskRef) record.JobID { return progressOf(r, step).awaited }
 
 func progressOf(r reader, step record.TaskRef) (p progress) {
@@ -154,8 +156,8 @@ func (t Tx) StepWaits(by *kernel.Job, i uint32) {
 	t.soon(by.Ref(i), timerChildren)
 }
 
-// compensateChildren continues such a step as far as it can. It waits for the first unfinished
-// child only, so that a step over many children is not woken by each of them.
+// compensateChildren advances a step that compensates child jobs as far as it can. It waits only
+// for the first unfinished child, so that a step with many children is not woken by each of them.
 func (t Tx) compensateChildren(by *kernel.Job, i uint32) {
 	if int(i) >= len(by.Steps) || by.Plan.Steps[i].Step.Kind != dag.StepCompensate || by.Steps[i].State != record.TaskWaiting {
 		return
@@ -184,7 +186,7 @@ func (t Tx) compensateChildren(by *kernel.Job, i uint32) {
 	t.soon(ref, timerChildren)
 }
 
-// childAt reads a job id from the step's input, which plan has written.
+// childAt reads a job ID from the step's input, which addChildren wrote.
 func (t Tx) childAt(by *kernel.Job, i uint32, at dag.Cursor) (id record.JobID, next dag.Cursor, ok bool) {
 	item, next, ok, err := t.ItemAt(by, i, at)
 	var text string
@@ -199,8 +201,8 @@ func (t Tx) childAt(by *kernel.Job, i uint32, at dag.Cursor) (id record.JobID, n
 	return id, next, ok
 }
 
-// request makes a child job compensate itself. A retry of the parent's compensation job also
-// retries the child's.
+// request cancels a child job if it is running, and starts its compensation. A retry of the
+// parent's compensation job also retries the child's.
 func (t Tx) request(by *kernel.Job, id record.JobID) {
 	child := t.child(record.JobID(by.Opts.UndoOf), id)
 	if child == nil {
@@ -210,7 +212,7 @@ func (t Tx) request(by *kernel.Job, id record.JobID) {
 		kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: "its parent job " + record.JobID(by.Opts.UndoOf).String() + " is being compensated"})
 	}
 	if u := t.revert(child); u.State == kernel.UndoStuck && by.Round > 0 && !u.By.IsZero() {
-		kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: u.By[:]}) // if that is rejected, collect finds it stuck
+		kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: u.By[:]}) // if this is rejected, collect counts the child as stuck
 	}
 }
 
@@ -226,8 +228,8 @@ func (t Tx) revert(child *kernel.Job) *kernel.Undoing {
 }
 
 // StepCleared compensates the child jobs that a retry is about to replace, if their parent was
-// compensated below VersionNestedSagas, which left them out. Their effects would otherwise stand
-// beside those of their successors.
+// compensated before VersionNestedSagas, when children were left out. Otherwise their effects would
+// remain in addition to those of their replacements.
 func (t Tx) StepCleared(j *kernel.Job, i uint32) {
 	if !j.Plan.Steps[i].Step.Compensable() || t.recordOf(j).Count > 0 {
 		return
@@ -241,8 +243,8 @@ func (t Tx) StepCleared(j *kernel.Job, i uint32) {
 	})
 }
 
-// collect counts the outcome of a child's compensation. If there is none yet, it reports false and
-// has the step woken when there is.
+// collect adds the outcome of a child's compensation to p. If that is still running, collect
+// reports false and arranges for the step to be woken when it ends.
 func (t Tx) collect(by *kernel.Job, i uint32, id record.JobID, p *progress) (over bool) {
 	parent := record.JobID(by.Opts.UndoOf)
 	child := t.child(parent, id)
@@ -274,8 +276,8 @@ func (t Tx) collect(by *kernel.Job, i uint32, id record.JobID, p *progress) (ove
 	return true
 }
 
-// addLost counts a child job that only a person can compensate. The step fails once to say so, and
-// its retry takes the child as compensated.
+// addLost counts a child job that must be compensated by hand. The step fails once to report that,
+// and its retry treats the child as compensated.
 func (p *progress) addLost(why string) {
 	p.reverted = true
 	if p.lostReported {

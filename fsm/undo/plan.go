@@ -13,11 +13,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// plan returns the workflow that compensates the lost steps of a job, or the whole job if lost is
-// nil, and its input. The graph is nil if there is nothing to do.
+// plan returns the graph and the input of a compensation job. If lost is nil, it compensates the
+// whole job; otherwise only the steps that lost marks as losers of a race. The graph is nil if
+// there is nothing to do.
 //
-// The workflow is a chain in reverse order of the job's steps, followed by its finally steps. Each
-// step has the name of the step that it is for.
+// The graph is a chain in the reverse order of the job's steps, followed by the job's finally
+// steps. Each step has the name of the original step.
 func (t Tx) plan(j *kernel.Job, lost []bool) (graph *dag.Graph, input []byte, err error) {
 	b := dag.NewBuilder(kernel.Truncate(j.Plan.Graph.Name, dag.MaxName-len(kernel.UndoSuffix)) + kernel.UndoSuffix)
 	doc := &document{}
@@ -60,14 +61,14 @@ func addCompensation(b *dag.Builder, s *dag.Step, input dag.Expr, after []string
 	}
 	step := dag.Step{Task: s.Undo.Task, Types: s.Undo.Types, Options: s.Undo.Options, Input: input, After: after}
 	if s.Kind == dag.StepMap {
-		step.Options.RunAll = true // an item that cannot be compensated is no reason to leave the others
+		step.Options.RunAll = true // one item that cannot be compensated must not stop the others
 		b.Map(s.Name, step)
 	} else {
 		b.Task(s.Name, step)
 	}
 }
 
-// finally adds the finally steps that the job did not get to run.
+// addFinally adds the finally steps that the job did not get to run.
 func (t Tx) finally(j *kernel.Job, b *dag.Builder, doc *document, after []string) error {
 	steps := j.Plan.Graph.FinallySteps()
 	if len(steps) == 0 || j.State == record.JobSuccess || !t.Reached(j) {
@@ -92,23 +93,26 @@ func (t Tx) finally(j *kernel.Job, b *dag.Builder, doc *document, after []string
 	return nil
 }
 
-// document is a list of what is undone, in the order in which that happens.
+// jsonList builds a JSON array, such as the input of a compensation job, which has one element for
+// each step. The caller writes the closing bracket.
 type document struct {
 	bytes.Buffer
-	n int // items
+	n int // number of elements
 }
 
 var errLarge = fmt.Errorf("what there is to undo has more than %d MiB: undo it by hand, and have tasks return references to what is large", kernel.BlobMax>>20)
 
+// open starts the next element.
 func (d *document) open() {
 	d.n++
 	d.WriteByte("[,"[min(d.n-1, 1)])
 }
 
-// last is the expression for the item that was opened last.
+// last returns the expression that selects the latest element from the job's input.
 func (d *document) last() dag.Expr { return dag.Pick(dag.Input(), "/"+strconv.Itoa(d.n-1)) }
 
-// one writes what the undo of a task is given. out is nil where nobody knows whether the task has had an effect.
+// writeTask writes the input of a compensating task: the original task's input, result and
+// idempotency key. The result out is nil if it is unknown whether that task had an effect.
 func (d *document) one(in, out []byte, key string) error {
 	if d.Len()+len(in)+len(out)+len(key)+64 > kernel.BlobMax {
 		return errLarge
@@ -126,7 +130,8 @@ func (d *document) one(in, out []byte, key string) error {
 	return err
 }
 
-// task adds a plain step, if it has had an effect.
+// addTask appends the compensation input of a plain step to doc, if the step may have had an
+// effect.
 func (t Tx) task(j *kernel.Job, i uint32, doc *document) (began bool, err error) {
 	ref := j.Ref(i)
 	effect, known := t.Took(j, ref)
@@ -154,7 +159,7 @@ func (t Tx) write(j *kernel.Job, ref record.TaskRef, undone uint32, in []byte, k
 	return doc.one(in, out, nameOf(j, ref, undone))
 }
 
-// nameOf is what sdk.Key has told the task that is undone.
+// idempotencyKey returns the value that sdk.Key returned to the task that is being compensated.
 func nameOf(j *kernel.Job, ref record.TaskRef, undone uint32) string {
 	name := fmt.Sprintf("%s/%s/%d", j.ID, j.Plan.Steps[ref.Step].Step.Name, ref.Shard)
 	if undone > 0 {
@@ -163,7 +168,7 @@ func nameOf(j *kernel.Job, ref record.TaskRef, undone uint32) string {
 	return name
 }
 
-// items adds those of a map that have had an effect.
+// addItems appends to doc the compensation inputs of the map items that may have had an effect.
 func (t Tx) items(j *kernel.Job, i uint32, doc *document) (began bool, err error) {
 	list, undone := &document{}, j.TimesUndone(t, i, j.Plan.Steps[i].Step)
 	broken := t.EachBegun(j, i, func(ref record.TaskRef, item []byte) bool {

@@ -10,19 +10,20 @@ import (
 )
 
 // Compensating inside the job itself would need a second set of rules for retries, dead tasks,
-// limits and logs. A separate job has all of that: it is retried by its own policy, goes to the
-// dead-letter queue when it fails, and `job retry` resumes it. The price is a copy of the inputs
-// and results of the compensated steps.
+// limits and logs. A separate job already has all of that: it is retried by its own policy, goes to
+// the dead-letter queue when it fails, and `job retry` resumes it. The price is a copy of the
+// inputs and results of the compensated steps.
 //
-// A job has at most one compensation job at a time. advance looks at what should be compensated by
-// now and starts the next one; every event that can change the answer calls it.
+// The method advance determines what needs compensation and starts the next compensation job. Every
+// event that can change the answer calls it.
 
-// pollMS is how often a compensation job checks whether workers have let go of the job's tasks.
+// pollMS is how often a compensation job checks whether workers have stopped running the original
+// job.
 const pollMS = 250
 
-// What a DutyUndo timer is for, in the shard of its reference. The numbers are stored.
+// The purpose of a DutyUndo timer, kept in the Shard of its reference. The numbers are stored.
 const (
-	timerStart    = 0 // a compensation job looks whether it can start
+	timerStart    = 0 // a compensation job checks whether it can start
 	timerChildren = 1 // a step that compensates child jobs continues
 	timerLosers   = 2 // a running job compensates the losers of its races
 )
@@ -59,8 +60,8 @@ func (t Tx) recordOf(j *kernel.Job) *kernel.Undoing {
 	return new(kernel.Undoing)
 }
 
-// save stores the record. A compensation that finished below VersionNestedSagas stays unmarked
-// until the job is retried, which converts it.
+// save stores a job's compensation record. If the compensation finished before VersionNestedSagas,
+// the record keeps its old format (Marked is false) until a retry of the job converts it.
 func (t Tx) save(j *kernel.Job, u *kernel.Undoing) {
 	u.Marked = u.Marked || t.Since(kernel.VersionNestedSagas) && u.State != kernel.UndoDone
 	t.SetUndoing(j.ID, u)
@@ -88,15 +89,16 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 }
 
-// RaceDecided has the losers of a race compensated while the job continues.
+// RaceDecided schedules the compensation of a race's losing branches, while the job continues.
 func (t Tx) RaceDecided(j *kernel.Job) {
 	if t.Since(kernel.VersionNestedSagas) {
 		t.soon(record.TaskRef{Job: j.ID}, timerLosers)
 	}
 }
 
-// LosersPending reports whether a job whose regular steps are done must wait for compensation. So
-// a job that has succeeded leaves no effect of a losing branch behind, unless it says STUCK.
+// LosersPending reports whether a job whose regular steps are done must wait for the compensation
+// of race losers. This wait ensures that a successful job leaves no effect of a losing branch
+// behind, unless its compensation is STUCK.
 func (t Tx) LosersPending(j *kernel.Job) bool {
 	if !t.Since(kernel.VersionNestedSagas) {
 		return false
@@ -106,7 +108,7 @@ func (t Tx) LosersPending(j *kernel.Job) bool {
 	return u.State == kernel.UndoRuns
 }
 
-// advance starts the next compensation job of j, if one is needed and none is in the way.
+// advance starts the next compensation job of j, if one is needed and none is running or stuck.
 func (t Tx) advance(j *kernel.Job, u *kernel.Undoing) {
 	switch {
 	case u.State != 0:
@@ -119,7 +121,7 @@ func (t Tx) advance(j *kernel.Job, u *kernel.Undoing) {
 	}
 }
 
-// start creates the job that compensates the lost steps of j, or the whole job if lost is nil.
+// start creates the compensation job of j. The argument lost is as for plan.
 func (t Tx) start(j *kernel.Job, u *kernel.Undoing, lost []bool) {
 	graph, input, err := t.plan(j, lost)
 	if err == nil && graph == nil {
@@ -141,7 +143,8 @@ func (t Tx) start(j *kernel.Job, u *kernel.Undoing, lost []bool) {
 	t.save(j, u)
 }
 
-// JobDue holds a compensation job back while a worker runs a part of the compensated job.
+// JobDue delays a compensation job while a worker still runs a task of the original job, and
+// reports whether it did.
 func (t Tx) JobDue(j *kernel.Job) (held bool) {
 	if !t.JobHeld(j) {
 		return false
@@ -213,7 +216,7 @@ func (t Tx) markCompensated(j *kernel.Job, u *kernel.Undoing, by *kernel.Job) {
 	}
 }
 
-// release continues whatever waits for the compensation of a job.
+// release wakes whatever waits for the compensation of a job.
 func (t Tx) release(j *kernel.Job, u *kernel.Undoing) {
 	if !u.Waiter.Job.IsZero() {
 		t.soon(u.Waiter, timerChildren)
@@ -229,7 +232,7 @@ func (t Tx) release(j *kernel.Job, u *kernel.Undoing) {
 	}
 }
 
-// JobPurged lets go of whatever waits for the compensation of a job that is about to be removed.
+// JobPurged wakes whatever waits for the compensation of a job that is about to be purged.
 func (t Tx) JobPurged(j *kernel.Job) {
 	if !j.Plan.Graph.Compensable() || !t.Since(kernel.VersionNestedSagas) {
 		return
@@ -249,7 +252,7 @@ func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal {
 	return kernel.UndoingOf(t, j.ID).MayRetry(j.ID)
 }
 
-// JobReopened notes that a job runs again, or that its compensation job does.
+// JobReopened updates the compensation record when a job or its compensation job is retried.
 func (t Tx) JobReopened(j *kernel.Job) {
 	id, state := j.ID, kernel.UndoState(0)
 	if len(j.Opts.UndoOf) > 0 {

@@ -9,10 +9,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// ChangeInput is kernel.ChangeInput, and moves a key that was derived from the job's input to the
-// new input.
+// ChangeInput wraps kernel.ChangeInput. If the job's unique key was derived from its input, it also
+// moves the job to the key of the new input.
 //
-// Refusals, beyond those: EXISTS (another job holds the new key), CONFLICT (the key cannot follow).
+// Additional refusals: EXISTS (another job holds the new key), CONFLICT (the key cannot be moved).
 func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 	j := t.Lookup(c.Job)
 	if j == nil || j.State.Ended() || c.Step != "" || !j.Opts.Unique.GetDerived() || !t.Since(kernel.VersionQueueRules) {
@@ -21,7 +21,7 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 	from, u := t.uniqueOf(j), proto.CloneOf(j.Opts.Unique)
 	k, old, input := t.unique(from), j.InputOf(t, j.ID), c.Input.GetInline()
 	if k == nil || k.Holder != j.ID && k.Next != j.ID {
-		return kernel.ChangeInput(t.Tx, c) // it has released the key
+		return kernel.ChangeInput(t.Tx, c) // the job has already released the key
 	}
 	readable := old.Blob == nil && c.Input.GetBlob() == nil &&
 		(u.Key == inputkey.OfBytes(old.Inline) || u.ByValue != "" && u.ByValue == inputkey.OfValue(old.Inline))

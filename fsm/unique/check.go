@@ -6,7 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CheckJob notes a living job under its key, and reports whether the key alone keeps it waiting.
+// CheckJob records an active job under its key, and reports whether the job is waiting for that
+// key.
 func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	u := j.Opts.Unique
 	if u == nil {
@@ -25,7 +26,7 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	return k.Next == j.ID
 }
 
-// key reads the record of a key; that of a free key is empty.
+// key reads the record of a key. It returns an empty record for a free key.
 func (c Checker) key(h record.KeyHash) *uniqueKey {
 	if b := c.M.Stored().Get(KeyUnique(h)); b != nil {
 		return DecodeUniqueKey(b)
@@ -33,7 +34,8 @@ func (c Checker) key(h record.KeyHash) *uniqueKey {
 	return new(uniqueKey)
 }
 
-// Check holds law 9 against the jobs, and the keys' records against both.
+// Check verifies that no key has more active jobs than its mode allows, and that the records of the
+// keys agree with the jobs.
 func (c Checker) Check() {
 	living, _ := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
 	for h, jobs := range living {

@@ -8,9 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A job that was canceled or timed out is still running until its workers have let go of it. A key
-// for which the next job can wait stays taken until then, even if the job is purged. The key's
-// timer polls, because a lease does not know which keys depend on it.
+// A job that was canceled or timed out keeps running until its workers release their leases. If the
+// key's mode lets the next job wait for it, the key stays held ("draining") until then, even if the
+// job is purged. The key's timer polls for that, because a lease does not refer to the keys that
+// depend on it.
 
 // The polling interval is a quarter of the wait so far, within these limits.
 const (
@@ -18,7 +19,8 @@ const (
 	drainPollMaxMS = 5000
 )
 
-// beginDraining keeps the key of a settled job that a worker still runs, and reports whether it did.
+// beginDraining keeps the key of an ended job if a worker is still running that job, and reports
+// whether it did.
 func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 	u := j.Opts.Unique
 	if !t.Since(kernel.VersionQueueRules) || !t.mayWait(u) || u.Mode == fsmpb.Unique_KEEP_LATEST && !k.started {
@@ -29,7 +31,7 @@ func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 		return false
 	}
 	k.merged = stopping[:min(len(stopping), mergedMax)]
-	t.dropUnique(h, k) // with the timer of its TTL
+	t.dropUnique(h, k) // also clears the timer of its period
 	k.draining, k.namespace, k.since = true, j.Namespace, t.Now
 	t.recheckDraining(h, k)
 	return true
@@ -46,7 +48,8 @@ func (t Tx) recheckDraining(h record.KeyHash, k *uniqueKey) {
 	t.setUnique(h, k)
 }
 
-// claimant is the job that has the key, or that gets it as soon as its ended holder has stopped.
+// claimant returns the job that holds the key, or that gets it as soon as the ended holder has
+// stopped.
 func (k *uniqueKey) claimant() record.JobID {
 	if k.draining && !k.Next.IsZero() {
 		return k.Next
@@ -55,7 +58,7 @@ func (k *uniqueKey) claimant() record.JobID {
 }
 
 // HeldByOlder reports whether j is a keep-latest job whose key an older job holds. A redrive waits
-// for that one, so that the newest input runs last.
+// for that job, so that the newest input runs last.
 func (t Tx) HeldByOlder(j *kernel.Job) bool {
 	if j.Opts.Unique.GetMode() != fsmpb.Unique_KEEP_LATEST {
 		return false

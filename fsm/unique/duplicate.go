@@ -10,17 +10,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Fields of JobOptions that do not tell submissions apart.
+// Fields of JobOptions that are ignored when submissions are compared.
 const (
 	optionOtherBatches protowire.Number = 22
 	optionHeaders      protowire.Number = 60
 )
 
-// Origin returns how quotas treat a submission with a unique key. It changes nothing.
+// Origin returns the origin under which quotas should treat a submission with a unique key. It
+// changes nothing.
 //
-// A duplicate creates no job, so they do not apply. A submission that replaces an unfinished job
-// leaves their number as it is; it is admitted like a message, with a limit on the bytes that
-// replaced jobs leave behind.
+// A duplicate creates no job, so it is exempt from quotas (OfCluster). A submission that replaces
+// an unfinished job does not increase the number of jobs. It gets the headroom of a webhook message
+// (OfMessage), which still limits the bytes that replaced jobs leave behind.
 func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from kernel.Origin) kernel.Origin {
 	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before
@@ -41,8 +42,8 @@ func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from kernel.Origin) kern
 	return kernel.OfMessage
 }
 
-// sameSubmission reports whether a submission differs from a job in nothing but its input and its
-// headers. Tracing gives every submission other headers.
+// sameSubmission reports whether a submission differs from a job only in its input and headers.
+// Headers are ignored because tracing gives every submission different ones.
 func (t Tx) sameSubmission(j *kernel.Job, c *fsmpb.SubmitJob) bool {
 	if j.Graph != t.M.GraphHash(c.Graph) || j.RetainMS != c.RetainMs {
 		return false
@@ -51,7 +52,8 @@ func (t Tx) sameSubmission(j *kernel.Job, c *fsmpb.SubmitJob) bool {
 		t.Since(kernel.VersionQueueRules) && bytes.Equal(withoutHeaders(j.Raw), withoutHeaders(c.Options))
 }
 
-// withoutHeaders removes the headers and further batches from encoded options that are known to be valid.
+// withoutHeaders removes the fields headers and other_batches from encoded options, which must be
+// valid.
 func withoutHeaders(options []byte) (rest []byte) {
 	for len(options) > 0 {
 		field, _, size := protowire.ConsumeField(options)

@@ -8,13 +8,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A submission that debounce has merged has no job under its own ID. Once the key is free, a
-// repetition would become a new job with an old input. So the merged IDs move to a second record,
-// which lasts as long as an idempotency key.
+// A submission that debounce has merged into another job has no job under its own ID. If the client
+// repeated it after the key was released, it would become a new job with an outdated input. So the
+// merged IDs move to a second record, which lasts as long as an idempotency key.
 
 func mergedHash(h record.KeyHash) record.KeyHash { return record.KeyHashOf("merged", string(h[:])) }
 
-// rememberMerged is called before the record of a debounce key is dropped.
+// rememberMerged moves the merged IDs of a debounce key to the second record, before the key is
+// released.
 func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
 	if len(k.merged) == 0 || !t.Since(kernel.VersionQueueRules) {
 		return
@@ -30,7 +31,8 @@ func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
 	t.setUnique(h, past)
 }
 
-// mergedEarlier finds the job that stands for a submission that was merged before that job was due.
+// mergedEarlier looks up a submission's ID in the second record, and returns the job that it was
+// merged into.
 func (t Tx) mergedEarlier(h record.KeyHash, u *fsmpb.Unique, id record.JobID) (record.JobID, bool) {
 	if u.Mode == fsmpb.Unique_DEBOUNCE && t.Since(kernel.VersionQueueRules) {
 		if past := t.unique(mergedHash(h)); past != nil && slices.Contains(past.merged, id) {

@@ -6,13 +6,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// mayWait reports whether a job with this key can be the key's Next.
+// mayWait reports whether the key's mode lets a job wait for the holder, as uniqueKey.Next.
 func (t Tx) mayWait(u *fsmpb.Unique) bool {
 	return u.Mode == fsmpb.Unique_KEEP_LATEST ||
 		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(kernel.VersionSettled)
 }
 
-// JobEnded releases the key of a job that has ended, unless it may need compensation first.
+// JobEnded releases the key of a job that has ended. If the job may need compensation, it leaves
+// that to JobSettled.
 func (t Tx) JobEnded(j *kernel.Job) {
 	u := j.Opts.Unique
 	h := t.uniqueOf(j)
@@ -27,7 +28,8 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 }
 
-// JobSettled releases the key of an ended job whose compensation is over, if it still holds it.
+// JobSettled releases the key of an ended job once its compensation is over, if the job still holds
+// it.
 func (t Tx) JobSettled(j *kernel.Job) {
 	if !t.Since(kernel.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
 		return
@@ -48,7 +50,7 @@ func (t Tx) release(h record.KeyHash, k *uniqueKey) {
 	k = &uniqueKey{Holder: next.ID}
 	t.bound(h, k, next.Opts.Unique)
 	t.setUnique(h, k)
-	t.LimitTime(next) // the wait does not count toward its timeout
+	t.LimitTime(next) // the wait for the key does not count toward the job's timeout
 	if t.MayStart(next) {
 		t.Start(next)
 	}
@@ -57,7 +59,7 @@ func (t Tx) release(h record.KeyHash, k *uniqueKey) {
 // PeriodOver releases a key whose period has ended. Its holder continues without it.
 func (t Tx) PeriodOver(h record.KeyHash) {
 	if k := t.unique(h); k != nil {
-		k.until = 0 // this is that timer
+		k.until = 0 // the timer has just fired, so there is none to clear
 		if t.stillDraining(k) {
 			t.recheckDraining(h, k)
 			return

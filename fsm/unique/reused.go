@@ -5,8 +5,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// lostItsHolder reports whether the holder's ID now belongs to an unrelated job. Only a throttle
-// can get there, because its window outlives a job that is purged.
+// holderIDReused reports whether the holder's ID now belongs to an unrelated job. That can happen
+// only to a throttle key, whose window outlives a purged job.
 func (t Tx) lostItsHolder(h record.KeyHash, k *uniqueKey) bool {
 	if k.until == 0 || k.draining || !t.Since(kernel.VersionReusedIDs) {
 		return false

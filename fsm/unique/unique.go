@@ -9,33 +9,25 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A unique key says that of several submissions one job is enough. Four modes (fsmpb.Unique_Mode) share
-// one record, which names the job that holds the key. The record is changed only by the entries that
-// change the job, in the same batch: a lock that outlives its job, or a job that outlives its lock, has
-// nowhere to come from.
-//
-// The rivals' way, a lock in a store beside the queue with a time to live, fails both ways: a worker that
-// dies leaves the lock behind and new work is dropped silently, or the time is over before the work is
-// (docs/internals/rationale.md, 12 and 23). The price of ours: one small key for a job that asks.
-
-// mergedMax bounds the submissions that a debounced job remembers, to recognise their repetitions.
+// mergedMax limits how many merged submissions a debounce key remembers, to recognize their
+// repetitions.
 const mergedMax = 32
 
 // uniqueKey is the record of a key in use.
 //
-// Invariant: Holder is unfinished or being compensated, except that a throttle's window may outlive
-// it; until is not 0 exactly while the key has a timer.
+// Invariant: Holder is unfinished or being compensated, unless the key is draining or is a throttle
+// window, which may outlive its job. The field until is nonzero exactly while the key has a timer.
 type uniqueKey struct {
 	Holder  record.JobID
 	Next    record.JobID   // waits for the holder to release the key; see mayWait
 	started bool           // KEEP_LATEST: the holder has started
-	until   int64          // unix ms: the key is free then
-	since   int64          // DEBOUNCE: unix ms of the first submission
+	until   int64          // when the key's timer fires, in elapsed time
+	since   int64          // DEBOUNCE: time of the first submission; while draining: when that began
 	merged  []record.JobID // DEBOUNCE: the merged submissions; while draining: the jobs that still run
 
-	// From VersionQueueRules on:
-	namespace string // of a record that outlives its job
-	draining  bool   // the holder has ended, but a worker still runs it; see drain.go
+	// Stored from VersionQueueRules on.
+	namespace string // set if the record can outlive its job
+	draining  bool   // the holder has ended, but a worker still runs it; see beginDraining
 }
 
 func (k *uniqueKey) encode() []byte {
@@ -56,6 +48,7 @@ func (k *uniqueKey) encode() []byte {
 	return e
 }
 
+// DecodeUniqueKey decodes the record of a key.
 func DecodeUniqueKey(b []byte) *uniqueKey {
 	d := record.NewDecoder("unique key", b)
 	k := new(uniqueKey)
@@ -81,8 +74,8 @@ func DecodeUniqueKey(b []byte) *uniqueKey {
 	return k
 }
 
-// UniqueHash names a key: it belongs to a namespace, a workflow and a mode, so that equal keys of
-// different tasks never meet.
+// UniqueHash returns the hash that identifies a key. It includes the namespace, the workflow and
+// the mode, so equal keys of different workflows never conflict.
 func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
 	kind, key := string([]byte{byte(u.Mode), 0}), u.Key
 	if u.Derived {
@@ -94,14 +87,18 @@ func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
 	return record.KeyHashOf(namespace, workflow, kind, key)
 }
 
-// uniqueTaken finds the record of a key in use, nil if it is free. A derived key of a job from before version 2 is that of its
-// input's bytes, and is looked for first: two such jobs may live whose inputs are equal now. Nobody takes such a key any more:
-// a new job either gives way to its holder or ends it.
+// findKey returns the hash and the record of a submission's key. The record is nil if the key is
+// free.
+//
+// Before version 2, a key that is derived from the input was computed from the input's bytes rather
+// than its decoded value. Such a key is looked up first, because two jobs from that time may hold
+// different keys for equal values. New jobs never acquire one: they are deduplicated against its
+// holder or replace it.
 func (t Tx) uniqueTaken(namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
 	return readTaken(t.Tx, namespace, workflow, u)
 }
 
-// reader is the state within an entry, or a view of it.
+// reader reads from a transaction or from a view.
 type reader interface{ Get(key []byte) []byte }
 
 func readTaken(r reader, namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
@@ -115,7 +112,7 @@ func readTaken(r reader, namespace, workflow string, u *fsmpb.Unique) (record.Ke
 	return h, readUnique(r, h)
 }
 
-// HolderOf finds the job that holds a unique key of a workflow, whatever its mode.
+// HolderOf returns the job that holds a unique key of a workflow, in any mode.
 func (t Tx) HolderOf(namespace, workflow, key string) (id record.JobID, ok bool) {
 	for mode := fsmpb.Unique_UNIQUE; mode <= fsmpb.Unique_KEEP_LATEST; mode++ {
 		h := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: mode, Key: key})
@@ -126,7 +123,7 @@ func (t Tx) HolderOf(namespace, workflow, key string) (id record.JobID, ok bool)
 	return id, false
 }
 
-// uniqueOf names the key that a job was submitted with.
+// hashOf returns the hash of the key that a job was submitted with.
 func (t Tx) uniqueOf(j *kernel.Job) record.KeyHash {
 	return UniqueHash(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
 }
@@ -142,7 +139,7 @@ func readUnique(r reader, h record.KeyHash) *uniqueKey {
 
 func (t Tx) setUnique(h record.KeyHash, k *uniqueKey) { t.Set(KeyUnique(h), k.encode()) }
 
-// dropUnique frees a key.
+// dropKey deletes the record of a key and its timer.
 func (t Tx) dropUnique(h record.KeyHash, k *uniqueKey) {
 	if k.until != 0 {
 		t.ClearTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
@@ -150,7 +147,7 @@ func (t Tx) dropUnique(h record.KeyHash, k *uniqueKey) {
 	t.Del(KeyUnique(h))
 }
 
-// Check refuses what makes no sense.
+// Check validates the unique-key options of a submission.
 func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *kernel.Refusal {
 	needs := u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE
 	switch {
@@ -174,8 +171,8 @@ func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *kernel.Refusal {
 	return nil
 }
 
-// Admit decides on a submission with a unique key: nil lets it become a job. It is the last to be
-// asked, for it may cancel the holder.
+// Admit applies the key's mode to a submission. If it returns true, the answer is final and no job
+// is created. It must be the last admission check, because it may cancel the key's holder.
 func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.Answer, bool) {
 	graph := t.M.GraphHash(c.Graph)
 	g, err := t.Graph(graph, c.Graph)
@@ -214,7 +211,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 			return kernel.Answer{}, false
 		}
 		t.replace(k.Holder, id)
-		if u.ByValue != "" { // one may hold the key of the bytes, and another that of the value
+		if u.ByValue != "" { // the key by bytes and the key by value may have different holders
 			if _, k := t.uniqueTaken(c.Namespace, g.Name, u); k != nil && !k.draining {
 				t.replace(k.Holder, id)
 			}
@@ -224,14 +221,14 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 	return t.deduplicated(c, graph, k.Holder), true
 }
 
-// deduplicated answers a submission with the job that stands for it.
+// deduplicated answers a submission with the existing job id.
 func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) kernel.Answer {
 	t.Counters().Deduplicated++
 	t.RememberKey(c, graph, id)
 	return t.Existing(id)
 }
 
-// replace cancels a job in favour of a later one.
+// replace cancels a job in favor of a later one.
 func (t Tx) replace(old, by record.JobID) {
 	j := t.Job(old)
 	if j.State.Ended() && t.Since(kernel.VersionSettled) { // it is being compensated
@@ -244,18 +241,18 @@ func (t Tx) replace(old, by record.JobID) {
 	t.End(j, record.JobCanceled)
 }
 
-// debounce merges a submission into the job that waits: the last input counts, and the wait begins
-// anew. A submission that differs in more than its input takes the job's place instead.
+// debounce merges a submission into the waiting job: it replaces the job's input and restarts the
+// delay. A submission that differs in more than its input replaces the job instead.
 func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h record.KeyHash, k *uniqueKey) (kernel.Answer, bool) {
 	graph := t.M.GraphHash(c.Graph)
-	if slices.Contains(k.merged, id) { // a repetition must not bring an old input back
+	if slices.Contains(k.merged, id) { // a repeated submission must not restore an old input
 		return t.Existing(k.Holder), true
 	}
 	j := t.Job(k.Holder)
 	if !t.sameSubmission(j, c) {
 		t.rememberMerged(h, k, c.Namespace)
 		t.replace(k.Holder, id)
-		t.setUnique(h, &uniqueKey{since: k.since}) // for JobCreated, in this entry
+		t.setUnique(h, &uniqueKey{since: k.since}) // JobCreated completes this record in the same entry
 		return kernel.Answer{}, false
 	}
 	input, r := t.CheckValue(c.Input, id)
@@ -264,7 +261,7 @@ func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h rec
 	}
 	t.ReplaceInput(j, input)
 	if t.Since(kernel.VersionQueueRules) {
-		t.DropTaskInputs(j) // they would hide the new input
+		t.DropTaskInputs(j) // overridden task inputs would hide the new input
 	}
 	if due := debounceDue(t.Now, k.since, u); due > t.Now && j.NotBefore != due {
 		t.ClearTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
@@ -282,8 +279,8 @@ func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h rec
 	return t.deduplicated(c, graph, j.ID), true
 }
 
-// debounceDue is when a debounced job starts: a period after the last submission, but not later than
-// max after the first.
+// debounceDue returns when a debounced job starts: one period after the last submission, but no
+// later than MaxMs after the first.
 func debounceDue(now, since int64, u *fsmpb.Unique) int64 {
 	due := now + u.PeriodMs
 	if u.MaxMs > 0 {
@@ -292,7 +289,8 @@ func debounceDue(now, since int64, u *fsmpb.Unique) int64 {
 	return due
 }
 
-// JobCreated gives a new job its key. Precondition: Admit let it pass.
+// JobCreated makes a new job the holder of its key, or the job that waits for it. Precondition:
+// Admit has admitted the job.
 func (t Tx) JobCreated(j *kernel.Job) {
 	u := j.Opts.Unique
 	h := t.uniqueOf(j)
@@ -319,7 +317,7 @@ func (t Tx) JobCreated(j *kernel.Job) {
 	t.setUnique(h, k)
 }
 
-// bound sets the timer of a key that has a period.
+// startPeriod sets the timer that releases a key, if the key has a period.
 func (t Tx) bound(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 	if u.PeriodMs > 0 {
 		k.until = t.Now + u.PeriodMs
@@ -327,7 +325,8 @@ func (t Tx) bound(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 	}
 }
 
-// JobDue is asked when a job's time has come. held: it has to wait for the holder of its key.
+// JobDue is called when a job's start time has come. It releases a debounce key, and reports
+// whether the job must wait for the holder of its key.
 func (t Tx) JobDue(j *kernel.Job) (held bool) {
 	u := j.Opts.Unique
 	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !t.mayWait(u) {
@@ -345,7 +344,7 @@ func (t Tx) JobDue(j *kernel.Job) (held bool) {
 	return k.Next == j.ID
 }
 
-// JobHeld reports whether a job waits for the end of the one that has its key.
+// JobHeld reports whether a job is waiting for the holder of its key.
 func (t Tx) JobHeld(j *kernel.Job) bool {
 	if u := j.Opts.Unique; u != nil && t.mayWait(u) {
 		k := t.unique(t.uniqueOf(j))
@@ -354,7 +353,8 @@ func (t Tx) JobHeld(j *kernel.Job) bool {
 	return false
 }
 
-// JobStarted is called when a task of a job with a key is leased, or a step with child jobs begins.
+// JobStarted is called when a task of a job with a key is leased, or a step with child jobs starts.
+// The first call releases an UNTIL_START key, and protects a keep-latest job from being replaced.
 func (t Tx) JobStarted(j *kernel.Job) {
 	if j.Begun {
 		return
@@ -377,20 +377,22 @@ func (t Tx) JobStarted(j *kernel.Job) {
 	}
 }
 
-// MayReopen refuses to run a job again while another holds its key.
+// MayReopen rejects the retry of a job while another job holds its key.
 func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 	u := j.Opts.Unique
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return nil
 	}
-	// A job that holds the key itself is being compensated, and is rejected for that reason.
+	// An ended job that still holds the key is being compensated, and package undo rejects its
+	// retry.
 	if _, k := readTaken(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
 		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.claimant(), u.Key)
 	}
 	return nil
 }
 
-// JobReopened takes the key again. Precondition: MayReopen found it free.
+// JobReopened reacquires the key for a job that is retried. Precondition: MayReopen has allowed the
+// retry.
 func (t Tx) JobReopened(j *kernel.Job) {
 	j.Begun = false
 	u := j.Opts.Unique

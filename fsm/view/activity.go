@@ -14,9 +14,10 @@ import (
 
 // ActivityView describes what a job is doing.
 type ActivityView struct {
-	Activity Activity // 0: the job has finished
+	Activity Activity // 0 if the job has finished
 	Detail   string
-	// The step that the activity comes from. Without one, Route and Partition are the job's first.
+	// Route, Step and Partition belong to the step that determines the activity. If there is no
+	// such step, Route and Partition are the job's first ones.
 	kernel.Route
 	Step, Partition      string
 	Attempt, MaxAttempts uint32
@@ -27,8 +28,8 @@ type ActivityView struct {
 	LastError            string
 }
 
-// Activity describes a job by its steps in a queue and of a task ("" = any), or by all steps if
-// none of those is active. It returns ErrNotFound for an unknown job.
+// Activity describes what a job is doing. It considers the steps with the given queue and task (""
+// for any), or all steps if none of those is active. It returns ErrNotFound for an unknown job.
 func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
@@ -115,13 +116,14 @@ func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t
 	}
 }
 
-// describeWait covers WAITING and SCHEDULED, in the words of Explain.
+// describeWait adds the details of a WAITING or SCHEDULED step, using the texts of Explain.
 func (v View) describeWait(a *ActivityView, j *kernel.Job, i uint32) {
 	j.Plan = v.plan(j)
 	x := &explainer{v: v, j: j, step: i, sp: &j.Plan.Steps[i]}
 	switch tk := &j.Steps[i].Task; {
 	case tk.State == record.TaskWaiting && x.sp.Step.Kind == dag.StepJobs:
-		// Explain looks for the first running child, which can take as long as there are items.
+		// Skip Explain's search for the first running child, which is linear in the number of
+		// items.
 		if m := children.ManyOf(v.Disk, j.Ref(i)); m != nil {
 			x.add(Reason{Text: fmt.Sprintf("waiting for %d child jobs; %d of %d items have started", m.Live, m.Next, m.Total)})
 		}
@@ -143,7 +145,7 @@ func (v View) lastError(ref record.TaskRef) *fsmpb.Error {
 	return v.Disk.LastError(ref, record.KeyAttempt(ref, kernel.StepErrorNumber))
 }
 
-// InputPreview returns up to n bytes from the start of a job's input, and "" if that is a blob.
+// InputPreview returns up to n bytes from the start of a job's input, or "" if the input is a blob.
 func (v View) InputPreview(id record.JobID, n int) (text string, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(id))

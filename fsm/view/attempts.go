@@ -15,46 +15,49 @@ import (
 type AttemptView struct {
 	Step    string
 	Ref     record.TaskRef
-	Number  uint32 // from 1 in each round; an attempt that was handed back or lost its worker leaves its number to the next
-	Round   uint32 // from 1; RetryJob begins the next
+	Number  uint32 // from 1 in each round; reused after an attempt was released or lost its worker
+	Round   uint32 // from 1; each RetryJob starts a new round
 	Fence   record.Fence
 	Session uint64
 	Worker  string
-	BeganMS int64      // unix ms, by the log
-	EndedMS int64      // 0: it runs
-	Why     kernel.End // 0: it runs
+	BeganMS int64      // Unix ms, by the cluster's clock
+	EndedMS int64      // 0 while it runs
+	Why     kernel.End // how it ended; 0 while it runs
 	Error   *fsmpb.Error
 
-	order uint32 // among those of its task
+	order uint32 // sort position among the attempts of its task
 }
 
-// Places of the attempts that have no key of their own, after all that have one.
+// Sort positions of the successful and the running attempt, which have no attempt record. They come
+// after all attempts that have one.
 const (
 	orderSuccess = kernel.StepErrorNumber - 2
 	orderRunning = kernel.StepErrorNumber - 1
 )
 
-// AttemptToken is a place in a list of attempts. Zero: before the first.
+// AttemptToken is a page token for a list of attempts. The zero value starts at the beginning.
 type AttemptToken struct {
 	Ref   record.TaskRef
 	Order uint32
 }
 
+// Token returns the page token that continues after a.
 func (a *AttemptView) Token() AttemptToken { return AttemptToken{a.Ref, a.order} }
 
 func (x AttemptToken) compare(y AttemptToken) int {
 	return cmp.Or(x.Ref.Compare(y.Ref), cmp.Compare(x.Order, y.Order))
 }
 
-// AttemptFilter selects attempts of one job. Empty fields select all.
+// AttemptFilter selects attempts of one job. An empty field matches all.
 type AttemptFilter struct {
 	Step  string
-	Shard *uint64 // with Step
+	Shard *uint64 // only together with Step
 }
 
-// Attempts lists the attempts of a job's tasks in the order of steps, shards and time: those that did not
-// succeed (the first and the last 31 of each task), the one that did, and the one that runs. after is the
-// last one of the page before. next is zero when this is the last page.
+// Attempts returns up to limit attempts of a job's tasks, ordered by step, shard and time. For each
+// task these are the unsuccessful attempts that are kept (the first and the last 31), the
+// successful one, and the running one. The page starts after the given token, and next is zero on
+// the last page.
 func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, limit int) (all []AttemptView, next AttemptToken, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
@@ -70,7 +73,8 @@ func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, lim
 		}
 	}
 	l := attemptList{v: v, j: j, g: g, after: after, limit: limit + 1}
-	for _, part := range []byte{record.PartResult, record.PartAttempt, record.PartTask} { // a large map's results are a page alone
+	// results first: in a large map they fill the page and narrow the other scans
+	for _, part := range []byte{record.PartResult, record.PartAttempt, record.PartTask} {
 		l.scan(part, f, uint32(step))
 	}
 	l.plain(f, uint32(step))
@@ -82,19 +86,20 @@ func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, lim
 	return l.all, next, nil
 }
 
-// attemptList gathers a page from where attempts lie: each place gives its first limit after the token, so
-// the first limit of all are among them.
+// attemptList builds one page of attempts from several key ranges. It reads the first limit
+// attempts after the token from each range, so their union contains the first limit overall.
 type attemptList struct {
 	v     View
 	j     *kernel.Job
 	g     *dag.Graph
 	after AttemptToken
 	limit int
-	until record.TaskRef // limit attempts are known up to this task, so none behind it is on the page; zero: they are not
+	until record.TaskRef // if nonzero, the page is full by this task, so later tasks are skipped
 	all   []AttemptView
 }
 
-// scan takes what has keys: attempts, results, and the records of running items.
+// scan collects attempts from one part of the job's data: attempt records, results, or the records
+// of running items.
 func (l *attemptList) scan(part byte, f AttemptFilter, step uint32) {
 	low := record.KeyData(l.j.ID, part)
 	high := record.PrefixEnd(low)
@@ -134,7 +139,7 @@ func (l *attemptList) add(part byte, k, b []byte) bool {
 	switch part {
 	case record.PartAttempt:
 		if _, a.order = record.ParseAttempt(k); a.order == kernel.StepErrorNumber {
-			return false // the job's error, which no attempt had
+			return false // the step's own error, which belongs to no attempt
 		}
 		h := kernel.DecodeAttempt(b)
 		a.fill(h.Run)
@@ -154,7 +159,8 @@ func (l *attemptList) add(part byte, k, b []byte) bool {
 	return l.take(a)
 }
 
-// plain takes the running attempts of plain steps, whose tasks are in the job's record.
+// addPlain collects the running attempts of plain steps, whose tasks are stored in the job's
+// record.
 func (l *attemptList) plain(f AttemptFilter, step uint32) {
 	for i := range l.j.Steps {
 		if f.Step != "" && uint32(i) != step || f.Shard != nil && *f.Shard != 0 || !l.g.Step(dag.StepID(i)).Single() {

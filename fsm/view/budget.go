@@ -10,27 +10,27 @@ import (
 // Tally counts jobs and the bytes of their inputs and results.
 type Tally struct{ Jobs, Bytes uint64 }
 
-// Retention bounds the ended jobs of a state; zero fields: the default age, no bound.
+// Retention limits the ended jobs of one state. A zero field means the default age, or no limit.
 type Retention struct {
 	AgeMS        int64
 	Count, Bytes uint64
 }
 
-// Budget bounds what is taken in; 0 = no bound.
+// Budget is a quota of unfinished jobs and of bytes. A zero field means no limit.
 type Budget struct{ Jobs, Bytes uint64 }
 
-// QueueJobs are the jobs whose first step is in a queue, and what bounds them.
+// QueueJobs counts the jobs whose first step is in a queue, and gives their quota and retention.
 type QueueJobs struct {
 	Unfinished                 Tally
 	Success, Failure, Canceled Tally
 	Draining, Purging          bool
-	Purged                     uint64 // jobs that the purge under way, or the last one, has canceled
+	Purged                     uint64 // jobs that the current or latest purge has canceled
 	Budget                     Budget
 	KeepSuccess, KeepFailure   Retention
 	KeepCanceled               Retention
 }
 
-// jobs reads what a queue's record and its control say about jobs.
+// queueJobs returns the job counts and the operator settings of a queue.
 func (v View) jobs(q *kernel.Queue) QueueJobs {
 	out := QueueJobs{
 		Unfinished: Tally{q.Live.Jobs, q.Live.Bytes}, Success: Tally{q.Ended[0].Jobs, q.Ended[0].Bytes}, Failure: Tally{q.Ended[1].Jobs, q.Ended[1].Bytes}, Canceled: Tally{q.Ended[2].Jobs, q.Ended[2].Bytes},
@@ -48,7 +48,7 @@ func (v View) jobs(q *kernel.Queue) QueueJobs {
 	return out
 }
 
-// Budget is what bounds the whole cluster, and what is used of it: unfinished jobs, and the bytes of all.
+// Budget returns the cluster's quota and its usage: the unfinished jobs, and the bytes of all jobs.
 func (v View) Budget() (b Budget, used Tally, err error) {
 	defer record.Catch(&err)
 	if raw := v.Disk.Get(record.KeyControl(0)); raw != nil {

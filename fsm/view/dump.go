@@ -11,6 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/tasklog"
 )
 
+// RefText formats a task reference. It writes "group" for the shard that stands for a whole map or
+// fold.
 func RefText(r record.TaskRef) string {
 	if r.Shard == kernel.GroupShard {
 		return fmt.Sprintf("%s/%d/group", r.Job, r.Step)
@@ -18,6 +20,7 @@ func RefText(r record.TaskRef) string {
 	return r.String()
 }
 
+// DumpJob writes a job, its steps and its tasks as text, for tests.
 func (v View) DumpJob(b *strings.Builder, j *kernel.Job) {
 	g := v.StoredGraph(j.Graph)
 	fmt.Fprintf(b, "job %s %s %s left %d\n", j.ID, g.Name, j.State, j.Left)

@@ -16,51 +16,53 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Why says what a task waits for, or what became of it. The codes are part of the API: append only.
+// Why is a code for what a task is waiting for, or how it ended. The codes are part of the API:
+// never change or remove one.
 type Why string
 
+// The reasons that Explain can give.
 const (
-	WhyJobEnded    Why = "JOB_ENDED"    // and the task with it
-	WhyDone        Why = "DONE"         // it has succeeded
-	WhyDead        Why = "DEAD"         // its attempts or crashes are used up
-	WhyCanceled    Why = "CANCELED"     //
-	WhyWaiting     Why = "WAITING"      // for a signal, or a job of its own
-	WhySkipped     Why = "SKIPPED"      //
-	WhyExpired     Why = "EXPIRED"      //
-	WhyUndone      Why = "UNDONE"       // it had run, and its effect is gone
-	WhyJobPaused   Why = "JOB_PAUSED"   //
-	WhyScheduled   Why = "SCHEDULED"    // the job is not due
-	WhyBlocked     Why = "BLOCKED"      // steps before it are not done
-	WhyRetry       Why = "RETRY"        // an attempt failed, and the next is not due
-	WhyQueuePaused Why = "QUEUE_PAUSED" //
-	WhyRateLimited Why = "RATE_LIMITED" // a handler has paused the task's kind in its partition
-	WhyLimitFull   Why = "LIMIT_FULL"   //
-	WhyNoWorker    Why = "NO_WORKER"    // no live worker offers its kind in its queue
-	WhyNoFreeSlot  Why = "NO_FREE_SLOT" // all of those that do are busy
-	WhyInLine      Why = "IN_LINE"      // it waits for its turn and for nothing else
-	WhyParallel    Why = "PARALLEL"     // as many items of its step are live as may be
-	WhyNotMade     Why = "NOT_MADE"     // items before it in its list come first
-	WhyChildren    Why = "CHILDREN"     // a fold's node whose values are not all there
-	WhyRunning     Why = "RUNNING"      //
-	WhyKeepLatest  Why = "KEEP_LATEST"  // another job of its key runs, and has to end first
-	WhyIsolation   Why = "ISOLATION"    // it may have crashed workers, and waits for one to itself
-	WhyDebounce    Why = "DEBOUNCE"     // it starts when no other submission of its key has come for a while
+	WhyJobEnded    Why = "JOB_ENDED"    // the task's job has ended
+	WhyDone        Why = "DONE"         // the task has succeeded
+	WhyDead        Why = "DEAD"         // it has used up its attempts or reached its crash limit
+	WhyCanceled    Why = "CANCELED"     // it was canceled
+	WhyWaiting     Why = "WAITING"      // it waits for a signal or a child job
+	WhySkipped     Why = "SKIPPED"      // its step was skipped
+	WhyExpired     Why = "EXPIRED"      // it did not start before its deadline
+	WhyUndone      Why = "UNDONE"       // it ran, and was then compensated
+	WhyJobPaused   Why = "JOB_PAUSED"   // its job is paused
+	WhyScheduled   Why = "SCHEDULED"    // its start time has not come
+	WhyBlocked     Why = "BLOCKED"      // its dependencies are not done
+	WhyRetry       Why = "RETRY"        // an attempt has failed, and the backoff is not over
+	WhyQueuePaused Why = "QUEUE_PAUSED" // its queue is paused
+	WhyRateLimited Why = "RATE_LIMITED" // a handler has paused this task kind in its partition
+	WhyLimitFull   Why = "LIMIT_FULL"   // a rate or concurrency limit holds it back
+	WhyNoWorker    Why = "NO_WORKER"    // no connected worker runs this task kind in its queue
+	WhyNoFreeSlot  Why = "NO_FREE_SLOT" // all workers that could run it are busy
+	WhyInLine      Why = "IN_LINE"      // it waits only for its turn in the queue
+	WhyParallel    Why = "PARALLEL"     // its step has reached MaxParallel
+	WhyNotMade     Why = "NOT_MADE"     // earlier items of its list have to start first
+	WhyChildren    Why = "CHILDREN"     // it is a fold node whose inputs are not complete
+	WhyRunning     Why = "RUNNING"      // it is running
+	WhyKeepLatest  Why = "KEEP_LATEST"  // another job with the same unique key has to end first
+	WhyIsolation   Why = "ISOLATION"    // it may have crashed workers, and waits to run alone on one
+	WhyDebounce    Why = "DEBOUNCE"     // it starts once submissions with its key have paused
 )
 
-// Reason is one answer to why a task is not done.
+// Reason is one reason why a task is not done.
 type Reason struct {
 	Why      Why
-	Text     string // a sentence
-	UntilMS  int64  // when it ends by itself, unix ms; 0 = not known
-	SinceMS  int64  // WhyRunning: since when, by the log
+	Text     string // the reason as a sentence
+	UntilMS  int64  // when the wait ends, in Unix ms; 0 if unknown
+	SinceMS  int64  // when the attempt or the wait started, by the cluster's clock
 	Queue    string
 	Limit    *fsmpb.Limit // WhyLimitFull
-	Position uint64       // of the task in its line, from 1; 0 = not known
+	Position uint64       // the task's position in its queue, from 1; 0 if unknown
 	Worker   string       // WhyRunning
 	Session  uint64       // WhyRunning
 	Fence    record.Fence // WhyRunning
-	Steps    []string     // WhyBlocked: which are not done
-	Job      record.JobID // WhyKeepLatest: the one to wait for
+	Steps    []string     // WhyBlocked: the dependencies that are not done
+	Job      record.JobID // the job that it waits for, if any
 }
 
 // Explanation says why a task is not done.
@@ -68,13 +70,13 @@ type Explanation struct {
 	JobState record.JobState
 	Step     string
 	Shard    uint64
-	State    record.TaskState // of the task; of the step, when it has no such task (now)
-	Reasons  []Reason         // the most telling first; never empty
+	State    record.TaskState // of the task, or of its step if the task has no record
+	Reasons  []Reason         // most relevant first; never empty
 }
 
-// Explain says why a task is not done. step "" is the first step of the job that moves, or waits; shard nil
-// is the step as a whole. It decides nothing: it reads what match and the timers go by. ErrNotFound: there
-// is no such job, step or item.
+// Explain says why a task is not done. If step is "", it picks the step that best explains the job.
+// If shard is nil, it explains the step as a whole. It only reads the state that dispatch and the
+// timers act on. It returns ErrNotFound for an unknown job, step or item.
 func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanation, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
@@ -113,8 +115,9 @@ func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanatio
 	return x.e, err
 }
 
-// telling is the step of a job that says most about it: one that moves before one that waits in line,
-// and that before one that waits for others. A fold that has begun with its map and has nothing to fold waits too.
+// mostRelevantStep returns the step that best explains a job's state. Failed and retrying steps
+// come first, then queued and running ones, then those that wait for something else. A fold that
+// has started together with its map but has no values yet counts as blocked.
 func (v View) telling(j *kernel.Job) (best uint32) {
 	rank := func(i uint32) int {
 		order := []record.TaskState{record.TaskDead, record.TaskRetry, record.TaskPending, record.TaskStarted, record.TaskScheduled, record.TaskWaiting, record.TaskBlocked, record.TaskExpired, record.TaskCanceled, record.TaskUndone, record.TaskSkipped, record.TaskSuccess}
@@ -122,7 +125,7 @@ func (v View) telling(j *kernel.Job) (best uint32) {
 		if s == record.TaskPending && j.Steps[i].Waiting > 0 {
 			s = record.TaskBlocked
 		}
-		if s == record.TaskBlocked && j.Plan.Steps[i].Step.Finally { // it waits for all the others
+		if s == record.TaskBlocked && j.Plan.Steps[i].Step.Finally { // a finally step waits for all the others
 			return len(order)
 		}
 		return slices.Index(order, s)
@@ -135,13 +138,13 @@ func (v View) telling(j *kernel.Job) (best uint32) {
 	return best
 }
 
-// explainer collects the reasons of one task.
+// explainer collects the reasons for one task.
 type explainer struct {
 	v    View
 	j    *kernel.Job
 	step uint32
 	sp   *kernel.StepPlan
-	item bool // it is about one item of the step
+	item bool // the task is one item of the step
 	e    Explanation
 }
 
@@ -181,7 +184,7 @@ func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
 	case record.TaskWaiting:
 		x.waiting(tk)
 	case record.TaskPending:
-		if x.j.State != record.JobPaused { // else it is in no line
+		if x.j.State != record.JobPaused { // the tasks of a paused job are not queued
 			if tk.AwaitsTrial() {
 				x.add(Reason{Why: WhyIsolation, Queue: x.sp.Opts.Queue, UntilMS: x.v.State.Shown(tk.Due), Text: fmt.Sprintf(
 					"the task has lost its worker %d times, so it waits to run in isolation from other tasks", tk.Crashes)})
@@ -211,7 +214,7 @@ func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
 	}
 }
 
-// paused says since when and why, and how the job goes on.
+// paused says since when and why the job is paused, and how to resume it.
 func (x *explainer) paused() {
 	h := x.v.halt(x.j, x.j.Plan.Graph)
 	text := "the job is paused"
@@ -233,7 +236,7 @@ func (x *explainer) lastError(ref record.TaskRef) string {
 	return ": " + e.Err.GetMessage()
 }
 
-// blocked names the steps that are not done.
+// blocked lists the dependencies that are not done.
 func (x *explainer) blocked() {
 	var names, texts []string
 	for _, d := range x.j.Plan.Graph.Dependencies(dag.StepID(x.step)) {
@@ -257,12 +260,12 @@ func (x *explainer) blocked() {
 	}
 	if !x.j.State.Ended() && x.sp.Step.Finally && len(names) == 0 {
 		x.add(Reason{Why: WhyBlocked, Text: "a finally step starts when all other steps and the compensation of race losers have finished"})
-	} else if !x.j.State.Ended() && !x.held() && len(names) == 0 { // putOff
+	} else if !x.j.State.Ended() && !x.held() && len(names) == 0 { // deferred to a later entry
 		x.add(Reason{Why: WhyBlocked, Text: "about to start: many steps became ready at the same time"})
 	}
 }
 
-// waiting says which signal a step waits for, and how it can come.
+// waiting says which signal or child job a step waits for.
 func (x *explainer) waiting(tk *kernel.Task) {
 	if x.sp.Step.Kind == dag.StepCompensate {
 		x.compensatingChildren(tk)
@@ -292,7 +295,8 @@ func (x *explainer) waiting(tk *kernel.Task) {
 	x.add(Reason{Why: WhyWaiting, Text: text, SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq)), UntilMS: x.v.due(x.j, x.sp.Step, tk)})
 }
 
-// about is the subject by which a signal finds the step.
+// subjectHint returns the text that names the step's subject, which is at JSON pointer at in its
+// input.
 func (x *explainer) about(at string) string {
 	doc := &bounded{left: kernel.InlineMax}
 	if err := x.v.TaskInput(doc, x.j.Ref(x.step)); err != nil {
@@ -301,7 +305,8 @@ func (x *explainer) about(at string) string {
 	return fmt.Sprintf(" or by subject %.100s", dag.Part(doc.Bytes(), at))
 }
 
-// many names the first of the jobs that a step waits for.
+// waitingForChildren explains a step that runs a child job for each item, and names the first
+// running child.
 func (x *explainer) many(m *children.Many, tk *kernel.Task) Reason {
 	r := Reason{Why: WhyWaiting, SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq)),
 		Text: fmt.Sprintf("waiting for %d child jobs; %d of %d items have started", m.Live, m.Next, m.Total)}
@@ -317,7 +322,8 @@ func (x *explainer) many(m *children.Many, tk *kernel.Task) Reason {
 	return r
 }
 
-// scheduled says why a job has not begun: its time, or its unique key.
+// scheduled explains a step that has not started because of its own delay, or its job's start time
+// or unique key.
 func (x *explainer) scheduled(due int64) {
 	if x.sp.Step.Until != nil && due > 0 && !x.j.Waits(&x.v.State) {
 		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("starts at the time given by %s", x.sp.Step.Until), UntilMS: due})
@@ -328,7 +334,8 @@ func (x *explainer) scheduled(due int64) {
 	}
 }
 
-// held finds what holds the job as a whole back; false: nothing.
+// jobHeld adds the reasons that hold back the whole job, which are its start time and its unique
+// key. It reports whether there were any.
 func (x *explainer) held() bool {
 	u := batches.Of(x.v.View).Unique(x.j, x.j.Plan.Graph.Name)
 	waits := x.j.ByWall || x.j.NotBefore > x.v.NowMS()

@@ -5,7 +5,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/undo"
 )
 
-// losers explains a running job whose race losers are being compensated: it cannot end before that.
+// losers explains a running job that cannot end until the losing branches of its races are
+// compensated.
 func (x *explainer) losers() {
 	if !x.j.Plan.Graph.Compensable() {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// pending explains a task, or a group's cursor, that is in its lane: match could grant it, and does not.
+// pending explains why a queued task, or the next item of a map or fold, has not been dispatched.
 func (x *explainer) pending(ref record.TaskRef) {
 	w, err := x.v.WhyNot(ref)
 	record.Must(err)
@@ -78,7 +78,8 @@ func limitText(l LimitFull, partition string) string {
 	}
 }
 
-// workers explains whether somebody could take a task of the kind; true: somebody could, now.
+// workers adds a reason if no worker can run a task of this kind now. It reports whether one has a
+// free slot.
 func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
 	all, err := x.v.Sessions()
 	record.Must(err)
@@ -140,7 +141,7 @@ func noWorkerText(kind, queue string, elsewhere, draining, away []string) string
 	return text
 }
 
-// otherVersion says what stands in the way of a job that is bound to a version of its tasks.
+// otherVersion returns the text to append for a job that is pinned to a worker version, or "".
 func otherVersion(id record.JobID, version string, others []string) string {
 	if version == "" {
 		return ""
@@ -152,7 +153,7 @@ func otherVersion(id record.JobID, version string, others []string) string {
 	return text
 }
 
-// listed introduces names, if there are any.
+// listed returns intro followed by the names, or "" if there are none.
 func listed(intro string, names []string) string {
 	if len(names) == 0 {
 		return ""
@@ -160,7 +161,7 @@ func listed(intro string, names []string) string {
 	return intro + some(names)
 }
 
-// some lists a few of many names.
+// nameList sorts names and joins the first five.
 func some(names []string) string {
 	slices.Sort(names)
 	if n := len(names); n > 5 {
@@ -190,7 +191,7 @@ func (x *explainer) parallel(g *kernel.Group) {
 	x.add(Reason{Why: WhyParallel, Text: fmt.Sprintf("%d items of the step are active, which is its MaxParallel limit", g.Live)})
 }
 
-// live says what the tasks of a group do that have records.
+// live explains the tasks of a map or fold that have already been created.
 func (x *explainer) live(g *kernel.Group) {
 	if g.Retry > 0 {
 		x.add(Reason{Why: WhyRetry, Text: fmt.Sprintf("%d of its tasks are waiting to retry", g.Retry)})
@@ -233,7 +234,7 @@ func (x *explainer) shard(n uint64) error {
 	}
 	b := x.v.Disk.Get(record.KeyGroup(x.j.ID, x.step))
 	if b == nil {
-		x.task(x.j.Ref(x.step), &s.Task) // the step has not begun
+		x.task(x.j.Ref(x.step), &s.Task) // the step has not started
 		x.e.Shard = n
 		return nil
 	}

@@ -13,23 +13,23 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Fork is a new job that continues from a step of another.
+// Fork is the submission of a new job that continues from a step of another job.
 type Fork struct {
 	Graph, Input []byte
 	Options      *fsmpb.JobOptions
-	// Plan says which steps of the old job are taken over. The others run from their start.
+	// Plan says which results of the old job are reused. The other steps run from scratch.
 	Plan []RerunStep
 }
 
-// forkDoc is the input of such a job (dag.Graph.Fork).
+// forkDoc is the input of a forked job; see dag.Graph.Fork.
 type forkDoc struct {
 	Input json.RawMessage            `json:"input"`
 	Steps map[string]json.RawMessage `json:"steps"`
 }
 
-// Fork prepares a job that continues from a step of another, or runs all of it again if from is "".
-// It takes over what dag.Graph.Rerun keeps. results replaces the results of earlier steps, and
-// input, unless it is nil, the job's input.
+// Fork prepares a job that continues from step from of another job, or that runs all steps again if
+// from is "". It reuses the results that dag.Graph.Rerun keeps. The map results overrides the
+// results of earlier steps, and a non-nil input overrides the job's input.
 func (v View) Fork(id record.JobID, from string, input []byte, results map[string][]byte) (f *Fork, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
@@ -62,7 +62,7 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	}
 	g := p.pinnedGraph()
 	if len(doc.Steps) == 0 {
-		if g.Again != nil { // a pinned decision would hold for every later run too
+		if g.Again != nil { // with continue-as-new, a pinned decision would apply to every later run too
 			g = p.graph
 		}
 		f.Graph, f.Input = dag.Encode(g), doc.Input
@@ -75,13 +75,13 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 	f.Graph = dag.Encode(rest)
 	var all bytes.Buffer
 	enc := json.NewEncoder(&all)
-	enc.SetEscapeHTML(false) // values stay as they were written
+	enc.SetEscapeHTML(false) // keep the values as they were written
 	err = enc.Encode(doc)
 	f.Input = bytes.TrimSpace(all.Bytes())
 	return f, err
 }
 
-// forkDoc collects the old job's input and the results that the fork takes over.
+// forkDoc collects the old job's input and the results that the fork reuses.
 func (v View) forkDoc(j *kernel.Job, p *forkPlan, results map[string][]byte) (doc *forkDoc, err error) {
 	b := &bounded{left: kernel.ForkMax}
 	read := func(render func(io.Writer) error) ([]byte, error) {
@@ -120,7 +120,7 @@ func (v View) forkDoc(j *kernel.Job, p *forkPlan, results map[string][]byte) (do
 		if _, ok := doc.Steps[name]; !ok {
 			return nil, noSuchStep(j.ID, name)
 		}
-		doc.Steps[name] = results[name] // it may be one that the old job took over itself
+		doc.Steps[name] = results[name] // the old job may itself be a fork that reused this result
 	}
 	return doc, nil
 }
@@ -129,18 +129,18 @@ func noSuchStep(id record.JobID, name string) error {
 	return kernel.Refuse(kernel.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", id, name)
 }
 
-// mayTakeOver rejects taking over the result of a step that is being compensated, or still may be:
-// the new job would ship an order that the old one refunds.
+// mayReuse rejects reusing the result of a step that is being compensated, or still may be.
+// Otherwise the new job could ship an order that the old one refunds.
 func (v View) mayTakeOver(j *kernel.Job, step string) error {
 	if !j.State.Ended() {
 		return kernel.Refuse(kernel.CodeConflict, "job %s has not ended, and compensates step %s if it fails: cancel it or wait for it first, or fork from an earlier step", j.ID, step)
 	}
 	switch u := kernel.UndoingOf(v.Disk, j.ID); {
 	case u == nil || u.State != kernel.UndoRuns && u.State != kernel.UndoStuck:
-	case u.Partial && j.State == record.JobSuccess && !u.Requested: // only losers are left
+	case u.Partial && j.State == record.JobSuccess && !u.Requested: // only race losers are affected
 	case u.State == kernel.UndoRuns:
 		return kernel.Refuse(kernel.CodeConflict, "job %s is compensating step %s of job %s: fork when it has finished", u.By, step, j.ID)
-	case u.By.IsZero() || v.Disk.Get(record.KeyJob(u.By)) == nil: // it was deleted
+	case u.By.IsZero() || v.Disk.Get(record.KeyJob(u.By)) == nil: // there is no compensation job to retry
 		return kernel.Refuse(kernel.CodeConflict, "step %s of job %s could not be compensated: %s. Fork from an earlier step, or give its result", step, j.ID, u.Why)
 	default:
 		return kernel.Refuse(kernel.CodeConflict, "step %s of job %s was not compensated: retry the compensation job %s first", step, j.ID, u.By)
@@ -159,7 +159,7 @@ func (v View) mayTakeOver(j *kernel.Job, step string) error {
 	return nil
 }
 
-// bounded is a buffer for what may be taken over.
+// limitedBuffer is a buffer that fails once more than left bytes have been written to it.
 type bounded struct {
 	bytes.Buffer
 	left int

@@ -8,18 +8,21 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// forkPlan says which steps of a job a fork takes over, and which decisions it inherits.
+// forkPlan says which results of a job a fork reuses, and which branch decisions it inherits. To
+// inherit a decision, the fork "pins" it: it replaces the condition's expression by its old value.
 type forkPlan struct {
 	graph     *dag.Graph
 	history   []dag.StepHistory
 	actions   []dag.RerunAction
 	leftOut   []bool                      // steps that are omitted and that nothing in the fork refers to
-	decidedBy map[record.KeyHash]dag.Expr // what conditions test in place of their own value
+	decidedBy map[record.KeyHash]dag.Expr // replacements for the expressions of conditions
 }
 
+// reused reports whether the fork keeps the result of step i.
 func (p *forkPlan) taken(i dag.StepID) bool { return p.actions[i] == dag.RerunKeep }
 
-// planFork applies dag.Graph.Rerun to a fork. newInput says that the fork has another input.
+// planFork applies dag.Graph.Rerun to a fork. The flag newInput says whether the fork has a
+// different input.
 func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[string][]byte) (*forkPlan, error) {
 	g := v.StoredGraph(j.Graph)
 	start, ok := g.Lookup(from)
@@ -40,7 +43,7 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 			return nil, kernel.Refuse(kernel.CodeInvalid, "step %s runs in the new job: give results only of steps that do not come after %q", g.Steps[i].Name, from)
 		}
 		if h := &p.history[i]; g.Steps[i].Kind != dag.StepSome || h.Succeeded {
-			// What was built on a compensated result runs again, as in a retry.
+			// Steps that depend on a compensated result run again, as in a retry.
 			h.Began, h.Succeeded, h.Compensated = true, true, h.Succeeded && h.Compensated
 		}
 	}
@@ -55,7 +58,7 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 		if _, given := results[g.Steps[i].Name]; given {
 			p.actions[i] = dag.RerunKeep
 		} else if p.actions[i] == dag.RerunOmit && unchanged[i].Runs() {
-			p.actions[i] = unchanged[i] // a given result does not mean that its ancestors were passed over
+			p.actions[i] = unchanged[i] // supplying a result does not make its ancestors unnecessary
 		}
 	}
 	p.omitLeftRunning()
@@ -66,8 +69,8 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 	return p, nil
 }
 
-// omitLeftRunning leaves out the unfinished losers of the LetRun races that the fork takes over.
-// The new job does not have those races, so such a step would fail it by failing.
+// omitLeftRunning omits the unfinished losers of LetRun races whose results the fork reuses. The
+// new job does not contain those races, so a failure of such a step would fail the job.
 func (p *forkPlan) omitLeftRunning() {
 	g := p.graph
 	decided := make([]bool, g.Len())
@@ -80,8 +83,8 @@ func (p *forkPlan) omitLeftRunning() {
 	}
 }
 
-// inherit pins a decision that the fork does not make again. The pin is first(value, original), so
-// that a fork of the fork can remove it.
+// inherit pins a decision that the fork does not make again. The pinned expression is first(value,
+// original), so that a fork of the fork can restore the original.
 func (p *forkPlan) inherit(d *kernel.Decision, forked, mayChange bool) {
 	key, original := kernel.DecisionKey(&dag.Condition{Of: *d.Of}), *d.Of
 	if forked && original.Op == dag.OpFirst && len(original.Any) == 2 && original.Any[0].Op == dag.OpConst {
@@ -92,16 +95,16 @@ func (p *forkPlan) inherit(d *kernel.Decision, forked, mayChange bool) {
 		p.decidedBy[key] = original
 	case d.Value == nil:
 	case slices.ContainsFunc(d.Steps, p.taken):
-		// A step that is taken over leaves the graph. A fork of the fork could not know of it, and
-		// would run the other branch as well, so this pin is permanent.
+		// A reused step is removed from the graph. A fork of the fork would not know about it and
+		// could run the other branch as well, so this pin is permanent.
 		p.decidedBy[key] = dag.Const(d.Value)
 	case mayChange:
 		p.decidedBy[key] = dag.First(dag.Const(d.Value), original)
 	}
 }
 
-// decideAgainAt reopens the decisions of the step that a fork with changed values starts at. A
-// decision stands if the fork keeps a result that was produced under it.
+// decideAgainAt reopens the decisions that control the fork's first step, for a fork with changed
+// values. A decision stays fixed if the fork reuses a result that was produced under it.
 func (p *forkPlan) decideAgainAt(start dag.StepID, decisions []*kernel.Decision) error {
 	for _, d := range decisions {
 		if d.Value == nil || !slices.Contains(d.Steps, start) {
@@ -129,12 +132,12 @@ func (p *forkPlan) findLeftOut() {
 	}
 }
 
-// pinnedGraph returns the old job's graph with what the fork inherits written into its steps.
+// pinnedGraph returns a copy of the old job's graph with the inherited decisions pinned.
 func (p *forkPlan) pinnedGraph() *dag.Graph {
 	g := *p.graph
 	g.Steps = slices.Clone(g.Steps)
 	onlyFinally := true
-	rerunBefore := make([][]string, len(g.Steps)) // of a step that is taken over: its ancestors that run
+	rerunBefore := make([][]string, len(g.Steps)) // for a reused step: its ancestors that run again
 	for i := range g.Steps {
 		s, id := &g.Steps[i], dag.StepID(i)
 		onlyFinally = onlyFinally && (s.Finally || p.taken(id) || p.leftOut[i])
@@ -144,20 +147,21 @@ func (p *forkPlan) pinnedGraph() *dag.Graph {
 			if !ok {
 				continue
 			}
-			s.When[c].Of.EachStep(func(d dag.StepID) { // a pin does not change the order of steps
+			s.When[c].Of.EachStep(func(d dag.StepID) { // keep the dependencies that pinning would remove
 				if of.Op == dag.OpConst && p.actions[d].Runs() && !p.taken(id) && s.Kind != dag.StepSome {
 					rerunBefore[i] = append(rerunBefore[i], g.Steps[d].Name)
 				}
 			})
 			s.When[c].Of = of
 		}
-		if p.actions[i] == dag.RerunOmit && p.history[i].Began { // it has to be skipped again
+		if p.actions[i] == dag.RerunOmit && p.history[i].Began { // it was skipped, and has to be skipped again
 			s.When = []dag.Condition{{Of: dag.Const([]byte("false")), Is: []dag.Raw{dag.Raw("true")}}}
 		}
 		if s.Kind == dag.StepSome {
 			continue // a race does not wait for all of its ancestors
 		}
-		// A given result takes its step out of the graph, but not the order that ran through it.
+		// A supplied result removes its step from the graph. Keep the ordering between that step's
+		// ancestors and its descendants.
 		for _, d := range p.graph.Dependencies(id) {
 			rerunBefore[i] = append(rerunBefore[i], rerunBefore[d]...)
 			if p.taken(id) && p.actions[d].Runs() {

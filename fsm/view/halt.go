@@ -5,7 +5,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// halt is how a job is paused, or will be; nil: not at all.
+// pauseState returns a job's current pause and the steps before which it will pause, or nil if
+// there are neither.
 func (v View) halt(j *kernel.Job, g *dag.Graph) *HaltView {
 	h := j.HaltOf(v.Disk)
 	if h == nil {

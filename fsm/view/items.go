@@ -8,18 +8,22 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Items of maps that have failed, as people read of them. Their records differ. An item that is tolerated has one, and is in its group's count.
-// The one that ended its job has one too, and is not in the count. An item of a settled map has none any more: its error is its result, and its
-// attempts say the rest.
+// Failed items of a map are stored in three ways, which this file presents uniformly:
+//
+//   - A tolerated item has a task record, and is counted in its group.
+//   - The item that failed the job has a task record, but is not counted in its group.
+//   - An item of a settled map (dag.Options.Settled) has no task record. Its error is its result,
+//     and the rest is reconstructed from its attempts.
 
-// lostItem is an item of a settled map that is dead or discarded.
+// failedItem is a dead or discarded item of a settled map.
 type lostItem struct {
 	ref  record.TaskRef
 	task *kernel.Task
 }
 
-// lostItems returns the first limit of a step's, of those after an item (zero: all). It reads the attempts that did not succeed, not the results,
-// of which there may be millions.
+// failedItems returns up to limit failed items of a settled map, starting after the given item
+// (zero for the first). It scans the unsuccessful attempts rather than the results, of which there
+// may be millions.
 func (v View) lostItems(j *kernel.Job, step uint32, after record.TaskRef, limit int) (lost []lostItem) {
 	low := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartAttempt), step)
 	high := record.PrefixEnd(low)
@@ -64,7 +68,8 @@ func (v View) lostItems(j *kernel.Job, step uint32, after record.TaskRef, limit 
 	return lost
 }
 
-// lostItem is one of them; nil: it is none.
+// failedItem reconstructs the task of one item of a settled map, or returns nil if the item has not
+// failed.
 func (v View) lostItem(j *kernel.Job, ref record.TaskRef) *kernel.Task {
 	after := record.TaskRef{}
 	if ref.Shard > 0 {
@@ -78,7 +83,7 @@ func (v View) lostItem(j *kernel.Job, ref record.TaskRef) *kernel.Task {
 	return nil
 }
 
-// endedBy reports whether an item or node of a step has ended its job by dying.
+// failedByItem reports whether the death of an item or fold node of this step has failed the job.
 func (v View) endedBy(j *kernel.Job, step uint32, s *dag.Step) bool {
 	if !j.Failed || j.FailedAt.Step != step || s.Options.RunAll || v.Disk.Get(record.KeyAttempt(j.FailedAt, kernel.StepErrorNumber)) != nil {
 		return false
@@ -87,7 +92,8 @@ func (v View) endedBy(j *kernel.Job, step uint32, s *dag.Step) bool {
 	return b != nil && kernel.DecodeTask(slices.Clone(b)).State == record.TaskDead
 }
 
-// comesAgain shows an item that waits for the cursor as what it is: PENDING.
+// showRequeued changes tk to PENDING if it is an ended item that a retry will run again, and
+// reports whether it did. The stored record keeps its old state until the map's cursor reaches it.
 func (v View) comesAgain(j *kernel.Job, ref record.TaskRef, tk *kernel.Task) bool {
 	if !tk.State.Ended() || j.Steps[ref.Step].State.Ended() {
 		return false

@@ -8,21 +8,21 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Known is what people may know a job by, besides its id: its key, its headers, its schedule and batch, why it was canceled or failed, and
-// the beginning of its input.
+// Known is the searchable text of a job: its keys, headers, attributes, schedule and batch, the
+// reason why it was canceled or failed, and the start of its input.
 type Known struct {
 	ID    record.JobID
-	Graph record.GraphHash // whose names GraphNames has
-	Text  []byte           // in lower case, with a zero byte behind each part
+	Graph record.GraphHash // GraphNames returns the searchable text of the graph
+	Text  []byte           // in lower case, with a zero byte after each part
 }
 
 const (
-	knownInput = 128 // bytes of an input
-	knownError = 200 // of a message, as many as the dead set has
+	knownInput = 128 // bytes of the input that are searchable
+	knownError = 200 // bytes of an error message, as in the dead-letter queue
 )
 
-// EachKnown calls f with what each job is known by, the youngest ids first, from after the given id on (zero: from the start), until f
-// returns false. What f gets is valid until it returns.
+// EachKnown calls f with the searchable text of each job, newest ID first, starting after the given
+// ID (zero for the first), until f returns false. The argument of f is valid only during the call.
 func (v View) EachKnown(after record.JobID, f func(*Known) bool) (err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
@@ -85,7 +85,7 @@ func (v View) appendKnown(to []byte, j *kernel.Job) []byte {
 	return to
 }
 
-// GraphNames are the names of a workflow and its tasks, as the texts of Known.
+// GraphNames returns the names of a workflow and of its tasks, in the format of Known.Text.
 func (v View) GraphNames(h record.GraphHash) (names string, err error) {
 	defer record.Catch(&err)
 	var b strings.Builder
@@ -97,7 +97,7 @@ func (v View) GraphNames(h record.GraphHash) (names string, err error) {
 	return strings.ToLower(b.String()), nil
 }
 
-// lower is bytes.ToLower in place where it can be.
+// lower is like bytes.ToLower, but converts ASCII text in place.
 func lower(text []byte) []byte {
 	for i, c := range text {
 		if c >= 0x80 {

@@ -8,17 +8,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// LimitView is a limit as users see it, with what it counts now: of the whole, or, of a limit per
-// partition, summed over the partitions that it knows of.
+// LimitView is a limit with its current usage. For a per-partition limit, the usage is the sum over
+// all partitions.
 type LimitView struct {
 	Limit      *fsmpb.Limit
-	Held       uint64 // CONCURRENCY: leases that count; WINDOW: attempts that began within the last period
-	Partitions uint64 // per partition: how many it counts for now
-	FreeMS     int64  // not per partition: when the next attempt may begin, in unix ms; 0 = now, or when a lease ends
-	Full       bool   // not per partition: no attempt may begin now
+	Held       uint64 // CONCURRENCY: current leases; WINDOW: attempts started in the last period
+	Partitions uint64 // per-partition limit: the number of partitions that it tracks
+	FreeMS     int64  // other limits: when the next attempt may start; 0 = now, or when a lease ends
+	Full       bool   // other limits: no attempt may start now
 }
 
-// Limits lists the limits of a namespace ("" = all) in the order in which they were made.
+// Limits lists the limits of a namespace ("" for all) in order of creation.
 func (v View) Limits(namespace string) (all []LimitView, err error) {
 	defer record.Catch(&err)
 	names := v.limitNames()
@@ -51,7 +51,7 @@ func (v View) limit(l *kernel.Limit) LimitView {
 	return view
 }
 
-// limitNames is what leases are counted by.
+// limitInputs holds the records that are needed to compute the usage of limits.
 type limitNames struct {
 	queues map[uint32]*kernel.Queue
 	kinds  map[uint32]*kernel.Kind
@@ -72,7 +72,7 @@ func (v View) limitNames() limitNames {
 	return n
 }
 
-// count reads what a limit has counted, as the machine has it in memory.
+// loadUsage rebuilds l.States from the store, to match what the state machine has in memory.
 func (v View) count(l *kernel.Limit, n limitNames) {
 	l.States = make(map[string]*kernel.Limiter)
 	switch l.Kind {

@@ -5,7 +5,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Pulse is an attempt whose function has to give a sign of life.
+// Pulse is a running attempt that must send a heartbeat at least every LimitMS.
 type Pulse struct {
 	Session uint64
 	Fence   record.Fence
@@ -13,7 +13,7 @@ type Pulse struct {
 	LimitMS int64
 }
 
-// Pulses lists the attempts that run under a heartbeat limit.
+// Pulses lists the running attempts that have a heartbeat timeout.
 func (v View) Pulses() (all []Pulse, err error) {
 	defer record.Catch(&err)
 	v.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, b []byte) bool {

@@ -16,7 +16,8 @@ func (v View) Queue(namespace, name string) (QueueView, error) {
 	return QueueView{}, kernel.ErrNotFound
 }
 
-// plan is for readers: a plan of names, without numbers, that the machine's goroutine never sees.
+// plan builds a private plan of a job's graph for readers. It has the steps and their options, but
+// not the numeric IDs of queues and kinds, and it is not shared with the state machine's goroutine.
 func (v View) plan(j *kernel.Job) *kernel.Plan {
 	g := v.StoredGraph(j.Graph)
 	p := &kernel.Plan{Graph: g, Steps: make([]kernel.StepPlan, g.Len())}

@@ -12,11 +12,11 @@ import (
 type RerunStep struct {
 	Name   string
 	Action dag.RerunAction
-	Why    string // for people
-	// Resumes reports that the step continues work that it had begun. Other steps that run start
-	// from their beginning.
+	Why    string // the reason for Action, for display
+	// Resumes reports whether the step continues work that it had started. Other steps that run
+	// start from scratch.
 	Resumes bool
-	// ItemsKept is how many items of a map that resumes have succeeded, out of Items.
+	// For a map that resumes, ItemsKept of its Items have succeeded and are kept.
 	ItemsKept, Items uint64
 	// Child is the child job that the step resumes, and Steps are that job's steps.
 	Child record.JobID
@@ -26,9 +26,10 @@ type RerunStep struct {
 // maxChildSteps limits how many steps of child jobs a plan lists.
 const maxChildSteps = 1000
 
-// RetryPlan lists what a retry of a job would keep and what it would run again. partial reports
-// that child jobs were left out because of maxChildSteps. It returns the retry's own refusals,
-// except those that depend on the task types and worker versions in use, which only Apply knows.
+// RetryPlan lists what a retry of a job would keep and what it would run again. If partial is true,
+// some child jobs were left out because of maxChildSteps. It returns the same refusals as the
+// retry, except those that depend on the task types and worker versions in use, which only Apply
+// knows.
 func (v View) RetryPlan(id record.JobID) (plan []RerunStep, partial bool, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
@@ -46,7 +47,7 @@ func (v View) RetryPlan(id record.JobID) (plan []RerunStep, partial bool, err er
 	return plan, p.partial, nil
 }
 
-// mayRetry makes the checks of kernel.RetryJob, in their order.
+// mayRetry makes the same checks as kernel.RetryJob, in the same order.
 func (v View) mayRetry(j *kernel.Job) *kernel.Refusal {
 	r := j.MayRetry()
 	if r == nil && v.M.Version() >= kernel.VersionRerun {
@@ -98,8 +99,8 @@ func (p *retryPlanner) plan(j *kernel.Job) []RerunStep {
 	return plan
 }
 
-// follow adds the steps of the child job that link names. A link that is longer than an id belongs
-// to a child whose failure the parent has accepted; it does not run again.
+// follow adds the steps of the child job that link refers to. A link that is longer than an ID
+// belongs to a child whose failure the parent has tolerated, and that child does not run again.
 func (p *retryPlanner) follow(step *RerunStep, link []byte) {
 	id, ok := record.JobIDOf(link)
 	if !ok {

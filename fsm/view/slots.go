@@ -8,10 +8,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Announced reports whether a live session has made its announcement.
+// Announced reports whether a session exists and has announced its task defaults.
 func (v View) Announced(session uint64) bool {
 	var err error
-	defer record.Catch(&err) // announcing again is harmless
+	defer record.Catch(&err) // report false on error: announcing again is harmless
 	b := v.Disk.Get(record.KeySession(session))
 	return b != nil && kernel.DecodeSession(session, b).Announced
 }

@@ -10,9 +10,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Activity is what a job is doing. When its steps differ, the lowest value describes the job.
+// Activity is what a job is doing. If its steps have different activities, the lowest value
+// describes the job.
 type Activity uint8
 
+// The activities, in order of precedence.
 const (
 	ActivityPaused Activity = iota + 1
 	ActivityCompensating
@@ -29,36 +31,37 @@ var activityNames = []string{"", "PAUSED", "COMPENSATING", "STARTED", "RETRY", "
 // String returns the name that users see, and "" for none.
 func (a Activity) String() string { return activityNames[a] }
 
-// ParseActivity reads a name as String prints it.
+// ParseActivity is the inverse of Activity.String.
 func ParseActivity(name string) (Activity, bool) {
 	i := slices.Index(activityNames, name)
 	return Activity(max(i, 0)), i > 0
 }
 
-// Doing is an activity of a step. A map can have several at once. It is never THROTTLED: that
-// changes without the job, so Summary.Current derives it.
+// Doing is one activity of a step. A map can have several at once. The activity is never THROTTLED,
+// because throttling changes independently of the job; Summary.Current derives it.
 type Doing struct {
-	kernel.Route // without queue and task if the step needs no worker
+	kernel.Route // has no queue or task if the step needs no worker
 	Activity     Activity
 	Partition    string
 	Step         uint32
 }
 
-// Summary is what filters and counts need to know of a job.
+// Summary holds the fields of a job that filters and counts need.
 type Summary struct {
 	ID                    record.JobID
 	Namespace, Workflow   string
 	State                 record.JobState
-	Whole                 Activity // PAUSED or COMPENSATING, which override those of the steps
+	Whole                 Activity // PAUSED or COMPENSATING, which override the activities of the steps
 	Errors                bool     // the job or one of its attempts has failed
 	CreatedMS, FinishedMS int64
 	Partition             string         // the job's, or that of its first step with PartitionBy
-	Routes                []kernel.Route // of all steps, without repeats; shared, read only
+	Routes                []kernel.Route // the distinct routes of all steps; shared and read-only
 	Doing                 []Doing
 }
 
-// Current returns the job's activity among its steps in a queue and of a task ("" = any), and
-// the place in Doing that it comes from, or -1. held reports whether a limit holds back a task.
+// Current returns the job's activity among the steps with the given queue and task ("" for any),
+// and its index in Doing, or -1. The callback held reports whether a limit holds back a pending
+// task.
 func (s *Summary) Current(queue, task string, held func(*Doing) bool) (best Activity, at int) {
 	if s.Whole != 0 {
 		return s.Whole, -1
@@ -80,7 +83,8 @@ func (s *Summary) Current(queue, task string, held func(*Doing) bool) (best Acti
 	return best, at
 }
 
-// Summarizer reads summaries from a view. Each is valid until the next call.
+// Summarizer reads job summaries from a view. It reuses one Summary, which is valid only until the
+// next job is read.
 type Summarizer struct {
 	v       View
 	shapes  map[shapeKey]*shape
@@ -92,18 +96,19 @@ type shapeKey struct {
 	namespace string
 }
 
-// shape is what the jobs of one graph have in common.
+// shape caches what all jobs with one graph and namespace have in common.
 type shape struct {
 	graph  *dag.Graph
 	steps  []kernel.Route
 	routes []kernel.Route
-	keyed  int // the first step with PartitionBy; -1: none
+	keyed  int // index of the first plain step with PartitionBy, or -1
 }
 
 const (
-	// maxShapes limits the graphs that a Summarizer keeps alive.
+	// maxShapes limits how many graphs a Summarizer caches.
 	maxShapes = 1024
-	// maxKeyedInput limits the input that is read to find the partition of a task that is in no lane.
+	// maxKeyedInput limits how much input is read to find the partition of a task that is not
+	// queued.
 	maxKeyedInput = kernel.InlineMax
 )
 
@@ -135,7 +140,8 @@ func (z *Summarizer) Each(after record.JobID, f func(*Summary) bool) (err error)
 	return nil
 }
 
-// These calls f for each of ids, which ascend, with nil for a job that does not exist.
+// These calls f for each of ids, which must be in ascending order. It passes nil for a job that
+// does not exist.
 func (z *Summarizer) These(ids []record.JobID, f func(record.JobID, *Summary)) (err error) {
 	defer record.Catch(&err)
 	it := z.v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
@@ -154,7 +160,8 @@ func (z *Summarizer) decode(id record.JobID, b []byte) *Summary {
 	return z.summarize(z.whole(kernel.DecodeJob(id, b)))
 }
 
-// whole completes a decoded job whose later steps have records of their own.
+// withAllSteps returns j with all of its steps loaded. A large job stores its later steps in
+// separate records.
 func (z *Summarizer) whole(j *kernel.Job) *kernel.Job {
 	if n := len(j.Steps); n > 0 && j.Steps[n-1].State == 0 {
 		return kernel.ReadJob(z.v.Disk, j.ID)
@@ -215,7 +222,8 @@ func (z *Summarizer) summarize(j *kernel.Job) *Summary {
 			z.addDoing(j, sh, uint32(i))
 		}
 	}
-	if j.State == record.JobRunning && len(s.Doing) == 0 && len(j.Steps) > 0 { // its start time or its unique key holds it back
+	// held back by its start time or its unique key
+	if j.State == record.JobRunning && len(s.Doing) == 0 && len(j.Steps) > 0 {
 		d := Doing{Activity: ActivityWaiting, Partition: s.Partition}
 		if j.Waits(&v.State) {
 			d.Activity = ActivityScheduled
@@ -252,10 +260,10 @@ func (z *Summarizer) addDoing(j *kernel.Job, sh *shape, i uint32) {
 	}
 }
 
-// runnable is how many tasks of a group its queue counts as waiting.
+// runnable returns how many tasks of a map or fold its queue counts as waiting.
 func runnable(g *kernel.Group) uint64 { return g.Waiting() + uint64(g.Live-g.Held-g.Retry) }
 
-// group returns the group of a map or fold step that is under way, and nil for any other step.
+// group returns the progress of a running map or fold step, and nil for any other step.
 func (v View) group(j *kernel.Job, s *dag.Step, i uint32) *kernel.Group {
 	if state := j.Steps[i].State; s.Single() || state != record.TaskPending && state != record.TaskStarted {
 		return nil
@@ -266,7 +274,8 @@ func (v View) group(j *kernel.Job, s *dag.Step, i uint32) *kernel.Group {
 	return nil
 }
 
-// partitionOf is the fairness key of a step's tasks, as far as it is known yet.
+// partitionOf returns the fairness key of a step's tasks, or the job's if the step's is not known
+// yet.
 func (v View) partitionOf(j *kernel.Job, g *dag.Graph, i uint32) string {
 	s, tk := &g.Steps[i], &j.Steps[i]
 	switch {

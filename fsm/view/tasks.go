@@ -7,15 +7,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SavedView is what a task has saved in one slot: the checkpoint in slot 0, sub-steps in the ones after it.
+// SavedView is one slot of a task's saved state. Slot 0 is the checkpoint, and later slots are the
+// results of sub-steps.
 type SavedView struct {
 	Slot uint32
 	Name string // of the sub-step
 	Data []byte // a JSON document
 }
 
-// Saved lists what a task that is not done has saved, by slot; nothing when it is done, was not made yet,
-// or has saved nothing. ErrNotFound: there is no such job or step.
+// Saved lists the saved state of an unfinished task, by slot. The list is empty if the task is
+// done, does not exist yet, or has saved nothing. Saved returns ErrNotFound for an unknown job or
+// step.
 func (v View) Saved(ref record.TaskRef) (all []SavedView, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(ref.Job))
@@ -34,8 +36,8 @@ func (v View) Saved(ref record.TaskRef) (all []SavedView, err error) {
 	return all, nil
 }
 
-// Step finds a step of a job by its name; "" is the only step of a job of one. ErrNotFound: there is no
-// such job or step.
+// Step returns the index of a job's step with a name. The name may be "" if the job has only one
+// step. Step returns ErrNotFound for an unknown job or step.
 func (v View) Step(id record.JobID, name string) (step uint32, err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(id))
@@ -53,7 +55,7 @@ func (v View) Step(id record.JobID, name string) (step uint32, err error) {
 	return uint32(i), nil
 }
 
-// endReason is why a job is not to go on, "" when it is not known any more.
+// endReason returns why a job was canceled or failed, or "" if the job has been purged.
 func (v View) endReason(id record.JobID) string {
 	b := v.Disk.Get(record.KeyJob(id))
 	if b == nil {

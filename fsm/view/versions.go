@@ -9,16 +9,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// InUse is a workflow as unfinished jobs have it, and the version of its tasks that they are bound to.
+// InUse counts the unfinished jobs that share a graph and a pinned worker version.
 type InUse struct {
 	Hash    record.GraphHash
 	Graph   *dag.Graph
-	Version string // "": none
+	Version string // "" for jobs that are not pinned
 	Jobs    uint64
 	SinceMS int64 // when the oldest of them was submitted
 }
 
-// InUse counts the unfinished jobs of a namespace, by workflow, the youngest jobs first, until the time for it is over. whole: these are all.
+// InUse groups the unfinished jobs of a namespace and workflow ("" for any) by graph and pinned
+// version. It scans from the newest job, and stops early when over returns true. The result whole
+// reports whether it scanned all jobs.
 func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse, whole bool, err error) {
 	type key struct {
 		graph   record.GraphHash
@@ -42,9 +44,12 @@ func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse,
 	return all, next.IsZero(), err
 }
 
-// BoundTo lists unfinished jobs that are bound to a version of their tasks ("": to none), the youngest first, from after an id on, at most
-// limit, until the time for it is over. next is where to go on; zero: these were the last.
-// Ended jobs that may run again are included, or their retry would wait for workers that are gone.
+// BoundTo returns up to limit unfinished jobs that are pinned to a version ("" for those not
+// pinned), newest first, starting after an ID. It stops early when over returns true. The ID next
+// is where to continue, or zero at the end.
+//
+// Ended jobs that may be retried are included, because otherwise their retry would wait for workers
+// that are gone.
 func (v View) BoundTo(namespace, workflow, version string, after record.JobID, limit int, over func() bool) (ids []record.JobID, next record.JobID, err error) {
 	next, err = v.unfinished(namespace, workflow, after, true, over, func(j *kernel.Job, _ *dag.Graph) bool {
 		if j.Opts.GetVersion() == version {
@@ -55,8 +60,9 @@ func (v View) BoundTo(namespace, workflow, version string, after record.JobID, l
 	return ids, next, err
 }
 
-// unfinished calls f for the jobs that have not ended, the youngest ids first, until it returns false or the time is over. next is where to go
-// on; zero: there are no others. rerunnable adds the ended jobs that may run again.
+// eachUnfinished calls f for the unfinished jobs, newest ID first, until f returns false or over
+// returns true. It returns the ID at which to continue, or zero at the end. With rerunnable, it
+// includes the ended jobs that may be retried.
 func (v View) unfinished(namespace, workflow string, after record.JobID, rerunnable bool, over func() bool, f func(*kernel.Job, *dag.Graph) bool) (next record.JobID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})

@@ -24,7 +24,7 @@ func (v View) Job(id record.JobID) (view *JobView, err error) {
 	return v.job(j), nil
 }
 
-// Fits reports whether a job with these attributes is asked for.
+// Fits reports whether a job's attributes match f.Where.
 func (f *JobFilter) Fits(attributes map[string]string) bool {
 	if f.Where == nil {
 		return true
@@ -43,13 +43,13 @@ func (v View) JobHead(id record.JobID) (namespace string, s record.JobState, err
 	return v.Disk.JobHead(id)
 }
 
-// Jobs lists jobs, the youngest ids first, from after the given id on (zero: from the start), at most limit
-// of them. next is where the following page begins; zero when this is the last one.
+// Jobs returns up to limit jobs that match f, newest ID first, starting after the given ID (zero
+// for the first page). The ID next starts the following page, and is zero on the last one.
 func (v View) Jobs(f JobFilter, after record.JobID, limit int) (jobs []*JobView, next record.JobID, err error) {
 	return v.JobsThat(f, func(record.JobID) (bool, error) { return true, nil }, after, limit)
 }
 
-// JobsThat is Jobs with a further test for the jobs that pass the filter.
+// JobsThat is like Jobs, but returns only the jobs for which keep also reports true.
 func (v View) JobsThat(f JobFilter, keep func(record.JobID) (bool, error), after record.JobID, limit int) (jobs []*JobView, next record.JobID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
@@ -115,7 +115,7 @@ func (v View) job(j *kernel.Job) *JobView {
 	return view
 }
 
-// part says of which job this one is a step.
+// setParent fills in the parent job, step and item of a child job.
 func (v View) part(view *JobView, o *fsmpb.JobOptions) {
 	if len(o.GetParent()) == 0 {
 		return
@@ -128,7 +128,8 @@ func (v View) part(view *JobView, o *fsmpb.JobOptions) {
 	}
 }
 
-// due is when a task has something to wait for, as people read it. A start by the wall clock is that already.
+// due returns a task's due time as wall time. A start time that follows the wall clock is stored
+// that way already; any other is converted.
 func (v View) due(j *kernel.Job, s *dag.Step, tk *kernel.Task) int64 {
 	if j.ByWall || s.Until != nil && tk.State == record.TaskScheduled && !j.Waits(&v.State) {
 		return tk.Due
@@ -175,7 +176,7 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 		view.MaxParallel, view.Tolerate = gr.MaxParallel(&sp), gr.Tolerate(&sp)
 	}
 	if s.State == record.TaskSuccess {
-		view.Pending = 0 // a map that had enough
+		view.Pending = 0 // a map can succeed before all of its items have run
 	}
 	if j.Failed && j.FailedAt.Step == i {
 		view.Error = v.taskError(g, j.FailedAt)
@@ -202,7 +203,7 @@ func (v View) plainStep(view *StepView, g *dag.Graph, ref record.TaskRef, s *ker
 	}
 }
 
-// nodes is the number of a tree's nodes.
+// nodeCount returns the number of nodes in a fold's tree.
 func nodes(t dag.Tree) (n uint64) {
 	for l := 1; l <= t.Levels(); l++ {
 		n += max(1, t.Width(l))
@@ -217,12 +218,13 @@ func (v View) worker(session uint64) string {
 	return ""
 }
 
-// taskError is the last error of a task, or that of a step or job.
+// taskError returns the error of a step if it has one, and otherwise the last error of task ref.
 func (v View) taskError(g *dag.Graph, ref record.TaskRef) *TaskError {
 	return v.errorBefore(g, ref, record.PrefixEnd(record.KeyAttempts(ref)))
 }
 
-// itemError is the last error of an item's own attempts: the first one's place has the step's error too.
+// itemError returns the last error of an item's own attempts. Unlike taskError, it ignores the
+// step's error, which is stored under the first item.
 func (v View) itemError(g *dag.Graph, ref record.TaskRef) *TaskError {
 	if g.Step(dag.StepID(ref.Step)).Single() {
 		return v.taskError(g, ref)
@@ -230,13 +232,14 @@ func (v View) itemError(g *dag.Graph, ref record.TaskRef) *TaskError {
 	return v.errorBefore(g, ref, record.KeyAttempt(ref, kernel.StepErrorNumber))
 }
 
-// errorsOf finds the last errors of tasks in their order. It knows the next one that has attempts, so that the others cost nothing.
+// errorScanner finds the last errors of tasks that are visited in ascending order. It remembers the
+// next task that has attempt records, so the tasks before that one need no read.
 type errorsOf struct {
 	v    View
 	g    *dag.Graph
 	next record.TaskRef
-	more bool // there is a next one
-	seen bool // next and more are known, for the step of at
+	more bool // next is valid
+	seen bool // next and more have been computed for step at
 	at   uint32
 }
 
@@ -267,9 +270,9 @@ func (v View) errorBefore(g *dag.Graph, ref record.TaskRef, end []byte) *TaskErr
 	return &TaskError{Step: g.Step(dag.StepID(ref.Step)).Name, Shard: ref.Shard, Err: last}
 }
 
-// Tasks lists the tasks of a job that have records: plain steps, and of maps and folds those that are
-// live, dead or canceled. step and state filter ("" and 0: all); after is the last task of the page
-// before (zero: from the start).
+// Tasks returns up to limit tasks of a job: those of plain steps, and the live, dead or canceled
+// tasks of maps and folds. It filters by step and state ("" and 0 for any). The page starts after
+// the given task (zero for the first page), and next is zero on the last page.
 func (v View) Tasks(id record.JobID, step string, state record.TaskState, after record.TaskRef, limit int) (tasks []TaskView, next record.TaskRef, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
@@ -310,7 +313,7 @@ func (v View) Tasks(id record.JobID, step string, state record.TaskState, after 
 			add(j.Ref(uint32(i)), &j.Steps[i].Task)
 			continue
 		}
-		var lost []lostItem // are listed between the others
+		var lost []lostItem // these have no task records, and are merged into the list in order
 		if settled := g.Step(dag.StepID(i)).Options.Settled; settled && after.Step <= uint32(i) {
 			lost = v.lostItems(j, uint32(i), after, limit+1)
 		}
@@ -323,7 +326,7 @@ func (v View) Tasks(id record.JobID, step string, state record.TaskState, after 
 		}
 		prefix := record.BigEndian.AppendUint32(record.KeyData(id, record.PartTask), uint32(i))
 		from := prefix
-		if after.Step == uint32(i) { // a running map leaves many deleted records before it, which cost time too
+		if after.Step == uint32(i) { // seek past the tombstones that a running map leaves behind
 			from = record.KeyTaskPart(record.PartTask, record.TaskRef{Job: id, Step: after.Step, Shard: after.Shard})
 		}
 		v.Disk.Scan(from, record.PrefixEnd(prefix), func(k, b []byte) bool {
@@ -344,7 +347,7 @@ func (v View) JobInput(w io.Writer, id record.JobID) error {
 	return v.M.Render(w, v.Disk, id, func(*dag.Graph) (*dag.Expr, error) { e := dag.Input(); return &e, nil })
 }
 
-// JobGraph writes a job's graph, as it is submitted.
+// JobGraph writes a job's graph in the encoding of a submission.
 func (v View) JobGraph(w io.Writer, id record.JobID) (err error) {
 	defer record.Catch(&err)
 	b := v.Disk.Get(record.KeyJob(id))
@@ -360,7 +363,8 @@ func (v View) JobResult(w io.Writer, id record.JobID) error {
 	return v.M.Render(w, v.Disk, id, func(g *dag.Graph) (*dag.Expr, error) { return &g.Output, nil })
 }
 
-// StepResult streams the result of a step that has succeeded; of a map the list.
+// StepResult streams the result of a step that has succeeded. For a map, that is the list of its
+// items' results.
 func (v View) StepResult(w io.Writer, id record.JobID, step string) error {
 	return v.M.Render(w, v.Disk, id, func(g *dag.Graph) (*dag.Expr, error) {
 		i, ok := g.Lookup(step)
@@ -377,7 +381,7 @@ func (v View) TaskInput(w io.Writer, ref record.TaskRef) (err error) {
 	return v.M.TaskInput(w, v.Disk, ref)
 }
 
-// Sessions lists the live sessions by id.
+// Sessions lists the live sessions, sorted by ID.
 func (v View) Sessions() (all []SessionView, err error) {
 	defer record.Catch(&err)
 	queues := v.QueuesByID()
@@ -416,6 +420,7 @@ func (v View) session(s *kernel.Session, queues map[uint32]*kernel.Queue) Sessio
 	return view
 }
 
+// QueuesByID reads all queue records.
 func (v View) QueuesByID() map[uint32]*kernel.Queue {
 	all := make(map[uint32]*kernel.Queue)
 	v.Disk.Scan([]byte{record.TagQueue}, []byte{record.TagQueue + 1}, func(k, b []byte) bool {
@@ -426,6 +431,7 @@ func (v View) QueuesByID() map[uint32]*kernel.Queue {
 	return all
 }
 
+// EachLease calls f for each lease of a session, oldest first.
 func (v View) EachLease(session uint64, f func(record.Fence, *kernel.Lease)) {
 	low := record.KeySession(session)
 	low[0] = record.TagLease
@@ -436,8 +442,8 @@ func (v View) EachLease(session uint64, f func(record.Fence, *kernel.Lease)) {
 	})
 }
 
-// Leases lists what a session holds: attempts to run, and attempts that are revoked and of which only
-// the slot is still taken.
+// Leases lists what a session holds: the attempts that it should run, and the revoked attempts that
+// still occupy a slot.
 func (v View) Leases(session uint64) (grants []kernel.Grant, revokes []kernel.Revoke, err error) {
 	defer record.Catch(&err)
 	queues := v.QueuesByID()
@@ -470,7 +476,7 @@ func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue strin
 	}
 }
 
-// Queues lists the queues by namespace and name.
+// Queues lists the queues, sorted by namespace and name.
 func (v View) Queues() (all []QueueView, err error) {
 	defer record.Catch(&err)
 	queues := v.QueuesByID()
@@ -508,7 +514,8 @@ func (v View) Queues() (all []QueueView, err error) {
 	return all, nil
 }
 
-// many is how far a step is of which each item is a job; nil: it is none, or not under way.
+// childProgress returns the progress of a running step that has a child job for each item, and nil
+// for any other step.
 func (v View) many(j *kernel.Job, s *dag.Step, i uint32) *children.Many {
 	if s.Kind != dag.StepJobs || j.Steps[i].State != record.TaskWaiting {
 		return nil

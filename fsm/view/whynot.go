@@ -11,33 +11,34 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// WhyNot says what stands between a task and its lease. Of a task that is not PENDING only State, and
-// the names, are set.
+// WhyNot lists what keeps a task from being dispatched. If the task is not PENDING, only State, the
+// names and Priority are set.
 type WhyNot struct {
 	State       record.TaskState
 	Queue, Kind string
 	Partition   string
-	Priority    uint8       // 0-9, 0 first
-	QueuePaused bool        // the queue grants nothing
-	Workers     int         // live sessions that take from the queue and offer the kind
-	Slots, Free uint64      // of these sessions, for this queue; draining ones have none that are free
-	PausedUntil int64       // a handler said RateLimited: the kind grants nothing in this partition until then (unix ms); 0 = it did not
-	Limits      []LimitFull // limits that are full for it now
-	Ahead       uint64      // tasks of its queue, kind, partition and priority that are before it
-	AheadMore   bool        // there are more than were counted
+	Priority    uint8       // 0-9; 0 runs first
+	QueuePaused bool        // the queue dispatches no tasks
+	Workers     int         // live sessions that serve the queue and the task kind
+	Slots, Free uint64      // their slots for this queue; a draining session has no free ones
+	PausedUntil int64       // until when a handler's RateLimited pauses the kind in this partition; or 0
+	Limits      []LimitFull // the limits that hold it back
+	Ahead       uint64      // tasks ahead of it with the same queue, kind, partition and priority
+	AheadMore   bool        // counting stopped at a limit, so Ahead is a lower bound
 }
 
-// LimitFull is a limit that has no room for a task.
+// LimitFull is a limit that holds back a task.
 type LimitFull struct {
 	Limit   *fsmpb.Limit
-	UntilMS int64 // when it has, in unix ms; 0 = when a lease ends
+	UntilMS int64 // when it admits the next task, in Unix ms; 0 = when a lease ends
 }
 
-// aheadMax bounds how many tasks WhyNot counts before a task.
+// aheadMax limits how many tasks WhyNot counts ahead of a task.
 const aheadMax = 10_000
 
-// WhyNot reads why a task is not running, or ErrNotFound for a task that has no record. The next item of a
-// map, which has none yet, is asked for by the map's plain reference (shard 0) while there is no such task.
+// WhyNot returns why a task is not running, or ErrNotFound if the task has no record. To ask about
+// the next item of a map, which has no record yet, pass the shard kernel.GroupShard. Shard 0 means
+// the same while item 0 has no record.
 func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, ref.Job)
@@ -80,7 +81,8 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	return w, nil
 }
 
-// standing is where a task, or a group, waits.
+// queuePosition is the state and the position in its lane of a task, or of the next item of a map
+// or fold.
 type standing struct {
 	ref   record.TaskRef
 	state record.TaskState
@@ -149,7 +151,7 @@ func (v View) workersFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, version str
 	})
 }
 
-// limitsFor finds what is full for a task.
+// limitsFor finds the limits and the handler pause that hold back a task.
 func (v View) limitsFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, n limitNames) {
 	if b := v.Disk.Get(record.KeyPause(k.ID, w.Partition)); b != nil {
 		if until := kernel.DecodePause(b); until > v.State.NowMS {

@@ -11,7 +11,7 @@ import (
 // RetryView is a task that waits out its backoff.
 type RetryView struct {
 	Queue, Task        string
-	Attempts           uint32 // that have failed
+	Attempts           uint32 // attempts that have failed
 	DueMS              int64
 	Fingerprint        uint64
 	ErrorType, Message string // empty for a task that snoozed before any failure

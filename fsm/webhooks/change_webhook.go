@@ -6,12 +6,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// ChangeWebhook pauses, resumes, tests or deletes a webhook source or endpoint. A paused source takes
-// nothing; the deliveries of a paused endpoint wait. A deleted endpoint's deliveries are deleted with it.
-// Proposed for Client.PauseWebhookSource and its like.
+// ChangeWebhook pauses, resumes, tests or deletes a webhook source or endpoint, for
+// Client.PauseWebhookSource and related calls. A paused source rejects messages, and a paused
+// endpoint holds back its deliveries. Deleting an endpoint deletes its deliveries. Pausing and
+// resuming are idempotent, but each test sends another delivery.
 //
 // Refusals: NOT_FOUND, INVALID.
-// Again: a pause or a resume changes nothing; a test is one more; a deletion is NOT_FOUND.
 func (t Tx) ChangeWebhook(c *fsmpb.ChangeWebhook) kernel.Answer {
 	ns := c.GetName().GetNamespace()
 	switch k := c.GetName().GetKind().(type) {

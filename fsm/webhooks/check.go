@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Check recomputes what webhooks say twice: graphs and receipts of sources, counts and indexes of endpoints.
+// Check verifies the redundant state of webhooks: the graph references and receipt counts of
+// sources, and the counters and indexes of endpoints.
 func (c Checker) Check() {
 	m := c.M
 	hooks := m.FeatureMemory(kernel.MemoryWebhooks).(*hooks)
@@ -54,7 +55,8 @@ func (c Checker) Check() {
 	c.Index("delivery", record.TagDelivery, keys)
 }
 
-// deliveries collects the keys that an endpoint's deliveries imply, and counts them.
+// checkDeliveries verifies an endpoint's counters, and adds to keys the keys that its deliveries
+// should have.
 func (c Checker) deliveries(p *hookEndpoint, keys map[string]bool) {
 	var pending, ended uint64
 	low := append(keyDeliveries(p.id), partDelivery)

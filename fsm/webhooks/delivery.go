@@ -11,39 +11,42 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A delivery is an event on its way to an endpoint. It is written in the entry in which the event happened,
-// so none is forgotten and none is made up; the leader sends what is due (cluster/egress.go) and reports
-// each attempt. A crash between the two repeats the attempt: at least once, under one id.
+// A delivery is an event that has to be sent to an endpoint. It is stored by the same log entry in
+// which the event happens, so no event is lost and none is sent that did not happen. The leader
+// sends the deliveries that are due and reports each attempt with ReportDelivery. A crash between
+// sending and reporting repeats the attempt, so delivery is at least once, always with the same ID.
 
 const (
-	// PendingMax bounds the deliveries of an endpoint that are not over. Above it new events are not
-	// delivered, and counted as dropped: a job must not fail to end because a receiver is down.
+	// PendingMax limits the pending deliveries of an endpoint. Beyond it, new events are dropped
+	// and counted, because a receiver that is down must not keep jobs from ending.
 	PendingMax = 100_000
-	// EndedMax is how many ended deliveries of an endpoint are kept, to be looked at and replayed.
+	// EndedMax is how many ended deliveries an endpoint keeps for inspection and replay.
 	EndedMax = 1000
-	// GiveUpMS is how long a delivery is tried: three days.
+	// GiveUpMS is how long a delivery is retried: three days.
 	GiveUpMS = 3 * 24 * 3_600_000
-	// retryAfterMaxMS bounds what a receiver may ask for.
+	// retryAfterMaxMS limits the delay that a receiver can request with Retry-After.
 	retryAfterMaxMS = 24 * 3_600_000
-	// deliveryErrorMax bounds the text of a failed attempt.
+	// deliveryErrorMax is the length, in bytes, to which the error of an attempt is truncated.
 	deliveryErrorMax = 1 << 10
 )
 
-// backoffMS are the waits after each failed attempt, those that Standard Webhooks recommends. The last one
-// goes on until GiveUpMS, when there is one more attempt.
+// backoffMS lists the delays after successive failed attempts, as Standard Webhooks recommends
+// them. The last delay repeats until GiveUpMS, when a final attempt is made.
 var backoffMS = []int64{
 	5_000, 5 * 60_000, 30 * 60_000, 2 * 3_600_000, 5 * 3_600_000, 10 * 3_600_000, 14 * 3_600_000, 20 * 3_600_000, 24 * 3_600_000,
 }
 
-// DeliveryState is where a delivery stands. The numbers are on disk: append only.
+// DeliveryState is the state of a delivery. The numbers are stored: never change or reuse one.
 type DeliveryState uint8
 
+// The states of a delivery.
 const (
-	DeliveryPending   DeliveryState = 1 // it will be sent, or sent again
+	DeliveryPending   DeliveryState = 1 // waits for its first or next attempt
 	DeliveryDelivered DeliveryState = 2 // the receiver has answered 2xx
-	DeliveryFailed    DeliveryState = 3 // given up
+	DeliveryFailed    DeliveryState = 3 // no more attempts will be made
 )
 
+// String returns the name that users see.
 func (s DeliveryState) String() string {
 	if s < 1 || s > 3 {
 		return ""
@@ -51,7 +54,7 @@ func (s DeliveryState) String() string {
 	return [...]string{"PENDING", "DELIVERED", "FAILED"}[s-1]
 }
 
-// ParseDeliveryState reads what String wrote.
+// ParseDeliveryState is the inverse of DeliveryState.String.
 func ParseDeliveryState(text string) (DeliveryState, bool) {
 	for s := DeliveryPending; s <= DeliveryFailed; s++ {
 		if s.String() == text {
@@ -67,17 +70,17 @@ func deliveryRefOf(p *fsmpb.DeliveryRef) record.DeliveryRef {
 
 // delivery is the record of one event for one endpoint.
 type delivery struct {
-	ref       record.DeliveryRef // in the key
+	ref       record.DeliveryRef // stored in the key
 	event     string
-	job       record.JobID // zero for a test
+	job       record.JobID // zero for a test event
 	state     DeliveryState
-	attempts  uint32 // that were reported
-	base      uint32 // of these, before the last replay
+	attempts  uint32 // attempts that were reported
+	base      uint32 // the value of attempts at the last replay
 	createdMS int64
-	startMS   int64 // when it was made, or replayed: giving up counts from here
-	dueMS     int64 // PENDING: of the next attempt
+	startMS   int64 // time of creation or last replay, from which GiveUpMS counts
+	dueMS     int64 // while PENDING: time of the next attempt
 	endedMS   int64
-	place     uint64 // ended: its number in the order of ends
+	place     uint64 // once ended: its position in the endpoint's list of ended deliveries
 	status    uint32
 	err       string
 	body      []byte
@@ -119,7 +122,8 @@ func (t Tx) delivery(ref record.DeliveryRef) *delivery {
 	return nil
 }
 
-// deliver writes a delivery of an event to an endpoint.
+// deliver creates a pending delivery of an event. It returns the zero reference if the endpoint has
+// too many.
 func (t Tx) deliver(p *hookEndpoint, event string, job record.JobID, body []byte) record.DeliveryRef {
 	t.hooks().touch(p)
 	if p.pending >= PendingMax {
@@ -131,7 +135,8 @@ func (t Tx) deliver(p *hookEndpoint, event string, job record.JobID, body []byte
 	return d.ref
 }
 
-// await makes a delivery PENDING, due at a time. Precondition: it is not ended, or leaveEnded was called.
+// addPending makes a delivery PENDING with a due time. Precondition: the delivery is new, or
+// removePending or removeEnded has been called.
 func (t Tx) await(p *hookEndpoint, d *delivery, due int64) {
 	d.state, d.dueMS, d.endedMS, d.place = DeliveryPending, due, 0, 0
 	t.Set(keyDelivery(d.ref), d.encode())
@@ -141,7 +146,7 @@ func (t Tx) await(p *hookEndpoint, d *delivery, due int64) {
 	t.Result.Webhooks = true
 }
 
-// leavePending undoes await.
+// removePending reverses addPending.
 func (t Tx) leavePending(p *hookEndpoint, d *delivery) {
 	t.Del(keyDue(d.ref, d.dueMS))
 	p.pending--
@@ -149,7 +154,8 @@ func (t Tx) leavePending(p *hookEndpoint, d *delivery) {
 	t.hooks().touch(p)
 }
 
-// conclude ends a delivery. The oldest that ended goes when too many are kept. Precondition: leavePending was called.
+// addEnded ends a delivery in state s, and deletes the oldest ended ones beyond EndedMax.
+// Precondition: removePending has been called.
 func (t Tx) conclude(p *hookEndpoint, d *delivery, s DeliveryState) {
 	d.state, d.endedMS, d.place = s, t.Now, p.tail
 	p.tail++
@@ -166,8 +172,9 @@ func (t Tx) conclude(p *hookEndpoint, d *delivery, s DeliveryState) {
 	t.hooks().touch(p)
 }
 
-// oldestEnded moves the head to the oldest delivery that has ended. Those that were replayed leave gaps in the
-// order, and years of replays long ones: they are not walked through place by place. Precondition: there is one.
+// oldestEnded advances p.head to the oldest ended delivery and returns its sequence number.
+// Replayed deliveries leave gaps in the list, possibly long ones, so it seeks instead of probing
+// each position. Precondition: there is an ended delivery.
 func (t Tx) oldestEnded(p *hookEndpoint) (seq uint64) {
 	if b := t.Get(keyEnded(p.id, p.head)); b != nil {
 		return record.BigEndian.Uint64(b)
@@ -178,14 +185,14 @@ func (t Tx) oldestEnded(p *hookEndpoint) (seq uint64) {
 	return seq
 }
 
-// leaveEnded undoes conclude.
+// removeEnded reverses addEnded.
 func (t Tx) leaveEnded(p *hookEndpoint, d *delivery) {
 	t.Del(keyEnded(p.id, d.place))
 	p.ended--
 	t.hooks().touch(p)
 }
 
-// JobEnded delivers the end of a job.
+// JobEnded creates a delivery for each endpoint that subscribes to the end of a job.
 func (t Tx) JobEnded(j *kernel.Job) {
 	all := t.hooks().ordered[j.Namespace]
 	if len(all) == 0 {
@@ -211,7 +218,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	}
 }
 
-// failure is the error of the task that ended its job.
+// failure returns the error with which task at failed its job.
 func (t Tx) failure(at record.TaskRef) *fsmpb.Error {
 	b := t.Get(record.KeyAttempt(at, kernel.StepErrorNumber))
 	if tk := t.Task(t.Job(at.Job), at); b == nil && tk != nil {
@@ -223,7 +230,8 @@ func (t Tx) failure(at record.TaskRef) *fsmpb.Error {
 	return kernel.DecodeAttempt(b).Err
 }
 
-// TaskDead delivers the death of a task: the job may go on without it.
+// TaskDead creates a delivery for each endpoint that subscribes to the death of a task. The job
+// itself may continue.
 func (t Tx) TaskDead(j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmpb.Error) {
 	var body []byte
 	for _, p := range t.hooks().ordered[j.Namespace] {
@@ -240,8 +248,8 @@ func (t Tx) TaskDead(j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmp
 	}
 }
 
-// eventData is what an event tells. It names the job and does not carry its result: who needs that reads it
-// by the id, and a message stays small.
+// eventData is the payload of an event. It omits the job's result to keep messages small; a
+// receiver can fetch that by the job's ID.
 type eventData struct {
 	Job          string     `json:"job,omitempty"`
 	Namespace    string     `json:"namespace"`
@@ -270,8 +278,8 @@ func errorOf(j *kernel.Job, at record.TaskRef, e *fsmpb.Error) *eventFail {
 	return &eventFail{Type: e.GetType(), Message: e.GetMessage(), Step: step, Shard: at.Shard}
 }
 
-// eventBody writes what is posted: type, timestamp and data, as Standard Webhooks has it. encoding/json
-// writes a struct's fields in their order, so every replica writes the same bytes.
+// eventBody returns the request body in the format of Standard Webhooks: type, timestamp and data.
+// It is the same on every replica, because encoding/json writes struct fields in declaration order.
 func eventBody(event string, wallMS int64, data eventData) []byte {
 	b, err := json.Marshal(struct {
 		Type      string    `json:"type"`
@@ -282,10 +290,12 @@ func eventBody(event string, wallMS int64, data eventData) []byte {
 	return b
 }
 
+// Stamp formats a time in Unix milliseconds as an RFC 3339 timestamp in UTC.
 func Stamp(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
 
-// retryMS is when an attempt that failed at a time is repeated; 0 = never again. Precondition: the failed
-// attempt is counted. Waits vary by a tenth, so that what failed together does not come back together.
+// retryMS returns the time of the next attempt after one that failed at time now, or 0 to give up.
+// The delay has a jitter of ±10%, so that deliveries that failed together are not retried together.
+// Precondition: d.attempts includes the failed attempt.
 func (d *delivery) retryMS(now, retryAfter int64) int64 {
 	end := d.startMS + GiveUpMS
 	if now >= end {
@@ -297,13 +307,13 @@ func (d *delivery) retryMS(now, retryAfter int64) int64 {
 	return min(max(now+wait, now+min(retryAfter, retryAfterMaxMS)), end)
 }
 
-// DeliveryID is a delivery's name to the outside, the header webhook-id: the same in every attempt. It names
-// the cluster too, because a receiver may listen to several.
+// DeliveryID returns the value of the header webhook-id, which is the same for every attempt of a
+// delivery. It includes the cluster's ID, because a receiver may serve several clusters.
 func DeliveryID(cluster string, r record.DeliveryRef) string {
 	return fmt.Sprintf("msg_%.8s_%x_%x", cluster+"00000000", r.Endpoint, r.Seq)
 }
 
-// ParseDeliveryID reads what DeliveryID wrote.
+// ParseDeliveryID is the inverse of DeliveryID.
 func ParseDeliveryID(id string) (r record.DeliveryRef, ok bool) {
 	var cluster string
 	n, err := fmt.Sscanf(id, "msg_%8s_%x_%x", &cluster, &r.Endpoint, &r.Seq)

@@ -1,22 +1,30 @@
-// Package webhooks turns messages of other programs into jobs, by its sources, and delivers events to its endpoints. Begin with ReceiveWebhook and with JobEnded (delivery.go).
+// Package webhooks implements inbound and outbound webhooks.
+//
+// A source turns inbound messages into jobs or signals (Tx.ReceiveWebhook). It remembers each
+// message's ID for a week, so a repeated message has no effect.
+//
+// An endpoint subscribes to events, such as the end of a job (Tx.JobEnded). Each event becomes a
+// delivery record in the same log entry, and is sent at least once. This package only keeps the
+// state: the nodes verify signatures and make the HTTP requests, and the leader records each
+// attempt with Tx.ReportDelivery.
 package webhooks
 
 import "github.com/fanfold/fanfold/fsm/kernel"
 
-// Tx is the kernel's transaction, with what webhooks do in it.
+// Tx adds the operations of this package to a kernel transaction.
 type Tx struct{ *kernel.Tx }
 
-// In is t as webhooks have it.
+// In returns t as this package's Tx.
 func In(t *kernel.Tx) Tx { return Tx{t} }
 
-// View is the kernel's view, with what there is to read of webhooks.
+// View adds the queries of this package to a kernel view.
 type View struct{ *kernel.View }
 
-// Of is v as webhooks have it.
+// Of returns v as this package's View.
 func Of(v *kernel.View) View { return View{v} }
 
-// Checker is the kernel's check, with the invariants of webhooks.
+// Checker adds the invariants of webhooks to the kernel's consistency check.
 type Checker struct{ *kernel.Checker }
 
-// For is c as webhooks have it.
+// For returns c as this package's Checker.
 func For(c *kernel.Checker) Checker { return Checker{c} }

@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Parts of an endpoint's deliveries.
+// The byte that follows the endpoint's ID in the keys of its deliveries and of their two indexes.
 const (
 	partDelivery = 'd'
 	partEnded    = 'e'
@@ -21,7 +21,7 @@ func keySource(namespace, name string) []byte { return keyHook(record.TagSource,
 
 func keyEndpoint(namespace, name string) []byte { return keyHook(record.TagEndpoint, namespace, name) }
 
-// parseHookName reads the keys of sources and endpoints.
+// parseHookName parses the key of a source or endpoint.
 func parseHookName(k []byte) (namespace, name string) {
 	namespace, name, _ = strings.Cut(string(k[1:]), "\x00")
 	return namespace, name
@@ -49,7 +49,7 @@ func keyDue(r record.DeliveryRef, due int64) []byte {
 	return record.BigEndian.AppendUint64(record.BigEndian.AppendUint64(append(keyDeliveries(r.Endpoint), partDue), uint64(due)), r.Seq)
 }
 
-// parseDelivery reads the keys of deliveries, parseDue those of pending ones.
+// parseDelivery is the inverse of keyDelivery.
 func parseDelivery(k []byte) record.DeliveryRef {
 	return record.DeliveryRef{Endpoint: record.BigEndian.Uint64(k[1:]), Seq: record.BigEndian.Uint64(k[10:])}
 }

@@ -13,19 +13,20 @@ import (
 )
 
 const (
-	// ReceiptKeepMS is how long a sender's delivery id is remembered: 7 days, longer than any of the
-	// three schemes' senders repeat a message.
+	// ReceiptKeepMS is how long a message's delivery ID is remembered: 7 days, which is longer than
+	// the senders of all three signature schemes keep retrying.
 	ReceiptKeepMS = 7 * 24 * 3_600_000
-	// receiptsMax bounds the ids that are remembered of one source; above it messages are refused.
+	// receiptsMax limits the delivery IDs that one source remembers. Beyond it, messages are
+	// rejected.
 	receiptsMax = 10_000_000
 )
 
-// ReceiveWebhook makes a job or a signal of a message that a node has verified. Proposed for POST /hooks/{namespace}/{source}.
+// ReceiveWebhook turns a message into a job or a signal. A node proposes it for POST
+// /hooks/{namespace}/{source}, after verifying the signature. If the delivery ID was seen within 7
+// days, it only counts a duplicate and returns Existing with the original job.
 //
-// Refusals: NOT_FOUND, WEBHOOK_PAUSED, INVALID, TOO_LARGE, and those of SubmitJob: it comes from outside, and
-// budgets and drained queues hold for it, with room to spare.
-// Again: the same delivery id within 7 days answers Existing with the first one's job, and changes nothing
-// but the count of duplicates.
+// Refusals: NOT_FOUND, WEBHOOK_PAUSED, INVALID, TOO_LARGE, and those of SubmitJob. Quotas and
+// drained queues apply, but with extra headroom.
 func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 	s := t.source(c.Namespace, c.Source)
 	switch {
@@ -72,9 +73,10 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 	return a
 }
 
-// signalOf sends a message as a signal to whoever waits for it about its subject, or to the job that has that as its unique key, and starts it if
-// there is none. Its id is the signal's key, which is remembered as long as
-// a receipt.
+// sendAsSignal sends a message as a signal for the subject that it contains. If the source has a
+// graph, the signal goes to the job whose unique key is that subject, and starts the job if
+// necessary. The delivery ID becomes the signal's deduplication key, which is kept as long as a
+// receipt.
 func (t Tx) signalOf(s *hookSource, c *fsmpb.ReceiveWebhook) kernel.Answer {
 	doc := c.Input.GetInline()
 	if c.Input.GetBlob() != nil || len(doc) > kernel.InlineMax {
@@ -110,17 +112,18 @@ func (t Tx) signalOf(s *hookSource, c *fsmpb.ReceiveWebhook) kernel.Answer {
 	return a
 }
 
-// receiptHash names a message for ever: a source that is deleted and made again still knows it.
+// receiptHash identifies a message. It uses the source's name rather than its ID, so a source that
+// is deleted and recreated still recognizes duplicates.
 func receiptHash(c *fsmpb.ReceiveWebhook) record.JobID {
 	sum := sha256.Sum256([]byte(c.Namespace + "\x00" + c.Source + "\x00" + c.Delivery))
 	return record.JobID(sum[:16])
 }
 
-// receipt remembers a message that became a job.
+// receipt records that a message has become a job.
 type receipt struct {
 	job             record.JobID
 	expires         int64
-	source          uint64 // number of the source that counts it
+	source          uint64 // ID of the source that counts this receipt
 	namespace, name string
 }
 
@@ -143,7 +146,7 @@ func decodeReceipt(b []byte) receipt {
 	return r
 }
 
-// FireReceipt forgets a message.
+// FireReceipt deletes an expired receipt.
 func (t Tx) FireReceipt(hash record.JobID) {
 	r := decodeReceipt(t.MustGet(keyReceipt(hash)))
 	t.Del(keyReceipt(hash))

@@ -8,7 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// RemoveSome deletes up to so many webhooks of a namespace, and says how many there were.
+// RemoveSome deletes at most the given number of a namespace's sources and endpoints, and returns
+// how many it deleted.
 func (t Tx) RemoveSome(namespace string, most int) (removed int) {
 	var names []*fsmpb.WebhookName
 	low := keySource(namespace, "")

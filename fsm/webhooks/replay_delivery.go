@@ -6,12 +6,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// ReplayDelivery delivers again, under the same id and from the start of the backoff: one delivery in
-// whatever state it is, or all of an endpoint's that have failed (at most 1,000 are kept). Proposed for
-// Client.ReplayDelivery.
+// ReplayDelivery sends deliveries again, for Client.ReplayDelivery: either one delivery in any
+// state, or an endpoint's failed deliveries, of which at most 1,000 are kept. Each keeps its ID,
+// becomes due at once, and restarts its backoff.
 //
 // Refusals: NOT_FOUND, CONFLICT (the endpoint is disabled).
-// Again: one that is pending is due at once.
 func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) kernel.Answer {
 	p := t.hooks().byName[c.Namespace][c.Endpoint]
 	if c.Delivery != nil {

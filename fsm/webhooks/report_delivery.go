@@ -7,13 +7,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// statusGone is the answer by which a receiver says that it wants no more.
+// statusGone is the HTTP status with which a receiver asks for no more deliveries.
 const statusGone = 410
 
-// ReportDelivery takes note of an attempt to deliver: the delivery is over, or waits for its next attempt,
-// or is given up. A 410 disables the endpoint; what was pending stays. Proposed by the leader that sent it.
+// ReportDelivery records the outcome of an attempt: the delivery succeeds, is scheduled for a
+// retry, or fails permanently. The leader that made the attempt proposes it. Status 410 also
+// disables the endpoint, whose other deliveries stay pending.
 //
-// Refusals: STALE (the attempt was reported before, or the delivery is over or gone).
+// Refusals: STALE (the attempt was already reported, or the delivery has ended or was deleted).
 func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
 	p := t.hooks().byID[c.GetDelivery().GetEndpoint()]
 	d := t.delivery(deliveryRefOf(c.Delivery))

@@ -11,11 +11,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SetWebhook makes a webhook source or endpoint, or changes one that there is: all but its counts, and its
-// secrets when none are given. Proposed for Client.SetWebhookSource and SetWebhookEndpoint.
+// SetWebhook creates or updates a webhook source or endpoint, for Client.SetWebhookSource and
+// Client.SetWebhookEndpoint. An update keeps the counters, and keeps the secrets if none are given.
+// It is idempotent.
 //
-// Refusals: INVALID, TOO_LARGE (bounds of webhook.go), TYPE_MISMATCH (of a source's graph).
-// Again: changes nothing.
+// Refusals: INVALID, TOO_LARGE, TYPE_MISMATCH (in a source's graph).
 func (t Tx) SetWebhook(c *fsmpb.SetWebhook) kernel.Answer {
 	ns := c.GetName().GetNamespace()
 	if !kernel.ValidName(ns) {
@@ -76,7 +76,8 @@ func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) kernel.Answer {
 	return kernel.Answer{Created: created}
 }
 
-// whatRuns checks what becomes of the messages of a source, and returns the hash of its graph: zero where they are signals.
+// checkTarget validates the job or signal that a source's messages become. It returns the hash of
+// the source's graph, which is zero if the source only sends signals.
 func (t Tx) whatRuns(ns string, p *fsmpb.WebhookSource) (hash record.GraphHash, r *kernel.Refusal) {
 	if p.Signal != "" || p.About != "" {
 		switch {
@@ -147,7 +148,7 @@ func (t Tx) setHookEndpoint(ns, name string, c *fsmpb.SetWebhook) kernel.Answer 
 		h.add(p)
 	}
 	if p.url != c2.Url {
-		p.disabled, p.notBefore = "", 0 // what the old address has said does not bind the new one
+		p.disabled, p.notBefore = "", 0 // a 410 or Retry-After from the old URL does not apply to the new one
 	}
 	p.url, p.secrets, p.events, p.workflows = c2.Url, secrets, c2.Events, c2.Workflows
 	p.parallel = cmp.Or(c2.Parallel, parallelDefault)

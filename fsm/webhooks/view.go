@@ -8,7 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SourceView is a webhook source. Secrets are for the node that verifies, and go no further.
+// SourceView describes a webhook source. Its secrets are for the node that verifies messages, and
+// must not be exposed.
 type SourceView struct {
 	Namespace, Name, Scheme         string
 	Secrets                         [][]byte
@@ -16,15 +17,16 @@ type SourceView struct {
 	MaxBytes                        uint32
 	Events                          []string
 	Workflow                        string
-	Graph, Options                  []byte // as they were set
-	Signal, About                   string // in place of a graph
+	Graph, Options                  []byte // as given to SetWebhook
+	Signal, About                   string // the signal's name, and the JSON pointer to its subject
 	RetainMS                        int64
 	Paused                          bool
 	CreatedMS, LastMS               int64
 	Received, Duplicates, Remembers uint64
 }
 
-// EndpointView is a webhook endpoint. Secrets are for the node that signs, and go no further.
+// EndpointView describes a webhook endpoint. Its secrets are for the node that signs deliveries,
+// and must not be exposed.
 type EndpointView struct {
 	ID                                         uint64
 	Namespace, Name, URL                       string
@@ -41,11 +43,11 @@ type EndpointView struct {
 	LastMS                                     int64
 }
 
-// DeliveryView is a delivery.
+// DeliveryView is a delivery as users see it.
 type DeliveryView struct {
 	Ref                       record.DeliveryRef
 	Event                     string
-	Job                       record.JobID // zero for a test
+	Job                       record.JobID // zero for a test event
 	State                     DeliveryState
 	Attempts                  uint32
 	CreatedMS, DueMS, EndedMS int64
@@ -77,7 +79,7 @@ func (v View) source(s *hookSource) *SourceView {
 	return out
 }
 
-// Sources lists a namespace's webhook sources by name; of all namespaces for "".
+// Sources lists the webhook sources of a namespace ("" for all), sorted by name.
 func (v View) Sources(namespace string) (all []*SourceView, err error) {
 	defer record.Catch(&err)
 	v.eachHook(record.TagSource, namespace, func(ns, name string, b []byte) {
@@ -86,7 +88,8 @@ func (v View) Sources(namespace string) (all []*SourceView, err error) {
 	return all, nil
 }
 
-// Endpoints lists a namespace's webhook endpoints by name, with their secrets; of all namespaces for "".
+// Endpoints lists the webhook endpoints of a namespace ("" for all) with their secrets, sorted by
+// name.
 func (v View) Endpoints(namespace string) (all []*EndpointView, err error) {
 	defer record.Catch(&err)
 	v.eachHook(record.TagEndpoint, namespace, func(ns, name string, b []byte) {
@@ -146,9 +149,9 @@ func (v View) Delivery(namespace, endpoint string, r record.DeliveryRef) (d *Del
 	return v.deliveryView(decodeDelivery(r, b)), nil
 }
 
-// Deliveries lists an endpoint's deliveries, newest first, before the given number (0: from the newest), at
-// most limit of them, in one state (0: in any). next is where the following page begins, 0 after the last.
-// It returns ErrNotFound without the endpoint.
+// Deliveries returns up to limit deliveries of an endpoint in a state (0 for any), newest first,
+// starting before a sequence number (0 for the first page). The number next starts the following
+// page, and is 0 on the last one. Deliveries returns ErrNotFound for an unknown endpoint.
 func (v View) Deliveries(namespace, endpoint string, state DeliveryState, before uint64, limit int) (all []*DeliveryView, next uint64, err error) {
 	defer record.Catch(&err)
 	p, err := v.endpoint(namespace, endpoint)
@@ -175,9 +178,10 @@ func (v View) Deliveries(namespace, endpoint string, state DeliveryState, before
 	return all, 0, nil
 }
 
-// DueDeliveries calls f for an endpoint's pending deliveries that are due from a time on, in the order of
-// their due times, until f returns false. What is written after the view is due at the view's time or later. These times, and
-// DueMS with them, are elapsed ones: a wall clock that is set makes none of them late.
+// DueDeliveries calls f for an endpoint's pending deliveries that are due at or after from, in
+// order of due time, until f returns false. A delivery that is stored after the view was taken is
+// due no earlier than the view's time. Both from and DueMS are elapsed times, so changing the wall
+// clock delays no delivery.
 func (v View) DueDeliveries(endpoint uint64, from int64, f func(d *DeliveryView) bool) (err error) {
 	defer record.Catch(&err)
 	low := keyDue(record.DeliveryRef{Endpoint: endpoint}, from)

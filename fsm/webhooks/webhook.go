@@ -10,16 +10,17 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Bounds of webhooks. At a bound the command is refused, unless a line says otherwise.
+// Limits and defaults of webhook settings. A command that exceeds a limit is rejected.
 const (
-	sourcesMax   = 1000 // of the cluster
-	endpointsMax = 1000 // of the cluster
-	// endpointsInMax bounds what the end of one job may cost: a delivery for each.
-	endpointsInMax = 32 // of a namespace
-	secretsMax     = 2  // live at once: the old one and the new one
+	sourcesMax   = 1000 // per cluster
+	endpointsMax = 1000 // per cluster
+	// namespaceEndpointsMax limits the cost of ending a job, which creates a delivery for each
+	// endpoint.
+	endpointsInMax = 32 // per namespace
+	secretsMax     = 2  // active at once: the old one and the new one
 	secretBytesMin = 16
 	secretBytesMax = 256
-	hookFilterMax  = 100 // events or workflows that a source or an endpoint names
+	hookFilterMax  = 100 // events or workflows in one filter
 	hookURLMax     = 2048
 
 	toleranceDefaultMS = 300_000
@@ -33,7 +34,7 @@ const (
 	timeoutMaxMS       = 60_000
 )
 
-// Schemes by which senders sign.
+// Signature schemes of inbound messages.
 const (
 	SchemeStandard = "standard"
 	SchemeGitHub   = "github"
@@ -46,13 +47,13 @@ const (
 	EventJobFailure  = "job.failure"
 	EventJobCanceled = "job.canceled"
 	EventTaskDead    = "task.dead"
-	EventTest        = "webhook.test" // only when it is asked for
+	EventTest        = "webhook.test" // sent only on request
 )
 
-// Events are those that an endpoint may choose from.
+// Events lists the events that an endpoint can subscribe to.
 var Events = []string{EventJobSuccess, EventJobFailure, EventJobCanceled, EventTaskDead}
 
-// hookSource turns what a sender posts into jobs or signals.
+// hookSource is the record of a source, which turns inbound messages into jobs or signals.
 type hookSource struct {
 	id          uint64
 	namespace   string
@@ -62,7 +63,7 @@ type hookSource struct {
 	toleranceMS int64
 	maxBytes    uint32
 	events      []string
-	graph       record.GraphHash // the source counts as one that uses it
+	graph       record.GraphHash // the source holds a reference to it; zero if it only sends signals
 	options     []byte
 	retainMS    int64
 	paused      bool
@@ -70,9 +71,9 @@ type hookSource struct {
 	lastMS      int64
 	received    uint64
 	duplicates  uint64
-	receipts    uint64 // that are remembered
+	receipts    uint64 // number of stored receipts
 
-	signal, about string // messages are signals, and graph is that of the job that they start; zero: none
+	signal, about string // if messages become signals: their name, and the subject's JSON pointer
 }
 
 // makesJobs reports whether the source has a graph.
@@ -95,7 +96,7 @@ func (s *hookSource) encode() []byte {
 	e.Uint(s.received)
 	e.Uint(s.duplicates)
 	e.Uint(s.receipts)
-	if s.signal != "" { // from version 3 of the cluster on
+	if s.signal != "" { // only from cluster version 3
 		e.Str(s.signal)
 		e.Str(s.about)
 	}
@@ -119,25 +120,26 @@ func decodeSource(namespace, name string, b []byte) *hookSource {
 	return s
 }
 
-// hookEndpoint is where events are delivered to. All of them are in memory: the end of every job asks for
-// those of its namespace.
+// hookEndpoint is the record of an endpoint, to which events are delivered. All endpoints are kept
+// in memory, because the end of every job looks up those of its namespace.
 type hookEndpoint struct {
 	id        uint64
 	namespace string
 	name      string
 	url       string
 	secrets   [][]byte
-	events    []string // none = all
-	workflows []string // none = all
+	events    []string // empty means all
+	workflows []string // empty means all
 	parallel  uint32
 	timeoutMS int64
 	paused    bool
-	disabled  string // why it gets no more; "" = it does
+	disabled  string // why it gets no more deliveries; "" if it is enabled
 	createdMS int64
-	notBefore int64 // the receiver asked for quiet until then
+	notBefore int64 // the receiver asked for no requests before this time
 
-	// Invariant: pending is the number of deliveries in PENDING, ended of all others. Those that ended are
-	// numbered in that order, from head (the oldest that may be left) to tail (the next number).
+	// Invariant: pending counts the deliveries in PENDING, and ended counts all others. Ended
+	// deliveries are numbered in the order in which they ended, and the stored ones lie in [head,
+	// tail).
 	pending, ended, head, tail uint64
 
 	delivered, failed, dropped uint64
@@ -145,8 +147,8 @@ type hookEndpoint struct {
 	lastError                  string
 	lastMS                     int64
 
-	dirty bool // not stored
-	gone  bool // not stored: it was deleted
+	dirty bool // in memory only: changed since the last Flush
+	gone  bool // in memory only: deleted
 }
 
 func (p *hookEndpoint) encode() []byte {
@@ -189,11 +191,11 @@ func (p *hookEndpoint) wants(event, workflow string) bool {
 		(len(p.workflows) == 0 || slices.Contains(p.workflows, workflow))
 }
 
-// hooks are the endpoints in memory, and how many sources there are.
+// hooks is the in-memory state: all endpoints, and the number of sources.
 type hooks struct {
-	byName  map[string]map[string]*hookEndpoint // namespace, name
+	byName  map[string]map[string]*hookEndpoint // by namespace, then by name
 	byID    map[uint64]*hookEndpoint
-	ordered map[string][]*hookEndpoint // of a namespace, by name
+	ordered map[string][]*hookEndpoint // by namespace, sorted by name
 	changed []*hookEndpoint
 	sources int
 }
@@ -242,6 +244,7 @@ func (t Tx) Flush() {
 	h.changed = h.changed[:0]
 }
 
+// Load reads the endpoints into memory and counts the sources.
 func Load(m *kernel.Machine) {
 	hooks := newHooks()
 	m.SetFeatureMemory(kernel.MemoryWebhooks, hooks)
@@ -275,8 +278,8 @@ func noEndpoint(namespace, name string) *kernel.Refusal {
 	return kernel.Refuse(kernel.CodeNotFound, "there is no webhook endpoint %q in namespace %s: `fanfold webhook endpoint list` lists them", name, namespace)
 }
 
-// checkHookURL is a coarse sieve, the API has a finer one. Who is behind the name is checked when it is dialled,
-// by the node that does.
+// checkHookURL makes a coarse check of an endpoint's URL; the API makes a stricter one. The address
+// that the host resolves to is checked by the node that connects to it.
 func checkHookURL(text string) *kernel.Refusal {
 	if len(text) > hookURLMax {
 		return kernel.Refuse(kernel.CodeTooLarge, "the URL has %d bytes, the limit is %d", len(text), hookURLMax)
@@ -316,7 +319,7 @@ func checkSecrets(secrets [][]byte) *kernel.Refusal {
 	return nil
 }
 
-// nextSecrets is what is live after a SetWebhook.
+// nextSecrets returns the secrets that are active after a SetWebhook command.
 func nextSecrets(old [][]byte, c *fsmpb.SetWebhook) ([][]byte, *kernel.Refusal) {
 	if r := checkSecrets(c.Secrets); r != nil {
 		return nil, r
@@ -325,7 +328,7 @@ func nextSecrets(old [][]byte, c *fsmpb.SetWebhook) ([][]byte, *kernel.Refusal) 
 	case c.Rotate && len(c.Secrets) != 1:
 		return nil, kernel.Refuse(kernel.CodeInvalid, "a rotation takes one secret, the new one; %d are given", len(c.Secrets))
 	case c.Rotate && len(old) > 0 && bytes.Equal(c.Secrets[0], old[0]):
-		return old, nil // the same call again
+		return old, nil // a repeated rotation
 	case c.Rotate && len(old) > 0:
 		return [][]byte{c.Secrets[0], old[0]}, nil
 	case len(c.Secrets) == 0 && len(old) == 0:
