@@ -6,12 +6,12 @@ import "github.com/fanfold/fanfold/fsm/record"
 func (c Checker) Check() {
 	stored := 0
 	c.M.Stored().Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func(k, b []byte) bool {
-		d := decodeDeed(parseDeed(k), b)
+		d := decodeEvent(parseEventKey(k), b)
 		c.Timers[string(record.KeyTimer(d.dueMS, record.DutyDeed, d.Place.ref()))] = true
 		stored++
 		return true
 	})
-	if l := of(c.M); stored != l.deeds {
-		c.Bad("%d deeds are stored and %d in memory", stored, l.deeds)
+	if l := memoryOf(c.M); stored != l.events {
+		c.Bad("%d deeds are stored and %d in memory", stored, l.events)
 	}
 }

@@ -29,7 +29,7 @@ func (d *Deed) encode() []byte {
 	return e
 }
 
-func decodeDeed(p Place, b []byte) *Deed {
+func decodeEvent(p Place, b []byte) *Deed {
 	r := record.NewDecoder("deed", b)
 	d := &Deed{Place: p, AtMS: r.Int(), dueMS: r.Int()}
 	d.Who, d.Certificate, d.From, d.Call, d.Namespace, d.What = r.Str(), r.Str(), r.Str(), r.Str(), r.Str(), r.Str()

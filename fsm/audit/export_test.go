@@ -2,6 +2,6 @@ package audit
 
 // SetMax bounds the list to fewer deeds, until the function that it returns is called.
 func SetMax(n int) (restore func()) {
-	most = n
-	return func() { most = deedsMax }
+	eventLimit = n
+	return func() { eventLimit = eventsMax }
 }

@@ -29,20 +29,20 @@ type Checker struct{ *kernel.Checker }
 func For(c *kernel.Checker) Checker { return Checker{c} }
 
 // memory is the in-memory state of the audit log.
-type list struct {
-	deeds int
-	index uint64 // the latest log entry that added events
-	in    uint32 // the number of events that it added
+type memory struct {
+	events  int
+	index   uint64 // the latest log entry that added events
+	inEntry uint32 // the number of events that it added
 }
 
 // Load initializes the in-memory state by counting the stored events.
 func Load(m *kernel.Machine) {
-	l := new(list)
+	l := new(memory)
 	m.Stored().Scan([]byte{record.TagDeed}, []byte{record.TagDeed + 1}, func([]byte, []byte) bool {
-		l.deeds++
+		l.events++
 		return true
 	})
 	m.SetFeatureMemory(kernel.MemoryAudit, l)
 }
 
-func of(m *kernel.Machine) *list { return m.FeatureMemory(kernel.MemoryAudit).(*list) }
+func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryAudit).(*memory) }

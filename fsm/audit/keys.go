@@ -9,16 +9,16 @@ type Place struct {
 	Pos   uint32
 }
 
-func keyDeed(p Place) []byte {
+func keyEvent(p Place) []byte {
 	return record.BigEndian.AppendUint32(record.BigEndian.AppendUint64(record.NewKey(record.TagDeed), p.Index), p.Pos)
 }
 
-func parseDeed(k []byte) Place {
+func parseEventKey(k []byte) Place {
 	return Place{record.BigEndian.Uint64(k[1:]), record.BigEndian.Uint32(k[9:])}
 }
 
 // ref encodes the position as the reference of the event's expiry timer.
 func (p Place) ref() (ref record.TaskRef) {
-	copy(ref.Job[:], keyDeed(p)[1:])
+	copy(ref.Job[:], keyEvent(p)[1:])
 	return ref
 }

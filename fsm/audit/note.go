@@ -8,15 +8,15 @@ import (
 
 const (
 	// eventsMax limits the number of events. Beyond it, the oldest is deleted.
-	deedsMax = 100_000
+	eventsMax = 100_000
 	// retentionMS is how long an event is kept: a year, plus a month in which to review it.
-	keepMS = 400 * 24 * 3600 * 1000
+	retentionMS = 400 * 24 * 3600 * 1000
 	// nameMax and whatMax are the lengths, in bytes, to which an event's fields are truncated.
 	nameMax = 255
 	whatMax = 1024
 )
 
-var most = deedsMax // a variable so that tests can lower it
+var eventLimit = eventsMax // a variable so that tests can lower it
 
 // Note adds an event to the audit log. It is called for every command that identifies its caller
 // and was not rejected, in the same entry as that command.
@@ -24,27 +24,27 @@ func (t Tx) Note(by *fsmpb.Deed) {
 	if !t.Since(kernel.VersionAudit) {
 		return
 	}
-	l := of(t.M)
+	l := memoryOf(t.M)
 	if l.index != t.Index {
-		l.index, l.in = t.Index, 0
+		l.index, l.inEntry = t.Index, 0
 	}
 	d := &Deed{
-		Place: Place{t.Index, l.in}, AtMS: t.Wall, dueMS: t.Now + keepMS,
+		Place: Place{t.Index, l.inEntry}, AtMS: t.Wall, dueMS: t.Now + retentionMS,
 		Who: kernel.Truncate(by.Who, nameMax), Certificate: kernel.Truncate(by.Certificate, nameMax), From: kernel.Truncate(by.From, nameMax),
 		Call: kernel.Truncate(by.Call, nameMax), Namespace: kernel.Truncate(by.Namespace, nameMax), What: kernel.Truncate(by.What, whatMax),
 	}
-	l.in++
-	l.deeds++
-	t.Set(keyDeed(d.Place), d.encode())
+	l.inEntry++
+	l.events++
+	t.Set(keyEvent(d.Place), d.encode())
 	t.SetTimer(d.dueMS, record.DutyDeed, d.Place.ref())
-	if l.deeds > most {
+	if l.events > eventLimit {
 		t.dropOldest()
 	}
 }
 
 func (t Tx) dropOldest() {
 	var oldest *Deed
-	t.Head([]byte{record.TagDeed}, 1, func(k, b []byte) { oldest = decodeDeed(parseDeed(k), b) })
+	t.Head([]byte{record.TagDeed}, 1, func(k, b []byte) { oldest = decodeEvent(parseEventKey(k), b) })
 	t.ClearTimer(oldest.dueMS, record.DutyDeed, oldest.Place.ref())
 	t.FireDeed(oldest.Place.ref())
 }
@@ -52,5 +52,5 @@ func (t Tx) dropOldest() {
 // FireDeed deletes an expired event.
 func (t Tx) FireDeed(ref record.TaskRef) {
 	t.Del(append(record.NewKey(record.TagDeed), ref.Job[:12]...))
-	of(t.M).deeds--
+	memoryOf(t.M).events--
 }

@@ -16,7 +16,7 @@ type Filter struct {
 	UntilMS   int64
 }
 
-func (f *Filter) selects(d *Deed) bool {
+func (f *Filter) matches(d *Deed) bool {
 	return (f.Namespace == "" || f.Namespace == d.Namespace) && (f.Who == "" || f.Who == d.Who || f.Who == d.Certificate) &&
 		(f.Call == "" || strings.EqualFold(f.Call, d.Call)) && (f.Text == "" || strings.Contains(d.What, f.Text) || strings.Contains(d.From, f.Text)) &&
 		d.AtMS >= f.SinceMS && (f.UntilMS == 0 || d.AtMS < f.UntilMS)
@@ -29,15 +29,15 @@ func (v View) Deeds(f Filter, after Place, limit int) (all []*Deed, next Place, 
 	defer record.Catch(&err)
 	high := []byte{record.TagDeed + 1}
 	if after != (Place{}) {
-		high = keyDeed(after)
+		high = keyEvent(after)
 	}
 	it := v.Disk.Iter([]byte{record.TagDeed}, high)
 	defer func() { record.Must(it.Close()) }()
 	for ok := it.Last(); ok; ok = it.Prev() {
 		b, err := it.ValueAndErr()
 		record.Must(err)
-		d := decodeDeed(parseDeed(it.Key()), b)
-		if !f.selects(d) {
+		d := decodeEvent(parseEventKey(it.Key()), b)
+		if !f.matches(d) {
 			continue
 		}
 		if len(all) == limit {

@@ -51,7 +51,7 @@ func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
 	state := a.State
 	if j == nil {
 		state = t.EndOfKey(c.Namespace, c.Key)
-	} else if !t.list(j, id) {
+	} else if !t.linkBatch(j, id) {
 		return kernel.No(kernel.CodeTooLarge, "%d other batches already wait for job %s, which answers this submission: delete some of them", otherBatchesMax, j.ID)
 	}
 	t.addMember(b, a.Job)
@@ -65,7 +65,7 @@ func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
 
 // linkBatch adds a batch to the job's other batches, and drops those that were deleted. It reports
 // false if the job is at the limit.
-func (t Tx) list(j *kernel.Job, id record.BatchID) bool {
+func (t Tx) linkBatch(j *kernel.Job, id record.BatchID) bool {
 	if slices.Contains(batchesOf(j), id) {
 		return true
 	}
@@ -109,7 +109,7 @@ func (t Tx) Inherit(j *kernel.Job) {
 	s.successor, s.inherited = record.JobID{}, nil
 	for _, id := range inherited {
 		b := t.batch(id)
-		t.list(j, id) // cannot fail: Supersede has applied the limit
+		t.linkBatch(j, id) // cannot fail: Supersede has applied the limit
 		t.addMember(b, j.ID)
 		b.total--
 		b.live--

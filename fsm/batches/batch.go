@@ -10,10 +10,10 @@ const (
 	onDeath = iota
 	onComplete
 	onSuccess
-	callbacks
+	numCallbacks
 )
 
-var callbackNames = [callbacks]string{"death", "complete", "success"}
+var callbackNames = [numCallbacks]string{"death", "complete", "success"}
 
 // batch is the record of a group of jobs. Each member has its own key, which holds the state in
 // which it ended. A counter changes only when a member key does, so an event that is reported twice
@@ -34,16 +34,16 @@ type batch struct {
 
 	total, live, succeeded, failed, canceled uint64
 
-	ending record.BatchState // CANCELED or EXPIRED once the cancellation of its jobs has started
-	reason string
-	cursor record.JobID // while ending: members up to this one have been canceled
-	gone   bool         // the batch is being deleted, members first
+	ending   record.BatchState // CANCELED or EXPIRED once the cancellation of its jobs has started
+	reason   string
+	cursor   record.JobID // while ending: members up to this one have been canceled
+	deleting bool         // the batch is being deleted, members first
 
-	has   uint8 // bit set of the callbacks that the batch has
-	owed  uint8 // bit set of the callbacks that are due but not submitted yet
-	made  [callbacks]record.JobID
-	error string       // why the last attempt to submit a callback failed
-	died  record.JobID // the first member that failed
+	hasCallbacks uint8 // bit set of the callbacks that the batch has
+	dueCallbacks uint8 // bit set of the callbacks that are due but not submitted yet
+	callbackJobs [numCallbacks]record.JobID
+	error        string       // why the last attempt to submit a callback failed
+	firstFailed  record.JobID // the first member that failed
 }
 
 func (b *batch) encode() []byte {
@@ -62,14 +62,14 @@ func (b *batch) encode() []byte {
 	e.Byte(byte(b.ending))
 	e.Str(b.reason)
 	e.Raw(b.cursor[:])
-	e.Bool(b.gone)
-	e.Byte(b.has)
-	e.Byte(b.owed)
-	for _, id := range b.made {
+	e.Bool(b.deleting)
+	e.Byte(b.hasCallbacks)
+	e.Byte(b.dueCallbacks)
+	for _, id := range b.callbackJobs {
 		e.Raw(id[:])
 	}
 	e.Str(b.error)
-	e.Raw(b.died[:])
+	e.Raw(b.firstFailed[:])
 	return e
 }
 
@@ -87,14 +87,14 @@ func decodeBatch(id record.BatchID, raw []byte) *batch {
 	b.ending = record.BatchState(d.Byte())
 	b.reason = d.Str()
 	copy(b.cursor[:], d.Raw(16))
-	b.gone = d.Bool()
-	b.has = d.Byte()
-	b.owed = d.Byte()
-	for i := range b.made {
-		copy(b.made[i][:], d.Raw(16))
+	b.deleting = d.Bool()
+	b.hasCallbacks = d.Byte()
+	b.dueCallbacks = d.Byte()
+	for i := range b.callbackJobs {
+		copy(b.callbackJobs[i][:], d.Raw(16))
 	}
 	b.error = d.Str()
-	copy(b.died[:], d.Raw(16))
+	copy(b.firstFailed[:], d.Raw(16))
 	d.End()
 	return b
 }
@@ -108,7 +108,7 @@ type reader interface{ Get(key []byte) []byte }
 
 func readBatch(r reader, id record.BatchID) *batch {
 	if raw := r.Get(keyBatch(id)); raw != nil {
-		if b := decodeBatch(id, raw); !b.gone {
+		if b := decodeBatch(id, raw); !b.deleting {
 			return b
 		}
 	}
@@ -117,7 +117,7 @@ func readBatch(r reader, id record.BatchID) *batch {
 
 // setBatch stores a batch and reschedules its timer.
 func (t Tx) setBatch(b *batch) {
-	if due := t.batchWake(b); due != b.due {
+	if due := t.nextTimer(b); due != b.due {
 		if b.due != 0 {
 			t.ClearTimer(b.due, record.DutyBatch, record.TaskRef{Job: b.id})
 		}
@@ -134,10 +134,10 @@ const CallbackRetryMS = 10_000
 // nextTimer returns when the batch's timer should fire, or 0 if it needs none. A cancellation or
 // deletion continues 1 ms later, after the other timers that are due now; otherwise a large batch
 // would monopolize entry after entry.
-func (t Tx) batchWake(b *batch) (due int64) {
+func (t Tx) nextTimer(b *batch) (due int64) {
 	now := t.Now
 	switch {
-	case b.gone, b.ending != 0 && !b.state.Ended():
+	case b.deleting, b.ending != 0 && !b.state.Ended():
 		if t.Since(kernel.VersionEntryCost) {
 			return now + 1
 		}
@@ -147,7 +147,7 @@ func (t Tx) batchWake(b *batch) (due int64) {
 	default:
 		due = b.expiresMS
 	}
-	if b.owed == 0 {
+	if b.dueCallbacks == 0 {
 		return due
 	}
 	retry := now + CallbackRetryMS
@@ -161,7 +161,7 @@ func (t Tx) batchWake(b *batch) (due int64) {
 }
 
 // counter returns the counter of the members that ended in state s.
-func (b *batch) count(s record.JobState) *uint64 {
+func (b *batch) counter(s record.JobState) *uint64 {
 	switch s {
 	case record.JobSuccess:
 		return &b.succeeded

@@ -40,7 +40,7 @@ func (t Tx) CloseBatch(c *fsmpb.CloseBatch) kernel.Answer {
 	}
 	if b.state == record.BatchOpen {
 		b.state = record.BatchClosed
-		t.decide(b)
+		t.advance(b)
 	}
 	return kernel.Answer{Job: b.id, Batch: b.state}
 }
@@ -72,16 +72,16 @@ func (t Tx) CancelBatch(c *fsmpb.CancelBatch) kernel.Answer {
 		return unknownBatch(c.Batch)
 	}
 	if !b.state.Ended() && b.ending == 0 {
-		t.endBatch(b, record.BatchCanceled, kernel.Truncate(c.Reason, 1024))
+		t.abortBatch(b, record.BatchCanceled, kernel.Truncate(c.Reason, 1024))
 		b = t.batch(b.id)
 	}
 	return kernel.Answer{Job: b.id, Batch: b.state}
 }
 
 // abortBatch starts to cancel the jobs of a batch. The batch will end in state as.
-func (t Tx) endBatch(b *batch, as record.BatchState, reason string) {
+func (t Tx) abortBatch(b *batch, as record.BatchState, reason string) {
 	b.state, b.ending, b.reason = record.BatchClosed, as, reason
-	t.decide(b)
+	t.advance(b)
 	t.sweepBatch(b.id)
 }
 
@@ -134,13 +134,13 @@ func (t Tx) PurgeBatch(c *fsmpb.PurgeBatch) kernel.Answer {
 	case !b.state.Ended():
 		return kernel.No(kernel.CodeNotEnded, "batch %s is %s: cancel it before deleting it", b.id, b.state)
 	}
-	t.forgetBatch(b)
+	t.deleteBatch(b)
 	return kernel.Answer{Job: b.id, Batch: b.state}
 }
 
 // deleteBatch deletes the next member keys of a batch, and the batch itself once none is left.
-func (t Tx) forgetBatch(b *batch) {
-	b.gone = true
+func (t Tx) deleteBatch(b *batch) {
+	b.deleting = true
 	var keys [][]byte
 	t.Head(keyMembers(b.id), ForgetMax, func(k, _ []byte) {
 		keys = append(keys, append([]byte(nil), k...))
@@ -165,18 +165,18 @@ func (t Tx) forgetBatch(b *batch) {
 func (t Tx) FireBatch(id record.BatchID) {
 	b := decodeBatch(id, t.MustGet(keyBatch(id)))
 	b.due = 0
-	if b.gone {
-		t.forgetBatch(b)
+	if b.deleting {
+		t.deleteBatch(b)
 		return
 	}
-	t.decide(b)
+	t.advance(b)
 	switch {
 	case b.state.Ended() && b.finishedMS+b.retainMS <= t.Now:
-		t.forgetBatch(b)
+		t.deleteBatch(b)
 	case b.state.Ended():
 	case b.ending != 0:
 		t.sweepBatch(id)
 	case b.expiresMS != 0 && b.expiresMS <= t.Now:
-		t.endBatch(b, record.BatchExpired, "")
+		t.abortBatch(b, record.BatchExpired, "")
 	}
 }

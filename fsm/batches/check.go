@@ -52,14 +52,14 @@ func (c Checker) Check() {
 			n = new(counts)
 		}
 		delete(of, b.id)
-		if got := (counts{b.total, b.live, b.succeeded, b.failed, b.canceled}); got != *n && !b.gone {
+		if got := (counts{b.total, b.live, b.succeeded, b.failed, b.canceled}); got != *n && !b.deleting {
 			c.Bad("batch %s has %+v and says %+v", b.id, *n, got)
 		}
 		if b.state == record.BatchClosed && b.live == 0 || b.state == record.BatchSuccess && b.succeeded != b.total {
 			c.Bad("batch %s is %s with %+v", b.id, b.state, *n)
 		}
-		for i := range callbacks {
-			if !b.made[i].IsZero() && (b.has&(1<<i) == 0 || b.owed&(1<<i) != 0) {
+		for i := range numCallbacks {
+			if !b.callbackJobs[i].IsZero() && (b.hasCallbacks&(1<<i) == 0 || b.dueCallbacks&(1<<i) != 0) {
 				c.Bad("batch %s has made callback %s, and owes it", b.id, callbackNames[i])
 			}
 		}

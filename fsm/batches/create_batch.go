@@ -35,10 +35,10 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	case c.ExpiresMs < 0 || c.RetainMs < 0:
 		return kernel.No(kernel.CodeInvalid, "a batch cannot expire or be removed before 1970")
 	}
-	all := [callbacks]*fsmpb.BatchCallback{onDeath: c.OnDeath, onComplete: c.OnComplete, onSuccess: c.OnSuccess}
+	all := [numCallbacks]*fsmpb.BatchCallback{onDeath: c.OnDeath, onComplete: c.OnComplete, onSuccess: c.OnSuccess}
 	static := encodeCallbacks(c, all)
 	if raw := t.Get(keyBatch(id)); raw != nil {
-		if !bytes.Equal(t.MustGet(keyBatchCallbacks(id)), static) || decodeBatch(id, raw).gone {
+		if !bytes.Equal(t.MustGet(keyBatchCallbacks(id)), static) || decodeBatch(id, raw).deleting {
 			return kernel.No(kernel.CodeConflict, "batch %s already exists with different settings: choose a new id", id)
 		}
 		return kernel.Answer{Job: id, Existing: true, Batch: t.batch(id).state}
@@ -57,7 +57,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 	}
 	for i, cb := range all {
 		if cb != nil {
-			b.has |= 1 << i
+			b.hasCallbacks |= 1 << i
 		}
 	}
 	t.Set(keyBatchCallbacks(id), static)
@@ -90,7 +90,7 @@ func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *kernel.Ref
 
 // encodeCallbacks encodes the immutable part of a batch: its callbacks and the other settings that
 // it was created with.
-func encodeCallbacks(c *fsmpb.CreateBatch, all [callbacks]*fsmpb.BatchCallback) []byte {
+func encodeCallbacks(c *fsmpb.CreateBatch, all [numCallbacks]*fsmpb.BatchCallback) []byte {
 	e := record.NewEncoder(64)
 	e.Str(c.Namespace)
 	e.Str(c.Name)
@@ -105,7 +105,7 @@ func encodeCallbacks(c *fsmpb.CreateBatch, all [callbacks]*fsmpb.BatchCallback) 
 	return e
 }
 
-func decodeCallbacks(raw []byte) (all [callbacks]*fsmpb.BatchCallback) {
+func decodeCallbacks(raw []byte) (all [numCallbacks]*fsmpb.BatchCallback) {
 	d := record.NewDecoder("batch callbacks", raw)
 	d.Str()
 	d.Str()

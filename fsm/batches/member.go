@@ -33,11 +33,11 @@ func (t Tx) MayJoin(c *fsmpb.SubmitJob, raw []byte) *kernel.Refusal {
 
 // joining returns the batch to which a job is being submitted. That batch must not finish until the
 // job has joined it, although the new job may replace, and so cancel, its last unfinished member.
-func (t Tx) joined() *record.BatchID { return &t.submission().joined }
+func (t Tx) joining() *record.BatchID { return &t.submission().joining }
 
 // submission is the in-memory state that lasts from the admission of a job until its creation.
 type submission struct {
-	joined    record.BatchID
+	joining   record.BatchID
 	successor record.JobID     // the job that is being admitted
 	inherited []record.BatchID // the batches of the jobs that it supersedes
 }
@@ -46,7 +46,7 @@ func (t Tx) submission() *submission { return t.M.FeatureMemory(kernel.MemoryBat
 
 // Joining keeps a batch from finishing while a job is being submitted to it. Nil clears the mark.
 func (t Tx) Joining(batch []byte) {
-	b := t.joined()
+	b := t.joining()
 	*b = record.BatchID{}
 	copy(b[:], batch)
 }
@@ -72,7 +72,7 @@ func (t Tx) addMember(b *batch, id record.JobID) {
 	case !decodeMember(old).Ended():
 		return
 	default:
-		*b.count(decodeMember(old))--
+		*b.counter(decodeMember(old))--
 	}
 	b.live++
 	t.Set(key, encodeMember(record.JobRunning))
@@ -95,12 +95,12 @@ func (t Tx) memberEnded(b *batch, id record.JobID, state record.JobState) {
 	}
 	t.Set(key, encodeMember(state))
 	b.live--
-	*b.count(state)++
-	if state == record.JobFailure && b.died.IsZero() {
-		b.died = id
-		b.owe(onDeath)
+	*b.counter(state)++
+	if state == record.JobFailure && b.firstFailed.IsZero() {
+		b.firstFailed = id
+		b.markDue(onDeath)
 	}
-	t.decide(b)
+	t.advance(b)
 }
 
 // MayReopen rejects the retry of a job if one of its batches is being canceled.
@@ -129,7 +129,7 @@ func (t Tx) memberReopened(b *batch, j *kernel.Job) {
 	if raw == nil || !decodeMember(raw).Ended() {
 		return
 	}
-	*b.count(decodeMember(raw))--
+	*b.counter(decodeMember(raw))--
 	b.live++
 	t.Set(key, encodeMember(record.JobRunning))
 	if b.state == record.BatchComplete {
@@ -155,31 +155,31 @@ func decodeMember(raw []byte) record.JobState {
 }
 
 // markDue marks a callback as due, if the batch has that callback and has not submitted it yet.
-func (b *batch) owe(callback int) {
-	if b.has&(1<<callback) != 0 && b.made[callback].IsZero() {
-		b.owed |= 1 << callback
+func (b *batch) markDue(callback int) {
+	if b.hasCallbacks&(1<<callback) != 0 && b.callbackJobs[callback].IsZero() {
+		b.dueCallbacks |= 1 << callback
 	}
 }
 
 // advance finishes a closed batch that has no unfinished job, submits the callbacks that are due,
 // and stores the batch.
-func (t Tx) decide(b *batch) {
-	if b.state == record.BatchClosed && b.live == 0 && b.id != *t.joined() {
+func (t Tx) advance(b *batch) {
+	if b.state == record.BatchClosed && b.live == 0 && b.id != *t.joining() {
 		b.finishedMS = t.Now
-		b.owe(onComplete)
+		b.markDue(onComplete)
 		switch {
 		case b.ending != 0:
 			b.state = b.ending
 		case b.succeeded == b.total:
 			b.state = record.BatchSuccess
-			b.owe(onSuccess)
+			b.markDue(onSuccess)
 		default:
 			b.state = record.BatchComplete
 		}
 	}
-	for c := range callbacks {
-		if b.owed&(1<<c) != 0 {
-			t.makeCallback(b, c)
+	for c := range numCallbacks {
+		if b.dueCallbacks&(1<<c) != 0 {
+			t.submitCallback(b, c)
 		}
 	}
 	t.setBatch(b)
@@ -188,29 +188,29 @@ func (t Tx) decide(b *batch) {
 // submitCallback submits the job of a callback. That job has no batch and no unique key, so
 // submitting it cannot end another job. If the submission is rejected, for example because its task
 // is in use with other types, the callback stays due and is retried.
-func (t Tx) makeCallback(b *batch, callback int) {
+func (t Tx) submitCallback(b *batch, callback int) {
 	cb := decodeCallbacks(t.MustGet(keyBatchCallbacks(b.id)))[callback]
 	id := kernel.DerivedID(t.Wall, "batch", string(b.id[:]), callbackNames[callback])
 	a := kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{
 		Job: id[:], Namespace: b.namespace, Graph: cb.Graph, RetainMs: cb.RetainMs,
-		Input: &fsmpb.Value{Inline: b.outcome(callback, cb.Data)},
+		Input: &fsmpb.Value{Inline: b.callbackInput(callback, cb.Data)},
 	}, kernel.OfCluster)
 	if a.Refusal != nil {
 		b.error = kernel.Truncate(a.Refusal.Message, 1024)
 		return
 	}
-	b.owed &^= 1 << callback
-	b.made[callback] = id
+	b.dueCallbacks &^= 1 << callback
+	b.callbackJobs[callback] = id
 	b.error = ""
 	t.Counters().BatchCallbacks++
 }
 
 // callbackInput returns the JSON input of a callback's job. It is the same on every replica,
 // because encoding/json writes struct fields in declaration order.
-func (b *batch) outcome(callback int, data []byte) []byte {
+func (b *batch) callbackInput(callback int, data []byte) []byte {
 	var job string
 	if callback == onDeath {
-		job = b.died.String()
+		job = b.firstFailed.String()
 	}
 	doc, err := json.Marshal(struct {
 		Event     string          `json:"event"`

@@ -20,7 +20,7 @@ func (t Tx) RemoveSome(namespace string, after record.BatchID, most int) (next r
 	t.Ascend(low, []byte{record.TagBatch + 1}, most, func(k, b []byte) {
 		next = record.BatchID(k[1:])
 		looked++
-		if one := decodeBatch(next, b); one.namespace == namespace && !one.gone {
+		if one := decodeBatch(next, b); one.namespace == namespace && !one.deleting {
 			all = append(all, next)
 		}
 	})

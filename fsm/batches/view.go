@@ -61,7 +61,7 @@ func (v View) Batch(id record.BatchID) (view *BatchView, err error) {
 		return nil, kernel.ErrNotFound
 	}
 	b := decodeBatch(id, raw)
-	if b.gone {
+	if b.deleting {
 		return nil, kernel.ErrNotFound
 	}
 	return v.batch(b), nil
@@ -72,7 +72,7 @@ func (v View) batch(b *batch) *BatchView {
 		ID: b.id, Namespace: b.namespace, Name: b.name, State: b.state, Total: b.total, Live: b.live,
 		Succeeded: b.succeeded, Failed: b.failed, Canceled: b.canceled, CreatedMS: v.State.Shown(b.createdMS), ExpiresMS: v.State.Shown(b.expiresMS),
 		FinishedMS: v.State.Shown(b.finishedMS), CancelReason: b.reason,
-		SuccessJob: b.made[onSuccess], CompleteJob: b.made[onComplete], DeathJob: b.made[onDeath], CallbackError: b.error,
+		SuccessJob: b.callbackJobs[onSuccess], CompleteJob: b.callbackJobs[onComplete], DeathJob: b.callbackJobs[onDeath], CallbackError: b.error,
 	}
 }
 
@@ -89,7 +89,7 @@ func (v View) Batches(namespace string, state record.BatchState, after record.Ba
 	}
 	for ; ok; ok = it.Prev() {
 		b := decodeBatch(record.BatchID(it.Key()[1:]), bytes.Clone(it.Value()))
-		if b.gone || b.namespace != namespace || state != 0 && state != b.state {
+		if b.deleting || b.namespace != namespace || state != 0 && state != b.state {
 			continue
 		}
 		if len(all) == limit {

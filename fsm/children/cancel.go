@@ -11,7 +11,7 @@ import (
 func (t Tx) WaitOver(j *kernel.Job, i uint32) {
 	j.Steps[i].Seq = 0 // the step ignores the ends that follow
 	if j.Plan.Steps[i].Step.Kind == dag.StepJobs {
-		t.manyOver(j, i)
+		t.cancelAllItems(j, i)
 	} else if !j.Plan.Steps[i].Opts.Detached {
 		t.cancel(j, j.Ref(i))
 	}
@@ -30,7 +30,7 @@ func (t Tx) cancel(j *kernel.Job, at record.TaskRef) (ran bool) {
 
 // cancelAllItems starts to cancel the children of a step's items. A timer continues the work that
 // exceeds the entry's budget. Precondition: the step ignores the ends of its children.
-func (t Tx) manyOver(j *kernel.Job, i uint32) {
+func (t Tx) cancelAllItems(j *kernel.Job, i uint32) {
 	ref := j.Ref(i)
 	m := ManyOf(t, ref)
 	if m == nil || m.Over || j.Plan.Steps[i].Opts.Detached {

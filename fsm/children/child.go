@@ -26,7 +26,7 @@ func KeyChild(ref record.TaskRef) []byte { return record.KeyChild(ref) }
 func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 	ref := j.Ref(i)
 	if j.Plan.Steps[i].Step.Kind == dag.StepJobs {
-		t.manyWait(j, i)
+		t.startItems(j, i)
 		return
 	}
 	var err error
@@ -37,13 +37,13 @@ func (t Tx) StepWaits(j *kernel.Job, i uint32) {
 		err = t.submit(j, i)
 	case t.mustReopen(c):
 		if r := t.Reopen(c); r != nil {
-			t.failed(j, i, r.Message)
+			t.failStep(j, i, r.Message)
 		}
 	default:
 		t.collect(j, i)
 	}
 	if err != nil {
-		t.failed(j, i, err.Error())
+		t.failStep(j, i, err.Error())
 	}
 }
 
@@ -69,11 +69,11 @@ func (t Tx) submit(j *kernel.Job, i uint32) error {
 			return fmt.Errorf("the plan is not {\"graph\": ..., \"input\": ...}: %.100s", input)
 		}
 		graph, input = t.withQueue(plan.Graph, s.Options.PlanQueue), plan.Input
-		if graph, err = t.confine(j.Namespace, graph, s.Options.PlanScope); err != nil {
+		if graph, err = t.applyScope(j.Namespace, graph, s.Options.PlanScope); err != nil {
 			return err
 		}
 	}
-	return t.derive(j, j.Ref(i), graph, input)
+	return t.createChild(j, j.Ref(i), graph, input)
 }
 
 // withQueue assigns a queue to the steps of a plan that have none. It returns an invalid plan
@@ -92,7 +92,7 @@ func (t Tx) withQueue(plan []byte, queue string) []byte {
 
 // applyScope rejects a plan that uses a queue outside a token's scope, and passes the scope on to
 // nested plans. It returns an invalid plan unchanged, for the submission to reject.
-func (t Tx) confine(namespace string, plan []byte, scope []string) ([]byte, error) {
+func (t Tx) applyScope(namespace string, plan []byte, scope []string) ([]byte, error) {
 	if scope == nil {
 		return plan, nil
 	}
@@ -122,7 +122,7 @@ func (t Tx) confine(namespace string, plan []byte, scope []string) ([]byte, erro
 const planBytesPerCost = 20
 
 // createChild creates the child job of a step or item.
-func (t Tx) derive(j *kernel.Job, at record.TaskRef, graph, input []byte) error {
+func (t Tx) createChild(j *kernel.Job, at record.TaskRef, graph, input []byte) error {
 	id, depth := t.newID(j, at), j.Opts.Depth+1
 	t.Set(record.KeyChild(at), id[:]) // store the link first, because the child may end as soon as it starts
 	err := fmt.Errorf(t.StoredText(
@@ -186,7 +186,7 @@ func (t Tx) collect(j *kernel.Job, i uint32) {
 			t.Caught(j, i, caughtError(t, ref))
 		}
 	case c == nil:
-		t.failed(j, i, "its child job was purged")
+		t.failStep(j, i, "its child job was purged")
 	case !c.State.Ended():
 	case c.State == record.JobSuccess:
 		t.deliver(c, j, i)
@@ -194,7 +194,7 @@ func (t Tx) collect(j *kernel.Job, i uint32) {
 		t.writeOff(c, ref)
 		t.collect(j, i)
 	default:
-		t.failed(j, i, fmt.Sprintf("job %s %s", c.ID, t.howEnded(c)))
+		t.failStep(j, i, fmt.Sprintf("job %s %s", c.ID, t.describeEnd(c)))
 	}
 }
 
@@ -202,7 +202,7 @@ func (t Tx) collect(j *kernel.Job, i uint32) {
 func (t Tx) deliver(c, j *kernel.Job, i uint32) {
 	doc, err := t.OutputDoc(c)
 	if err != nil {
-		t.failed(j, i, fmt.Sprintf(t.StoredText(
+		t.failStep(j, i, fmt.Sprintf(t.StoredText(
 			"cannot read the result of job %s: %v",
 			"the result of job %s cannot be had: %v"), c.ID, err))
 		return

@@ -59,8 +59,8 @@ func (t Tx) rootCause(c *kernel.Job) *fsmpb.Error {
 	return &fsmpb.Error{Type: e.GetType(), Message: e.GetMessage()}
 }
 
-// howEnded describes the end of a child that did not succeed, for the error of its parent.
-func (t Tx) howEnded(c *kernel.Job) string {
+// describeEnd describes the end of a child that did not succeed, for the error of its parent.
+func (t Tx) describeEnd(c *kernel.Job) string {
 	text := fmt.Sprintf("ended as %s%s", c.State, kernel.Because(c.EndReason(c.Plan.Graph)))
 	if t.Since(kernel.VersionFamily) && c.State == record.JobFailure && c.Reason == "" {
 		cause := t.rootCause(c)
@@ -70,9 +70,9 @@ func (t Tx) howEnded(c *kernel.Job) string {
 }
 
 // failStep fails a step that runs child jobs, and cancels the children of its items.
-func (t Tx) failed(j *kernel.Job, i uint32, why string) {
+func (t Tx) failStep(j *kernel.Job, i uint32, why string) {
 	j.Steps[i].Seq = 0 // the step ignores the ends that follow
-	t.manyOver(j, i)
+	t.cancelAllItems(j, i)
 	t.GiveUp(j, i, &fsmpb.Error{Type: errorJobFailed, Message: kernel.Truncate(why, maxErrorBytes)})
 }
 
@@ -91,6 +91,6 @@ func (t Tx) JobSettled(c *kernel.Job) {
 	if n := slices.Index(m.compensating, at.Shard); n >= 0 {
 		m.compensating = slices.Delete(m.compensating, n, n+1)
 		t.setMany(step, m)
-		t.itemOver(at)
+		t.itemDone(at)
 	}
 }

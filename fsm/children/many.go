@@ -23,7 +23,7 @@ const (
 
 // startItems starts a step that runs a child for each item. After a retry it starts over at the
 // first item.
-func (t Tx) manyWait(j *kernel.Job, i uint32) {
+func (t Tx) startItems(j *kernel.Job, i uint32) {
 	total, err := t.CountItems(j, i)
 	if err == nil && total > itemsMax {
 		err = fmt.Errorf(t.StoredText(
@@ -31,7 +31,7 @@ func (t Tx) manyWait(j *kernel.Job, i uint32) {
 			"the list has %d items, and at most %d can be jobs of their own: use Each, or lists of items"), total, itemsMax)
 	}
 	if err != nil {
-		t.failed(j, i, err.Error())
+		t.failStep(j, i, err.Error())
 		return
 	}
 	t.restart(j.Ref(i), total)
@@ -83,7 +83,7 @@ func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 			err = t.beginNext(j, ref, m)
 		}
 		if err != nil {
-			t.failed(j, ref.Step, err.Error())
+			t.failStep(j, ref.Step, err.Error())
 			return
 		}
 		if m = ManyOf(t, ref); m == nil || m.Over || t.Since(kernel.VersionFamily) && !waits(j, ref.Step) {
@@ -105,7 +105,7 @@ func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
 	case errors.Is(err, kernel.ErrItemMissing): // before version 5 Live could be too low
 		t.restart(ref, m.Total)
 	case err != nil:
-		t.failed(j, ref.Step, t.StoredText("cannot combine the results into a list: ", "the results make no list: ")+err.Error())
+		t.failStep(j, ref.Step, t.StoredText("cannot combine the results into a list: ", "the results make no list: ")+err.Error())
 	default:
 		if m.Dead == 0 { // otherwise keep the record: a retry after compensation needs the count
 			t.Del(keyMany(ref))
@@ -117,11 +117,11 @@ func (t Tx) finish(j *kernel.Job, ref record.TaskRef, m *Many) {
 // beginNext counts the next item as live and starts it.
 func (t Tx) beginNext(j *kernel.Job, ref record.TaskRef, m *Many) error {
 	n := m.Next
-	doc, next, ok, err := t.ItemAt(j, ref.Step, m.at)
+	doc, next, ok, err := t.ItemAt(j, ref.Step, m.cursor)
 	if err != nil || !ok {
 		return fmt.Errorf("item %d cannot be read: %v", n, err)
 	}
-	m.at, m.Next, m.Live = next, n+1, m.Live+1
+	m.cursor, m.Next, m.Live = next, n+1, m.Live+1
 	t.setMany(ref, m) // store first, because the child may end as soon as it starts
 	if err := t.begin(j, item(ref, n), doc); err != nil {
 		return fmt.Errorf("item %d: %w", n, err)
@@ -140,14 +140,14 @@ func (t Tx) begin(j *kernel.Job, at record.TaskRef, doc []byte) error {
 	}
 	if t.HasItem(at) {
 		if c == nil || !t.Compensated(c) {
-			t.itemOver(at)
+			t.itemDone(at)
 			return nil
 		}
 		t.DropItem(j, at)
 	}
 	switch {
 	case c == nil:
-		return t.derive(j, at, j.Plan.Steps[at.Step].Step.Graph, doc)
+		return t.createChild(j, at, j.Plan.Steps[at.Step].Step.Graph, doc)
 	case !t.mustReopen(c):
 		return t.collectItem(j, at)
 	}
@@ -169,14 +169,14 @@ func (t Tx) itemEnded(c, j *kernel.Job, at record.TaskRef) {
 		}
 	}
 	if t.paused(j) {
-		if c.State != record.JobSuccess || t.keep(c, j, at) != nil {
+		if c.State != record.JobSuccess || t.storeResult(c, j, at) != nil {
 			m.deferred = append(m.deferred, at.Shard)
 			t.setMany(at, m)
 		}
 		return
 	}
 	if err := t.collectItem(j, at); err != nil {
-		t.failed(j, at.Step, err.Error())
+		t.failStep(j, at.Step, err.Error())
 	}
 }
 
@@ -193,7 +193,7 @@ func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
 			m.compensating = append(m.compensating, at.Shard)
 			t.setMany(at, m)
 		} else {
-			t.itemOver(at)
+			t.itemDone(at)
 		}
 		return nil
 	case c == nil:
@@ -201,7 +201,7 @@ func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
 	case !c.State.Ended():
 		return nil
 	case c.State == record.JobSuccess:
-		return t.keep(c, j, at)
+		return t.storeResult(c, j, at)
 	case opts.Settled || m.Dead < opts.TolerateOf(m.Total):
 		m.Dead++
 		t.setMany(at, m)
@@ -212,11 +212,11 @@ func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
 		m.failedBy = at.Shard
 		t.setMany(at, m)
 	}
-	return fmt.Errorf("job %s, of item %d, %s", c.ID, at.Shard-1, t.howEnded(c))
+	return fmt.Errorf("job %s, of item %d, %s", c.ID, at.Shard-1, t.describeEnd(c))
 }
 
 // storeResult stores the result of an item's child and finishes the item.
-func (t Tx) keep(c, j *kernel.Job, at record.TaskRef) error {
+func (t Tx) storeResult(c, j *kernel.Job, at record.TaskRef) error {
 	doc, err := t.OutputDoc(c)
 	if err != nil {
 		return fmt.Errorf(t.StoredText(
@@ -226,12 +226,12 @@ func (t Tx) keep(c, j *kernel.Job, at record.TaskRef) error {
 	if r := t.KeepItem(j, at, doc); r != nil {
 		return r
 	}
-	t.itemOver(at)
+	t.itemDone(at)
 	return nil
 }
 
 // itemDone frees the concurrency slot of a finished item and wakes its step.
-func (t Tx) itemOver(at record.TaskRef) {
+func (t Tx) itemDone(at record.TaskRef) {
 	at.Shard = 0
 	m := ManyOf(t, at)
 	m.Live--

@@ -12,12 +12,12 @@ import (
 // Invariant: while the step waits, Live is len(compensating) plus the number of items before Next
 // that have no result and are not written off.
 type Many struct {
-	Total uint64
-	Next  uint64 // index of the first item that has not been visited since the last retry
-	Live  uint64 // items that count toward the step's MaxParallel
-	Over  bool   // the step no longer waits, and its running children are being canceled
-	swept uint64 // items that this cancellation has visited
-	at    []uint64
+	Total  uint64
+	Next   uint64 // index of the first item that has not been visited since the last retry
+	Live   uint64 // items that count toward the step's MaxParallel
+	Over   bool   // the step no longer waits, and its running children are being canceled
+	swept  uint64 // items that this cancellation has visited
+	cursor []uint64
 
 	// Since cluster version 5. Stored only if one of them is set.
 
@@ -34,7 +34,7 @@ func (m *Many) encode() []byte {
 	e.Uint(m.Live)
 	e.Bool(m.Over)
 	e.Uint(m.swept)
-	e.Uints(m.at)
+	e.Uints(m.cursor)
 	if m.Dead > 0 || m.failedBy > 0 || len(m.deferred) > 0 {
 		e.Uint(m.Dead)
 		e.Uint(m.failedBy)
@@ -53,7 +53,7 @@ func ManyOf(r reader, ref record.TaskRef) *Many {
 		return nil
 	}
 	d := record.NewDecoder("jobs of a step", bytes.Clone(b))
-	m := &Many{Total: d.Uint(), Next: d.Uint(), Live: d.Uint(), Over: d.Bool(), swept: d.Uint(), at: d.Uints()}
+	m := &Many{Total: d.Uint(), Next: d.Uint(), Live: d.Uint(), Over: d.Bool(), swept: d.Uint(), cursor: d.Uints()}
 	if len(d.B) > 0 {
 		m.Dead, m.failedBy, m.deferred, m.compensating = d.Uint(), d.Uint(), d.Uints(), d.Uints()
 	}

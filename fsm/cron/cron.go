@@ -24,9 +24,9 @@ type Spec struct {
 	day, month, weekday  uint64
 	// eitherDay is set if both the day of month and the day of week are restricted. A date then has
 	// to match only one of them; otherwise it has to match both.
-	either bool
+	eitherDay bool
 	// realTime is set if the hour is a wildcard, so that ticks follow real time.
-	real bool
+	realTime bool
 }
 
 // horizon is how far Next and Prev search, in seconds. The rarest date that can match is February
@@ -41,10 +41,10 @@ func (s *Spec) Next(after time.Time) time.Time {
 	at := after.Unix() + 1
 	for limit := at + horizon; at < limit; {
 		g := s.segment(at, after.Location())
-		if at == g.start && g.gap() && s.names(g.shown, g.start+g.offset) {
+		if at == g.start && g.gap() && s.matchesIn(g.shown, g.start+g.offset) {
 			return time.Unix(at, 0).In(after.Location())
 		}
-		if c, ok := s.from(max(at+g.offset, g.shown), min(g.end, at+horizon)+g.offset); ok {
+		if c, ok := s.firstMatch(max(at+g.offset, g.shown), min(g.end, at+horizon)+g.offset); ok {
 			return time.Unix(c-g.offset, 0).In(after.Location())
 		}
 		at = g.end
@@ -61,10 +61,10 @@ func (s *Spec) Prev(before time.Time) time.Time {
 	}
 	for limit := at - horizon; at > limit; {
 		g := s.segment(at, before.Location())
-		if c, ok := s.to(at+g.offset, max(g.start+g.offset, g.shown, at+g.offset-horizon)); ok {
+		if c, ok := s.lastMatch(at+g.offset, max(g.start+g.offset, g.shown, at+g.offset-horizon)); ok {
 			return time.Unix(c-g.offset, 0).In(before.Location())
 		}
-		if g.gap() && s.names(g.shown, g.start+g.offset) {
+		if g.gap() && s.matchesIn(g.shown, g.start+g.offset) {
 			return time.Unix(g.start, 0).In(before.Location())
 		}
 		at = g.start - 1
@@ -73,8 +73,8 @@ func (s *Spec) Prev(before time.Time) time.Time {
 }
 
 // matchesIn reports whether the expression matches any local time in [from, end).
-func (s *Spec) names(from, end int64) bool {
-	_, ok := s.from(from, end)
+func (s *Spec) matchesIn(from, end int64) bool {
+	_, ok := s.firstMatch(from, end)
 	return ok
 }
 
@@ -83,9 +83,9 @@ const day = 24 * 3600
 // The functions below represent a local time in Unix seconds, as if the local clock were UTC.
 
 // firstMatch returns the first local time in [at, end) that the expression matches.
-func (s *Spec) from(at, end int64) (int64, bool) {
+func (s *Spec) firstMatch(at, end int64) (int64, bool) {
 	for d, sod := split(at); d*day < end; d, sod = d+1, 0 {
-		skip, ok := s.onDay(d)
+		skip, ok := s.matchesDay(d)
 		if skip > 0 {
 			d += skip - 1
 			continue
@@ -98,9 +98,9 @@ func (s *Spec) from(at, end int64) (int64, bool) {
 }
 
 // lastMatch returns the last local time in [begin, at] that the expression matches.
-func (s *Spec) to(at, begin int64) (int64, bool) {
+func (s *Spec) lastMatch(at, begin int64) (int64, bool) {
 	for d, sod := split(at); d*day+day > begin; d, sod = d-1, day-1 {
-		if _, ok := s.onDay(d); ok {
+		if _, ok := s.matchesDay(d); ok {
 			if n := s.timeTo(sod); n >= 0 {
 				return d*day + int64(n), d*day+int64(n) >= begin
 			}
@@ -120,7 +120,7 @@ func split(at int64) (d int64, sod int) {
 
 // matchesDay reports whether the expression matches day d. If the whole month does not match, skip
 // is the number of days until the next month.
-func (s *Spec) onDay(d int64) (skip int64, ok bool) {
+func (s *Spec) matchesDay(d int64) (skip int64, ok bool) {
 	year, month, dom := time.Unix(d*day, 0).UTC().Date()
 	if s.month>>month&1 == 0 {
 		return int64(daysIn(year, month) - dom + 1), false
@@ -130,7 +130,7 @@ func (s *Spec) onDay(d int64) (skip int64, ok bool) {
 		weekday += 7
 	}
 	onDate, onWeekday := s.day>>dom&1 == 1, s.weekday>>weekday&1 == 1
-	if s.either {
+	if s.eitherDay {
 		return 0, onDate || onWeekday
 	}
 	return 0, onDate && onWeekday
@@ -143,20 +143,20 @@ func daysIn(year int, month time.Month) int {
 // timeFrom returns the first matching second of the day at or after sod, or -1.
 func (s *Spec) timeFrom(sod int) int {
 	h, m, sec := sod/3600, sod/60%60, sod%60
-	if up(s.hour, h) == h {
-		if up(s.minute, m) == m {
-			if n := up(s.second, sec); n >= 0 {
+	if nextBit(s.hour, h) == h {
+		if nextBit(s.minute, m) == m {
+			if n := nextBit(s.second, sec); n >= 0 {
 				return h*3600 + m*60 + n
 			}
 			m++
 		}
-		if n := up(s.minute, m); n >= 0 {
-			return h*3600 + n*60 + up(s.second, 0)
+		if n := nextBit(s.minute, m); n >= 0 {
+			return h*3600 + n*60 + nextBit(s.second, 0)
 		}
 		h++
 	}
-	if n := up(s.hour, h); n >= 0 {
-		return n*3600 + up(s.minute, 0)*60 + up(s.second, 0)
+	if n := nextBit(s.hour, h); n >= 0 {
+		return n*3600 + nextBit(s.minute, 0)*60 + nextBit(s.second, 0)
 	}
 	return -1
 }
@@ -164,26 +164,26 @@ func (s *Spec) timeFrom(sod int) int {
 // timeTo returns the last matching second of the day at or before sod, or -1.
 func (s *Spec) timeTo(sod int) int {
 	h, m, sec := sod/3600, sod/60%60, sod%60
-	if down(s.hour, h) == h {
-		if down(s.minute, m) == m {
-			if n := down(s.second, sec); n >= 0 {
+	if prevBit(s.hour, h) == h {
+		if prevBit(s.minute, m) == m {
+			if n := prevBit(s.second, sec); n >= 0 {
 				return h*3600 + m*60 + n
 			}
 			m--
 		}
-		if n := down(s.minute, m); n >= 0 {
-			return h*3600 + n*60 + down(s.second, 59)
+		if n := prevBit(s.minute, m); n >= 0 {
+			return h*3600 + n*60 + prevBit(s.second, 59)
 		}
 		h--
 	}
-	if n := down(s.hour, h); n >= 0 {
-		return n*3600 + down(s.minute, 59)*60 + down(s.second, 59)
+	if n := prevBit(s.hour, h); n >= 0 {
+		return n*3600 + prevBit(s.minute, 59)*60 + prevBit(s.second, 59)
 	}
 	return -1
 }
 
 // nextBit returns the lowest set bit at or above position n, or -1.
-func up(set uint64, n int) int {
+func nextBit(set uint64, n int) int {
 	if set >>= n; set == 0 {
 		return -1
 	}
@@ -191,7 +191,7 @@ func up(set uint64, n int) int {
 }
 
 // prevBit returns the highest set bit at or below position n, or -1.
-func down(set uint64, n int) int {
+func prevBit(set uint64, n int) int {
 	if n < 0 {
 		return -1
 	}

@@ -113,7 +113,7 @@ func TestParse_SpreadIsByTheSeed(t *testing.T) {
 			t.Fatal(err)
 		}
 		again, _ := Parse("10~49 ~ * * *", seed)
-		if *one != *again || up(one.minute, 0) < 10 || down(one.minute, 59) > 49 || one.minute&(one.minute-1) != 0 || one.real {
+		if *one != *again || nextBit(one.minute, 0) < 10 || prevBit(one.minute, 59) > 49 || one.minute&(one.minute-1) != 0 || one.realTime {
 			t.Errorf("seed %s: %+v and %+v", seed, one, again)
 		}
 		seen[one.minute] = true

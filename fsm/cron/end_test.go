@@ -51,20 +51,20 @@ func TestWhole_LeavesNoItemOfAnyFieldEmpty(t *testing.T) {
 	items, lost := 0, 0
 	for i, f := range []field{seconds, minutes, hours, days, months, weekdays} {
 		spans := []string{"*", "?", "~"}
-		for low := f.low; low <= f.top; low++ {
+		for low := f.low; low <= f.high; low++ {
 			spans = append(spans, fmt.Sprint(low), fmt.Sprint(low, "~"), fmt.Sprint("~", low))
-			for _, high := range []int{low, low + 1, f.top - 1, f.top} {
-				if high >= low && high <= f.top {
+			for _, high := range []int{low, low + 1, f.high - 1, f.high} {
+				if high >= low && high <= f.high {
 					spans = append(spans, fmt.Sprint(low, "-", high), fmt.Sprint(low, "~", high))
 				}
 			}
 		}
 		for _, span := range spans {
 			span = strings.ReplaceAll(span, " ", "")
-			for _, step := range []int{0, 1, 2, 7, f.top} {
+			for _, step := range []int{0, 1, 2, 7, f.high} {
 				item := span
 				if step > 0 {
-					item = fmt.Sprintf("%s/%d", span, min(step, f.top))
+					item = fmt.Sprintf("%s/%d", span, min(step, f.high))
 				}
 				for seed := range 6 {
 					parts := strings.Fields("0 0 0 1 1 *")

@@ -44,7 +44,7 @@ func accepted(t *testing.T, text, seed string, at time.Time) bool {
 func (s *Spec) shows(t time.Time) bool {
 	onDay, onWeekday := s.day>>t.Day()&1 == 1, s.weekday>>t.Weekday()&1 == 1
 	date := onDay && onWeekday
-	if s.either {
+	if s.eitherDay {
 		date = onDay || onWeekday
 	}
 	return date && s.month>>t.Month()&1 == 1 && s.hour>>t.Hour()&1 == 1 && s.minute>>t.Minute()&1 == 1 && s.second>>t.Second()&1 == 1
@@ -73,11 +73,11 @@ func TestParse_WhatIsAcceptedTicks(t *testing.T) {
 func randomField(r *rand.Rand, f field) string {
 	var items []string
 	for more := true; more; more = r.IntN(4) == 0 {
-		a, b := f.low+r.IntN(f.top-f.low+1), f.low+r.IntN(f.top-f.low+1)
-		item := []string{"*", "*", "?", strconv.Itoa(a), strconv.Itoa(f.top), strconv.Itoa(min(a, b)) + "-" + strconv.Itoa(max(a, b)),
+		a, b := f.low+r.IntN(f.high-f.low+1), f.low+r.IntN(f.high-f.low+1)
+		item := []string{"*", "*", "?", strconv.Itoa(a), strconv.Itoa(f.high), strconv.Itoa(min(a, b)) + "-" + strconv.Itoa(max(a, b)),
 			strconv.Itoa(min(a, b)) + "~" + strconv.Itoa(max(a, b)), "~"}[r.IntN(8)]
 		if r.IntN(3) == 0 {
-			item += "/" + strconv.Itoa(1+r.IntN(f.top))
+			item += "/" + strconv.Itoa(1+r.IntN(f.high))
 		}
 		items = append(items, item)
 	}

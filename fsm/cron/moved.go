@@ -6,14 +6,14 @@ import "time"
 // clock in location to has reached the tick's local time. Ticks after that instant are therefore
 // new ones, not repeats of this one. A tick that follows real time keeps its instant.
 func (s *Spec) Moved(tick time.Time, to *time.Location) time.Time {
-	if s.real {
+	if s.realTime {
 		return tick.In(to)
 	}
 	_, offset := tick.Zone()
 	shown := tick.Unix() + int64(offset)
 	at := tick.Unix() - lookBack
 	for {
-		g := bounds(at, to)
+		g := zoneSegment(at, to)
 		if g.end == farFuture || shown < g.end+g.offset {
 			return time.Unix(max(g.start, shown-g.offset), 0).In(to)
 		}

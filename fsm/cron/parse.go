@@ -11,18 +11,18 @@ import (
 
 // field describes one field of an expression: its name and its range of values.
 type field struct {
-	name     string
-	low, top int
-	names    []string // names for the values low, low+1, ...
+	name      string
+	low, high int
+	names     []string // names for the values low, low+1, ...
 }
 
 var (
-	seconds  = field{name: "second", low: 0, top: 59}
-	minutes  = field{name: "minute", low: 0, top: 59}
-	hours    = field{name: "hour", low: 0, top: 23}
-	days     = field{name: "day of month", low: 1, top: 31}
-	months   = field{name: "month", low: 1, top: 12, names: []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}}
-	weekdays = field{name: "day of week", low: 0, top: 7, names: []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}}
+	seconds  = field{name: "second", low: 0, high: 59}
+	minutes  = field{name: "minute", low: 0, high: 59}
+	hours    = field{name: "hour", low: 0, high: 23}
+	days     = field{name: "day of month", low: 1, high: 31}
+	months   = field{name: "month", low: 1, high: 12, names: []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}}
+	weekdays = field{name: "day of week", low: 0, high: 7, names: []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}}
 )
 
 var macros = map[string]string{
@@ -51,7 +51,7 @@ func Parse(text, seed string) (*Spec, error) {
 	if m, ok := macros[expr]; ok {
 		expr = m
 	}
-	if err := strange(expr); err != nil {
+	if err := checkUnsupported(expr); err != nil {
 		return nil, fmt.Errorf("cron %q: %w", text, err)
 	}
 	parts := strings.Fields(expr)
@@ -79,8 +79,8 @@ func Parse(text, seed string) (*Spec, error) {
 	}
 	s.weekday = s.weekday&0x7f | s.weekday>>7&1
 	date := parts[len(parts)-3:]
-	s.real = wild(parts[len(parts)-4])
-	s.either = !wild(date[0]) && !wild(date[2])
+	s.realTime = isWildcard(parts[len(parts)-4])
+	s.eitherDay = !isWildcard(date[0]) && !isWildcard(date[2])
 	if !s.possible() {
 		return nil, fmt.Errorf("cron %q never ticks: none of its months has such a day", text)
 	}
@@ -89,7 +89,7 @@ func Parse(text, seed string) (*Spec, error) {
 
 // checkUnsupported rejects syntax that other cron implementations accept, and says what to use
 // instead.
-func strange(expr string) error {
+func checkUnsupported(expr string) error {
 	switch {
 	case strings.HasPrefix(expr, "tz=") || strings.HasPrefix(expr, "cron_tz="):
 		return errors.New("the time zone is a field of its own: give it as the zone of the schedule")
@@ -101,16 +101,16 @@ func strange(expr string) error {
 	return nil
 }
 
-func wild(part string) bool { return part == "?" || strings.HasPrefix(part, "*") }
+func isWildcard(part string) bool { return part == "?" || strings.HasPrefix(part, "*") }
 
 // possible reports whether the expression matches any date: "February 30" does not.
 func (s *Spec) possible() bool {
-	if s.either {
+	if s.eitherDay {
 		return true
 	}
 	for m := time.January; m <= time.December; m++ {
 		const leap = 2024
-		if s.month>>m&1 == 1 && up(s.day, 1) <= daysIn(leap, m) {
+		if s.month>>m&1 == 1 && nextBit(s.day, 1) <= daysIn(leap, m) {
 			return true
 		}
 	}
@@ -133,11 +133,11 @@ func (f *field) item(text, seed string) (set uint64, err error) {
 	span, by, stepped := strings.Cut(text, "/")
 	step := 1
 	if stepped {
-		if step, err = strconv.Atoi(by); err != nil || step < 1 || step > f.top {
-			return 0, fmt.Errorf("the step %q is not a number from 1 to %d", by, f.top)
+		if step, err = strconv.Atoi(by); err != nil || step < 1 || step > f.high {
+			return 0, fmt.Errorf("the step %q is not a number from 1 to %d", by, f.high)
 		}
 	}
-	top := f.top
+	top := f.high
 	if top == 7 {
 		top = 6 // day of week: 7 is an alias for 0
 	}
@@ -175,8 +175,8 @@ func (f *field) item(text, seed string) (set uint64, err error) {
 // span parses the two ends of a range. An omitted end, as in ~30, defaults to the field's minimum
 // or maximum.
 func (f *field) span(from, to string) (low, high int, err error) {
-	low, high = f.low, f.top
-	if f.top == 7 {
+	low, high = f.low, f.high
+	if f.high == 7 {
 		high = 6
 	}
 	if from != "" {
@@ -205,8 +205,8 @@ func (f *field) value(text string) (int, error) {
 		}
 	}
 	n, err := strconv.Atoi(text)
-	if err != nil || n < f.low || n > f.top || text[0] == '+' {
-		return 0, fmt.Errorf("%q is not from %d to %d%s", text, f.low, f.top, f.orNames())
+	if err != nil || n < f.low || n > f.high || text[0] == '+' {
+		return 0, fmt.Errorf("%q is not from %d to %d%s", text, f.low, f.high, f.orNames())
 	}
 	return n, nil
 }

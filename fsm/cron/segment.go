@@ -29,14 +29,14 @@ const (
 
 // segment returns the segment that contains the Unix time at.
 func (s *Spec) segment(at int64, loc *time.Location) segment {
-	g := bounds(at, loc)
+	g := zoneSegment(at, loc)
 	g.shown = g.start + g.offset
-	if s.real || g.start == farPast {
+	if s.realTime || g.start == farPast {
 		return g
 	}
 	shown := int64(farPast)
 	for before := g.start; before > g.start-lookBack && before > farPast; {
-		b := bounds(before-1, loc)
+		b := zoneSegment(before-1, loc)
 		shown = max(shown, before+b.offset)
 		before = b.start
 	}
@@ -47,7 +47,7 @@ func (s *Spec) segment(at int64, loc *time.Location) segment {
 // zoneSegment returns the bounds and offset of the segment that contains at. It works around a flaw
 // in Time.ZoneBounds: when extrapolating from a zone's final rule, that method assumes 365-day
 // years, so the last day of a leap year lies outside the bounds that it returns.
-func bounds(at int64, loc *time.Location) segment {
+func zoneSegment(at int64, loc *time.Location) segment {
 	t := time.Unix(at, 0).In(loc)
 	_, offset := t.Zone()
 	g := segment{start: farPast, end: farFuture, offset: int64(offset)}

@@ -15,7 +15,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 		c.Bad("job %s has failed without an error", j.ID)
 		return
 	}
-	want := deadOf(j, e, func(id uint32) string { return c.M.QueueByID(id).Name })
+	want := newDeadJob(j, e, func(id uint32) string { return c.M.QueueByID(id).Name })
 	if c.Memory[kernel.MemoryDead] == nil {
 		c.Memory[kernel.MemoryDead] = make(map[string]bool)
 	}

@@ -57,7 +57,7 @@ func (e *deadJob) matches(f *fsmpb.DeadFilter) bool {
 // JobEnded adds a failed job to the dead-letter queue.
 func (t Tx) JobEnded(j *kernel.Job) {
 	if j.State == record.JobFailure {
-		e := deadOf(j, t.deathOf(j), func(id uint32) string { return t.M.QueueByID(id).Name })
+		e := newDeadJob(j, t.failureOf(j), func(id uint32) string { return t.M.QueueByID(id).Name })
 		t.Set(e.key(), e.encode())
 	}
 }
@@ -73,7 +73,7 @@ func (t Tx) EndUndone(j *kernel.Job) {
 func (e *deadJob) key() []byte { return keyDead(e.namespace, e.finishedMS, e.id) }
 
 // newDeadJob builds the entry for a job that failed with error e.
-func deadOf(j *kernel.Job, e *fsmpb.Error, queueName func(uint32) string) *deadJob {
+func newDeadJob(j *kernel.Job, e *fsmpb.Error, queueName func(uint32) string) *deadJob {
 	sp := &j.Plan.Steps[j.FailedAt.Step]
 	return &deadJob{
 		namespace: j.Namespace, finishedMS: j.FinishedMS, id: j.ID,
@@ -84,7 +84,7 @@ func deadOf(j *kernel.Job, e *fsmpb.Error, queueName func(uint32) string) *deadJ
 
 // failureOf returns the error that failed a job: the error of the step itself, or else that of the
 // failed task's last attempt.
-func (t Tx) deathOf(j *kernel.Job) *fsmpb.Error {
+func (t Tx) failureOf(j *kernel.Job) *fsmpb.Error {
 	if b := t.Get(record.KeyAttempt(j.FailedAt, kernel.StepErrorNumber)); b != nil {
 		return kernel.DecodeAttempt(b).Err
 	}

@@ -2,12 +2,12 @@ package dead
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-func keyDeadOf(namespace string) []byte {
+func prefixDead(namespace string) []byte {
 	return append(append(record.NewKey(record.TagDead), namespace...), 0)
 }
 
 func keyDead(namespace string, finished int64, id record.JobID) []byte {
-	return append(record.BigEndian.AppendUint64(keyDeadOf(namespace), uint64(finished)), id[:]...)
+	return append(record.BigEndian.AppendUint64(prefixDead(namespace), uint64(finished)), id[:]...)
 }
 
 func parseDead(k []byte) *deadJob {

@@ -59,13 +59,13 @@ const (
 	// first.
 	redrivesKept = 100
 	// redriveScan limits how many entries of the dead-letter queue one firing of the timer scans.
-	redriveLook = 1000
+	redriveScan = 1000
 	// redriveSteps limits the total steps of the jobs that one firing processes. The job that
 	// crosses the limit is the last.
 	redriveSteps = 20_000
 	// redriveIntervalMS is the interval at which a fast redrive fires, and the shortest period of a
 	// rate.
-	redriveTurnMS = 100
+	redriveIntervalMS = 100
 	// redriveRecheckMS is the minimum delay before a blocked redrive tries again.
 	redriveRecheckMS = 250
 	// redriveJobsMax limits the jobs per period, and therefore per firing.
@@ -100,9 +100,9 @@ func decodeRedrive(id RedriveID, b []byte) *redrive {
 }
 
 // pace returns how many jobs one firing processes, and the delay until the next firing.
-func (r *redrive) turn() (jobs int, waitMS int64) {
+func (r *redrive) pace() (jobs int, waitMS int64) {
 	n := int64(r.start.Jobs)
-	k := max(1, n*redriveTurnMS/r.start.PeriodMs)
+	k := max(1, n*redriveIntervalMS/r.start.PeriodMs)
 	return int(k), (k*r.start.PeriodMs + n - 1) / n
 }
 
@@ -132,7 +132,7 @@ func (t Tx) StartRedrive(c *fsmpb.StartRedrive) kernel.Answer {
 		return kernel.Answer{Refusal: r}
 	}
 	d := &redrive{id: id, raw: raw, start: c, state: RedriveRunning, startedMS: t.Now}
-	t.fireAgain(d, t.Now)
+	t.scheduleRedrive(d, t.Now)
 	return kernel.Answer{Job: record.JobID(id)}
 }
 
@@ -143,8 +143,8 @@ func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *kernel.Refusal) {
 		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a redrive's id has 16 bytes that are not all zero (a ULID)")
 	case !kernel.ValidName(c.Namespace):
 		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
-	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > redriveJobsMax || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS || c.PeriodMs > 0 && c.PeriodMs < redriveTurnMS:
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the rate must be 1 to %d jobs per period of at least %d ms, for example 100 per 1000", redriveJobsMax, redriveTurnMS)
+	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > redriveJobsMax || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS || c.PeriodMs > 0 && c.PeriodMs < redriveIntervalMS:
+		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the rate must be 1 to %d jobs per period of at least %d ms, for example 100 per 1000", redriveJobsMax, redriveIntervalMS)
 	case c.Discard && c.Reason == "" || len(c.Reason) > reasonMax:
 		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a discard needs a reason of at most %d bytes", reasonMax)
 	}
@@ -209,7 +209,7 @@ func (t Tx) endRedrive(d *redrive, s RedriveState) {
 	t.Set(keyRedrive(d.id), d.encode())
 }
 
-func (t Tx) fireAgain(d *redrive, due int64) {
+func (t Tx) scheduleRedrive(d *redrive, due int64) {
 	d.dueMS = due
 	t.SetTimer(due, record.DutyRedrive, record.TaskRef{Job: record.JobID(d.id)})
 	t.Set(keyRedrive(d.id), d.encode())
@@ -220,7 +220,7 @@ func (t Tx) fireAgain(d *redrive, due int64) {
 // redrive stops before that job and tries again later.
 func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string) {
 	d := decodeRedrive(id, t.MustGet(keyRedrive(id)))
-	jobs, wait := d.turn()
+	jobs, wait := d.pace()
 	fromMS, fromJob := d.cursorMS, d.cursorJob
 	dead, looked := t.nextDead(d, jobs)
 	steps, cut := 0, false
@@ -242,7 +242,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 					d.cursorMS, d.cursorJob = dead[n-1].finishedMS, dead[n-1].id
 				}
 				d.refusal = "waiting to retry job " + j.ID.String() + ": " + why
-				t.fireAgain(d, t.Now+max(wait, redriveRecheckMS))
+				t.scheduleRedrive(d, t.Now+max(wait, redriveRecheckMS))
 				return
 			}
 			if strings.HasPrefix(d.refusal, "waiting ") {
@@ -265,9 +265,9 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 	}
 	switch {
 	case len(dead) == jobs || cut:
-		t.fireAgain(d, t.Now+wait)
-	case looked == redriveLook:
-		t.fireAgain(d, t.Now+1)
+		t.scheduleRedrive(d, t.Now+wait)
+	case looked == redriveScan:
+		t.scheduleRedrive(d, t.Now+1)
 	default:
 		t.endRedrive(d, RedriveDone)
 	}
@@ -280,7 +280,7 @@ func (t Tx) nextDead(d *redrive, n int) (dead []*deadJob, looked int) {
 	filter := t.Clock().Filter(d.start.Filter)
 	low := append(keyDead(d.start.Namespace, max(d.cursorMS, filter.GetSinceMs()), d.cursorJob), 0)
 	high := keyDead(d.start.Namespace, d.startedMS+1, record.JobID{})
-	t.Ascend(low, high, redriveLook, func(k, v []byte) {
+	t.Ascend(low, high, redriveScan, func(k, v []byte) {
 		if len(dead) == n {
 			return
 		}

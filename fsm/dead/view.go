@@ -36,7 +36,7 @@ type DeadGroup struct {
 }
 
 // deadScan limits how many entries one call scans.
-const deadLook = 100_000
+const deadScan = 100_000
 
 // Dead returns up to limit dead jobs of a namespace that match f, newest first, starting after a
 // token. The token next is zero on the last page. An earlier page may also be short, because one
@@ -52,7 +52,7 @@ func (v View) Dead(namespace string, f *fsmpb.DeadFilter, after DeadToken, limit
 			}
 			all, last = append(all, v.dead(e)), DeadToken{e.finishedMS, e.id}
 		}
-		if looked == deadLook {
+		if looked == deadScan {
 			next = DeadToken{e.finishedMS, e.id}
 			return false
 		}
@@ -79,7 +79,7 @@ func (v View) DeadGroups(namespace string, f *fsmpb.DeadFilter) (groups []DeadGr
 			g.FirstMS = v.State.Shown(e.finishedMS)
 			g.Workflows, g.Queues = addName(g.Workflows, e.workflow), addName(g.Queues, e.queue)
 		}
-		partial = looked == deadLook
+		partial = looked == deadScan
 		return !partial && e.finishedMS >= f.GetSinceMs()
 	})
 	slices.SortStableFunc(groups, func(x, y DeadGroup) int { return cmp.Compare(y.Jobs, x.Jobs) })
@@ -96,7 +96,7 @@ func addName(names []string, name string) []string {
 // eachDead calls f for the dead jobs of a namespace, the newest first, until f returns false.
 func (v View) eachDead(namespace string, after DeadToken, f func(e *deadJob, looked int) bool) (err error) {
 	defer record.Catch(&err)
-	low := keyDeadOf(namespace)
+	low := prefixDead(namespace)
 	high := record.PrefixEnd(low)
 	if after != (DeadToken{}) {
 		high = keyDead(namespace, after.FinishedMS, after.ID)
@@ -126,7 +126,7 @@ func (v View) dead(e *deadJob) DeadView {
 // stands for a job whose effects could not be compensated. It scans at most 100,000 entries.
 func (v View) NotUndone() (n uint64, err error) {
 	defer record.Catch(&err)
-	left := deadLook
+	left := deadScan
 	v.Disk.Scan([]byte{record.TagDead}, []byte{record.TagDead + 1}, func(k, b []byte) bool {
 		if e := decodeDead(k, b); strings.HasSuffix(e.workflow, kernel.UndoSuffix) {
 			if job := v.Disk.Get(record.KeyJob(e.id)); job != nil && len(kernel.DecodeJob(e.id, bytes.Clone(job)).Opts.GetUndoOf()) > 0 {

@@ -47,8 +47,8 @@ func AppendTimes(b []byte, nowMS, wallMS int64) []byte {
 // AppendCommand appends a command to an entry. Its encoding does not depend on the preceding bytes,
 // so commands can be encoded separately and concatenated into an entry later.
 func AppendCommand(b []byte, c *fsmpb.Command) ([]byte, error) {
-	if m, field := hotOf(c); m != nil && m.ValidUTF8() {
-		return appendHot(b, field, m)
+	if m, field := fastMessageOf(c); m != nil && m.ValidUTF8() {
+		return appendFast(b, field, m)
 	}
 	size := proto.Size(c)
 	b = protowire.AppendTag(b, 2, protowire.BytesType)

@@ -23,7 +23,7 @@ import (
 // varints of more than 64 bits instead of rejecting them. No encoder writes those.
 
 // fastMessage is a message for which protoc-gen-go-codecs has generated a codec.
-type hot interface {
+type fastMessage interface {
 	SizeVT() int
 	MarshalToSizedBufferVT([]byte) (int, error)
 	ValidUTF8() bool
@@ -43,7 +43,7 @@ const (
 )
 
 // fastMessageOf returns the message and field number of a fast-path command, or nil for any other.
-func hotOf(c *fsmpb.Command) (hot, protowire.Number) {
+func fastMessageOf(c *fsmpb.Command) (fastMessage, protowire.Number) {
 	switch k := c.GetKind().(type) {
 	case *fsmpb.Command_SubmitJob:
 		return k.SubmitJob, fieldSubmitJob
@@ -61,7 +61,7 @@ func hotOf(c *fsmpb.Command) (hot, protowire.Number) {
 
 // commandSize returns the encoded size of a command, without its tag and length prefix.
 func commandSize(c *fsmpb.Command) int {
-	if m, field := hotOf(c); m != nil {
+	if m, field := fastMessageOf(c); m != nil {
 		return protowire.SizeTag(field) + protowire.SizeBytes(m.SizeVT())
 	}
 	return proto.Size(c)
@@ -69,7 +69,7 @@ func commandSize(c *fsmpb.Command) int {
 
 // appendFast appends a fast-path command to an entry. Like the library, the codecs write fields in
 // the order of their numbers; a golden test pins the bytes.
-func appendHot(b []byte, field protowire.Number, m hot) ([]byte, error) {
+func appendFast(b []byte, field protowire.Number, m fastMessage) ([]byte, error) {
 	size := m.SizeVT()
 	b = protowire.AppendTag(b, fieldEntryCommands, protowire.BytesType)
 	b = protowire.AppendVarint(b, uint64(protowire.SizeTag(field)+protowire.SizeBytes(size)))
@@ -124,7 +124,7 @@ func decodeEntry(b []byte) (e *fsmpb.Entry, ok bool) {
 func decodeCommand(raw []byte) (*fsmpb.Command, bool) {
 	if field, kind, n := protowire.ConsumeTag(raw); n > 0 && kind == protowire.BytesType {
 		if b, m := protowire.ConsumeBytes(raw[n:]); n+m == len(raw) { // the command has exactly one field
-			if c, ok := decodeHot(field, b); c != nil {
+			if c, ok := decodeFast(field, b); c != nil {
 				return c, ok
 			}
 		}
@@ -137,7 +137,7 @@ func decodeCommand(raw []byte) (*fsmpb.Command, bool) {
 // submessages that it normally has share one allocation, because they have the same lifetime. That
 // hides the difference between an empty submessage and an absent one, so in that case ok is false
 // and the library decides.
-func decodeHot(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
+func decodeFast(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 	switch field {
 	case fieldSubmitJob:
 		x := new(struct {
@@ -148,7 +148,7 @@ func decodeHot(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 		})
 		x.command.Kind, x.kind.SubmitJob, x.m.Input = &x.kind, &x.m, &x.input
 		ok = x.m.UnmarshalVTUnsafe(b) == nil && x.m.ValidUTF8()
-		return &x.command, ok && holds(&x.input)
+		return &x.command, ok && hasContent(&x.input)
 	case fieldCompleteTask:
 		x := new(struct {
 			command fsmpb.Command
@@ -161,7 +161,7 @@ func decodeHot(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 		x.command.Kind, x.kind.CompleteTask = &x.kind, &x.m
 		x.m.Fence, x.m.Task, x.m.Result = &x.fence, &x.task, &x.result
 		ok = x.m.UnmarshalVTUnsafe(b) == nil && x.m.ValidUTF8()
-		return &x.command, ok && x.fence.Index > 0 && len(x.task.Job) > 0 && holds(&x.result)
+		return &x.command, ok && x.fence.Index > 0 && len(x.task.Job) > 0 && hasContent(&x.result)
 	case fieldCompleteItems:
 		m := new(fsmpb.CompleteItems)
 		return &fsmpb.Command{Kind: &fsmpb.Command_CompleteItems{CompleteItems: m}}, m.UnmarshalVTUnsafe(b) == nil && m.ValidUTF8()
@@ -175,4 +175,4 @@ func decodeHot(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 	return nil, false
 }
 
-func holds(v *fsmpb.Value) bool { return len(v.Inline) > 0 || v.Blob != nil }
+func hasContent(v *fsmpb.Value) bool { return len(v.Inline) > 0 || v.Blob != nil }

@@ -22,7 +22,7 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *
 	case n == nil:
 		return nil
 	case n.stage != 0:
-		return n.goes()
+		return n.beingDeleted()
 	case from == kernel.OfCluster:
 		return nil
 	}
@@ -31,18 +31,18 @@ func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *
 		used = s.Total
 	}
 	if b := (kernel.FsmBudget{Jobs: n.Jobs, Bytes: n.Bytes}); !queues.Spares(&b, used, from) {
-		if r := n.full(t, used); r != nil {
+		if r := n.checkQuota(t, used); r != nil {
 			return r
 		}
 	}
 	if n.Rate == 0 || from != kernel.OfCaller || o.GetSchedule() != "" {
 		return nil
 	}
-	return t.count(n)
+	return t.checkRate(n)
 }
 
 // checkQuota rejects a submission if the namespace is at its quota of jobs or bytes.
-func (n *namespace) full(t Tx, used kernel.Tally) *kernel.Refusal {
+func (n *namespace) checkQuota(t Tx, used kernel.Tally) *kernel.Refusal {
 	var r *kernel.Refusal
 	switch {
 	case n.Jobs > 0 && used.Jobs >= n.Jobs:
@@ -62,7 +62,7 @@ func (n *namespace) full(t Tx, used kernel.Tally) *kernel.Refusal {
 
 // checkRate counts a submission against the rate limit, or rejects it with the delay after which it
 // would be accepted.
-func (t Tx) count(n *namespace) *kernel.Refusal {
+func (t Tx) checkRate(n *namespace) *kernel.Refusal {
 	now := uint64(max(t.Now, 0)) * n.Rate
 	at := max(n.arrival, now)
 	if slack := (n.Rate - 1) * uint64(n.PeriodMS); at-now > slack {
@@ -90,7 +90,7 @@ func (t Tx) AtQuota(name string) bool {
 // Deleting rejects a command that would start work in a namespace that is being deleted.
 func (t Tx) Deleting(name string) *kernel.Refusal {
 	if n := t.all()[name]; n != nil && n.stage != 0 && t.Since(kernel.VersionQueueRules) {
-		return n.goes()
+		return n.beingDeleted()
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 	var hashes []record.KeyHash
 	var records [][]byte
 	low := append(append([]byte{tag}, n.cursor[:]...), 0)
-	t.Ascend(low, []byte{tag + 1}, pageMax, func(k, v []byte) {
+	t.Ascend(low, []byte{tag + 1}, scansPerEntry, func(k, v []byte) {
 		hashes, records = append(hashes, record.KeyHash(k[1:])), append(records, bytes.Clone(v))
 	})
 	for i, h := range hashes {
@@ -26,7 +26,7 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 		drop(n.name, h, records[i])
 		n.cursor = h
 	}
-	if done = len(hashes) < pageMax; done {
+	if done = len(hashes) < scansPerEntry; done {
 		n.cursor = [16]byte{}
 	}
 	return done

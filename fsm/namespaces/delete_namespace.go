@@ -19,8 +19,8 @@ import (
 const (
 	// deletesPerEntry limits how many schedules, webhooks or batches one entry deletes.
 	// scansPerEntry limits how many jobs or keys, of any namespace, it scans.
-	pieceMax = 100
-	pageMax  = 1000
+	deletesPerEntry = 100
+	scansPerEntry   = 1000
 	// pageJobs is how many jobs are read at a time. It is small because jobs can be large.
 	pageJobs = 50
 )
@@ -29,9 +29,9 @@ const (
 type stage uint8
 
 const (
-	stageMakers  stage = 1 // whatever creates jobs: schedules, webhooks and redrives
-	stageJobs    stage = 2
-	stageBatches stage = 3
+	stageProducers stage = 1 // whatever creates jobs: schedules, webhooks and redrives
+	stageJobs      stage = 2
+	stageBatches   stage = 3
 	// These stages run once nothing else is left, and delete the records that outlive their jobs.
 	stageUserKeys   stage = 4
 	stageUniqueKeys stage = 5
@@ -41,7 +41,7 @@ const (
 
 // deletion is the progress of deleting a namespace. The stages for producers, jobs and batches
 // repeat until a whole round finds nothing, because work that was in flight may have added more.
-type removal struct {
+type deletion struct {
 	stage   stage // 0 if the namespace is not being deleted
 	dueMS   int64
 	cursor  [16]byte // the last job, batch or key that was scanned
@@ -49,7 +49,7 @@ type removal struct {
 	found   bool     // the current round has found something to delete
 }
 
-func (n *namespace) goes() *kernel.Refusal {
+func (n *namespace) beingDeleted() *kernel.Refusal {
 	return kernel.Refuse(kernel.CodeConflict, "namespace %s is being deleted: use another one, or wait until `fanfold namespace list` does not show it any more", n.name)
 }
 
@@ -76,19 +76,19 @@ func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 		}
 		return kernel.Answer{Existing: true}
 	}
-	n.removal = removal{stage: stageMakers}
+	n.deletion = deletion{stage: stageProducers}
 	if s := t.M.FindSpace(n.name); s != nil && t.Since(kernel.VersionQueueRules) {
 		for _, id := range s.Queues { // no more tasks start; finishDeletion resumes the queues
 			queues.In(t.Tx).PauseQueue(&fsmpb.PauseQueue{Namespace: n.name, Queue: t.M.QueueByID(id).Name})
 		}
 	}
-	t.again(n)
+	t.continueLater(n)
 	return kernel.Answer{}
 }
 
 // continueLater stores a namespace and sets the timer that continues its deletion in the next
 // entry.
-func (t Tx) again(n *namespace) {
+func (t Tx) continueLater(n *namespace) {
 	n.dueMS = t.Now + 1
 	t.SetTimer(n.dueMS, record.DutyNamespace, n.timer())
 	t.Set(keyNamespace(n.name), n.encode())
@@ -100,7 +100,7 @@ func (n *namespace) timer() record.TaskRef { return record.TaskRef{Shard: n.id} 
 func (t Tx) FireNamespace(id uint64) {
 	all := t.where(func(n *namespace) bool { return n.id == id })
 	if len(all) == 1 && !t.Since(kernel.VersionNamespaceIDs) {
-		t.removePiece(all[0])
+		t.deleteSome(all[0])
 		return
 	}
 	// Several namespaces may share the ID. Earlier releases picked one of them at random, so there
@@ -110,9 +110,9 @@ func (t Tx) FireNamespace(id uint64) {
 		switch {
 		case n.stage == 0 || n.dueMS > t.Now:
 		case begun && t.Spent():
-			t.again(n)
+			t.continueLater(n)
 		default:
-			t.removePiece(n)
+			t.deleteSome(n)
 			begun = true
 		}
 	}
@@ -128,7 +128,7 @@ func (t Tx) ResumeDeletions() {
 
 func (t Tx) resume(n *namespace) {
 	if t.Get(record.KeyTimer(n.dueMS, record.DutyNamespace, n.timer())) == nil {
-		t.again(n)
+		t.continueLater(n)
 	}
 }
 
@@ -152,16 +152,16 @@ func (t Tx) Describe(id uint64) string {
 }
 
 // deleteSome does one entry's share of a deletion, and schedules the rest.
-func (t Tx) removePiece(n *namespace) {
+func (t Tx) deleteSome(n *namespace) {
 	switch n.stage {
-	case stageMakers:
+	case stageProducers:
 		dead.In(t.Tx).RemoveRedrives(n.name)
-		gone := schedules.In(t.Tx).RemoveSome(n.name, pieceMax)
-		if gone < pieceMax {
-			gone += webhooks.In(t.Tx).RemoveSome(n.name, pieceMax-gone)
+		gone := schedules.In(t.Tx).RemoveSome(n.name, deletesPerEntry)
+		if gone < deletesPerEntry {
+			gone += webhooks.In(t.Tx).RemoveSome(n.name, deletesPerEntry-gone)
 		}
 		n.found = n.found || gone > 0
-		if gone < pieceMax {
+		if gone < deletesPerEntry {
 			n.stage, n.cursor = stageJobs, [16]byte{}
 		}
 	case stageJobs:
@@ -169,16 +169,16 @@ func (t Tx) removePiece(n *namespace) {
 			n.stage, n.cursor = stageBatches, [16]byte{}
 		}
 	case stageBatches:
-		next, found := batches.In(t.Tx).RemoveSome(n.name, n.cursor, pieceMax)
+		next, found := batches.In(t.Tx).RemoveSome(n.name, n.cursor, deletesPerEntry)
 		n.cursor, n.found = next, n.found || found > 0
 		switch {
 		case !next.IsZero():
 		case n.found:
-			n.removal = removal{stage: stageMakers, removed: n.removed}
+			n.deletion = deletion{stage: stageProducers, removed: n.removed}
 		case t.Since(kernel.VersionQueueRules):
 			n.stage = stageUserKeys
 		default:
-			t.end(n)
+			t.finishDeletion(n)
 			return
 		}
 	}
@@ -192,17 +192,17 @@ func (t Tx) removePiece(n *namespace) {
 		n.stage = stageSignalKeys
 	}
 	if n.stage == stageSignalKeys && t.removeKeys(n, record.TagSignalKey, signals.In(t.Tx).DropKeyIn) {
-		t.end(n)
+		t.finishDeletion(n)
 		return
 	}
-	t.again(n)
+	t.continueLater(n)
 }
 
 // removeJobs cancels and purges the next jobs of a namespace, and reports whether it has reached
 // the end.
 func (t Tx) removeJobs(n *namespace) (done bool) {
-	for looked := 0; looked < pageMax; looked += pageJobs {
-		if t.jobs(n.name) == 0 {
+	for looked := 0; looked < scansPerEntry; looked += pageJobs {
+		if t.jobCount(n.name) == 0 {
 			return true
 		}
 		page := queues.In(t.Tx).JobsAfter(n.cursor, pageJobs)
@@ -237,7 +237,7 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 }
 
 // jobCount returns the number of jobs in a namespace, including those that have ended.
-func (t Tx) jobs(name string) (all uint64) {
+func (t Tx) jobCount(name string) (all uint64) {
 	s := t.M.FindSpace(name)
 	if s == nil {
 		return 0
@@ -252,7 +252,7 @@ func (t Tx) jobs(name string) (all uint64) {
 }
 
 // finishDeletion removes a namespace's limits and queue settings, and then its record.
-func (t Tx) end(n *namespace) {
+func (t Tx) finishDeletion(n *namespace) {
 	queues.In(t.Tx).DropLimits(n.name)
 	if t.Since(kernel.VersionQueueRules) {
 		t.DropPauses(n.name)
@@ -263,5 +263,5 @@ func (t Tx) end(n *namespace) {
 			queues.In(t.Tx).Reset(t.M.QueueByID(id))
 		}
 	}
-	t.forget(n)
+	t.deleteRecord(n)
 }

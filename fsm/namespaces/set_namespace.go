@@ -10,7 +10,7 @@ const (
 	// namespacesMax limits the number of namespace records, all of which are kept in memory.
 	namespacesMax = 10_000
 	// quotaMax limits a quota of jobs or bytes, so that sums of quotas cannot overflow.
-	boundMax = 1 << 60
+	quotaMax = 1 << 60
 	rateMax  = 1_000_000
 	// periodMax limits the period of a rate, so that the limiter's arithmetic cannot overflow.
 	periodMax = 24 * 3600 * 1000
@@ -28,12 +28,12 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 		return kernel.No(kernel.CodeInvalid, "namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionNamespaces)
 	case !kernel.ValidName(c.Name):
 		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
-	case c.GetJobs() > boundMax || c.GetBytes() > boundMax || c.GetSlots() > queues.LimitNMax:
+	case c.GetJobs() > quotaMax || c.GetBytes() > quotaMax || c.GetSlots() > queues.LimitNMax:
 		return kernel.No(kernel.CodeInvalid, "a namespace quota can be at most 2^60 jobs or bytes, and %d slots; 0 means no quota", queues.LimitNMax)
 	case c.Rate != nil && (c.Rate.N > rateMax || c.Rate.N > 0 && (c.Rate.PeriodMs <= 0 || c.Rate.PeriodMs > periodMax)):
 		return kernel.No(kernel.CodeInvalid, "a rate must be 1 to %d submissions per period of 1 ms to a day", rateMax)
 	case n != nil && n.stage != 0:
-		return kernel.Answer{Refusal: n.goes()}
+		return kernel.Answer{Refusal: n.beingDeleted()}
 	case n == nil && len(t.all()) >= namespacesMax:
 		return kernel.No(kernel.CodeTooLarge, "%d namespaces have quotas, the maximum: remove one with `fanfold namespace set NAME --jobs none`", namespacesMax)
 	}
@@ -57,7 +57,7 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 		queues.In(t.Tx).SetSlots(n.name, n.Slots)
 	}
 	if n.Quota == (Quota{}) {
-		t.forget(n)
+		t.deleteRecord(n)
 		return kernel.Answer{}
 	}
 	t.Set(keyNamespace(n.name), n.encode())
@@ -73,7 +73,7 @@ func (t Tx) add(name string) *namespace {
 	return n
 }
 
-func (t Tx) forget(n *namespace) {
+func (t Tx) deleteRecord(n *namespace) {
 	delete(t.all(), n.name)
 	t.Del(keyNamespace(n.name))
 }

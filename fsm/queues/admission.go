@@ -31,7 +31,7 @@ const (
 func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 	total := *t.M.ClusterUsage()
 	if b := t.M.ClusterQuota(); b != nil && !Spares(&b.Budget, total, from) {
-		if r := t.refuses(&b.Budget, total, "the cluster", "`fanfold cluster budget`"); r != nil {
+		if r := t.checkQuota(&b.Budget, total, "the cluster", "`fanfold cluster budget`"); r != nil {
 			return r
 		}
 	}
@@ -54,7 +54,7 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 		if i > 0 || Spares(&q.Control.Budget, q.Live, from) {
 			continue
 		}
-		if r := t.refuses(&q.Control.Budget, q.Live, "queue "+name, "`fanfold queue set`"); r != nil {
+		if r := t.checkQuota(&q.Control.Budget, q.Live, "queue "+name, "`fanfold queue set`"); r != nil {
 			return r
 		}
 	}
@@ -90,7 +90,7 @@ func (t Tx) Closed(j *kernel.Job) bool {
 
 // checkQuota rejects a submission if usage n has reached quota b. For the message, who names the
 // owner of the quota, and how the command that raises it.
-func (t Tx) refuses(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kernel.Refusal {
+func (t Tx) checkQuota(b *kernel.FsmBudget, n kernel.Tally, who, how string) *kernel.Refusal {
 	var r *kernel.Refusal
 	switch {
 	case b.Jobs > 0 && n.Jobs >= b.Jobs:
@@ -121,24 +121,24 @@ func (t Tx) SetBudget(c *fsmpb.SetBudget) kernel.Answer {
 }
 
 // quotaMax limits a quota of jobs or bytes, so that sums of quotas cannot overflow.
-const boundMax = 1 << 60
+const quotaMax = 1 << 60
 
 func budgetOf(b *fsmpb.Budget) (kernel.FsmBudget, *kernel.Refusal) {
-	if b.GetJobs() > boundMax || b.GetBytes() > boundMax {
+	if b.GetJobs() > quotaMax || b.GetBytes() > quotaMax {
 		return kernel.FsmBudget{}, kernel.Refuse(kernel.CodeInvalid, "a quota can be at most 2^60 jobs or bytes; 0 means no quota")
 	}
 	return kernel.FsmBudget{Jobs: b.GetJobs(), Bytes: b.GetBytes()}, nil
 }
 
 func retentionOf(r *fsmpb.Retention) (kernel.Keep, *kernel.Refusal) {
-	if r.GetAgeMs() < 0 || r.GetAgeMs() > dag.MaxDurationMS || r.GetCount() > boundMax || r.GetBytes() > boundMax {
+	if r.GetAgeMs() < 0 || r.GetAgeMs() > dag.MaxDurationMS || r.GetCount() > quotaMax || r.GetBytes() > quotaMax {
 		return kernel.Keep{}, kernel.Refuse(kernel.CodeInvalid, "retention can be at most ten years, and 2^60 jobs or bytes; 0 means the default age and no limit")
 	}
 	return kernel.Keep{AgeMS: r.GetAgeMs(), Count: r.GetCount(), Bytes: r.GetBytes()}, nil
 }
 
 // checkQuotaAndRetention validates the quota and the retention limits in a SetQueue command.
-func checkBounds(c *fsmpb.SetQueue) *kernel.Refusal {
+func checkQuotaAndRetention(c *fsmpb.SetQueue) *kernel.Refusal {
 	for _, p := range []*fsmpb.Retention{c.Success, c.Failure, c.Canceled} {
 		if _, r := retentionOf(p); r != nil {
 			return r
@@ -149,7 +149,7 @@ func checkBounds(c *fsmpb.SetQueue) *kernel.Refusal {
 }
 
 // setQuotaAndRetention applies the quota and the retention limits that a SetQueue command contains.
-func (t Tx) setBounds(q *kernel.Queue, c *fsmpb.SetQueue) {
+func (t Tx) setQuotaAndRetention(q *kernel.Queue, c *fsmpb.SetQueue) {
 	if c.Success == nil && c.Failure == nil && c.Canceled == nil && c.Budget == nil {
 		return
 	}

@@ -25,7 +25,7 @@ func (c Checker) Check() {
 		spaces[q.Namespace] = kernel.Tally{Jobs: of.Jobs + q.Live.Jobs, Bytes: of.Bytes + q.Stored()}
 		if q.Control != nil {
 			controlled++
-			c.control(q)
+			c.checkControl(q)
 		}
 	}
 	for name, want := range spaces {
@@ -38,10 +38,10 @@ func (c Checker) Check() {
 	}
 }
 
-func (c Checker) control(q *kernel.Queue) {
+func (c Checker) checkControl(q *kernel.Queue) {
 	for i := range q.Control.Keep {
 		k, s := &q.Control.Keep[i], kernel.EndedStates[i]
-		c.aside(q, s)
+		c.checkAside(q, s)
 		if k.Due != 0 {
 			c.Timers[string(record.KeyTimer(k.Due, record.DutyRetain, retainTimer(q, s)))] = true
 		} else if k.Bounded() && (!k.Listed || k.Exceeded(q.EndedTally(s))) {

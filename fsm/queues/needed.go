@@ -35,7 +35,7 @@ func decodeAside(b []byte) (bytes uint64, due int64) {
 }
 
 // asideRecord returns the record of a job that is set aside, or nil.
-func (t Tx) aside(q *kernel.Queue, j *kernel.Job) []byte {
+func (t Tx) asideRecord(q *kernel.Queue, j *kernel.Job) []byte {
 	if q.Keep(j.State).Aside.Jobs == 0 {
 		return nil
 	}
@@ -44,7 +44,7 @@ func (t Tx) aside(q *kernel.Queue, j *kernel.Job) []byte {
 
 // dropAside removes the exemption of a job, if it has one.
 func (t Tx) dropAside(q *kernel.Queue, j *kernel.Job) {
-	b := t.aside(q, j)
+	b := t.asideRecord(q, j)
 	if b == nil {
 		return
 	}
@@ -64,7 +64,7 @@ func (t Tx) FireNeeded(id record.JobID) {
 	}
 	t.SpendJob(j)
 	q := t.Home(j)
-	b := t.aside(q, j)
+	b := t.asideRecord(q, j)
 	if b == nil {
 		return
 	}
@@ -81,7 +81,7 @@ func (t Tx) FireNeeded(id record.JobID) {
 }
 
 // checkAside compares a queue's count of the jobs that are set aside with their records.
-func (c Checker) aside(q *kernel.Queue, s record.JobState) {
+func (c Checker) checkAside(q *kernel.Queue, s record.JobState) {
 	var want kernel.Tally
 	c.M.Stored().Scan(record.KeySetAside(q.ID, s, record.JobID{}), record.PrefixEnd(record.KeyRetainedAll(q.ID, s)), func(k, b []byte) bool {
 		_, id := record.ParseRetained(k)

@@ -33,17 +33,17 @@ func (t Tx) PurgeQueue(c *fsmpb.PurgeQueue) kernel.Answer {
 		t.ClearTimer(k.PurgeDue, record.DutyPurgeQueue, purgeTimer(q))
 	}
 	k.PurgeSeq, k.PurgeCursor = t.LastSeq(), nil
-	t.purgePiece(q)
+	t.continuePurge(q)
 	return kernel.Answer{}
 }
 
 func purgeTimer(q *kernel.Queue) record.TaskRef { return record.TaskRef{Step: q.ID} }
 
 // FirePurgeQueue handles the timer that continues a purge.
-func (t Tx) FirePurgeQueue(q *kernel.Queue) { t.purgePiece(q) }
+func (t Tx) FirePurgeQueue(q *kernel.Queue) { t.continuePurge(q) }
 
 // continuePurge does one entry's share of a purge, and schedules the rest.
-func (t Tx) purgePiece(q *kernel.Queue) {
+func (t Tx) continuePurge(q *kernel.Queue) {
 	k := q.Control
 	prefix := record.BigEndian.AppendUint32([]byte{record.TagRunnable}, q.ID)
 	low := prefix
@@ -88,7 +88,7 @@ func (t Tx) purgeWaiting(q *kernel.Queue, j *kernel.Job, ref record.TaskRef) {
 	if g := t.GroupOf(j, ref); g != nil {
 		seq = g.Seq
 	}
-	if seq > q.Control.PurgeSeq || !t.onlyWaits(j, q) || t.spared(j) {
+	if seq > q.Control.PurgeSeq || !t.onlyWaits(j, q) || t.exemptFromPurge(j) {
 		return
 	}
 	j.Reason = kernel.CausePurged
@@ -125,7 +125,7 @@ func (t Tx) onlyWaits(j *kernel.Job, q *kernel.Queue) bool {
 // exemptFromPurge reports whether a purge skips a job although none of its own tasks is running.
 // That is the case if it compensates another job, or if one of its steps waits for a child job, a
 // delay or a retry.
-func (t Tx) spared(j *kernel.Job) bool {
+func (t Tx) exemptFromPurge(j *kernel.Job) bool {
 	if !t.Since(kernel.VersionQueueRules) {
 		return false
 	}

@@ -26,7 +26,7 @@ const retireMax = 1000
 
 // indexPage is how many jobs are read at a time to build the index. It is small because jobs can be
 // large.
-const listPage = 50
+const indexPage = 50
 
 // JobEnded updates the usage counters for a job that has ended, and adds it to the retention index.
 func (t Tx) JobEnded(j *kernel.Job) {
@@ -109,9 +109,9 @@ func (t Tx) FireRetain(q *kernel.Queue, s record.JobState) {
 	k.Due = 0
 	due := t.Now + 1
 	if !k.Listed {
-		t.listEnded(q, s, k)
+		t.buildIndex(q, s, k)
 	} else {
-		due = max(due, t.retire(q, s, k))
+		due = max(due, t.purgeOldest(q, s, k))
 	}
 	// Purging a job can end another job of the queue, which may already have set the timer.
 	armed := k.Due != 0 && t.Since(kernel.VersionEndOnce)
@@ -129,7 +129,7 @@ type retained struct {
 
 // purgeOldest purges the oldest jobs while the limit is exceeded. If it stops at a job in its grace
 // period, it returns the end of that period, and otherwise 0.
-func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
+func (t Tx) purgeOldest(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 	for k.Exceeded(q.EndedTally(s)) && t.Retired < retireMax && !t.Spent() {
 		low := record.BigEndian.AppendUint64(record.KeyRetainedAll(q.ID, s), uint64(k.From))
 		var page []retained
@@ -172,11 +172,11 @@ func (t Tx) retire(q *kernel.Queue, s record.JobState, k *kernel.Keep) int64 {
 
 // buildIndex continues the scan that indexes a queue's jobs in state s. Jobs that end during the
 // scan are indexed by JobEnded.
-func (t Tx) listEnded(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
+func (t Tx) buildIndex(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
 	for t.Retired < retireMax && !k.Listed && !t.Spent() {
 		n := retireMax - t.Retired
 		if t.Since(kernel.VersionEntryCost) {
-			n = min(n, listPage)
+			n = min(n, indexPage)
 		}
 		page := t.JobsAfter(k.Cursor, n)
 		for _, j := range page {
@@ -186,7 +186,7 @@ func (t Tx) listEnded(q *kernel.Queue, s record.JobState, k *kernel.Keep) {
 			if j.State != s {
 				continue
 			}
-			if p := t.M.PlanOf(t.Tx, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID && t.aside(q, j) == nil {
+			if p := t.M.PlanOf(t.Tx, j.Graph, j.Namespace); p.Steps[0].Queue == q.ID && t.asideRecord(q, j) == nil {
 				t.Set(record.KeyRetained(q.ID, s, j.FinishedMS, j.ID), nil)
 			}
 		}

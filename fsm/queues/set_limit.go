@@ -41,11 +41,11 @@ func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
 	if r := t.M.CheckNames(p.Namespace, queues, kinds); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	t.makeLimit(p)
+	t.createLimit(p)
 	return kernel.Answer{}
 }
 
-func (t Tx) makeLimit(p *fsmpb.Limit) {
+func (t Tx) createLimit(p *fsmpb.Limit) {
 	l := &kernel.Limit{ID: 1, Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, Per: p.PerPartition, Kind: p.Kind, N: p.N, Burst: p.Burst, Period: p.PeriodMs}
 	if n := len(t.AllLimits()); n > 0 {
 		l.ID = t.AllLimits()[n-1].ID + 1
@@ -68,7 +68,7 @@ func (t Tx) SetSlots(namespace string, n uint64) {
 	case i >= 0:
 		t.changeLimit(t.AllLimits()[i], p)
 	case n > 0:
-		t.makeLimit(p)
+		t.createLimit(p)
 	}
 }
 

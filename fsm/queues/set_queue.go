@@ -30,11 +30,11 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	if r := checkBounds(c); r != nil {
+	if r := checkQuotaAndRetention(c); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
 	q := t.EnsureQueue(c.Namespace, c.Queue)
-	t.setBounds(q, c)
+	t.setQuotaAndRetention(q, c)
 	if c.AgeingMs != nil {
 		q.AgeingMS = c.GetAgeingMs()
 	}

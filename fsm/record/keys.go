@@ -307,7 +307,7 @@ func KeyRunnable(queue, kind uint32, part uint64, prio uint8, seq, shard uint64)
 }
 
 // runnableKey holds the fields of a KeyRunnable key, except the shard.
-type place struct {
+type runnableKey struct {
 	Queue, Kind uint32
 	Part        uint64
 	Prio        uint8
@@ -315,8 +315,8 @@ type place struct {
 }
 
 // ParseRunnable parses a KeyRunnable key.
-func ParseRunnable(k []byte) place {
-	return place{BigEndian.Uint32(k[1:]), BigEndian.Uint32(k[5:]), BigEndian.Uint64(k[9:]), k[17], BigEndian.Uint64(k[18:])}
+func ParseRunnable(k []byte) runnableKey {
+	return runnableKey{BigEndian.Uint32(k[1:]), BigEndian.Uint32(k[5:]), BigEndian.Uint64(k[9:]), k[17], BigEndian.Uint64(k[18:])}
 }
 
 // KeyTimer returns the key of a timer that is due at an elapsed time.

@@ -29,26 +29,26 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) kernel.Answer {
 	case c.ToMs > t.Wall:
 		return kernel.No(kernel.CodeInvalid, "a backfill cannot end in the future: the time now is %d", t.Wall)
 	}
-	a, ans := t.agenda(s.id), kernel.Answer{}
+	a, ans := t.progress(s.id), kernel.Answer{}
 	steps := 0
-	from, to := s.unlabel(t.Clock(), c.FromMs), s.unlabel(t.Clock(), c.ToMs)
+	from, to := s.fromWall(t.Clock(), c.FromMs), s.fromWall(t.Clock(), c.ToMs)
 	for at := s.after(from - 1); at != 0 && at < to; at = s.after(at) {
 		if n := ans.Made + ans.Present; n == backfillTicks || steps >= backfillSteps || n > 0 && t.Spent() {
-			ans.NextMS = s.label(t.Clock(), at)
+			ans.NextMS = s.toWall(t.Clock(), at)
 			break
 		}
-		made := t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickBackfilled)
+		made := t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickBackfilled)
 		switch {
 		case made.Refusal != nil && ans.Made+ans.Present == 0:
 			return made
 		case made.Refusal != nil:
-			ans.NextMS = s.label(t.Clock(), at)
+			ans.NextMS = s.toWall(t.Clock(), at)
 			return ans
 		case made.Existing:
 			ans.Present++
 		default:
 			ans.Made++
-			t.spareBackfill(a, made.Job)
+			t.markBackfill(a, made.Job)
 			steps += len(t.Job(made.Job).Steps)
 		}
 	}

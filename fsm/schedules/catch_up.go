@@ -14,20 +14,20 @@ import (
 const catchUpRecheckMS = 60_000
 
 // catchUpWaits reports whether the next run must wait until the waiting run has started.
-func (t Tx) catchUpWaits(s *schedule, a *agenda) bool {
+func (t Tx) catchUpWaits(s *schedule, a *progress) bool {
 	if a.waiting == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || !t.Since(kernel.VersionQueueRules) {
 		return false
 	}
-	return a.waiting <= a.until || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(t.clock(s)) > a.next
+	return a.waiting <= a.catchUpUntil || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(t.clock(s)) > a.next
 }
 
 // continueCatchUp resumes the run timer after the waiting run, scheduled for time at, has started.
-func (t Tx) continueCatchUp(s *schedule, a *agenda, at int64) {
+func (t Tx) continueCatchUp(s *schedule, a *progress, at int64) {
 	if a.next == 0 || !t.Since(kernel.VersionQueueRules) {
 		return
 	}
-	if at == a.until && s.newest(t.clock(s)) == a.next {
-		a.until = a.next // one more run fell due during the catch-up; catchUp handles several
+	if at == a.catchUpUntil && s.newest(t.clock(s)) == a.next {
+		a.catchUpUntil = a.next // one more run fell due during the catch-up; catchUp handles several
 	}
 	t.arm(s, a)
 }

@@ -34,12 +34,12 @@ func (c Checker) Check() {
 		defined++
 		ns, name := parseSchedule(k)
 		s := decodeSchedule(ns, name, append([]byte(nil), b...))
-		raw := m.Stored().Get(keyAgenda(s.id))
+		raw := m.Stored().Get(keyProgress(s.id))
 		if raw == nil {
 			c.Bad("schedule %s/%s has no agenda", ns, name)
 			return true
 		}
-		c.agenda(s, decodeAgenda(s.id, raw), running[s.id])
+		c.checkProgress(s, decodeProgress(s.id, raw), running[s.id])
 		return true
 	})
 	if n := m.StoredCounters().SchedulesCreated - m.StoredCounters().SchedulesDeleted; n != defined {
@@ -55,7 +55,7 @@ func (c Checker) Check() {
 	c.Index("running job of a schedule", record.TagRunning, jobs)
 }
 
-func (c Checker) agenda(s *schedule, a *agenda, running uint64) {
+func (c Checker) checkProgress(s *schedule, a *progress, running uint64) {
 	if a.running != running {
 		c.Bad("schedule %s has %d running jobs and says %d", s.name, running, a.running)
 	}

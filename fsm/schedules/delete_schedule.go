@@ -14,15 +14,15 @@ func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {
 	if s == nil {
 		return unknownSchedule(c.Namespace, c.Name)
 	}
-	a := t.agenda(s.id)
+	a := t.progress(s.id)
 	t.disarm(a)
 	if a.release != 0 {
 		t.ClearTimer(a.release, record.DutyRelease, a.id.ref())
 	}
-	a.gone = true
-	t.Del(keyAgenda(s.id))
+	a.deleted = true
+	t.Del(keyProgress(s.id))
 	t.Del(keySchedule(s.namespace, s.name))
-	t.remembered().decoded.Delete([2]string{s.namespace, s.name})
+	t.memory().decoded.Delete([2]string{s.namespace, s.name})
 	t.Counters().SchedulesDeleted++
 	return kernel.Answer{}
 }

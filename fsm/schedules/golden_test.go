@@ -19,14 +19,14 @@ func TestGolden_Records(t *testing.T) {
 	golden.Test(t, []golden.Record{
 		{Name: "schedule", Encode: sch.encode, Decode: func(b []byte) any { return decodeSchedule("ns", "n", b) }, Want: sch},
 		{Name: "zone", Encode: (&zoneRules{"2026f", []byte("d")}).encode, Decode: func(b []byte) any { return decodeZone(b) }, Want: &zoneRules{"2026f", []byte("d")}},
-		{Name: "agenda", Encode: ag.encode, Decode: func(b []byte) any { return decodeAgenda(ScheduleID(id), b) }, Want: ag},
+		{Name: "agenda", Encode: ag.encode, Decode: func(b []byte) any { return decodeProgress(ScheduleID(id), b) }, Want: ag},
 		{Name: "schedule (wall clock)", Encode: every.encode, Decode: func(b []byte) any { return decodeSchedule("ns", "n", b) }, Want: &every},
-		{Name: "agenda (wall clock)", Encode: back.encode, Decode: func(b []byte) any { return decodeAgenda(ScheduleID(id), b) }, Want: &back},
+		{Name: "agenda (wall clock)", Encode: back.encode, Decode: func(b []byte) any { return decodeProgress(ScheduleID(id), b) }, Want: &back},
 	})
 }
 
 // goldenSchedule is one of each record.
-func goldenSchedule() (*schedule, *agenda) {
+func goldenSchedule() (*schedule, *progress) {
 	id := record.JobID(golden.ID)
 	sch := &schedule{
 		id: ScheduleID(id), namespace: "ns", name: "n", createdMS: 1, updatedMS: 2, everyMS: 3000, zone: "", zoneData: []byte{}, graph: []byte("{}"), workflow: "w",
@@ -34,8 +34,8 @@ func goldenSchedule() (*schedule, *agenda) {
 		startMS: 6, endMS: 7, jitterMS: 8, lateMS: 9,
 	}
 	record.Must(sch.derive())
-	ag := &agenda{
-		id: ScheduleID(id), namespace: "ns", name: "n", paused: true, note: "x", decided: 1, last: 2, next: 3, due: 4, until: 5, waiting: 6, release: 7,
+	ag := &progress{
+		id: ScheduleID(id), namespace: "ns", name: "n", paused: true, note: "x", lastHandled: 1, last: 2, next: 3, due: 4, catchUpUntil: 5, waiting: 6, release: 7,
 		running: 8, fired: 9, skipped: 10, missed: 11, refused: 12, recent: []tick{{tick: 1, at: 2, outcome: TickRefused, job: id, reason: "r"}},
 	}
 	return sch, ag

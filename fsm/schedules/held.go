@@ -26,7 +26,7 @@ func (t Tx) runningJob(id ScheduleID) (job record.JobID) {
 }
 
 // skipReason describes the job that caused a run to be skipped.
-func (t Tx) whoHeld(a *agenda) string {
+func (t Tx) skipReason(a *progress) string {
 	if a.running == 0 && len(a.stopping) > 0 {
 		return "a worker was still running job " + a.stopping[0].String()
 	}
@@ -41,7 +41,7 @@ func (t Tx) whoHeld(a *agenda) string {
 }
 
 // blockingJob returns the job that would block the schedule's next run, or nil.
-func (v View) holding(s *schedule, a *agenda) *HoldingJob {
+func (v View) blockingJob(s *schedule, a *progress) *HoldingJob {
 	if a.running == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD {
 		return nil
 	}

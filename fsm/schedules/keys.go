@@ -18,7 +18,7 @@ func parseSchedule(k []byte) (namespace, name string) {
 
 func keyZone(name string) []byte { return append(record.NewKey(record.TagZone), name...) }
 
-func keyAgenda(id ScheduleID) []byte { return append(record.NewKey(record.TagAgenda), id[:]...) }
+func keyProgress(id ScheduleID) []byte { return append(record.NewKey(record.TagAgenda), id[:]...) }
 
 func keyRunning(id ScheduleID, job record.JobID) []byte {
 	return append(append(record.NewKey(record.TagRunning), id[:]...), job[:]...)

@@ -15,7 +15,7 @@ import (
 
 // cronProblem describes the lost Sunday in a stored cron expression, or returns "" if it is
 // correct.
-func misread(namespace, name, text string) string {
+func cronProblem(namespace, name, text string) string {
 	if cron.Whole(text, namespace+"/"+name) == text {
 		return ""
 	}
@@ -23,8 +23,8 @@ func misread(namespace, name, text string) string {
 }
 
 // warnCronProblem logs the result of cronProblem, if there is one.
-func warnMisread(m *kernel.Machine, namespace, name, text string) {
-	if problem := misread(namespace, name, text); problem != "" {
+func warnCronProblem(m *kernel.Machine, namespace, name, text string) {
+	if problem := cronProblem(namespace, name, text); problem != "" {
 		m.Logger().Warn("a schedule does not tick as it was meant", "namespace", namespace, "schedule", name, "problem", problem)
 	}
 }
@@ -48,7 +48,7 @@ func WarnOfSchedules(m *kernel.Machine, from []byte, n int) (next []byte, err er
 		}
 		n--
 		ns, name := parseSchedule(k)
-		warnMisread(m, ns, name, storedCron(b))
+		warnCronProblem(m, ns, name, storedCron(b))
 		return true
 	})
 	return next, nil
@@ -66,8 +66,8 @@ func storedCron(b []byte) string {
 
 // note returns the text that is shown with a schedule: its pause note and any problem with its cron
 // expression.
-func (s *schedule) note(a *agenda) string {
-	switch problem := misread(s.namespace, s.name, s.cron); {
+func (s *schedule) note(a *progress) string {
+	switch problem := cronProblem(s.namespace, s.name, s.cron); {
 	case problem == "":
 		return a.note
 	case a.note == "":

@@ -16,15 +16,15 @@ func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) kernel.Answer {
 	if s == nil {
 		return unknownSchedule(c.Namespace, c.Name)
 	}
-	a := t.agenda(s.id)
+	a := t.progress(s.id)
 	switch {
 	case !c.Resume:
-		a.paused, a.note, a.next, a.until, a.dirty = true, kernel.Truncate(c.Note, noteMax), 0, 0, true
+		a.paused, a.note, a.next, a.catchUpUntil, a.dirty = true, kernel.Truncate(c.Note, noteMax), 0, 0, true
 		t.disarm(a)
 		t.dropWaiting(a)
 	case a.paused:
 		a.paused, a.note = false, ""
-		t.begin(s, a)
+		t.restart(s, a)
 	}
 	return kernel.Answer{}
 }

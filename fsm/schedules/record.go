@@ -57,17 +57,17 @@ func decodeSchedule(namespace, name string, b []byte) *schedule {
 	return s
 }
 
-func (a *agenda) encode() []byte {
+func (a *progress) encode() []byte {
 	e := record.NewEncoder(128 + len(a.recent)*32)
 	e.Str(a.namespace)
 	e.Str(a.name)
 	e.Bool(a.paused)
 	e.Str(a.note)
-	e.Int(a.decided)
+	e.Int(a.lastHandled)
 	e.Int(a.last)
 	e.Int(a.next)
 	e.Int(a.due)
-	e.Int(a.until)
+	e.Int(a.catchUpUntil)
 	e.Int(a.waiting)
 	e.Int(a.release)
 	e.Uint(a.running)
@@ -90,10 +90,10 @@ func (a *agenda) encode() []byte {
 	return e
 }
 
-func decodeAgenda(id ScheduleID, b []byte) *agenda {
+func decodeProgress(id ScheduleID, b []byte) *progress {
 	d := record.NewDecoder("agenda", b)
-	a := &agenda{id: id, namespace: d.Str(), name: d.Str(), paused: d.Bool(), note: d.Str()}
-	a.decided, a.last, a.next, a.due, a.until, a.waiting, a.release = d.Int(), d.Int(), d.Int(), d.Int(), d.Int(), d.Int(), d.Int()
+	a := &progress{id: id, namespace: d.Str(), name: d.Str(), paused: d.Bool(), note: d.Str()}
+	a.lastHandled, a.last, a.next, a.due, a.catchUpUntil, a.waiting, a.release = d.Int(), d.Int(), d.Int(), d.Int(), d.Int(), d.Int(), d.Int()
 	a.running, a.fired, a.skipped, a.missed, a.refused = d.Uint(), d.Uint(), d.Uint(), d.Uint(), d.Uint()
 	n := d.Uint()
 	if n > recentTicks {
@@ -116,7 +116,7 @@ func decodeAgenda(id ScheduleID, b []byte) *agenda {
 
 // schedule returns the definition of a schedule, or nil if there is none.
 func (t Tx) schedule(namespace, name string) *schedule {
-	if s := t.remembered().decoded.Get([2]string{namespace, name}); s != nil {
+	if s := t.memory().decoded.Get([2]string{namespace, name}); s != nil {
 		return s
 	}
 	b := t.Get(keySchedule(namespace, name))
@@ -133,60 +133,60 @@ const scheduleCacheBytes = 32 << 20
 
 // cache adds a stored definition to the cache.
 func (t Tx) cache(s *schedule) {
-	t.remembered().decoded.Put([2]string{s.namespace, s.name}, s, 1024+len(s.encode()))
+	t.memory().decoded.Put([2]string{s.namespace, s.name}, s, 1024+len(s.encode()))
 }
 
 // progress returns the progress of a schedule, or nil if the schedule was deleted. A caller that
 // changes it must set dirty, so that Flush stores it.
-func (t Tx) agenda(id ScheduleID) *agenda {
-	if a := t.remembered().agendas[id]; a != nil {
-		if a.gone {
+func (t Tx) progress(id ScheduleID) *progress {
+	if a := t.memory().progress[id]; a != nil {
+		if a.deleted {
 			return nil
 		}
 		return a
 	}
-	b := t.Get(keyAgenda(id))
+	b := t.Get(keyProgress(id))
 	if b == nil {
 		return nil
 	}
-	return t.hold(decodeAgenda(id, b))
+	return t.track(decodeProgress(id, b))
 }
 
 // track keeps a progress record in memory until the next Flush.
-func (t Tx) hold(a *agenda) *agenda {
-	k := t.remembered()
-	k.agendas[a.id] = a
-	k.held = append(k.held, a)
+func (t Tx) track(a *progress) *progress {
+	k := t.memory()
+	k.progress[a.id] = a
+	k.loaded = append(k.loaded, a)
 	return a
 }
 
 // Flush stores the progress records that have changed since the last commit.
 func (t Tx) Flush() {
-	k := t.remembered()
-	for _, a := range k.held {
+	k := t.memory()
+	for _, a := range k.loaded {
 		switch {
-		case a.gone:
-			t.Del(keyAgenda(a.id))
+		case a.deleted:
+			t.Del(keyProgress(a.id))
 		case a.dirty:
-			t.Set(keyAgenda(a.id), a.encode())
+			t.Set(keyProgress(a.id), a.encode())
 		}
 	}
-	if len(k.held) > 0 {
-		clear(k.agendas)
-		k.held = nil
+	if len(k.loaded) > 0 {
+		clear(k.progress)
+		k.loaded = nil
 	}
 }
 
 // memory is the in-memory state of schedules.
-type remembered struct {
-	decoded *lru.Cache[[2]string, *schedule] // definitions, by namespace and name
-	agendas map[ScheduleID]*agenda           // progress records that were loaded since the last commit
-	held    []*agenda                        // the same records, in the order of loading
+type memory struct {
+	decoded  *lru.Cache[[2]string, *schedule] // definitions, by namespace and name
+	progress map[ScheduleID]*progress         // progress records that were loaded since the last commit
+	loaded   []*progress                      // the same records, in the order of loading
 }
 
-func (t Tx) remembered() *remembered { return t.M.FeatureMemory(kernel.MemorySchedules).(*remembered) }
+func (t Tx) memory() *memory { return t.M.FeatureMemory(kernel.MemorySchedules).(*memory) }
 
 // Load initializes the in-memory state.
 func Load(m *kernel.Machine) {
-	m.SetFeatureMemory(kernel.MemorySchedules, &remembered{decoded: lru.New[[2]string, *schedule](m.CacheSize(scheduleCacheBytes)), agendas: make(map[ScheduleID]*agenda)})
+	m.SetFeatureMemory(kernel.MemorySchedules, &memory{decoded: lru.New[[2]string, *schedule](m.CacheSize(scheduleCacheBytes)), progress: make(map[ScheduleID]*progress)})
 }

@@ -78,16 +78,16 @@ type ticker interface {
 //
 // Invariant: a DutyTick timer exists at due if that is nonzero, and likewise a DutyRelease timer at
 // release. The field running equals the number of the schedule's keyRunning keys.
-type agenda struct {
+type progress struct {
 	id              ScheduleID
 	namespace, name string
 	paused          bool
 	note            string
-	decided         int64 // the latest run that was handled; 0 if none
+	lastHandled     int64 // the latest run that was handled; 0 if none
 	last            int64 // next is computed from this: lastHandled, or the time of a later restart
 	next            int64 // the next run; 0 if there is none or the schedule is paused
 	due             int64
-	until           int64 // the missed runs up to this time are being started one by one
+	catchUpUntil    int64 // the missed runs up to this time are being started one by one
 	waiting         int64 // the run that waits for the running jobs to end; 0 if none
 	release         int64
 	running         uint64
@@ -98,7 +98,7 @@ type agenda struct {
 	since           int64  // all runs in [since, last] were handled; 0 means all up to last
 	passes          []pass // other intervals whose runs were handled; see clock_setback.go
 
-	dirty, gone bool
+	dirty, deleted bool
 }
 
 // tick records the outcome of a run: tick is its scheduled time, and at is when it was handled.
@@ -207,7 +207,7 @@ func (s *schedule) newest(now int64) int64 {
 }
 
 // lateLimit returns how late a run may start before it counts as missed, or 0 for no limit.
-func (s *schedule) late() int64 {
+func (s *schedule) lateLimit() int64 {
 	if s.lateMS == 0 && s.missed == fsmpb.Missed_MISSED_SKIP {
 		return lateSkipMS
 	}

@@ -32,11 +32,11 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 	if n := t.Counters().SchedulesCreated - t.Counters().SchedulesDeleted; old == nil && n >= SchedulesMax {
 		return kernel.No(kernel.CodeTooLarge, "the cluster has %d schedules, the limit is %d: delete unused ones", n, SchedulesMax)
 	}
-	t.rulesFor(s, old, c.ZoneRelease)
+	t.chooseRules(s, old, c.ZoneRelease)
 	if old != nil {
 		t.keepStart(s, old)
 		if !s.sameTimes(old) {
-			t.fireWaiting(old, t.agenda(old.id))
+			t.fireJittered(old, t.progress(old.id))
 		}
 	}
 	if s.everyMS > 0 && s.startMS+s.endMS != 0 {
@@ -54,34 +54,34 @@ func (t Tx) SetSchedule(c *fsmpb.SetSchedule) kernel.Answer {
 		s.id = ScheduleID(sum[:16])
 	}
 	record.Must(s.derive()) // newSchedule has already run it
-	warnMisread(t.M, s.namespace, s.name, s.cron)
+	warnCronProblem(t.M, s.namespace, s.name, s.cron)
 	t.Set(keySchedule(s.namespace, s.name), s.encode())
 	t.cache(s)
 	if old == nil {
-		t.Set(keyAgenda(s.id), nil) // a placeholder until Flush, because FireSetBack scans these keys
-		a := t.hold(&agenda{id: s.id, namespace: s.namespace, name: s.name, paused: c.Paused, dirty: true})
+		t.Set(keyProgress(s.id), nil) // a placeholder until Flush, because FireSetBack scans these keys
+		a := t.track(&progress{id: s.id, namespace: s.namespace, name: s.name, paused: c.Paused, dirty: true})
 		t.Counters().SchedulesCreated++
-		t.begin(s, a)
+		t.restart(s, a)
 		return kernel.Answer{}
 	}
-	a := t.agenda(s.id)
+	a := t.progress(s.id)
 	if s.overlap != fsmpb.Overlap_OVERLAP_QUEUE_ONE && s.overlap != old.overlap && a.waiting != 0 {
 		t.dropWaiting(a) // the new policy has no waiting run
 	}
 	if !s.sameTimes(old) {
-		t.begin(s, a)
+		t.restart(s, a)
 	}
 	return kernel.Answer{Existing: true}
 }
 
 // restart starts a schedule's sequence of runs from the current time.
-func (t Tx) begin(s *schedule, a *agenda) {
-	if t.goesByWall(s) {
-		a.passTo(t.Wall)
+func (t Tx) restart(s *schedule, a *progress) {
+	if t.usesWallClock(s) {
+		a.startPass(t.Wall)
 	}
-	a.last, a.until, a.next, a.dirty = t.clock(s), 0, 0, true
+	a.last, a.catchUpUntil, a.next, a.dirty = t.clock(s), 0, 0, true
 	if !a.paused {
-		a.follow(s)
+		a.findNext(s)
 	}
 	t.arm(s, a)
 }

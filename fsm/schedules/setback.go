@@ -28,17 +28,19 @@ const (
 )
 
 // usesWallClock reports whether a schedule follows the wall clock, which can be set back.
-func (t Tx) goesByWall(s *schedule) bool { return s.everyMS == 0 && t.Since(kernel.VersionTwoClocks) }
+func (t Tx) usesWallClock(s *schedule) bool {
+	return s.everyMS == 0 && t.Since(kernel.VersionTwoClocks)
+}
 
 // startPass closes the current pass and starts a new one at the given time.
-func (a *agenda) passTo(at int64) {
+func (a *progress) startPass(at int64) {
 	if a.last != 0 {
 		a.addPass(pass{a.since, a.last})
 	}
 	a.since, a.last, a.dirty = at, at, true
 }
 
-func (a *agenda) addPass(p pass) {
+func (a *progress) addPass(p pass) {
 	i, _ := slices.BinarySearchFunc(a.passes, p, func(x, y pass) int { return cmp.Compare(x.from, y.from) })
 	a.passes = slices.Insert(a.passes, i, p)
 	if len(a.passes) > PassesMax {
@@ -48,13 +50,13 @@ func (a *agenda) addPass(p pass) {
 }
 
 // inOtherPass reports whether a run was handled in a pass other than the current one.
-func (a *agenda) passed(at int64) bool {
+func (a *progress) inOtherPass(at int64) bool {
 	return slices.ContainsFunc(a.passes, func(p pass) bool { return p.from <= at && at <= p.to })
 }
 
 // findNext sets next to the first run after last that has not been handled. It merges any pass that
 // it reaches into the current one.
-func (a *agenda) follow(s *schedule) {
+func (a *progress) findNext(s *schedule) {
 	a.next = s.after(a.last)
 	for i := 0; i < len(a.passes); {
 		p := a.passes[i]
@@ -74,13 +76,13 @@ func (t Tx) WallSetBack() { t.SetTimer(t.Now, record.DutySetBack, record.TaskRef
 // FireSetBack continues that scan with the schedules whose IDs follow after.
 func (t Tx) FireSetBack(after ScheduleID) {
 	var ids []ScheduleID
-	t.Ascend(append(keyAgenda(after), 0), []byte{record.TagAgenda + 1}, SetBackMax, func(k, _ []byte) {
+	t.Ascend(append(keyProgress(after), 0), []byte{record.TagAgenda + 1}, SetBackMax, func(k, _ []byte) {
 		ids = append(ids, ScheduleID(k[1:17]))
 	})
 	t.Spend(kernel.KeyCost * len(ids))
 	for _, id := range ids {
-		if a := t.agenda(id); a != nil && a.last > t.Wall && !a.paused {
-			t.goBack(t.schedule(a.namespace, a.name), a)
+		if a := t.progress(id); a != nil && a.last > t.Wall && !a.paused {
+			t.rewind(t.schedule(a.namespace, a.name), a)
 		}
 	}
 	if len(ids) == SetBackMax {
@@ -91,18 +93,18 @@ func (t Tx) FireSetBack(after ScheduleID) {
 // rewind makes a schedule whose last run is now in the future continue from the present. If the
 // current pass includes the present, its runs were already handled, and the schedule just waits for
 // the clock to catch up.
-func (t Tx) goBack(s *schedule, a *agenda) {
-	if !t.goesByWall(s) || a.since <= t.Wall {
+func (t Tx) rewind(s *schedule, a *progress) {
+	if !t.usesWallClock(s) || a.since <= t.Wall {
 		return
 	}
-	a.passTo(t.Wall - 1) // minus 1, so that a run that is due in this millisecond fires
-	a.until = 0
-	a.follow(s)
+	a.startPass(t.Wall - 1) // minus 1, so that a run that is due in this millisecond fires
+	a.catchUpUntil = 0
+	a.findNext(s)
 	t.arm(s, a)
 }
 
 // toWall converts a time on the schedule's own clock to the wall time that users see.
-func (s *schedule) label(now *kernel.State, at int64) int64 {
+func (s *schedule) toWall(now *kernel.State, at int64) int64 {
 	if s.everyMS > 0 {
 		return now.Shown(at)
 	}
@@ -110,14 +112,14 @@ func (s *schedule) label(now *kernel.State, at int64) int64 {
 }
 
 // fromWall is the inverse of toWall.
-func (s *schedule) unlabel(now *kernel.State, ms int64) int64 {
+func (s *schedule) fromWall(now *kernel.State, ms int64) int64 {
 	if s.everyMS > 0 {
 		return now.Elapsed(ms)
 	}
 	return ms
 }
 
-func (a *agenda) encodePasses(e *record.Encoder) {
+func (a *progress) encodePasses(e *record.Encoder) {
 	if a.since == 0 && len(a.passes) == 0 && len(a.stopping) == 0 { // these trailing fields are omitted if all are empty
 		return
 	}
@@ -129,7 +131,7 @@ func (a *agenda) encodePasses(e *record.Encoder) {
 	}
 }
 
-func (a *agenda) decodePasses(d *record.Decoder) {
+func (a *progress) decodePasses(d *record.Decoder) {
 	if len(d.B) == 0 {
 		return
 	}

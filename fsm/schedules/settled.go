@@ -26,13 +26,13 @@ func (t Tx) JobSettled(j *kernel.Job) {
 // replaceRunning implements the overlap policy CANCEL_OLD. It cancels the running jobs and starts
 // the run, or makes the run wait until those jobs have stopped and are compensated. It returns
 // false if there are more jobs to cancel.
-func (t Tx) replaceRunning(s *schedule, a *agenda, at int64) bool {
+func (t Tx) replaceRunning(s *schedule, a *progress, at int64) bool {
 	t.dropWaiting(a) // the newest run wins
 	if !t.cancelRunning(s, a) {
 		return false
 	}
 	if !t.busy(a) {
-		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+		t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 		return true
 	}
 	t.wait(a, at)
@@ -41,7 +41,7 @@ func (t Tx) replaceRunning(s *schedule, a *agenda, at int64) bool {
 
 // cancelRunning cancels a schedule's unfinished jobs, oldest first, except those of backfills. It
 // reports false if it stopped early because of the entry's limits.
-func (t Tx) cancelRunning(s *schedule, a *agenda) bool {
+func (t Tx) cancelRunning(s *schedule, a *progress) bool {
 	var page []record.JobID
 	spared := map[record.JobID]bool{}
 	add := func(k, v []byte) {
@@ -77,8 +77,8 @@ func (t Tx) cancelRunning(s *schedule, a *agenda) bool {
 	}
 }
 
-// spareBackfill marks the job of a backfill, which CANCEL_OLD waits for instead of canceling it.
-func (t Tx) spareBackfill(a *agenda, id record.JobID) {
+// markBackfill marks the job of a backfill, which CANCEL_OLD waits for instead of canceling it.
+func (t Tx) markBackfill(a *progress, id record.JobID) {
 	if key := keyRunning(a.id, id); t.Since(kernel.VersionQueueRules) && t.Get(key) != nil {
 		t.Set(key, []byte{1})
 	}

@@ -16,7 +16,7 @@ const stopRecheckMS = 50
 
 // noteStopping records a job that has ended and needs no more compensation, but that a worker is
 // still running.
-func (t Tx) noteStopping(a *agenda, j *kernel.Job) {
+func (t Tx) noteStopping(a *progress, j *kernel.Job) {
 	if j.State == record.JobSuccess || !t.Since(kernel.VersionQueueRules) {
 		return
 	}
@@ -25,7 +25,7 @@ func (t Tx) noteStopping(a *agenda, j *kernel.Job) {
 }
 
 // busy reports whether a job of the schedule is unfinished, being compensated or still stopping.
-func (t Tx) busy(a *agenda) bool {
+func (t Tx) busy(a *progress) bool {
 	for len(a.stopping) > 0 && !t.Draining(a.stopping[0]) {
 		a.stopping, a.dirty = slices.Delete(a.stopping, 0, 1), true
 	}
@@ -33,8 +33,8 @@ func (t Tx) busy(a *agenda) bool {
 }
 
 // wait makes the run at time at the schedule's waiting run.
-func (t Tx) wait(a *agenda, at int64) {
+func (t Tx) wait(a *progress, at int64) {
 	a.waiting = at
-	a.remember(tick{tick: at, at: t.Now, outcome: TickWaiting})
+	a.addRecent(tick{tick: at, at: t.Now, outcome: TickWaiting})
 	t.releaseWaiting(a) // if the jobs have ended and are only stopping, nothing else would wake it
 }

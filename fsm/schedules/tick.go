@@ -17,14 +17,14 @@ const (
 )
 
 // arm sets the timer for a schedule's next run.
-func (t Tx) arm(s *schedule, a *agenda) {
+func (t Tx) arm(s *schedule, a *progress) {
 	t.disarm(a)
 	if a.next != 0 && !a.paused {
 		t.armAt(s, a, s.dueAt(a.next))
 	}
 }
 
-func (t Tx) armAt(s *schedule, a *agenda, due int64) {
+func (t Tx) armAt(s *schedule, a *progress, due int64) {
 	a.due, a.dirty = due, true
 	if s.everyMS > 0 {
 		t.SetTimer(due, record.DutyTick, a.id.ref())
@@ -42,7 +42,7 @@ func (t Tx) clock(s *schedule) int64 {
 	return t.Wall
 }
 
-func (t Tx) disarm(a *agenda) {
+func (t Tx) disarm(a *progress) {
 	if a.due != 0 {
 		t.ClearWallTimer(a.due, record.DutyTick, a.id.ref())
 		a.due, a.dirty = 0, true
@@ -53,7 +53,7 @@ func (t Tx) disarm(a *agenda) {
 // most one job. To catch up, the timer fires again, so the work stays within the entry's limits and
 // the oldest run of all schedules goes first.
 func (t Tx) FireTick(id ScheduleID) {
-	a := t.agenda(id)
+	a := t.progress(id)
 	s := t.schedule(a.namespace, a.name)
 	now := t.clock(s)
 	if a.due > now { // the timer dates from before version 2, which separated the two clocks
@@ -67,17 +67,17 @@ func (t Tx) FireTick(id ScheduleID) {
 	}
 	next := a.next
 	at := t.catchUp(s, a)
-	if at > next && t.goesByWall(s) {
-		a.passTo(at)
+	if at > next && t.usesWallClock(s) {
+		a.startPass(at)
 	}
-	late := s.late()
+	late := s.lateLimit()
 	switch {
-	case a.passed(at): // already handled before the clock was set back
+	case a.inOtherPass(at): // already handled before the clock was set back
 	case late > 0 && now-s.dueAt(at) > late:
 		t.missedTicks(a, at, 1)
 	case !t.overlaps(a), s.overlap == fsmpb.Overlap_OVERLAP_ALLOW:
-		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
-	case at <= a.until && a.waiting == 0 && t.Since(kernel.VersionQueueRules):
+		t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+	case at <= a.catchUpUntil && a.waiting == 0 && t.Since(kernel.VersionQueueRules):
 		t.wait(a, at)
 	case s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD && t.Since(kernel.VersionSettled):
 		if !t.replaceRunning(s, a, at) {
@@ -89,22 +89,22 @@ func (t Tx) FireTick(id ScheduleID) {
 			t.armAt(s, a, now+1) // retry the same run, to cancel the remaining jobs
 			return
 		}
-		t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+		t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 	case s.overlap == fsmpb.Overlap_OVERLAP_QUEUE_ONE && a.waiting == 0:
 		t.wait(a, at)
 	default:
-		t.skippedTick(a, at, t.whoHeld(a))
+		t.skippedTick(a, at, t.skipReason(a))
 	}
-	a.last, a.decided = at, at
-	a.follow(s)
+	a.last, a.lastHandled = at, at
+	a.findNext(s)
 	t.arm(s, a)
 }
 
 // catchUp returns the run to handle. That is the next run, unless later ones are due as well. In
 // that case the missed-run policy chooses, and the runs before the chosen one are counted as
 // missed.
-func (t Tx) catchUp(s *schedule, a *agenda) int64 {
-	if a.next <= a.until {
+func (t Tx) catchUp(s *schedule, a *progress) int64 {
+	if a.next <= a.catchUpUntil {
 		return a.next
 	}
 	newest := s.newest(t.clock(s))
@@ -121,7 +121,7 @@ func (t Tx) catchUp(s *schedule, a *agenda) int64 {
 			}
 			oldest = b
 		}
-		a.until = newest
+		a.catchUpUntil = newest
 	}
 	n := uint64(0)
 	for at := a.next; at != 0 && at < oldest && n < countMax; at = s.after(at) {
@@ -134,18 +134,18 @@ func (t Tx) catchUp(s *schedule, a *agenda) int64 {
 	return oldest
 }
 
-func (t Tx) overlaps(a *agenda) bool { return t.busy(a) || a.waiting != 0 }
+func (t Tx) overlaps(a *progress) bool { return t.busy(a) || a.waiting != 0 }
 
 // submitRun submits the job of a run, unless it already exists. A rejection is recorded in the
 // schedule's history if the timer started the run, and is only returned if a user did.
-func (t Tx) makeJob(s *schedule, a *agenda, at int64, id record.JobID, outcome Outcome) kernel.Answer {
+func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outcome Outcome) kernel.Answer {
 	answer := kernel.Answer{Job: id, Existing: true}
 	if j := t.Job(id); j != nil {
 		answer.State = j.State
 	} else {
 		answer = kernel.SubmitJob(t.Tx, &fsmpb.SubmitJob{
 			Job: id[:], Namespace: s.namespace, Graph: s.graph, Input: &fsmpb.Value{Inline: s.input},
-			RetainMs: s.retainMS, Options: s.jobOptions(s.label(t.Clock(), at)),
+			RetainMs: s.retainMS, Options: s.jobOptions(s.toWall(t.Clock(), at)),
 		}, kernel.OfCaller) // quotas and drained queues apply to scheduled jobs too
 	}
 	k := tick{tick: at, at: t.Now, outcome: outcome, job: answer.Job}
@@ -163,13 +163,13 @@ func (t Tx) makeJob(s *schedule, a *agenda, at int64, id record.JobID, outcome O
 		a.fired++
 		t.Counters().TicksFired++
 	}
-	a.remember(k)
+	a.addRecent(k)
 	return answer
 }
 
 // cancelOld implements CANCEL_OLD before VersionSettled. It cancels the running jobs of a schedule,
 // oldest first, and reports whether none is left.
-func (t Tx) cancelOld(s *schedule, a *agenda) bool {
+func (t Tx) cancelOld(s *schedule, a *progress) bool {
 	prefix := keyRunning(a.id, record.JobID{})[:17]
 	var old []record.JobID
 	t.Head(prefix, cancelMax, func(k, _ []byte) {
@@ -185,13 +185,13 @@ func (t Tx) cancelOld(s *schedule, a *agenda) bool {
 	return a.running == 0
 }
 
-func (t Tx) skippedTick(a *agenda, at int64, reason string) {
-	a.remember(tick{tick: at, at: t.Now, outcome: TickSkipped, reason: reason})
+func (t Tx) skippedTick(a *progress, at int64, reason string) {
+	a.addRecent(tick{tick: at, at: t.Now, outcome: TickSkipped, reason: reason})
 	a.skipped++
 	t.Counters().TicksSkipped++
 }
 
-func (t Tx) missedTicks(a *agenda, newest int64, n uint64) {
+func (t Tx) missedTicks(a *progress, newest int64, n uint64) {
 	k := tick{tick: newest, at: t.Now, outcome: TickMissed}
 	if n > 1 {
 		k.reason = fmt.Sprintf("and %d before it", n-1)
@@ -199,13 +199,13 @@ func (t Tx) missedTicks(a *agenda, newest int64, n uint64) {
 	if n == countMax {
 		k.reason = fmt.Sprintf("and at least %d before it", n-1)
 	}
-	a.remember(k)
+	a.addRecent(k)
 	a.missed += n
 	t.Counters().TicksMissed += n
 }
 
 // addRecent adds a run to the schedule's history of the last ten.
-func (a *agenda) remember(k tick) {
+func (a *progress) addRecent(k tick) {
 	a.recent = append([]tick{k}, a.recent[:min(len(a.recent), recentTicks-1)]...)
 	a.dirty = true
 }
@@ -213,7 +213,7 @@ func (a *agenda) remember(k tick) {
 // FireRelease starts the waiting run. If another job of the schedule has started in the meantime,
 // for example by a trigger, the run waits for that one too.
 func (t Tx) FireRelease(id ScheduleID) {
-	a := t.agenda(id)
+	a := t.progress(id)
 	a.release, a.dirty = 0, true
 	if a.running > 0 {
 		return
@@ -226,7 +226,7 @@ func (t Tx) FireRelease(id ScheduleID) {
 	at := a.waiting
 	a.waiting = 0
 	s := t.schedule(a.namespace, a.name)
-	t.makeJob(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+	t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
 	t.continueCatchUp(s, a, at)
 }
 
@@ -237,7 +237,7 @@ func (t Tx) JobRuns(j *kernel.Job) {
 		return
 	}
 	t.Set(keyRunning(ScheduleID(id), j.ID), nil)
-	if a := t.agenda(ScheduleID(id)); a != nil {
+	if a := t.progress(ScheduleID(id)); a != nil {
 		a.running++
 		a.dirty = true
 	}
@@ -251,7 +251,7 @@ func (t Tx) jobOver(j *kernel.Job) {
 		return
 	}
 	t.Del(keyRunning(ScheduleID(id), j.ID))
-	a := t.agenda(ScheduleID(id))
+	a := t.progress(ScheduleID(id))
 	if a == nil {
 		return
 	}
@@ -262,7 +262,7 @@ func (t Tx) jobOver(j *kernel.Job) {
 }
 
 // releaseWaiting sets the timer that starts the waiting run, if no job is running.
-func (t Tx) releaseWaiting(a *agenda) {
+func (t Tx) releaseWaiting(a *progress) {
 	if a.running == 0 && a.waiting != 0 && a.release == 0 {
 		a.release = t.Now
 		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
@@ -270,7 +270,7 @@ func (t Tx) releaseWaiting(a *agenda) {
 }
 
 // dropWaiting skips the waiting run, if there is one.
-func (t Tx) dropWaiting(a *agenda) {
+func (t Tx) dropWaiting(a *progress) {
 	if a.waiting == 0 {
 		return
 	}

@@ -31,9 +31,9 @@ func (t Tx) TriggerSchedule(c *fsmpb.TriggerSchedule) kernel.Answer {
 		}
 		return kernel.Answer{Job: id, Existing: true, State: j.State}
 	}
-	at := s.unlabel(t.Clock(), c.TickMs)
+	at := s.fromWall(t.Clock(), c.TickMs)
 	if at == 0 {
 		at = t.clock(s)
 	}
-	return t.makeJob(s, t.agenda(s.id), at, id, TickTriggered)
+	return t.submitRun(s, t.progress(s.id), at, id, TickTriggered)
 }

@@ -80,17 +80,17 @@ func (v View) schedule(namespace, name string) *ScheduleView {
 	if s == nil {
 		return nil
 	}
-	a := decodeAgenda(s.id, v.Disk.MustGet(keyAgenda(s.id)))
-	label := func(at int64) int64 { return s.label(&v.State, at) }
+	a := decodeProgress(s.id, v.Disk.MustGet(keyProgress(s.id)))
+	label := func(at int64) int64 { return s.toWall(&v.State, at) }
 	view := &ScheduleView{
 		Set: &fsmpb.SetSchedule{
 			Namespace: namespace, Name: name, Cron: s.cron, EveryMs: s.everyMS, Zone: s.zone, ZoneData: s.zoneData, Graph: s.graph,
 			Input: &fsmpb.Value{Inline: s.input}, RetainMs: s.retainMS, Options: s.options, Missed: s.missed, MissedMax: s.missedMax,
-			Overlap: s.overlap, StartMs: s.startMS, EndMs: s.endMS, JitterMs: s.jitterMS, LateMs: s.late(), Paused: a.paused,
+			Overlap: s.overlap, StartMs: s.startMS, EndMs: s.endMS, JitterMs: s.jitterMS, LateMs: s.lateLimit(), Paused: a.paused,
 		},
-		Workflow: s.workflow, LastTickMS: label(a.decided), CreatedMS: v.State.Shown(s.createdMS), UpdatedMS: v.State.Shown(s.updatedMS), Note: s.note(a),
+		Workflow: s.workflow, LastTickMS: label(a.lastHandled), CreatedMS: v.State.Shown(s.createdMS), UpdatedMS: v.State.Shown(s.updatedMS), Note: s.note(a),
 		NextTickMS: label(a.next), NextDueMS: label(a.due), WaitingTickMS: label(a.waiting), Running: a.running,
-		Fired: a.fired, Skipped: a.skipped, Missed: a.missed, Refused: a.refused, Holding: v.holding(s, a),
+		Fired: a.fired, Skipped: a.skipped, Missed: a.missed, Refused: a.refused, Holding: v.blockingJob(s, a),
 	}
 	if raw := v.Disk.Get(keyZone(s.zone)); s.zone != "" && raw != nil {
 		if z := decodeZone(raw); bytes.Equal(z.data, s.zoneData) {
@@ -110,10 +110,10 @@ func (v View) PreviewSchedule(namespace, name string, afterMS int64, n int) (tic
 	if s == nil {
 		return nil, kernel.ErrNotFound
 	}
-	ticks = s.preview(s.unlabel(&v.State, afterMS), n)
+	ticks = s.preview(s.fromWall(&v.State, afterMS), n)
 	for i := range ticks {
 		k := &ticks[i]
-		k.TickMS, k.DueMS = s.label(&v.State, k.TickMS), s.label(&v.State, k.DueMS)
+		k.TickMS, k.DueMS = s.toWall(&v.State, k.TickMS), s.toWall(&v.State, k.DueMS)
 		k.Local = time.UnixMilli(k.TickMS).In(s.loc)
 	}
 	return ticks, nil

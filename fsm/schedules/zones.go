@@ -25,7 +25,7 @@ const (
 	// zonesMax limits the number of zones in one command. The tz database has about 600.
 	zonesMax = 1000
 	// updateCost is the share of the entry's budget that switching one schedule to new rules costs.
-	takeCost = 50
+	updateCost = 50
 	// pastMax limits how many past runs are examined when new rules move runs into the past.
 	pastMax = 100
 )
@@ -90,7 +90,7 @@ func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
 // chooseRules gives a schedule that is being set the replicated rules of its zone, or stores the
 // schedule's rules if there are none. An existing schedule keeps its own rules until FireZones
 // updates them, because a change here would restart its sequence of runs.
-func (t Tx) rulesFor(s, old *schedule, release string) {
+func (t Tx) chooseRules(s, old *schedule, release string) {
 	if s.zone == "" || !t.Since(kernel.VersionZones) {
 		return
 	}
@@ -110,15 +110,15 @@ func (t Tx) rulesFor(s, old *schedule, release string) {
 // updates only the schedule id itself.
 func (t Tx) FireZones(id ScheduleID, alone bool) {
 	if alone {
-		t.takeRules(id)
+		t.updateRules(id)
 		return
 	}
 	var ids []ScheduleID
-	t.Ascend(append(keyAgenda(id), 0), []byte{record.TagAgenda + 1}, SetBackMax, func(k, _ []byte) {
+	t.Ascend(append(keyProgress(id), 0), []byte{record.TagAgenda + 1}, SetBackMax, func(k, _ []byte) {
 		ids = append(ids, ScheduleID(k[1:17]))
 	})
 	for i, id := range ids {
-		t.takeRules(id)
+		t.updateRules(id)
 		if i == SetBackMax-1 || i < len(ids)-1 && t.Spent() {
 			t.SetTimer(t.Now+1, record.DutyZones, id.ref())
 			return
@@ -127,9 +127,9 @@ func (t Tx) FireZones(id ScheduleID, alone bool) {
 }
 
 // updateRules switches a schedule to the replicated rules of its zone.
-func (t Tx) takeRules(id ScheduleID) {
+func (t Tx) updateRules(id ScheduleID) {
 	t.Spend(2 * kernel.KeyCost)
-	a := t.agenda(id)
+	a := t.progress(id)
 	if a == nil {
 		return
 	}
@@ -143,7 +143,7 @@ func (t Tx) takeRules(id ScheduleID) {
 	if z == nil || bytes.Equal(z.data, data) {
 		return
 	}
-	t.Spend(takeCost)
+	t.Spend(updateCost)
 	s := t.schedule(a.namespace, a.name)
 	if a.next != 0 && a.next <= t.Wall { // a run is due but delayed: let it fire first, then try again
 		due := a.due
@@ -157,9 +157,9 @@ func (t Tx) takeRules(id ScheduleID) {
 	record.Must(next.derive()) // SetZones has validated the rules
 	t.Set(keySchedule(s.namespace, s.name), next.encode())
 	t.cache(&next)
-	a.takeRules(s, &next, t.Clock().Shown(s.createdMS))
+	a.rebase(s, &next, t.Clock().Shown(s.createdMS))
 	if !a.paused {
-		a.follow(&next)
+		a.findNext(&next)
 	}
 	t.arm(&next, a)
 }
@@ -168,18 +168,18 @@ func (t Tx) takeRules(id ScheduleID) {
 // twice and none is lost. The last run stands for a local time. If that time is later under the new
 // rules, the schedule continues after it. If it is earlier, the new rules may have runs in between
 // that never fired. These are treated like any missed runs: only the newest fires.
-func (a *agenda) takeRules(old, s *schedule, createdMS int64) {
-	a.until, a.dirty = 0, true
+func (a *progress) rebase(old, s *schedule, createdMS int64) {
+	a.catchUpUntil, a.dirty = 0, true
 	spec, ok := s.ticks.(*cron.Spec)
-	if a.decided == 0 || !ok {
+	if a.lastHandled == 0 || !ok {
 		return
 	}
-	moved := spec.Moved(time.UnixMilli(a.decided).In(old.loc), s.loc).UnixMilli()
+	moved := spec.Moved(time.UnixMilli(a.lastHandled).In(old.loc), s.loc).UnixMilli()
 	if moved >= a.last {
 		a.last = moved
 		return
 	}
-	if a.last != a.decided {
+	if a.last != a.lastHandled {
 		return
 	}
 	at := s.before(a.last + 1)

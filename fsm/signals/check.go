@@ -61,7 +61,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 			if key := keyWaits(h, s.Seq); listens(j, ref.Step) || c.M.Stored().Get(key) != nil {
 				e.waits[string(key)] = true // a step that lost its select stays until firstWaiter drops it
 			}
-			if overdue && !e.due[record.JobID(h)] && c.describe(prefixLetters(h)).count > 0 {
+			if overdue && !e.due[record.JobID(h)] && c.scanFifo(prefixSubjectSignals(h)).count > 0 {
 				c.Bad("step %s waits for a signal that is there for its subject", ref)
 			}
 		}
@@ -73,21 +73,21 @@ func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
 	names := make(map[string]bool)
 	low := record.KeyData(j.ID, record.PartSignal)
 	c.M.Stored().Scan(low, record.PrefixEnd(low), func(_, v []byte) bool {
-		names[decodeLetter(bytes.Clone(v)).name] = true
+		names[decodeSignal(bytes.Clone(v)).name] = true
 		return true
 	})
 	b := c.M.Stored().Get(keyInbox(j.ID))
 	if len(names) > 0 && (j.State.Ended() || b != nil) {
 		c.Bad("job %s has signals outside its inbox", j.ID)
 	}
-	if j.State.Ended() && c.describe(record.KeyData(j.ID, record.PartLink)).count > 0 {
+	if j.State.Ended() && c.scanFifo(record.KeyData(j.ID, record.PartLink)).count > 0 {
 		c.Bad("job %s has ended and has links to answer it", j.ID)
 	}
 	if b == nil {
 		return names
 	}
 	for _, q := range decodeInbox(b).queues {
-		if got := c.describe(q.prefix()); got != q.fifo || got.count == 0 {
+		if got := c.scanFifo(q.prefix()); got != q.fifo || got.count == 0 {
 			c.Bad("job %s has the signals %+v named %s, and says %+v", j.ID, got, q.name, q.fifo)
 		}
 		names[q.name] = true
@@ -97,7 +97,7 @@ func (c Checker) checkInbox(j *kernel.Job) map[string]bool {
 }
 
 // scanFifo computes the fifo that describes the records under a prefix.
-func (c Checker) describe(prefix []byte) (q fifo) {
+func (c Checker) scanFifo(prefix []byte) (q fifo) {
 	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool { q.note(seqOf(k)); return true })
 	return q
 }
@@ -106,30 +106,30 @@ func (c Checker) describe(prefix []byte) (q fifo) {
 func (c Checker) Check() {
 	e := c.expected()
 	c.Index("waiting step", record.TagWaits, e.waits)
-	if n := c.describe([]byte{record.TagBuffered}).count; n != e.buffered {
+	if n := c.scanFifo([]byte{record.TagBuffered}).count; n != e.buffered {
 		c.Bad("%d signals are buffered for jobs, whose inboxes list %d", n, e.buffered)
 	}
-	var got tally
+	var got usage
 	c.M.Stored().Scan([]byte{record.TagLetter}, []byte{record.TagLetter + 1}, func(k, v []byte) bool {
-		l := decodeLetter(bytes.Clone(v))
+		l := decodeSignal(bytes.Clone(v))
 		got.n, got.bytes = got.n+1, got.bytes+uint64(len(v))
 		c.Timers[string(record.KeyTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(k[1:17]), Shard: seqOf(k)}))] = true
 		return true
 	})
-	if want := decodeTally(c.M.Stored().Get(keyTally())); got != want {
+	if want := decodeUsage(c.M.Stored().Get(keyUsage())); got != want {
 		c.Bad("%+v signals are kept, and it says %+v", got, want)
 	}
 	c.M.Stored().Scan([]byte{record.TagSubject}, []byte{record.TagSubject + 1}, func(k, v []byte) bool {
 		h := record.KeyHash(k[1:])
 		want := *decodeSubjectIndex(v)
-		got := subjectIndex{c.describe(prefixLetters(h)), c.describe(prefixWaits(h)), want.namespace}
+		got := subjectIndex{c.scanFifo(prefixSubjectSignals(h)), c.scanFifo(prefixWaits(h)), want.namespace}
 		if got != want || got.signals.count+got.waits.count == 0 {
 			c.Bad("subject %x has %+v, and its index says %+v", h, got, want)
 		}
 		return true
 	})
 	c.M.Stored().Scan([]byte{record.TagSignalKey}, []byte{record.TagSignalKey + 1}, func(k, v []byte) bool {
-		c.Timers[string(record.KeyTimer(decodeOnce(bytes.Clone(v)).until, record.DutySignalKey, record.TaskRef{Job: record.JobID(k[1:17])}))] = true
+		c.Timers[string(record.KeyTimer(decodeDedup(bytes.Clone(v)).until, record.DutySignalKey, record.TaskRef{Job: record.JobID(k[1:17])}))] = true
 		return true
 	})
 }

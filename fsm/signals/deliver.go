@@ -131,12 +131,12 @@ func (t Tx) deliverOldest(j *kernel.Job, urgent bool) bool {
 		t.SetTimerSoon(record.DutySignals, record.TaskRef{Job: j.ID})
 		return false
 	}
-	var l *letter
+	var l *bufferedSignal
 	if m.subject == (record.KeyHash{}) {
 		q := in.find(j.Plan.Steps[m.step].Step.Task)
 		_, b := t.pop(&q.fifo, q.prefix())
 		t.saveInbox(j, in)
-		l = decodeLetter(b)
+		l = decodeSignal(b)
 	} else {
 		_, l = t.popForSubject(m.subject)
 	}

@@ -66,7 +66,7 @@ func (t Tx) dropAll(j *kernel.Job, parts ...byte) {
 	var keys [][]byte
 	for _, part := range parts {
 		low := record.KeyData(j.ID, part)
-		t.Ascend(low, record.PrefixEnd(low), max(unreadMax, linksMax), func(k, _ []byte) { keys = append(keys, bytes.Clone(k)) })
+		t.Ascend(low, record.PrefixEnd(low), max(bufferMax, linksMax), func(k, _ []byte) { keys = append(keys, bytes.Clone(k)) })
 	}
 	for _, k := range keys {
 		t.Del(k)

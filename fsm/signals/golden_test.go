@@ -7,18 +7,18 @@ import (
 )
 
 func TestGolden_Records(t *testing.T) {
-	l := &letter{name: "yes", value: []byte(`{"a":1}`), by: "ann", key: "k", link: "ci", at: 300, until: 4}
-	a := tally{n: 3, bytes: 300}
+	l := &bufferedSignal{name: "yes", value: []byte(`{"a":1}`), by: "ann", key: "k", link: "ci", at: 300, until: 4}
+	a := usage{n: 3, bytes: 300}
 	k := &Link{Signal: "yes", Person: "ann", Workflow: "w", By: "ci", Asks: "is it?", UntilMS: 300, Answers: []Offer{{"Yes", []byte(`1`)}, {"No", []byte(`2`)}}, Chosen: 2, ChosenMS: 4}
-	back := &letter{name: "yes", value: []byte(`{"at":"x"}`), until: 4, rendered: true}
+	back := &bufferedSignal{name: "yes", value: []byte(`{"at":"x"}`), until: 4, rendered: true}
 	in := &inbox{queues: []queue{{"yes", 300, fifo{4, 5}}}, inherited: 2, origin: golden.ID, originMS: 6, next: golden.ID}
 	r := &receipt{seq: 300, subject: golden.ID, lostRace: 3, returned: true}
 	x := &subjectIndex{signals: fifo{300, 2}, waits: fifo{400, 3}}
 	golden.Test(t, []golden.Record{
-		{Name: "signal", Encode: l.encode, Decode: func(b []byte) any { return string(decodeLetter(b).encode()) }, Want: string(l.encode())},
+		{Name: "signal", Encode: l.encode, Decode: func(b []byte) any { return string(decodeSignal(b).encode()) }, Want: string(l.encode())},
 		{Name: "link", Encode: k.encode, Decode: func(b []byte) any { return decodeLink(b) }, Want: k},
-		{Name: "signals kept", Encode: a.encode, Decode: func(b []byte) any { return string(decodeTally(b).encode()) }, Want: string(a.encode())},
-		{Name: "returned signal", Encode: back.encode, Decode: func(b []byte) any { return decodeLetter(b) }, Want: back},
+		{Name: "signals kept", Encode: a.encode, Decode: func(b []byte) any { return string(decodeUsage(b).encode()) }, Want: string(a.encode())},
+		{Name: "returned signal", Encode: back.encode, Decode: func(b []byte) any { return decodeSignal(b) }, Want: back},
 		{Name: "inbox", Encode: in.encode, Decode: func(b []byte) any { return decodeInbox(b) }, Want: in},
 		{Name: "receipt", Encode: r.encode, Decode: func(b []byte) any { return decodeReceipt(b) }, Want: r},
 		{Name: "subject index", Encode: x.encode, Decode: func(b []byte) any { return decodeSubjectIndex(b) }, Want: x},

@@ -88,7 +88,7 @@ func (t Tx) inbox(j *kernel.Job) *inbox {
 	}
 	in := new(inbox)
 	t.Scan(record.KeyData(j.ID, record.PartSignal), func(k, v []byte) bool {
-		t.buffer(in, decodeLetter(v).name, seqOf(k), v)
+		t.buffer(in, decodeSignal(v).name, seqOf(k), v)
 		t.Del(k)
 		return true
 	})

@@ -9,7 +9,7 @@ func subjectOf(namespace, name, subject string) record.KeyHash {
 
 // dedupHash returns the hash that identifies a sender's deduplication key. The target to identifies
 // the signal's job or subject.
-func onceOf(namespace, name, to, key string) record.KeyHash {
+func dedupHash(namespace, name, to, key string) record.KeyHash {
 	return record.KeyHashOf(namespace, name, to, "key", key)
 }
 
@@ -17,17 +17,19 @@ func hashKey(tag byte, h record.KeyHash) []byte { return append(record.NewKey(ta
 
 func prefixWaits(h record.KeyHash) []byte { return hashKey(record.TagWaits, h) }
 
-func prefixLetters(h record.KeyHash) []byte { return hashKey(record.TagLetter, h) }
+func prefixSubjectSignals(h record.KeyHash) []byte { return hashKey(record.TagLetter, h) }
 
 func keyWaits(h record.KeyHash, seq uint64) []byte { return keyAt(prefixWaits(h), seq) }
 
-func keyLetter(h record.KeyHash, seq uint64) []byte { return keyAt(prefixLetters(h), seq) }
+func keySubjectSignal(h record.KeyHash, seq uint64) []byte {
+	return keyAt(prefixSubjectSignals(h), seq)
+}
 
 func keySubject(h record.KeyHash) []byte { return hashKey(record.TagSubject, h) }
 
-func keyOnce(h record.KeyHash) []byte { return hashKey(record.TagSignalKey, h) }
+func keyDedup(h record.KeyHash) []byte { return hashKey(record.TagSignalKey, h) }
 
-func keyTally() []byte { return record.NewKey(record.TagLetters) }
+func keyUsage() []byte { return record.NewKey(record.TagLetters) }
 
 func keyIndexedFrom() []byte { return append(record.NewKey(record.TagLetters), 'i') }
 
@@ -44,7 +46,7 @@ func keyReceipt(ref record.TaskRef) []byte {
 }
 
 // keyInboxV4 returns the key of a signal that was buffered for a job before VersionSignalBuffers.
-func keyUnread(id record.JobID, seq uint64) []byte {
+func keyInboxV4(id record.JobID, seq uint64) []byte {
 	return record.BigEndian.AppendUint64(record.KeyData(id, record.PartSignal), seq)
 }
 

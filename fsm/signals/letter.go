@@ -9,7 +9,7 @@ import (
 )
 
 // bufferedSignal is a signal that no step has received yet.
-type letter struct {
+type bufferedSignal struct {
 	name  string
 	value []byte
 	by    string
@@ -22,7 +22,7 @@ type letter struct {
 	rendered bool
 }
 
-func (l *letter) encode() []byte {
+func (l *bufferedSignal) encode() []byte {
 	e := record.NewEncoder(len(l.name) + len(l.value) + len(l.by) + len(l.key) + 32)
 	e.Str(l.name)
 	e.Bytes(l.value)
@@ -37,9 +37,9 @@ func (l *letter) encode() []byte {
 	return e
 }
 
-func decodeLetter(b []byte) *letter {
+func decodeSignal(b []byte) *bufferedSignal {
 	d := record.NewDecoder("signal", b)
-	l := &letter{name: d.Str(), value: d.Bytes(), by: d.Str(), key: d.Str(), link: d.Str(), at: d.Int(), until: d.Int()}
+	l := &bufferedSignal{name: d.Str(), value: d.Bytes(), by: d.Str(), key: d.Str(), link: d.Str(), at: d.Int(), until: d.Int()}
 	l.rendered = len(d.B) > 0 && d.Bool()
 	d.End()
 	return l
@@ -65,7 +65,7 @@ func (r *received) doc(atMS int64) []byte {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
 }
 
-func (l *letter) doc() []byte {
+func (l *bufferedSignal) doc() []byte {
 	if l.rendered {
 		return l.value
 	}

@@ -24,7 +24,7 @@ const (
 	// linkBytesMax the bytes of both together.
 	linkAnswersMax = 20
 	linkBytesMax   = 64 << 10
-	asksMax        = 4000
+	questionMax    = 4000
 )
 
 // Link is an approval link: a question to one person, with the possible answers.
@@ -74,7 +74,7 @@ func decodeLink(b []byte) *Link {
 }
 
 // closed reports whether the link has been answered or has expired.
-func (l *Link) over(wallMS int64) bool { return l.Chosen > 0 || wallMS >= l.UntilMS }
+func (l *Link) closed(wallMS int64) bool { return l.Chosen > 0 || wallMS >= l.UntilMS }
 
 func keyLink(id record.JobID, sum []byte) []byte {
 	return append(record.KeyData(id, record.PartLink), sum...)
@@ -89,7 +89,7 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
 	if r := t.checkLink(c); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	j, r := t.addressee(&fsmpb.SendSignal{Namespace: c.Namespace, Job: c.Job})
+	j, r := t.targetJob(&fsmpb.SendSignal{Namespace: c.Namespace, Job: c.Job})
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
@@ -100,13 +100,13 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
 	if j.State.Ended() {
 		return kernel.No(kernel.CodeConflict, "job %s has ended as %s, so it cannot have approval links", j.ID, j.State)
 	}
-	if _, _, r := t.taker(j, c.Name); r != nil {
+	if _, _, r := t.receiver(j, c.Name); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
 	all, over := 0, [][]byte(nil)
 	low := record.KeyData(j.ID, record.PartLink)
 	t.Ascend(low, record.PrefixEnd(low), linksMax, func(k, v []byte) {
-		if all++; decodeLink(slices.Clone(v)).over(t.Wall) {
+		if all++; decodeLink(slices.Clone(v)).closed(t.Wall) {
 			over = append(over, slices.Clone(k))
 		}
 	})
@@ -144,14 +144,14 @@ func (t Tx) checkLink(c *fsmpb.CreateLink) *kernel.Refusal {
 		return kernel.Refuse(kernel.CodeInvalid, "approval links need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
 	case len(c.Sha256) != sha256.Size:
 		return kernel.Refuse(kernel.CodeInvalid, "the hash of a link's secret must have %d bytes", sha256.Size)
-	case !kernel.ValidName(c.Person) || len(c.By) > byMax:
-		return kernel.Refuse(kernel.CodeInvalid, "the name of a link's recipient must be 1 to %d bytes, without control characters", byMax)
+	case !kernel.ValidName(c.Person) || len(c.By) > senderMax:
+		return kernel.Refuse(kernel.CodeInvalid, "the name of a link's recipient must be 1 to %d bytes, without control characters", senderMax)
 	case len(c.Answers) == 0 || len(c.Answers) > linkAnswersMax:
 		return kernel.Refuse(kernel.CodeInvalid, "a link must have 1 to %d answers, not %d", linkAnswersMax, len(c.Answers))
 	case !utf8.ValidString(c.Asks) || strings.ContainsFunc(c.Asks, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }):
 		return kernel.Refuse(kernel.CodeInvalid, "a link's question must be text without control characters other than line breaks")
-	case len(c.Asks) > asksMax || size > linkBytesMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "a link's question is limited to %d bytes, and to %d with its answers; this one has %d and %d", asksMax, linkBytesMax, len(c.Asks), size)
+	case len(c.Asks) > questionMax || size > linkBytesMax:
+		return kernel.Refuse(kernel.CodeTooLarge, "a link's question is limited to %d bytes, and to %d with its answers; this one has %d and %d", questionMax, linkBytesMax, len(c.Asks), size)
 	case c.UntilMs <= t.Wall:
 		return kernel.Refuse(kernel.CodeInvalid, "the link's expiry time is in the past")
 	}
@@ -176,7 +176,7 @@ func (t Tx) UseLink(c *fsmpb.UseLink) kernel.Answer {
 		return kernel.Answer{Job: id, State: j.State, Existing: true}
 	case l.Chosen > 0:
 		return kernel.No(kernel.CodeConflict, "%s has already answered through this link: %s", l.Person, l.Answers[l.Chosen-1].Label)
-	case l.over(t.Wall):
+	case l.closed(t.Wall):
 		return kernel.No(kernel.CodeConflict, "the link has expired")
 	case c.Answer == 0 || int(c.Answer) > len(l.Answers):
 		return kernel.No(kernel.CodeInvalid, "the link has the answers 1 to %d", len(l.Answers))

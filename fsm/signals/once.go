@@ -7,15 +7,15 @@ import (
 
 // repeated reports whether a deduplication key was used in the last week. A use before sinceMS was
 // for a purged job with the same ID, so it is deleted and does not count.
-func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o once, yes bool) {
-	b := t.Get(keyOnce(h))
+func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o dedupRecord, yes bool) {
+	b := t.Get(keyDedup(h))
 	if key == "" || b == nil {
 		return o, false
 	}
-	o = decodeOnce(b)
+	o = decodeDedup(b)
 	if t.Since(kernel.VersionSignalBuffers) && o.until-keptMS < sinceMS {
 		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
-		t.Del(keyOnce(h))
+		t.Del(keyDedup(h))
 		return o, false
 	}
 	return o, true
@@ -31,19 +31,19 @@ func (t Tx) rememberIn(namespace, key string, h record.KeyHash) {
 		return
 	}
 	until := t.Now + keptMS
-	t.Set(keyOnce(h), once{until: until, namespace: namespace}.encode())
+	t.Set(keyDedup(h), dedupRecord{until: until, namespace: namespace}.encode())
 	t.SetTimer(until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
 }
 
 // dedupRecord is the record of a deduplication key that has been used.
-type once struct {
+type dedupRecord struct {
 	until int64
 	job   record.JobID // for signal-with-start: the job that got the signal; otherwise zero
 
 	namespace string // see rememberIn
 }
 
-func (o once) encode() []byte {
+func (o dedupRecord) encode() []byte {
 	e := record.NewEncoder(32)
 	e.Uint(uint64(o.until))
 	if !o.job.IsZero() || o.namespace != "" {
@@ -55,7 +55,7 @@ func (o once) encode() []byte {
 	return e
 }
 
-func decodeOnce(b []byte) (o once) {
+func decodeDedup(b []byte) (o dedupRecord) {
 	d := record.NewDecoder("signal key", b)
 	o.until = int64(d.Uint())
 	if len(d.B) > 0 {
@@ -69,4 +69,4 @@ func decodeOnce(b []byte) (o once) {
 }
 
 // FireKey deletes an expired deduplication key.
-func (t Tx) FireKey(h record.KeyHash) { t.Del(keyOnce(h)) }
+func (t Tx) FireKey(h record.KeyHash) { t.Del(keyDedup(h)) }

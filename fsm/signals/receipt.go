@@ -92,7 +92,7 @@ func (t Tx) putBack(j *kernel.Job, i uint32, r *receipt) {
 		return
 	}
 	r.returned = true
-	l := &letter{name: j.Plan.Steps[i].Step.Task, value: t.resultOf(j, i), rendered: true}
+	l := &bufferedSignal{name: j.Plan.Steps[i].Step.Task, value: t.resultOf(j, i), rendered: true}
 	if r.subject != (record.KeyHash{}) {
 		t.bufferForSubject(j.Namespace, r.subject, r.seq, l)
 		t.SetPromptTimer(record.DutySubject, record.TaskRef{Job: record.JobID(r.subject)})

@@ -21,8 +21,8 @@ func (t Tx) DropSubjectIn(namespace string, h record.KeyHash, stored []byte) {
 // DropKeyIn deletes the deduplication key with hash h, if it belongs to the namespace. The argument
 // stored is its record.
 func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
-	if o := decodeOnce(stored); o.namespace == namespace {
+	if o := decodeDedup(stored); o.namespace == namespace {
 		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
-		t.Del(keyOnce(h))
+		t.Del(keyDedup(h))
 	}
 }

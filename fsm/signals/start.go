@@ -12,8 +12,8 @@ import (
 // job ended between them.
 
 // signalWithStart submits the signal's job unless it exists, and sends the signal to it.
-func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Answer {
-	to, opts, r := t.startable(c)
+func (t Tx) signalWithStart(c *fsmpb.SendSignal, l *bufferedSignal, from kernel.Origin) kernel.Answer {
+	to, opts, r := t.checkStart(c)
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
@@ -23,7 +23,7 @@ func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Ans
 			sinceMS = j.CreatedMS
 		}
 	}
-	h := onceOf(c.Namespace, c.Name, to, c.Key)
+	h := dedupHash(c.Namespace, c.Name, to, c.Key)
 	if o, yes := t.repeated(c.Key, h, sinceMS); yes {
 		return kernel.Answer{Job: o.job, Existing: true}
 	}
@@ -44,11 +44,11 @@ func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Ans
 		return kernel.Answer{Refusal: r}
 	}
 	if c.Key != "" {
-		o := once{until: t.Now + keptMS, job: j.ID}
+		o := dedupRecord{until: t.Now + keptMS, job: j.ID}
 		if t.Since(kernel.VersionSignalBuffers) {
 			o.namespace = c.Namespace
 		}
-		t.Set(keyOnce(h), o.encode())
+		t.Set(keyDedup(h), o.encode())
 	}
 	a.State = j.State
 	// for a message, Existing means a duplicate message, not an existing job
@@ -58,7 +58,7 @@ func (t Tx) start(c *fsmpb.SendSignal, l *letter, from kernel.Origin) kernel.Ans
 
 // acceptWithSubmission gives a job a signal that came with a submission. The flag created says
 // whether that submission created the job.
-func (t Tx) acceptWithSubmission(j *kernel.Job, l *letter, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool) *kernel.Refusal {
+func (t Tx) acceptWithSubmission(j *kernel.Job, l *bufferedSignal, c *fsmpb.SubmitJob, opts *fsmpb.JobOptions, created bool) *kernel.Refusal {
 	entity := opts.Unique != nil && j.Opts.Unique != nil
 	if r := t.accept(j, l, entity || created); r != nil {
 		return r
@@ -77,7 +77,7 @@ func (t Tx) acceptWithSubmission(j *kernel.Job, l *letter, c *fsmpb.SubmitJob, o
 
 // checkStart validates the submission that comes with a signal. The result to identifies the job
 // for deduplication: by its unique key, its idempotency key, or else its ID.
-func (t Tx) startable(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *kernel.Refusal) {
+func (t Tx) checkStart(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, r *kernel.Refusal) {
 	s := c.Start
 	if _, ok := record.JobIDOf(s.Job); !ok || s.Namespace != c.Namespace {
 		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a job that a signal starts needs an id, and must be in the signal's namespace")

@@ -51,7 +51,7 @@ func (t Tx) subject(h record.KeyHash) *subjectIndex {
 		return decodeSubjectIndex(b)
 	}
 	x, end := new(subjectIndex), unindexedBelow(t.Get)
-	t.Ascend(keyLetter(h, 0), keyLetter(h, end), 0, func(k, _ []byte) { x.signals.note(seqOf(k)) })
+	t.Ascend(keySubjectSignal(h, 0), keySubjectSignal(h, end), 0, func(k, _ []byte) { x.signals.note(seqOf(k)) })
 	t.Ascend(keyWaits(h, 0), keyWaits(h, end), 0, func(k, _ []byte) { x.waits.note(seqOf(k)) })
 	if n := x.signals.count + x.waits.count; n > 0 {
 		t.Spend(kernel.KeyCost * int(n))
@@ -72,30 +72,30 @@ func (t Tx) saveSubject(h record.KeyHash, x *subjectIndex) {
 }
 
 // bufferForSubject buffers a signal for up to a week, ordered by its arrival number seq.
-func (t Tx) bufferForSubject(namespace string, h record.KeyHash, seq uint64, l *letter) {
+func (t Tx) bufferForSubject(namespace string, h record.KeyHash, seq uint64, l *bufferedSignal) {
 	l.until = t.Now + keptMS
 	b, x := l.encode(), t.subject(h)
 	x.namespace = namespace
-	t.push(&x.signals, prefixLetters(h), seq, b)
+	t.push(&x.signals, prefixSubjectSignals(h), seq, b)
 	t.saveSubject(h, x)
-	t.countLetters(+1, len(b))
+	t.addUsage(+1, len(b))
 	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
 }
 
 // popForSubject removes and returns a subject's oldest signal. Precondition: there is one.
-func (t Tx) popForSubject(h record.KeyHash) (seq uint64, l *letter) {
+func (t Tx) popForSubject(h record.KeyHash) (seq uint64, l *bufferedSignal) {
 	x := t.subject(h)
-	seq, b := t.pop(&x.signals, prefixLetters(h))
+	seq, b := t.pop(&x.signals, prefixSubjectSignals(h))
 	t.saveSubject(h, x)
-	t.countLetters(-1, len(b))
-	l = decodeLetter(b)
+	t.addUsage(-1, len(b))
+	l = decodeSignal(b)
 	t.ClearTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
 	return seq, l
 }
 
 // subjectOfStep returns the hash of the subject that a step waits for, and whether it has one.
 func (t Tx) subjectOfStep(j *kernel.Job, i uint32) (h record.KeyHash, ok bool) {
-	about := t.aboutWhat(j, i)
+	about := t.subjectText(j, i)
 	if about == "" {
 		return h, false
 	}

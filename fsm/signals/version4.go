@@ -12,11 +12,11 @@ import (
 // it, so its behavior must not change.
 
 // toJobV4 delivers a signal to the step of a job that waits for it, or buffers it for a later step.
-func (t Tx) toJobV4(j *kernel.Job, l *letter, key string, once record.KeyHash) kernel.Answer {
+func (t Tx) toJobV4(j *kernel.Job, l *bufferedSignal, key string, once record.KeyHash) kernel.Answer {
 	if j.State.Ended() {
 		return kernel.No(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
 	}
-	i, waits, r := t.taker(j, l.name)
+	i, waits, r := t.receiver(j, l.name)
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
@@ -27,20 +27,20 @@ func (t Tx) toJobV4(j *kernel.Job, l *letter, key string, once record.KeyHash) k
 	}
 	unread := 0
 	low := record.KeyData(j.ID, record.PartSignal)
-	t.Ascend(low, record.PrefixEnd(low), unreadMax, func(_, _ []byte) { unread++ })
+	t.Ascend(low, record.PrefixEnd(low), bufferMax, func(_, _ []byte) { unread++ })
 	t.Spend(kernel.KeyCost * unread)
-	if unread >= unreadMax {
+	if unread >= bufferMax {
 		return kernel.No(kernel.CodeTooLarge, "job %s has %d signals that no step has taken: let it come to the steps that wait for them", j.ID, unread)
 	}
 	t.remember(key, once)
-	t.Set(keyUnread(j.ID, t.NextSeq()), l.encode())
+	t.Set(keyInboxV4(j.ID, t.NextSeq()), l.encode())
 	return kernel.Answer{Job: j.ID, State: j.State}
 }
 
 // toSubjectV4 delivers a signal to the step that has waited longest for its subject, or buffers it.
-func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *letter) kernel.Answer {
-	once := onceOf(c.Namespace, c.Name, c.Subject, c.Key)
-	if c.Key != "" && t.Get(keyOnce(once)) != nil {
+func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
+	once := dedupHash(c.Namespace, c.Name, c.Subject, c.Key)
+	if c.Key != "" && t.Get(keyDedup(once)) != nil {
 		return kernel.Answer{Existing: true}
 	}
 	h := subjectOf(c.Namespace, c.Name, c.Subject)
@@ -57,18 +57,18 @@ func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *letter) kernel.Answer {
 		return kernel.Answer{Job: j.ID, State: j.State}
 	}
 	unread := 0
-	prefix = prefixLetters(h)
-	t.Ascend(prefix, record.PrefixEnd(prefix), unreadMax, func(_, _ []byte) { unread++ })
+	prefix = prefixSubjectSignals(h)
+	t.Ascend(prefix, record.PrefixEnd(prefix), bufferMax, func(_, _ []byte) { unread++ })
 	t.Spend(kernel.KeyCost * unread)
-	a := decodeTally(t.Get(keyTally()))
-	if unread >= unreadMax || a.n >= lettersMax || a.bytes >= lettersBytesMax {
+	a := decodeUsage(t.Get(keyUsage()))
+	if unread >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax {
 		return kernel.No(kernel.CodeTooLarge, "nobody waits for the signal %s about %q, and %d such signals are kept, %d in all: start the jobs that take them", c.Name, c.Subject, unread, a.n)
 	}
 	t.remember(c.Key, once)
 	l.until = t.Now + keptMS
 	b, seq := l.encode(), t.NextSeq()
-	t.Set(keyLetter(h, seq), b)
-	t.countLetters(+1, len(b))
+	t.Set(keySubjectSignal(h, seq), b)
+	t.addUsage(+1, len(b))
 	t.SetTimer(l.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seq})
 	return kernel.Answer{}
 }
@@ -79,10 +79,10 @@ func (t Tx) stepWaitsV4(j *kernel.Job, i uint32) {
 	name := j.Plan.Steps[i].Step.Task
 	low := record.KeyData(j.ID, record.PartSignal)
 	var found []byte
-	var taken *letter
-	t.Ascend(low, record.PrefixEnd(low), unreadMax, func(k, v []byte) {
+	var taken *bufferedSignal
+	t.Ascend(low, record.PrefixEnd(low), bufferMax, func(k, v []byte) {
 		if taken == nil {
-			if l := decodeLetter(bytes.Clone(v)); l.name == name {
+			if l := decodeSignal(bytes.Clone(v)); l.name == name {
 				found, taken = bytes.Clone(k), l
 			}
 		}
@@ -92,20 +92,20 @@ func (t Tx) stepWaitsV4(j *kernel.Job, i uint32) {
 		t.Arrived(j, i, taken.doc())
 		return
 	}
-	subject := t.aboutWhat(j, i)
+	subject := t.subjectText(j, i)
 	if subject == "" {
 		return
 	}
 	h := subjectOf(j.Namespace, name, subject)
-	prefix := prefixLetters(h)
+	prefix := prefixSubjectSignals(h)
 	size := 0
 	t.Ascend(prefix, record.PrefixEnd(prefix), 1, func(k, v []byte) {
-		found, taken, size = bytes.Clone(k), decodeLetter(bytes.Clone(v)), len(v)
+		found, taken, size = bytes.Clone(k), decodeSignal(bytes.Clone(v)), len(v)
 	})
 	if taken != nil {
 		t.ClearTimer(taken.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seqOf(found)})
 		t.Del(found)
-		t.countLetters(-1, size)
+		t.addUsage(-1, size)
 		t.Arrived(j, i, taken.doc())
 		return
 	}

@@ -18,7 +18,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	}
 	l := DecodeJobLog(head)
 	var total uint64
-	chunks := make(map[uint64]logPiece)
+	chunks := make(map[uint64]chunkInfo)
 	first, last := record.KeyLogChunk(j.ID, 0), record.KeyLogChunk(j.ID, ^uint64(0))
 	c.M.Stored().Scan(first, last, func(k, b []byte) bool {
 		n := record.ParseLogChunk(k)
@@ -26,7 +26,7 @@ func (c Checker) CheckJob(j *kernel.Job) {
 			c.Bad("chunk %d of the log of job %s is not in [%d, %d)", n, j.ID, l.First, l.Next)
 		}
 		total += uint64(len(b))
-		chunks[n] = logPiece{n, uint64(len(b))}
+		chunks[n] = chunkInfo{n, uint64(len(b))}
 		return true
 	})
 	if total != l.Bytes || total > LogJobMax {

@@ -11,7 +11,7 @@ import (
 func TestGolden_Records(t *testing.T) {
 	f := record.Fence{Index: 300, Pos: 7}
 	jl := &jobLog{First: 3, Next: 300, Bytes: 5000, Dropped: 7}
-	tl := &taskLog{bytes: 800, chunks: []logPiece{{3, 300}, {200, 500}}}
+	tl := &taskLog{bytes: 800, chunks: []chunkInfo{{3, 300}, {200, 500}}}
 	lc := &logChunk{ref: record.TaskRef{Step: 1, Shard: 300}, fence: f, attempt: 2, lines: []*fsmpb.LogLine{{TimeMs: 5, Level: -4, Text: "hello"}}}
 	golden.Test(t, []golden.Record{
 		{Name: "job log", Encode: jl.encode, Decode: func(b []byte) any { return DecodeJobLog(b) }, Want: jl},

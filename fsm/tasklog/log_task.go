@@ -53,7 +53,7 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 	if len(c.lines) > 0 {
 		b := c.encode()
 		one := t.taskLog(ref)
-		one.chunks = append(one.chunks, logPiece{log.Next, uint64(len(b))})
+		one.chunks = append(one.chunks, chunkInfo{log.Next, uint64(len(b))})
 		one.bytes += uint64(len(b))
 		log.Bytes += uint64(len(b))
 		t.Set(record.KeyLogChunk(j.ID, log.Next), b)
@@ -137,11 +137,11 @@ func (t Tx) jobLog(j *kernel.Job) *jobLog {
 // taskLog is the header of a task's log. It lists the task's chunks, oldest first.
 type taskLog struct {
 	bytes  uint64
-	chunks []logPiece
+	chunks []chunkInfo
 }
 
 // chunkInfo is the number and the size in bytes of one chunk.
-type logPiece struct{ n, size uint64 }
+type chunkInfo struct{ n, size uint64 }
 
 func (l *taskLog) encode() []byte {
 	e := record.NewEncoder(16 + 8*len(l.chunks))
@@ -158,7 +158,7 @@ func decodeTaskLog(b []byte) *taskLog {
 	d := record.NewDecoder("task log", b)
 	l := &taskLog{bytes: d.Uint()}
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
-		l.chunks = append(l.chunks, logPiece{d.Uint(), d.Uint()})
+		l.chunks = append(l.chunks, chunkInfo{d.Uint(), d.Uint()})
 	}
 	d.End()
 	return l

@@ -8,7 +8,7 @@ import (
 
 // scopeMax limits the namespaces, and separately the queues, in a token's scope. Every call
 // searches these lists.
-const boundsMax = 100
+const scopeMax = 100
 
 // Bound is the scope of a token: the namespaces and queues that it may access. The zero value
 // allows the whole cluster.
@@ -41,8 +41,8 @@ func (b Bound) check(role Role) *kernel.Refusal {
 	}
 	for what, names := range [...][]string{b.Namespaces, b.Queues} {
 		kind := [...]string{"namespaces", "queues"}[what]
-		if len(names) > boundsMax {
-			return kernel.Refuse(kernel.CodeTooLarge, "the token is scoped to %d %s, the limit is %d: create several tokens", len(names), kind, boundsMax)
+		if len(names) > scopeMax {
+			return kernel.Refuse(kernel.CodeTooLarge, "the token is scoped to %d %s, the limit is %d: create several tokens", len(names), kind, scopeMax)
 		}
 		for i, name := range names {
 			if !kernel.ValidName(name) || slices.Contains(names[:i], name) {

@@ -41,13 +41,13 @@ func Load(m *kernel.Machine) {
 	}
 	removed := storedRemovedNodes(m)
 	memoryOf(m).removed.Store(&removed)
-	of(m).Store(newSet(all, decodeNodes(m.Stored().Get(keyNodes()))))
+	currentSet(m).Store(newSet(all, decodeNodeKey(m.Stored().Get(keyNodes()))))
 }
 
 // publish makes a new set of tokens visible to other goroutines. It also has the entry committed at
 // once. Otherwise a later rollback would briefly expose the previous tokens again.
 func (t Tx) publish(s *Set) {
-	of(t.M).Store(s)
+	currentSet(t.M).Store(s)
 	t.EndBatch()
 }
 
@@ -60,8 +60,8 @@ type memory struct {
 
 func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryTokens).(*memory) }
 
-func of(m *kernel.Machine) *atomic.Pointer[Set] { return &memoryOf(m).tokens }
+func currentSet(m *kernel.Machine) *atomic.Pointer[Set] { return &memoryOf(m).tokens }
 
 // Of returns the cluster's current tokens, or nil if there are none and authentication is off. It
 // is safe for concurrent use.
-func Of(m *kernel.Machine) *Set { return of(m).Load() }
+func Of(m *kernel.Machine) *Set { return currentSet(m).Load() }

@@ -21,7 +21,7 @@ func NodesRecord(random []byte) (key, value []byte) {
 
 func keyNodes() []byte { return append(record.NewKey(record.TagNodes), "nodes"...) }
 
-func decodeNodes(b []byte) []byte {
+func decodeNodeKey(b []byte) []byte {
 	if b == nil {
 		return nil
 	}

@@ -10,24 +10,24 @@ import (
 
 // Set is an immutable snapshot of a cluster's tokens. It is safe for concurrent use.
 type Set struct {
-	all   map[string]*Token
-	bySum map[[32]byte]*Token
-	nodes []string // one for each permanent admin token; see NodeSecret
+	all         map[string]*Token
+	bySum       map[[32]byte]*Token
+	nodeSecrets []string // one for each permanent admin token; see NodeSecret
 
-	random []byte // the inter-node key, from which nodeSecrets are derived
+	nodeKey []byte // the inter-node key, from which nodeSecrets are derived
 }
 
 func newSet(all map[string]*Token, random []byte) *Set {
 	if len(all) == 0 {
 		return nil
 	}
-	s := &Set{all: all, bySum: make(map[[32]byte]*Token, len(all)), random: random}
+	s := &Set{all: all, bySum: make(map[[32]byte]*Token, len(all)), nodeKey: random}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		t := all[name]
 		s.bySum[t.Sum] = t
-		if t.lasting() {
+		if t.permanentAdmin() {
 			sum := sha256.Sum256(slices.Concat([]byte("fanfold node\x00"), random, t.Sum[:]))
-			s.nodes = append(s.nodes, nodePrefix+hex.EncodeToString(sum[:]))
+			s.nodeSecrets = append(s.nodeSecrets, nodePrefix+hex.EncodeToString(sum[:]))
 		}
 	}
 	return s
@@ -67,9 +67,9 @@ func (s *Set) Named(name string) (t Token, ok bool) {
 // NodeSecret returns the secret with which a node authenticates to other nodes when no certificate
 // identifies it. It is derived from the hash of an admin token and from the inter-node key, which
 // only nodes know.
-func (s *Set) NodeSecret() string { return s.nodes[0] }
+func (s *Set) NodeSecret() string { return s.nodeSecrets[0] }
 
 // IsNode reports whether secret is a valid node secret.
 func (s *Set) IsNode(secret string) bool {
-	return strings.HasPrefix(secret, nodePrefix) && slices.Contains(s.nodes, secret)
+	return strings.HasPrefix(secret, nodePrefix) && slices.Contains(s.nodeSecrets, secret)
 }

@@ -11,7 +11,7 @@ import (
 // whole set.
 const tokensMax = 1000
 
-const nodesMax = 64 // bytes
+const nodeKeyMax = 64 // bytes
 
 // SetToken creates a token, for the API call CreateToken. The first token turns authentication on,
 // so it must be an admin token without an expiry; otherwise nobody could create more. Repeating the
@@ -26,8 +26,8 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 		return kernel.No(kernel.CodeInvalid, "tokens need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionTokens)
 	case !kernel.ValidName(c.Name):
 		return kernel.No(kernel.CodeInvalid, "a token name must be 1 to 255 bytes, without control characters")
-	case len(c.Nodes) > nodesMax:
-		return kernel.No(kernel.CodeInvalid, "the inter-node key can have at most %d bytes", nodesMax)
+	case len(c.Nodes) > nodeKeyMax:
+		return kernel.No(kernel.CodeInvalid, "the inter-node key can have at most %d bytes", nodeKeyMax)
 	case len(c.Sha256) != 32 || role < Read || role > Join:
 		return kernel.No(kernel.CodeInvalid, "a token needs the SHA-256 hash of its secret and a known role")
 	case c.ExpiresMs < 0 || c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall:
@@ -41,12 +41,12 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 		return kernel.Answer{Refusal: r}
 	}
 	next := &Token{Name: c.Name, Sum: [32]byte(c.Sha256), Role: role, CreatedMS: t.Wall, ExpiresMS: c.ExpiresMs, Bound: bound}
-	set := of(t.M).Load()
+	set := currentSet(t.M).Load()
 	if set == nil {
-		if !next.lasting() {
+		if !next.permanentAdmin() {
 			return kernel.No(kernel.CodeConflict, "the first token must be an admin token without an expiry, because it turns on authentication for all clients")
 		}
-		return t.keep(next, nil, t.nodes(c.Nodes))
+		return t.storeToken(next, nil, t.storeNodeKey(c.Nodes))
 	}
 	old := set.all[c.Name]
 	switch {
@@ -59,22 +59,22 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	case old == nil && len(set.all) >= tokensMax:
 		return kernel.No(kernel.CodeTooLarge, "the cluster has %d tokens, the maximum: revoke unused ones", tokensMax)
 	}
-	random := set.random
+	random := set.nodeKey
 	if len(random) == 0 { // the first token predates inter-node keys
-		random = t.nodes(c.Nodes)
+		random = t.storeNodeKey(c.Nodes)
 	}
-	return t.keep(next, set.all, random)
+	return t.storeToken(next, set.all, random)
 }
 
 // storeNodeKey stores the inter-node key, unless it is empty, and returns it.
-func (t Tx) nodes(random []byte) []byte {
+func (t Tx) storeNodeKey(random []byte) []byte {
 	if len(random) > 0 {
 		t.Tx.Set(NodesRecord(random))
 	}
 	return random
 }
 
-func (t Tx) keep(next *Token, old map[string]*Token, random []byte) kernel.Answer {
+func (t Tx) storeToken(next *Token, old map[string]*Token, random []byte) kernel.Answer {
 	all := maps.Clone(old)
 	if all == nil {
 		all = map[string]*Token{}

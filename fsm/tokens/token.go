@@ -54,7 +54,7 @@ func (t *Token) equal(u *Token) bool {
 }
 
 // permanentAdmin reports whether t is an admin token without an expiry.
-func (t *Token) lasting() bool { return t.Role == Admin && t.ExpiresMS == 0 }
+func (t *Token) permanentAdmin() bool { return t.Role == Admin && t.ExpiresMS == 0 }
 
 // expired reports whether t has expired at wall time now, in Unix milliseconds.
 func (t *Token) expired(now int64) bool { return t.ExpiresMS != 0 && t.ExpiresMS <= now }

@@ -23,11 +23,11 @@ import (
 const maxParallelChildren = 1_000
 
 // addChildren appends to doc the IDs of a step's child jobs that may need compensation.
-func (t Tx) children(j *kernel.Job, i uint32, doc *document) (added bool, err error) {
+func (t Tx) addChildren(j *kernel.Job, i uint32, doc *jsonList) (added bool, err error) {
 	if !t.Since(kernel.VersionNestedSagas) {
 		return false, nil
 	}
-	ids := &document{}
+	ids := &jsonList{}
 	t.Scan(record.KeyChild(j.Ref(i)), func(_, value []byte) bool {
 		t.Spend(kernel.KeyCost)
 		if id := record.JobID(value); t.mayNeedCompensation(j, i, id) {
@@ -40,7 +40,7 @@ func (t Tx) children(j *kernel.Job, i uint32, doc *document) (added bool, err er
 	case ids.n == 0:
 		return false, nil
 	case doc.Len()+ids.Len()+2 > kernel.BlobMax:
-		return true, errLarge
+		return true, errTooLarge
 	}
 	doc.open()
 	doc.Write(ids.Bytes())
@@ -153,7 +153,7 @@ func (t Tx) revertedChildren(by *kernel.Job, i uint32) bool { return progressOf(
 // StepWaits starts a step that compensates child jobs, or restarts it after a retry.
 func (t Tx) StepWaits(by *kernel.Job, i uint32) {
 	t.setProgress(by.Ref(i), progress{lostReported: progressOf(t, by.Ref(i)).lostReported})
-	t.soon(by.Ref(i), timerChildren)
+	t.setTimerSoon(by.Ref(i), timerChildren)
 }
 
 // compensateChildren advances a step that compensates child jobs as far as it can. It waits only
@@ -183,7 +183,7 @@ func (t Tx) compensateChildren(by *kernel.Job, i uint32) {
 		p.finished, p.finishedAt = p.finished+1, next
 	}
 	t.setProgress(ref, p)
-	t.soon(ref, timerChildren)
+	t.setTimerSoon(ref, timerChildren)
 }
 
 // childAt reads a job ID from the step's input, which addChildren wrote.

@@ -21,7 +21,7 @@ import (
 // steps. Each step has the name of the original step.
 func (t Tx) plan(j *kernel.Job, lost []bool) (graph *dag.Graph, input []byte, err error) {
 	b := dag.NewBuilder(kernel.Truncate(j.Plan.Graph.Name, dag.MaxName-len(kernel.UndoSuffix)) + kernel.UndoSuffix)
-	doc := &document{}
+	doc := &jsonList{}
 	last := []string(nil)
 	for i := len(j.Steps) - 1; i >= 0 && err == nil; i-- {
 		s := j.Plan.Steps[i].Step
@@ -31,11 +31,11 @@ func (t Tx) plan(j *kernel.Job, lost []bool) (graph *dag.Graph, input []byte, er
 		added := false
 		switch {
 		case s.Child():
-			added, err = t.children(j, uint32(i), doc)
+			added, err = t.addChildren(j, uint32(i), doc)
 		case s.Kind == dag.StepMap:
-			added, err = t.items(j, uint32(i), doc)
+			added, err = t.addItems(j, uint32(i), doc)
 		default:
-			added, err = t.task(j, uint32(i), doc)
+			added, err = t.addTask(j, uint32(i), doc)
 		}
 		if added {
 			addCompensation(b, s, doc.last(), last)
@@ -43,7 +43,7 @@ func (t Tx) plan(j *kernel.Job, lost []bool) (graph *dag.Graph, input []byte, er
 		}
 	}
 	if err == nil && lost == nil {
-		err = t.finally(j, b, doc, last)
+		err = t.addFinally(j, b, doc, last)
 	}
 	if err != nil || doc.n == 0 {
 		return nil, nil, err
@@ -69,7 +69,7 @@ func addCompensation(b *dag.Builder, s *dag.Step, input dag.Expr, after []string
 }
 
 // addFinally adds the finally steps that the job did not get to run.
-func (t Tx) finally(j *kernel.Job, b *dag.Builder, doc *document, after []string) error {
+func (t Tx) addFinally(j *kernel.Job, b *dag.Builder, doc *jsonList, after []string) error {
 	steps := j.Plan.Graph.FinallySteps()
 	if len(steps) == 0 || j.State == record.JobSuccess || !t.Reached(j) {
 		return nil
@@ -80,7 +80,7 @@ func (t Tx) finally(j *kernel.Job, b *dag.Builder, doc *document, after []string
 		}
 		in, err := t.InputDoc(j, uint32(i), kernel.BlobMax)
 		if errors.Is(err, io.ErrShortBuffer) || doc.Len()+len(in)+2 > kernel.BlobMax {
-			return errLarge
+			return errTooLarge
 		}
 		if err != nil {
 			return err
@@ -95,27 +95,27 @@ func (t Tx) finally(j *kernel.Job, b *dag.Builder, doc *document, after []string
 
 // jsonList builds a JSON array, such as the input of a compensation job, which has one element for
 // each step. The caller writes the closing bracket.
-type document struct {
+type jsonList struct {
 	bytes.Buffer
 	n int // number of elements
 }
 
-var errLarge = fmt.Errorf("what there is to undo has more than %d MiB: undo it by hand, and have tasks return references to what is large", kernel.BlobMax>>20)
+var errTooLarge = fmt.Errorf("what there is to undo has more than %d MiB: undo it by hand, and have tasks return references to what is large", kernel.BlobMax>>20)
 
 // open starts the next element.
-func (d *document) open() {
+func (d *jsonList) open() {
 	d.n++
 	d.WriteByte("[,"[min(d.n-1, 1)])
 }
 
 // last returns the expression that selects the latest element from the job's input.
-func (d *document) last() dag.Expr { return dag.Pick(dag.Input(), "/"+strconv.Itoa(d.n-1)) }
+func (d *jsonList) last() dag.Expr { return dag.Pick(dag.Input(), "/"+strconv.Itoa(d.n-1)) }
 
 // writeTask writes the input of a compensating task: the original task's input, result and
 // idempotency key. The result out is nil if it is unknown whether that task had an effect.
-func (d *document) one(in, out []byte, key string) error {
+func (d *jsonList) writeTask(in, out []byte, key string) error {
 	if d.Len()+len(in)+len(out)+len(key)+64 > kernel.BlobMax {
-		return errLarge
+		return errTooLarge
 	}
 	d.WriteString(`{"in":`)
 	d.Write(in)
@@ -132,7 +132,7 @@ func (d *document) one(in, out []byte, key string) error {
 
 // addTask appends the compensation input of a plain step to doc, if the step may have had an
 // effect.
-func (t Tx) task(j *kernel.Job, i uint32, doc *document) (began bool, err error) {
+func (t Tx) addTask(j *kernel.Job, i uint32, doc *jsonList) (began bool, err error) {
 	ref := j.Ref(i)
 	effect, known := t.Took(j, ref)
 	if !effect {
@@ -140,7 +140,7 @@ func (t Tx) task(j *kernel.Job, i uint32, doc *document) (began bool, err error)
 	}
 	in, err := t.InputDoc(j, i, kernel.BlobMax)
 	if errors.Is(err, io.ErrShortBuffer) {
-		err = errLarge
+		err = errTooLarge
 	}
 	if err != nil {
 		return true, err
@@ -149,18 +149,18 @@ func (t Tx) task(j *kernel.Job, i uint32, doc *document) (began bool, err error)
 	return true, t.write(j, ref, j.TimesUndone(t, i, j.Plan.Steps[i].Step), in, known, doc)
 }
 
-func (t Tx) write(j *kernel.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *document) (err error) {
+func (t Tx) write(j *kernel.Job, ref record.TaskRef, undone uint32, in []byte, known bool, doc *jsonList) (err error) {
 	var out []byte
 	if known {
 		if out, err = t.ResultDoc(j, ref); err != nil {
 			return err
 		}
 	}
-	return doc.one(in, out, nameOf(j, ref, undone))
+	return doc.writeTask(in, out, idempotencyKey(j, ref, undone))
 }
 
 // idempotencyKey returns the value that sdk.Key returned to the task that is being compensated.
-func nameOf(j *kernel.Job, ref record.TaskRef, undone uint32) string {
+func idempotencyKey(j *kernel.Job, ref record.TaskRef, undone uint32) string {
 	name := fmt.Sprintf("%s/%s/%d", j.ID, j.Plan.Steps[ref.Step].Step.Name, ref.Shard)
 	if undone > 0 {
 		name += "/" + strconv.Itoa(int(undone))
@@ -169,8 +169,8 @@ func nameOf(j *kernel.Job, ref record.TaskRef, undone uint32) string {
 }
 
 // addItems appends to doc the compensation inputs of the map items that may have had an effect.
-func (t Tx) items(j *kernel.Job, i uint32, doc *document) (began bool, err error) {
-	list, undone := &document{}, j.TimesUndone(t, i, j.Plan.Steps[i].Step)
+func (t Tx) addItems(j *kernel.Job, i uint32, doc *jsonList) (began bool, err error) {
+	list, undone := &jsonList{}, j.TimesUndone(t, i, j.Plan.Steps[i].Step)
 	broken := t.EachBegun(j, i, func(ref record.TaskRef, item []byte) bool {
 		effect, known := t.Took(j, ref)
 		if effect {
@@ -185,7 +185,7 @@ func (t Tx) items(j *kernel.Job, i uint32, doc *document) (began bool, err error
 	case err != nil || list.n == 0:
 		return list.n > 0, err
 	case doc.Len()+list.Len()+2 > kernel.BlobMax:
-		return true, errLarge
+		return true, errTooLarge
 	}
 	doc.open()
 	doc.Write(list.Bytes())

@@ -44,8 +44,8 @@ func (t Tx) Fire(ref record.TaskRef) {
 	}
 }
 
-// soon sets a timer for the next entry.
-func (t Tx) soon(ref record.TaskRef, timer uint64) {
+// setTimerSoon sets a timer for the next entry.
+func (t Tx) setTimerSoon(ref record.TaskRef, timer uint64) {
 	ref.Shard = timer
 	if due := t.Now + 1; t.Get(record.KeyTimer(due, record.DutyUndo, ref)) == nil {
 		t.SetTimer(due, record.DutyUndo, ref)
@@ -92,7 +92,7 @@ func (t Tx) JobEnded(j *kernel.Job) {
 // RaceDecided schedules the compensation of a race's losing branches, while the job continues.
 func (t Tx) RaceDecided(j *kernel.Job) {
 	if t.Since(kernel.VersionNestedSagas) {
-		t.soon(record.TaskRef{Job: j.ID}, timerLosers)
+		t.setTimerSoon(record.TaskRef{Job: j.ID}, timerLosers)
 	}
 }
 
@@ -219,7 +219,7 @@ func (t Tx) markCompensated(j *kernel.Job, u *kernel.Undoing, by *kernel.Job) {
 // release wakes whatever waits for the compensation of a job.
 func (t Tx) release(j *kernel.Job, u *kernel.Undoing) {
 	if !u.Waiter.Job.IsZero() {
-		t.soon(u.Waiter, timerChildren)
+		t.setTimerSoon(u.Waiter, timerChildren)
 	}
 	unsettled := u.Unsettled
 	u.Waiter, u.Unsettled = record.TaskRef{}, false

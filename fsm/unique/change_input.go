@@ -18,8 +18,8 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 	if j == nil || j.State.Ended() || c.Step != "" || !j.Opts.Unique.GetDerived() || !t.Since(kernel.VersionQueueRules) {
 		return kernel.ChangeInput(t.Tx, c)
 	}
-	from, u := t.uniqueOf(j), proto.CloneOf(j.Opts.Unique)
-	k, old, input := t.unique(from), j.InputOf(t, j.ID), c.Input.GetInline()
+	from, u := t.hashOf(j), proto.CloneOf(j.Opts.Unique)
+	k, old, input := t.key(from), j.InputOf(t, j.ID), c.Input.GetInline()
 	if k == nil || k.Holder != j.ID && k.Next != j.ID {
 		return kernel.ChangeInput(t.Tx, c) // the job has already released the key
 	}
@@ -30,12 +30,12 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 			"or change while the job waits for it: cancel the job and submit the new input", j.ID)
 	}
 	u.Key, u.ByValue = inputkey.OfBytes(input), inputkey.OfValue(input)
-	to, taken := t.uniqueTaken(j.Namespace, j.Plan.Graph.Name, u)
+	to, taken := t.findKey(j.Namespace, j.Plan.Graph.Name, u)
 	if taken != nil && to != from {
 		return kernel.No(kernel.CodeExists, "job %s holds the unique key of the new input: wait for it to finish, or cancel one of the two", taken.Holder)
 	}
 	a := kernel.ChangeInput(t.Tx, c)
-	if k = t.unique(from); a.Refusal != nil || j.State.Ended() || to == from || k == nil || k.Holder != j.ID {
+	if k = t.key(from); a.Refusal != nil || j.State.Ended() || to == from || k == nil || k.Holder != j.ID {
 		return a
 	}
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(u)
@@ -46,7 +46,7 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 	if moved.until != 0 {
 		t.SetTimer(moved.until, record.DutyUnique, record.TaskRef{Job: record.JobID(to)})
 	}
-	t.setUnique(to, &moved)
+	t.setKey(to, &moved)
 	t.release(from, k)
 	return a
 }

@@ -31,7 +31,7 @@ func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 		return false
 	}
 	k.merged = stopping[:min(len(stopping), mergedMax)]
-	t.dropUnique(h, k) // also clears the timer of its period
+	t.dropKey(h, k) // also clears the timer of its period
 	k.draining, k.namespace, k.since = true, j.Namespace, t.Now
 	t.recheckDraining(h, k)
 	return true
@@ -45,7 +45,7 @@ func (t Tx) stillDraining(k *uniqueKey) bool {
 func (t Tx) recheckDraining(h record.KeyHash, k *uniqueKey) {
 	k.until = t.Now + min(max((t.Now-k.since)/4, drainPollMinMS), drainPollMaxMS)
 	t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
-	t.setUnique(h, k)
+	t.setKey(h, k)
 }
 
 // claimant returns the job that holds the key, or that gets it as soon as the ended holder has
@@ -63,7 +63,7 @@ func (t Tx) HeldByOlder(j *kernel.Job) bool {
 	if j.Opts.Unique.GetMode() != fsmpb.Unique_KEEP_LATEST {
 		return false
 	}
-	k := t.unique(t.uniqueOf(j))
+	k := t.key(t.hashOf(j))
 	if k == nil || k.Holder == j.ID || !k.Next.IsZero() {
 		return false
 	}

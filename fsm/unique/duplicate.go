@@ -25,7 +25,7 @@ const (
 func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from kernel.Origin) kernel.Origin {
 	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
 	record.Must(err) // it was decoded before
-	_, k := t.uniqueTaken(c.Namespace, g.Name, u)
+	_, k := t.findKey(c.Namespace, g.Name, u)
 	switch {
 	case k == nil || from == kernel.OfCluster:
 		return from

@@ -22,20 +22,20 @@ func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
 	}
 	h = mergedHash(h)
 	merged := k.merged
-	if old := t.unique(h); old != nil {
-		t.dropUnique(h, old)
+	if old := t.key(h); old != nil {
+		t.dropKey(h, old)
 		merged = append(old.merged, merged...)
 	}
 	past := &uniqueKey{Holder: k.Holder, namespace: namespace, merged: merged[max(0, len(merged)-mergedMax):], until: t.Now + kernel.UserKeyMS}
 	t.SetTimer(past.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
-	t.setUnique(h, past)
+	t.setKey(h, past)
 }
 
 // mergedEarlier looks up a submission's ID in the second record, and returns the job that it was
 // merged into.
 func (t Tx) mergedEarlier(h record.KeyHash, u *fsmpb.Unique, id record.JobID) (record.JobID, bool) {
 	if u.Mode == fsmpb.Unique_DEBOUNCE && t.Since(kernel.VersionQueueRules) {
-		if past := t.unique(mergedHash(h)); past != nil && slices.Contains(past.merged, id) {
+		if past := t.key(mergedHash(h)); past != nil && slices.Contains(past.merged, id) {
 			return past.Holder, true
 		}
 	}

@@ -16,12 +16,12 @@ func (t Tx) mayWait(u *fsmpb.Unique) bool {
 // that to JobSettled.
 func (t Tx) JobEnded(j *kernel.Job) {
 	u := j.Opts.Unique
-	h := t.uniqueOf(j)
-	switch k := t.unique(h); {
+	h := t.hashOf(j)
+	switch k := t.key(h); {
 	case k == nil || u.Mode == fsmpb.Unique_THROTTLE:
 	case k.Next == j.ID:
 		k.Next = record.JobID{}
-		t.setUnique(h, k)
+		t.setKey(h, k)
 	case k.Holder != j.ID || k.draining:
 	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(kernel.VersionSettled):
 		t.release(h, k)
@@ -34,22 +34,22 @@ func (t Tx) JobSettled(j *kernel.Job) {
 	if !t.Since(kernel.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
 		return
 	}
-	h := t.uniqueOf(j)
-	if k := t.unique(h); k != nil && k.Holder == j.ID && !k.draining && !t.beginDraining(j, h, k) {
+	h := t.hashOf(j)
+	if k := t.key(h); k != nil && k.Holder == j.ID && !k.draining && !t.beginDraining(j, h, k) {
 		t.release(h, k)
 	}
 }
 
 // release frees a key, or passes it to the job that waits for it.
 func (t Tx) release(h record.KeyHash, k *uniqueKey) {
-	t.dropUnique(h, k)
+	t.dropKey(h, k)
 	if k.Next.IsZero() {
 		return
 	}
 	next := t.Job(k.Next)
 	k = &uniqueKey{Holder: next.ID}
-	t.bound(h, k, next.Opts.Unique)
-	t.setUnique(h, k)
+	t.startPeriod(h, k, next.Opts.Unique)
+	t.setKey(h, k)
 	t.LimitTime(next) // the wait for the key does not count toward the job's timeout
 	if t.MayStart(next) {
 		t.Start(next)
@@ -58,7 +58,7 @@ func (t Tx) release(h record.KeyHash, k *uniqueKey) {
 
 // PeriodOver releases a key whose period has ended. Its holder continues without it.
 func (t Tx) PeriodOver(h record.KeyHash) {
-	if k := t.unique(h); k != nil {
+	if k := t.key(h); k != nil {
 		k.until = 0 // the timer has just fired, so there is none to clear
 		if t.stillDraining(k) {
 			t.recheckDraining(h, k)

@@ -8,9 +8,9 @@ import (
 
 // DropKeyOf ends the throttle window of a job whose namespace is being deleted.
 func (t Tx) DropKeyOf(j *kernel.Job) {
-	h := t.uniqueOf(j)
-	if k := t.unique(h); k != nil && j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
-		t.dropUnique(h, k)
+	h := t.hashOf(j)
+	if k := t.key(h); k != nil && j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
+		t.dropKey(h, k)
 	}
 }
 
@@ -18,6 +18,6 @@ func (t Tx) DropKeyOf(j *kernel.Job) {
 // Precondition: the namespace has no jobs left.
 func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
 	if k := DecodeUniqueKey(stored); k.namespace == namespace {
-		t.dropUnique(h, k)
+		t.dropKey(h, k)
 	}
 }

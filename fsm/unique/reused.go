@@ -7,7 +7,7 @@ import (
 
 // holderIDReused reports whether the holder's ID now belongs to an unrelated job. That can happen
 // only to a throttle key, whose window outlives a purged job.
-func (t Tx) lostItsHolder(h record.KeyHash, k *uniqueKey) bool {
+func (t Tx) holderIDReused(h record.KeyHash, k *uniqueKey) bool {
 	if k.until == 0 || k.draining || !t.Since(kernel.VersionReusedIDs) {
 		return false
 	}
@@ -18,6 +18,6 @@ func (t Tx) lostItsHolder(h record.KeyHash, k *uniqueKey) bool {
 	if j.Opts.Unique == nil {
 		return true
 	}
-	own, _ := t.uniqueTaken(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
-	return own != h && t.uniqueOf(j) != h
+	own, _ := t.findKey(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
+	return own != h && t.hashOf(j) != h
 }

@@ -94,29 +94,29 @@ func UniqueHash(namespace, workflow string, u *fsmpb.Unique) record.KeyHash {
 // than its decoded value. Such a key is looked up first, because two jobs from that time may hold
 // different keys for equal values. New jobs never acquire one: they are deduplicated against its
 // holder or replace it.
-func (t Tx) uniqueTaken(namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
-	return readTaken(t.Tx, namespace, workflow, u)
+func (t Tx) findKey(namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
+	return findKeyIn(t.Tx, namespace, workflow, u)
 }
 
 // reader reads from a transaction or from a view.
 type reader interface{ Get(key []byte) []byte }
 
-func readTaken(r reader, namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
+func findKeyIn(r reader, namespace, workflow string, u *fsmpb.Unique) (record.KeyHash, *uniqueKey) {
 	if u.ByValue != "" && u.ByValue != u.Key && (u.Mode == fsmpb.Unique_UNIQUE || u.Mode == fsmpb.Unique_THROTTLE) {
 		old := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: u.Mode, Derived: u.Derived, Key: u.Key})
-		if k := readUnique(r, old); k != nil {
+		if k := readKey(r, old); k != nil {
 			return old, k
 		}
 	}
 	h := UniqueHash(namespace, workflow, u)
-	return h, readUnique(r, h)
+	return h, readKey(r, h)
 }
 
 // HolderOf returns the job that holds a unique key of a workflow, in any mode.
 func (t Tx) HolderOf(namespace, workflow, key string) (id record.JobID, ok bool) {
 	for mode := fsmpb.Unique_UNIQUE; mode <= fsmpb.Unique_KEEP_LATEST; mode++ {
 		h := UniqueHash(namespace, workflow, &fsmpb.Unique{Mode: mode, Key: key})
-		if k := t.unique(h); k != nil && !t.lostItsHolder(h, k) {
+		if k := t.key(h); k != nil && !t.holderIDReused(h, k) {
 			return k.Holder, true
 		}
 	}
@@ -124,23 +124,23 @@ func (t Tx) HolderOf(namespace, workflow, key string) (id record.JobID, ok bool)
 }
 
 // hashOf returns the hash of the key that a job was submitted with.
-func (t Tx) uniqueOf(j *kernel.Job) record.KeyHash {
+func (t Tx) hashOf(j *kernel.Job) record.KeyHash {
 	return UniqueHash(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
 }
 
-func (t Tx) unique(h record.KeyHash) *uniqueKey { return readUnique(t.Tx, h) }
+func (t Tx) key(h record.KeyHash) *uniqueKey { return readKey(t.Tx, h) }
 
-func readUnique(r reader, h record.KeyHash) *uniqueKey {
+func readKey(r reader, h record.KeyHash) *uniqueKey {
 	if b := r.Get(KeyUnique(h)); b != nil {
 		return DecodeUniqueKey(b)
 	}
 	return nil
 }
 
-func (t Tx) setUnique(h record.KeyHash, k *uniqueKey) { t.Set(KeyUnique(h), k.encode()) }
+func (t Tx) setKey(h record.KeyHash, k *uniqueKey) { t.Set(KeyUnique(h), k.encode()) }
 
 // dropKey deletes the record of a key and its timer.
-func (t Tx) dropUnique(h record.KeyHash, k *uniqueKey) {
+func (t Tx) dropKey(h record.KeyHash, k *uniqueKey) {
 	if k.until != 0 {
 		t.ClearTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
 	}
@@ -177,7 +177,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 	graph := t.M.GraphHash(c.Graph)
 	g, err := t.Graph(graph, c.Graph)
 	record.Must(err) // it was decoded before
-	h, k := t.uniqueTaken(c.Namespace, g.Name, u)
+	h, k := t.findKey(c.Namespace, g.Name, u)
 	if holder, ok := t.mergedEarlier(h, u, id); ok {
 		return t.Existing(holder), true
 	}
@@ -195,7 +195,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 		}
 		return kernel.Answer{}, false
 	}
-	if t.lostItsHolder(h, k) {
+	if t.holderIDReused(h, k) {
 		return kernel.No(kernel.CodeExists, "the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
 	}
 	switch u.OnConflict {
@@ -212,7 +212,7 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 		}
 		t.replace(k.Holder, id)
 		if u.ByValue != "" { // the key by bytes and the key by value may have different holders
-			if _, k := t.uniqueTaken(c.Namespace, g.Name, u); k != nil && !k.draining {
+			if _, k := t.findKey(c.Namespace, g.Name, u); k != nil && !k.draining {
 				t.replace(k.Holder, id)
 			}
 		}
@@ -252,7 +252,7 @@ func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h rec
 	if !t.sameSubmission(j, c) {
 		t.rememberMerged(h, k, c.Namespace)
 		t.replace(k.Holder, id)
-		t.setUnique(h, &uniqueKey{since: k.since}) // JobCreated completes this record in the same entry
+		t.setKey(h, &uniqueKey{since: k.since}) // JobCreated completes this record in the same entry
 		return kernel.Answer{}, false
 	}
 	input, r := t.CheckValue(c.Input, id)
@@ -274,7 +274,7 @@ func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h rec
 		k.merged = k.merged[1:]
 	}
 	k.merged = append(k.merged, id)
-	t.setUnique(h, k)
+	t.setKey(h, k)
 	t.Saw(j)
 	return t.deduplicated(c, graph, j.ID), true
 }
@@ -293,11 +293,11 @@ func debounceDue(now, since int64, u *fsmpb.Unique) int64 {
 // Admit has admitted the job.
 func (t Tx) JobCreated(j *kernel.Job) {
 	u := j.Opts.Unique
-	h := t.uniqueOf(j)
-	k := t.unique(h)
+	h := t.hashOf(j)
+	k := t.key(h)
 	if k != nil && t.mayWait(u) {
 		k.Next = j.ID
-		t.setUnique(h, k)
+		t.setKey(h, k)
 		return
 	}
 	if k == nil {
@@ -312,13 +312,13 @@ func (t Tx) JobCreated(j *kernel.Job) {
 		j.NotBefore = max(debounceDue(t.Now, k.since, u), t.Now+1)
 	default:
 		k.since = 0
-		t.bound(h, k, u)
+		t.startPeriod(h, k, u)
 	}
-	t.setUnique(h, k)
+	t.setKey(h, k)
 }
 
 // startPeriod sets the timer that releases a key, if the key has a period.
-func (t Tx) bound(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
+func (t Tx) startPeriod(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
 	if u.PeriodMs > 0 {
 		k.until = t.Now + u.PeriodMs
 		t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
@@ -332,14 +332,14 @@ func (t Tx) JobDue(j *kernel.Job) (held bool) {
 	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !t.mayWait(u) {
 		return false
 	}
-	h := t.uniqueOf(j)
-	k := t.unique(h)
+	h := t.hashOf(j)
+	k := t.key(h)
 	if k == nil {
 		return false
 	}
 	if u.Mode == fsmpb.Unique_DEBOUNCE && k.Holder == j.ID {
 		t.rememberMerged(h, k, j.Namespace)
-		t.dropUnique(h, k)
+		t.dropKey(h, k)
 	}
 	return k.Next == j.ID
 }
@@ -347,7 +347,7 @@ func (t Tx) JobDue(j *kernel.Job) (held bool) {
 // JobHeld reports whether a job is waiting for the holder of its key.
 func (t Tx) JobHeld(j *kernel.Job) bool {
 	if u := j.Opts.Unique; u != nil && t.mayWait(u) {
-		k := t.unique(t.uniqueOf(j))
+		k := t.key(t.hashOf(j))
 		return k != nil && k.Next == j.ID
 	}
 	return false
@@ -365,15 +365,15 @@ func (t Tx) JobStarted(j *kernel.Job) {
 	if !until && u.Mode != fsmpb.Unique_KEEP_LATEST {
 		return
 	}
-	h := t.uniqueOf(j)
-	k := t.unique(h)
+	h := t.hashOf(j)
+	k := t.key(h)
 	switch {
 	case k == nil || k.Holder != j.ID:
 	case until:
-		t.dropUnique(h, k)
+		t.dropKey(h, k)
 	case !k.started:
 		k.started = true
-		t.setUnique(h, k)
+		t.setKey(h, k)
 	}
 }
 
@@ -385,7 +385,7 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 	}
 	// An ended job that still holds the key is being compensated, and package undo rejects its
 	// retry.
-	if _, k := readTaken(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
+	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
 		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.claimant(), u.Key)
 	}
 	return nil
@@ -399,11 +399,11 @@ func (t Tx) JobReopened(j *kernel.Job) {
 	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
 		return
 	}
-	h := t.uniqueOf(j)
-	if old := t.unique(h); old != nil && old.draining {
-		t.dropUnique(h, old)
+	h := t.hashOf(j)
+	if old := t.key(h); old != nil && old.draining {
+		t.dropKey(h, old)
 	}
 	k := &uniqueKey{Holder: j.ID}
-	t.bound(h, k, u)
-	t.setUnique(h, k)
+	t.startPeriod(h, k, u)
+	t.setKey(h, k)
 }

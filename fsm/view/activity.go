@@ -57,7 +57,7 @@ func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err
 		a.Route = cmp.Or(d.Route, kernel.Route{Namespace: j.Namespace, Queue: a.Queue})
 		v.describe(&a, j, g, d.Step, throttles[d.Step])
 	case a.Activity == ActivityPaused:
-		h := v.halt(j, g)
+		h := v.pauseState(j, g)
 		a.Step, a.SinceMS, a.Detail = h.At, h.SinceMS, "paused"+kernel.Because(h.Reason)
 	case a.Activity == ActivityCompensating:
 		a.Job = kernel.UndoingOf(v.Disk, id).By
@@ -75,7 +75,7 @@ func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t
 	} else if s.Kind == dag.StepTask {
 		a.Attempt, a.MaxAttempts = tk.Attempts+1, s.Options.WithDefaults().Retry.WithDefaults().MaxAttempts
 		if tk.Tries > 0 {
-			a.LastError = kernel.Truncate(v.lastError(j.Ref(i)).GetMessage(), knownError)
+			a.LastError = kernel.Truncate(v.lastError(j.Ref(i)).GetMessage(), errorPrefixBytes)
 		}
 	}
 	if seq != 0 && a.Activity != ActivityRetry {
@@ -129,7 +129,7 @@ func (v View) describeWait(a *ActivityView, j *kernel.Job, i uint32) {
 		}
 	case tk.State == record.TaskWaiting || tk.State == record.TaskScheduled:
 		x.task(j.Ref(i), tk)
-	case !x.held():
+	case !x.jobHeld():
 		x.add(Reason{Text: "about to continue"})
 	}
 	if len(x.e.Reasons) > 0 {

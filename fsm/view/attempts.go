@@ -77,7 +77,7 @@ func (v View) Attempts(id record.JobID, f AttemptFilter, after AttemptToken, lim
 	for _, part := range []byte{record.PartResult, record.PartAttempt, record.PartTask} {
 		l.scan(part, f, uint32(step))
 	}
-	l.plain(f, uint32(step))
+	l.addPlain(f, uint32(step))
 	slices.SortFunc(l.all, func(x, y AttemptView) int { return x.Token().compare(y.Token()) })
 	if len(l.all) > limit {
 		l.all = l.all[:limit]
@@ -161,7 +161,7 @@ func (l *attemptList) add(part byte, k, b []byte) bool {
 
 // addPlain collects the running attempts of plain steps, whose tasks are stored in the job's
 // record.
-func (l *attemptList) plain(f AttemptFilter, step uint32) {
+func (l *attemptList) addPlain(f AttemptFilter, step uint32) {
 	for i := range l.j.Steps {
 		if f.Step != "" && uint32(i) != step || f.Shard != nil && *f.Shard != 0 || !l.g.Step(dag.StepID(i)).Single() {
 			continue

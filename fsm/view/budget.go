@@ -31,7 +31,7 @@ type QueueJobs struct {
 }
 
 // queueJobs returns the job counts and the operator settings of a queue.
-func (v View) jobs(q *kernel.Queue) QueueJobs {
+func (v View) queueJobs(q *kernel.Queue) QueueJobs {
 	out := QueueJobs{
 		Unfinished: Tally{q.Live.Jobs, q.Live.Bytes}, Success: Tally{q.Ended[0].Jobs, q.Ended[0].Bytes}, Failure: Tally{q.Ended[1].Jobs, q.Ended[1].Bytes}, Canceled: Tally{q.Ended[2].Jobs, q.Ended[2].Bytes},
 	}

@@ -84,7 +84,7 @@ func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanatio
 		return e, kernel.ErrNotFound
 	}
 	j.Plan = v.plan(j)
-	i := v.telling(j)
+	i := v.mostRelevantStep(j)
 	if step != "" {
 		n, ok := j.Plan.Graph.Lookup(step)
 		if !ok {
@@ -118,7 +118,7 @@ func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanatio
 // mostRelevantStep returns the step that best explains a job's state. Failed and retrying steps
 // come first, then queued and running ones, then those that wait for something else. A fold that
 // has started together with its map but has no values yet counts as blocked.
-func (v View) telling(j *kernel.Job) (best uint32) {
+func (v View) mostRelevantStep(j *kernel.Job) (best uint32) {
 	rank := func(i uint32) int {
 		order := []record.TaskState{record.TaskDead, record.TaskRetry, record.TaskPending, record.TaskStarted, record.TaskScheduled, record.TaskWaiting, record.TaskBlocked, record.TaskExpired, record.TaskCanceled, record.TaskUndone, record.TaskSkipped, record.TaskSuccess}
 		s := j.Steps[i].State
@@ -216,7 +216,7 @@ func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
 
 // paused says since when and why the job is paused, and how to resume it.
 func (x *explainer) paused() {
-	h := x.v.halt(x.j, x.j.Plan.Graph)
+	h := x.v.pauseState(x.j, x.j.Plan.Graph)
 	text := "the job is paused"
 	if h.At != "" {
 		text += " before step " + h.At
@@ -260,7 +260,7 @@ func (x *explainer) blocked() {
 	}
 	if !x.j.State.Ended() && x.sp.Step.Finally && len(names) == 0 {
 		x.add(Reason{Why: WhyBlocked, Text: "a finally step starts when all other steps and the compensation of race losers have finished"})
-	} else if !x.j.State.Ended() && !x.held() && len(names) == 0 { // deferred to a later entry
+	} else if !x.j.State.Ended() && !x.jobHeld() && len(names) == 0 { // deferred to a later entry
 		x.add(Reason{Why: WhyBlocked, Text: "about to start: many steps became ready at the same time"})
 	}
 }
@@ -272,7 +272,7 @@ func (x *explainer) waiting(tk *kernel.Task) {
 		return
 	}
 	if m := children.ManyOf(x.v.Disk, x.j.Ref(x.step)); x.sp.Step.Kind == dag.StepJobs && m != nil {
-		x.add(x.many(m, tk))
+		x.add(x.waitingForChildren(m, tk))
 		return
 	}
 	if x.sp.Step.Kind != dag.StepSignal {
@@ -290,15 +290,15 @@ func (x *explainer) waiting(tk *kernel.Task) {
 	}
 	text := "waiting for signal " + x.sp.Step.Task
 	if at := x.sp.Opts.Subject; at != "" {
-		text += ", addressed by job ID" + x.about(at)
+		text += ", addressed by job ID" + x.subjectHint(at)
 	}
 	x.add(Reason{Why: WhyWaiting, Text: text, SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq)), UntilMS: x.v.due(x.j, x.sp.Step, tk)})
 }
 
 // subjectHint returns the text that names the step's subject, which is at JSON pointer at in its
 // input.
-func (x *explainer) about(at string) string {
-	doc := &bounded{left: kernel.InlineMax}
+func (x *explainer) subjectHint(at string) string {
+	doc := &limitedBuffer{left: kernel.InlineMax}
 	if err := x.v.TaskInput(doc, x.j.Ref(x.step)); err != nil {
 		return ""
 	}
@@ -307,7 +307,7 @@ func (x *explainer) about(at string) string {
 
 // waitingForChildren explains a step that runs a child job for each item, and names the first
 // running child.
-func (x *explainer) many(m *children.Many, tk *kernel.Task) Reason {
+func (x *explainer) waitingForChildren(m *children.Many, tk *kernel.Task) Reason {
 	r := Reason{Why: WhyWaiting, SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq)),
 		Text: fmt.Sprintf("waiting for %d child jobs; %d of %d items have started", m.Live, m.Next, m.Total)}
 	for n := range m.Next {
@@ -329,14 +329,14 @@ func (x *explainer) scheduled(due int64) {
 		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("starts at the time given by %s", x.sp.Step.Until), UntilMS: due})
 	} else if ms := x.sp.Opts.DelayMS; ms > 0 && !x.j.Waits(&x.v.State) {
 		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("starts %v after its dependencies finish", time.Duration(ms)*time.Millisecond), UntilMS: due})
-	} else if !x.held() {
+	} else if !x.jobHeld() {
 		x.add(Reason{Why: WhyScheduled, Text: "the job is not due yet", UntilMS: due})
 	}
 }
 
 // jobHeld adds the reasons that hold back the whole job, which are its start time and its unique
 // key. It reports whether there were any.
-func (x *explainer) held() bool {
+func (x *explainer) jobHeld() bool {
 	u := batches.Of(x.v.View).Unique(x.j, x.j.Plan.Graph.Name)
 	waits := x.j.ByWall || x.j.NotBefore > x.v.NowMS()
 	start := x.j.NotBefore

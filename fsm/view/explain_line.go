@@ -31,7 +31,7 @@ func (x *explainer) pending(ref record.TaskRef) {
 	}
 	free := x.workers(&w, x.kindOf(ref), place)
 	if free && len(x.e.Reasons) == 0 {
-		x.add(Reason{Why: WhyInLine, Queue: w.Queue, Position: place, Text: fmt.Sprintf("waiting in queue %s at position %s", w.Queue, placeText(&w))})
+		x.add(Reason{Why: WhyInLine, Queue: w.Queue, Position: place, Text: fmt.Sprintf("waiting in queue %s at position %s", w.Queue, positionText(&w))})
 	}
 }
 
@@ -49,7 +49,7 @@ func inPartition(p string) string {
 	return " in partition " + p
 }
 
-func placeText(w *WhyNot) string {
+func positionText(w *WhyNot) string {
 	if w.AheadMore {
 		return fmt.Sprintf("beyond %d", w.Ahead)
 	}
@@ -121,7 +121,7 @@ func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
 		x.add(Reason{Why: WhyNoWorker, Queue: w.Queue, Position: place, Text: noWorkerText(kind, w.Queue, elsewhere, draining, away) + otherVersion(x.j.ID, version, others)})
 	case left == 0:
 		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: place, Text: fmt.Sprintf(
-			"all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue", slots, len(serving), kind, w.Queue, placeText(w)) +
+			"all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue", slots, len(serving), kind, w.Queue, positionText(w)) +
 			listed("; workers with handlers that ignore their timeout: ", stuck) + listed("; workers that are isolating a task after a crash: ", hosts)})
 	}
 	return left > 0
@@ -130,13 +130,13 @@ func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
 func noWorkerText(kind, queue string, elsewhere, draining, away []string) string {
 	text := "no connected worker runs task " + kind + " in queue " + queue
 	if len(draining) > 0 {
-		text += "; shutting down: " + some(draining)
+		text += "; shutting down: " + nameList(draining)
 	}
 	if len(away) > 0 {
-		text += "; disconnected: " + some(away)
+		text += "; disconnected: " + nameList(away)
 	}
 	if len(elsewhere) > 0 {
-		text += "; workers that run it in other queues: " + some(elsewhere)
+		text += "; workers that run it in other queues: " + nameList(elsewhere)
 	}
 	return text
 }
@@ -148,7 +148,7 @@ func otherVersion(id record.JobID, version string, others []string) string {
 	}
 	text := "; the job is pinned to version " + version
 	if len(others) > 0 {
-		text += "; workers on other versions: " + some(others) + ". To use them, run `fanfold job bind " + id.String() + " --to VERSION`"
+		text += "; workers on other versions: " + nameList(others) + ". To use them, run `fanfold job bind " + id.String() + " --to VERSION`"
 	}
 	return text
 }
@@ -158,11 +158,11 @@ func listed(intro string, names []string) string {
 	if len(names) == 0 {
 		return ""
 	}
-	return intro + some(names)
+	return intro + nameList(names)
 }
 
 // nameList sorts names and joins the first five.
-func some(names []string) string {
+func nameList(names []string) string {
 	slices.Sort(names)
 	if n := len(names); n > 5 {
 		return strings.Join(names[:5], ", ") + fmt.Sprintf(" and %d more", n-5)
@@ -213,14 +213,14 @@ func (x *explainer) shard(n uint64) error {
 	x.e.Shard, x.item = n, true
 	if b := x.v.Disk.Get(record.KeyTask(ref)); b != nil {
 		tk := kernel.DecodeTask(slices.Clone(b))
-		if !x.v.comesAgain(x.j, ref, tk) {
+		if !x.v.showRequeued(x.j, ref, tk) {
 			x.task(ref, tk)
 			return nil
 		}
 	}
 	if b := x.j.ResultOf(x.v.Disk, ref); b != nil {
 		if r := kernel.DecodeResult(slices.Clone(b)); r.Dead {
-			if tk := x.v.lostItem(x.j, ref); tk != nil {
+			if tk := x.v.failedItem(x.j, ref); tk != nil {
 				x.task(ref, tk)
 				return nil
 			}

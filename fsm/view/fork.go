@@ -68,7 +68,7 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 		f.Graph, f.Input = dag.Encode(g), doc.Input
 		return f, nil
 	}
-	rest, err := g.Fork(p.taken, func(d dag.StepID) bool { return p.leftOut[d] }, o.GetForkTakes())
+	rest, err := g.Fork(p.reused, func(d dag.StepID) bool { return p.leftOut[d] }, o.GetForkTakes())
 	if err != nil {
 		return nil, kernel.Refuse(kernel.CodeInvalid, "job %s: %v", id, err)
 	}
@@ -83,7 +83,7 @@ func (v View) Fork(id record.JobID, from string, input []byte, results map[strin
 
 // forkDoc collects the old job's input and the results that the fork reuses.
 func (v View) forkDoc(j *kernel.Job, p *forkPlan, results map[string][]byte) (doc *forkDoc, err error) {
-	b := &bounded{left: kernel.ForkMax}
+	b := &limitedBuffer{left: kernel.ForkMax}
 	read := func(render func(io.Writer) error) ([]byte, error) {
 		b.Buffer = bytes.Buffer{}
 		err := render(b)
@@ -101,12 +101,12 @@ func (v View) forkDoc(j *kernel.Job, p *forkPlan, results map[string][]byte) (do
 	}
 	for i := range p.graph.Steps {
 		s := &p.graph.Steps[i]
-		if !p.taken(dag.StepID(i)) {
+		if !p.reused(dag.StepID(i)) {
 			continue
 		}
 		result, given := results[s.Name]
 		if !given && s.Compensable() {
-			err = v.mayTakeOver(j, s.Name)
+			err = v.mayReuse(j, s.Name)
 		}
 		if !given && err == nil {
 			result, err = read(func(w io.Writer) error { return v.StepResult(w, j.ID, s.Name) })
@@ -131,7 +131,7 @@ func noSuchStep(id record.JobID, name string) error {
 
 // mayReuse rejects reusing the result of a step that is being compensated, or still may be.
 // Otherwise the new job could ship an order that the old one refunds.
-func (v View) mayTakeOver(j *kernel.Job, step string) error {
+func (v View) mayReuse(j *kernel.Job, step string) error {
 	if !j.State.Ended() {
 		return kernel.Refuse(kernel.CodeConflict, "job %s has not ended, and compensates step %s if it fails: cancel it or wait for it first, or fork from an earlier step", j.ID, step)
 	}
@@ -154,18 +154,18 @@ func (v View) mayTakeOver(j *kernel.Job, step string) error {
 		return nil
 	}
 	if s := v.StoredGraph(p.Graph).Step(dag.StepID(j.Opts.ParentStep)); s.Compensable() {
-		return v.mayTakeOver(p, s.Name)
+		return v.mayReuse(p, s.Name)
 	}
 	return nil
 }
 
 // limitedBuffer is a buffer that fails once more than left bytes have been written to it.
-type bounded struct {
+type limitedBuffer struct {
 	bytes.Buffer
 	left int
 }
 
-func (b *bounded) Write(p []byte) (int, error) {
+func (b *limitedBuffer) Write(p []byte) (int, error) {
 	if b.left -= len(p); b.left < 0 {
 		return 0, kernel.Refuse(kernel.CodeTooLarge, "a fork takes over at most %d MiB of input and results: fork from an earlier step, or have tasks return references to large values", kernel.ForkMax>>20)
 	}

@@ -19,7 +19,7 @@ type forkPlan struct {
 }
 
 // reused reports whether the fork keeps the result of step i.
-func (p *forkPlan) taken(i dag.StepID) bool { return p.actions[i] == dag.RerunKeep }
+func (p *forkPlan) reused(i dag.StepID) bool { return p.actions[i] == dag.RerunKeep }
 
 // planFork applies dag.Graph.Rerun to a fork. The flag newInput says whether the fork has a
 // different input.
@@ -76,7 +76,7 @@ func (p *forkPlan) omitLeftRunning() {
 	decided := make([]bool, g.Len())
 	for i := g.Len() - 1; i >= 0; i-- {
 		r := g.RaceOf(dag.StepID(i))
-		decided[i] = r != dag.NoStep && (decided[r] || p.taken(r) && p.history[r].Succeeded)
+		decided[i] = r != dag.NoStep && (decided[r] || p.reused(r) && p.history[r].Succeeded)
 		if decided[i] && p.actions[i].Runs() {
 			p.actions[i] = dag.RerunOmit
 		}
@@ -94,7 +94,7 @@ func (p *forkPlan) inherit(d *kernel.Decision, forked, mayChange bool) {
 	case d.Reopened(p.actions):
 		p.decidedBy[key] = original
 	case d.Value == nil:
-	case slices.ContainsFunc(d.Steps, p.taken):
+	case slices.ContainsFunc(d.Steps, p.reused):
 		// A reused step is removed from the graph. A fork of the fork would not know about it and
 		// could run the other branch as well, so this pin is permanent.
 		p.decidedBy[key] = dag.Const(d.Value)
@@ -110,7 +110,7 @@ func (p *forkPlan) decideAgainAt(start dag.StepID, decisions []*kernel.Decision)
 		if d.Value == nil || !slices.Contains(d.Steps, start) {
 			continue
 		}
-		kept := slices.IndexFunc(d.Steps, p.taken)
+		kept := slices.IndexFunc(d.Steps, p.reused)
 		if kept >= 0 && p.history[start].NotTaken {
 			return kernel.Refuse(kernel.CodeConflict, "step %s is on a branch that was not taken, and the fork would keep step %s of the other branch: fork from %[2]s to decide again",
 				p.graph.Step(start).Name, p.graph.Step(d.Steps[kept]).Name)
@@ -127,7 +127,7 @@ func (p *forkPlan) findLeftOut() {
 	g := p.graph
 	p.leftOut = make([]bool, g.Len())
 	for i := g.Len() - 1; i >= 0; i-- {
-		remains := func(d dag.StepID) bool { return !p.taken(d) && !p.leftOut[d] }
+		remains := func(d dag.StepID) bool { return !p.reused(d) && !p.leftOut[d] }
 		p.leftOut[i] = p.actions[i] == dag.RerunOmit && !slices.ContainsFunc(g.Dependents(dag.StepID(i)), remains) && !g.Returns(dag.StepID(i))
 	}
 }
@@ -140,7 +140,7 @@ func (p *forkPlan) pinnedGraph() *dag.Graph {
 	rerunBefore := make([][]string, len(g.Steps)) // for a reused step: its ancestors that run again
 	for i := range g.Steps {
 		s, id := &g.Steps[i], dag.StepID(i)
-		onlyFinally = onlyFinally && (s.Finally || p.taken(id) || p.leftOut[i])
+		onlyFinally = onlyFinally && (s.Finally || p.reused(id) || p.leftOut[i])
 		s.When = slices.Clone(s.When)
 		for c := range s.When {
 			of, ok := p.decidedBy[kernel.DecisionKey(&s.When[c])]
@@ -148,7 +148,7 @@ func (p *forkPlan) pinnedGraph() *dag.Graph {
 				continue
 			}
 			s.When[c].Of.EachStep(func(d dag.StepID) { // keep the dependencies that pinning would remove
-				if of.Op == dag.OpConst && p.actions[d].Runs() && !p.taken(id) && s.Kind != dag.StepSome {
+				if of.Op == dag.OpConst && p.actions[d].Runs() && !p.reused(id) && s.Kind != dag.StepSome {
 					rerunBefore[i] = append(rerunBefore[i], g.Steps[d].Name)
 				}
 			})
@@ -164,12 +164,12 @@ func (p *forkPlan) pinnedGraph() *dag.Graph {
 		// ancestors and its descendants.
 		for _, d := range p.graph.Dependencies(id) {
 			rerunBefore[i] = append(rerunBefore[i], rerunBefore[d]...)
-			if p.taken(id) && p.actions[d].Runs() {
+			if p.reused(id) && p.actions[d].Runs() {
 				rerunBefore[i] = append(rerunBefore[i], g.Steps[d].Name)
 			}
 		}
 		slices.Sort(rerunBefore[i])
-		if rerunBefore[i] = slices.Compact(rerunBefore[i]); !p.taken(id) && len(rerunBefore[i]) > 0 {
+		if rerunBefore[i] = slices.Compact(rerunBefore[i]); !p.reused(id) && len(rerunBefore[i]) > 0 {
 			s.After = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.After, rerunBefore[i]))))
 			rerunBefore[i] = nil
 		}

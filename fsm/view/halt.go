@@ -7,7 +7,7 @@ import (
 
 // pauseState returns a job's current pause and the steps before which it will pause, or nil if
 // there are neither.
-func (v View) halt(j *kernel.Job, g *dag.Graph) *HaltView {
+func (v View) pauseState(j *kernel.Job, g *dag.Graph) *HaltView {
 	h := j.HaltOf(v.Disk)
 	if h == nil {
 		return nil

@@ -16,7 +16,7 @@ import (
 //     and the rest is reconstructed from its attempts.
 
 // failedItem is a dead or discarded item of a settled map.
-type lostItem struct {
+type failedItem struct {
 	ref  record.TaskRef
 	task *kernel.Task
 }
@@ -24,13 +24,13 @@ type lostItem struct {
 // failedItems returns up to limit failed items of a settled map, starting after the given item
 // (zero for the first). It scans the unsuccessful attempts rather than the results, of which there
 // may be millions.
-func (v View) lostItems(j *kernel.Job, step uint32, after record.TaskRef, limit int) (lost []lostItem) {
+func (v View) failedItems(j *kernel.Job, step uint32, after record.TaskRef, limit int) (lost []failedItem) {
 	low := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartAttempt), step)
 	high := record.PrefixEnd(low)
 	if !after.Job.IsZero() && after.Step == step {
 		low = record.PrefixEnd(record.KeyAttempts(after))
 	}
-	var item lostItem
+	var item failedItem
 	add := func() {
 		if item.task == nil {
 			return
@@ -49,7 +49,7 @@ func (v View) lostItems(j *kernel.Job, step uint32, after record.TaskRef, limit 
 			if add(); len(lost) == limit {
 				return false
 			}
-			item = lostItem{ref: ref, task: &kernel.Task{State: record.TaskDead}}
+			item = failedItem{ref: ref, task: &kernel.Task{State: record.TaskDead}}
 		}
 		switch a := kernel.DecodeAttempt(b); a.Why {
 		case kernel.EndWorkerLost:
@@ -70,12 +70,12 @@ func (v View) lostItems(j *kernel.Job, step uint32, after record.TaskRef, limit 
 
 // failedItem reconstructs the task of one item of a settled map, or returns nil if the item has not
 // failed.
-func (v View) lostItem(j *kernel.Job, ref record.TaskRef) *kernel.Task {
+func (v View) failedItem(j *kernel.Job, ref record.TaskRef) *kernel.Task {
 	after := record.TaskRef{}
 	if ref.Shard > 0 {
 		after = record.TaskRef{Job: ref.Job, Step: ref.Step, Shard: ref.Shard - 1}
 	}
-	for _, item := range v.lostItems(j, ref.Step, after, 1) {
+	for _, item := range v.failedItems(j, ref.Step, after, 1) {
 		if item.ref == ref {
 			return item.task
 		}
@@ -84,7 +84,7 @@ func (v View) lostItem(j *kernel.Job, ref record.TaskRef) *kernel.Task {
 }
 
 // failedByItem reports whether the death of an item or fold node of this step has failed the job.
-func (v View) endedBy(j *kernel.Job, step uint32, s *dag.Step) bool {
+func (v View) failedByItem(j *kernel.Job, step uint32, s *dag.Step) bool {
 	if !j.Failed || j.FailedAt.Step != step || s.Options.RunAll || v.Disk.Get(record.KeyAttempt(j.FailedAt, kernel.StepErrorNumber)) != nil {
 		return false
 	}
@@ -94,7 +94,7 @@ func (v View) endedBy(j *kernel.Job, step uint32, s *dag.Step) bool {
 
 // showRequeued changes tk to PENDING if it is an ended item that a retry will run again, and
 // reports whether it did. The stored record keeps its old state until the map's cursor reaches it.
-func (v View) comesAgain(j *kernel.Job, ref record.TaskRef, tk *kernel.Task) bool {
+func (v View) showRequeued(j *kernel.Job, ref record.TaskRef, tk *kernel.Task) bool {
 	if !tk.State.Ended() || j.Steps[ref.Step].State.Ended() {
 		return false
 	}

@@ -17,8 +17,8 @@ type Known struct {
 }
 
 const (
-	knownInput = 128 // bytes of the input that are searchable
-	knownError = 200 // bytes of an error message, as in the dead-letter queue
+	searchInputBytes = 128 // bytes of the input that are searchable
+	errorPrefixBytes = 200 // bytes of an error message, as in the dead-letter queue
 )
 
 // EachKnown calls f with the searchable text of each job, newest ID first, starting after the given
@@ -35,7 +35,7 @@ func (v View) EachKnown(after record.JobID, f func(*Known) bool) (err error) {
 	for ; ok; ok = it.Prev() {
 		j := kernel.DecodeJob(record.ParseJobKey(it.Key()), it.Value())
 		k.ID, k.Graph = j.ID, j.Graph
-		k.Text = lower(v.appendKnown(k.Text[:0], j))
+		k.Text = lower(v.appendSearchText(k.Text[:0], j))
 		if !f(&k) {
 			return nil
 		}
@@ -43,7 +43,7 @@ func (v View) EachKnown(after record.JobID, f func(*Known) bool) (err error) {
 	return nil
 }
 
-func (v View) appendKnown(to []byte, j *kernel.Job) []byte {
+func (v View) appendSearchText(to []byte, j *kernel.Job) []byte {
 	add := func(text string) {
 		if text != "" {
 			to = append(append(to, text...), 0)
@@ -65,12 +65,12 @@ func (v View) appendKnown(to []byte, j *kernel.Job) []byte {
 		add(name + "=" + value)
 	}
 	if input := j.InputOf(v.Disk, j.ID); input.Blob == nil {
-		to = append(append(to, input.Inline[:min(len(input.Inline), knownInput)]...), 0)
+		to = append(append(to, input.Inline[:min(len(input.Inline), searchInputBytes)]...), 0)
 	}
 	known := func(ref record.TaskRef) {
 		if last := v.Disk.LastError(ref, record.PrefixEnd(record.KeyAttempts(ref))); last != nil {
 			add(last.GetType())
-			add(kernel.Truncate(last.GetMessage(), knownError))
+			add(kernel.Truncate(last.GetMessage(), errorPrefixBytes))
 		}
 	}
 	if j.Failed {

@@ -21,10 +21,10 @@ type LimitView struct {
 // Limits lists the limits of a namespace ("" for all) in order of creation.
 func (v View) Limits(namespace string) (all []LimitView, err error) {
 	defer record.Catch(&err)
-	names := v.limitNames()
+	names := v.limitInputs()
 	v.Disk.Scan([]byte{record.TagLimit}, []byte{record.TagLimit + 1}, func(k, b []byte) bool {
 		if l := kernel.DecodeLimit(record.BigEndian.Uint32(k[1:]), bytes.Clone(b)); namespace == "" || l.Namespace == namespace {
-			v.count(l, names)
+			v.loadUsage(l, names)
 			all = append(all, v.limit(l))
 		}
 		return true
@@ -52,14 +52,14 @@ func (v View) limit(l *kernel.Limit) LimitView {
 }
 
 // limitInputs holds the records that are needed to compute the usage of limits.
-type limitNames struct {
+type limitInputs struct {
 	queues map[uint32]*kernel.Queue
 	kinds  map[uint32]*kernel.Kind
 	leases []*kernel.Lease
 }
 
-func (v View) limitNames() limitNames {
-	n := limitNames{queues: v.QueuesByID(), kinds: make(map[uint32]*kernel.Kind)}
+func (v View) limitInputs() limitInputs {
+	n := limitInputs{queues: v.QueuesByID(), kinds: make(map[uint32]*kernel.Kind)}
 	v.Disk.Scan([]byte{record.TagKind}, []byte{record.TagKind + 1}, func(k, b []byte) bool {
 		id := record.BigEndian.Uint32(k[1:])
 		n.kinds[id] = kernel.DecodeKind(id, bytes.Clone(b))
@@ -73,7 +73,7 @@ func (v View) limitNames() limitNames {
 }
 
 // loadUsage rebuilds l.States from the store, to match what the state machine has in memory.
-func (v View) count(l *kernel.Limit, n limitNames) {
+func (v View) loadUsage(l *kernel.Limit, n limitInputs) {
 	l.States = make(map[string]*kernel.Limiter)
 	switch l.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:

@@ -157,12 +157,12 @@ func (z *Summarizer) These(ids []record.JobID, f func(record.JobID, *Summary)) (
 }
 
 func (z *Summarizer) decode(id record.JobID, b []byte) *Summary {
-	return z.summarize(z.whole(kernel.DecodeJob(id, b)))
+	return z.summarize(z.withAllSteps(kernel.DecodeJob(id, b)))
 }
 
 // withAllSteps returns j with all of its steps loaded. A large job stores its later steps in
 // separate records.
-func (z *Summarizer) whole(j *kernel.Job) *kernel.Job {
+func (z *Summarizer) withAllSteps(j *kernel.Job) *kernel.Job {
 	if n := len(j.Steps); n > 0 && j.Steps[n-1].State == 0 {
 		return kernel.ReadJob(z.v.Disk, j.ID)
 	}
@@ -283,7 +283,7 @@ func (v View) partitionOf(j *kernel.Job, g *dag.Graph, i uint32) string {
 	case tk.Part != 0:
 		return v.partName(tk.Part)
 	case s.Input.Op == dag.OpInput || tk.Attempts > 0 && (tk.State == record.TaskRetry || tk.State == record.TaskDead || tk.State == record.TaskSuccess):
-		if doc := (&bounded{left: maxKeyedInput}); v.TaskInput(doc, j.Ref(i)) == nil {
+		if doc := (&limitedBuffer{left: maxKeyedInput}); v.TaskInput(doc, j.Ref(i)) == nil {
 			return cmp.Or(dag.PartitionOf(doc.Bytes(), s.Options.PartitionBy), j.Opts.GetPartition())
 		}
 	}

@@ -92,13 +92,13 @@ func (v View) job(j *kernel.Job) *JobView {
 	copy(view.UndoOf[:], j.Opts.UndoOf)
 	copy(view.ForkOf[:], j.Opts.ForkOf)
 	view.ForkStep = j.Opts.GetForkStep()
-	v.part(view, j.Opts)
+	v.setParent(view, j.Opts)
 	if g.Compensable() {
 		if u := kernel.UndoingOf(v.Disk, j.ID); u != nil && u.State != 0 {
 			view.Undo = u
 		}
 	}
-	view.Halt, view.Version, view.Attributes = v.halt(j, g), j.Opts.GetVersion(), j.Opts.GetAttributes()
+	view.Halt, view.Version, view.Attributes = v.pauseState(j, g), j.Opts.GetVersion(), j.Opts.GetAttributes()
 	if j.Failed {
 		view.Error = v.taskError(g, j.FailedAt)
 	}
@@ -116,7 +116,7 @@ func (v View) job(j *kernel.Job) *JobView {
 }
 
 // setParent fills in the parent job, step and item of a child job.
-func (v View) part(view *JobView, o *fsmpb.JobOptions) {
+func (v View) setParent(view *JobView, o *fsmpb.JobOptions) {
 	if len(o.GetParent()) == 0 {
 		return
 	}
@@ -143,7 +143,7 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 		Name: gs.Name, Kind: string(gs.Kind), Task: gs.What(), State: s.State,
 		Attempts: s.Attempts, Crashes: s.Crashes, DueMS: v.due(j, gs, &s.Task), Total: 1,
 	}
-	if m := v.many(j, gs, i); m != nil {
+	if m := v.childProgress(j, gs, i); m != nil {
 		done := m.Next - m.Live
 		view.Total, view.Succeeded, view.Started, view.Dead = m.Total, done-min(done, m.Dead), m.Live, m.Dead
 	}
@@ -162,12 +162,12 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 	gr := kernel.DecodeGroup(b)
 	view.Total = gr.Total
 	if gs.Kind == dag.StepFold {
-		view.Total = nodes(gr.Tree(&gs.Options))
+		view.Total = nodeCount(gr.Tree(&gs.Options))
 	}
 	view.Succeeded, view.Dead, view.Crashes = gr.Ok, gr.Dead-gr.Discarded, gr.Crash
 	view.Discarded = gr.Discarded
 	view.Started, view.Retrying = uint64(gr.Held), uint64(gr.Retry)
-	if v.endedBy(j, i, gs) {
+	if v.failedByItem(j, i, gs) {
 		view.Dead++
 	}
 	view.Pending = view.Total - min(view.Total, gr.Ok+view.Dead+view.Discarded+view.Started+view.Retrying)
@@ -204,7 +204,7 @@ func (v View) plainStep(view *StepView, g *dag.Graph, ref record.TaskRef, s *ker
 }
 
 // nodeCount returns the number of nodes in a fold's tree.
-func nodes(t dag.Tree) (n uint64) {
+func nodeCount(t dag.Tree) (n uint64) {
 	for l := 1; l <= t.Levels(); l++ {
 		n += max(1, t.Width(l))
 	}
@@ -234,7 +234,7 @@ func (v View) itemError(g *dag.Graph, ref record.TaskRef) *TaskError {
 
 // errorScanner finds the last errors of tasks that are visited in ascending order. It remembers the
 // next task that has attempt records, so the tasks before that one need no read.
-type errorsOf struct {
+type errorScanner struct {
 	v    View
 	g    *dag.Graph
 	next record.TaskRef
@@ -243,7 +243,7 @@ type errorsOf struct {
 	at   uint32
 }
 
-func (e *errorsOf) last(ref record.TaskRef) *TaskError {
+func (e *errorScanner) last(ref record.TaskRef) *TaskError {
 	if e.g.Step(dag.StepID(ref.Step)).Single() {
 		return e.v.itemError(e.g, ref)
 	}
@@ -284,7 +284,7 @@ func (v View) Tasks(id record.JobID, step string, state record.TaskState, after 
 		return nil, record.TaskRef{}, kernel.ErrNotFound
 	}
 	var last record.TaskRef
-	failures := errorsOf{v: v, g: g}
+	failures := errorScanner{v: v, g: g}
 	full := false
 	add := func(ref record.TaskRef, tk *kernel.Task) bool {
 		name := g.Step(dag.StepID(ref.Step)).Name
@@ -313,9 +313,9 @@ func (v View) Tasks(id record.JobID, step string, state record.TaskState, after 
 			add(j.Ref(uint32(i)), &j.Steps[i].Task)
 			continue
 		}
-		var lost []lostItem // these have no task records, and are merged into the list in order
+		var lost []failedItem // these have no task records, and are merged into the list in order
 		if settled := g.Step(dag.StepID(i)).Options.Settled; settled && after.Step <= uint32(i) {
-			lost = v.lostItems(j, uint32(i), after, limit+1)
+			lost = v.failedItems(j, uint32(i), after, limit+1)
 		}
 		before := func(ref record.TaskRef) bool {
 			for len(lost) > 0 && !full && lost[0].ref.Compare(ref) < 0 {
@@ -331,7 +331,7 @@ func (v View) Tasks(id record.JobID, step string, state record.TaskState, after 
 		}
 		v.Disk.Scan(from, record.PrefixEnd(prefix), func(k, b []byte) bool {
 			ref, tk := record.ParseTaskPart(k), kernel.DecodeTask(bytes.Clone(b))
-			v.comesAgain(j, ref, tk)
+			v.showRequeued(j, ref, tk)
 			return before(ref) && add(ref, tk)
 		})
 		before(j.Ref(uint32(i) + 1))
@@ -483,7 +483,7 @@ func (v View) Queues() (all []QueueView, err error) {
 	byID := make(map[uint32]*QueueView)
 	for id, q := range queues {
 		byID[id] = queueView(q)
-		byID[id].Jobs = v.jobs(q)
+		byID[id].Jobs = v.queueJobs(q)
 	}
 	sessions, err := v.Sessions()
 	if err != nil {
@@ -516,7 +516,7 @@ func (v View) Queues() (all []QueueView, err error) {
 
 // childProgress returns the progress of a running step that has a child job for each item, and nil
 // for any other step.
-func (v View) many(j *kernel.Job, s *dag.Step, i uint32) *children.Many {
+func (v View) childProgress(j *kernel.Job, s *dag.Step, i uint32) *children.Many {
 	if s.Kind != dag.StepJobs || j.Steps[i].State != record.TaskWaiting {
 		return nil
 	}

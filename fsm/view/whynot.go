@@ -47,7 +47,7 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	}
 	sp := &v.plan(j).Steps[ref.Step]
 	w = WhyNot{Queue: sp.Opts.Queue, Kind: sp.Step.Task, Partition: j.Opts.Partition, Priority: j.Priority(sp) - 1}
-	at := v.waiting(j, sp, ref)
+	at := v.positionOf(j, sp, ref)
 	if at == nil {
 		return w, kernel.ErrNotFound
 	}
@@ -60,7 +60,7 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	if sp.Plain() || at.part != 0 {
 		w.Partition = v.partName(at.part)
 	}
-	n := v.limitNames()
+	n := v.limitInputs()
 	q, k := n.find(j.Namespace, w.Queue, w.Kind)
 	if q == nil || k == nil {
 		return w, nil
@@ -83,17 +83,17 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 
 // queuePosition is the state and the position in its lane of a task, or of the next item of a map
 // or fold.
-type standing struct {
+type queuePosition struct {
 	ref   record.TaskRef
 	state record.TaskState
 	seq   uint64
 	part  uint64
 }
 
-func (v View) waiting(j *kernel.Job, sp *kernel.StepPlan, ref record.TaskRef) *standing {
+func (v View) positionOf(j *kernel.Job, sp *kernel.StepPlan, ref record.TaskRef) *queuePosition {
 	st := &j.Steps[ref.Step].Task
 	if sp.Plain() {
-		return &standing{ref, st.State, st.Seq, st.Part}
+		return &queuePosition{ref, st.State, st.Seq, st.Part}
 	}
 	var seq, part uint64
 	if b := v.Disk.Get(record.KeyGroup(j.ID, ref.Step)); b != nil {
@@ -102,16 +102,16 @@ func (v View) waiting(j *kernel.Job, sp *kernel.StepPlan, ref record.TaskRef) *s
 	}
 	if b := v.Disk.Get(record.KeyTask(ref)); b != nil {
 		tk := kernel.DecodeTask(bytes.Clone(b))
-		return &standing{ref, tk.State, seq, tk.Part}
+		return &queuePosition{ref, tk.State, seq, tk.Part}
 	}
 	if ref.Shard != 0 && ref.Shard != kernel.GroupShard {
 		return nil
 	}
 	ref.Shard = kernel.GroupShard
-	return &standing{ref, st.State, seq, part}
+	return &queuePosition{ref, st.State, seq, part}
 }
 
-func (n limitNames) find(namespace, queueName, kindName string) (q *kernel.Queue, k *kernel.Kind) {
+func (n limitInputs) find(namespace, queueName, kindName string) (q *kernel.Queue, k *kernel.Kind) {
 	for _, x := range n.queues { // Order-independent: at most one matches.
 		if x.Namespace == namespace && x.Name == queueName {
 			q = x
@@ -152,7 +152,7 @@ func (v View) workersFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, version str
 }
 
 // limitsFor finds the limits and the handler pause that hold back a task.
-func (v View) limitsFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, n limitNames) {
+func (v View) limitsFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, n limitInputs) {
 	if b := v.Disk.Get(record.KeyPause(k.ID, w.Partition)); b != nil {
 		if until := kernel.DecodePause(b); until > v.State.NowMS {
 			w.PausedUntil = v.State.Shown(until)
@@ -163,7 +163,7 @@ func (v View) limitsFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, n limitNames
 		if !l.Bounds(q, k) {
 			return true
 		}
-		v.count(l, n)
+		v.loadUsage(l, n)
 		partition := ""
 		if l.Per {
 			partition = w.Partition

@@ -39,7 +39,7 @@ func (v View) eachRetry(j *kernel.Job, g *dag.Graph, i uint32, f func(RetryView)
 		e := v.lastError(ref)
 		return f(RetryView{
 			Queue: s.Options.WithDefaults().Queue, Task: s.Task, Attempts: tk.Attempts, DueMS: v.State.Shown(tk.Due),
-			Fingerprint: kernel.Fingerprint(e), ErrorType: e.GetType(), Message: kernel.Truncate(e.GetMessage(), knownError),
+			Fingerprint: kernel.Fingerprint(e), ErrorType: e.GetType(), Message: kernel.Truncate(e.GetMessage(), errorPrefixBytes),
 		})
 	}
 	if tk := &j.Steps[i].Task; s.Single() {
@@ -101,7 +101,7 @@ func (v View) Backlog() (routes map[kernel.Route]int64, err error) {
 		if j.State != record.JobRunning {
 			return true
 		}
-		j = z.whole(j)
+		j = z.withAllSteps(j)
 		sh := z.shape(j)
 		for i := range j.Steps {
 			if g := v.group(j, &sh.graph.Steps[i], uint32(i)); g != nil {

@@ -46,7 +46,7 @@ func (c Checker) Check() {
 			c.Bad("webhook endpoint %s is stored and not the one in memory", name)
 			return true
 		}
-		c.deliveries(p, keys)
+		c.checkDeliveries(p, keys)
 		return true
 	})
 	if endpoints != len(hooks.byID) {
@@ -57,7 +57,7 @@ func (c Checker) Check() {
 
 // checkDeliveries verifies an endpoint's counters, and adds to keys the keys that its deliveries
 // should have.
-func (c Checker) deliveries(p *hookEndpoint, keys map[string]bool) {
+func (c Checker) checkDeliveries(p *hookEndpoint, keys map[string]bool) {
 	var pending, ended uint64
 	low := append(keyDeliveries(p.id), partDelivery)
 	c.M.Stored().Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
@@ -69,10 +69,10 @@ func (c Checker) deliveries(p *hookEndpoint, keys map[string]bool) {
 			return true
 		}
 		ended++
-		if at := c.M.Stored().Get(keyEnded(p.id, d.place)); !bytes.Equal(at, record.BigEndian.AppendUint64(nil, d.ref.Seq)) || d.place < p.head || d.place >= p.tail {
-			c.Bad("delivery %d of endpoint %s ended at place %d, where another is", d.ref.Seq, p.name, d.place)
+		if at := c.M.Stored().Get(keyEnded(p.id, d.position)); !bytes.Equal(at, record.BigEndian.AppendUint64(nil, d.ref.Seq)) || d.position < p.head || d.position >= p.tail {
+			c.Bad("delivery %d of endpoint %s ended at place %d, where another is", d.ref.Seq, p.name, d.position)
 		}
-		keys[string(keyEnded(p.id, d.place))] = true
+		keys[string(keyEnded(p.id, d.position))] = true
 		return true
 	})
 	if pending != p.pending || ended != p.ended {

@@ -70,20 +70,20 @@ func deliveryRefOf(p *fsmpb.DeliveryRef) record.DeliveryRef {
 
 // delivery is the record of one event for one endpoint.
 type delivery struct {
-	ref       record.DeliveryRef // stored in the key
-	event     string
-	job       record.JobID // zero for a test event
-	state     DeliveryState
-	attempts  uint32 // attempts that were reported
-	base      uint32 // the value of attempts at the last replay
-	createdMS int64
-	startMS   int64 // time of creation or last replay, from which GiveUpMS counts
-	dueMS     int64 // while PENDING: time of the next attempt
-	endedMS   int64
-	place     uint64 // once ended: its position in the endpoint's list of ended deliveries
-	status    uint32
-	err       string
-	body      []byte
+	ref              record.DeliveryRef // stored in the key
+	event            string
+	job              record.JobID // zero for a test event
+	state            DeliveryState
+	attempts         uint32 // attempts that were reported
+	attemptsAtReplay uint32 // the value of attempts at the last replay
+	createdMS        int64
+	startMS          int64 // time of creation or last replay, from which GiveUpMS counts
+	dueMS            int64 // while PENDING: time of the next attempt
+	endedMS          int64
+	position         uint64 // once ended: its position in the endpoint's list of ended deliveries
+	status           uint32
+	err              string
+	body             []byte
 }
 
 func (d *delivery) encode() []byte {
@@ -92,12 +92,12 @@ func (d *delivery) encode() []byte {
 	e.Raw(d.job[:])
 	e.Byte(byte(d.state))
 	e.Uint(uint64(d.attempts))
-	e.Uint(uint64(d.base))
+	e.Uint(uint64(d.attemptsAtReplay))
 	e.Int(d.createdMS)
 	e.Int(d.startMS)
 	e.Int(d.dueMS)
 	e.Int(d.endedMS)
-	e.Uint(d.place)
+	e.Uint(d.position)
 	e.Uint(uint64(d.status))
 	e.Str(d.err)
 	e.Bytes(d.body)
@@ -108,9 +108,9 @@ func decodeDelivery(ref record.DeliveryRef, b []byte) *delivery {
 	d := record.NewDecoder("delivery", b)
 	v := &delivery{ref: ref, event: d.Str()}
 	copy(v.job[:], d.Raw(len(v.job)))
-	v.state, v.attempts, v.base = DeliveryState(d.Byte()), d.U32(), d.U32()
+	v.state, v.attempts, v.attemptsAtReplay = DeliveryState(d.Byte()), d.U32(), d.U32()
 	v.createdMS, v.startMS, v.dueMS, v.endedMS = d.Int(), d.Int(), d.Int(), d.Int()
-	v.place, v.status, v.err, v.body = d.Uint(), d.U32(), d.Str(), d.Bytes()
+	v.position, v.status, v.err, v.body = d.Uint(), d.U32(), d.Str(), d.Bytes()
 	d.End()
 	return v
 }
@@ -131,14 +131,14 @@ func (t Tx) deliver(p *hookEndpoint, event string, job record.JobID, body []byte
 		return record.DeliveryRef{}
 	}
 	d := &delivery{ref: record.DeliveryRef{Endpoint: p.id, Seq: t.NextSeq()}, event: event, job: job, createdMS: t.Now, startMS: t.Now, body: body}
-	t.await(p, d, t.Now)
+	t.addPending(p, d, t.Now)
 	return d.ref
 }
 
 // addPending makes a delivery PENDING with a due time. Precondition: the delivery is new, or
 // removePending or removeEnded has been called.
-func (t Tx) await(p *hookEndpoint, d *delivery, due int64) {
-	d.state, d.dueMS, d.endedMS, d.place = DeliveryPending, due, 0, 0
+func (t Tx) addPending(p *hookEndpoint, d *delivery, due int64) {
+	d.state, d.dueMS, d.endedMS, d.position = DeliveryPending, due, 0, 0
 	t.Set(keyDelivery(d.ref), d.encode())
 	t.Set(keyDue(d.ref, due), nil)
 	p.pending++
@@ -147,7 +147,7 @@ func (t Tx) await(p *hookEndpoint, d *delivery, due int64) {
 }
 
 // removePending reverses addPending.
-func (t Tx) leavePending(p *hookEndpoint, d *delivery) {
+func (t Tx) removePending(p *hookEndpoint, d *delivery) {
 	t.Del(keyDue(d.ref, d.dueMS))
 	p.pending--
 	d.dueMS = 0
@@ -156,12 +156,12 @@ func (t Tx) leavePending(p *hookEndpoint, d *delivery) {
 
 // addEnded ends a delivery in state s, and deletes the oldest ended ones beyond EndedMax.
 // Precondition: removePending has been called.
-func (t Tx) conclude(p *hookEndpoint, d *delivery, s DeliveryState) {
-	d.state, d.endedMS, d.place = s, t.Now, p.tail
+func (t Tx) addEnded(p *hookEndpoint, d *delivery, s DeliveryState) {
+	d.state, d.endedMS, d.position = s, t.Now, p.tail
 	p.tail++
 	p.ended++
 	t.Set(keyDelivery(d.ref), d.encode())
-	t.Set(keyEnded(p.id, d.place), record.BigEndian.AppendUint64(nil, d.ref.Seq))
+	t.Set(keyEnded(p.id, d.position), record.BigEndian.AppendUint64(nil, d.ref.Seq))
 	for p.ended > EndedMax {
 		seq := t.oldestEnded(p)
 		t.Del(keyEnded(p.id, p.head))
@@ -186,8 +186,8 @@ func (t Tx) oldestEnded(p *hookEndpoint) (seq uint64) {
 }
 
 // removeEnded reverses addEnded.
-func (t Tx) leaveEnded(p *hookEndpoint, d *delivery) {
-	t.Del(keyEnded(p.id, d.place))
+func (t Tx) removeEnded(p *hookEndpoint, d *delivery) {
+	t.Del(keyEnded(p.id, d.position))
 	p.ended--
 	t.hooks().touch(p)
 }
@@ -251,31 +251,31 @@ func (t Tx) TaskDead(j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmp
 // eventData is the payload of an event. It omits the job's result to keep messages small; a
 // receiver can fetch that by the job's ID.
 type eventData struct {
-	Job          string     `json:"job,omitempty"`
-	Namespace    string     `json:"namespace"`
-	Workflow     string     `json:"workflow,omitempty"`
-	State        string     `json:"state,omitempty"`
-	Key          string     `json:"key,omitempty"`
-	Task         string     `json:"task,omitempty"`
-	Attempts     uint32     `json:"attempts,omitempty"`
-	Crashes      uint32     `json:"crashes,omitempty"`
-	Created      string     `json:"created,omitempty"`
-	Finished     string     `json:"finished,omitempty"`
-	CancelReason string     `json:"cancel_reason,omitempty"`
-	Error        *eventFail `json:"error,omitempty"`
-	Endpoint     string     `json:"endpoint,omitempty"`
+	Job          string      `json:"job,omitempty"`
+	Namespace    string      `json:"namespace"`
+	Workflow     string      `json:"workflow,omitempty"`
+	State        string      `json:"state,omitempty"`
+	Key          string      `json:"key,omitempty"`
+	Task         string      `json:"task,omitempty"`
+	Attempts     uint32      `json:"attempts,omitempty"`
+	Crashes      uint32      `json:"crashes,omitempty"`
+	Created      string      `json:"created,omitempty"`
+	Finished     string      `json:"finished,omitempty"`
+	CancelReason string      `json:"cancel_reason,omitempty"`
+	Error        *eventError `json:"error,omitempty"`
+	Endpoint     string      `json:"endpoint,omitempty"`
 }
 
-type eventFail struct {
+type eventError struct {
 	Type    string `json:"type"`
 	Message string `json:"message"`
 	Step    string `json:"step"`
 	Shard   uint64 `json:"shard,omitempty"`
 }
 
-func errorOf(j *kernel.Job, at record.TaskRef, e *fsmpb.Error) *eventFail {
+func errorOf(j *kernel.Job, at record.TaskRef, e *fsmpb.Error) *eventError {
 	step := j.Plan.Graph.Step(dag.StepID(at.Step)).Name
-	return &eventFail{Type: e.GetType(), Message: e.GetMessage(), Step: step, Shard: at.Shard}
+	return &eventError{Type: e.GetType(), Message: e.GetMessage(), Step: step, Shard: at.Shard}
 }
 
 // eventBody returns the request body in the format of Standard Webhooks: type, timestamp and data.
@@ -301,7 +301,7 @@ func (d *delivery) retryMS(now, retryAfter int64) int64 {
 	if now >= end {
 		return 0
 	}
-	wait := backoffMS[min(int(d.attempts-d.base), len(backoffMS))-1]
+	wait := backoffMS[min(int(d.attempts-d.attemptsAtReplay), len(backoffMS))-1]
 	mix := (d.ref.Seq + uint64(d.attempts)) * 0x9e3779b97f4a7c15 >> 32
 	wait += wait/10*int64(mix%2001)/1000 - wait/10
 	return min(max(now+wait, now+min(retryAfter, retryAfterMaxMS)), end)

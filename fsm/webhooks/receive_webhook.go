@@ -41,7 +41,7 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 		return kernel.No(kernel.CodeWebhookPaused, "the webhook source %q was changed a moment ago: send again", s.name)
 	}
 	if s.signal != "" {
-		return t.signalOf(s, c)
+		return t.sendAsSignal(s, c)
 	}
 	hash := receiptHash(c)
 	if b := t.Get(keyReceipt(hash)); b != nil {
@@ -77,15 +77,15 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 // graph, the signal goes to the job whose unique key is that subject, and starts the job if
 // necessary. The delivery ID becomes the signal's deduplication key, which is kept as long as a
 // receipt.
-func (t Tx) signalOf(s *hookSource, c *fsmpb.ReceiveWebhook) kernel.Answer {
+func (t Tx) sendAsSignal(s *hookSource, c *fsmpb.ReceiveWebhook) kernel.Answer {
 	doc := c.Input.GetInline()
 	if c.Input.GetBlob() != nil || len(doc) > kernel.InlineMax {
 		return kernel.No(kernel.CodeTooLarge, "this source turns messages into signals, which are limited to %d bytes", kernel.InlineMax)
 	}
-	subject := dag.PartitionOf(doc, s.about)
+	subject := dag.PartitionOf(doc, s.subjectPointer)
 	t.Spend(len(doc) / kernel.WritePerCost)
 	if subject == "" {
-		return kernel.No(kernel.CodeInvalid, "the message has no string or number at %s, where the source %q expects the signal's subject", s.about, s.name)
+		return kernel.No(kernel.CodeInvalid, "the message has no string or number at %s, where the source %q expects the signal's subject", s.subjectPointer, s.name)
 	}
 	signal := &fsmpb.SendSignal{Namespace: s.namespace, Name: s.signal, Subject: subject, Value: doc, Key: c.Delivery, By: s.name}
 	if s.makesJobs() {

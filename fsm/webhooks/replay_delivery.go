@@ -47,10 +47,10 @@ func (t Tx) replayFailed(p *hookEndpoint, since int64) kernel.Answer {
 
 func (t Tx) replay(p *hookEndpoint, d *delivery) {
 	if d.state == DeliveryPending {
-		t.leavePending(p, d)
+		t.removePending(p, d)
 	} else {
-		t.leaveEnded(p, d)
+		t.removeEnded(p, d)
 	}
-	d.base, d.startMS = d.attempts, t.Now
-	t.await(p, d, t.Now)
+	d.attemptsAtReplay, d.startMS = d.attempts, t.Now
+	t.addPending(p, d, t.Now)
 }

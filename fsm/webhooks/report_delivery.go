@@ -21,7 +21,7 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
 	if p == nil || d == nil || d.state != DeliveryPending || c.Attempt != d.attempts+1 {
 		return kernel.No(kernel.CodeStale, "this attempt was already reported, or the delivery has finished")
 	}
-	t.leavePending(p, d)
+	t.removePending(p, d)
 	d.attempts++
 	d.status, d.err = c.Status, kernel.Truncate(c.Error, deliveryErrorMax)
 	p.lastStatus, p.lastError, p.lastMS = d.status, d.err, t.Now
@@ -30,24 +30,24 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
 		p.delivered++
 		p.notBefore = 0
 		t.Counters().Deliveries++
-		t.conclude(p, d, DeliveryDelivered)
+		t.addEnded(p, d, DeliveryDelivered)
 		return kernel.Answer{}
 	}
 	t.Counters().DeliveryFailures++
 	if c.Status == statusGone {
 		p.disabled = fmt.Sprintf("it answered 410 Gone at %s", Stamp(t.Wall))
 		p.failed++
-		t.conclude(p, d, DeliveryFailed)
+		t.addEnded(p, d, DeliveryFailed)
 		return kernel.Answer{}
 	}
 	if after := min(c.RetryAfterMs, retryAfterMaxMS); after > 0 {
 		p.notBefore = max(p.notBefore, t.Now+after)
 	}
 	if next := d.retryMS(t.Now, c.RetryAfterMs); next > 0 {
-		t.await(p, d, next)
+		t.addPending(p, d, next)
 		return kernel.Answer{}
 	}
 	p.failed++
-	t.conclude(p, d, DeliveryFailed)
+	t.addEnded(p, d, DeliveryFailed)
 	return kernel.Answer{}
 }

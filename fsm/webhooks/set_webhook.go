@@ -39,7 +39,7 @@ func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) kernel.Answer {
 	if r := checkSource(p); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	hash, r := t.whatRuns(ns, p)
+	hash, r := t.checkTarget(ns, p)
 	if r != nil {
 		return kernel.Answer{Refusal: r}
 	}
@@ -71,14 +71,14 @@ func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) kernel.Answer {
 	s.toleranceMS = cmp.Or(p.ToleranceMs, toleranceDefaultMS)
 	s.maxBytes = cmp.Or(p.MaxBytes, hookBytesDefault)
 	s.options, s.retainMS = p.Options, p.RetainMs
-	s.signal, s.about = p.Signal, p.About
+	s.signal, s.subjectPointer = p.Signal, p.About
 	t.setSource(s)
 	return kernel.Answer{Created: created}
 }
 
 // checkTarget validates the job or signal that a source's messages become. It returns the hash of
 // the source's graph, which is zero if the source only sends signals.
-func (t Tx) whatRuns(ns string, p *fsmpb.WebhookSource) (hash record.GraphHash, r *kernel.Refusal) {
+func (t Tx) checkTarget(ns string, p *fsmpb.WebhookSource) (hash record.GraphHash, r *kernel.Refusal) {
 	if p.Signal != "" || p.About != "" {
 		switch {
 		case !t.Since(kernel.VersionSignals):
@@ -133,9 +133,9 @@ func (t Tx) setHookEndpoint(ns, name string, c *fsmpb.SetWebhook) kernel.Answer 
 	p := h.byName[ns][name]
 	created := p == nil
 	if created {
-		if len(h.byID) >= endpointsMax || len(h.ordered[ns]) >= endpointsInMax {
+		if len(h.byID) >= endpointsMax || len(h.ordered[ns]) >= namespaceEndpointsMax {
 			return kernel.No(kernel.CodeTooLarge, "the namespace has %d webhook endpoints of %d, the cluster %d of %d: delete one that is not used",
-				len(h.ordered[ns]), endpointsInMax, len(h.byID), endpointsMax)
+				len(h.ordered[ns]), namespaceEndpointsMax, len(h.byID), endpointsMax)
 		}
 		p = &hookEndpoint{namespace: ns, name: name, createdMS: t.Now}
 	}

@@ -69,7 +69,7 @@ func (v View) Source(namespace, name string) (s *SourceView, err error) {
 func (v View) source(s *hookSource) *SourceView {
 	out := &SourceView{
 		Namespace: s.namespace, Name: s.name, Scheme: s.scheme, Secrets: s.secrets, ToleranceMS: s.toleranceMS, MaxBytes: s.maxBytes,
-		Events: s.events, Signal: s.signal, About: s.about,
+		Events: s.events, Signal: s.signal, About: s.subjectPointer,
 		Options: s.options, RetainMS: s.retainMS, Paused: s.paused, CreatedMS: v.State.Shown(s.createdMS), LastMS: v.State.Shown(s.lastMS),
 		Received: s.received, Duplicates: s.duplicates, Remembers: s.receipts,
 	}

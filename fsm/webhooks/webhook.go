@@ -16,12 +16,12 @@ const (
 	endpointsMax = 1000 // per cluster
 	// namespaceEndpointsMax limits the cost of ending a job, which creates a delivery for each
 	// endpoint.
-	endpointsInMax = 32 // per namespace
-	secretsMax     = 2  // active at once: the old one and the new one
-	secretBytesMin = 16
-	secretBytesMax = 256
-	hookFilterMax  = 100 // events or workflows in one filter
-	hookURLMax     = 2048
+	namespaceEndpointsMax = 32 // per namespace
+	secretsMax            = 2  // active at once: the old one and the new one
+	secretBytesMin        = 16
+	secretBytesMax        = 256
+	hookFilterMax         = 100 // events or workflows in one filter
+	hookURLMax            = 2048
 
 	toleranceDefaultMS = 300_000
 	toleranceMaxMS     = 24 * 3_600_000
@@ -73,7 +73,7 @@ type hookSource struct {
 	duplicates  uint64
 	receipts    uint64 // number of stored receipts
 
-	signal, about string // if messages become signals: their name, and the subject's JSON pointer
+	signal, subjectPointer string // if messages become signals: their name, and the subject's JSON pointer
 }
 
 // makesJobs reports whether the source has a graph.
@@ -98,7 +98,7 @@ func (s *hookSource) encode() []byte {
 	e.Uint(s.receipts)
 	if s.signal != "" { // only from cluster version 3
 		e.Str(s.signal)
-		e.Str(s.about)
+		e.Str(s.subjectPointer)
 	}
 	return e
 }
@@ -114,7 +114,7 @@ func decodeSource(namespace, name string, b []byte) *hookSource {
 	s.retainMS, s.paused, s.createdMS, s.lastMS = d.Int(), d.Bool(), d.Int(), d.Int()
 	s.received, s.duplicates, s.receipts = d.Uint(), d.Uint(), d.Uint()
 	if len(d.B) > 0 {
-		s.signal, s.about = d.Str(), d.Str()
+		s.signal, s.subjectPointer = d.Str(), d.Str()
 	}
 	d.End()
 	return s
@@ -147,8 +147,8 @@ type hookEndpoint struct {
 	lastError                  string
 	lastMS                     int64
 
-	dirty bool // in memory only: changed since the last Flush
-	gone  bool // in memory only: deleted
+	dirty   bool // in memory only: changed since the last Flush
+	deleted bool // in memory only: deleted
 }
 
 func (p *hookEndpoint) encode() []byte {
@@ -216,7 +216,7 @@ func (h *hooks) add(p *hookEndpoint) {
 }
 
 func (h *hooks) remove(p *hookEndpoint) {
-	p.gone = true
+	p.deleted = true
 	delete(h.byID, p.id)
 	delete(h.byName[p.namespace], p.name)
 	h.ordered[p.namespace] = slices.DeleteFunc(h.ordered[p.namespace], func(o *hookEndpoint) bool { return o == p })
@@ -237,7 +237,7 @@ func (h *hooks) touch(p *hookEndpoint) {
 func (t Tx) Flush() {
 	h := t.hooks()
 	for _, p := range h.changed {
-		if p.dirty = false; !p.gone {
+		if p.dirty = false; !p.deleted {
 			t.Set(keyEndpoint(p.namespace, p.name), p.encode())
 		}
 	}
