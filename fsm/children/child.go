@@ -16,11 +16,6 @@ import (
 // task computes at run time, may contain further plans.
 const depthMax = 32
 
-// KeyChild returns the key of the link from a step or item to its child job.
-//
-// Deprecated: Use record.KeyChild.
-func KeyChild(ref record.TaskRef) []byte { return record.KeyChild(ref) }
-
 // StepWaits starts a step that runs child jobs. After a retry the step may already have a child.
 // That child is retried if it failed or was compensated, and is otherwise reused.
 func (t Tx) StepWaits(j *kernel.Job, i uint32) {

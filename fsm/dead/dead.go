@@ -1,3 +1,9 @@
+// Package dead implements the dead-letter queue: an index of the jobs in FAILURE, ordered by
+// namespace and end time. A job is in the index exactly while it is in that state.
+//
+// View.Dead lists the jobs, and View.DeadGroups groups them by error. Tx.DiscardJob deletes one
+// job. Tx.StartRedrive starts a redrive, which retries or discards all matching jobs at a limited
+// rate.
 package dead
 
 import (
@@ -5,6 +11,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+// Tx adds the operations of this package to a kernel transaction.
+type Tx struct{ *kernel.Tx }
+
+// In returns t as this package's Tx.
+func In(t *kernel.Tx) Tx { return Tx{t} }
+
+// View adds the queries of this package to a kernel view.
+type View struct{ *kernel.View }
+
+// Of returns v as this package's View.
+func Of(v *kernel.View) View { return View{v} }
+
+// Checker adds the invariants of the dead-letter queue to the kernel's consistency check.
+type Checker struct{ *kernel.Checker }
+
+// For returns c as this package's Checker.
+func For(c *kernel.Checker) Checker { return Checker{c} }
 
 // deadJob is an entry of the dead-letter queue. It copies the fields that users filter by, so that
 // listing and filtering need not read the jobs.
@@ -121,3 +145,18 @@ func (t Tx) discard(j *kernel.Job) {
 	t.Purge(j)
 	t.Counters().JobsDiscarded++
 }
+
+func prefixDead(namespace string) []byte {
+	return append(append(record.NewKey(record.TagDead), namespace...), 0)
+}
+
+func keyDead(namespace string, finished int64, id record.JobID) []byte {
+	return append(record.BigEndian.AppendUint64(prefixDead(namespace), uint64(finished)), id[:]...)
+}
+
+func parseDead(k []byte) *deadJob {
+	n := len(k) - 24
+	return &deadJob{namespace: string(k[1 : n-1]), finishedMS: int64(record.BigEndian.Uint64(k[n:])), id: record.JobID(k[n+8:])}
+}
+
+func keyRedrive(id RedriveID) []byte { return append(record.NewKey(record.TagRedrive), id[:]...) }

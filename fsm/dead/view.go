@@ -138,3 +138,31 @@ func (v View) NotUndone() (n uint64, err error) {
 	})
 	return n, nil
 }
+
+// RedriveView is a redrive as users see it.
+type RedriveView struct {
+	ID        record.JobID
+	Start     *fsmpb.StartRedrive
+	State     RedriveState
+	StartedMS int64
+	EndedMS   int64
+	Done      uint64
+	Refused   uint64
+	Refusal   string // the latest rejection, or the reason for waiting
+}
+
+// Redrives lists the redrives of a namespace, oldest first. Of the finished ones, the cluster keeps
+// only the last 100.
+func (v View) Redrives(namespace string) (all []RedriveView, err error) {
+	defer record.Catch(&err)
+	v.Disk.Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
+		if d := decodeRedrive(RedriveID(k[1:]), bytes.Clone(b)); d.start.Namespace == namespace {
+			all = append(all, RedriveView{
+				ID: record.JobID(d.id), Start: d.start, State: d.state, StartedMS: v.State.Shown(d.startedMS), EndedMS: v.State.Shown(d.endedMS),
+				Done: d.done, Refused: d.refused, Refusal: d.refusal,
+			})
+		}
+		return true
+	})
+	return all, nil
+}

@@ -2,6 +2,7 @@ package entry
 
 import (
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -89,4 +90,27 @@ func DecodeEntry(data []byte) (*fsmpb.Entry, error) {
 		return nil, fmt.Errorf("fsm: decode entry: %w", err)
 	}
 	return e, nil
+}
+
+// Kinds summarizes the commands of an entry for display, as in "SubmitJob × 3, CompleteTask". It
+// returns "" for an entry that only advances the clock.
+func Kinds(data []byte) string {
+	entry, err := DecodeEntry(data)
+	if err != nil {
+		return "not readable"
+	}
+	var names []string
+	count := make(map[string]int)
+	for _, c := range entry.Commands {
+		name := strings.TrimPrefix(fmt.Sprintf("%T", c.Kind), "*fsmpb.Command_")
+		if count[name]++; count[name] == 1 {
+			names = append(names, name)
+		}
+	}
+	for i, name := range names {
+		if n := count[name]; n > 1 {
+			names[i] = fmt.Sprintf("%s × %d", name, n)
+		}
+	}
+	return strings.Join(names, ", ")
 }

@@ -1,6 +1,7 @@
 package schedules
 
 import (
+	"bytes"
 	"fmt"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -189,4 +190,26 @@ func (t Tx) memory() *memory { return t.M.FeatureMemory(kernel.MemorySchedules).
 // Load initializes the in-memory state.
 func Load(m *kernel.Machine) {
 	m.SetFeatureMemory(kernel.MemorySchedules, &memory{decoded: lru.New[[2]string, *schedule](m.CacheSize(scheduleCacheBytes)), progress: make(map[ScheduleID]*progress)})
+}
+
+func keySchedule(namespace, name string) []byte {
+	k := append(record.NewKey(record.TagSchedule), namespace...)
+	return append(append(k, 0), name...)
+}
+
+func parseSchedule(k []byte) (namespace, name string) {
+	ns, n, _ := bytes.Cut(k[1:], []byte{0})
+	return string(ns), string(n)
+}
+
+func keyZone(name string) []byte { return append(record.NewKey(record.TagZone), name...) }
+
+func keyProgress(id ScheduleID) []byte { return append(record.NewKey(record.TagAgenda), id[:]...) }
+
+func keyRunning(id ScheduleID, job record.JobID) []byte {
+	return append(append(record.NewKey(record.TagRunning), id[:]...), job[:]...)
+}
+
+func parseRunning(k []byte) (ScheduleID, record.JobID) {
+	return ScheduleID(k[1:17]), record.JobID(k[17:33])
 }

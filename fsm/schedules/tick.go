@@ -134,8 +134,6 @@ func (t Tx) catchUp(s *schedule, a *progress) int64 {
 	return oldest
 }
 
-func (t Tx) overlaps(a *progress) bool { return t.busy(a) || a.waiting != 0 }
-
 // submitRun submits the job of a run, unless it already exists. A rejection is recorded in the
 // schedule's history if the timer started the run, and is only returned if a user did.
 func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outcome Outcome) kernel.Answer {
@@ -167,24 +165,6 @@ func (t Tx) submitRun(s *schedule, a *progress, at int64, id record.JobID, outco
 	return answer
 }
 
-// cancelOld implements CANCEL_OLD before VersionSettled. It cancels the running jobs of a schedule,
-// oldest first, and reports whether none is left.
-func (t Tx) cancelOld(s *schedule, a *progress) bool {
-	prefix := keyRunning(a.id, record.JobID{})[:17]
-	var old []record.JobID
-	t.Head(prefix, cancelMax, func(k, _ []byte) {
-		_, id := parseRunning(k)
-		old = append(old, id)
-	})
-	for n, id := range old {
-		if n > 0 && t.Spent() {
-			break
-		}
-		t.cancelForNext(s, t.Job(id))
-	}
-	return a.running == 0
-}
-
 func (t Tx) skippedTick(a *progress, at int64, reason string) {
 	a.addRecent(tick{tick: at, at: t.Now, outcome: TickSkipped, reason: reason})
 	a.skipped++
@@ -210,74 +190,29 @@ func (a *progress) addRecent(k tick) {
 	a.dirty = true
 }
 
-// FireRelease starts the waiting run. If another job of the schedule has started in the meantime,
-// for example by a trigger, the run waits for that one too.
-func (t Tx) FireRelease(id ScheduleID) {
-	a := t.progress(id)
-	a.release, a.dirty = 0, true
-	if a.running > 0 {
-		return
+// With the policy FIRE_ALL, all missed runs are due at once, so the overlap policy would drop all
+// but one. Instead they become the schedule's waiting run one after another, and the run timer is
+// suspended in the meantime.
+
+// catchUpRecheckMS is the delay after which a suspended run timer fires, unless the end of a job
+// resumes it earlier.
+const catchUpRecheckMS = 60_000
+
+// catchUpWaits reports whether the next run must wait until the waiting run has started.
+func (t Tx) catchUpWaits(s *schedule, a *progress) bool {
+	if a.waiting == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || !t.Since(kernel.VersionQueueRules) {
+		return false
 	}
-	if t.busy(a) {
-		a.release = t.Now + stopRecheckMS
-		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
-		return
-	}
-	at := a.waiting
-	a.waiting = 0
-	s := t.schedule(a.namespace, a.name)
-	t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
-	t.continueCatchUp(s, a, at)
+	return a.waiting <= a.catchUpUntil || s.missed == fsmpb.Missed_MISSED_FIRE_ALL && s.newest(t.clock(s)) > a.next
 }
 
-// JobRuns counts a job of a schedule as running, when it is created or retried.
-func (t Tx) JobRuns(j *kernel.Job) {
-	id := j.Opts.GetScheduleId()
-	if len(id) != 16 {
+// continueCatchUp resumes the run timer after the waiting run, scheduled for time at, has started.
+func (t Tx) continueCatchUp(s *schedule, a *progress, at int64) {
+	if a.next == 0 || !t.Since(kernel.VersionQueueRules) {
 		return
 	}
-	t.Set(keyRunning(ScheduleID(id), j.ID), nil)
-	if a := t.progress(ScheduleID(id)); a != nil {
-		a.running++
-		a.dirty = true
+	if at == a.catchUpUntil && s.newest(t.clock(s)) == a.next {
+		a.catchUpUntil = a.next // one more run fell due during the catch-up; catchUp handles several
 	}
-}
-
-// jobOver stops counting a job as running. A run that waited for it is started by a timer, because
-// the caller is in the middle of ending a job.
-func (t Tx) jobOver(j *kernel.Job) {
-	id := j.Opts.GetScheduleId()
-	if len(id) != 16 {
-		return
-	}
-	t.Del(keyRunning(ScheduleID(id), j.ID))
-	a := t.progress(ScheduleID(id))
-	if a == nil {
-		return
-	}
-	a.running--
-	a.dirty = true
-	t.noteStopping(a, j)
-	t.releaseWaiting(a)
-}
-
-// releaseWaiting sets the timer that starts the waiting run, if no job is running.
-func (t Tx) releaseWaiting(a *progress) {
-	if a.running == 0 && a.waiting != 0 && a.release == 0 {
-		a.release = t.Now
-		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
-	}
-}
-
-// dropWaiting skips the waiting run, if there is one.
-func (t Tx) dropWaiting(a *progress) {
-	if a.waiting == 0 {
-		return
-	}
-	t.skippedTick(a, a.waiting, "")
-	a.waiting = 0
-	if a.release != 0 {
-		t.ClearTimer(a.release, record.DutyRelease, a.id.ref())
-		a.release = 0
-	}
+	t.arm(s, a)
 }

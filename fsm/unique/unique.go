@@ -1,13 +1,39 @@
+// Package unique deduplicates submissions that share a unique key. It implements the four modes of
+// fsmpb.Unique: unique, throttle, debounce and keep-latest.
+//
+// Each key in use has one record (uniqueKey), which names the job that holds it and at most one job
+// that waits for it. Tx.Admit decides what happens to a new submission, and lifecycle.go acquires
+// and releases keys as jobs start and end.
+//
+// A key's record changes atomically with its job, in the same log entry, so a lock can be neither
+// orphaned nor lost. A lock with a TTL in a separate store fails both ways: a crashed worker leaves
+// it behind and new work is silently dropped, or it expires before the work is done
+// (docs/internals/rationale.md, sections 12 and 23). The price is one small record for each job
+// with a key.
 package unique
 
 import (
-	"slices"
-
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+// Tx adds the operations of this package to a kernel transaction.
+type Tx struct {
+	*kernel.Tx
+	// Superseding is called before a job is canceled in favor of a later submission. It must be set
+	// for Admit.
+	Superseding func(old *kernel.Job, by record.JobID)
+}
+
+// In returns t as this package's Tx.
+func In(t *kernel.Tx) Tx { return Tx{Tx: t} }
+
+// Checker adds the invariants of unique keys to the kernel's consistency check.
+type Checker struct{ *kernel.Checker }
+
+// For returns c as this package's Checker.
+func For(c *kernel.Checker) Checker { return Checker{c} }
 
 // mergedMax limits how many merged submissions a debounce key remembers, to recognize their
 // repetitions.
@@ -147,263 +173,38 @@ func (t Tx) dropKey(h record.KeyHash, k *uniqueKey) {
 	t.Del(KeyUnique(h))
 }
 
-// Check validates the unique-key options of a submission.
-func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *kernel.Refusal {
-	needs := u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE
-	switch {
-	case !kernel.ValidName(u.Key) || u.ByValue != "" && !kernel.ValidName(u.ByValue):
-		return kernel.Refuse(kernel.CodeInvalid, "a unique key has 1 to 255 bytes without control characters: use a hash of a longer one")
-	case u.Mode < fsmpb.Unique_UNIQUE || u.Mode > fsmpb.Unique_KEEP_LATEST ||
-		u.Scope < fsmpb.Unique_UNTIL_DONE || u.Scope > fsmpb.Unique_UNTIL_START ||
-		u.OnConflict < fsmpb.Unique_EXISTING || u.OnConflict > fsmpb.Unique_REJECT:
-		return kernel.Refuse(kernel.CodeInvalid, "mode, scope or conflict policy of the unique key are not known here")
-	case u.PeriodMs < 0 || u.MaxMs < 0 || u.PeriodMs > dag.MaxDurationMS || u.MaxMs > dag.MaxDurationMS:
-		return kernel.Refuse(kernel.CodeInvalid, "the periods of a unique key are from 0 to %d ms", int64(dag.MaxDurationMS))
-	case needs && u.PeriodMs == 0:
-		return kernel.Refuse(kernel.CodeInvalid, "throttle and debounce need a period above 0")
-	case u.Mode == fsmpb.Unique_KEEP_LATEST && u.PeriodMs != 0, u.Mode != fsmpb.Unique_DEBOUNCE && u.MaxMs != 0:
-		return kernel.Refuse(kernel.CodeInvalid, "keep-latest has no period, and a maximum goes with debounce alone")
-	case u.Mode == fsmpb.Unique_THROTTLE && u.OnConflict == fsmpb.Unique_REPLACE:
-		return kernel.Refuse(kernel.CodeInvalid, "a throttled submission cannot replace the job before it: use debounce for the last of several")
-	case u.Mode == fsmpb.Unique_DEBOUNCE && c.NotBeforeMs != 0:
-		return kernel.Refuse(kernel.CodeInvalid, "debounce decides when the job starts: leave the start time out")
-	}
-	return nil
-}
+// KeyUnique returns the storage key of the unique key with hash h.
+func KeyUnique(h record.KeyHash) []byte { return append(record.NewKey(record.TagUnique), h[:]...) }
 
-// Admit applies the key's mode to a submission. If it returns true, the answer is final and no job
-// is created. It must be the last admission check, because it may cancel the key's holder.
-func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.Answer, bool) {
-	graph := t.M.GraphHash(c.Graph)
-	g, err := t.Graph(graph, c.Graph)
-	record.Must(err) // it was decoded before
-	h, k := t.findKey(c.Namespace, g.Name, u)
-	if holder, ok := t.mergedEarlier(h, u, id); ok {
-		return t.Existing(holder), true
-	}
-	if k == nil {
-		return kernel.Answer{}, false
-	}
-	switch u.Mode {
-	case fsmpb.Unique_DEBOUNCE:
-		return t.debounce(id, c, u, h, k)
-	case fsmpb.Unique_KEEP_LATEST:
-		if !k.started && !k.draining && !t.Job(k.Holder).State.Ended() {
-			t.replace(k.Holder, id)
-		} else if !k.Next.IsZero() {
-			t.replace(k.Next, id)
-		}
-		return kernel.Answer{}, false
-	}
-	if t.holderIDReused(h, k) {
-		return kernel.No(kernel.CodeExists, "the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
-	}
-	switch u.OnConflict {
-	case fsmpb.Unique_REJECT:
-		return kernel.No(kernel.CodeExists, t.StoredText(
-			"job %s holds the unique key %q: wait for it to finish, or cancel it",
-			"job %s has the unique key %q: wait for its end, or cancel it"), k.Holder, u.Key), true
-	case fsmpb.Unique_REPLACE:
-		if !k.Next.IsZero() {
-			t.replace(k.Next, id)
-		}
-		if k.draining {
-			return kernel.Answer{}, false
-		}
-		t.replace(k.Holder, id)
-		if u.ByValue != "" { // the key by bytes and the key by value may have different holders
-			if _, k := t.findKey(c.Namespace, g.Name, u); k != nil && !k.draining {
-				t.replace(k.Holder, id)
-			}
-		}
-		return kernel.Answer{}, false
-	}
-	return t.deduplicated(c, graph, k.Holder), true
-}
-
-// deduplicated answers a submission with the existing job id.
-func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) kernel.Answer {
-	t.Counters().Deduplicated++
-	t.RememberKey(c, graph, id)
-	return t.Existing(id)
-}
-
-// replace cancels a job in favor of a later one.
-func (t Tx) replace(old, by record.JobID) {
-	j := t.Job(old)
-	if j.State.Ended() && t.Since(kernel.VersionSettled) { // it is being compensated
-		return
-	}
-	t.Superseding(j, by)
-	t.Counters().Replaced++
-	j.Reason = "replaced by job " + by.String()
-	t.CancelLive(j, "JOB_CANCELED")
-	t.End(j, record.JobCanceled)
-}
-
-// debounce merges a submission into the waiting job: it replaces the job's input and restarts the
-// delay. A submission that differs in more than its input replaces the job instead.
-func (t Tx) debounce(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique, h record.KeyHash, k *uniqueKey) (kernel.Answer, bool) {
-	graph := t.M.GraphHash(c.Graph)
-	if slices.Contains(k.merged, id) { // a repeated submission must not restore an old input
-		return t.Existing(k.Holder), true
+// holderIDReused reports whether the holder's ID now belongs to an unrelated job. That can happen
+// only to a throttle key, whose window outlives a purged job.
+func (t Tx) holderIDReused(h record.KeyHash, k *uniqueKey) bool {
+	if k.until == 0 || k.draining || !t.Since(kernel.VersionReusedIDs) {
+		return false
 	}
 	j := t.Job(k.Holder)
-	if !t.sameSubmission(j, c) {
-		t.rememberMerged(h, k, c.Namespace)
-		t.replace(k.Holder, id)
-		t.setKey(h, &uniqueKey{since: k.since}) // JobCreated completes this record in the same entry
-		return kernel.Answer{}, false
-	}
-	input, r := t.CheckValue(c.Input, id)
-	if r != nil {
-		return kernel.Answer{Refusal: r}, true
-	}
-	t.ReplaceInput(j, input)
-	if t.Since(kernel.VersionQueueRules) {
-		t.DropTaskInputs(j) // overridden task inputs would hide the new input
-	}
-	if due := debounceDue(t.Now, k.since, u); due > t.Now && j.NotBefore != due {
-		t.ClearTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
-		t.UnwatchTime(j)
-		t.Postpone(j, due)
-		t.WatchTime(j)
-		t.SetTimer(due, record.DutyStart, record.TaskRef{Job: j.ID})
-	}
-	if len(k.merged) == mergedMax {
-		k.merged = k.merged[1:]
-	}
-	k.merged = append(k.merged, id)
-	t.setKey(h, k)
-	t.Saw(j)
-	return t.deduplicated(c, graph, j.ID), true
-}
-
-// debounceDue returns when a debounced job starts: one period after the last submission, but no
-// later than MaxMs after the first.
-func debounceDue(now, since int64, u *fsmpb.Unique) int64 {
-	due := now + u.PeriodMs
-	if u.MaxMs > 0 {
-		due = min(due, since+u.MaxMs)
-	}
-	return due
-}
-
-// JobCreated makes a new job the holder of its key, or the job that waits for it. Precondition:
-// Admit has admitted the job.
-func (t Tx) JobCreated(j *kernel.Job) {
-	u := j.Opts.Unique
-	h := t.hashOf(j)
-	k := t.key(h)
-	if k != nil && t.mayWait(u) {
-		k.Next = j.ID
-		t.setKey(h, k)
-		return
-	}
-	if k == nil {
-		k = &uniqueKey{since: t.Now}
-	}
-	k.Holder = j.ID
-	if u.Mode == fsmpb.Unique_THROTTLE && t.Since(kernel.VersionQueueRules) {
-		k.namespace = j.Namespace
-	}
-	switch u.Mode {
-	case fsmpb.Unique_DEBOUNCE:
-		j.NotBefore = max(debounceDue(t.Now, k.since, u), t.Now+1)
-	default:
-		k.since = 0
-		t.startPeriod(h, k, u)
-	}
-	t.setKey(h, k)
-}
-
-// startPeriod sets the timer that releases a key, if the key has a period.
-func (t Tx) startPeriod(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
-	if u.PeriodMs > 0 {
-		k.until = t.Now + u.PeriodMs
-		t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
-	}
-}
-
-// JobDue is called when a job's start time has come. It releases a debounce key, and reports
-// whether the job must wait for the holder of its key.
-func (t Tx) JobDue(j *kernel.Job) (held bool) {
-	u := j.Opts.Unique
-	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !t.mayWait(u) {
+	if j == nil {
 		return false
 	}
-	h := t.hashOf(j)
-	k := t.key(h)
-	if k == nil {
-		return false
+	if j.Opts.Unique == nil {
+		return true
 	}
-	if u.Mode == fsmpb.Unique_DEBOUNCE && k.Holder == j.ID {
-		t.rememberMerged(h, k, j.Namespace)
+	own, _ := t.findKey(j.Namespace, j.Plan.Graph.Name, j.Opts.Unique)
+	return own != h && t.hashOf(j) != h
+}
+
+// DropKeyOf ends the throttle window of a job whose namespace is being deleted.
+func (t Tx) DropKeyOf(j *kernel.Job) {
+	h := t.hashOf(j)
+	if k := t.key(h); k != nil && j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
 		t.dropKey(h, k)
 	}
-	return k.Next == j.ID
 }
 
-// JobHeld reports whether a job is waiting for the holder of its key.
-func (t Tx) JobHeld(j *kernel.Job) bool {
-	if u := j.Opts.Unique; u != nil && t.mayWait(u) {
-		k := t.key(t.hashOf(j))
-		return k != nil && k.Next == j.ID
-	}
-	return false
-}
-
-// JobStarted is called when a task of a job with a key is leased, or a step with child jobs starts.
-// The first call releases an UNTIL_START key, and protects a keep-latest job from being replaced.
-func (t Tx) JobStarted(j *kernel.Job) {
-	if j.Begun {
-		return
-	}
-	j.Begun = true
-	u := j.Opts.Unique
-	until := u.Mode == fsmpb.Unique_UNIQUE && u.Scope == fsmpb.Unique_UNTIL_START
-	if !until && u.Mode != fsmpb.Unique_KEEP_LATEST {
-		return
-	}
-	h := t.hashOf(j)
-	k := t.key(h)
-	switch {
-	case k == nil || k.Holder != j.ID:
-	case until:
+// DropKeyIn deletes the key with hash h and record stored, if it belongs to the namespace.
+// Precondition: the namespace has no jobs left.
+func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
+	if k := DecodeUniqueKey(stored); k.namespace == namespace {
 		t.dropKey(h, k)
-	case !k.started:
-		k.started = true
-		t.setKey(h, k)
 	}
-}
-
-// MayReopen rejects the retry of a job while another job holds its key.
-func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
-	u := j.Opts.Unique
-	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
-		return nil
-	}
-	// An ended job that still holds the key is being compensated, and package undo rejects its
-	// retry.
-	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
-		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.claimant(), u.Key)
-	}
-	return nil
-}
-
-// JobReopened reacquires the key for a job that is retried. Precondition: MayReopen has allowed the
-// retry.
-func (t Tx) JobReopened(j *kernel.Job) {
-	j.Begun = false
-	u := j.Opts.Unique
-	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
-		return
-	}
-	h := t.hashOf(j)
-	if old := t.key(h); old != nil && old.draining {
-		t.dropKey(h, old)
-	}
-	k := &uniqueKey{Holder: j.ID}
-	t.startPeriod(h, k, u)
-	t.setKey(h, k)
 }

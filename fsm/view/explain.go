@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/undo"
 )
 
 // Why is a code for what a task is waiting for, or how it ended. The codes are part of the API:
@@ -277,7 +278,7 @@ func (x *explainer) waiting(tk *kernel.Task) {
 	}
 	if x.sp.Step.Kind != dag.StepSignal {
 		r := Reason{Why: WhyWaiting, Text: "waiting for a child job", SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq))}
-		if b := x.v.Disk.Get(children.KeyChild(x.j.Ref(x.step))); b != nil {
+		if b := x.v.Disk.Get(record.KeyChild(x.j.Ref(x.step))); b != nil {
 			r.Job = record.JobID(b)
 			r.Text = "waiting for child job " + r.Job.String()
 		}
@@ -313,7 +314,7 @@ func (x *explainer) waitingForChildren(m *children.Many, tk *kernel.Task) Reason
 	for n := range m.Next {
 		at := x.j.Ref(x.step)
 		at.Shard = n + 1
-		if b := x.v.Disk.Get(children.KeyChild(at)); b != nil && x.v.Disk.Get(record.KeyResult(at)) == nil && !children.WrittenOff(x.v.Disk, at) {
+		if b := x.v.Disk.Get(record.KeyChild(at)); b != nil && x.v.Disk.Get(record.KeyResult(at)) == nil && !children.WrittenOff(x.v.Disk, at) {
 			r.Job = record.JobID(b)
 			r.Text += fmt.Sprintf("; the first running child is job %s (item %d)", r.Job, n)
 			break
@@ -379,6 +380,26 @@ func (x *explainer) running(ref record.TaskRef, tk *kernel.Task) {
 	if b := x.v.Disk.Get(record.KeyLease(tk.Session, tk.Fence)); b != nil {
 		l := kernel.DecodeLease(bytes.Clone(b))
 		r.SinceMS, r.UntilMS = x.v.State.Shown(l.GrantedMS), x.v.State.Shown(l.LimitMS)
+	}
+	x.add(r)
+}
+
+// losers explains a running job that cannot end until the losing branches of its races are
+// compensated.
+func (x *explainer) losers() {
+	if !x.j.Plan.Graph.Compensable() {
+		return
+	}
+	if u := kernel.UndoingOf(x.v.Disk, x.j.ID); u != nil && u.State == kernel.UndoRuns && kernel.Done(x.j.Steps[x.step].State) {
+		x.add(Reason{Why: WhyWaiting, Text: "waiting for job " + u.By.String() + ", which compensates the losing branch of a race", Job: u.By})
+	}
+}
+
+// compensatingChildren explains a step of a compensation job that waits for child jobs.
+func (x *explainer) compensatingChildren(tk *kernel.Task) {
+	r := Reason{Why: WhyWaiting, Text: "waiting for the compensation of child jobs", SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq))}
+	if r.Job = undo.AwaitedBy(x.v.Disk, x.j.Ref(x.step)); !r.Job.IsZero() {
+		r.Text = "waiting for job " + r.Job.String() + ", which compensates a child job"
 	}
 	x.add(r)
 }

@@ -107,11 +107,3 @@ func (v View) partName(id uint64) string {
 	}
 	return ""
 }
-
-func queueView(q *kernel.Queue) *QueueView {
-	v := &QueueView{Namespace: q.Namespace, Name: q.Name, Pending: q.Pending, Started: q.Started, Paused: q.Paused, AgeingMS: q.Ageing(), Weights: q.Weights}
-	if q.AgeingMS < 0 {
-		v.AgeingMS = -1
-	}
-	return v
-}

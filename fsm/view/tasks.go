@@ -3,6 +3,8 @@ package view
 import (
 	"bytes"
 
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -36,31 +38,200 @@ func (v View) Saved(ref record.TaskRef) (all []SavedView, err error) {
 	return all, nil
 }
 
-// Step returns the index of a job's step with a name. The name may be "" if the job has only one
-// step. Step returns ErrNotFound for an unknown job or step.
-func (v View) Step(id record.JobID, name string) (step uint32, err error) {
-	defer record.Catch(&err)
-	b := v.Disk.Get(record.KeyJob(id))
-	if b == nil {
-		return 0, kernel.ErrNotFound
-	}
-	g := v.StoredGraph(kernel.GraphOf(b))
-	if name == "" && g.Len() == 1 {
-		return 0, nil
-	}
-	i, ok := g.Lookup(name)
-	if !ok {
-		return 0, kernel.ErrNotFound
-	}
-	return uint32(i), nil
+// TaskError is an error together with the task in which it occurred.
+type TaskError struct {
+	Step  string
+	Shard uint64
+	Err   *fsmpb.Error
 }
 
-// endReason returns why a job was canceled or failed, or "" if the job has been purged.
-func (v View) endReason(id record.JobID) string {
-	b := v.Disk.Get(record.KeyJob(id))
-	if b == nil {
-		return ""
+// TaskView is one task as users see it.
+type TaskView struct {
+	Step     string
+	Shard    uint64
+	Fence    record.Fence // fencing token of the last attempt
+	State    record.TaskState
+	Attempts uint32
+	Crashes  uint32
+	Session  uint64
+	Worker   string
+	DueMS    int64
+	Error    *TaskError
+	Saved    uint64 // bytes of its checkpoints
+}
+
+// taskError returns the error of a step if it has one, and otherwise the last error of task ref.
+func (v View) taskError(g *dag.Graph, ref record.TaskRef) *TaskError {
+	return v.errorBefore(g, ref, record.PrefixEnd(record.KeyAttempts(ref)))
+}
+
+// itemError returns the last error of an item's own attempts. Unlike taskError, it ignores the
+// step's error, which is stored under the first item.
+func (v View) itemError(g *dag.Graph, ref record.TaskRef) *TaskError {
+	if g.Step(dag.StepID(ref.Step)).Single() {
+		return v.taskError(g, ref)
 	}
-	j := kernel.DecodeJob(id, bytes.Clone(b))
-	return j.EndReason(v.StoredGraph(j.Graph))
+	return v.errorBefore(g, ref, record.KeyAttempt(ref, kernel.StepErrorNumber))
+}
+
+// errorScanner finds the last errors of tasks that are visited in ascending order. It remembers the
+// next task that has attempt records, so the tasks before that one need no read.
+type errorScanner struct {
+	v    View
+	g    *dag.Graph
+	next record.TaskRef
+	more bool // next is valid
+	seen bool // next and more have been computed for step at
+	at   uint32
+}
+
+func (e *errorScanner) last(ref record.TaskRef) *TaskError {
+	if e.g.Step(dag.StepID(ref.Step)).Single() {
+		return e.v.itemError(e.g, ref)
+	}
+	if !e.seen || e.at != ref.Step || e.more && e.next.Compare(ref) < 0 {
+		e.seen, e.at, e.more = true, ref.Step, false
+		end := record.PrefixEnd(record.BigEndian.AppendUint32(record.KeyData(ref.Job, record.PartAttempt), ref.Step))
+		e.v.Disk.Scan(record.KeyAttempts(ref), end, func(k, _ []byte) bool {
+			e.next, _ = record.ParseAttempt(k)
+			e.more = true
+			return false
+		})
+	}
+	if !e.more || e.next != ref {
+		return nil
+	}
+	return e.v.itemError(e.g, ref)
+}
+
+func (v View) errorBefore(g *dag.Graph, ref record.TaskRef, end []byte) *TaskError {
+	last := v.Disk.LastError(ref, end)
+	if last == nil {
+		return nil
+	}
+	return &TaskError{Step: g.Step(dag.StepID(ref.Step)).Name, Shard: ref.Shard, Err: last}
+}
+
+// Tasks returns up to limit tasks of a job: those of plain steps, and the live, dead or canceled
+// tasks of maps and folds. It filters by step and state ("" and 0 for any). The page starts after
+// the given task (zero for the first page), and next is zero on the last page.
+func (v View) Tasks(id record.JobID, step string, state record.TaskState, after record.TaskRef, limit int) (tasks []TaskView, next record.TaskRef, err error) {
+	defer record.Catch(&err)
+	j := kernel.ReadJob(v.Disk, id)
+	if j == nil {
+		return nil, record.TaskRef{}, kernel.ErrNotFound
+	}
+	g := v.StoredGraph(j.Graph)
+	if _, ok := g.Lookup(step); step != "" && !ok {
+		return nil, record.TaskRef{}, kernel.ErrNotFound
+	}
+	var last record.TaskRef
+	failures := errorScanner{v: v, g: g}
+	full := false
+	add := func(ref record.TaskRef, tk *kernel.Task) bool {
+		name := g.Step(dag.StepID(ref.Step)).Name
+		if step != "" && step != name || state != 0 && state != tk.State || !after.Job.IsZero() && ref.Compare(after) <= 0 {
+			return true
+		}
+		if len(tasks) == limit {
+			full = true
+			return false
+		}
+		last = ref
+		tasks = append(tasks, TaskView{
+			Step: name, Shard: ref.Shard, Fence: tk.Fence, Saved: tk.SavedBytes, State: tk.State, Attempts: tk.Attempts, Crashes: tk.Crashes,
+			Session: tk.Session, Worker: v.worker(tk.Session), DueMS: v.due(j, g.Step(dag.StepID(ref.Step)), tk), Error: failures.last(ref),
+		})
+		return true
+	}
+	for i := range j.Steps {
+		if full {
+			break
+		}
+		if uint32(i) < after.Step || step != "" && step != g.Step(dag.StepID(i)).Name {
+			continue
+		}
+		if g.Step(dag.StepID(i)).Single() {
+			add(j.Ref(uint32(i)), &j.Steps[i].Task)
+			continue
+		}
+		var lost []failedItem // these have no task records, and are merged into the list in order
+		if settled := g.Step(dag.StepID(i)).Options.Settled; settled && after.Step <= uint32(i) {
+			lost = v.failedItems(j, uint32(i), after, limit+1)
+		}
+		before := func(ref record.TaskRef) bool {
+			for len(lost) > 0 && !full && lost[0].ref.Compare(ref) < 0 {
+				add(lost[0].ref, lost[0].task)
+				lost = lost[1:]
+			}
+			return !full
+		}
+		prefix := record.BigEndian.AppendUint32(record.KeyData(id, record.PartTask), uint32(i))
+		from := prefix
+		if after.Step == uint32(i) { // seek past the tombstones that a running map leaves behind
+			from = record.KeyTaskPart(record.PartTask, record.TaskRef{Job: id, Step: after.Step, Shard: after.Shard})
+		}
+		v.Disk.Scan(from, record.PrefixEnd(prefix), func(k, b []byte) bool {
+			ref, tk := record.ParseTaskPart(k), kernel.DecodeTask(bytes.Clone(b))
+			v.showRequeued(j, ref, tk)
+			return before(ref) && add(ref, tk)
+		})
+		before(j.Ref(uint32(i) + 1))
+	}
+	if full {
+		return tasks, last, nil
+	}
+	return tasks, record.TaskRef{}, nil
+}
+
+// RetryView is a task that waits out its backoff.
+type RetryView struct {
+	Queue, Task        string
+	Attempts           uint32 // attempts that have failed
+	DueMS              int64
+	Fingerprint        uint64
+	ErrorType, Message string // empty for a task that snoozed before any failure
+}
+
+// EachRetry calls f for the tasks of a job that are in RETRY, until f returns false.
+func (v View) EachRetry(id record.JobID, f func(RetryView) bool) (err error) {
+	defer record.Catch(&err)
+	j := kernel.ReadJob(v.Disk, id)
+	if j == nil || j.State != record.JobRunning {
+		return nil
+	}
+	g := v.StoredGraph(j.Graph)
+	for i := range j.Steps {
+		if !v.eachRetry(j, g, uint32(i), f) {
+			break
+		}
+	}
+	return nil
+}
+
+func (v View) eachRetry(j *kernel.Job, g *dag.Graph, i uint32, f func(RetryView) bool) (more bool) {
+	s := &g.Steps[i]
+	visit := func(ref record.TaskRef, tk *kernel.Task) bool {
+		e := v.lastError(ref)
+		return f(RetryView{
+			Queue: s.Options.WithDefaults().Queue, Task: s.Task, Attempts: tk.Attempts, DueMS: v.State.Shown(tk.Due),
+			Fingerprint: kernel.Fingerprint(e), ErrorType: e.GetType(), Message: kernel.Truncate(e.GetMessage(), errorPrefixBytes),
+		})
+	}
+	if tk := &j.Steps[i].Task; s.Single() {
+		return tk.State != record.TaskRetry || visit(j.Ref(i), tk)
+	}
+	group := v.group(j, s, i)
+	if group == nil || group.Retry == 0 {
+		return true
+	}
+	left, prefix := group.Retry, record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), i)
+	more = true
+	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
+		if tk := kernel.DecodeTask(bytes.Clone(b)); tk.State == record.TaskRetry {
+			left, more = left-1, visit(record.ParseTaskPart(k), tk)
+		}
+		return more && left > 0
+	})
+	return more
 }

@@ -1,11 +1,8 @@
 package webhooks
 
 import (
-	"encoding/json"
 	"fmt"
-	"time"
 
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -192,107 +189,6 @@ func (t Tx) removeEnded(p *hookEndpoint, d *delivery) {
 	t.hooks().touch(p)
 }
 
-// JobEnded creates a delivery for each endpoint that subscribes to the end of a job.
-func (t Tx) JobEnded(j *kernel.Job) {
-	all := t.hooks().ordered[j.Namespace]
-	if len(all) == 0 {
-		return
-	}
-	event := map[record.JobState]string{record.JobSuccess: EventJobSuccess, record.JobFailure: EventJobFailure, record.JobCanceled: EventJobCanceled}[j.State]
-	var body []byte
-	for _, p := range all {
-		if !p.wants(event, j.Plan.Graph.Name) {
-			continue
-		}
-		if body == nil {
-			data := eventData{
-				Job: j.ID.String(), Namespace: j.Namespace, Workflow: j.Plan.Graph.Name, State: j.State.String(), Key: j.Key,
-				Created: Stamp(t.Clock().Shown(j.CreatedMS)), Finished: Stamp(t.Clock().Shown(j.FinishedMS)), CancelReason: j.CancelReason(),
-			}
-			if j.State == record.JobFailure && j.Failed {
-				data.Error = errorOf(j, j.FailedAt, t.failure(j.FailedAt))
-			}
-			body = eventBody(event, t.Wall, data)
-		}
-		t.deliver(p, event, j.ID, body)
-	}
-}
-
-// failure returns the error with which task at failed its job.
-func (t Tx) failure(at record.TaskRef) *fsmpb.Error {
-	b := t.Get(record.KeyAttempt(at, kernel.StepErrorNumber))
-	if tk := t.Task(t.Job(at.Job), at); b == nil && tk != nil {
-		b = t.Get(record.KeyAttempt(at, tk.Tries))
-	}
-	if b == nil {
-		return nil
-	}
-	return kernel.DecodeAttempt(b).Err
-}
-
-// TaskDead creates a delivery for each endpoint that subscribes to the death of a task. The job
-// itself may continue.
-func (t Tx) TaskDead(j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmpb.Error) {
-	var body []byte
-	for _, p := range t.hooks().ordered[j.Namespace] {
-		if !p.wants(EventTaskDead, j.Plan.Graph.Name) {
-			continue
-		}
-		if body == nil {
-			body = eventBody(EventTaskDead, t.Wall, eventData{
-				Job: j.ID.String(), Namespace: j.Namespace, Workflow: j.Plan.Graph.Name, State: record.TaskDead.String(), Key: j.Key,
-				Task: j.Plan.Steps[ref.Step].Step.Task, Attempts: tk.Attempts, Crashes: tk.Crashes, Error: errorOf(j, ref, e),
-			})
-		}
-		t.deliver(p, EventTaskDead, j.ID, body)
-	}
-}
-
-// eventData is the payload of an event. It omits the job's result to keep messages small; a
-// receiver can fetch that by the job's ID.
-type eventData struct {
-	Job          string      `json:"job,omitempty"`
-	Namespace    string      `json:"namespace"`
-	Workflow     string      `json:"workflow,omitempty"`
-	State        string      `json:"state,omitempty"`
-	Key          string      `json:"key,omitempty"`
-	Task         string      `json:"task,omitempty"`
-	Attempts     uint32      `json:"attempts,omitempty"`
-	Crashes      uint32      `json:"crashes,omitempty"`
-	Created      string      `json:"created,omitempty"`
-	Finished     string      `json:"finished,omitempty"`
-	CancelReason string      `json:"cancel_reason,omitempty"`
-	Error        *eventError `json:"error,omitempty"`
-	Endpoint     string      `json:"endpoint,omitempty"`
-}
-
-type eventError struct {
-	Type    string `json:"type"`
-	Message string `json:"message"`
-	Step    string `json:"step"`
-	Shard   uint64 `json:"shard,omitempty"`
-}
-
-func errorOf(j *kernel.Job, at record.TaskRef, e *fsmpb.Error) *eventError {
-	step := j.Plan.Graph.Step(dag.StepID(at.Step)).Name
-	return &eventError{Type: e.GetType(), Message: e.GetMessage(), Step: step, Shard: at.Shard}
-}
-
-// eventBody returns the request body in the format of Standard Webhooks: type, timestamp and data.
-// It is the same on every replica, because encoding/json writes struct fields in declaration order.
-func eventBody(event string, wallMS int64, data eventData) []byte {
-	b, err := json.Marshal(struct {
-		Type      string    `json:"type"`
-		Timestamp string    `json:"timestamp"`
-		Data      eventData `json:"data"`
-	}{event, Stamp(wallMS), data})
-	record.Must(err)
-	return b
-}
-
-// Stamp formats a time in Unix milliseconds as an RFC 3339 timestamp in UTC.
-func Stamp(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
-
 // retryMS returns the time of the next attempt after one that failed at time now, or 0 to give up.
 // The delay has a jitter of ±10%, so that deliveries that failed together are not retried together.
 // Precondition: d.attempts includes the failed attempt.
@@ -318,4 +214,98 @@ func ParseDeliveryID(id string) (r record.DeliveryRef, ok bool) {
 	var cluster string
 	n, err := fmt.Sscanf(id, "msg_%8s_%x_%x", &cluster, &r.Endpoint, &r.Seq)
 	return r, err == nil && n == 3 && DeliveryID(cluster, r) == id
+}
+
+// statusGone is the HTTP status with which a receiver asks for no more deliveries.
+const statusGone = 410
+
+// ReportDelivery records the outcome of an attempt: the delivery succeeds, is scheduled for a
+// retry, or fails permanently. The leader that made the attempt proposes it. Status 410 also
+// disables the endpoint, whose other deliveries stay pending.
+//
+// Refusals: STALE (the attempt was already reported, or the delivery has ended or was deleted).
+func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
+	p := t.hooks().byID[c.GetDelivery().GetEndpoint()]
+	d := t.delivery(deliveryRefOf(c.Delivery))
+	if p == nil || d == nil || d.state != DeliveryPending || c.Attempt != d.attempts+1 {
+		return kernel.No(kernel.CodeStale, "this attempt was already reported, or the delivery has finished")
+	}
+	t.removePending(p, d)
+	d.attempts++
+	d.status, d.err = c.Status, kernel.Truncate(c.Error, deliveryErrorMax)
+	p.lastStatus, p.lastError, p.lastMS = d.status, d.err, t.Now
+	if c.Status >= 200 && c.Status < 300 {
+		d.err, p.lastError = "", ""
+		p.delivered++
+		p.notBefore = 0
+		t.Counters().Deliveries++
+		t.addEnded(p, d, DeliveryDelivered)
+		return kernel.Answer{}
+	}
+	t.Counters().DeliveryFailures++
+	if c.Status == statusGone {
+		p.disabled = fmt.Sprintf("it answered 410 Gone at %s", Stamp(t.Wall))
+		p.failed++
+		t.addEnded(p, d, DeliveryFailed)
+		return kernel.Answer{}
+	}
+	if after := min(c.RetryAfterMs, retryAfterMaxMS); after > 0 {
+		p.notBefore = max(p.notBefore, t.Now+after)
+	}
+	if next := d.retryMS(t.Now, c.RetryAfterMs); next > 0 {
+		t.addPending(p, d, next)
+		return kernel.Answer{}
+	}
+	p.failed++
+	t.addEnded(p, d, DeliveryFailed)
+	return kernel.Answer{}
+}
+
+// ReplayDelivery sends deliveries again, for Client.ReplayDelivery: either one delivery in any
+// state, or an endpoint's failed deliveries, of which at most 1,000 are kept. Each keeps its ID,
+// becomes due at once, and restarts its backoff.
+//
+// Refusals: NOT_FOUND, CONFLICT (the endpoint is disabled).
+func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) kernel.Answer {
+	p := t.hooks().byName[c.Namespace][c.Endpoint]
+	if c.Delivery != nil {
+		p = t.hooks().byID[c.Delivery.Endpoint]
+	}
+	switch {
+	case p == nil || p.namespace != c.Namespace:
+		return kernel.Answer{Refusal: noEndpoint(c.Namespace, c.Endpoint)}
+	case p.disabled != "":
+		return kernel.No(kernel.CodeConflict, "the endpoint %q is disabled (%s): resume it first", p.name, p.disabled)
+	case c.Delivery == nil:
+		return t.replayFailed(p, t.Clock().Elapsed(c.SinceMs))
+	}
+	d := t.delivery(deliveryRefOf(c.Delivery))
+	if d == nil {
+		return kernel.No(kernel.CodeNotFound, "there is no such delivery: `fanfold webhook delivery list ENDPOINT` lists the last %d finished deliveries and all pending ones", EndedMax)
+	}
+	t.replay(p, d)
+	return kernel.Answer{Delivery: d.ref, Count: 1}
+}
+
+func (t Tx) replayFailed(p *hookEndpoint, since int64) kernel.Answer {
+	var failed []*delivery
+	t.Ascend(keyEnded(p.id, p.head), keyEnded(p.id, p.tail), 0, func(_, b []byte) { // at most EndedMax
+		if d := t.delivery(record.DeliveryRef{Endpoint: p.id, Seq: record.BigEndian.Uint64(b)}); d.state == DeliveryFailed && d.createdMS >= since {
+			failed = append(failed, d)
+		}
+	})
+	for _, d := range failed {
+		t.replay(p, d)
+	}
+	return kernel.Answer{Count: uint32(len(failed))}
+}
+
+func (t Tx) replay(p *hookEndpoint, d *delivery) {
+	if d.state == DeliveryPending {
+		t.removePending(p, d)
+	} else {
+		t.removeEnded(p, d)
+	}
+	d.attemptsAtReplay, d.startMS = d.attempts, t.Now
+	t.addPending(p, d, t.Now)
 }

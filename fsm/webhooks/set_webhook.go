@@ -1,9 +1,11 @@
 package webhooks
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"slices"
+	"strings"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -177,4 +179,65 @@ func checkEndpoint(p *fsmpb.WebhookEndpoint) *kernel.Refusal {
 		return r
 	}
 	return checkFilter("workflows", p.Workflows)
+}
+
+// checkHookURL makes a coarse check of an endpoint's URL; the API makes a stricter one. The address
+// that the host resolves to is checked by the node that connects to it.
+func checkHookURL(text string) *kernel.Refusal {
+	if len(text) > hookURLMax {
+		return kernel.Refuse(kernel.CodeTooLarge, "the URL has %d bytes, the limit is %d", len(text), hookURLMax)
+	}
+	rest, ok := strings.CutPrefix(text, "https://")
+	if !ok {
+		rest, ok = strings.CutPrefix(text, "http://")
+	}
+	host, _, _ := strings.Cut(rest, "/")
+	if !ok || host == "" || strings.ContainsAny(host, "@") || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r == '#' || r == 0x7f }) {
+		return kernel.Refuse(kernel.CodeInvalid, "the URL must have the form https://host/path, without a user name or a fragment")
+	}
+	return nil
+}
+
+func checkFilter(what string, names []string) *kernel.Refusal {
+	if len(names) > hookFilterMax {
+		return kernel.Refuse(kernel.CodeTooLarge, "%d %s are listed, the limit is %d; an empty list means all", len(names), what, hookFilterMax)
+	}
+	for _, n := range names {
+		if !kernel.ValidName(n) {
+			return kernel.Refuse(kernel.CodeInvalid, "each of the %s needs a name of 1 to 255 bytes, without control characters", what)
+		}
+	}
+	return nil
+}
+
+func checkSecrets(secrets [][]byte) *kernel.Refusal {
+	if len(secrets) > secretsMax {
+		return kernel.Refuse(kernel.CodeInvalid, "%d secrets were given, but only %d can be active at once: the new one and the old one", len(secrets), secretsMax)
+	}
+	for _, s := range secrets {
+		if len(s) < secretBytesMin || len(s) > secretBytesMax {
+			return kernel.Refuse(kernel.CodeInvalid, "a secret must have %d to %d bytes, not %d", secretBytesMin, secretBytesMax, len(s))
+		}
+	}
+	return nil
+}
+
+// nextSecrets returns the secrets that are active after a SetWebhook command.
+func nextSecrets(old [][]byte, c *fsmpb.SetWebhook) ([][]byte, *kernel.Refusal) {
+	if r := checkSecrets(c.Secrets); r != nil {
+		return nil, r
+	}
+	switch {
+	case c.Rotate && len(c.Secrets) != 1:
+		return nil, kernel.Refuse(kernel.CodeInvalid, "a rotation takes one secret, the new one; %d are given", len(c.Secrets))
+	case c.Rotate && len(old) > 0 && bytes.Equal(c.Secrets[0], old[0]):
+		return old, nil // a repeated rotation
+	case c.Rotate && len(old) > 0:
+		return [][]byte{c.Secrets[0], old[0]}, nil
+	case len(c.Secrets) == 0 && len(old) == 0:
+		return nil, kernel.Refuse(kernel.CodeInvalid, "a secret is required to authenticate the sender of a message")
+	case len(c.Secrets) == 0:
+		return old, nil
+	}
+	return c.Secrets, nil
 }

@@ -1,0 +1,59 @@
+// Package children runs child jobs: jobs that are steps of a parent job. A step runs either one
+// child (child.go) or one child for each item of a list (items.go), in which case a Many record
+// tracks its progress.
+//
+// Tx.StepWaits starts the children of a step, and Tx.JobEnded passes a child's outcome to its
+// parent. The parent stores a link to each child under record.KeyChild, so that a retry reuses the
+// child instead of creating another. When a step stops waiting, its running children are canceled
+// unless they are detached.
+package children
+
+import (
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Tx adds the operations of this package to a kernel transaction.
+type Tx struct{ *kernel.Tx }
+
+// In returns t as this package's Tx.
+func In(t *kernel.Tx) Tx { return Tx{t} }
+
+// Checker adds the invariants of child jobs to the kernel's consistency check.
+type Checker struct{ *kernel.Checker }
+
+// For returns c as this package's Checker.
+func For(c *kernel.Checker) Checker { return Checker{c} }
+
+// CheckJob verifies Many.Live for each step of a job that waits for child jobs.
+func (c Checker) CheckJob(j *kernel.Job) {
+	if !j.Plan.Graph.Parental() || c.M.Version() < kernel.VersionFamily {
+		return
+	}
+	for i := range j.Steps {
+		ref := j.Ref(uint32(i))
+		m := ManyOf(c.M.Stored(), ref)
+		if m == nil || !waits(j, ref.Step) {
+			continue
+		}
+		live := uint64(len(m.compensating))
+		for n := range m.Next {
+			if at := item(ref, n); c.M.Stored().Get(record.KeyResult(at)) == nil && !WrittenOff(c.M.Stored(), at) {
+				live++
+			}
+		}
+		if live != m.Live && !c.recounting() {
+			c.Bad("step %s has %d live items and says %d", ref, live, m.Live)
+		}
+	}
+}
+
+// recounting reports whether the counts from before version 5 are still being repaired.
+func (c Checker) recounting() (yes bool) {
+	c.M.Stored().Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
+		_, kind, _ := record.ParseTimer(k)
+		yes = kind == record.DutyRecount
+		return !yes
+	})
+	return yes
+}

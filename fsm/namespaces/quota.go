@@ -1,0 +1,220 @@
+package namespaces
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/queues"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Quota limits a namespace's share of the cluster. A zero field means no limit.
+type Quota struct {
+	Jobs     uint64 // unfinished jobs
+	Bytes    uint64 // total size of the inputs and results of all its jobs
+	Rate     uint64 // submissions per period; all of them may arrive in one burst
+	PeriodMS int64  // the period of Rate
+	Slots    uint64 // tasks that run at a time, enforced by a concurrency limit
+}
+
+// namespace is the record of a namespace that has a quota or is being deleted.
+type namespace struct {
+	name string
+	Quota
+	id       uint64 // identifies its timer; before version 5, shared by those that one entry created
+	arrival  uint64 // theoretical arrival time of the rate limiter (GCRA), in units of 1/Rate ms
+	deletion        // zero unless the namespace is being deleted
+
+	dirty bool
+}
+
+func (n *namespace) encode() []byte {
+	e := record.NewEncoder(64)
+	e.Uint(n.id)
+	e.Uint(n.Jobs)
+	e.Uint(n.Bytes)
+	e.Uint(n.Rate)
+	e.Int(n.PeriodMS)
+	e.Uint(n.Slots)
+	e.Uint(n.arrival)
+	e.Byte(byte(n.stage))
+	e.Int(n.dueMS)
+	e.Raw(n.cursor[:])
+	e.Uint(n.removed)
+	e.Bool(n.found)
+	return e
+}
+
+func decodeNamespace(name string, b []byte) *namespace {
+	d := record.NewDecoder("namespace", b)
+	n := &namespace{name: name, id: d.Uint(), Quota: Quota{Jobs: d.Uint(), Bytes: d.Uint(), Rate: d.Uint(), PeriodMS: d.Int(), Slots: d.Uint()}, arrival: d.Uint()}
+	n.stage, n.dueMS = stage(d.Byte()), d.Int()
+	copy(n.cursor[:], d.Raw(len(n.cursor)))
+	n.removed, n.found = d.Uint(), d.Bool()
+	d.End()
+	return n
+}
+
+func keyNamespace(name string) []byte { return append(record.NewKey(record.TagNamespace), name...) }
+
+func parseNamespace(k []byte) (name string) { return string(k[1:]) }
+
+const (
+	// namespacesMax limits the number of namespace records, all of which are kept in memory.
+	namespacesMax = 10_000
+	// quotaMax limits a quota of jobs or bytes, so that sums of quotas cannot overflow.
+	quotaMax = 1 << 60
+	rateMax  = 1_000_000
+	// periodMax limits the period of a rate, so that the limiter's arithmetic cannot overflow.
+	periodMax = 24 * 3600 * 1000
+)
+
+// SetNamespace sets the quotas of a namespace, for Client.SetNamespace. Quotas that the command
+// omits keep their values.
+//
+// Refusals: INVALID, TOO_LARGE (too many namespaces have quotas), CONFLICT (the namespace is being
+// deleted).
+func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
+	n := t.all()[c.Name]
+	switch {
+	case !t.Since(kernel.VersionNamespaces):
+		return kernel.No(kernel.CodeInvalid, "namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionNamespaces)
+	case !kernel.ValidName(c.Name):
+		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
+	case c.GetJobs() > quotaMax || c.GetBytes() > quotaMax || c.GetSlots() > queues.LimitNMax:
+		return kernel.No(kernel.CodeInvalid, "a namespace quota can be at most 2^60 jobs or bytes, and %d slots; 0 means no quota", queues.LimitNMax)
+	case c.Rate != nil && (c.Rate.N > rateMax || c.Rate.N > 0 && (c.Rate.PeriodMs <= 0 || c.Rate.PeriodMs > periodMax)):
+		return kernel.No(kernel.CodeInvalid, "a rate must be 1 to %d submissions per period of 1 ms to a day", rateMax)
+	case n != nil && n.stage != 0:
+		return kernel.Answer{Refusal: n.beingDeleted()}
+	case n == nil && len(t.all()) >= namespacesMax:
+		return kernel.No(kernel.CodeTooLarge, "%d namespaces have quotas, the maximum: remove one with `fanfold namespace set NAME --jobs none`", namespacesMax)
+	}
+	if n == nil {
+		n = t.add(c.Name)
+	}
+	if c.Jobs != nil {
+		n.Jobs = c.GetJobs()
+	}
+	if c.Bytes != nil {
+		n.Bytes = c.GetBytes()
+	}
+	if c.Rate != nil {
+		n.Rate, n.PeriodMS, n.arrival = c.Rate.N, c.Rate.PeriodMs, 0
+		if n.Rate == 0 {
+			n.PeriodMS = 0
+		}
+	}
+	if c.Slots != nil {
+		n.Slots = c.GetSlots()
+		queues.In(t.Tx).SetSlots(n.name, n.Slots)
+	}
+	if n.Quota == (Quota{}) {
+		t.deleteRecord(n)
+		return kernel.Answer{}
+	}
+	t.Set(keyNamespace(n.name), n.encode())
+	return kernel.Answer{}
+}
+
+func (t Tx) add(name string) *namespace {
+	n := &namespace{name: name, id: t.Index}
+	if t.Since(kernel.VersionNamespaceIDs) { // the log index is not unique: one entry can create several
+		n.id = t.NextSeq()
+	}
+	t.all()[name] = n
+	return n
+}
+
+func (t Tx) deleteRecord(n *namespace) {
+	delete(t.all(), n.name)
+	t.Del(keyNamespace(n.name))
+}
+
+// retryMS is the retry delay suggested to a caller that is over quota. Queue quotas use the same
+// one.
+const retryMS = 1000
+
+// Admit applies a namespace's quotas to a new job. Jobs that the cluster has already committed to,
+// such as batch callbacks, are exempt. Jobs from webhooks and schedules are exempt from the rate
+// limit.
+func (t Tx) Admit(c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) *kernel.Refusal {
+	if len(t.all()) == 0 {
+		return nil
+	}
+	n := t.all()[c.Namespace]
+	switch {
+	case n == nil:
+		return nil
+	case n.stage != 0:
+		return n.beingDeleted()
+	case from == kernel.OfCluster:
+		return nil
+	}
+	var used kernel.Tally
+	if s := t.M.FindSpace(n.name); s != nil {
+		used = s.Total
+	}
+	if b := (kernel.FsmBudget{Jobs: n.Jobs, Bytes: n.Bytes}); !queues.Spares(&b, used, from) {
+		if r := n.checkQuota(t, used); r != nil {
+			return r
+		}
+	}
+	if n.Rate == 0 || from != kernel.OfCaller || o.GetSchedule() != "" {
+		return nil
+	}
+	return t.checkRate(n)
+}
+
+// checkQuota rejects a submission if the namespace is at its quota of jobs or bytes.
+func (n *namespace) checkQuota(t Tx, used kernel.Tally) *kernel.Refusal {
+	var r *kernel.Refusal
+	switch {
+	case n.Jobs > 0 && used.Jobs >= n.Jobs:
+		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+			"namespace %s has %d unfinished jobs, and its quota is %d: submit again when some have finished, add workers, or raise the quota with `fanfold namespace set %s --jobs N`",
+			"namespace %s has %d unfinished jobs, and may have %d: submit again when some have ended, add workers, or raise the bound by `fanfold namespace set %s --jobs N`"), n.name, used.Jobs, n.Jobs, n.name)
+	case n.Bytes > 0 && used.Bytes >= n.Bytes:
+		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
+			"namespace %s holds %d bytes of inputs and results, and its quota is %d: submit again when jobs were purged, shorten retention, or raise the quota with `fanfold namespace set %s --bytes SIZE`",
+			"namespace %s holds %d bytes of inputs and results, and may hold %d: submit again when jobs were purged, keep them for less long, or raise the bound by `fanfold namespace set %s --bytes SIZE`"), n.name, used.Bytes, n.Bytes, n.name)
+	default:
+		return nil
+	}
+	r.RetryAfterMS = retryMS
+	return r
+}
+
+// checkRate counts a submission against the rate limit, or rejects it with the delay after which it
+// would be accepted.
+func (t Tx) checkRate(n *namespace) *kernel.Refusal {
+	now := uint64(max(t.Now, 0)) * n.Rate
+	at := max(n.arrival, now)
+	if slack := (n.Rate - 1) * uint64(n.PeriodMS); at-now > slack {
+		r := kernel.Refuse(kernel.CodeOverloaded, t.StoredText(
+			"namespace %s has reached its rate limit of %d jobs in %d ms: submit more slowly, or raise it with `fanfold namespace set %s --rate N/PERIOD`",
+			"namespace %s may submit %d jobs in %d ms, and has: submit more slowly, or raise the bound by `fanfold namespace set %s --rate N/PERIOD`"), n.name, n.Rate, n.PeriodMS, n.name)
+		r.RetryAfterMS, r.Rate, r.PeriodMS = int64((at-now-slack)/n.Rate)+1, n.Rate, n.PeriodMS
+		return r
+	}
+	n.arrival = at + uint64(n.PeriodMS)
+	if !n.dirty {
+		n.dirty = true
+		m := memoryOf(t.M)
+		m.touched = append(m.touched, n)
+	}
+	return nil
+}
+
+// AtQuota reports whether a namespace has reached its quota of unfinished jobs.
+func (t Tx) AtQuota(name string) bool {
+	n, s := t.all()[name], t.M.FindSpace(name)
+	return n != nil && s != nil && n.Jobs > 0 && s.Total.Jobs >= n.Jobs
+}
+
+// Deleting rejects a command that would start work in a namespace that is being deleted.
+func (t Tx) Deleting(name string) *kernel.Refusal {
+	if n := t.all()[name]; n != nil && n.stage != 0 && t.Since(kernel.VersionQueueRules) {
+		return n.beingDeleted()
+	}
+	return nil
+}

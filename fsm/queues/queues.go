@@ -1,0 +1,76 @@
+// Package queues implements the operator's controls over queues: settings, pausing and draining
+// (settings.go), purging (purge_queue.go), rate and concurrency limits (limits.go), quotas
+// (admission.go), and the retention of ended jobs by count and size (retention.go).
+//
+// The records, kernel.Queue and kernel.Limit, belong to the kernel, which dispatches tasks by them.
+// This package validates and applies the commands that change them. A job counts toward the queue
+// of its first step. Work that grows with the size of a queue is spread over entries by timers.
+package queues
+
+import (
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Tx adds the operations of this package to a kernel transaction.
+type Tx struct{ *kernel.Tx }
+
+// In returns t as this package's Tx.
+func In(t *kernel.Tx) Tx { return Tx{t} }
+
+// Checker adds the invariants of queues to the kernel's consistency check.
+type Checker struct{ *kernel.Checker }
+
+// For returns c as this package's Checker.
+func For(c *kernel.Checker) Checker { return Checker{c} }
+
+// Check compares the usage counters of queues, namespaces and the cluster with the stored jobs, and
+// verifies the timers of retention and purges.
+func (c Checker) Check() {
+	var total kernel.Tally
+	controlled := 0
+	spaces := make(map[string]kernel.Tally)
+	for _, q := range c.M.AllQueues()[1:] {
+		want := c.Tallies[q.ID]
+		if want == nil {
+			want = new(kernel.Queue)
+		}
+		if q.Live != want.Live || q.Ended != want.Ended {
+			c.Bad("queue %s has jobs %v, ended %v, and says %v, %v", q.Name, want.Live, want.Ended, q.Live, q.Ended)
+		}
+		total.Jobs += q.Live.Jobs
+		total.Bytes += q.Stored()
+		of := spaces[q.Namespace]
+		spaces[q.Namespace] = kernel.Tally{Jobs: of.Jobs + q.Live.Jobs, Bytes: of.Bytes + q.Stored()}
+		if q.Control != nil {
+			controlled++
+			c.checkControl(q)
+		}
+	}
+	for name, want := range spaces {
+		if got := c.M.FindSpace(name).Total; got != want {
+			c.Bad("namespace %s has jobs %v, and says %v", name, want, got)
+		}
+	}
+	if total != *c.M.ClusterUsage() || controlled != c.M.ControlledQueues() {
+		c.Bad("the cluster has jobs %v and %d controls, and says %v and %d", total, controlled, *c.M.ClusterUsage(), c.M.ControlledQueues())
+	}
+}
+
+func (c Checker) checkControl(q *kernel.Queue) {
+	for i := range q.Control.Keep {
+		k, s := &q.Control.Keep[i], kernel.EndedStates[i]
+		c.checkAside(q, s)
+		if k.Due != 0 {
+			c.Timers[string(record.KeyTimer(k.Due, record.DutyRetain, retainTimer(q, s)))] = true
+		} else if k.Bounded() && (!k.Listed || k.Exceeded(q.EndedTally(s))) {
+			c.Bad("queue %s has %v jobs in %s above its bound, and no timer", q.Name, *q.EndedTally(s), s)
+		}
+	}
+	if q.Control.PurgeDue != 0 {
+		c.Timers[string(record.KeyTimer(q.Control.PurgeDue, record.DutyPurgeQueue, purgeTimer(q)))] = true
+	}
+	if b := c.M.Stored().Get(record.KeyControl(q.ID)); b == nil || string(b) != string(q.Control.Encode()) {
+		c.Bad("the control of queue %s is not what is stored", q.Name)
+	}
+}

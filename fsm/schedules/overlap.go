@@ -1,0 +1,275 @@
+package schedules
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+	"github.com/fanfold/fanfold/fsm/view"
+)
+
+// JobEnded stops counting a job as running. From VersionSettled it leaves that to JobSettled,
+// because the job may need compensation first.
+func (t Tx) JobEnded(j *kernel.Job) {
+	if !t.Since(kernel.VersionSettled) {
+		t.jobOver(j)
+	}
+}
+
+// JobSettled stops counting an ended job as running once its compensation, if any, is over.
+func (t Tx) JobSettled(j *kernel.Job) {
+	id := j.Opts.GetScheduleId()
+	if len(id) == 16 && t.Since(kernel.VersionSettled) && t.Get(keyRunning(ScheduleID(id), j.ID)) != nil {
+		t.jobOver(j)
+	}
+}
+
+// replaceRunning implements the overlap policy CANCEL_OLD. It cancels the running jobs and starts
+// the run, or makes the run wait until those jobs have stopped and are compensated. It returns
+// false if there are more jobs to cancel.
+func (t Tx) replaceRunning(s *schedule, a *progress, at int64) bool {
+	t.dropWaiting(a) // the newest run wins
+	if !t.cancelRunning(s, a) {
+		return false
+	}
+	if !t.busy(a) {
+		t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+		return true
+	}
+	t.wait(a, at)
+	return true
+}
+
+// cancelRunning cancels a schedule's unfinished jobs, oldest first, except those of backfills. It
+// reports false if it stopped early because of the entry's limits.
+func (t Tx) cancelRunning(s *schedule, a *progress) bool {
+	var page []record.JobID
+	spared := map[record.JobID]bool{}
+	add := func(k, v []byte) {
+		_, id := parseRunning(k)
+		page = append(page, id)
+		spared[id] = len(v) > 0
+	}
+	prefix := keyRunning(a.id, record.JobID{})[:17]
+	t.Head(prefix, cancelMax, add)
+	for canceled := 0; ; {
+		for _, id := range page {
+			t.Spend(kernel.KeyCost)
+			if spared[id] {
+				continue
+			}
+			j := t.Job(id)
+			if j == nil || j.State.Ended() {
+				continue
+			}
+			if canceled == cancelMax || canceled > 0 && t.Spent() {
+				return false
+			}
+			t.cancelForNext(s, j)
+			canceled++
+		}
+		if len(page) < cancelMax {
+			return true
+		}
+		low := append(keyRunning(a.id, page[cancelMax-1]), 0)
+		page = nil
+		clear(spared)
+		t.Ascend(low, record.PrefixEnd(prefix), cancelMax, add)
+	}
+}
+
+// markBackfill marks the job of a backfill, which CANCEL_OLD waits for instead of canceling it.
+func (t Tx) markBackfill(a *progress, id record.JobID) {
+	if key := keyRunning(a.id, id); t.Since(kernel.VersionQueueRules) && t.Get(key) != nil {
+		t.Set(key, []byte{1})
+	}
+}
+
+func (t Tx) cancelForNext(s *schedule, j *kernel.Job) {
+	j.Reason = fmt.Sprintf("the next tick of schedule %s is due", s.name)
+	t.CancelLive(j, "JOB_CANCELED")
+	t.End(j, record.JobCanceled)
+}
+
+func (t Tx) overlaps(a *progress) bool { return t.busy(a) || a.waiting != 0 }
+
+// cancelOld implements CANCEL_OLD before VersionSettled. It cancels the running jobs of a schedule,
+// oldest first, and reports whether none is left.
+func (t Tx) cancelOld(s *schedule, a *progress) bool {
+	prefix := keyRunning(a.id, record.JobID{})[:17]
+	var old []record.JobID
+	t.Head(prefix, cancelMax, func(k, _ []byte) {
+		_, id := parseRunning(k)
+		old = append(old, id)
+	})
+	for n, id := range old {
+		if n > 0 && t.Spent() {
+			break
+		}
+		t.cancelForNext(s, t.Job(id))
+	}
+	return a.running == 0
+}
+
+// FireRelease starts the waiting run. If another job of the schedule has started in the meantime,
+// for example by a trigger, the run waits for that one too.
+func (t Tx) FireRelease(id ScheduleID) {
+	a := t.progress(id)
+	a.release, a.dirty = 0, true
+	if a.running > 0 {
+		return
+	}
+	if t.busy(a) {
+		a.release = t.Now + stopRecheckMS
+		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
+		return
+	}
+	at := a.waiting
+	a.waiting = 0
+	s := t.schedule(a.namespace, a.name)
+	t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickFired)
+	t.continueCatchUp(s, a, at)
+}
+
+// JobRuns counts a job of a schedule as running, when it is created or retried.
+func (t Tx) JobRuns(j *kernel.Job) {
+	id := j.Opts.GetScheduleId()
+	if len(id) != 16 {
+		return
+	}
+	t.Set(keyRunning(ScheduleID(id), j.ID), nil)
+	if a := t.progress(ScheduleID(id)); a != nil {
+		a.running++
+		a.dirty = true
+	}
+}
+
+// jobOver stops counting a job as running. A run that waited for it is started by a timer, because
+// the caller is in the middle of ending a job.
+func (t Tx) jobOver(j *kernel.Job) {
+	id := j.Opts.GetScheduleId()
+	if len(id) != 16 {
+		return
+	}
+	t.Del(keyRunning(ScheduleID(id), j.ID))
+	a := t.progress(ScheduleID(id))
+	if a == nil {
+		return
+	}
+	a.running--
+	a.dirty = true
+	t.noteStopping(a, j)
+	t.releaseWaiting(a)
+}
+
+// releaseWaiting sets the timer that starts the waiting run, if no job is running.
+func (t Tx) releaseWaiting(a *progress) {
+	if a.running == 0 && a.waiting != 0 && a.release == 0 {
+		a.release = t.Now
+		t.SetTimer(a.release, record.DutyRelease, a.id.ref())
+	}
+}
+
+// dropWaiting skips the waiting run, if there is one.
+func (t Tx) dropWaiting(a *progress) {
+	if a.waiting == 0 {
+		return
+	}
+	t.skippedTick(a, a.waiting, "")
+	a.waiting = 0
+	if a.release != 0 {
+		t.ClearTimer(a.release, record.DutyRelease, a.id.ref())
+		a.release = 0
+	}
+}
+
+// A job that was canceled or timed out keeps running until its workers release their leases, and
+// the overlap policy treats it as running until then. A waiting run has to poll for that, because a
+// lease does not refer to its schedule.
+
+// stopRecheckMS is the interval of that polling.
+const stopRecheckMS = 50
+
+// noteStopping records a job that has ended and needs no more compensation, but that a worker is
+// still running.
+func (t Tx) noteStopping(a *progress, j *kernel.Job) {
+	if j.State == record.JobSuccess || !t.Since(kernel.VersionQueueRules) {
+		return
+	}
+	a.stopping = append(a.stopping, t.DrainingJobs(j.ID)...)
+	a.stopping = a.stopping[max(0, len(a.stopping)-cancelMax):]
+}
+
+// busy reports whether a job of the schedule is unfinished, being compensated or still stopping.
+func (t Tx) busy(a *progress) bool {
+	for len(a.stopping) > 0 && !t.Draining(a.stopping[0]) {
+		a.stopping, a.dirty = slices.Delete(a.stopping, 0, 1), true
+	}
+	return a.running > 0 || len(a.stopping) > 0
+}
+
+// wait makes the run at time at the schedule's waiting run.
+func (t Tx) wait(a *progress, at int64) {
+	a.waiting = at
+	a.addRecent(tick{tick: at, at: t.Now, outcome: TickWaiting})
+	t.releaseWaiting(a) // if the jobs have ended and are only stopping, nothing else would wake it
+}
+
+// HoldingJob is the oldest unfinished job that blocks a schedule's runs under its overlap policy.
+// It is shown to users because the cause is easy to miss: a job that keeps failing is unfinished
+// too, and its next attempt may be days away.
+type HoldingJob struct {
+	Job     record.JobID
+	SinceMS int64            // when the job was created
+	State   record.TaskState // state of the task that best explains the delay
+	Text    string           // a sentence that says what the job waits for
+	UntilMS int64            // when that wait ends, in Unix ms; 0 if unknown
+}
+
+// runningJob returns the oldest job that a schedule counts as running, or the zero ID.
+func (t Tx) runningJob(id ScheduleID) (job record.JobID) {
+	prefix := keyRunning(id, record.JobID{})[:17]
+	t.Head(prefix, 1, func(k, _ []byte) { _, job = parseRunning(k) })
+	return job
+}
+
+// skipReason describes the job that caused a run to be skipped.
+func (t Tx) skipReason(a *progress) string {
+	if a.running == 0 && len(a.stopping) > 0 {
+		return "a worker was still running job " + a.stopping[0].String()
+	}
+	if !t.Since(kernel.VersionScheduleBlocker) || a.running == 0 {
+		return ""
+	}
+	id := t.runningJob(a.id)
+	if t.Since(kernel.VersionSettled) && t.Job(id).State.Ended() {
+		return "job " + id.String() + " was being compensated"
+	}
+	return "job " + id.String() + " had not ended"
+}
+
+// blockingJob returns the job that would block the schedule's next run, or nil.
+func (v View) blockingJob(s *schedule, a *progress) *HoldingJob {
+	if a.running == 0 || s.overlap == fsmpb.Overlap_OVERLAP_ALLOW || s.overlap == fsmpb.Overlap_OVERLAP_CANCEL_OLD {
+		return nil
+	}
+	h := new(HoldingJob)
+	prefix := keyRunning(a.id, record.JobID{})[:17]
+	v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool {
+		_, h.Job = parseRunning(k)
+		return false
+	})
+	j := kernel.ReadJob(v.Disk, h.Job)
+	if j == nil {
+		return nil
+	}
+	h.SinceMS = v.State.Shown(j.CreatedMS)
+	if j.State.Ended() {
+		h.State, h.Text = record.TaskWaiting, "it has ended and is being compensated"
+	} else if e, err := view.Of(v.View).Explain(h.Job, "", nil); err == nil {
+		h.State, h.Text, h.UntilMS = e.State, e.Reasons[0].Text, e.Reasons[0].UntilMS
+	}
+	return h
+}

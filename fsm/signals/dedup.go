@@ -1,0 +1,81 @@
+package signals
+
+import (
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// repeated reports whether a deduplication key was used in the last week. A use before sinceMS was
+// for a purged job with the same ID, so it is deleted and does not count.
+func (t Tx) repeated(key string, h record.KeyHash, sinceMS int64) (o dedupRecord, yes bool) {
+	b := t.Get(keyDedup(h))
+	if key == "" || b == nil {
+		return o, false
+	}
+	o = decodeDedup(b)
+	if t.Since(kernel.VersionSignalBuffers) && o.until-keptMS < sinceMS {
+		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
+		t.Del(keyDedup(h))
+		return o, false
+	}
+	return o, true
+}
+
+// remember stores a signal's deduplication key, so that a repetition is recognized.
+func (t Tx) remember(key string, h record.KeyHash) { t.rememberIn("", key, h) }
+
+// rememberIn is like remember, for a key that is not tied to one job's ID. It records the
+// namespace, so that deleting the namespace deletes the key.
+func (t Tx) rememberIn(namespace, key string, h record.KeyHash) {
+	if key == "" {
+		return
+	}
+	until := t.Now + keptMS
+	t.Set(keyDedup(h), dedupRecord{until: until, namespace: namespace}.encode())
+	t.SetTimer(until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
+}
+
+// dedupRecord is the record of a deduplication key that has been used.
+type dedupRecord struct {
+	until int64
+	job   record.JobID // for signal-with-start: the job that got the signal; otherwise zero
+
+	namespace string // see rememberIn
+}
+
+func (o dedupRecord) encode() []byte {
+	e := record.NewEncoder(32)
+	e.Uint(uint64(o.until))
+	if !o.job.IsZero() || o.namespace != "" {
+		e.Raw(o.job[:])
+	}
+	if o.namespace != "" {
+		e.Str(o.namespace)
+	}
+	return e
+}
+
+func decodeDedup(b []byte) (o dedupRecord) {
+	d := record.NewDecoder("signal key", b)
+	o.until = int64(d.Uint())
+	if len(d.B) > 0 {
+		copy(o.job[:], d.Raw(len(o.job)))
+	}
+	if len(d.B) > 0 {
+		o.namespace = d.Str()
+	}
+	d.End()
+	return o
+}
+
+// FireKey deletes an expired deduplication key.
+func (t Tx) FireKey(h record.KeyHash) { t.Del(keyDedup(h)) }
+
+// DropKeyIn deletes the deduplication key with hash h, if it belongs to the namespace. The argument
+// stored is its record.
+func (t Tx) DropKeyIn(namespace string, h record.KeyHash, stored []byte) {
+	if o := decodeDedup(stored); o.namespace == namespace {
+		t.ClearTimer(o.until, record.DutySignalKey, record.TaskRef{Job: record.JobID(h)})
+		t.Del(keyDedup(h))
+	}
+}

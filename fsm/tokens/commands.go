@@ -1,0 +1,108 @@
+package tokens
+
+import (
+	"maps"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
+
+// tokensMax limits the tokens of a cluster. They are kept in memory, and each change copies the
+// whole set.
+const tokensMax = 1000
+
+const nodeKeyMax = 64 // bytes
+
+// SetToken creates a token, for the API call CreateToken. The first token turns authentication on,
+// so it must be an admin token without an expiry; otherwise nobody could create more. Repeating the
+// command returns Existing and changes nothing.
+//
+// Refusals: INVALID, TOO_LARGE, CONFLICT (the name or secret is in use, or the first token is not a
+// permanent admin token).
+func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
+	role := Role(c.Role)
+	switch {
+	case !t.Since(kernel.VersionTokens):
+		return kernel.No(kernel.CodeInvalid, "tokens need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionTokens)
+	case !kernel.ValidName(c.Name):
+		return kernel.No(kernel.CodeInvalid, "a token name must be 1 to 255 bytes, without control characters")
+	case len(c.Nodes) > nodeKeyMax:
+		return kernel.No(kernel.CodeInvalid, "the inter-node key can have at most %d bytes", nodeKeyMax)
+	case len(c.Sha256) != 32 || role < Read || role > Join:
+		return kernel.No(kernel.CodeInvalid, "a token needs the SHA-256 hash of its secret and a known role")
+	case c.ExpiresMs < 0 || c.ExpiresMs != 0 && c.ExpiresMs <= t.Wall:
+		return kernel.No(kernel.CodeInvalid, "the token's expiry time is in the past: the time now is %d", t.Wall)
+	}
+	bound := Bound{c.Namespaces, c.Queues}
+	if !t.Since(kernel.VersionBounds) && (role > Admin || !bound.Whole() || len(c.Nodes) > 0) {
+		return kernel.No(kernel.CodeInvalid, "scoped tokens and the backup and node roles need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionBounds)
+	}
+	if r := bound.check(role); r != nil {
+		return kernel.Answer{Refusal: r}
+	}
+	next := &Token{Name: c.Name, Sum: [32]byte(c.Sha256), Role: role, CreatedMS: t.Wall, ExpiresMS: c.ExpiresMs, Bound: bound}
+	set := currentSet(t.M).Load()
+	if set == nil {
+		if !next.permanentAdmin() {
+			return kernel.No(kernel.CodeConflict, "the first token must be an admin token without an expiry, because it turns on authentication for all clients")
+		}
+		return t.storeToken(next, nil, t.storeNodeKey(c.Nodes))
+	}
+	old := set.all[c.Name]
+	switch {
+	case old != nil && old.Sum == next.Sum && old.Role == next.Role && old.ExpiresMS == next.ExpiresMS && old.Bound.equal(bound):
+		return kernel.Answer{Existing: true}
+	case old != nil && !(t.Since(kernel.VersionTokenRenewal) && old.expired(t.Wall)):
+		return kernel.No(kernel.CodeConflict, "token %q already exists: revoke it first, or choose another name", c.Name)
+	case set.bySum[next.Sum] != nil && set.bySum[next.Sum] != old:
+		return kernel.No(kernel.CodeConflict, "token %q already has this secret: each token needs its own", set.bySum[next.Sum].Name)
+	case old == nil && len(set.all) >= tokensMax:
+		return kernel.No(kernel.CodeTooLarge, "the cluster has %d tokens, the maximum: revoke unused ones", tokensMax)
+	}
+	random := set.nodeKey
+	if len(random) == 0 { // the first token predates inter-node keys
+		random = t.storeNodeKey(c.Nodes)
+	}
+	return t.storeToken(next, set.all, random)
+}
+
+// storeNodeKey stores the inter-node key, unless it is empty, and returns it.
+func (t Tx) storeNodeKey(random []byte) []byte {
+	if len(random) > 0 {
+		t.Tx.Set(NodesRecord(random))
+	}
+	return random
+}
+
+func (t Tx) storeToken(next *Token, old map[string]*Token, random []byte) kernel.Answer {
+	all := maps.Clone(old)
+	if all == nil {
+		all = map[string]*Token{}
+	}
+	all[next.Name] = next
+	t.Set(keyToken(next.Name), next.encode())
+	t.publish(newSet(all, random))
+	return kernel.Answer{}
+}
+
+// DeleteToken revokes a token. Deleting the last token turns authentication off.
+//
+// Refusals: NOT_FOUND, CONFLICT (it is the last admin token without an expiry, and other tokens
+// exist).
+func (t Tx) DeleteToken(c *fsmpb.DeleteToken) kernel.Answer {
+	set := currentSet(t.M).Load()
+	if set == nil || set.all[c.Name] == nil {
+		return kernel.No(kernel.CodeNotFound, "there is no token %q: `fanfold token list` lists them", kernel.Truncate(c.Name, 255))
+	}
+	if set.all[c.Name].permanentAdmin() && len(set.nodeSecrets) == 1 && len(set.all) > 1 {
+		return kernel.No(kernel.CodeConflict, "token %q is the last admin token without an expiry: create another first, or revoke it after all other tokens", c.Name)
+	}
+	all := maps.Clone(set.all)
+	delete(all, c.Name)
+	t.Del(keyToken(c.Name))
+	if len(all) == 0 {
+		t.Del(keyNodes())
+	}
+	t.publish(newSet(all, set.nodeKey))
+	return kernel.Answer{}
+}

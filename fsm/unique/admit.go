@@ -1,0 +1,162 @@
+package unique
+
+import (
+	"bytes"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Check validates the unique-key options of a submission.
+func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *kernel.Refusal {
+	needs := u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE
+	switch {
+	case !kernel.ValidName(u.Key) || u.ByValue != "" && !kernel.ValidName(u.ByValue):
+		return kernel.Refuse(kernel.CodeInvalid, "a unique key has 1 to 255 bytes without control characters: use a hash of a longer one")
+	case u.Mode < fsmpb.Unique_UNIQUE || u.Mode > fsmpb.Unique_KEEP_LATEST ||
+		u.Scope < fsmpb.Unique_UNTIL_DONE || u.Scope > fsmpb.Unique_UNTIL_START ||
+		u.OnConflict < fsmpb.Unique_EXISTING || u.OnConflict > fsmpb.Unique_REJECT:
+		return kernel.Refuse(kernel.CodeInvalid, "mode, scope or conflict policy of the unique key are not known here")
+	case u.PeriodMs < 0 || u.MaxMs < 0 || u.PeriodMs > dag.MaxDurationMS || u.MaxMs > dag.MaxDurationMS:
+		return kernel.Refuse(kernel.CodeInvalid, "the periods of a unique key are from 0 to %d ms", int64(dag.MaxDurationMS))
+	case needs && u.PeriodMs == 0:
+		return kernel.Refuse(kernel.CodeInvalid, "throttle and debounce need a period above 0")
+	case u.Mode == fsmpb.Unique_KEEP_LATEST && u.PeriodMs != 0, u.Mode != fsmpb.Unique_DEBOUNCE && u.MaxMs != 0:
+		return kernel.Refuse(kernel.CodeInvalid, "keep-latest has no period, and a maximum goes with debounce alone")
+	case u.Mode == fsmpb.Unique_THROTTLE && u.OnConflict == fsmpb.Unique_REPLACE:
+		return kernel.Refuse(kernel.CodeInvalid, "a throttled submission cannot replace the job before it: use debounce for the last of several")
+	case u.Mode == fsmpb.Unique_DEBOUNCE && c.NotBeforeMs != 0:
+		return kernel.Refuse(kernel.CodeInvalid, "debounce decides when the job starts: leave the start time out")
+	}
+	return nil
+}
+
+// Admit applies the key's mode to a submission. If it returns true, the answer is final and no job
+// is created. It must be the last admission check, because it may cancel the key's holder.
+func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.Answer, bool) {
+	graph := t.M.GraphHash(c.Graph)
+	g, err := t.Graph(graph, c.Graph)
+	record.Must(err) // it was decoded before
+	h, k := t.findKey(c.Namespace, g.Name, u)
+	if holder, ok := t.mergedEarlier(h, u, id); ok {
+		return t.Existing(holder), true
+	}
+	if k == nil {
+		return kernel.Answer{}, false
+	}
+	switch u.Mode {
+	case fsmpb.Unique_DEBOUNCE:
+		return t.debounce(id, c, u, h, k)
+	case fsmpb.Unique_KEEP_LATEST:
+		if !k.started && !k.draining && !t.Job(k.Holder).State.Ended() {
+			t.replace(k.Holder, id)
+		} else if !k.Next.IsZero() {
+			t.replace(k.Next, id)
+		}
+		return kernel.Answer{}, false
+	}
+	if t.holderIDReused(h, k) {
+		return kernel.No(kernel.CodeExists, "the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
+	}
+	switch u.OnConflict {
+	case fsmpb.Unique_REJECT:
+		return kernel.No(kernel.CodeExists, t.StoredText(
+			"job %s holds the unique key %q: wait for it to finish, or cancel it",
+			"job %s has the unique key %q: wait for its end, or cancel it"), k.Holder, u.Key), true
+	case fsmpb.Unique_REPLACE:
+		if !k.Next.IsZero() {
+			t.replace(k.Next, id)
+		}
+		if k.draining {
+			return kernel.Answer{}, false
+		}
+		t.replace(k.Holder, id)
+		if u.ByValue != "" { // the key by bytes and the key by value may have different holders
+			if _, k := t.findKey(c.Namespace, g.Name, u); k != nil && !k.draining {
+				t.replace(k.Holder, id)
+			}
+		}
+		return kernel.Answer{}, false
+	}
+	return t.deduplicated(c, graph, k.Holder), true
+}
+
+// deduplicated answers a submission with the existing job id.
+func (t Tx) deduplicated(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) kernel.Answer {
+	t.Counters().Deduplicated++
+	t.RememberKey(c, graph, id)
+	return t.Existing(id)
+}
+
+// replace cancels a job in favor of a later one.
+func (t Tx) replace(old, by record.JobID) {
+	j := t.Job(old)
+	if j.State.Ended() && t.Since(kernel.VersionSettled) { // it is being compensated
+		return
+	}
+	t.Superseding(j, by)
+	t.Counters().Replaced++
+	j.Reason = "replaced by job " + by.String()
+	t.CancelLive(j, "JOB_CANCELED")
+	t.End(j, record.JobCanceled)
+}
+
+// Fields of JobOptions that are ignored when submissions are compared.
+const (
+	optionOtherBatches protowire.Number = 22
+	optionHeaders      protowire.Number = 60
+)
+
+// Origin returns the origin under which quotas should treat a submission with a unique key. It
+// changes nothing.
+//
+// A duplicate creates no job, so it is exempt from quotas (OfCluster). A submission that replaces
+// an unfinished job does not increase the number of jobs. It gets the headroom of a webhook message
+// (OfMessage), which still limits the bytes that replaced jobs leave behind.
+func (t Tx) Origin(c *fsmpb.SubmitJob, u *fsmpb.Unique, from kernel.Origin) kernel.Origin {
+	g, err := t.Graph(t.M.GraphHash(c.Graph), c.Graph)
+	record.Must(err) // it was decoded before
+	_, k := t.findKey(c.Namespace, g.Name, u)
+	switch {
+	case k == nil || from == kernel.OfCluster:
+		return from
+	case u.Mode == fsmpb.Unique_DEBOUNCE && !t.sameSubmission(t.Job(k.Holder), c):
+		return kernel.OfMessage
+	case u.Mode == fsmpb.Unique_DEBOUNCE || u.Mode != fsmpb.Unique_KEEP_LATEST && u.OnConflict != fsmpb.Unique_REPLACE:
+		return kernel.OfCluster
+	case !k.Next.IsZero():
+		return kernel.OfMessage
+	}
+	if holder := t.Job(k.Holder); k.draining || k.started || holder == nil || holder.State.Ended() {
+		return from
+	}
+	return kernel.OfMessage
+}
+
+// sameSubmission reports whether a submission differs from a job only in its input and headers.
+// Headers are ignored because tracing gives every submission different ones.
+func (t Tx) sameSubmission(j *kernel.Job, c *fsmpb.SubmitJob) bool {
+	if j.Graph != t.M.GraphHash(c.Graph) || j.RetainMS != c.RetainMs {
+		return false
+	}
+	return bytes.Equal(j.Raw, c.Options) ||
+		t.Since(kernel.VersionQueueRules) && bytes.Equal(withoutHeaders(j.Raw), withoutHeaders(c.Options))
+}
+
+// withoutHeaders removes the fields headers and other_batches from encoded options, which must be
+// valid.
+func withoutHeaders(options []byte) (rest []byte) {
+	for len(options) > 0 {
+		field, _, size := protowire.ConsumeField(options)
+		record.Must(protowire.ParseError(size))
+		if field != optionHeaders && field != optionOtherBatches {
+			rest = append(rest, options[:size]...)
+		}
+		options = options[size:]
+	}
+	return rest
+}

@@ -1,0 +1,13 @@
+package unique
+
+import "github.com/fanfold/fanfold/fsm/kernel"
+
+// MayReopen rejects the retry of a job while another job holds its key.
+//
+// Deprecated: Use the function MayReopen.
+func (t Tx) MayReopen(j *kernel.Job) *kernel.Refusal { return MayReopen(t.Tx, j, j.Plan.Graph.Name) }
+
+// JobGranted is called when a task of a job with a key is leased.
+//
+// Deprecated: Use Tx.JobStarted.
+func (t Tx) JobGranted(j *kernel.Job) { t.JobStarted(j) }

@@ -1,0 +1,253 @@
+package unique
+
+import (
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// JobCreated makes a new job the holder of its key, or the job that waits for it. Precondition:
+// Admit has admitted the job.
+func (t Tx) JobCreated(j *kernel.Job) {
+	u := j.Opts.Unique
+	h := t.hashOf(j)
+	k := t.key(h)
+	if k != nil && t.mayWait(u) {
+		k.Next = j.ID
+		t.setKey(h, k)
+		return
+	}
+	if k == nil {
+		k = &uniqueKey{since: t.Now}
+	}
+	k.Holder = j.ID
+	if u.Mode == fsmpb.Unique_THROTTLE && t.Since(kernel.VersionQueueRules) {
+		k.namespace = j.Namespace
+	}
+	switch u.Mode {
+	case fsmpb.Unique_DEBOUNCE:
+		j.NotBefore = max(debounceDue(t.Now, k.since, u), t.Now+1)
+	default:
+		k.since = 0
+		t.startPeriod(h, k, u)
+	}
+	t.setKey(h, k)
+}
+
+// startPeriod sets the timer that releases a key, if the key has a period.
+func (t Tx) startPeriod(h record.KeyHash, k *uniqueKey, u *fsmpb.Unique) {
+	if u.PeriodMs > 0 {
+		k.until = t.Now + u.PeriodMs
+		t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+	}
+}
+
+// JobDue is called when a job's start time has come. It releases a debounce key, and reports
+// whether the job must wait for the holder of its key.
+func (t Tx) JobDue(j *kernel.Job) (held bool) {
+	u := j.Opts.Unique
+	if u == nil || u.Mode != fsmpb.Unique_DEBOUNCE && !t.mayWait(u) {
+		return false
+	}
+	h := t.hashOf(j)
+	k := t.key(h)
+	if k == nil {
+		return false
+	}
+	if u.Mode == fsmpb.Unique_DEBOUNCE && k.Holder == j.ID {
+		t.rememberMerged(h, k, j.Namespace)
+		t.dropKey(h, k)
+	}
+	return k.Next == j.ID
+}
+
+// JobHeld reports whether a job is waiting for the holder of its key.
+func (t Tx) JobHeld(j *kernel.Job) bool {
+	if u := j.Opts.Unique; u != nil && t.mayWait(u) {
+		k := t.key(t.hashOf(j))
+		return k != nil && k.Next == j.ID
+	}
+	return false
+}
+
+// JobStarted is called when a task of a job with a key is leased, or a step with child jobs starts.
+// The first call releases an UNTIL_START key, and protects a keep-latest job from being replaced.
+func (t Tx) JobStarted(j *kernel.Job) {
+	if j.Begun {
+		return
+	}
+	j.Begun = true
+	u := j.Opts.Unique
+	until := u.Mode == fsmpb.Unique_UNIQUE && u.Scope == fsmpb.Unique_UNTIL_START
+	if !until && u.Mode != fsmpb.Unique_KEEP_LATEST {
+		return
+	}
+	h := t.hashOf(j)
+	k := t.key(h)
+	switch {
+	case k == nil || k.Holder != j.ID:
+	case until:
+		t.dropKey(h, k)
+	case !k.started:
+		k.started = true
+		t.setKey(h, k)
+	}
+}
+
+// MayReopen rejects the retry of a job while another job holds its key.
+func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
+	u := j.Opts.Unique
+	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
+		return nil
+	}
+	// An ended job that still holds the key is being compensated, and package undo rejects its
+	// retry.
+	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
+		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.claimant(), u.Key)
+	}
+	return nil
+}
+
+// JobReopened reacquires the key for a job that is retried. Precondition: MayReopen has allowed the
+// retry.
+func (t Tx) JobReopened(j *kernel.Job) {
+	j.Begun = false
+	u := j.Opts.Unique
+	if u.Mode == fsmpb.Unique_THROTTLE || u.Mode == fsmpb.Unique_DEBOUNCE {
+		return
+	}
+	h := t.hashOf(j)
+	if old := t.key(h); old != nil && old.draining {
+		t.dropKey(h, old)
+	}
+	k := &uniqueKey{Holder: j.ID}
+	t.startPeriod(h, k, u)
+	t.setKey(h, k)
+}
+
+// mayWait reports whether the key's mode lets a job wait for the holder, as uniqueKey.Next.
+func (t Tx) mayWait(u *fsmpb.Unique) bool {
+	return u.Mode == fsmpb.Unique_KEEP_LATEST ||
+		u.Mode == fsmpb.Unique_UNIQUE && u.OnConflict == fsmpb.Unique_REPLACE && t.Since(kernel.VersionSettled)
+}
+
+// JobEnded releases the key of a job that has ended. If the job may need compensation, it leaves
+// that to JobSettled.
+func (t Tx) JobEnded(j *kernel.Job) {
+	u := j.Opts.Unique
+	h := t.hashOf(j)
+	switch k := t.key(h); {
+	case k == nil || u.Mode == fsmpb.Unique_THROTTLE:
+	case k.Next == j.ID:
+		k.Next = record.JobID{}
+		t.setKey(h, k)
+	case k.Holder != j.ID || k.draining:
+	case j.State == record.JobSuccess || u.Mode == fsmpb.Unique_DEBOUNCE || !t.Since(kernel.VersionSettled):
+		t.release(h, k)
+	}
+}
+
+// JobSettled releases the key of an ended job once its compensation is over, if the job still holds
+// it.
+func (t Tx) JobSettled(j *kernel.Job) {
+	if !t.Since(kernel.VersionSettled) || j.Opts.Unique.Mode == fsmpb.Unique_THROTTLE {
+		return
+	}
+	h := t.hashOf(j)
+	if k := t.key(h); k != nil && k.Holder == j.ID && !k.draining && !t.beginDraining(j, h, k) {
+		t.release(h, k)
+	}
+}
+
+// release frees a key, or passes it to the job that waits for it.
+func (t Tx) release(h record.KeyHash, k *uniqueKey) {
+	t.dropKey(h, k)
+	if k.Next.IsZero() {
+		return
+	}
+	next := t.Job(k.Next)
+	k = &uniqueKey{Holder: next.ID}
+	t.startPeriod(h, k, next.Opts.Unique)
+	t.setKey(h, k)
+	t.LimitTime(next) // the wait for the key does not count toward the job's timeout
+	if t.MayStart(next) {
+		t.Start(next)
+	}
+}
+
+// PeriodOver releases a key whose period has ended. Its holder continues without it.
+func (t Tx) PeriodOver(h record.KeyHash) {
+	if k := t.key(h); k != nil {
+		k.until = 0 // the timer has just fired, so there is none to clear
+		if t.stillDraining(k) {
+			t.recheckDraining(h, k)
+			return
+		}
+		t.release(h, k)
+	}
+}
+
+// A job that was canceled or timed out keeps running until its workers release their leases. If the
+// key's mode lets the next job wait for it, the key stays held ("draining") until then, even if the
+// job is purged. The key's timer polls for that, because a lease does not refer to the keys that
+// depend on it.
+
+// The polling interval is a quarter of the wait so far, within these limits.
+const (
+	drainPollMinMS = 20
+	drainPollMaxMS = 5000
+)
+
+// beginDraining keeps the key of an ended job if a worker is still running that job, and reports
+// whether it did.
+func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
+	u := j.Opts.Unique
+	if !t.Since(kernel.VersionQueueRules) || !t.mayWait(u) || u.Mode == fsmpb.Unique_KEEP_LATEST && !k.started {
+		return false
+	}
+	stopping := t.DrainingJobs(j.ID)
+	if len(stopping) == 0 {
+		return false
+	}
+	k.merged = stopping[:min(len(stopping), mergedMax)]
+	t.dropKey(h, k) // also clears the timer of its period
+	k.draining, k.namespace, k.since = true, j.Namespace, t.Now
+	t.recheckDraining(h, k)
+	return true
+}
+
+// stillDraining reports whether a worker still runs the ended holder of a key, or a child of it.
+func (t Tx) stillDraining(k *uniqueKey) bool {
+	return k.draining && (t.Draining(k.Holder) || slices.ContainsFunc(k.merged, t.Draining))
+}
+
+func (t Tx) recheckDraining(h record.KeyHash, k *uniqueKey) {
+	k.until = t.Now + min(max((t.Now-k.since)/4, drainPollMinMS), drainPollMaxMS)
+	t.SetTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
+	t.setKey(h, k)
+}
+
+// claimant returns the job that holds the key, or that gets it as soon as the ended holder has
+// stopped.
+func (k *uniqueKey) claimant() record.JobID {
+	if k.draining && !k.Next.IsZero() {
+		return k.Next
+	}
+	return k.Holder
+}
+
+// HeldByOlder reports whether j is a keep-latest job whose key an older job holds. A redrive waits
+// for that job, so that the newest input runs last.
+func (t Tx) HeldByOlder(j *kernel.Job) bool {
+	if j.Opts.Unique.GetMode() != fsmpb.Unique_KEEP_LATEST {
+		return false
+	}
+	k := t.key(t.hashOf(j))
+	if k == nil || k.Holder == j.ID || !k.Next.IsZero() {
+		return false
+	}
+	holder := t.Job(k.Holder)
+	return holder == nil || holder.CreatedMS < j.CreatedMS || holder.CreatedMS == j.CreatedMS && holder.Round > 0
+}

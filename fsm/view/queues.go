@@ -1,0 +1,171 @@
+package view
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// QueueView is a queue as users see it.
+type QueueView struct {
+	Namespace, Name string
+	Pending         uint64 // waiting tasks, including the waiting items of maps
+	Started         uint64
+	Slots, Free     uint64            // of live sessions
+	Paused          bool              // it dispatches no tasks
+	AgeingMS        int64             // waiting time that raises a task by one priority level; -1 = off
+	Weights         map[string]uint32 // weights of partitions; the default is 1
+	Jobs            QueueJobs
+}
+
+// Queue returns a queue, or ErrNotFound.
+func (v View) Queue(namespace, name string) (QueueView, error) {
+	all, err := v.Queues()
+	if err != nil {
+		return QueueView{}, err
+	}
+	for _, q := range all {
+		if q.Namespace == namespace && q.Name == name {
+			return q, nil
+		}
+	}
+	return QueueView{}, kernel.ErrNotFound
+}
+
+// QueuesByID reads all queue records.
+func (v View) QueuesByID() map[uint32]*kernel.Queue {
+	all := make(map[uint32]*kernel.Queue)
+	v.Disk.Scan([]byte{record.TagQueue}, []byte{record.TagQueue + 1}, func(k, b []byte) bool {
+		q := kernel.DecodeQueue(record.BigEndian.Uint32(k[1:]), b)
+		all[q.ID] = q
+		return true
+	})
+	return all
+}
+
+// Queues lists the queues, sorted by namespace and name.
+func (v View) Queues() (all []QueueView, err error) {
+	defer record.Catch(&err)
+	queues := v.QueuesByID()
+	byID := make(map[uint32]*QueueView)
+	for id, q := range queues {
+		byID[id] = queueView(q)
+		byID[id].Jobs = v.queueJobs(q)
+	}
+	sessions, err := v.Sessions()
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range sessions {
+		for _, sl := range s.Queues {
+			for id, q := range queues {
+				if q.Namespace == s.Namespace && q.Name == sl.Queue {
+					slots, used := sl.Slots, sl.Used
+					if s.Shared > 0 {
+						slots, used = s.Shared, s.Used()
+					}
+					byID[id].Slots += uint64(slots)
+					if !s.Draining {
+						byID[id].Free += uint64(slots - min(slots, used))
+					}
+				}
+			}
+		}
+	}
+	for _, q := range byID {
+		all = append(all, *q)
+	}
+	slices.SortFunc(all, func(a, b QueueView) int {
+		return bytes.Compare([]byte(a.Namespace+"\x00"+a.Name), []byte(b.Namespace+"\x00"+b.Name))
+	})
+	return all, nil
+}
+
+func queueView(q *kernel.Queue) *QueueView {
+	v := &QueueView{Namespace: q.Namespace, Name: q.Name, Pending: q.Pending, Started: q.Started, Paused: q.Paused, AgeingMS: q.Ageing(), Weights: q.Weights}
+	if q.AgeingMS < 0 {
+		v.AgeingMS = -1
+	}
+	return v
+}
+
+// Backlog counts the waiting tasks of each route, as their queues count them. It reads every job.
+func (v View) Backlog() (routes map[kernel.Route]int64, err error) {
+	defer record.Catch(&err)
+	routes = map[kernel.Route]int64{}
+	z := v.Summarizer()
+	v.Disk.Scan([]byte{record.TagJob}, []byte{record.TagJob + 1}, func(k, b []byte) bool {
+		j := kernel.DecodeJob(record.ParseJobKey(k), b)
+		if j.State != record.JobRunning {
+			return true
+		}
+		j = z.withAllSteps(j)
+		sh := z.shape(j)
+		for i := range j.Steps {
+			if g := v.group(j, &sh.graph.Steps[i], uint32(i)); g != nil {
+				routes[sh.steps[i]] += int64(runnable(g))
+			} else if j.Steps[i].State == record.TaskPending {
+				routes[sh.steps[i]]++
+			}
+		}
+		return true
+	})
+	return routes, nil
+}
+
+// Tally counts jobs and the bytes of their inputs and results.
+type Tally struct{ Jobs, Bytes uint64 }
+
+// Retention limits the ended jobs of one state. A zero field means the default age, or no limit.
+type Retention struct {
+	AgeMS        int64
+	Count, Bytes uint64
+}
+
+// Budget is a quota of unfinished jobs and of bytes. A zero field means no limit.
+type Budget struct{ Jobs, Bytes uint64 }
+
+// QueueJobs counts the jobs whose first step is in a queue, and gives their quota and retention.
+type QueueJobs struct {
+	Unfinished                 Tally
+	Success, Failure, Canceled Tally
+	Draining, Purging          bool
+	Purged                     uint64 // jobs that the current or latest purge has canceled
+	Budget                     Budget
+	KeepSuccess, KeepFailure   Retention
+	KeepCanceled               Retention
+}
+
+// queueJobs returns the job counts and the operator settings of a queue.
+func (v View) queueJobs(q *kernel.Queue) QueueJobs {
+	out := QueueJobs{
+		Unfinished: Tally{q.Live.Jobs, q.Live.Bytes}, Success: Tally{q.Ended[0].Jobs, q.Ended[0].Bytes}, Failure: Tally{q.Ended[1].Jobs, q.Ended[1].Bytes}, Canceled: Tally{q.Ended[2].Jobs, q.Ended[2].Bytes},
+	}
+	b := v.Disk.Get(record.KeyControl(q.ID))
+	if b == nil {
+		return out
+	}
+	c := kernel.DecodeControl(bytes.Clone(b))
+	out.Draining, out.Purging, out.Purged = c.Draining, c.PurgeSeq != 0, c.Purged
+	out.Budget = Budget{c.Budget.Jobs, c.Budget.Bytes}
+	for i, to := range []*Retention{&out.KeepSuccess, &out.KeepFailure, &out.KeepCanceled} {
+		*to = Retention{c.Keep[i].AgeMS, c.Keep[i].Count, c.Keep[i].Bytes}
+	}
+	return out
+}
+
+// Budget returns the cluster's quota and its usage: the unfinished jobs, and the bytes of all jobs.
+func (v View) Budget() (b Budget, used Tally, err error) {
+	defer record.Catch(&err)
+	if raw := v.Disk.Get(record.KeyControl(0)); raw != nil {
+		c := kernel.DecodeControl(bytes.Clone(raw))
+		b = Budget{c.Budget.Jobs, c.Budget.Bytes}
+	}
+	for _, q := range v.QueuesByID() {
+		used.Jobs += q.Live.Jobs
+		used.Bytes += q.Stored()
+	}
+	return b, used, nil
+}

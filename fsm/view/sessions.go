@@ -1,0 +1,231 @@
+package view
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// SessionView is a worker's session as users see it.
+type SessionView struct {
+	ID        uint64
+	Namespace string
+	Worker    string
+	Queues    []QueueSlots
+	Kinds     []*fsmpb.TaskKind
+	Labels    map[string]string
+	OpenedMS  int64
+	TTLMS     int64
+	Draining  bool
+	Away      bool   // disconnected: it gets no tasks until it reconnects
+	Shared    uint32 // if nonzero, slots shared by all queues; Queues then has weights as Slots
+	Strict    bool   // with Shared: the queue with the greatest weight always goes first
+	Version   string // the worker's version; "" if it gave none
+	Stuck     uint32 // slots held by attempts that have timed out
+	Hosting   bool   // reserved for isolating tasks that are suspected of crashing workers
+}
+
+// Used returns the number of occupied slots in all queues.
+func (s *SessionView) Used() (used uint32) {
+	for _, q := range s.Queues {
+		used += q.Used
+	}
+	return used
+}
+
+// QueueSlots are a session's slots in one queue.
+type QueueSlots struct {
+	Queue    string
+	Slots    uint32
+	Prefetch uint32 // leases that it may hold beyond its slots
+	Used     uint32
+}
+
+func (v View) worker(session uint64) string {
+	if b := v.Disk.Get(record.KeySession(session)); b != nil {
+		return kernel.DecodeSession(session, b).Worker
+	}
+	return ""
+}
+
+// Sessions lists the live sessions, sorted by ID.
+func (v View) Sessions() (all []SessionView, err error) {
+	defer record.Catch(&err)
+	queues := v.QueuesByID()
+	v.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(k, b []byte) bool {
+		all = append(all, v.session(kernel.DecodeSession(record.BigEndian.Uint64(k[1:]), bytes.Clone(b)), queues))
+		return true
+	})
+	return all, nil
+}
+
+// Session returns a live session, or ErrNotFound.
+func (v View) Session(id uint64) (s SessionView, err error) {
+	defer record.Catch(&err)
+	b := v.Disk.Get(record.KeySession(id))
+	if b == nil {
+		return s, kernel.ErrNotFound
+	}
+	return v.session(kernel.DecodeSession(id, b), v.QueuesByID()), nil
+}
+
+func (v View) session(s *kernel.Session, queues map[uint32]*kernel.Queue) SessionView {
+	view := SessionView{
+		ID: s.ID, Namespace: s.Namespace, Worker: s.Worker, Kinds: s.Kinds, Labels: s.Labels,
+		OpenedMS: v.State.Shown(s.OpenedMS), TTLMS: s.TtlMS, Draining: s.Draining, Away: s.Away, Shared: s.Shared, Strict: s.Strict, Version: s.Version,
+	}
+	used := make(map[uint32]uint32)
+	v.EachLease(s.ID, func(_ record.Fence, l *kernel.Lease) {
+		if used[l.Queue]++; l.Revoked && l.Cause == kernel.CauseTimeout {
+			view.Stuck++
+		}
+	})
+	view.Hosting = s.Hosting()
+	for _, g := range s.Slots {
+		view.Queues = append(view.Queues, QueueSlots{Queue: queues[g.Queue].Name, Slots: g.Slots, Prefetch: g.Prefetch, Used: used[g.Queue]})
+	}
+	return view
+}
+
+// EachLease calls f for each lease of a session, oldest first.
+func (v View) EachLease(session uint64, f func(record.Fence, *kernel.Lease)) {
+	low := record.KeySession(session)
+	low[0] = record.TagLease
+	v.Disk.Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
+		_, fence := record.ParseLease(k)
+		f(fence, kernel.DecodeLease(b))
+		return true
+	})
+}
+
+// Leases lists what a session holds: the attempts that it should run, and the revoked attempts that
+// still occupy a slot.
+func (v View) Leases(session uint64) (grants []kernel.Grant, revokes []kernel.Revoke, err error) {
+	defer record.Catch(&err)
+	queues := v.QueuesByID()
+	v.EachLease(session, func(f record.Fence, l *kernel.Lease) {
+		if l.Revoked {
+			revokes = append(revokes, kernel.Revoke{Session: session, Fence: f, Task: l.Ref, Cause: l.Cause, Reason: v.endReason(l.Ref.Job)})
+			return
+		}
+		grants = append(grants, v.grant(session, f, l, queues[l.Queue].Name))
+	})
+	return grants, revokes, nil
+}
+
+func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue string) kernel.Grant {
+	j := kernel.ReadJob(v.Disk, l.Ref.Job)
+	g := v.StoredGraph(j.Graph)
+	s := g.Step(dag.StepID(l.Ref.Step))
+	kind, tk := s.Task, &j.Steps[l.Ref.Step].Task
+	if !s.Single() {
+		tk = kernel.DecodeTask(v.Disk.MustGet(record.KeyTask(l.Ref)))
+		if s.Kind == dag.StepFold && s.Merge != "" && dag.NodeOf(l.Ref.Shard).Level > 1 {
+			kind = s.Merge
+		}
+	}
+	return kernel.Grant{
+		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
+		Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: s.Options.TimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
+		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
+		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)), Undone: j.TimesUndone(v.Disk, l.Ref.Step, s),
+	}
+}
+
+// RunningView is an attempt that a session holds.
+type RunningView struct {
+	Ref               record.TaskRef
+	Step, Task, Queue string // Step is "" if the job has been deleted
+	SinceMS           int64
+	Revoked, Stuck    bool
+}
+
+// RunningOn lists the oldest attempts of a session, at most limit of them.
+func (v View) RunningOn(session uint64, limit int) (all []RunningView, err error) {
+	defer record.Catch(&err)
+	low := record.KeySession(session)
+	low[0] = record.TagLease
+	v.Disk.Scan(low, record.PrefixEnd(low), func(_, b []byte) bool {
+		l := kernel.DecodeLease(bytes.Clone(b))
+		r := RunningView{
+			Ref: l.Ref, SinceMS: v.State.Shown(l.GrantedMS), Revoked: l.Revoked, Stuck: l.Revoked && l.Cause == kernel.CauseTimeout,
+			Queue: kernel.DecodeQueue(l.Queue, v.Disk.MustGet(record.KeyQueue(l.Queue))).Name,
+			Task:  kernel.DecodeKind(l.Kind, v.Disk.MustGet(record.KeyKind(l.Kind))).Name,
+		}
+		if job := v.Disk.Get(record.KeyJob(l.Ref.Job)); job != nil {
+			if g := v.StoredGraph(kernel.GraphOf(job)); int(l.Ref.Step) < g.Len() {
+				r.Step = g.Steps[l.Ref.Step].Name
+			}
+		}
+		all = append(all, r)
+		return len(all) < limit
+	})
+	return all, nil
+}
+
+// Announced reports whether a session exists and has announced its task defaults.
+func (v View) Announced(session uint64) bool {
+	var err error
+	defer record.Catch(&err) // report false on error: announcing again is harmless
+	b := v.Disk.Get(record.KeySession(session))
+	return b != nil && kernel.DecodeSession(session, b).Announced
+}
+
+// SlotHolders lists the sessions that could run a step of a job, and the attempts that occupy the
+// slots in which it could run. Prefetched attempts are left out.
+func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fences []record.Fence, err error) {
+	defer record.Catch(&err)
+	j := kernel.ReadJob(v.Disk, id)
+	if j == nil {
+		return nil, nil, kernel.ErrNotFound
+	}
+	plan := v.plan(j)
+	i, ok := plan.Graph.Lookup(step)
+	if !ok {
+		return nil, nil, kernel.ErrNotFound
+	}
+	sp, version, queues := &plan.Steps[i], j.Opts.GetVersion(), v.QueuesByID()
+	all, err := v.Sessions()
+	for _, s := range all {
+		at := slices.IndexFunc(s.Queues, func(q QueueSlots) bool { return q.Queue == sp.Opts.Queue })
+		offers := slices.ContainsFunc(s.Kinds, func(k *fsmpb.TaskKind) bool { return k.GetName() == sp.Step.Task })
+		if s.Namespace != j.Namespace || at < 0 || !offers || s.Away || s.Draining || version != "" && s.Version != version {
+			continue
+		}
+		sessions = append(sessions, s.ID)
+		left := s.Queues[at].Slots
+		v.EachLease(s.ID, func(f record.Fence, l *kernel.Lease) {
+			if s.Shared > 0 {
+				fences = append(fences, f)
+			} else if queues[l.Queue].Name == sp.Opts.Queue && left > 0 {
+				fences, left = append(fences, f), left-1
+			}
+		})
+	}
+	return sessions, fences, err
+}
+
+// Pulse is a running attempt that must send a heartbeat at least every LimitMS.
+type Pulse struct {
+	Session uint64
+	Fence   record.Fence
+	Task    record.TaskRef
+	LimitMS int64
+}
+
+// Pulses lists the running attempts that have a heartbeat timeout.
+func (v View) Pulses() (all []Pulse, err error) {
+	defer record.Catch(&err)
+	v.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, b []byte) bool {
+		session, f := record.ParseLease(k)
+		if l := kernel.DecodeLease(b); l.PulseMS > 0 && !l.Revoked {
+			all = append(all, Pulse{session, f, l.Ref, l.PulseMS})
+		}
+		return true
+	})
+	return all, nil
+}
