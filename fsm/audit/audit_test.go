@@ -29,13 +29,14 @@ func deeds(t *testing.T, m *fsm.Machine, f audit.Filter, page int) (all []string
 		for _, d := range some {
 			all = append(all, d.Who+" "+d.What)
 		}
-		if after = next; next == (audit.Place{}) {
+		after = next
+		if next == (audit.Place{}) {
 			return all
 		}
 	}
 }
 
-// TestNote_AFullLogPassesEachTombstoneOnce drops the oldest event with every new one.
+// In a full log, every new event deletes the oldest one. Finding that must not scan old tombstones.
 func TestNote_AFullLogPassesEachTombstoneOnce(t *testing.T) {
 	defer audit.SetMax(3)()
 	h := fsmtest.NewHarness(t)
@@ -50,11 +51,11 @@ func TestNote_AFullLogPassesEachTombstoneOnce(t *testing.T) {
 	}
 }
 
-// TestNote_IsWrittenWithTheChange: what was refused is no change, and of a change that was made the deed is always there.
+// Every accepted command has an audit event, and a rejected command has none.
 func TestNote_IsWrittenWithTheChange(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Accepted(h.Apply(fsmtest.OpenWorker("w", 1, "t")))
-	h.Apply(pause("default", "early")) // at version 1 older programs would not know of it
+	h.Apply(pause("default", "early")) // not logged: version 1 has no audit log
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
 	r := h.Apply(pause("default", "ann"), pause("nothing", "bob"), pause("default", "cem"))
 	if r.Answers[0].Refusal != nil || r.Answers[1].Refusal == nil {
@@ -65,7 +66,8 @@ func TestNote_IsWrittenWithTheChange(t *testing.T) {
 	if got := fmt.Sprint(deeds(t, h.M, audit.Filter{}, 2)); got != "[dan queue=default cem queue=default ann queue=default]" {
 		t.Errorf("noted: %s", got)
 	}
-	for _, f := range []audit.Filter{{Who: "cem"}, {Who: "cem", Call: "pausequeue", Text: "default", Namespace: "default", SinceMS: h.Wall(), UntilMS: h.Wall() + 1}} {
+	for _, f := range []audit.Filter{{Who: "cem"},
+		{Who: "cem", Call: "pausequeue", Text: "default", Namespace: "default", SinceMS: h.Wall(), UntilMS: h.Wall() + 1}} {
 		if got := deeds(t, h.M, f, 10); len(got) != 1 {
 			t.Errorf("%+v selects %v", f, got)
 		}
@@ -78,7 +80,7 @@ func TestNote_IsWrittenWithTheChange(t *testing.T) {
 	h.Replay(3)
 }
 
-// TestNote_IsForgotten when there are too many, and when it is old.
+// An event is deleted when the log is full, and when it is 400 days old.
 func TestNote_IsForgotten(t *testing.T) {
 	defer audit.SetMax(3)()
 	h := fsmtest.NewHarness(t)

@@ -38,7 +38,12 @@ func (d *Deed) encode() []byte {
 func decodeEvent(p Place, b []byte) *Deed {
 	r := record.NewDecoder("deed", b)
 	d := &Deed{Place: p, AtMS: r.Int(), dueMS: r.Int()}
-	d.Who, d.Certificate, d.From, d.Call, d.Namespace, d.What = r.Str(), r.Str(), r.Str(), r.Str(), r.Str(), r.Str()
+	d.Who = r.Str()
+	d.Certificate = r.Str()
+	d.From = r.Str()
+	d.Call = r.Str()
+	d.Namespace = r.Str()
+	d.What = r.Str()
 	r.End()
 	return d
 }
@@ -88,7 +93,8 @@ func (t Tx) Note(by *fsmpb.Deed) {
 	}
 	d := &Deed{
 		Place: Place{t.Index, l.inEntry}, AtMS: t.Wall, dueMS: t.Now + retentionMS,
-		Who: kernel.Truncate(by.Who, nameMax), Certificate: kernel.Truncate(by.Certificate, nameMax), From: kernel.Truncate(by.From, nameMax),
+		Who: kernel.Truncate(by.Who, nameMax), Certificate: kernel.Truncate(by.Certificate, nameMax),
+		From: kernel.Truncate(by.From, nameMax),
 		Call: kernel.Truncate(by.Call, nameMax), Namespace: kernel.Truncate(by.Namespace, nameMax), What: kernel.Truncate(by.What, whatMax),
 	}
 	l.inEntry++
@@ -125,7 +131,8 @@ type Filter struct {
 
 func (f *Filter) matches(d *Deed) bool {
 	return (f.Namespace == "" || f.Namespace == d.Namespace) && (f.Who == "" || f.Who == d.Who || f.Who == d.Certificate) &&
-		(f.Call == "" || strings.EqualFold(f.Call, d.Call)) && (f.Text == "" || strings.Contains(d.What, f.Text) || strings.Contains(d.From, f.Text)) &&
+		(f.Call == "" || strings.EqualFold(f.Call, d.Call)) &&
+		(f.Text == "" || strings.Contains(d.What, f.Text) || strings.Contains(d.From, f.Text)) &&
 		d.AtMS >= f.SinceMS && (f.UntilMS == 0 || d.AtMS < f.UntilMS)
 }
 

@@ -1,6 +1,6 @@
 package audit
 
-// SetMax bounds the list to fewer deeds, until the function that it returns is called.
+// SetMax lowers the maximum number of events until restore is called.
 func SetMax(n int) (restore func()) {
 	eventLimit = n
 	return func() { eventLimit = eventsMax }

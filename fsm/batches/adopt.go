@@ -52,7 +52,9 @@ func (t Tx) Adopt(c *fsmpb.SubmitJob, a kernel.Answer) kernel.Answer {
 	if j == nil {
 		state = t.EndOfKey(c.Namespace, c.Key)
 	} else if !t.linkBatch(j, id) {
-		return kernel.No(kernel.CodeTooLarge, "%d other batches already wait for job %s, which answers this submission: delete some of them", otherBatchesMax, j.ID)
+		return kernel.No(kernel.CodeTooLarge,
+			"%d other batches already wait for job %s, which answers this submission: delete some of them",
+			otherBatchesMax, j.ID)
 	}
 	t.addMember(b, a.Job)
 	if state.Ended() {

@@ -23,7 +23,8 @@ func batchHarness(t testing.TB) *fsmtest.Harness {
 	return h
 }
 
-// TestBatch_CallbacksComeOnceInTheEntryThatDecidesThem (pain 6: callbacks twice or never).
+// Each callback runs exactly once, even if commands are repeated (docs/internals/rationale.md,
+// section 6).
 func TestBatch_CallbacksComeOnceInTheEntryThatDecidesThem(t *testing.T) {
 	h := batchHarness(t)
 	h.Created(fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "B")))
@@ -53,8 +54,8 @@ func TestBatch_AnEmptyOneSucceedsWhenItIsClosed(t *testing.T) {
 	h.Called("complete:0/0/0 of 0", "success:0/0/0 of 0")
 }
 
-// TestBatch_DeathThenRetryThenSuccess: the first failure is told at once, completion once, and success when
-// the failed jobs have been run again with success.
+// The death callback runs on the first failure, the completion callback runs once, and the success
+// callback runs when the failed jobs have been retried successfully.
 func TestBatch_DeathThenRetryThenSuccess(t *testing.T) {
 	h := batchHarness(t)
 	h.Apply(fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "B")))
@@ -107,7 +108,7 @@ func TestBatch_ItsOwnJobsMayAddSomeAndOthersReopenIt(t *testing.T) {
 	h.Called("complete:2/0/1 of 3")
 }
 
-// TestBatch_CancelEndsManyJobsPieceByPiece: and the members that ended before stay what they were.
+// Canceling a large batch takes several entries. Members that had already ended keep their states.
 func TestBatch_CancelEndsManyJobsPieceByPiece(t *testing.T) {
 	h := batchHarness(t)
 	h.Apply(fsmtest.CreateBatchCmd(fsmtest.NewBatch(t, "B")))
@@ -142,7 +143,8 @@ func TestBatch_ExpiryCancelsWhatHasNotEnded(t *testing.T) {
 	c.ExpiresMs = h.Now + 1000
 	h.Apply(fsmtest.CreateBatchCmd(c), inBatch("B", fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`)))
 	h.Now += 999
-	if h.Apply(); h.State("a") != record.JobRunning {
+	h.Apply()
+	if h.State("a") != record.JobRunning {
 		t.Fatal("too early")
 	}
 	h.Now++
@@ -151,12 +153,12 @@ func TestBatch_ExpiryCancelsWhatHasNotEnded(t *testing.T) {
 	if h.Batch("B").State != record.BatchExpired || h.State("a") != record.JobCanceled {
 		t.Fatalf("%s, a is %s", h.Batch("B").State, h.State("a"))
 	}
-	// A job that runs again changes the counts and nothing else.
+	// Retrying a job changes the counters, but not the batch's state.
 	h.Apply(fsmtest.Retry(fsmtest.JobID("a")))
 	if v := h.Batch("B"); v.State != record.BatchExpired || v.Live != 1 {
 		t.Fatalf("%+v", v)
 	}
-	// After its retention the batch is gone, and its jobs go on.
+	// After its retention the batch is deleted, and its jobs continue.
 	h.Now += batches.BatchRetainMS
 	h.Apply()
 	h.Refused(fsmtest.CloseBatchCmd("B"), kernel.CodeNotFound)
@@ -179,7 +181,7 @@ func TestBatch_AReplacedJobDoesNotEndTheBatchOfItsSuccessor(t *testing.T) {
 	h.Called("complete:1/0/1 of 2")
 }
 
-// TestBatch_ARefusedCallbackIsMadeLater: its task is in use with other types.
+// A callback that is rejected, here because its task is in use with other types, is retried.
 func TestBatch_ARefusedCallbackIsMadeLater(t *testing.T) {
 	typed := func(name, types string) *dag.Graph {
 		return fsmtest.Build(t, name, func(b *dag.Builder) { b.Output(b.Task("s", dag.Step{Task: "typed", Types: types, Input: dag.Input()})) })

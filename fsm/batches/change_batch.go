@@ -80,7 +80,9 @@ func (t Tx) CancelBatch(c *fsmpb.CancelBatch) kernel.Answer {
 
 // abortBatch starts to cancel the jobs of a batch. The batch will end in state as.
 func (t Tx) abortBatch(b *batch, as record.BatchState, reason string) {
-	b.state, b.ending, b.reason = record.BatchClosed, as, reason
+	b.state = record.BatchClosed
+	b.ending = as
+	b.reason = reason
 	t.advance(b)
 	t.sweepBatch(b.id)
 }
@@ -185,16 +187,16 @@ func (t Tx) FireBatch(id record.BatchID) {
 // of a namespace. It returns the ID at which to continue, or zero at the end, and the number of the
 // namespace's batches that it found. A batch with unfinished jobs or many members needs several
 // calls.
-func (t Tx) RemoveSome(namespace string, after record.BatchID, most int) (next record.BatchID, found int) {
+func (t Tx) RemoveSome(namespace string, after record.BatchID, limit int) (next record.BatchID, found int) {
 	low := keyBatch(after)
 	if !after.IsZero() {
 		low = append(low, 0)
 	}
-	looked := 0
+	scanned := 0
 	var all []record.BatchID
-	t.Ascend(low, []byte{record.TagBatch + 1}, most, func(k, b []byte) {
+	t.Ascend(low, []byte{record.TagBatch + 1}, limit, func(k, b []byte) {
 		next = record.BatchID(k[1:])
-		looked++
+		scanned++
 		if one := decodeBatch(next, b); one.namespace == namespace && !one.deleting {
 			all = append(all, next)
 		}
@@ -204,7 +206,7 @@ func (t Tx) RemoveSome(namespace string, after record.BatchID, most int) (next r
 		t.CancelBatch(&fsmpb.CancelBatch{Batch: id[:], Reason: "its namespace is deleted"})
 		t.PurgeBatch(&fsmpb.PurgeBatch{Batch: id[:]}) // rejected while the batch has an unfinished job
 	}
-	if looked < most {
+	if scanned < limit {
 		next = record.BatchID{}
 	}
 	return next, len(all)

@@ -10,25 +10,25 @@ import (
 // Check recounts the members of every batch and compares the result with its counters and state.
 func (c Checker) Check() {
 	type counts struct{ total, live, succeeded, failed, canceled uint64 }
-	of := make(map[record.BatchID]*counts)
+	byBatch := make(map[record.BatchID]*counts)
 	c.M.Stored().Scan([]byte{record.TagMember}, []byte{record.TagMember + 1}, func(key, b []byte) bool {
 		if key[17] != record.PartMember {
 			return true
 		}
 		id, member := parseMemberKey(key)
-		n := of[id]
+		n := byBatch[id]
 		if n == nil {
 			n = new(counts)
-			of[id] = n
+			byBatch[id] = n
 		}
 		n.total++
 		s := decodeMember(b)
-		_, now, err := c.M.Stored().JobHead(member)
+		_, actual, err := c.M.Stored().JobHead(member)
 		switch s {
 		case record.JobRunning:
 			n.live++
-			if err != nil || now.Ended() {
-				c.Bad("job %s of batch %s counts as living, and is %s", member, id, now)
+			if err != nil || actual.Ended() {
+				c.Bad("job %s of batch %s counts as living, and is %s", member, id, actual)
 			}
 		case record.JobSuccess:
 			n.succeeded++
@@ -37,8 +37,8 @@ func (c Checker) Check() {
 		case record.JobCanceled:
 			n.canceled++
 		}
-		if err == nil && now.Ended() != s.Ended() && jobInBatch(c.M, member, id) {
-			c.Bad("job %s of batch %s is %s and counts as %s", member, id, now, s)
+		if err == nil && actual.Ended() != s.Ended() && jobInBatch(c.M, member, id) {
+			c.Bad("job %s of batch %s is %s and counts as %s", member, id, actual, s)
 		}
 		return true
 	})
@@ -47,11 +47,11 @@ func (c Checker) Check() {
 		if b.due != 0 {
 			c.Timers[string(record.KeyTimer(b.due, record.DutyBatch, record.TaskRef{Job: b.id}))] = true
 		}
-		n := of[b.id]
+		n := byBatch[b.id]
 		if n == nil {
 			n = new(counts)
 		}
-		delete(of, b.id)
+		delete(byBatch, b.id)
 		if got := (counts{b.total, b.live, b.succeeded, b.failed, b.canceled}); got != *n && !b.deleting {
 			c.Bad("batch %s has %+v and says %+v", b.id, *n, got)
 		}
@@ -65,7 +65,7 @@ func (c Checker) Check() {
 		}
 		return true
 	})
-	for id := range of {
+	for id := range byBatch {
 		c.Bad("batch %s has members and no record", id)
 	}
 }

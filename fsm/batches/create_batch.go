@@ -36,9 +36,9 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 		return kernel.No(kernel.CodeInvalid, "a batch cannot expire or be removed before 1970")
 	}
 	all := [numCallbacks]*fsmpb.BatchCallback{onDeath: c.OnDeath, onComplete: c.OnComplete, onSuccess: c.OnSuccess}
-	static := encodeCallbacks(c, all)
+	settings := encodeCallbacks(c, all)
 	if raw := t.Get(keyBatch(id)); raw != nil {
-		if !bytes.Equal(t.MustGet(keyBatchCallbacks(id)), static) || decodeBatch(id, raw).deleting {
+		if !bytes.Equal(t.MustGet(keyBatchCallbacks(id)), settings) || decodeBatch(id, raw).deleting {
 			return kernel.No(kernel.CodeConflict, "batch %s already exists with different settings: choose a new id", id)
 		}
 		return kernel.Answer{Job: id, Existing: true, Batch: t.batch(id).state}
@@ -60,7 +60,7 @@ func (t Tx) CreateBatch(c *fsmpb.CreateBatch) kernel.Answer {
 			b.hasCallbacks |= 1 << i
 		}
 	}
-	t.Set(keyBatchCallbacks(id), static)
+	t.Set(keyBatchCallbacks(id), settings)
 	t.setBatch(b)
 	t.Counters().BatchesCreated++
 	return kernel.Answer{Job: id, Batch: b.state}
@@ -76,7 +76,9 @@ func (t Tx) checkCallback(namespace string, cb *fsmpb.BatchCallback) *kernel.Ref
 	case err != nil:
 		return kernel.Refuse(kernel.CodeInvalid, "the graph of a callback cannot be used: %v", err)
 	case len(cb.Data) > callbackDataMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "the callback data has %d bytes, the limit is %d: store it elsewhere and pass a reference", len(cb.Data), callbackDataMax)
+		return kernel.Refuse(kernel.CodeTooLarge,
+			"the callback data has %d bytes, the limit is %d: store it elsewhere and pass a reference",
+			len(cb.Data), callbackDataMax)
 	case !json.Valid(cb.Data):
 		return kernel.Refuse(kernel.CodeInvalid, "the callback data is not valid JSON: use null for no data")
 	case cb.RetainMs < 0:
@@ -112,9 +114,9 @@ func decodeCallbacks(raw []byte) (all [numCallbacks]*fsmpb.BatchCallback) {
 	d.Int()
 	d.Int()
 	for i := range all {
-		there := d.Bool()
+		present := d.Bool()
 		cb := &fsmpb.BatchCallback{Graph: d.Bytes(), Data: d.Bytes(), RetainMs: d.Int()}
-		if there {
+		if present {
 			all[i] = cb
 		}
 	}

@@ -17,7 +17,10 @@ func TestGolden_Records(t *testing.T) {
 	create := &fsmpb.CreateBatch{Namespace: "ns", Name: "n", ExpiresMs: 1, RetainMs: 2}
 	golden.Test(t, []golden.Record{
 		{Name: "batch", Encode: ba.encode, Decode: func(b []byte) any { return decodeBatch(id, b) }, Want: ba},
-		{Name: "batch callbacks", Encode: func() []byte { return encodeCallbacks(create, cbs) }, Decode: func(b []byte) any { return string(encodeCallbacks(create, decodeCallbacks(b))) }, Want: string(encodeCallbacks(create, cbs))},
-		{Name: "batch member", Encode: func() []byte { return encodeMember(record.JobFailure) }, Decode: func(b []byte) any { return decodeMember(b) }, Want: record.JobFailure},
+		{Name: "batch callbacks", Encode: func() []byte { return encodeCallbacks(create, cbs) },
+			Decode: func(b []byte) any { return string(encodeCallbacks(create, decodeCallbacks(b))) },
+			Want:   string(encodeCallbacks(create, cbs))},
+		{Name: "batch member", Encode: func() []byte { return encodeMember(record.JobFailure) },
+			Decode: func(b []byte) any { return decodeMember(b) }, Want: record.JobFailure},
 	})
 }

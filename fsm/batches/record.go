@@ -121,7 +121,8 @@ func (t Tx) setBatch(b *batch) {
 		if b.due != 0 {
 			t.ClearTimer(b.due, record.DutyBatch, record.TaskRef{Job: b.id})
 		}
-		if b.due = due; due != 0 {
+		b.due = due
+		if due != 0 {
 			t.SetTimer(due, record.DutyBatch, record.TaskRef{Job: b.id})
 		}
 	}

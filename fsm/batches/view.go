@@ -70,9 +70,11 @@ func (v View) Batch(id record.BatchID) (view *BatchView, err error) {
 func (v View) batch(b *batch) *BatchView {
 	return &BatchView{
 		ID: b.id, Namespace: b.namespace, Name: b.name, State: b.state, Total: b.total, Live: b.live,
-		Succeeded: b.succeeded, Failed: b.failed, Canceled: b.canceled, CreatedMS: v.State.Shown(b.createdMS), ExpiresMS: v.State.Shown(b.expiresMS),
+		Succeeded: b.succeeded, Failed: b.failed, Canceled: b.canceled, CreatedMS: v.State.Shown(b.createdMS),
+		ExpiresMS:  v.State.Shown(b.expiresMS),
 		FinishedMS: v.State.Shown(b.finishedMS), CancelReason: b.reason,
-		SuccessJob: b.callbackJobs[onSuccess], CompleteJob: b.callbackJobs[onComplete], DeathJob: b.callbackJobs[onDeath], CallbackError: b.error,
+		SuccessJob: b.callbackJobs[onSuccess], CompleteJob: b.callbackJobs[onComplete],
+		DeathJob: b.callbackJobs[onDeath], CallbackError: b.error,
 	}
 }
 

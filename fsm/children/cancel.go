@@ -24,7 +24,8 @@ func (t Tx) cancel(j *kernel.Job, at record.TaskRef) (ran bool) {
 		return false
 	}
 	id := c.ID
-	kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: "job " + j.ID.String() + t.StoredText(", its parent, has ended", ", of which it is a step, has ended")})
+	reason := "job " + j.ID.String() + t.StoredText(", its parent, has ended", ", of which it is a step, has ended")
+	kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: reason})
 	return true
 }
 
@@ -81,7 +82,8 @@ func (t Tx) cancelItems(j *kernel.Job, ref record.TaskRef, m *Many, stop func() 
 		if !t.HasItem(at) {
 			t.cancel(j, at)
 		}
-		if m.swept = at.Shard; stop() {
+		m.swept = at.Shard
+		if stop() {
 			t.AdvanceChildren(ref)
 			return false
 		}

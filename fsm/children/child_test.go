@@ -11,7 +11,8 @@ import (
 
 var job = fsmtest.JobID("a")
 
-// run completes what is granted, as long as there is something. It returns the workflows and steps that ran.
+// run completes granted tasks until none is left, and fails the one named by dies. It returns the
+// workflows and steps that ran.
 func run(h *fsmtest.Harness, r *kernel.Result, dies string) string {
 	var ran []string
 	for len(r.Grants) > 0 {
@@ -62,7 +63,8 @@ func TestChild_EndsWithTheJobAroundIt(t *testing.T) {
 	h, r := start(t)
 	r = h.Apply(fsmtest.Complete(r.Grants[0], `1`))
 	h.Apply(fsmtest.Complete(r.Grants[0], `1`)) // inner/a runs
-	if r = h.Apply(fsmtest.Cancel(job)); len(r.Finished) != 3 || len(r.Revokes) != 1 {
+	r = h.Apply(fsmtest.Cancel(job))
+	if len(r.Finished) != 3 || len(r.Revokes) != 1 {
 		t.Errorf("%d jobs have ended, %d leases", len(r.Finished), len(r.Revokes))
 	}
 	h.Replay(100)

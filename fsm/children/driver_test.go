@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// driver plays a worker whose tasks finish when the test says so. A task is named by its kind and
-// its input, as in "do1"; a compensation task by its kind alone.
+// driver simulates a worker whose tasks finish when the test says so. A task is named by its kind
+// and its input, as in "do1", and a compensation task by its kind alone.
 type driver struct {
 	*fsmtest.Harness
 	running map[string]kernel.Grant
@@ -32,7 +32,8 @@ func newDriver(t *testing.T, version uint32) *driver {
 	return d
 }
 
-// do applies commands in one entry, and then entries a millisecond apart until the timers rest.
+// do applies commands in one entry, followed by enough entries, a millisecond apart, for the timers
+// to finish.
 func (d *driver) do(commands ...*fsmpb.Command) {
 	d.T.Helper()
 	for range 12 {
@@ -154,8 +155,8 @@ func saga(t *testing.T) *dag.Graph {
 	})
 }
 
-// parent runs a child workflow by a step of the kind job or jobs. If last is set, the task "last"
-// follows, with the input 0.
+// parent runs a child workflow in a step of kind dag.StepJob or dag.StepJobs. If last is set, the
+// task "last" follows, with the input 0.
 func parent(t *testing.T, kind dag.StepKind, child *dag.Graph, o dag.Options, last bool) *dag.Graph {
 	return fsmtest.Build(t, "parent", func(b *dag.Builder) {
 		add := b.Job

@@ -57,7 +57,7 @@ func TestJobs_AChildThatEndsDuringARetryIsCountedOnce(t *testing.T) {
 		d.do(fsmtest.Submit("a", parent(t, dag.StepJobs, plain(t), dag.Options{Detached: true, MaxParallel: 2}, false), `[1,2,3]`))
 		d.do(fsmtest.Cancel(job), fsmtest.Retry(job), fsmtest.Complete(d.take("do1"), `1`))
 		if version == kernel.Version4 {
-			d.wantRunning("do2") // the count has wrapped around, and nothing starts
+			d.wantRunning("do2") // the count has underflowed, and nothing starts
 			d.do(kernel.FinishUpgrade(kernel.Version))
 		}
 		d.wantRunning("do2 do3")
@@ -186,7 +186,7 @@ func TestBind_ReachesCompensation(t *testing.T) {
 	d := newDriver(t, kernel.Version)
 	d.do(fsmtest.Submit("a", parent(t, dag.StepJob, saga(t), dag.Options{}, true), `1`))
 	d.finish("do1", "ship1")
-	d.do(fsmtest.Bind(job, "gone")) // the child has ended, and is pinned all the same
+	d.do(fsmtest.Bind(job, "gone")) // the child has ended, but is pinned too
 	d.fail("last0")
 	d.wait(1000)
 	d.wantRunning("")
@@ -199,7 +199,7 @@ func TestBind_ReachesCompensation(t *testing.T) {
 	}
 	d.do(fsmtest.Bind(job, ""))
 	d.finish("undo")
-	d.do(fsmtest.Bind(job, "new")) // for a retry
+	d.do(fsmtest.Bind(job, "new")) // allowed on an ended job, for a later retry
 }
 
 func TestJobs_ARetryReopensCompensatedChildren(t *testing.T) {
@@ -260,8 +260,9 @@ func TestExpand_BelowVersion5RejectsANewPlanInTheOldWords(t *testing.T) {
 	timed := parent(t, dag.StepJob, plain(t), dag.Options{JobTimeoutMS: 1}, false)
 	for want, plan := range map[string]*dag.Graph{
 		unknown: timed,
-		`dag: step "child": is a job whose graph is wrong: ` + unknown:                              parent(t, dag.StepJob, timed, dag.Options{}, false),
-		`dag: step "child": tolerate is for a map, and settled for a map or a task: leave them out`: parent(t, dag.StepJob, plain(t), dag.Options{Settled: true}, false),
+		`dag: step "child": is a job whose graph is wrong: ` + unknown: parent(t, dag.StepJob, timed, dag.Options{}, false),
+		`dag: step "child": tolerate is for a map, and settled for a map or a task: leave them out`: parent(t, dag.StepJob,
+			plain(t), dag.Options{Settled: true}, false),
 	} {
 		d := newDriver(t, kernel.Version4)
 		d.do(fsmtest.Submit("a", fsmtest.Build(t, "planning", func(b *dag.Builder) {

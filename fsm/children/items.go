@@ -67,8 +67,8 @@ func (t Tx) FireMany(ref record.TaskRef) {
 // advance handles the deferred items, starts as many others as may run, and ends the step when no
 // item is left.
 func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
-	most := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
-	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < most && t.mayAdd(j, m) {
+	maxLive := min(parallelMax, uint64(j.Plan.Steps[ref.Step].Opts.MaxParallel))
+	for len(m.deferred) > 0 || m.Next < m.Total && m.Live < maxLive && t.mayAdd(j, m) {
 		if t.Spent() {
 			t.AdvanceChildren(ref)
 			return
@@ -86,7 +86,8 @@ func (t Tx) advance(j *kernel.Job, ref record.TaskRef, m *Many) {
 			t.failStep(j, ref.Step, err.Error())
 			return
 		}
-		if m = ManyOf(t, ref); m == nil || m.Over || t.Since(kernel.VersionFamily) && !waits(j, ref.Step) {
+		m = ManyOf(t, ref)
+		if m == nil || m.Over || t.Since(kernel.VersionFamily) && !waits(j, ref.Step) {
 			return
 		}
 	}
@@ -121,7 +122,9 @@ func (t Tx) beginNext(j *kernel.Job, ref record.TaskRef, m *Many) error {
 	if err != nil || !ok {
 		return fmt.Errorf("item %d cannot be read: %v", n, err)
 	}
-	m.cursor, m.Next, m.Live = next, n+1, m.Live+1
+	m.cursor = next
+	m.Next = n + 1
+	m.Live = m.Live + 1
 	t.setMany(ref, m) // store first, because the child may end as soon as it starts
 	if err := t.begin(j, item(ref, n), doc); err != nil {
 		return fmt.Errorf("item %d: %w", n, err)
@@ -183,7 +186,9 @@ func (t Tx) itemEnded(c, j *kernel.Job, at record.TaskRef) {
 // collectItem finishes a live item if its child has finished. The caller fails the step on an
 // error.
 func (t Tx) collectItem(j *kernel.Job, at record.TaskRef) error {
-	c, m, opts := t.Child(at), ManyOf(t, at), &j.Plan.Steps[at.Step].Opts
+	c := t.Child(at)
+	m := ManyOf(t, at)
+	opts := &j.Plan.Steps[at.Step].Opts
 	switch {
 	case WrittenOff(t, at):
 		if opts.Settled && !t.HasItem(at) {

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// crowd has a job for each item of its input, two at a time.
+// crowd runs a child job for each item of its input, two at a time.
 func crowd(t *testing.T) *dag.Graph {
 	once := dag.Options{Retry: dag.Retry{MaxAttempts: 1}}
 	inner := fsmtest.Build(t, "inner", func(b *dag.Builder) {
@@ -22,7 +22,8 @@ func crowd(t *testing.T) *dag.Graph {
 	})
 }
 
-// work completes what is granted with its own input, until nothing is. The task that has the input dies fails. It returns how many ran at most.
+// work completes each granted task with its own input until none is left, and fails the one whose
+// step and input are dies. It returns the tasks that ran, and the most that ran at a time.
 func work(h *fsmtest.Harness, r *kernel.Result, dies string) (ran []string, most int) {
 	grants := r.Grants
 	for idle := 0; idle < 3; {
@@ -97,7 +98,7 @@ func TestJobs_AreCanceledWithTheJobAroundThem(t *testing.T) {
 	h.Replay(100)
 }
 
-// A job may be removed before the timer comes that cancels its items.
+// A job may be purged before the timer that cancels its items has fired.
 func TestJobs_AreCanceledWhenTheJobAroundThemIsRemoved(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t", "u"))
@@ -114,7 +115,7 @@ func TestJobs_AreCanceledWhenTheJobAroundThemIsRemoved(t *testing.T) {
 	h.Replay(100)
 }
 
-// TestExpand_ATaskSaysWhatComesNext: a plan may have a plan in it, but not without end.
+// A plan may contain another plan, up to the nesting limit.
 func TestExpand_ATaskSaysWhatComesNext(t *testing.T) {
 	next := fsmtest.Build(t, "next", func(b *dag.Builder) {
 		b.Output(b.Task("b", dag.Step{Task: "u", Input: dag.Input()}))

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// The compensation that unique keys and schedules wait for in these tests is that of a child.
+// In these tests, unique keys and schedules wait for the compensation of a child job.
 
 // settling lists the ways in which a job that is being compensated stops counting as running.
 var settling = map[string]func(d *driver, id record.JobID){
@@ -95,7 +95,7 @@ func TestSchedule_NoRunOverlapsACompensation(t *testing.T) {
 					d.wait(500)
 					d.wantRunning("undo")
 				}
-				d.do(set) // a deployment sets it again
+				d.do(set) // as an application does on every deployment
 				settle(d, d.jobOf["last0"])
 				if overlap == fsmpb.Overlap_OVERLAP_SKIP {
 					d.wantRunning("")

@@ -56,7 +56,10 @@ func ManyOf(r reader, ref record.TaskRef) *Many {
 	d := record.NewDecoder("jobs of a step", bytes.Clone(b))
 	m := &Many{Total: d.Uint(), Next: d.Uint(), Live: d.Uint(), Over: d.Bool(), swept: d.Uint(), cursor: d.Uints()}
 	if len(d.B) > 0 {
-		m.Dead, m.failedBy, m.deferred, m.compensating = d.Uint(), d.Uint(), d.Uints(), d.Uints()
+		m.Dead = d.Uint()
+		m.failedBy = d.Uint()
+		m.deferred = d.Uints()
+		m.compensating = d.Uints()
 	}
 	d.End()
 	return m

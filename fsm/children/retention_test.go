@@ -60,10 +60,11 @@ func TestRetention_FailedChildrenDoNotPushOutTheirParent(t *testing.T) {
 	d.wait(day)
 	d.wait(day)
 	d.do(fsmtest.Retry(job))
-	if d.wantRunning("do3"); d.jobOf["do3"] != child {
+	d.wantRunning("do3")
+	if d.jobOf["do3"] != child {
 		t.Errorf("the retry started job %s instead of resuming %s", d.jobOf["do3"], child)
 	}
-	d.retain(&fsmpb.Retention{}) // the jobs that were set aside go with the limit
+	d.retain(&fsmpb.Retention{}) // removing the limit also removes the exemptions
 	d.wait(hour)
 }
 

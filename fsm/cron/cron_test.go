@@ -16,7 +16,7 @@ func load(t testing.TB, zone string) *time.Location {
 	return loc
 }
 
-// TestNext_TicksOfExpressions lists ticks, and goes back over them with Prev.
+// This test checks the ticks that Next returns, and that Prev returns the same ones.
 func TestNext_TicksOfExpressions(t *testing.T) {
 	for _, test := range []struct{ expr, zone, after, want string }{
 		{"*/15 * * * *", "UTC", "2026-01-31 23:40:00", "01-31 23:45:00, 02-01 00:00:00, 02-01 00:15:00"},
@@ -39,11 +39,11 @@ func TestNext_TicksOfExpressions(t *testing.T) {
 		{"30 * * * *", "Europe/Berlin", "2026-10-25 01:00:00", "10-25 01:30:00 +0200, 10-25 02:30:00 +0200, 10-25 02:30:00 +0100, 10-25 03:30:00 +0100"},
 		{"0 */2 * * *", "Europe/Berlin", "2026-10-25 00:00:00", "10-25 02:00:00 +0200, 10-25 02:00:00 +0100, 10-25 04:00:00 +0100"},
 
-		// Lord Howe moves by half an hour; Cairo and Beirut at midnight, so that a date begins at one.
+		// Lord Howe shifts by half an hour. Cairo shifts at midnight, so one day starts at 01:00.
 		{"15 2 * * *", "Australia/Lord_Howe", "2026-10-03 12:00:00", "10-04 02:30:00 +1100, 10-05 02:15:00 +1100"},
 		{"0 0 * * *", "Africa/Cairo", "2026-04-23 12:00:00", "04-24 01:00:00 +0300, 04-25 00:00:00 +0300"},
 		{"30 23 * * *", "Africa/Cairo", "2026-10-29 12:00:00", "10-29 23:30:00 +0300, 10-30 23:30:00 +0200"},
-		// Samoa left out the 30th of December 2011.
+		// Samoa skipped December 30, 2011.
 		{"0 12 * * *", "Pacific/Apia", "2011-12-29 00:00:00", "12-29 12:00:00 -1000, 12-31 00:00:00 +1400, 12-31 12:00:00 +1400"},
 	} {
 		spec, err := Parse(test.expr, "")
@@ -77,7 +77,7 @@ func TestNext_TicksOfExpressions(t *testing.T) {
 	}
 }
 
-// TestParse_MistakesAreNamed: an expression that is wrong says where.
+// The error for an invalid expression names the mistake.
 func TestParse_MistakesAreNamed(t *testing.T) {
 	for expr, want := range map[string]string{
 		"":                      "0 fields",
@@ -104,7 +104,7 @@ func TestParse_MistakesAreNamed(t *testing.T) {
 	}
 }
 
-// TestParse_SpreadIsByTheSeed: ~ chooses for each seed one number of the range, always the same.
+// For each seed, ~ picks one value in the range, and always the same one.
 func TestParse_SpreadIsByTheSeed(t *testing.T) {
 	seen := map[uint64]bool{}
 	for _, seed := range []string{"a", "b", "c", "d", "e", "f"} {

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// TestNext_EndsForWhatNeverTicks: also when no parser has refused it. Without the horizon it searches to the end of
-// int64.
+// The search ends even for an expression that never fires and that Parse did not reject. Without
+// the horizon it would run until int64 overflows.
 func TestNext_EndsForWhatNeverTicks(t *testing.T) {
-	lost, err := Parse("0 9 * * 7/2", "") // as logs have it
+	lost, err := Parse("0 9 * * 7/2", "") // old logs may contain this
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +21,8 @@ func TestNext_EndsForWhatNeverTicks(t *testing.T) {
 	}
 	at := time.Date(2026, 11, 24, 0, 0, 0, 0, time.UTC)
 	for _, zone := range []string{"UTC", "Asia/Tokyo", "Europe/Berlin"} {
-		for name, s := range map[string]*Spec{"an empty day of week": lost, "either day, and none": either, "the zero value": {}, "30 February": {minute: 1, hour: 1, second: 1, day: 1 << 30, month: 1 << 2, weekday: 0x7f}} {
+		for name, s := range map[string]*Spec{"an empty day of week": lost, "either day, and none": either,
+			"the zero value": {}, "30 February": {minute: 1, hour: 1, second: 1, day: 1 << 30, month: 1 << 2, weekday: 0x7f}} {
 			if next, prev := s.Next(at.In(load(t, zone))), s.Prev(at.In(load(t, zone))); !next.IsZero() || !prev.IsZero() {
 				t.Errorf("%s in %s: next %v, prev %v", name, zone, next, prev)
 			}
@@ -29,7 +30,7 @@ func TestNext_EndsForWhatNeverTicks(t *testing.T) {
 	}
 }
 
-// TestWhole_AStepFromSundayOnIsTheSameFrom7AsFrom0: and all else stays as it was written.
+// Whole rewrites a step from 7 to a step from 0, and leaves all other text unchanged.
 func TestWhole_AStepFromSundayOnIsTheSameFrom7AsFrom0(t *testing.T) {
 	for _, test := range []struct{ expr, want string }{
 		{"0 9 * * 7/2", "0 9 * * 0/2"},
@@ -46,7 +47,7 @@ func TestWhole_AStepFromSundayOnIsTheSameFrom7AsFrom0(t *testing.T) {
 	}
 }
 
-// TestWhole_LeavesNoItemOfAnyFieldEmpty goes over every number, range and step of every field, and over ~ by many seeds.
+// This test covers every number, range and step of every field, and ~ with several seeds.
 func TestWhole_LeavesNoItemOfAnyFieldEmpty(t *testing.T) {
 	items, lost := 0, 0
 	for i, f := range []field{seconds, minutes, hours, days, months, weekdays} {
@@ -76,7 +77,7 @@ func TestWhole_LeavesNoItemOfAnyFieldEmpty(t *testing.T) {
 					items++
 					s, err := Parse(expr, seed)
 					if err != nil && strings.Contains(err.Error(), "7 is after 6") {
-						continue // 7~ is refused
+						continue // 7~ is rejected
 					}
 					if err != nil {
 						t.Fatalf("%s: %v", expr, err)
@@ -95,7 +96,7 @@ func TestWhole_LeavesNoItemOfAnyFieldEmpty(t *testing.T) {
 	}
 }
 
-// TestEvery_GoesOnFarFromItsAnchor: further than a duration reaches.
+// Every works at distances from its anchor that overflow a time.Duration.
 func TestEvery_GoesOnFarFromItsAnchor(t *testing.T) {
 	const tenYears = 3650 * 24 * time.Hour
 	anchor := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -103,7 +104,7 @@ func TestEvery_GoesOnFarFromItsAnchor(t *testing.T) {
 		for _, year := range []int{1, 1600, 2025, 2027, 2400, 9998} {
 			e, at := Every{Anchor: anchor, Interval: step}, time.Date(year, 3, 4, 5, 6, 7, 8, time.UTC)
 			next, prev := e.Next(at), e.Prev(at)
-			// In seconds, which reach.
+			// Compare in seconds, which do not overflow.
 			by := int64(step / time.Second)
 			if (next.Unix()-anchor.Unix())%by != 0 || next.Nanosecond() != 0 || !next.After(at) || next.Unix()-prev.Unix() != by || !prev.Before(at) {
 				t.Errorf("every %v from %v: around %v are %v and %v", step, anchor, at, prev, next)

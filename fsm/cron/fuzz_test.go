@@ -11,8 +11,8 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// accepted holds an expression to what is promised for all that are taken: there is a next tick, Next and Prev find
-// the same ones, and a walk over every second finds none between.
+// accepted reports whether Parse accepts an expression. If so, it checks that there is a next tick,
+// that Next and Prev agree, and that a second-by-second search finds no earlier tick.
 func accepted(t *testing.T, text, seed string, at time.Time) bool {
 	t.Helper()
 	s, err := Parse(Whole(text, seed), seed)
@@ -40,7 +40,7 @@ func accepted(t *testing.T, text, seed string, at time.Time) bool {
 	return true
 }
 
-// shows reads the sets with package time's calendar, and nothing else of this package.
+// shows reports whether the expression matches t. It uses only package time and the bit sets.
 func (s *Spec) shows(t time.Time) bool {
 	onDay, onWeekday := s.day>>t.Day()&1 == 1, s.weekday>>t.Weekday()&1 == 1
 	date := onDay && onWeekday
@@ -50,7 +50,7 @@ func (s *Spec) shows(t time.Time) bool {
 	return date && s.month>>t.Month()&1 == 1 && s.hour>>t.Hour()&1 == 1 && s.minute>>t.Minute()&1 == 1 && s.second>>t.Second()&1 == 1
 }
 
-// TestParse_WhatIsAcceptedTicks: random expressions of the grammar, most of them valid.
+// This test generates random expressions from the grammar, most of them valid.
 func TestParse_WhatIsAcceptedTicks(t *testing.T) {
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -84,9 +84,9 @@ func randomField(r *rand.Rand, f field) string {
 	return strings.Join(items, ",")
 }
 
-// FuzzParse takes any text.
+// FuzzParse runs the checks of accepted on arbitrary text.
 func FuzzParse(f *testing.F) {
-	var seeds [][]byte // five bytes for the time and for what ~ is drawn by, and the text
+	var seeds [][]byte // five bytes that give the time and the seed for ~, then the text
 	for _, text := range []string{"0 9 * * 7/2", "0 0 31 4,6 7/1", "0 9 * * 5~7/2", "*/20 59 * * jan-mar sun", "@weekly", "0 0 29 2 */7", "0 0 */31 2 *"} {
 		seeds = append(seeds, []byte("\x00\x6b\x49\xd2\x00"+text))
 	}

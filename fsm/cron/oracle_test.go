@@ -14,8 +14,8 @@ import (
 
 var allZones = flag.Bool("zones", false, "hold the oracle against every zone of the database, not a sample: minutes")
 
-// oracle walks the minutes of [from, to) and asks of each whether a tick is due, by the rules as they are
-// written, with no calendar arithmetic of its own.
+// oracle returns the ticks in [from, to) by testing every minute against the documented rules. It
+// does no calendar arithmetic of its own.
 func oracle(expr string, loc *time.Location, from, to time.Time) (ticks []int64) {
 	f := strings.Fields(expr)
 	var named [5][60]bool
@@ -36,7 +36,7 @@ func oracle(expr string, loc *time.Location, from, to time.Time) (ticks []int64)
 		}
 		return date && named[3][local.Month()]
 	}
-	// wall is what the clock on the wall shows, as a time of UTC; latest is up to where it has been.
+	// wall returns the local time as if it were UTC, and latest is the highest local time so far.
 	wall := func(t time.Time) time.Time {
 		_, offset := t.In(loc).Zone()
 		return t.Add(time.Duration(offset) * time.Second).UTC()
@@ -61,10 +61,11 @@ func oracle(expr string, loc *time.Location, from, to time.Time) (ticks []int64)
 	return ticks
 }
 
-// warmUp is more than any jump back of the clocks in these years.
+// warmUp exceeds any backward jump of a clock in the tested years.
 const warmUp = 4 * time.Hour
 
-// has reads a field the slow way: *, */n, and lists of numbers and ranges.
+// has reports whether a field matches n. It is a naive parser for *, */n, and lists of numbers and
+// ranges.
 func has(field string, n int) bool {
 	if by, ok := strings.CutPrefix(field, "*"); ok {
 		var step, low int
@@ -85,10 +86,11 @@ func has(field string, n int) bool {
 	return false
 }
 
-// zones are those of the database whose clocks change in 2026 or 2027, with the times of the changes.
+// zones returns the time zones whose offset changes in 2026 or 2027, with the times of the changes.
 func zones(t *testing.T) (names []string, changes map[string][]time.Time) {
 	changes = map[string][]time.Time{}
-	archive, err := zip.OpenReader(filepath.Join("..", "..", "cluster", "zones", "zoneinfo.zip")) // what nodes have
+	// the database that nodes use
+	archive, err := zip.OpenReader(filepath.Join("..", "..", "cluster", "zones", "zoneinfo.zip"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,16 +120,16 @@ func zones(t *testing.T) (names []string, changes map[string][]time.Time) {
 	return names, changes
 }
 
-// expressions around the hours in which clocks change, and the simplest ones.
+// expressions has the simplest expressions, and some that match the hours in which clocks change.
 var expressions = []string{
 	"* * * * *", "*/7 * * * *", "30 * * * *", "0 */2 * * *", "15 */3 * * 0",
 	"0 0 * * *", "30 0 * * *", "15 1 * * *", "30 1 * * *", "0 2 * * *", "15,45 2 * * *", "0 3 * * *", "* 2 * * *", "*/10 0-3 * * *",
 	"30 2 29 3 *", "30 2 * * 0", "30 23 * * *", "59 23 * 10,11 6,0", "0 1 1-7 11 0", "45 2,3 * * 1-5",
 }
 
-// TestOracle_EveryZoneWhoseClocksChange compares Next and Prev with a walk over every minute of the days
-// around each change of the clocks in 2026 and 2027: in a sample of zones, and with -zones in all, and there
-// over the two years whole.
+// TestOracle_EveryZoneWhoseClocksChange compares Next and Prev with the oracle around each offset
+// change in 2026 and 2027. It uses a sample of zones. With -zones it uses all, and checks some
+// expressions over the whole two years.
 func TestOracle_EveryZoneWhoseClocksChange(t *testing.T) {
 	names, changes := zones(t)
 	if len(names) < 100 {

@@ -21,8 +21,8 @@ var (
 	minutes  = field{name: "minute", low: 0, high: 59}
 	hours    = field{name: "hour", low: 0, high: 23}
 	days     = field{name: "day of month", low: 1, high: 31}
-	months   = field{name: "month", low: 1, high: 12, names: []string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}}
-	weekdays = field{name: "day of week", low: 0, high: 7, names: []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}}
+	months   = field{name: "month", low: 1, high: 12, names: strings.Fields("jan feb mar apr may jun jul aug sep oct nov dec")}
+	weekdays = field{name: "day of week", low: 0, high: 7, names: strings.Fields("sun mon tue wed thu fri sat")}
 )
 
 var macros = map[string]string{
@@ -64,7 +64,8 @@ func Parse(text, seed string) (*Spec, error) {
 		sets = append([]*uint64{&s.second}, sets...)
 		fields = append([]field{seconds}, fields...)
 	default:
-		return nil, fmt.Errorf("cron %q has %d fields: give five (minute, hour, day of month, month, day of week), or six with the second first", text, len(parts))
+		return nil, fmt.Errorf("cron %q has %d fields: give five (minute, hour, day of month, month, day of week), or six with the second first",
+			text, len(parts))
 	}
 	var errs []error
 	for i, f := range fields {
@@ -151,7 +152,8 @@ func (f *field) item(text, seed string) (set uint64, err error) {
 			return 0, err
 		}
 		low += int(hash(seed, f.name, text) % uint64(high-low+1))
-		if high = top; !stepped {
+		high = top
+		if !stepped {
 			high = low
 		}
 	case ranged:

@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/cron"
 )
 
-// FuzzZoneRules: whatever file package time takes for the rules of a zone, the search for a tick ends, and goes the way that it was asked to.
-// Such files come from the leader's machine into the log.
+// FuzzZoneRules checks that for any zone file that package time accepts, Next and Prev terminate
+// and search in the right direction. Such files reach the log from the leader's machine.
 func FuzzZoneRules(f *testing.F) {
 	var seeds [][]byte
 	for _, name := range []string{"Europe/Berlin", "Australia/Lord_Howe", "Pacific/Apia", "Antarctica/Troll", "UTC"} {

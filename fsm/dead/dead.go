@@ -62,7 +62,9 @@ func decodeDead(k, v []byte) *deadJob {
 	e := parseDead(k)
 	d := record.NewDecoder("dead job", v)
 	e.fingerprint = d.Uint()
-	e.workflow, e.step, e.queue = d.Str(), d.Str(), d.Str()
+	e.workflow = d.Str()
+	e.step = d.Str()
+	e.queue = d.Str()
 	e.errorType, e.message = d.Str(), d.Str()
 	d.End()
 	return e

@@ -13,9 +13,10 @@ import (
 func TestGolden_Records(t *testing.T) {
 	id := record.JobID(golden.ID)
 	dj := &deadJob{namespace: "ns", finishedMS: 3, id: id, workflow: "w", step: "s", queue: "q", errorType: "T", message: "m", fingerprint: 300}
-	rd := &redrive{id: RedriveID(id), start: &fsmpb.StartRedrive{Id: id[:], Namespace: "ns", Jobs: 3, PeriodMs: 1000, Discard: true, Reason: "r", Filter: &fsmpb.DeadFilter{
-		Workflow: "w", Queue: "q", ErrorType: "e", Fingerprint: 4, SinceMs: 5, UntilMs: 6,
-	}}, state: RedriveRunning, startedMS: 1, endedMS: 2, dueMS: 3, cursorMS: 4, cursorJob: id, done: 5, refused: 6, refusal: "no"}
+	rd := &redrive{id: RedriveID(id), start: &fsmpb.StartRedrive{Id: id[:], Namespace: "ns", Jobs: 3, PeriodMs: 1000,
+		Discard: true, Reason: "r", Filter: &fsmpb.DeadFilter{
+			Workflow: "w", Queue: "q", ErrorType: "e", Fingerprint: 4, SinceMs: 5, UntilMs: 6,
+		}}, state: RedriveRunning, startedMS: 1, endedMS: 2, dueMS: 3, cursorMS: 4, cursorJob: id, done: 5, refused: 6, refusal: "no"}
 	rd.raw, _ = proto.MarshalOptions{Deterministic: true}.Marshal(rd.start)
 	golden.Test(t, []golden.Record{
 		{Name: "dead job", Encode: dj.encode, Decode: func(b []byte) any { return decodeDead(dj.key(), b) }, Want: dj},

@@ -92,9 +92,14 @@ func decodeRedrive(id RedriveID, b []byte) *redrive {
 	r := &redrive{id: id, raw: d.Bytes(), start: new(fsmpb.StartRedrive)}
 	d.Bad = d.Bad || proto.Unmarshal(r.raw, r.start) != nil
 	r.state = RedriveState(d.Byte())
-	r.startedMS, r.endedMS, r.dueMS, r.cursorMS = d.Int(), d.Int(), d.Int(), d.Int()
+	r.startedMS = d.Int()
+	r.endedMS = d.Int()
+	r.dueMS = d.Int()
+	r.cursorMS = d.Int()
 	copy(r.cursorJob[:], d.Raw(16))
-	r.done, r.refused, r.refusal = d.Uint(), d.Uint(), d.Str()
+	r.done = d.Uint()
+	r.refused = d.Uint()
+	r.refusal = d.Str()
 	d.End()
 	return r
 }
@@ -143,8 +148,11 @@ func checkRedrive(c *fsmpb.StartRedrive) (RedriveID, *kernel.Refusal) {
 		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a redrive's id has 16 bytes that are not all zero (a ULID)")
 	case !kernel.ValidName(c.Namespace):
 		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
-	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > redriveJobsMax || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS || c.PeriodMs > 0 && c.PeriodMs < redriveIntervalMS:
-		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "the rate must be 1 to %d jobs per period of at least %d ms, for example 100 per 1000", redriveJobsMax, redriveIntervalMS)
+	case (c.Jobs == 0) != (c.PeriodMs == 0) || c.Jobs > redriveJobsMax || c.PeriodMs < 0 || c.PeriodMs > dag.MaxDurationMS ||
+		c.PeriodMs > 0 && c.PeriodMs < redriveIntervalMS:
+		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid,
+			"the rate must be 1 to %d jobs per period of at least %d ms, for example 100 per 1000",
+			redriveJobsMax, redriveIntervalMS)
 	case c.Discard && c.Reason == "" || len(c.Reason) > reasonMax:
 		return RedriveID{}, kernel.Refuse(kernel.CodeInvalid, "a discard needs a reason of at most %d bytes", reasonMax)
 	}
@@ -190,7 +198,8 @@ func (t Tx) StopRedrive(c *fsmpb.StopRedrive) kernel.Answer {
 	}
 	b := t.Get(keyRedrive(RedriveID(id)))
 	if b == nil {
-		return kernel.No(kernel.CodeNotFound, "there is no redrive %s: it was never started, or was forgotten after %d others", id, redrivesKept)
+		return kernel.No(kernel.CodeNotFound,
+			"there is no redrive %s: it was never started, or was forgotten after %d others", id, redrivesKept)
 	}
 	d := decodeRedrive(RedriveID(id), b)
 	if d.start.Namespace != c.Namespace {
@@ -205,7 +214,9 @@ func (t Tx) StopRedrive(c *fsmpb.StopRedrive) kernel.Answer {
 }
 
 func (t Tx) endRedrive(d *redrive, s RedriveState) {
-	d.state, d.endedMS, d.dueMS = s, t.Now, 0
+	d.state = s
+	d.endedMS = t.Now
+	d.dueMS = 0
 	t.Set(keyRedrive(d.id), d.encode())
 }
 
@@ -222,10 +233,11 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 	d := decodeRedrive(id, t.MustGet(keyRedrive(id)))
 	jobs, wait := d.pace()
 	fromMS, fromJob := d.cursorMS, d.cursorJob
-	dead, looked := t.nextDead(d, jobs)
-	steps, cut := 0, false
+	dead, scanned := t.nextDead(d, jobs)
+	steps, interrupted := 0, false
 	for n, e := range dead {
-		if cut = steps >= redriveSteps || n > 0 && t.Spent(); cut {
+		interrupted = steps >= redriveSteps || n > 0 && t.Spent()
+		if interrupted {
 			d.cursorMS, d.cursorJob = dead[n-1].finishedMS, dead[n-1].id
 			break
 		}
@@ -238,7 +250,8 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 				continue // retried by its parent during this firing
 			}
 			if why := waits(t.Tx, j); why != "" {
-				if d.cursorMS, d.cursorJob = fromMS, fromJob; n > 0 {
+				d.cursorMS, d.cursorJob = fromMS, fromJob
+				if n > 0 {
 					d.cursorMS, d.cursorJob = dead[n-1].finishedMS, dead[n-1].id
 				}
 				d.refusal = "waiting to retry job " + j.ID.String() + ": " + why
@@ -264,9 +277,9 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 		d.done++
 	}
 	switch {
-	case len(dead) == jobs || cut:
+	case len(dead) == jobs || interrupted:
 		t.scheduleRedrive(d, t.Now+wait)
-	case looked == redriveScan:
+	case scanned == redriveScan:
 		t.scheduleRedrive(d, t.Now+1)
 	default:
 		t.endRedrive(d, RedriveDone)
@@ -276,7 +289,7 @@ func (t Tx) FireRedrive(id RedriveID, waits func(*kernel.Tx, *kernel.Job) string
 // nextDead advances the cursor and returns up to n matching jobs, and the number of entries that it
 // scanned. It ignores jobs that failed after the redrive started, or a job that fails again at once
 // would be retried forever.
-func (t Tx) nextDead(d *redrive, n int) (dead []*deadJob, looked int) {
+func (t Tx) nextDead(d *redrive, n int) (dead []*deadJob, scanned int) {
 	filter := t.Clock().Filter(d.start.Filter)
 	low := append(keyDead(d.start.Namespace, max(d.cursorMS, filter.GetSinceMs()), d.cursorJob), 0)
 	high := keyDead(d.start.Namespace, d.startedMS+1, record.JobID{})
@@ -284,14 +297,14 @@ func (t Tx) nextDead(d *redrive, n int) (dead []*deadJob, looked int) {
 		if len(dead) == n {
 			return
 		}
-		looked++
+		scanned++
 		e := decodeDead(k, v)
 		d.cursorMS, d.cursorJob = e.finishedMS, e.id
 		if e.matches(filter) {
 			dead = append(dead, e)
 		}
 	})
-	return dead, looked
+	return dead, scanned
 }
 
 // RemoveRedrives stops and deletes the redrives of a namespace. It needs no paging, because the

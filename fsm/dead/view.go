@@ -44,7 +44,7 @@ const deadScan = 100_000
 func (v View) Dead(namespace string, f *fsmpb.DeadFilter, after DeadToken, limit int) (all []DeadView, next DeadToken, err error) {
 	f = v.State.Filter(f)
 	var last DeadToken // holds elapsed time, because the wall clock may change between pages
-	err = v.eachDead(namespace, after, func(e *deadJob, looked int) bool {
+	err = v.eachDead(namespace, after, func(e *deadJob, scanned int) bool {
 		if e.matches(f) {
 			if len(all) == limit {
 				next = last
@@ -52,7 +52,7 @@ func (v View) Dead(namespace string, f *fsmpb.DeadFilter, after DeadToken, limit
 			}
 			all, last = append(all, v.dead(e)), DeadToken{e.finishedMS, e.id}
 		}
-		if looked == deadScan {
+		if scanned == deadScan {
 			next = DeadToken{e.finishedMS, e.id}
 			return false
 		}
@@ -66,7 +66,7 @@ func (v View) Dead(namespace string, f *fsmpb.DeadFilter, after DeadToken, limit
 func (v View) DeadGroups(namespace string, f *fsmpb.DeadFilter) (groups []DeadGroup, partial bool, err error) {
 	f = v.State.Filter(f)
 	index := make(map[uint64]int)
-	err = v.eachDead(namespace, DeadToken{}, func(e *deadJob, looked int) bool {
+	err = v.eachDead(namespace, DeadToken{}, func(e *deadJob, scanned int) bool {
 		if e.matches(f) {
 			i, ok := index[e.fingerprint]
 			if !ok {
@@ -79,7 +79,7 @@ func (v View) DeadGroups(namespace string, f *fsmpb.DeadFilter) (groups []DeadGr
 			g.FirstMS = v.State.Shown(e.finishedMS)
 			g.Workflows, g.Queues = addName(g.Workflows, e.workflow), addName(g.Queues, e.queue)
 		}
-		partial = looked == deadScan
+		partial = scanned == deadScan
 		return !partial && e.finishedMS >= f.GetSinceMs()
 	})
 	slices.SortStableFunc(groups, func(x, y DeadGroup) int { return cmp.Compare(y.Jobs, x.Jobs) })
@@ -94,7 +94,7 @@ func addName(names []string, name string) []string {
 }
 
 // eachDead calls f for the dead jobs of a namespace, the newest first, until f returns false.
-func (v View) eachDead(namespace string, after DeadToken, f func(e *deadJob, looked int) bool) (err error) {
+func (v View) eachDead(namespace string, after DeadToken, f func(e *deadJob, scanned int) bool) (err error) {
 	defer record.Catch(&err)
 	low := prefixDead(namespace)
 	high := record.PrefixEnd(low)
@@ -103,12 +103,12 @@ func (v View) eachDead(namespace string, after DeadToken, f func(e *deadJob, loo
 	}
 	it := v.Disk.Iter(low, high)
 	defer func() { record.Must(it.Close()) }()
-	looked := 0
+	scanned := 0
 	for ok := it.Last(); ok; ok = it.Prev() {
 		b, err := it.ValueAndErr()
 		record.Must(err)
-		looked++
-		if !f(decodeDead(it.Key(), b), looked) {
+		scanned++
+		if !f(decodeDead(it.Key(), b), scanned) {
 			return nil
 		}
 	}
@@ -158,8 +158,9 @@ func (v View) Redrives(namespace string) (all []RedriveView, err error) {
 	v.Disk.Scan([]byte{record.TagRedrive}, []byte{record.TagRedrive + 1}, func(k, b []byte) bool {
 		if d := decodeRedrive(RedriveID(k[1:]), bytes.Clone(b)); d.start.Namespace == namespace {
 			all = append(all, RedriveView{
-				ID: record.JobID(d.id), Start: d.start, State: d.state, StartedMS: v.State.Shown(d.startedMS), EndedMS: v.State.Shown(d.endedMS),
-				Done: d.done, Refused: d.refused, Refusal: d.refusal,
+				ID: record.JobID(d.id), Start: d.start, State: d.state, StartedMS: v.State.Shown(d.startedMS),
+				EndedMS: v.State.Shown(d.endedMS),
+				Done:    d.done, Refused: d.refused, Refusal: d.refusal,
 			})
 		}
 		return true

@@ -27,8 +27,8 @@ func (p *Packer) Pack(data []byte) []byte {
 	if len(data) < packMin || len(data) > packMax {
 		return data
 	}
-	if most := 1 + s2.MaxEncodedLen(len(data)); cap(p.scratch) < most {
-		p.scratch = make([]byte, most)
+	if maxSize := 1 + s2.MaxEncodedLen(len(data)); cap(p.scratch) < maxSize {
+		p.scratch = make([]byte, maxSize)
 	}
 	scratch := p.scratch[:cap(p.scratch)]
 	scratch[0] = FormatPacked

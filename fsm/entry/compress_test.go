@@ -15,7 +15,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 )
 
-// packedGolden is a packed entry as it may be in the log of a running cluster: it must be read for ever. A newer compressor may write other bytes.
+// packedGolden is a compressed entry as it may exist in a cluster's log, so it must always stay
+// readable. A newer compressor may produce different bytes.
 const packedGolden = "03e42bec0208d2091236f201330a026e7312016e1a016320012a017a3201643a027b7d42030a0131480252016f58026003680370047805800106880107900101113819009c14"
 
 func packedEntry(t *testing.T) (data []byte, cmds []*fsmpb.Command) {
@@ -49,7 +50,7 @@ func TestPacked_GoldenIsRead(t *testing.T) {
 	}
 }
 
-// TestPacker_PacksWhatPays: every entry comes back as it was, and one that would not shrink stays readable to the eye.
+// Every entry survives a round trip, and one that would not shrink stays uncompressed.
 func TestPacker_PacksWhatPays(t *testing.T) {
 	var p entry.Packer
 	data, _ := packedEntry(t)
@@ -78,14 +79,14 @@ func TestPacker_PacksWhatPays(t *testing.T) {
 			}
 			continue
 		}
-		p.Pack(random) // must not touch what was given away
+		p.Pack(random) // must not overwrite the earlier result
 		if back, err := entry.Unpack(out); err != nil || !bytes.Equal(back, c.data) {
 			t.Errorf("%s: %d bytes came back as %d, error %v", c.name, len(c.data), len(back), err)
 		}
 	}
 }
 
-// TestPacked_DamageIsAFault: such an entry stops the node, and asks for no more memory than an entry may have.
+// A corrupt compressed entry is an error, and cannot allocate more memory than a valid entry.
 func TestPacked_DamageIsAFault(t *testing.T) {
 	var p entry.Packer
 	data, _ := packedEntry(t)

@@ -103,7 +103,8 @@ func Kinds(data []byte) string {
 	count := make(map[string]int)
 	for _, c := range entry.Commands {
 		name := strings.TrimPrefix(fmt.Sprintf("%T", c.Kind), "*fsmpb.Command_")
-		if count[name]++; count[name] == 1 {
+		count[name]++
+		if count[name] == 1 {
 			names = append(names, name)
 		}
 	}

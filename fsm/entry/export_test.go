@@ -1,7 +1,7 @@
 package entry
 
-// Unpack undoes Packer.Pack.
+// Unpack reverses Packer.Pack.
 func Unpack(data []byte) ([]byte, error) { return unpack(data) }
 
-// PackMin is the least that is packed.
+// PackMin is the size of the smallest entry that is compressed.
 const PackMin = packMin

@@ -146,7 +146,9 @@ func decodeFast(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 			m       fsmpb.SubmitJob
 			input   fsmpb.Value
 		})
-		x.command.Kind, x.kind.SubmitJob, x.m.Input = &x.kind, &x.m, &x.input
+		x.command.Kind = &x.kind
+		x.kind.SubmitJob = &x.m
+		x.m.Input = &x.input
 		ok = x.m.UnmarshalVTUnsafe(b) == nil && x.m.ValidUTF8()
 		return &x.command, ok && hasContent(&x.input)
 	case fieldCompleteTask:
@@ -159,7 +161,9 @@ func decodeFast(field protowire.Number, b []byte) (c *fsmpb.Command, ok bool) {
 			result  fsmpb.Value
 		})
 		x.command.Kind, x.kind.CompleteTask = &x.kind, &x.m
-		x.m.Fence, x.m.Task, x.m.Result = &x.fence, &x.task, &x.result
+		x.m.Fence = &x.fence
+		x.m.Task = &x.task
+		x.m.Result = &x.result
 		ok = x.m.UnmarshalVTUnsafe(b) == nil && x.m.ValidUTF8()
 		return &x.command, ok && x.fence.Index > 0 && len(x.task.Job) > 0 && hasContent(&x.result)
 	case fieldCompleteItems:

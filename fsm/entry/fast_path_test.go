@@ -17,7 +17,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// drawMessage fills a message at random; some fields stay absent, some strings are no UTF-8 when bad is set.
+// drawMessage fills a message with random values and leaves some fields unset. If bad is set, some
+// strings are not valid UTF-8.
 func drawMessage(t *rapid.T, m protoreflect.Message, bad bool) {
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
@@ -63,7 +64,7 @@ func drawHot(t *rapid.T, bad bool) *fsmpb.Command {
 	return c
 }
 
-// TestAppendCommand_IsWhatTheLibraryWrites compares bytes, and refusals: a string that is no UTF-8 must not reach the log.
+// AppendCommand must produce the library's bytes and errors: invalid UTF-8 must not reach the log.
 func TestAppendCommand_IsWhatTheLibraryWrites(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawHot(t, rapid.Bool().Draw(t, "with bad strings"))
@@ -81,7 +82,7 @@ func TestAppendCommand_IsWhatTheLibraryWrites(t *testing.T) {
 	})
 }
 
-// TestDecodeEntry_IsWhatTheLibraryReads decodes entries of all kinds of commands, also damaged ones.
+// DecodeEntry must agree with the library for all kinds of commands, and for corrupt entries.
 func TestDecodeEntry_IsWhatTheLibraryReads(t *testing.T) {
 	others := fsmtest.GoldenCommands()
 	rapid.Check(t, func(t *rapid.T) {
@@ -99,7 +100,7 @@ func TestDecodeEntry_IsWhatTheLibraryReads(t *testing.T) {
 		case 0:
 			damaged = damaged[:at]
 		case 1:
-			damaged = append(damaged, data[at:]...) // fields that come again, or what follows on a part of one
+			damaged = append(damaged, data[at:]...) // repeat some fields, possibly from the middle of one
 		default:
 			damaged[at-1] ^= 1 << rapid.IntRange(0, 7).Draw(t, "bit")
 			damaged[0] = entry.FormatEntry
@@ -108,11 +109,13 @@ func TestDecodeEntry_IsWhatTheLibraryReads(t *testing.T) {
 	})
 }
 
-// hasLongNumber reports whether there may be a number of too many bits: the one thing that only the library refuses.
+// hasLongNumber reports whether data may contain an oversized varint, which only the library
+// rejects.
 func hasLongNumber(data []byte) bool {
 	run := 0
 	for _, b := range data {
-		if run++; b < 0x80 {
+		run++
+		if b < 0x80 {
 			run = 0
 		}
 		if run == 4 {
@@ -137,7 +140,7 @@ func compareDecoders(t *rapid.T, data []byte) {
 	}
 }
 
-// TestDecodeEntry_BadStringsAreRefused: entries that no node of today writes.
+// An entry with invalid UTF-8, which no node writes, is rejected.
 func TestDecodeEntry_BadStringsAreRefused(t *testing.T) {
 	c := fsmtest.Submit("a", fsmtest.Chain(t, 1), "1")
 	c.GetSubmitJob().Key = "plain"
@@ -151,11 +154,13 @@ func TestDecodeEntry_BadStringsAreRefused(t *testing.T) {
 	}
 }
 
-// BenchmarkEntry writes and reads an entry of 500 submissions and as many completions, by the codecs and by the library.
+// BenchmarkEntry encodes and decodes an entry of 500 submissions and 500 completions, with the
+// generated codecs and with the library.
 func BenchmarkEntry(b *testing.B) {
 	cmds := fsmtest.BenchSubmits(fsmtest.BenchBatch, dag.Encode(fsmtest.Chain(b, 1)))
 	for i := range fsmtest.BenchBatch {
-		cmds = append(cmds, fsmtest.Complete(kernel.Grant{Session: 1, Fence: record.Fence{Index: 1000, Pos: uint32(i)}, Task: record.TaskRef{Job: fsmtest.JobID("a")}}, `{"ok":true}`))
+		cmds = append(cmds, fsmtest.Complete(kernel.Grant{Session: 1, Fence: record.Fence{Index: 1000, Pos: uint32(i)},
+			Task: record.TaskRef{Job: fsmtest.JobID("a")}}, `{"ok":true}`))
 	}
 	data, err := entry.EncodeEntry(1, cmds)
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// FuzzDecodeEntry: an entry, be it plain, packed or amended, is refused, or says the same when it is written again.
+// FuzzDecodeEntry checks that a plain, compressed or amended entry is either rejected or survives a
+// round trip.
 func FuzzDecodeEntry(f *testing.F) {
 	var seeds [][]byte
 	add := func(data []byte, err error) []byte {
@@ -31,13 +32,14 @@ func FuzzDecodeEntry(f *testing.F) {
 		add(new(entry.Packer).Pack(append(bytes.Clone(plain), bytes.Repeat(plain[1:], entry.PackMin/len(plain[1:]))...)), nil)
 		add(entry.WithoutTimer(plain, timer))
 	}
-	fuzz.Batch{Seeds: seeds, Mutations: 1000, Memory: 72 << 20}.Fuzz(f, func(t *testing.T, data []byte) { // a packed one may have 64 MiB
+	// an entry may decompress to 64 MiB
+	fuzz.Batch{Seeds: seeds, Mutations: 1000, Memory: 72 << 20}.Fuzz(f, func(t *testing.T, data []byte) {
 		e, err := entry.DecodeEntry(data)
 		if err != nil {
 			return
 		}
 		for _, c := range e.Commands {
-			c.ProtoReflect().SetUnknown(nil) // no program writes what it does not know
+			c.ProtoReflect().SetUnknown(nil) // a node never writes unknown fields
 		}
 		written, err := entry.EncodeEntry(e.NowMs, e.Commands)
 		if err != nil {

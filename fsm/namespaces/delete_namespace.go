@@ -51,7 +51,9 @@ type deletion struct {
 }
 
 func (n *namespace) beingDeleted() *kernel.Refusal {
-	return kernel.Refuse(kernel.CodeConflict, "namespace %s is being deleted: use another one, or wait until `fanfold namespace list` does not show it any more", n.name)
+	return kernel.Refuse(kernel.CodeConflict,
+		"namespace %s is being deleted: use another one, or wait until `fanfold namespace list` does not show it any more",
+		n.name)
 }
 
 // DeleteNamespace deletes everything in a namespace, for Client.DeleteNamespace: jobs and their
@@ -63,7 +65,9 @@ func (n *namespace) beingDeleted() *kernel.Refusal {
 func (t Tx) DeleteNamespace(c *fsmpb.DeleteNamespace) kernel.Answer {
 	switch {
 	case !t.Since(kernel.VersionNamespaces):
-		return kernel.No(kernel.CodeInvalid, "deleting a namespace needs cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionNamespaces)
+		return kernel.No(kernel.CodeInvalid,
+			"deleting a namespace needs cluster version %d: run `fanfold cluster upgrade finish`",
+			kernel.VersionNamespaces)
 	case !kernel.ValidName(c.Name):
 		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	}
@@ -157,12 +161,12 @@ func (t Tx) deleteSome(n *namespace) {
 	switch n.stage {
 	case stageProducers:
 		dead.In(t.Tx).RemoveRedrives(n.name)
-		gone := schedules.In(t.Tx).RemoveSome(n.name, deletesPerEntry)
-		if gone < deletesPerEntry {
-			gone += webhooks.In(t.Tx).RemoveSome(n.name, deletesPerEntry-gone)
+		deleted := schedules.In(t.Tx).RemoveSome(n.name, deletesPerEntry)
+		if deleted < deletesPerEntry {
+			deleted += webhooks.In(t.Tx).RemoveSome(n.name, deletesPerEntry-deleted)
 		}
-		n.found = n.found || gone > 0
-		if gone < deletesPerEntry {
+		n.found = n.found || deleted > 0
+		if deleted < deletesPerEntry {
 			n.stage, n.cursor = stageJobs, [16]byte{}
 		}
 	case stageJobs:
@@ -202,7 +206,7 @@ func (t Tx) deleteSome(n *namespace) {
 // removeJobs cancels and purges the next jobs of a namespace, and reports whether it has reached
 // the end.
 func (t Tx) removeJobs(n *namespace) (done bool) {
-	for looked := 0; looked < scansPerEntry; looked += pageJobs {
+	for scanned := 0; scanned < scansPerEntry; scanned += pageJobs {
 		if t.jobCount(n.name) == 0 {
 			return true
 		}
@@ -216,7 +220,8 @@ func (t Tx) removeJobs(n *namespace) (done bool) {
 			if j.Namespace != n.name {
 				continue
 			}
-			if j = t.Job(j.ID); j == nil {
+			j = t.Job(j.ID)
+			if j == nil {
 				continue // purged together with an earlier job of the page
 			}
 			if !j.State.Ended() {
@@ -285,7 +290,8 @@ func (t Tx) removeKeys(n *namespace, tag byte, drop func(namespace string, h rec
 		drop(n.name, h, records[i])
 		n.cursor = h
 	}
-	if done = len(hashes) < scansPerEntry; done {
+	done = len(hashes) < scansPerEntry
+	if done {
 		n.cursor = [16]byte{}
 	}
 	return done

@@ -30,7 +30,8 @@ func TestDelete_NamespacesCreatedByOneEntry(t *testing.T) {
 			h.Apply(kernel.FinishUpgrade(versions[1]))
 			for _, deletions := range [][]*fsmpb.Command{{remove("ns5")}, removeRest} {
 				for r, n := h.Apply(deletions...), 0; r.NextDueMS != 0; r, n = h.Apply(), n+1 {
-					if h.Now++; n == 100 {
+					h.Now++
+					if n == 100 {
 						t.Fatalf("the deletion does not end\n%s", h.M.Dump())
 					}
 				}
@@ -57,7 +58,8 @@ func TestDelete_AStuckDeletionResumesWithTheUpgrade(t *testing.T) {
 	if err == nil {
 		data, err = entry.WithoutTimer(data, hex.EncodeToString(timer))
 	}
-	if h.Index++; err == nil {
+	h.Index++
+	if err == nil {
 		_, err = h.M.Apply([]kernel.LogEntry{{Index: h.Index, Term: 1, Data: data}})
 	}
 	if err != nil {

@@ -40,13 +40,13 @@ type memory struct {
 
 // Load reads the namespace records into memory.
 func Load(m *kernel.Machine) {
-	of := &memory{all: map[string]*namespace{}}
+	mem := &memory{all: map[string]*namespace{}}
 	m.Stored().Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
 		n := decodeNamespace(parseNamespace(k), bytes.Clone(b))
-		of.all[n.name] = n
+		mem.all[n.name] = n
 		return true
 	})
-	m.SetFeatureMemory(kernel.MemoryNamespaces, of)
+	m.SetFeatureMemory(kernel.MemoryNamespaces, mem)
 }
 
 func memoryOf(m *kernel.Machine) *memory { return m.FeatureMemory(kernel.MemoryNamespaces).(*memory) }
@@ -57,7 +57,8 @@ func (t Tx) all() map[string]*namespace { return memoryOf(t.M).all }
 func (t Tx) Flush() {
 	m := memoryOf(t.M)
 	for _, n := range m.touched {
-		if n.dirty = false; m.all[n.name] == n {
+		n.dirty = false
+		if m.all[n.name] == n {
 			t.Set(keyNamespace(n.name), n.encode())
 		}
 	}

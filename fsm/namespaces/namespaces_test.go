@@ -54,14 +54,14 @@ func TestAdmit_BoundsOneNamespaceAlone(t *testing.T) {
 	h.Accepted(h.Apply(submit(t, "us", "d", "x")))
 	r := h.Apply(worker("eu", "x", 1))
 	h.Apply(fsmtest.Complete(r.Grants[0], `"`+strings.Repeat("x", 1000)+`"`))
-	h.Refused(submit(t, "eu", "e", "x"), kernel.CodeOverBudget) // its bytes, which stay until it is purged
+	h.Refused(submit(t, "eu", "e", "x"), kernel.CodeOverBudget) // the result's bytes count until the job is purged
 	h.Apply(fsmtest.Purge(fsmtest.JobID("a")))
 	h.Accepted(h.Apply(submit(t, "eu", "e", "x")))
 	h.Accepted(h.Apply(set("eu", func(c *fsmpb.SetNamespace) { c.Jobs, c.Bytes = number(0), number(0) }), submit(t, "eu", "f", "x")))
 	h.Replay(3)
 }
 
-// TestAdmit_ARateSaysWhenToComeAgain: a whole period's submissions may come at once, and then as many as the period has room for.
+// A whole period's submissions may arrive in one burst. After that they are admitted at the rate.
 func TestAdmit_ARateSaysWhenToComeAgain(t *testing.T) {
 	h := upgraded(t)
 	h.Accepted(h.Apply(set("eu", func(c *fsmpb.SetNamespace) { c.Rate = &fsmpb.Rate{N: 4, PeriodMs: 1000} })))
@@ -73,7 +73,10 @@ func TestAdmit_ARateSaysWhenToComeAgain(t *testing.T) {
 		for _, a := range h.Apply(cmds...).Answers {
 			if a.Refusal == nil {
 				taken++
-			} else if retry = a.Refusal.RetryAfterMS; a.Refusal.Code != kernel.CodeOverloaded {
+				continue
+			}
+			retry = a.Refusal.RetryAfterMS
+			if a.Refusal.Code != kernel.CodeOverloaded {
 				t.Fatalf("%v", a.Refusal)
 			}
 		}
@@ -94,7 +97,7 @@ func TestAdmit_ARateSaysWhenToComeAgain(t *testing.T) {
 	h.Replay(2)
 }
 
-// TestSlots_AreOfAllQueuesTogether, those too that come later; what is free in one is taken in another.
+// The slot quota is shared by all queues of a namespace, including those created later.
 func TestSlots_AreOfAllQueuesTogether(t *testing.T) {
 	h := upgraded(t)
 	h.Apply(worker("eu", "x", 5), worker("eu", "y", 5), worker("us", "x", 5))
@@ -134,16 +137,19 @@ func TestSlots_AreOfAllQueuesTogether(t *testing.T) {
 	h.Replay(3)
 }
 
-// TestDeleteNamespace_TakesAllThatIsThereAndNothingElse, though workers run a part of it.
+// The deletion completes even while workers are running the namespace's tasks.
 func TestDeleteNamespace_TakesAllThatIsThereAndNothingElse(t *testing.T) {
 	h := upgraded(t)
 	graph := dag.Encode(fsmtest.OneStep(t, dag.Options{}))
 	batch := fsmtest.JobID("batch")
 	for _, ns := range []string{"eu", "us"} {
 		h.Accepted(h.Apply(
-			&fsmpb.Command{Kind: &fsmpb.Command_SetSchedule{SetSchedule: &fsmpb.SetSchedule{Namespace: ns, Name: "s", EveryMs: 3_600_000, Graph: graph, Input: fsmtest.Inline("1")}}},
-			&fsmpb.Command{Kind: &fsmpb.Command_SetQueue{SetQueue: &fsmpb.SetQueue{Namespace: ns, Queue: "x", Budget: &fsmpb.Budget{Jobs: 1000}, Success: &fsmpb.Retention{Count: 10}}}},
-			&fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: &fsmpb.Limit{Namespace: ns, Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "x", Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 50}}}},
+			&fsmpb.Command{Kind: &fsmpb.Command_SetSchedule{SetSchedule: &fsmpb.SetSchedule{Namespace: ns, Name: "s",
+				EveryMs: 3_600_000, Graph: graph, Input: fsmtest.Inline("1")}}},
+			&fsmpb.Command{Kind: &fsmpb.Command_SetQueue{SetQueue: &fsmpb.SetQueue{Namespace: ns, Queue: "x",
+				Budget: &fsmpb.Budget{Jobs: 1000}, Success: &fsmpb.Retention{Count: 10}}}},
+			&fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: &fsmpb.Limit{Namespace: ns,
+				Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "x", Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 50}}}},
 		))
 		h.Apply(worker(ns, "x", 20))
 		var cmds []*fsmpb.Command
@@ -170,7 +176,8 @@ func TestDeleteNamespace_TakesAllThatIsThereAndNothingElse(t *testing.T) {
 			t.Fatalf("after %d entries: %+v, %v", entries, n, err)
 		}
 		if !n.Deleting {
-			if n.Used.Jobs+n.Used.Bytes+n.Ended+n.Schedules+n.Batches != 0 || n.Running != 20 || n.Workers != 1 { // its worker was told to stop, and has not answered
+			// The worker was told to stop its tasks, but has not responded yet.
+			if n.Used.Jobs+n.Used.Bytes+n.Ended+n.Schedules+n.Batches != 0 || n.Running != 20 || n.Workers != 1 {
 				t.Errorf("what is left: %+v", n)
 			}
 			break

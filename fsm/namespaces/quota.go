@@ -46,7 +46,11 @@ func (n *namespace) encode() []byte {
 
 func decodeNamespace(name string, b []byte) *namespace {
 	d := record.NewDecoder("namespace", b)
-	n := &namespace{name: name, id: d.Uint(), Quota: Quota{Jobs: d.Uint(), Bytes: d.Uint(), Rate: d.Uint(), PeriodMS: d.Int(), Slots: d.Uint()}, arrival: d.Uint()}
+	n := &namespace{
+		name: name, id: d.Uint(),
+		Quota:   Quota{Jobs: d.Uint(), Bytes: d.Uint(), Rate: d.Uint(), PeriodMS: d.Int(), Slots: d.Uint()},
+		arrival: d.Uint(),
+	}
 	n.stage, n.dueMS = stage(d.Byte()), d.Int()
 	copy(n.cursor[:], d.Raw(len(n.cursor)))
 	n.removed, n.found = d.Uint(), d.Bool()
@@ -77,17 +81,21 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 	n := t.all()[c.Name]
 	switch {
 	case !t.Since(kernel.VersionNamespaces):
-		return kernel.No(kernel.CodeInvalid, "namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionNamespaces)
+		return kernel.No(kernel.CodeInvalid,
+			"namespace quotas need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionNamespaces)
 	case !kernel.ValidName(c.Name):
 		return kernel.No(kernel.CodeInvalid, "a namespace name must be 1 to 255 bytes, without control characters")
 	case c.GetJobs() > quotaMax || c.GetBytes() > quotaMax || c.GetSlots() > queues.LimitNMax:
-		return kernel.No(kernel.CodeInvalid, "a namespace quota can be at most 2^60 jobs or bytes, and %d slots; 0 means no quota", queues.LimitNMax)
+		return kernel.No(kernel.CodeInvalid,
+			"a namespace quota can be at most 2^60 jobs or bytes, and %d slots; 0 means no quota", queues.LimitNMax)
 	case c.Rate != nil && (c.Rate.N > rateMax || c.Rate.N > 0 && (c.Rate.PeriodMs <= 0 || c.Rate.PeriodMs > periodMax)):
 		return kernel.No(kernel.CodeInvalid, "a rate must be 1 to %d submissions per period of 1 ms to a day", rateMax)
 	case n != nil && n.stage != 0:
 		return kernel.Answer{Refusal: n.beingDeleted()}
 	case n == nil && len(t.all()) >= namespacesMax:
-		return kernel.No(kernel.CodeTooLarge, "%d namespaces have quotas, the maximum: remove one with `fanfold namespace set NAME --jobs none`", namespacesMax)
+		return kernel.No(kernel.CodeTooLarge,
+			"%d namespaces have quotas, the maximum: remove one with `fanfold namespace set NAME --jobs none`",
+			namespacesMax)
 	}
 	if n == nil {
 		n = t.add(c.Name)
@@ -99,7 +107,9 @@ func (t Tx) SetNamespace(c *fsmpb.SetNamespace) kernel.Answer {
 		n.Bytes = c.GetBytes()
 	}
 	if c.Rate != nil {
-		n.Rate, n.PeriodMS, n.arrival = c.Rate.N, c.Rate.PeriodMs, 0
+		n.Rate = c.Rate.N
+		n.PeriodMS = c.Rate.PeriodMs
+		n.arrival = 0
 		if n.Rate == 0 {
 			n.PeriodMS = 0
 		}
@@ -171,12 +181,18 @@ func (n *namespace) checkQuota(t Tx, used kernel.Tally) *kernel.Refusal {
 	switch {
 	case n.Jobs > 0 && used.Jobs >= n.Jobs:
 		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
-			"namespace %s has %d unfinished jobs, and its quota is %d: submit again when some have finished, add workers, or raise the quota with `fanfold namespace set %s --jobs N`",
-			"namespace %s has %d unfinished jobs, and may have %d: submit again when some have ended, add workers, or raise the bound by `fanfold namespace set %s --jobs N`"), n.name, used.Jobs, n.Jobs, n.name)
+			"namespace %s has %d unfinished jobs, and its quota is %d: "+
+				"submit again when some have finished, add workers, or raise the quota with `fanfold namespace set %s --jobs N`",
+			"namespace %s has %d unfinished jobs, and may have %d: "+
+				"submit again when some have ended, add workers, or raise the bound by `fanfold namespace set %s --jobs N`"),
+			n.name, used.Jobs, n.Jobs, n.name)
 	case n.Bytes > 0 && used.Bytes >= n.Bytes:
 		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
-			"namespace %s holds %d bytes of inputs and results, and its quota is %d: submit again when jobs were purged, shorten retention, or raise the quota with `fanfold namespace set %s --bytes SIZE`",
-			"namespace %s holds %d bytes of inputs and results, and may hold %d: submit again when jobs were purged, keep them for less long, or raise the bound by `fanfold namespace set %s --bytes SIZE`"), n.name, used.Bytes, n.Bytes, n.name)
+			"namespace %s holds %d bytes of inputs and results, and its quota is %d: "+
+				"submit again when jobs were purged, shorten retention, or raise the quota with `fanfold namespace set %s --bytes SIZE`",
+			"namespace %s holds %d bytes of inputs and results, and may hold %d: "+
+				"submit again when jobs were purged, keep them for less long, or raise the bound by `fanfold namespace set %s --bytes SIZE`"),
+			n.name, used.Bytes, n.Bytes, n.name)
 	default:
 		return nil
 	}
@@ -191,9 +207,14 @@ func (t Tx) checkRate(n *namespace) *kernel.Refusal {
 	at := max(n.arrival, now)
 	if slack := (n.Rate - 1) * uint64(n.PeriodMS); at-now > slack {
 		r := kernel.Refuse(kernel.CodeOverloaded, t.StoredText(
-			"namespace %s has reached its rate limit of %d jobs in %d ms: submit more slowly, or raise it with `fanfold namespace set %s --rate N/PERIOD`",
-			"namespace %s may submit %d jobs in %d ms, and has: submit more slowly, or raise the bound by `fanfold namespace set %s --rate N/PERIOD`"), n.name, n.Rate, n.PeriodMS, n.name)
-		r.RetryAfterMS, r.Rate, r.PeriodMS = int64((at-now-slack)/n.Rate)+1, n.Rate, n.PeriodMS
+			"namespace %s has reached its rate limit of %d jobs in %d ms: "+
+				"submit more slowly, or raise it with `fanfold namespace set %s --rate N/PERIOD`",
+			"namespace %s may submit %d jobs in %d ms, and has: "+
+				"submit more slowly, or raise the bound by `fanfold namespace set %s --rate N/PERIOD`"),
+			n.name, n.Rate, n.PeriodMS, n.name)
+		r.RetryAfterMS = int64((at-now-slack)/n.Rate) + 1
+		r.Rate = n.Rate
+		r.PeriodMS = n.PeriodMS
 		return r
 	}
 	n.arrival = at + uint64(n.PeriodMS)

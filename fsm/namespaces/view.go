@@ -36,7 +36,7 @@ func (v *NamespaceView) Empty() bool {
 func (v View) Namespaces() (all []NamespaceView, err error) {
 	defer record.Catch(&err)
 	byName := map[string]*NamespaceView{}
-	of := func(name string) *NamespaceView {
+	viewOf := func(name string) *NamespaceView {
 		n := byName[name]
 		if n == nil {
 			n = &NamespaceView{Name: name}
@@ -46,12 +46,15 @@ func (v View) Namespaces() (all []NamespaceView, err error) {
 	}
 	v.Disk.Scan([]byte{record.TagNamespace}, []byte{record.TagNamespace + 1}, func(k, b []byte) bool {
 		r := decodeNamespace(parseNamespace(k), bytes.Clone(b))
-		n := of(r.name)
-		n.Quota, n.Bounded, n.Deleting, n.Removed = r.Quota, r.Quota != Quota{}, r.stage != 0, r.removed
+		n := viewOf(r.name)
+		n.Quota = r.Quota
+		n.Bounded = r.Quota != Quota{}
+		n.Deleting = r.stage != 0
+		n.Removed = r.removed
 		return true
 	})
 	for _, q := range view.Of(v.View).QueuesByID() {
-		n := of(q.Namespace)
+		n := viewOf(q.Namespace)
 		n.Used.Jobs += q.Live.Jobs
 		n.Used.Bytes += q.Stored()
 		n.Running += q.Started
@@ -62,7 +65,7 @@ func (v View) Namespaces() (all []NamespaceView, err error) {
 	}
 	sessions, err := view.Of(v.View).Sessions()
 	for i := range sessions {
-		of(sessions[i].Namespace).Workers++
+		viewOf(sessions[i].Namespace).Workers++
 	}
 	for _, n := range byName {
 		if !n.Empty() {

@@ -49,7 +49,9 @@ func (t Tx) OverBudget(c *fsmpb.SubmitJob, from kernel.Origin) *kernel.Refusal {
 			continue
 		}
 		if q.Control.Draining && !(from == kernel.OfMessage && q.Live.Jobs < SpareJobs && q.Live.Bytes < SpareBytes) {
-			return kernel.Refuse(kernel.CodeQueueDraining, "queue %q is drained and takes no new jobs: use another queue, or `fanfold queue undrain %s`", name, name)
+			return kernel.Refuse(kernel.CodeQueueDraining,
+				"queue %q is drained and takes no new jobs: use another queue, or `fanfold queue undrain %s`",
+				name, name)
 		}
 		if i > 0 || Spares(&q.Control.Budget, q.Live, from) {
 			continue
@@ -96,11 +98,15 @@ func (t Tx) checkQuota(b *kernel.FsmBudget, n kernel.Tally, who, how string) *ke
 	case b.Jobs > 0 && n.Jobs >= b.Jobs:
 		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
 			"%s has %d unfinished jobs, and its quota is %d: submit again when some have finished, add workers, or raise the quota with %s",
-			"%s has %d unfinished jobs, and its budget is %d: submit again when some have ended, add workers, or raise the budget by %s"), who, n.Jobs, b.Jobs, how)
+			"%s has %d unfinished jobs, and its budget is %d: submit again when some have ended, add workers, or raise the budget by %s"),
+			who, n.Jobs, b.Jobs, how)
 	case b.Bytes > 0 && n.Bytes >= b.Bytes:
 		r = kernel.Refuse(kernel.CodeOverBudget, t.StoredText(
-			"%s holds %d bytes of inputs and results, and its quota is %d: submit again when jobs have finished or were purged, or raise the quota with %s",
-			"%s holds %d bytes of inputs and results, and its budget is %d: submit again when jobs have ended or were purged, or raise the budget by %s"), who, n.Bytes, b.Bytes, how)
+			"%s holds %d bytes of inputs and results, and its quota is %d: "+
+				"submit again when jobs have finished or were purged, or raise the quota with %s",
+			"%s holds %d bytes of inputs and results, and its budget is %d: "+
+				"submit again when jobs have ended or were purged, or raise the budget by %s"),
+			who, n.Bytes, b.Bytes, how)
 	default:
 		return nil
 	}
@@ -132,7 +138,8 @@ func budgetOf(b *fsmpb.Budget) (kernel.FsmBudget, *kernel.Refusal) {
 
 func retentionOf(r *fsmpb.Retention) (kernel.Keep, *kernel.Refusal) {
 	if r.GetAgeMs() < 0 || r.GetAgeMs() > dag.MaxDurationMS || r.GetCount() > quotaMax || r.GetBytes() > quotaMax {
-		return kernel.Keep{}, kernel.Refuse(kernel.CodeInvalid, "retention can be at most ten years, and 2^60 jobs or bytes; 0 means the default age and no limit")
+		return kernel.Keep{}, kernel.Refuse(kernel.CodeInvalid,
+			"retention can be at most ten years, and 2^60 jobs or bytes; 0 means the default age and no limit")
 	}
 	return kernel.Keep{AgeMS: r.GetAgeMs(), Count: r.GetCount(), Bytes: r.GetBytes()}, nil
 }

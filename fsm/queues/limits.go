@@ -32,7 +32,9 @@ func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
 		return kernel.Answer{}
 	}
 	if len(t.AllLimits()) >= limitsMax {
-		return kernel.No(kernel.CodeTooLarge, "the cluster has %d limits, the maximum: use one per-partition limit instead of one limit for each key", limitsMax)
+		return kernel.No(kernel.CodeTooLarge,
+			"the cluster has %d limits, the maximum: use one per-partition limit instead of one limit for each key",
+			limitsMax)
 	}
 	queues, kinds := []string{p.Name}, []string(nil)
 	if p.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK {
@@ -46,7 +48,10 @@ func (t Tx) SetLimit(c *fsmpb.SetLimit) kernel.Answer {
 }
 
 func (t Tx) createLimit(p *fsmpb.Limit) {
-	l := &kernel.Limit{ID: 1, Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, Per: p.PerPartition, Kind: p.Kind, N: p.N, Burst: p.Burst, Period: p.PeriodMs}
+	l := &kernel.Limit{
+		ID: 1, Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, Per: p.PerPartition, Kind: p.Kind, N: p.N,
+		Burst: p.Burst, Period: p.PeriodMs,
+	}
 	if n := len(t.AllLimits()); n > 0 {
 		l.ID = t.AllLimits()[n-1].ID + 1
 	}
@@ -60,7 +65,10 @@ func (t Tx) createLimit(p *fsmpb.Limit) {
 
 // SetSlots limits how many tasks of a namespace may run at a time. An n of 0 removes the limit.
 func (t Tx) SetSlots(namespace string, n uint64) {
-	p := &fsmpb.Limit{Namespace: namespace, Scope: fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE, Name: namespace, Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: n}
+	p := &fsmpb.Limit{
+		Namespace: namespace, Scope: fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE, Name: namespace,
+		Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: n,
+	}
 	i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(p) })
 	switch {
 	case i >= 0 && n == 0:
@@ -90,11 +98,15 @@ func (t Tx) DeleteLimit(c *fsmpb.DeleteLimit) kernel.Answer {
 		return kernel.No(kernel.CodeInvalid, "name the limit: its namespace, scope, name, kind, and whether it is per partition")
 	}
 	if c.Limit.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
-		return kernel.No(kernel.CodeInvalid, "remove a namespace's slot quota with `fanfold namespace set %s --slots none`", kernel.Truncate(c.Limit.Namespace, 255))
+		return kernel.No(kernel.CodeInvalid,
+			"remove a namespace's slot quota with `fanfold namespace set %s --slots none`",
+			kernel.Truncate(c.Limit.Namespace, 255))
 	}
 	i := slices.IndexFunc(t.AllLimits(), func(l *kernel.Limit) bool { return l.Same(c.Limit) })
 	if i < 0 {
-		return kernel.No(kernel.CodeNotFound, "there is no such limit on %q (a global limit and a per-partition limit are separate): `fanfold limit list` lists them", c.Limit.Name)
+		return kernel.No(kernel.CodeNotFound,
+			"there is no such limit on %q (a global limit and a per-partition limit are separate): `fanfold limit list` lists them",
+			c.Limit.Name)
 	}
 	t.dropLimit(t.AllLimits()[i])
 	return kernel.Answer{}
@@ -113,7 +125,9 @@ func (t Tx) dropLimit(l *kernel.Limit) {
 
 // changeLimit updates the count, burst and period of a limit.
 func (t Tx) changeLimit(l *kernel.Limit, p *fsmpb.Limit) {
-	l.N, l.Burst, l.Period = p.N, p.Burst, p.PeriodMs
+	l.N = p.N
+	l.Burst = p.Burst
+	l.Period = p.PeriodMs
 	t.Set(record.KeyLimit(l.ID), l.Encode())
 	for _, s := range l.States { // Order-independent: each limiter has its own key and expiry.
 		switch l.Kind {
@@ -134,9 +148,11 @@ func checkLimit(p *fsmpb.Limit) (*fsmpb.Limit, *kernel.Refusal) {
 	l := &fsmpb.Limit{Namespace: p.Namespace, Scope: p.Scope, Name: p.Name, PerPartition: p.PerPartition, Kind: p.Kind, N: p.N}
 	switch {
 	case !kernel.ValidName(p.Namespace) || !kernel.ValidName(p.Name):
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit needs the name of a queue or task, 1 to 255 bytes without control characters")
+		return nil, kernel.Refuse(kernel.CodeInvalid,
+			"a limit needs the name of a queue or task, 1 to 255 bytes without control characters")
 	case p.Scope != fsmpb.LimitScope_LIMIT_SCOPE_QUEUE && p.Scope != fsmpb.LimitScope_LIMIT_SCOPE_TASK:
-		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit's scope must be QUEUE or TASK; use `fanfold namespace set --slots` for a namespace")
+		return nil, kernel.Refuse(kernel.CodeInvalid,
+			"a limit's scope must be QUEUE or TASK; use `fanfold namespace set --slots` for a namespace")
 	case p.N == 0 || p.N > LimitNMax:
 		return nil, kernel.Refuse(kernel.CodeInvalid, "a limit must allow 1 to %d; to allow none, pause the queue", LimitNMax)
 	}
@@ -145,7 +161,8 @@ func checkLimit(p *fsmpb.Limit) (*fsmpb.Limit, *kernel.Refusal) {
 		return l, nil
 	case fsmpb.LimitKind_LIMIT_KIND_WINDOW:
 		if p.N > LimitWindowMax {
-			return nil, kernel.Refuse(kernel.CodeInvalid, "a window stores each attempt, so it allows at most %d: use a rate", LimitWindowMax)
+			return nil, kernel.Refuse(kernel.CodeInvalid,
+				"a window stores each attempt, so it allows at most %d: use a rate", LimitWindowMax)
 		}
 	case fsmpb.LimitKind_LIMIT_KIND_RATE:
 		l.Burst = cmp.Or(p.Burst, 1)

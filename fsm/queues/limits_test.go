@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/queues"
 )
 
-// A limit of a task for each partition ties queues together, for the partition "" too: when a lease in one
-// queue ends, a task in another may begin.
+// A per-partition limit on a task spans queues, even for the partition "". When a lease ends in one
+// queue, a task in another may start.
 func TestLimit_PerPartitionOfATaskFreesOtherQueues(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	for _, q := range []string{"a", "b"} {
@@ -34,10 +34,11 @@ func TestLimit_PerPartitionOfATaskFreesOtherQueues(t *testing.T) {
 	h.Replay(2)
 }
 
-// A rate whose n grows while its burst was used up years ahead.
+// N can be raised on a rate limit whose burst is used up for years to come.
 func TestLimit_RateOfAnotherN(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	l := &fsmpb.Limit{Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 1, PeriodMs: queues.LimitPeriodMax, Burst: 10_000}
+	l := &fsmpb.Limit{Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 1,
+		PeriodMs: queues.LimitPeriodMax, Burst: 10_000}
 	h.Apply(fsmtest.SetLimitOf(l))
 	h.Apply(fsmtest.OpenWorker("w", 10_000, "t"))
 	g := fsmtest.Build(t, "m", func(b *dag.Builder) {
@@ -54,7 +55,7 @@ func TestLimit_RateOfAnotherN(t *testing.T) {
 	h.Apply()
 }
 
-// Partitions that only a limit remembers are bounded too.
+// Partitions that only a limit still tracks count toward the maximum number of partitions.
 func TestPartitions_OfLimitsAreBounded(t *testing.T) {
 	defer func(n int) { kernel.PartitionsMax = n }(kernel.PartitionsMax)
 	kernel.PartitionsMax = 3

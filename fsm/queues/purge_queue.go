@@ -61,7 +61,8 @@ func (t Tx) continuePurge(q *kernel.Queue) {
 	})
 	work, more := 0, false
 	for n, w := range page {
-		if more = work > purgeStepsMax || n > 0 && t.Spent(); more {
+		more = work > purgeStepsMax || n > 0 && t.Spent()
+		if more {
 			page = page[:n]
 			break
 		}

@@ -40,8 +40,8 @@ func (c Checker) Check() {
 		}
 		total.Jobs += q.Live.Jobs
 		total.Bytes += q.Stored()
-		of := spaces[q.Namespace]
-		spaces[q.Namespace] = kernel.Tally{Jobs: of.Jobs + q.Live.Jobs, Bytes: of.Bytes + q.Stored()}
+		sum := spaces[q.Namespace]
+		spaces[q.Namespace] = kernel.Tally{Jobs: sum.Jobs + q.Live.Jobs, Bytes: sum.Bytes + q.Stored()}
 		if q.Control != nil {
 			controlled++
 			c.checkControl(q)

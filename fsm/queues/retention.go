@@ -84,11 +84,14 @@ func (t Tx) armRetention(q *kernel.Queue, s record.JobState, k *kernel.Keep, due
 func (t Tx) setRetention(q *kernel.Queue, s record.JobState, to kernel.Keep) {
 	k := &q.Control.Keep[s-record.JobSuccess]
 	was := k.Bounded()
-	k.AgeMS, k.Count, k.Bytes = to.AgeMS, to.Count, to.Bytes
+	k.AgeMS = to.AgeMS
+	k.Count = to.Count
+	k.Bytes = to.Bytes
 	switch {
 	case k.Bounded() && !was:
 		k.Cursor, k.From = record.JobID{}, 0
-		if k.Listed = q.EndedTally(s).Jobs == 0; !k.Listed {
+		k.Listed = q.EndedTally(s).Jobs == 0
+		if !k.Listed {
 			t.armRetention(q, s, k, t.Now+1)
 		}
 	case was && !k.Bounded():
@@ -96,7 +99,10 @@ func (t Tx) setRetention(q *kernel.Queue, s record.JobState, to kernel.Keep) {
 			t.ClearTimer(k.Due, record.DutyRetain, retainTimer(q, s))
 		}
 		t.DropPrefix(record.KeyRetainedAll(q.ID, s))
-		k.Due, k.Listed, k.Cursor, k.Aside = 0, false, record.JobID{}, kernel.Tally{}
+		k.Due = 0
+		k.Listed = false
+		k.Cursor = record.JobID{}
+		k.Aside = kernel.Tally{}
 	case was:
 		t.checkRetention(q, s)
 	}
@@ -140,7 +146,9 @@ func (t Tx) purgeOldest(q *kernel.Queue, s record.JobState, k *kernel.Keep) int6
 		if len(page) == 0 { // the counters or the index are wrong
 			t.Repair()
 			if k.Exceeded(q.EndedTally(s)) {
-				k.Listed, k.Cursor, k.From = false, record.JobID{}, 0
+				k.Listed = false
+				k.Cursor = record.JobID{}
+				k.From = 0
 			}
 			return 0
 		}

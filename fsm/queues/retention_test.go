@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// retaining is a machine whose queue keeps one canceled job, and has just had n.
+// retaining returns a machine whose queue retains one canceled job, and in which n were just
+// canceled.
 func retaining(t *testing.T, n int) *fsmtest.Load {
 	l := fsmtest.NewLoad(t)
 	l.M.Opts.CheckInvariants = true
@@ -22,7 +23,8 @@ func retaining(t *testing.T, n int) *fsmtest.Load {
 	return l
 }
 
-// TestRetention_WhoAsksAMomentLaterHasTheEnd: submitting and asking are two calls, and whatever else the queue ends comes between.
+// Submitting a job and asking for its result are two calls, between which other jobs may end. The
+// grace period keeps the job until then.
 func TestRetention_WhoAsksAMomentLaterHasTheEnd(t *testing.T) {
 	l := retaining(t, 200)
 	l.Wait(kernel.GraceMS - 1)
@@ -43,7 +45,7 @@ func TestRetention_WhoAsksAMomentLaterHasTheEnd(t *testing.T) {
 	l.Replay(7)
 }
 
-// TestRetention_TheGraceIsBounded: a fast queue holds no more than its bound and the spared ones.
+// Even within the grace period, a queue keeps at most kernel.SparedJobs jobs beyond its limit.
 func TestRetention_TheGraceIsBounded(t *testing.T) {
 	defer func(was uint64) { kernel.SparedJobs = was }(kernel.SparedJobs)
 	kernel.SparedJobs = 20

@@ -20,7 +20,10 @@ func (t Tx) SetQueue(c *fsmpb.SetQueue) kernel.Answer {
 		return kernel.Answer{Refusal: r}
 	}
 	if a := c.GetAgeingMs(); a < -1 || a >= kernel.AgeingOff {
-		return kernel.No(kernel.CodeInvalid, "ageing is how many milliseconds of waiting raise a task by one priority level: give a positive number, 0 for the default (%d), or -1 to disable it", kernel.DefaultAgeingMS)
+		return kernel.No(kernel.CodeInvalid,
+			"ageing is how many milliseconds of waiting raise a task by one priority level: "+
+				"give a positive number, 0 for the default (%d), or -1 to disable it",
+			kernel.DefaultAgeingMS)
 	}
 	var old map[string]uint32
 	if q := t.M.FindQueue(c.Namespace, c.Queue); q != nil {
@@ -53,7 +56,8 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Ref
 		case !kernel.ValidPartition(name):
 			return nil, kernel.Refuse(kernel.CodeInvalid, "a partition is at most 255 bytes without control characters")
 		case w > kernel.WeightMax:
-			return nil, kernel.Refuse(kernel.CodeInvalid, "partition %q: a weight must be from 1 to %d, or 0 to remove it", name, kernel.WeightMax)
+			return nil, kernel.Refuse(kernel.CodeInvalid,
+				"partition %q: a weight must be from 1 to %d, or 0 to remove it", name, kernel.WeightMax)
 		case w == 0:
 			delete(merged, name)
 			continue
@@ -64,7 +68,9 @@ func mergeWeights(old, change map[string]uint32) (map[string]uint32, *kernel.Ref
 		merged[name] = w
 	}
 	if len(merged) > kernel.WeightsMax {
-		return nil, kernel.Refuse(kernel.CodeTooLarge, "a queue can have weights for at most %d partitions: set only those that differ from the default of 1", kernel.WeightsMax)
+		return nil, kernel.Refuse(kernel.CodeTooLarge,
+			"a queue can have weights for at most %d partitions: set only those that differ from the default of 1",
+			kernel.WeightsMax)
 	}
 	if len(merged) == 0 {
 		return nil, nil
@@ -85,7 +91,10 @@ func (t Tx) knownQueue(namespace, name string) (*kernel.Queue, *kernel.Refusal) 
 	if q := t.M.FindQueue(namespace, name); q != nil {
 		return q, nil
 	}
-	return nil, kernel.Refuse(kernel.CodeNotFound, "there is no queue %q in namespace %q: no job or worker has used it yet; `fanfold queue list` lists the queues, and `fanfold queue set` creates one", kernel.Truncate(name, 64), kernel.Truncate(namespace, 64))
+	return nil, kernel.Refuse(kernel.CodeNotFound,
+		"there is no queue %q in namespace %q: "+
+			"no job or worker has used it yet; `fanfold queue list` lists the queues, and `fanfold queue set` creates one",
+		kernel.Truncate(name, 64), kernel.Truncate(namespace, 64))
 }
 
 // PauseQueue stops the dispatch of a queue's tasks, for Client.PauseQueue. Running tasks continue,

@@ -169,7 +169,10 @@ const (
 )
 
 // PartsOfRun lists the parts that are deleted when a job continues as new.
-var PartsOfRun = []byte{PartAttempt, PartInput, PartChild, PartMany, PartLog, partGroup, PartNode, PartResult, PartSaved, PartTask, PartUndo, PartOther, PartBlob}
+var PartsOfRun = []byte{
+	PartAttempt, PartInput, PartChild, PartMany, PartLog, partGroup, PartNode, PartResult, PartSaved, PartTask,
+	PartUndo, PartOther, PartBlob,
+}
 
 // Tags of unique keys and batches.
 const (

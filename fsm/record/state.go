@@ -53,7 +53,8 @@ const (
 
 var taskStateNames = map[TaskState]string{
 	TaskBlocked: "BLOCKED", TaskScheduled: "SCHEDULED", TaskPending: "PENDING", TaskStarted: "STARTED", TaskRetry: "RETRY",
-	TaskSuccess: "SUCCESS", TaskDead: "DEAD", TaskCanceled: "CANCELED", TaskSkipped: "SKIPPED", TaskExpired: "EXPIRED", TaskWaiting: "WAITING", TaskUndone: "UNDONE",
+	TaskSuccess: "SUCCESS", TaskDead: "DEAD", TaskCanceled: "CANCELED", TaskSkipped: "SKIPPED", TaskExpired: "EXPIRED",
+	TaskWaiting: "WAITING", TaskUndone: "UNDONE",
 }
 
 // String returns the name that users see.

@@ -50,5 +50,6 @@ const (
 // OfNoRecord reports whether key is a timer that no stored record refers to. The consistency check
 // cannot predict such timers.
 func OfNoRecord(key []byte) bool {
-	return (key[0] == TagTimer || key[0] == TagWall) && slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyRecount}, Duty(key[9]))
+	return (key[0] == TagTimer || key[0] == TagWall) &&
+		slices.Contains([]Duty{DutySetBack, DutyZones, DutyUndo, DutyMany, DutyBind, DutyNeeded, DutyRecount}, Duty(key[9]))
 }

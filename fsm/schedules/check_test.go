@@ -14,8 +14,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// cancelBoth has a scheduled run cancel two jobs. The second waits for the unique key of the first
-// and succeeds as soon as that is canceled, because its list is empty.
+// cancelBoth makes a scheduled run cancel two jobs. The second waits for the unique key of the
+// first. It succeeds as soon as the first is canceled, because its list is empty.
 func cancelBoth(t *testing.T, version uint32) (h *fsmtest.Harness, second record.JobID) {
 	h = fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(version))
@@ -36,7 +36,7 @@ func cancelBoth(t *testing.T, version uint32) (h *fsmtest.Harness, second record
 		return c
 	}
 	h.Accepted(h.Apply(fsmtest.OpenWorker("w", 1, "t"), set(`[1]`), trigger(first)))
-	if version >= kernel.VersionQueueRules { // otherwise the second job would wait for the worker to let go
+	if version >= kernel.VersionQueueRules { // otherwise the second job would wait for the worker to stop the first
 		h.Apply(fsmtest.CloseWorker(h.Last.Answers[0].Session, false))
 	}
 	h.Accepted(h.Apply(set(`[]`), trigger(second)))
@@ -53,8 +53,8 @@ func TestCancelOld_EndsNoJobTwice(t *testing.T) {
 	}
 }
 
-// Version 4 ends the job twice, and has to in every later release. Each way to meet the wrong
-// counters repairs them.
+// At cluster version 4 the job ends twice, and later releases must replay that. Every code path
+// that encounters the wrong counters repairs them.
 func TestCancelOld_WrongCountersAreRepaired(t *testing.T) {
 	upgrade := kernel.FinishUpgrade(kernel.Version)
 	for name, meet := range map[string]func(*testing.T, *fsmtest.Harness){
@@ -82,7 +82,7 @@ func TestCancelOld_WrongCountersAreRepaired(t *testing.T) {
 			h.M.Opts.Logger = slog.New(slog.DiscardHandler)
 			h.M.Opts.OnIncident = func(i kernel.Incident) { actions = append(actions, i.Action) }
 			meet(t, h)
-			h.Now += 25 * 3_600_000 // past the purge timer of the first end, which is left over
+			h.Now += 25 * 3_600_000 // past the stale purge timer from the job's first end
 			h.Apply()
 			if err := h.M.Check(); err != nil || fmt.Sprint(actions) != "[recounted]" {
 				t.Errorf("after %v: %v", actions, err)

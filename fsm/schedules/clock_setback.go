@@ -37,7 +37,9 @@ func (a *progress) startPass(at int64) {
 	if a.last != 0 {
 		a.addPass(pass{a.since, a.last})
 	}
-	a.since, a.last, a.dirty = at, at, true
+	a.since = at
+	a.last = at
+	a.dirty = true
 }
 
 func (a *progress) addPass(p pass) {

@@ -79,7 +79,10 @@ func (t Tx) restart(s *schedule, a *progress) {
 	if t.usesWallClock(s) {
 		a.startPass(t.Wall)
 	}
-	a.last, a.catchUpUntil, a.next, a.dirty = t.clock(s), 0, 0, true
+	a.last = t.clock(s)
+	a.catchUpUntil = 0
+	a.next = 0
+	a.dirty = true
 	if !a.paused {
 		a.findNext(s)
 	}
@@ -135,11 +138,14 @@ func newSchedule(c *fsmpb.SetSchedule) (*schedule, *kernel.Refusal) {
 func (t Tx) checkScheduledJob(s *schedule, c *fsmpb.SetSchedule) *kernel.Refusal {
 	switch {
 	case c.Input.GetBlob() != nil || len(s.input) > kernel.InlineMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "a schedule's input is limited to %d bytes, because every run copies it: have a step load the rest", kernel.InlineMax)
+		return kernel.Refuse(kernel.CodeTooLarge,
+			"a schedule's input is limited to %d bytes, because every run copies it: have a step load the rest",
+			kernel.InlineMax)
 	case len(s.input) == 0:
 		return kernel.Refuse(kernel.CodeInvalid, "the input is empty: send a JSON document, or null")
 	case len(s.graph) > scheduleGraphMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "a schedule's graph is limited to %d bytes, and this one has %d", scheduleGraphMax, len(s.graph))
+		return kernel.Refuse(kernel.CodeTooLarge,
+			"a schedule's graph is limited to %d bytes, and this one has %d", scheduleGraphMax, len(s.graph))
 	}
 	if o, err := kernel.ParseOptions(s.options); err != nil || o.Schedule != "" || o.TickMs != 0 || len(o.ScheduleId) > 0 {
 		return kernel.Refuse(kernel.CodeInvalid, "the options cannot be read (%v), or name a schedule", err)
@@ -193,7 +199,11 @@ func (t Tx) PauseSchedule(c *fsmpb.PauseSchedule) kernel.Answer {
 	a := t.progress(s.id)
 	switch {
 	case !c.Resume:
-		a.paused, a.note, a.next, a.catchUpUntil, a.dirty = true, kernel.Truncate(c.Note, noteMax), 0, 0, true
+		a.paused = true
+		a.note = kernel.Truncate(c.Note, noteMax)
+		a.next = 0
+		a.catchUpUntil = 0
+		a.dirty = true
 		t.disarm(a)
 		t.dropWaiting(a)
 	case a.paused:
@@ -225,15 +235,17 @@ func (t Tx) DeleteSchedule(c *fsmpb.DeleteSchedule) kernel.Answer {
 }
 
 func unknownSchedule(namespace, name string) kernel.Answer {
-	return kernel.No(kernel.CodeNotFound, "there is no schedule %q in namespace %q: `fanfold schedule list` lists them", kernel.Truncate(name, 255), kernel.Truncate(namespace, 255))
+	return kernel.No(kernel.CodeNotFound,
+		"there is no schedule %q in namespace %q: `fanfold schedule list` lists them",
+		kernel.Truncate(name, 255), kernel.Truncate(namespace, 255))
 }
 
 // RemoveSome deletes at most the given number of a namespace's schedules, and returns how many it
 // deleted.
-func (t Tx) RemoveSome(namespace string, most int) (removed int) {
+func (t Tx) RemoveSome(namespace string, limit int) (removed int) {
 	var names []string
 	low := keySchedule(namespace, "")
-	t.Ascend(low, record.PrefixEnd(low), most, func(k, _ []byte) { names = append(names, string(k[len(low):])) })
+	t.Ascend(low, record.PrefixEnd(low), limit, func(k, _ []byte) { names = append(names, string(k[len(low):])) })
 	for _, name := range names {
 		t.Spend(4 * kernel.KeyCost)
 		t.DeleteSchedule(&fsmpb.DeleteSchedule{Namespace: namespace, Name: name})
@@ -305,19 +317,19 @@ func (t Tx) BackfillSchedule(c *fsmpb.BackfillSchedule) kernel.Answer {
 			ans.NextMS = s.toWall(t.Clock(), at)
 			break
 		}
-		made := t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickBackfilled)
+		result := t.submitRun(s, a, at, TickJob(s.namespace, s.name, at), TickBackfilled)
 		switch {
-		case made.Refusal != nil && ans.Made+ans.Present == 0:
-			return made
-		case made.Refusal != nil:
+		case result.Refusal != nil && ans.Made+ans.Present == 0:
+			return result
+		case result.Refusal != nil:
 			ans.NextMS = s.toWall(t.Clock(), at)
 			return ans
-		case made.Existing:
+		case result.Existing:
 			ans.Present++
 		default:
 			ans.Made++
-			t.markBackfill(a, made.Job)
-			steps += len(t.Job(made.Job).Steps)
+			t.markBackfill(a, result.Job)
+			steps += len(t.Job(result.Job).Steps)
 		}
 	}
 	return ans

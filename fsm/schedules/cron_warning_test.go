@@ -15,17 +15,17 @@ func cronOf(t testing.TB, name, text string) *fsmpb.Command {
 	return fsmtest.Every(t, name, 0, func(c *fsmpb.SetSchedule) { c.Cron = text })
 }
 
-// TestSchedule_WhatTheLogHasWithoutItsSundayStaysSoAndIsSaid: the ticks are those that replicas of older versions
-// have, or none where they have ended; the node goes on, after a restart too, and says which schedules are wrong.
+// A stored expression that has lost its Sunday keeps the runs that older releases compute, possibly
+// none. The node keeps running, also after a restart, and warns about those schedules.
 func TestSchedule_WhatTheLogHasWithoutItsSundayStaysSoAndIsSaid(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Now = time.Date(2026, 11, 24, 0, 0, 0, 0, time.UTC).UnixMilli() // a Tuesday
 	var log bytes.Buffer
 	h.M.Opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	next := map[string]string{
-		"0 9 * * 7/2":    "", // ended every node that had it
+		"0 9 * * 7/2":    "", // matches no day, and hung older releases
 		"0 0 31 4,6 7/1": "",
-		"0 0 1 * 7/2":    "2026-12-01", // goes on, on the first alone
+		"0 0 1 * 7/2":    "2026-12-01", // fires only on the first of the month
 		"0 0 * * 1,7/2":  "2026-11-30",
 		"0 0 * * 7":      "2026-11-29",
 	}
@@ -70,7 +70,8 @@ func TestSchedule_WhatTheLogHasWithoutItsSundayStaysSoAndIsSaid(t *testing.T) {
 	if note := h.Schedule("0 9 * * 7/2").Note; !strings.HasPrefix(note, "test; cron ") {
 		t.Errorf("paused, its note is %q", note)
 	}
-	h.Apply(cronOf(t, "0 9 * * 7/2", "0 9 * * 7"), fsmtest.PauseOf("0 9 * * 7/2", true)) // what the API makes of it
+	// set again with a correct expression
+	h.Apply(cronOf(t, "0 9 * * 7/2", "0 9 * * 7"), fsmtest.PauseOf("0 9 * * 7/2", true))
 	if s := h.Schedule("0 9 * * 7/2"); s.Note != "" || time.UnixMilli(s.NextTickMS).UTC().Weekday() != time.Sunday {
 		t.Errorf("set again it has %+v", s)
 	}

@@ -175,10 +175,12 @@ func (s *schedule) before(ms int64) int64 {
 // bounds returns the start and end times on the schedule's own clock. Zero means that one is not
 // set.
 func (s *schedule) bounds() (start, end int64) {
-	if start = s.startMS; start != 0 {
+	start = s.startMS
+	if start != 0 {
 		start -= s.aheadMS
 	}
-	if end = s.endMS; end != 0 {
+	end = s.endMS
+	if end != 0 {
 		end -= s.aheadMS
 	}
 	return start, end
@@ -190,12 +192,12 @@ func (s *schedule) dueAt(tickMS int64) int64 {
 	if s.jitterMS == 0 {
 		return tickMS
 	}
-	most := s.jitterMS
+	maxJitter := s.jitterMS
 	if next := s.after(tickMS); next > 0 {
-		most = min(most, next-tickMS-1)
+		maxJitter = min(maxJitter, next-tickMS-1)
 	}
 	id := TickJob(s.namespace, s.name, tickMS)
-	return tickMS + int64(record.BigEndian.Uint64(id[8:])%uint64(most+1))
+	return tickMS + int64(record.BigEndian.Uint64(id[8:])%uint64(maxJitter+1))
 }
 
 // newest returns the latest run that is due at time now, or 0 if there is none.

@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/schedules"
 )
 
-// tickModel is a schedule the slow way: it goes over every second.
+// tickModel is a naive model of an interval schedule, which enumerates every run.
 type tickModel struct {
 	anchor, interval int64
 	missed           fsmpb.Missed
@@ -25,12 +25,12 @@ type tickModel struct {
 	overlap          fsmpb.Overlap
 	last             int64
 	paused           bool
-	running          []int64 // ticks
+	running          []int64 // the times of the runs
 	waiting          int64
 	made             []int64
 }
 
-// entry is what a log entry at a time does.
+// entry simulates a log entry at time now.
 func (m *tickModel) entry(now int64) {
 	if m.waiting != 0 && len(m.running) == 0 {
 		m.make(m.waiting)
@@ -74,9 +74,8 @@ func (m *tickModel) make(at int64) {
 	m.made = append(m.made, at)
 }
 
-// TestSchedule_OneJobForEachTick holds schedules against a model that goes over every second: the jobs that
-// are there are those of the model, each once, over restarts, gaps without an entry, pauses and jobs that
-// end at random (law 8).
+// TestSchedule_OneJobForEachTick checks that a schedule creates exactly the jobs that the model
+// does, each once, across restarts, gaps between entries, pauses, and jobs that end at random.
 func TestSchedule_OneJobForEachTick(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
@@ -131,8 +130,8 @@ func TestSchedule_OneJobForEachTick(t *testing.T) {
 	})
 }
 
-// TestSchedule_TimeZonesAreInTheState: a daily tick in Berlin over both changes of the clocks, with the rules
-// that the command brought, and the same after a restart and in a replay.
+// A daily schedule in Berlin crosses both daylight saving changes, using the rules from its
+// command. The runs are the same after a restart and in a replay.
 func TestSchedule_TimeZonesAreInTheState(t *testing.T) {
 	rules, err := zones.Load("Europe/Berlin")
 	if err != nil {
@@ -171,7 +170,7 @@ func TestSchedule_TimeZonesAreInTheState(t *testing.T) {
 	}
 }
 
-// TestSchedule_ABadTickDoesNotBlockTheNext: a job that fails, or is refused, keeps nothing from ticking.
+// A job that fails does not block later runs.
 func TestSchedule_ABadTickDoesNotBlockTheNext(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Every(t, "s", 1000, nil))
@@ -189,8 +188,8 @@ func TestSchedule_ABadTickDoesNotBlockTheNext(t *testing.T) {
 	}
 }
 
-// TestSchedule_ManyDueAtOnceAreBoundedPerEntry: 10,000 schedules fall due together. Each entry makes a part of
-// their jobs, oldest tick first, and carries commands of others meanwhile.
+// 10,000 schedules fall due together. Each entry creates some of their jobs, and still applies
+// other commands.
 func TestSchedule_ManyDueAtOnceAreBoundedPerEntry(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
@@ -219,8 +218,8 @@ func TestSchedule_ManyDueAtOnceAreBoundedPerEntry(t *testing.T) {
 	}
 }
 
-// TestSchedule_ADrainedQueueRefusesTicks: and says so, and takes them again afterwards; what was refused can be
-// backfilled.
+// A drained queue rejects scheduled runs, and the schedule records that. The rejected runs can be
+// backfilled after the queue is undrained.
 func TestSchedule_ADrainedQueueRefusesTicks(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Every(t, "s", 1000, func(c *fsmpb.SetSchedule) { c.Overlap = fsmpb.Overlap_OVERLAP_ALLOW }))

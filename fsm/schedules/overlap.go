@@ -269,7 +269,9 @@ func (v View) blockingJob(s *schedule, a *progress) *HoldingJob {
 	if j.State.Ended() {
 		h.State, h.Text = record.TaskWaiting, "it has ended and is being compensated"
 	} else if e, err := view.Of(v.View).Explain(h.Job, "", nil); err == nil {
-		h.State, h.Text, h.UntilMS = e.State, e.Reasons[0].Text, e.Reasons[0].UntilMS
+		h.State = e.State
+		h.Text = e.Reasons[0].Text
+		h.UntilMS = e.Reasons[0].UntilMS
 	}
 	return h
 }

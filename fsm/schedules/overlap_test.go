@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/schedules"
 )
 
-// TestSchedule_NamesTheJobThatHoldsItBack: a job that fails has not ended while it has attempts left, which may take days.
+// A failing job blocks its schedule while it has attempts left, which may be for days.
 func TestSchedule_NamesTheJobThatHoldsItBack(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version2), fsmtest.OpenWorker("w", 1, "t"), fsmtest.Every(t, "s", 2000, nil))
@@ -26,7 +26,8 @@ func TestSchedule_NamesTheJobThatHoldsItBack(t *testing.T) {
 	h.Now = made + 2000
 	h.Apply()
 	s := h.Schedule("s")
-	if w := s.Holding; w == nil || w.Job != job || w.SinceMS != made || w.State != record.TaskRetry || w.UntilMS <= h.Now || !strings.Contains(w.Text, "the mail server is away") {
+	if w := s.Holding; w == nil || w.Job != job || w.SinceMS != made || w.State != record.TaskRetry || w.UntilMS <= h.Now ||
+		!strings.Contains(w.Text, "the mail server is away") {
 		t.Errorf("held back by %+v; want job %s of %d, in RETRY", w, job, made)
 	}
 	if k := s.Recent[0]; k.Outcome != schedules.TickSkipped || !strings.Contains(k.Reason, job.String()) || !k.Job.IsZero() {
@@ -39,7 +40,8 @@ func TestSchedule_NamesTheJobThatHoldsItBack(t *testing.T) {
 	h.Replay(2)
 }
 
-// TestSchedule_HeldBackByAJobThatIsAboutToBegin: much is due at the full hour, and what reads a list is left to the next entry.
+// When an entry's budget is spent, a job's first step is deferred to the next entry. The job
+// already blocks its schedule.
 func TestSchedule_HeldBackByAJobThatIsAboutToBegin(t *testing.T) {
 	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
 	kernel.EntryCost = 10

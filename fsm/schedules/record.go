@@ -44,10 +44,17 @@ func decodeSchedule(namespace, name string, b []byte) *schedule {
 	s.createdMS, s.updatedMS = d.Int(), d.Int()
 	s.cron, s.everyMS = d.Str(), d.Int()
 	s.zone, s.zoneData = d.Str(), d.Bytes()
-	s.graph, s.workflow, s.input = d.Bytes(), d.Str(), d.Bytes()
+	s.graph = d.Bytes()
+	s.workflow = d.Str()
+	s.input = d.Bytes()
 	s.retainMS, s.options = d.Int(), d.Bytes()
-	s.missed, s.missedMax, s.overlap = fsmpb.Missed(d.Byte()), d.U32(), fsmpb.Overlap(d.Byte())
-	s.startMS, s.endMS, s.jitterMS, s.lateMS = d.Int(), d.Int(), d.Int(), d.Int()
+	s.missed = fsmpb.Missed(d.Byte())
+	s.missedMax = d.U32()
+	s.overlap = fsmpb.Overlap(d.Byte())
+	s.startMS = d.Int()
+	s.endMS = d.Int()
+	s.jitterMS = d.Int()
+	s.lateMS = d.Int()
 	if len(d.B) > 0 {
 		s.aheadMS = d.Int()
 	}
@@ -94,8 +101,18 @@ func (a *progress) encode() []byte {
 func decodeProgress(id ScheduleID, b []byte) *progress {
 	d := record.NewDecoder("agenda", b)
 	a := &progress{id: id, namespace: d.Str(), name: d.Str(), paused: d.Bool(), note: d.Str()}
-	a.lastHandled, a.last, a.next, a.due, a.catchUpUntil, a.waiting, a.release = d.Int(), d.Int(), d.Int(), d.Int(), d.Int(), d.Int(), d.Int()
-	a.running, a.fired, a.skipped, a.missed, a.refused = d.Uint(), d.Uint(), d.Uint(), d.Uint(), d.Uint()
+	a.lastHandled = d.Int()
+	a.last = d.Int()
+	a.next = d.Int()
+	a.due = d.Int()
+	a.catchUpUntil = d.Int()
+	a.waiting = d.Int()
+	a.release = d.Int()
+	a.running = d.Uint()
+	a.fired = d.Uint()
+	a.skipped = d.Uint()
+	a.missed = d.Uint()
+	a.refused = d.Uint()
 	n := d.Uint()
 	if n > recentTicks {
 		d.Bad = true
@@ -189,7 +206,10 @@ func (t Tx) memory() *memory { return t.M.FeatureMemory(kernel.MemorySchedules).
 
 // Load initializes the in-memory state.
 func Load(m *kernel.Machine) {
-	m.SetFeatureMemory(kernel.MemorySchedules, &memory{decoded: lru.New[[2]string, *schedule](m.CacheSize(scheduleCacheBytes)), progress: make(map[ScheduleID]*progress)})
+	m.SetFeatureMemory(kernel.MemorySchedules, &memory{
+		decoded:  lru.New[[2]string, *schedule](m.CacheSize(scheduleCacheBytes)),
+		progress: make(map[ScheduleID]*progress),
+	})
 }
 
 func keySchedule(namespace, name string) []byte {

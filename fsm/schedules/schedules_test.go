@@ -9,13 +9,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 )
 
-// TestSchedule_AnEntryIsBounded: many schedules that were held up for long, and large jobs, are fired by more than one.
+// Firing many long-overdue schedules, or schedules with large jobs, is spread over several entries.
 func TestSchedule_AnEntryIsBounded(t *testing.T) {
 	for name, c := range map[string]struct {
 		schedules, steps int
-		first            uint64 // that the first entry fires
+		first            uint64 // timers that the first entry fires
 	}{
-		"ticks to step over": {schedules: 510, steps: 1, first: 500}, // of 100 each that is counted
+		"ticks to step over": {schedules: 510, steps: 1, first: 500}, // each counts 100 missed runs
 		"steps of jobs":      {schedules: 6, steps: 10_000, first: 5},
 	} {
 		h := fsmtest.NewHarness(t)

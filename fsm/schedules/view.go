@@ -41,7 +41,8 @@ type TickView struct {
 // Schedule returns a schedule, or ErrNotFound.
 func (v View) Schedule(namespace, name string) (s *ScheduleView, err error) {
 	defer record.Catch(&err)
-	if s = v.schedule(namespace, name); s == nil {
+	s = v.schedule(namespace, name)
+	if s == nil {
 		return nil, kernel.ErrNotFound
 	}
 	return s, nil
@@ -81,15 +82,16 @@ func (v View) schedule(namespace, name string) *ScheduleView {
 		return nil
 	}
 	a := decodeProgress(s.id, v.Disk.MustGet(keyProgress(s.id)))
-	label := func(at int64) int64 { return s.toWall(&v.State, at) }
+	wall := func(at int64) int64 { return s.toWall(&v.State, at) }
 	view := &ScheduleView{
 		Set: &fsmpb.SetSchedule{
 			Namespace: namespace, Name: name, Cron: s.cron, EveryMs: s.everyMS, Zone: s.zone, ZoneData: s.zoneData, Graph: s.graph,
 			Input: &fsmpb.Value{Inline: s.input}, RetainMs: s.retainMS, Options: s.options, Missed: s.missed, MissedMax: s.missedMax,
 			Overlap: s.overlap, StartMs: s.startMS, EndMs: s.endMS, JitterMs: s.jitterMS, LateMs: s.lateLimit(), Paused: a.paused,
 		},
-		Workflow: s.workflow, LastTickMS: label(a.lastHandled), CreatedMS: v.State.Shown(s.createdMS), UpdatedMS: v.State.Shown(s.updatedMS), Note: s.note(a),
-		NextTickMS: label(a.next), NextDueMS: label(a.due), WaitingTickMS: label(a.waiting), Running: a.running,
+		Workflow: s.workflow, LastTickMS: wall(a.lastHandled), CreatedMS: v.State.Shown(s.createdMS),
+		UpdatedMS: v.State.Shown(s.updatedMS), Note: s.note(a),
+		NextTickMS: wall(a.next), NextDueMS: wall(a.due), WaitingTickMS: wall(a.waiting), Running: a.running,
 		Fired: a.fired, Skipped: a.skipped, Missed: a.missed, Refused: a.refused, Holding: v.blockingJob(s, a),
 	}
 	if raw := v.Disk.Get(keyZone(s.zone)); s.zone != "" && raw != nil {
@@ -98,7 +100,7 @@ func (v View) schedule(namespace, name string) *ScheduleView {
 		}
 	}
 	for _, k := range a.recent {
-		view.Recent = append(view.Recent, TickView{TickMS: label(k.tick), AtMS: v.State.Shown(k.at), Outcome: k.outcome, Job: k.job, Reason: k.reason})
+		view.Recent = append(view.Recent, TickView{TickMS: wall(k.tick), AtMS: v.State.Shown(k.at), Outcome: k.outcome, Job: k.job, Reason: k.reason})
 	}
 	return view
 }
@@ -126,7 +128,8 @@ func PreviewSchedule(c *fsmpb.SetSchedule, afterMS int64, n int) ([]TickView, er
 	if r != nil {
 		return nil, r
 	}
-	if s.createdMS = afterMS; s.derive() != nil {
+	s.createdMS = afterMS
+	if s.derive() != nil {
 		return nil, kernel.Refuse(kernel.CodeInvalid, "the schedule cannot be read")
 	}
 	return s.preview(afterMS, n), nil

@@ -56,22 +56,24 @@ func (t Tx) zone(name string) *zoneRules {
 // Refusals: INVALID.
 func (t Tx) SetZones(c *fsmpb.SetZones) kernel.Answer {
 	if !t.Since(kernel.VersionZones) || len(c.Zones) > zonesMax {
-		return kernel.No(kernel.CodeInvalid, "at most %d time zones can be set, and only from cluster version %d", zonesMax, kernel.VersionZones)
+		return kernel.No(kernel.CodeInvalid,
+			"at most %d time zones can be set, and only from cluster version %d", zonesMax, kernel.VersionZones)
 	}
 	for _, z := range c.Zones {
-		if _, err := time.LoadLocationFromTZData(z.Name, z.Data); err != nil || z.Name == "" || len(z.Name) > 255 || len(z.Data) > zoneDataMax || z.Release == "" {
+		if _, err := time.LoadLocationFromTZData(z.Name, z.Data); err != nil || z.Name == "" || len(z.Name) > 255 ||
+			len(z.Data) > zoneDataMax || z.Release == "" {
 			return kernel.No(kernel.CodeInvalid, "the rules of time zone %.64q cannot be read: %v", z.Name, err)
 		}
 	}
-	news := false
+	rescan := false
 	for _, z := range c.Zones {
 		old := t.zone(z.Name)
 		if old == nil || old.release < z.Release {
 			t.Set(keyZone(z.Name), (&zoneRules{z.Release, z.Data}).encode())
 		}
-		news = news || old == nil || old.release <= z.Release // equal too: schedules from before version 2 may be stale
+		rescan = rescan || old == nil || old.release <= z.Release // equal too: schedules from before version 2 may be stale
 	}
-	if news {
+	if rescan {
 		t.SetTimer(t.Now, record.DutyZones, record.TaskRef{})
 	}
 	return kernel.Answer{}

@@ -21,8 +21,8 @@ func zoned(t testing.TB, name, cron string, data []byte, change func(*fsmpb.SetS
 	})
 }
 
-// TestSetZones_EachDateHasItsTicks: whenever newer rules come, and whichever way they move the clocks, a schedule of fixed hours makes one
-// job for each time and date on its clocks.
+// A schedule with fixed hours creates one job for each local date and time, no matter when new zone
+// rules arrive or in which direction they shift the clock.
 func TestSetZones_EachDateHasItsTicks(t *testing.T) {
 	const half = 1_800_000
 	begin := time.Date(2026, 7, 6, 22, 0, 0, 0, time.UTC).UnixMilli() // midnight in Berlin
@@ -33,19 +33,20 @@ func TestSetZones_EachDateHasItsTicks(t *testing.T) {
 		record.Must(err)
 		for _, c := range []struct {
 			jitter int64
-			when   int // after the tick at half past, or at the full hour
+			when   int // when the rules change: after the half-hour run or the full-hour run
 		}{{0, 70}, {0, 71}, {half, 70}, {half, 71}} {
 			h := fsmtest.NewHarness(t)
-			h.M.Opts.CheckInvariants = false // at the end: there are many entries
+			h.M.Opts.CheckInvariants = false // too many entries; checked once at the end
 			h.Now = begin - half
 			h.Apply(kernel.FinishUpgrade(kernel.Version2))
-			for hour := range 24 { // one at each distance from when the rules come
+			for hour := range 24 { // one schedule at each distance from the rule change
 				h.Apply(zoned(t, fmt.Sprint("s", hour), fmt.Sprint("0,30 ", hour, " * * *"), fsmtest.RulesOf(t, "Europe/Berlin"), func(s *fsmpb.SetSchedule) {
 					s.JitterMs, s.Missed = c.jitter, fsmpb.Missed_MISSED_FIRE_ALL
 				}))
 			}
 			for n := range 4 * 48 {
-				if h.Now += half; n == c.when {
+				h.Now += half
+				if n == c.when {
 					h.Apply(fsmtest.SetZone("Land/City", "2026b", fsmtest.RulesOf(t, to)))
 				}
 				for more := true; more; more = h.Last.NextDueMS != 0 && h.Last.NextDueMS <= h.Now {
@@ -84,7 +85,7 @@ func TestSetZones_EachDateHasItsTicks(t *testing.T) {
 	}
 }
 
-// TestSetSchedule_OneTooManyStoresNothing, not even the rules of its zone.
+// A schedule that is rejected for exceeding the maximum stores nothing, not even its zone's rules.
 func TestSetSchedule_OneTooManyStoresNothing(t *testing.T) {
 	defer func(n uint64) { schedules.SchedulesMax = n }(schedules.SchedulesMax)
 	schedules.SchedulesMax = 0
@@ -98,18 +99,21 @@ func TestSetSchedule_OneTooManyStoresNothing(t *testing.T) {
 	}
 }
 
-// TestSetZones_WhatWaitsForItsJitterKeepsItsTime, and the schedule follows afterwards.
+// A run that is delayed by jitter keeps its time, and the schedule adopts the new rules afterwards.
 func TestSetZones_WhatWaitsForItsJitterKeepsItsTime(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Now = time.Date(2026, 7, 6, 3, 30, 0, 0, time.UTC).UnixMilli()
-	h.Apply(kernel.FinishUpgrade(kernel.Version2), zoned(t, "s", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"), func(c *fsmpb.SetSchedule) { c.JitterMs = 6 * 3_600_000 }))
+	h.Apply(kernel.FinishUpgrade(kernel.Version2),
+		zoned(t, "s", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"),
+			func(c *fsmpb.SetSchedule) { c.JitterMs = 6 * 3_600_000 }))
 	s := h.Schedule("s")
 	tick, due := s.NextTickMS, s.NextDueMS
 	h.Now = tick + 1
 	h.Apply(fsmtest.SetZone("Land/City", "2026b", fsmtest.RulesOf(t, "Europe/London")))
 	h.Now = due - 1
 	h.Apply()
-	if s = h.Schedule("s"); s.NextTickMS != tick || s.NextDueMS != due || s.Fired != 0 || s.ZoneRelease != "" {
+	s = h.Schedule("s")
+	if s.NextTickMS != tick || s.NextDueMS != due || s.Fired != 0 || s.ZoneRelease != "" {
 		t.Errorf("before it is due: %+v", s)
 	}
 	h.Now = due
@@ -117,30 +121,34 @@ func TestSetZones_WhatWaitsForItsJitterKeepsItsTime(t *testing.T) {
 	h.Now++
 	h.Apply()
 	next := time.Date(2026, 7, 7, 5, 0, 0, 0, time.UTC).UnixMilli() // 6:00 in London
-	if s = h.Schedule("s"); s.Fired != 1 || s.LastTickMS != tick || s.NextTickMS != next || s.ZoneRelease != "2026b" {
+	s = h.Schedule("s")
+	if s.Fired != 1 || s.LastTickMS != tick || s.NextTickMS != next || s.ZoneRelease != "2026b" {
 		t.Errorf("then: %+v", s)
 	}
 }
 
-// TestSetZones_ANewScheduleGoesByTheLog, whatever rules the node has that takes the call; and older rules change nothing.
+// A new schedule uses the replicated rules rather than those of the node that got the call. Older
+// rules change nothing.
 func TestSetZones_ANewScheduleGoesByTheLog(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version2), zoned(t, "a", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"), nil))
 	h.Apply(fsmtest.SetZone("Land/City", "2026b", fsmtest.RulesOf(t, "Europe/London")), fsmtest.SetZone("Land/City", "2025z", fsmtest.RulesOf(t, "Asia/Tokyo")))
 	h.Apply(zoned(t, "b", "0 6 * * *", fsmtest.RulesOf(t, "Europe/Berlin"), nil))
 	a, b := h.Schedule("a"), h.Schedule("b")
-	if a.NextTickMS != b.NextTickMS || a.ZoneRelease != "2026b" || b.ZoneRelease != "2026b" || string(b.Set.ZoneData) != string(fsmtest.RulesOf(t, "Europe/London")) {
+	if a.NextTickMS != b.NextTickMS || a.ZoneRelease != "2026b" || b.ZoneRelease != "2026b" ||
+		string(b.Set.ZoneData) != string(fsmtest.RulesOf(t, "Europe/London")) {
 		t.Errorf("%+v\nand %+v", a, b)
 	}
 	before := *a
 	h.Apply(zoned(t, "a", "0 6 * * *", fsmtest.RulesOf(t, "Asia/Tokyo"), nil))
-	if a = h.Schedule("a"); a.NextTickMS != before.NextTickMS {
+	a = h.Schedule("a")
+	if a.NextTickMS != before.NextTickMS {
 		t.Errorf("set again, its next tick is %d; it was %d", a.NextTickMS, before.NextTickMS)
 	}
 	h.Replay(3)
 }
 
-// TestSetZones_SchedulesOfBeforeFollow: version 1 has kept no rules but those in each schedule.
+// Schedules from version 1, which stored zone rules only in each schedule, are updated too.
 func TestSetZones_SchedulesOfBeforeFollow(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	const n = 2*schedules.SetBackMax + 1
@@ -179,7 +187,7 @@ func TestSetZones_SchedulesOfBeforeFollow(t *testing.T) {
 	}
 }
 
-// TestSetZones_AScheduleOfBeforeVersion2: its timer goes by the other clock, which may be hours behind.
+// The timer of a schedule from before version 2 uses elapsed time, which may be hours behind.
 func TestSetZones_AScheduleOfBeforeVersion2(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Now = time.Date(2026, 7, 6, 3, 30, 0, 0, time.UTC).UnixMilli()

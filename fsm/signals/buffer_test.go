@@ -37,7 +37,7 @@ func TestBuffer_SurvivesFailureCancelAndRetry(t *testing.T) {
 		if next := s.expect(job, record.JobSuccess, 1); !next.IsZero() {
 			t.Errorf("a job that is no entity was followed by %s", next)
 		}
-		s.do(fsmtest.Purge(job)) // the invariants see that nothing is left
+		s.do(fsmtest.Purge(job)) // the invariant check verifies that nothing is left
 		s.Replay(3)
 	}
 }

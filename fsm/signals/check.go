@@ -39,7 +39,9 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	e := c.expected()
 	buffered := c.checkInbox(j)
 	for i := range j.Steps {
-		sp, s, ref := &j.Plan.Steps[i], &j.Steps[i], j.Ref(uint32(i))
+		sp := &j.Plan.Steps[i]
+		s := &j.Steps[i]
+		ref := j.Ref(uint32(i))
 		if sp.Step.Kind != dag.StepSignal {
 			continue
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A queued signal costs the one entry that completes its handler, no time, and a number of reads
-// that does not depend on how many signals are queued or have passed.
+// A buffered signal is delivered in the entry that completes the previous handler, without delay.
+// The number of reads does not depend on how many signals are buffered or were consumed.
 func TestAgain_TakesAQueuedSignalInTheEntryThatEndsTheRun(t *testing.T) {
 	const queued = 400
 	about := `"options":{"subject":"/0"}`
@@ -66,7 +66,8 @@ func TestAgain_RunWithAMapStartsClean(t *testing.T) {
 		s.do(fsmtest.Submit("a", g, `0`), send(job, "go", list), send(job, "go", "[5,6]"))
 		for n := range items {
 			g := s.running[0]
-			if s.running = s.running[1:]; n == 1 {
+			s.running = s.running[1:]
+			if n == 1 {
 				s.do(fsmtest.Failure(g, "tolerated", true))
 			} else {
 				s.do(fsmtest.Complete(g, "1"))
@@ -94,7 +95,8 @@ func TestAgain_LoopThatConsumesNoSignalIsRateLimited(t *testing.T) {
 			s := newScenario(t, kernel.Version)
 			s.do(fsmtest.Submit("a", g, `0`))
 			for range 99 {
-				if s.wait(5); len(s.running) > 0 {
+				s.wait(5)
+				if len(s.running) > 0 {
 					s.handle("0", "true")
 				}
 			}

@@ -9,7 +9,8 @@ import (
 func TestGolden_Records(t *testing.T) {
 	l := &bufferedSignal{name: "yes", value: []byte(`{"a":1}`), by: "ann", key: "k", link: "ci", at: 300, until: 4}
 	a := usage{n: 3, bytes: 300}
-	k := &Link{Signal: "yes", Person: "ann", Workflow: "w", By: "ci", Asks: "is it?", UntilMS: 300, Answers: []Offer{{"Yes", []byte(`1`)}, {"No", []byte(`2`)}}, Chosen: 2, ChosenMS: 4}
+	k := &Link{Signal: "yes", Person: "ann", Workflow: "w", By: "ci", Asks: "is it?", UntilMS: 300,
+		Answers: []Offer{{"Yes", []byte(`1`)}, {"No", []byte(`2`)}}, Chosen: 2, ChosenMS: 4}
 	back := &bufferedSignal{name: "yes", value: []byte(`{"at":"x"}`), until: 4, rendered: true}
 	in := &inbox{queues: []queue{{"yes", 300, fifo{4, 5}}}, inherited: 2, origin: golden.ID, originMS: 6, next: golden.ID}
 	r := &receipt{seq: 300, subject: golden.ID, lostRace: 3, returned: true}

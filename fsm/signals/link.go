@@ -14,7 +14,7 @@ import (
 )
 
 // An approval link lets a person without a token or a client answer a job, for example from an
-// email. Whoever knows the link's secret can choose one of its answers, once, in the name of the
+// email. Anyone who has the link's secret can choose one of its answers, once, in the name of the
 // recipient. Only a hash of the secret is stored, so someone who reads a backup cannot answer.
 
 const (
@@ -65,7 +65,10 @@ func (l *Link) encode() []byte {
 
 func decodeLink(b []byte) *Link {
 	d := record.NewDecoder("link", b)
-	l := &Link{Signal: d.Str(), Person: d.Str(), Workflow: d.Str(), By: d.Str(), Asks: d.Str(), UntilMS: d.Int(), Chosen: int(d.Uint()), ChosenMS: d.Int()}
+	l := &Link{
+		Signal: d.Str(), Person: d.Str(), Workflow: d.Str(), By: d.Str(), Asks: d.Str(), UntilMS: d.Int(),
+		Chosen: int(d.Uint()), ChosenMS: d.Int(),
+	}
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		l.Answers = append(l.Answers, Offer{d.Str(), d.Bytes()})
 	}
@@ -103,24 +106,30 @@ func (t Tx) CreateLink(c *fsmpb.CreateLink) kernel.Answer {
 	if _, _, r := t.receiver(j, c.Name); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
-	all, over := 0, [][]byte(nil)
+	all, closed := 0, [][]byte(nil)
 	low := record.KeyData(j.ID, record.PartLink)
 	t.Ascend(low, record.PrefixEnd(low), linksMax, func(k, v []byte) {
-		if all++; decodeLink(slices.Clone(v)).closed(t.Wall) {
-			over = append(over, slices.Clone(k))
+		all++
+		if decodeLink(slices.Clone(v)).closed(t.Wall) {
+			closed = append(closed, slices.Clone(k))
 		}
 	})
 	t.Spend(kernel.KeyCost * all)
 	if all >= linksMax {
-		if len(over) == 0 {
-			return kernel.No(kernel.CodeTooLarge, "job %s has %d open approval links, and the limit is reached: create fewer at a time, or let them expire sooner", j.ID, all)
+		if len(closed) == 0 {
+			return kernel.No(kernel.CodeTooLarge,
+				"job %s has %d open approval links, and the limit is reached: create fewer at a time, or let them expire sooner",
+				j.ID, all)
 		}
-		for _, k := range over {
+		for _, k := range closed {
 			t.Del(k)
 		}
-		t.Spend(kernel.KeyCost * len(over))
+		t.Spend(kernel.KeyCost * len(closed))
 	}
-	l := &Link{Signal: strings.Clone(c.Name), Person: strings.Clone(c.Person), Workflow: j.Plan.Graph.Name, By: strings.Clone(c.By), Asks: strings.Clone(c.Asks), UntilMS: c.UntilMs}
+	l := &Link{
+		Signal: strings.Clone(c.Name), Person: strings.Clone(c.Person), Workflow: j.Plan.Graph.Name,
+		By: strings.Clone(c.By), Asks: strings.Clone(c.Asks), UntilMS: c.UntilMs,
+	}
 	for _, a := range c.Answers {
 		l.Answers = append(l.Answers, Offer{strings.Clone(a.Label), slices.Clone(a.Value)})
 	}
@@ -133,25 +142,31 @@ func (t Tx) checkLink(c *fsmpb.CreateLink) *kernel.Refusal {
 	for _, a := range c.Answers {
 		size += len(a.Label) + len(a.Value)
 		if !kernel.ValidName(a.Label) || labels[a.Label] {
-			return kernel.Refuse(kernel.CodeInvalid, "the answers of a link need distinct labels of 1 to 255 bytes, without control characters")
+			return kernel.Refuse(kernel.CodeInvalid,
+				"the answers of a link need distinct labels of 1 to 255 bytes, without control characters")
 		}
-		if labels[a.Label] = true; !json.Valid(a.Value) {
+		labels[a.Label] = true
+		if !json.Valid(a.Value) {
 			return kernel.Refuse(kernel.CodeInvalid, "the value of the answer %q is not valid JSON", a.Label)
 		}
 	}
 	switch {
 	case !t.Since(kernel.VersionSignals):
-		return kernel.Refuse(kernel.CodeInvalid, "approval links need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
+		return kernel.Refuse(kernel.CodeInvalid,
+			"approval links need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
 	case len(c.Sha256) != sha256.Size:
 		return kernel.Refuse(kernel.CodeInvalid, "the hash of a link's secret must have %d bytes", sha256.Size)
 	case !kernel.ValidName(c.Person) || len(c.By) > senderMax:
-		return kernel.Refuse(kernel.CodeInvalid, "the name of a link's recipient must be 1 to %d bytes, without control characters", senderMax)
+		return kernel.Refuse(kernel.CodeInvalid,
+			"the name of a link's recipient must be 1 to %d bytes, without control characters", senderMax)
 	case len(c.Answers) == 0 || len(c.Answers) > linkAnswersMax:
 		return kernel.Refuse(kernel.CodeInvalid, "a link must have 1 to %d answers, not %d", linkAnswersMax, len(c.Answers))
 	case !utf8.ValidString(c.Asks) || strings.ContainsFunc(c.Asks, func(r rune) bool { return r != '\n' && unicode.IsControl(r) }):
 		return kernel.Refuse(kernel.CodeInvalid, "a link's question must be text without control characters other than line breaks")
 	case len(c.Asks) > questionMax || size > linkBytesMax:
-		return kernel.Refuse(kernel.CodeTooLarge, "a link's question is limited to %d bytes, and to %d with its answers; this one has %d and %d", questionMax, linkBytesMax, len(c.Asks), size)
+		return kernel.Refuse(kernel.CodeTooLarge,
+			"a link's question is limited to %d bytes, and to %d with its answers; this one has %d and %d",
+			questionMax, linkBytesMax, len(c.Asks), size)
 	case c.UntilMs <= t.Wall:
 		return kernel.Refuse(kernel.CodeInvalid, "the link's expiry time is in the past")
 	}
@@ -181,7 +196,8 @@ func (t Tx) UseLink(c *fsmpb.UseLink) kernel.Answer {
 	case c.Answer == 0 || int(c.Answer) > len(l.Answers):
 		return kernel.No(kernel.CodeInvalid, "the link has the answers 1 to %d", len(l.Answers))
 	}
-	a := t.send(&fsmpb.SendSignal{Namespace: j.Namespace, Name: l.Signal, Job: c.Job, Value: l.Answers[c.Answer-1].value, By: l.Person}, l.By, kernel.OfCaller)
+	value := l.Answers[c.Answer-1].value
+	a := t.send(&fsmpb.SendSignal{Namespace: j.Namespace, Name: l.Signal, Job: c.Job, Value: value, By: l.Person}, l.By, kernel.OfCaller)
 	if a.Refusal == nil && !j.State.Ended() { // if the signal ended the job, JobEnded has deleted its links
 		l.Chosen, l.ChosenMS = int(c.Answer), t.Wall
 		t.Set(keyLink(id, c.Sha256), l.encode())

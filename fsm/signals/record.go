@@ -164,7 +164,8 @@ func (t Tx) push(q *fifo, prefix []byte, seq uint64, value []byte) {
 func (t Tx) remove(q *fifo, prefix []byte, seq uint64) {
 	t.Del(keyAt(prefix, seq))
 	t.Spend(kernel.KeyCost)
-	switch q.count--; {
+	q.count--
+	switch {
 	case q.count == 0:
 		q.first = 0
 	case seq == q.first:

@@ -48,7 +48,7 @@ func (s *scenario) wait(ms int64) {
 	s.do()
 }
 
-// next returns the oldest running task, and checks the inputs of all that run.
+// next checks the inputs of all running tasks, and removes and returns the oldest.
 func (s *scenario) next(inputs ...string) kernel.Grant {
 	s.t.Helper()
 	var got []string
@@ -164,7 +164,7 @@ func race(name, options string, values ...string) string {
 	return step("some", name, "", `{"op":"first","any":[`+strings.Join(values, ",")+`]}`, []string{`"options":{` + options + `}`})
 }
 
-// winner is the value of a race of one.
+// winner returns the expression for the value of a race with one winner.
 func winner(race string) string { return `{"op":"pick","of":$` + race + `,"at":"/values/0"}` }
 
 func after(steps ...string) string {

@@ -110,7 +110,7 @@ func TestSelect_SomeOfConsumesAsManyAsItNeeds(t *testing.T) {
 	s.handle("2", "2")
 	s.expect(job, record.JobSuccess, 1)
 
-	// With one of two handlers dead, the third case could not make up for it.
+	// With one of the two chosen handlers dead, the third case cannot make up for it.
 	b := fsmtest.JobID("b")
 	s.do(fsmtest.Submit("b", threeCases(t, `"need":2`), `0`), send(b, "c", 1))
 	s.handle("0", "0")

@@ -15,7 +15,7 @@ import (
 
 var job = fsmtest.JobID("a")
 
-// start begins a job that waits for signals.
+// start submits a job that waits for signals.
 func start(t *testing.T, input string) (*fsmtest.Harness, *kernel.Result) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t"))
@@ -72,7 +72,7 @@ func TestSignal_FindsItsJobByASubject(t *testing.T) {
 	}
 	h.Apply(fsmtest.Signal(record.JobID{}, "9", "", `1`))
 	h.Now += 8 * 24 * 3_600_000
-	h.Apply() // nobody has wanted it: the harness sees that it is gone, with its timer
+	h.Apply() // the signal expires; the invariant check verifies that its timer is gone too
 	h.Replay(100)
 }
 
@@ -143,7 +143,7 @@ func TestLink_AnswersOnce(t *testing.T) {
 	h.Refused(fsmtest.UseLink(job, "s", 1), kernel.CodeConflict)
 	h.Now += 1500
 	h.Refused(fsmtest.UseLink(job, "late", 1), kernel.CodeConflict)
-	h.Apply(fsmtest.Cancel(job)) // the harness sees that the links are gone with it
+	h.Apply(fsmtest.Cancel(job)) // the invariant check verifies that the links are deleted
 	h.Refused(fsmtest.UseLink(job, "s", 2), kernel.CodeNotFound)
 	h.Refused(fsmtest.Link(job, "new", until+9000), kernel.CodeConflict)
 	h.Replay(100)
@@ -156,7 +156,7 @@ func TestLink_ThereAreOnlySoMany(t *testing.T) {
 	}
 	more := fsmtest.Link(job, "more", h.Wall()+3000)
 	h.Refused(more, kernel.CodeTooLarge)
-	h.Now += 1000 // all but one are over, and give way
+	h.Now += 1000 // all but one have expired, which makes room
 	for i := range 99 {
 		if r := h.Apply(fsmtest.Link(job, fmt.Sprint("again", i), h.Wall()+3000)); r.Answers[0].Refusal != nil {
 			t.Fatal(i, r.Answers[0].Refusal)
@@ -180,7 +180,7 @@ func TestSignal_FindsItsJobByItsKeys(t *testing.T) {
 	want(t, h, "SUCCESS PENDING BLOCKED")
 }
 
-// TestSignal_StartsItsJob once: the next one goes to that job, and a repetition changes nothing.
+// The first signal starts the job, the next one goes to that job, and a repetition changes nothing.
 func TestSignal_StartsItsJob(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t"))

@@ -33,12 +33,17 @@ func (t Tx) signalWithStart(c *fsmpb.SendSignal, l *bufferedSignal, from kernel.
 	}
 	j := t.Job(a.Job)
 	if j == nil || t.Since(kernel.VersionSignalBuffers) && j.Namespace != c.Namespace {
-		return kernel.No(kernel.CodeConflict, "job %s, which has the idempotency key %q, has ended and was purged: it takes no signals any more", a.Job, c.Start.Key)
+		return kernel.No(kernel.CodeConflict,
+			"job %s, which has the idempotency key %q, has ended and was purged: it takes no signals any more",
+			a.Job, c.Start.Key)
 	}
 	if !t.Since(kernel.VersionSignalBuffers) {
 		r = t.toJobV4(j, l, c.Key, h).Refusal
-	} else if r = t.acceptWithSubmission(j, l, c.Start, opts, !a.Existing); r == nil {
-		t.remember(c.Key, h)
+	} else {
+		r = t.acceptWithSubmission(j, l, c.Start, opts, !a.Existing)
+		if r == nil {
+			t.remember(c.Key, h)
+		}
 	}
 	if r != nil {
 		return kernel.Answer{Refusal: r}
@@ -97,7 +102,8 @@ func (t Tx) checkStart(c *fsmpb.SendSignal) (to string, opts *fsmpb.JobOptions, 
 	u := opts.Unique
 	switch {
 	case u != nil && (u.Mode != fsmpb.Unique_UNIQUE || u.Scope == fsmpb.Unique_UNTIL_START || u.OnConflict != fsmpb.Unique_EXISTING):
-		return to, nil, kernel.Refuse(kernel.CodeInvalid, "a submission with a signal supports only the default unique mode, scope and conflict policy")
+		return to, nil, kernel.Refuse(kernel.CodeInvalid,
+			"a submission with a signal supports only the default unique mode, scope and conflict policy")
 	case u != nil:
 		to = "unique " + graph.Name + " " + u.Key
 	case s.Key != "":

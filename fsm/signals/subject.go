@@ -43,16 +43,18 @@ func (t Tx) toSubject(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
 	if !t.Since(kernel.VersionSignalBuffers) {
 		return t.toSubjectV4(c, l)
 	}
-	once := dedupHash(c.Namespace, c.Name, c.Subject, c.Key)
-	if _, yes := t.repeated(c.Key, once, 0); yes {
+	dedup := dedupHash(c.Namespace, c.Name, c.Subject, c.Key)
+	if _, yes := t.repeated(c.Key, dedup, 0); yes {
 		return kernel.Answer{Existing: true}
 	}
 	h := subjectOf(c.Namespace, c.Name, c.Subject)
 	waiter, n := t.firstWaiter(h), t.subject(h).signals.count
 	if a := decodeUsage(t.Get(keyUsage())); (waiter == nil || n > 0) && (n >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax) {
-		return kernel.No(kernel.CodeTooLarge, "the signal buffer is full (%d signals %s for subject %q, %d for all subjects): start the jobs that wait for them", n, c.Name, c.Subject, a.n)
+		return kernel.No(kernel.CodeTooLarge,
+			"the signal buffer is full (%d signals %s for subject %q, %d for all subjects): start the jobs that wait for them",
+			n, c.Name, c.Subject, a.n)
 	}
-	t.rememberIn(c.Namespace, c.Key, once)
+	t.rememberIn(c.Namespace, c.Key, dedup)
 	t.bufferForSubject(c.Namespace, h, t.NextSeq(), l)
 	t.serveSubject(h)
 	if waiter == nil || t.subject(h).signals.count > 0 {
@@ -174,11 +176,11 @@ func (t Tx) popForSubject(h record.KeyHash) (seq uint64, l *bufferedSignal) {
 
 // subjectOfStep returns the hash of the subject that a step waits for, and whether it has one.
 func (t Tx) subjectOfStep(j *kernel.Job, i uint32) (h record.KeyHash, ok bool) {
-	about := t.subjectText(j, i)
-	if about == "" {
+	subject := t.subjectText(j, i)
+	if subject == "" {
 		return h, false
 	}
-	return subjectOf(j.Namespace, j.Plan.Steps[i].Step.Task, about), true
+	return subjectOf(j.Namespace, j.Plan.Steps[i].Step.Task, subject), true
 }
 
 // unlisten removes a step from the waiters of its subject, if it is among them.

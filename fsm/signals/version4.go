@@ -12,7 +12,7 @@ import (
 // it, so its behavior must not change.
 
 // toJobV4 delivers a signal to the step of a job that waits for it, or buffers it for a later step.
-func (t Tx) toJobV4(j *kernel.Job, l *bufferedSignal, key string, once record.KeyHash) kernel.Answer {
+func (t Tx) toJobV4(j *kernel.Job, l *bufferedSignal, key string, dedup record.KeyHash) kernel.Answer {
 	if j.State.Ended() {
 		return kernel.No(kernel.CodeConflict, "job %s has ended as %s: it takes no signals any more", j.ID, j.State)
 	}
@@ -21,26 +21,27 @@ func (t Tx) toJobV4(j *kernel.Job, l *bufferedSignal, key string, once record.Ke
 		return kernel.Answer{Refusal: r}
 	}
 	if waits {
-		t.remember(key, once)
+		t.remember(key, dedup)
 		t.endWait(j, i, l.doc())
 		return kernel.Answer{Job: j.ID, State: j.State}
 	}
-	unread := 0
+	buffered := 0
 	low := record.KeyData(j.ID, record.PartSignal)
-	t.Ascend(low, record.PrefixEnd(low), bufferMax, func(_, _ []byte) { unread++ })
-	t.Spend(kernel.KeyCost * unread)
-	if unread >= bufferMax {
-		return kernel.No(kernel.CodeTooLarge, "job %s has %d signals that no step has taken: let it come to the steps that wait for them", j.ID, unread)
+	t.Ascend(low, record.PrefixEnd(low), bufferMax, func(_, _ []byte) { buffered++ })
+	t.Spend(kernel.KeyCost * buffered)
+	if buffered >= bufferMax {
+		return kernel.No(kernel.CodeTooLarge,
+			"job %s has %d signals that no step has taken: let it come to the steps that wait for them", j.ID, buffered)
 	}
-	t.remember(key, once)
+	t.remember(key, dedup)
 	t.Set(keyInboxV4(j.ID, t.NextSeq()), l.encode())
 	return kernel.Answer{Job: j.ID, State: j.State}
 }
 
 // toSubjectV4 delivers a signal to the step that has waited longest for its subject, or buffers it.
 func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
-	once := dedupHash(c.Namespace, c.Name, c.Subject, c.Key)
-	if c.Key != "" && t.Get(keyDedup(once)) != nil {
+	dedup := dedupHash(c.Namespace, c.Name, c.Subject, c.Key)
+	if c.Key != "" && t.Get(keyDedup(dedup)) != nil {
 		return kernel.Answer{Existing: true}
 	}
 	h := subjectOf(c.Namespace, c.Name, c.Subject)
@@ -51,20 +52,22 @@ func (t Tx) toSubjectV4(c *fsmpb.SendSignal, l *bufferedSignal) kernel.Answer {
 		waits = append(waits, ref)
 	})
 	if len(waits) > 0 {
-		t.remember(c.Key, once)
+		t.remember(c.Key, dedup)
 		j := t.Job(waits[0].Job)
 		t.endWait(j, waits[0].Step, l.doc())
 		return kernel.Answer{Job: j.ID, State: j.State}
 	}
-	unread := 0
+	buffered := 0
 	prefix = prefixSubjectSignals(h)
-	t.Ascend(prefix, record.PrefixEnd(prefix), bufferMax, func(_, _ []byte) { unread++ })
-	t.Spend(kernel.KeyCost * unread)
+	t.Ascend(prefix, record.PrefixEnd(prefix), bufferMax, func(_, _ []byte) { buffered++ })
+	t.Spend(kernel.KeyCost * buffered)
 	a := decodeUsage(t.Get(keyUsage()))
-	if unread >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax {
-		return kernel.No(kernel.CodeTooLarge, "nobody waits for the signal %s about %q, and %d such signals are kept, %d in all: start the jobs that take them", c.Name, c.Subject, unread, a.n)
+	if buffered >= bufferMax || a.n >= subjectSignalsMax || a.bytes >= subjectBytesMax {
+		return kernel.No(kernel.CodeTooLarge,
+			"nobody waits for the signal %s about %q, and %d such signals are kept, %d in all: start the jobs that take them",
+			c.Name, c.Subject, buffered, a.n)
 	}
-	t.remember(c.Key, once)
+	t.remember(c.Key, dedup)
 	l.until = t.Now + keptMS
 	b, seq := l.encode(), t.NextSeq()
 	t.Set(keySubjectSignal(h, seq), b)
@@ -100,7 +103,9 @@ func (t Tx) stepWaitsV4(j *kernel.Job, i uint32) {
 	prefix := prefixSubjectSignals(h)
 	size := 0
 	t.Ascend(prefix, record.PrefixEnd(prefix), 1, func(k, v []byte) {
-		found, taken, size = bytes.Clone(k), decodeSignal(bytes.Clone(v)), len(v)
+		found = bytes.Clone(k)
+		taken = decodeSignal(bytes.Clone(v))
+		size = len(v)
 	})
 	if taken != nil {
 		t.ClearTimer(taken.until, record.DutyLetter, record.TaskRef{Job: record.JobID(h), Shard: seqOf(found)})

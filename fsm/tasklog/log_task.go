@@ -52,17 +52,17 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 	}
 	if len(c.lines) > 0 {
 		b := c.encode()
-		one := t.taskLog(ref)
-		one.chunks = append(one.chunks, chunkInfo{log.Next, uint64(len(b))})
-		one.bytes += uint64(len(b))
+		task := t.taskLog(ref)
+		task.chunks = append(task.chunks, chunkInfo{log.Next, uint64(len(b))})
+		task.bytes += uint64(len(b))
 		log.Bytes += uint64(len(b))
 		t.Set(record.KeyLogChunk(j.ID, log.Next), b)
 		log.Next++
 		t.Counters().LogLines += uint64(len(c.lines))
-		for one.bytes > LogTaskMax && len(one.chunks) > 1 || len(one.chunks) > LogChunksMax {
-			t.dropLogChunk(j, log, one)
+		for task.bytes > LogTaskMax && len(task.chunks) > 1 || len(task.chunks) > LogChunksMax {
+			t.dropLogChunk(j, log, task)
 		}
-		t.Set(record.KeyTaskLog(ref), one.encode())
+		t.Set(record.KeyTaskLog(ref), task.encode())
 		for log.Bytes > LogJobMax {
 			t.dropOldestLog(j, log)
 		}
@@ -73,13 +73,13 @@ func (t Tx) appendLog(ref record.TaskRef, fence record.Fence, l *fsmpb.TaskLines
 }
 
 // dropLogChunk evicts the oldest chunk of a task.
-func (t Tx) dropLogChunk(j *kernel.Job, log *jobLog, one *taskLog) {
-	key := record.KeyLogChunk(j.ID, one.chunks[0].n)
+func (t Tx) dropLogChunk(j *kernel.Job, log *jobLog, task *taskLog) {
+	key := record.KeyLogChunk(j.ID, task.chunks[0].n)
 	lines := uint64(len(decodeLogChunk(t.MustGet(key)).lines))
 	t.Del(key)
-	one.bytes -= one.chunks[0].size
-	log.Bytes -= one.chunks[0].size
-	one.chunks = one.chunks[1:]
+	task.bytes -= task.chunks[0].size
+	log.Bytes -= task.chunks[0].size
+	task.chunks = task.chunks[1:]
 	log.Dropped += lines
 	t.Counters().LogLinesDropped += lines
 }
@@ -93,13 +93,13 @@ func (t Tx) dropOldestLog(j *kernel.Job, log *jobLog) {
 		ref = decodeLogChunk(v).ref
 		ref.Job = j.ID
 	})
-	one := t.taskLog(ref)
-	t.dropLogChunk(j, log, one)
-	if len(one.chunks) == 0 {
+	task := t.taskLog(ref)
+	t.dropLogChunk(j, log, task)
+	if len(task.chunks) == 0 {
 		t.Del(record.KeyTaskLog(ref))
 		return
 	}
-	t.Set(record.KeyTaskLog(ref), one.encode())
+	t.Set(record.KeyTaskLog(ref), task.encode())
 }
 
 // jobLog is the header of a job's log. Its chunks have numbers in [First, Next).

@@ -59,17 +59,17 @@ func (c Checker) CheckJob(j *kernel.Job) {
 	}
 	prefix := record.KeyTaskLog(record.TaskRef{Job: j.ID})[:19]
 	c.M.Stored().Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
-		ref, one := record.ParseTaskLog(k), decodeTaskLog(bytes.Clone(b))
+		ref, task := record.ParseTaskLog(k), decodeTaskLog(bytes.Clone(b))
 		var sum uint64
-		for _, p := range one.chunks {
+		for _, p := range task.chunks {
 			if chunks[p.n] != p {
 				c.Bad("task %s says its log has chunk %d of %d bytes, and it has %d", ref, p.n, p.size, chunks[p.n].size)
 			}
 			delete(chunks, p.n)
 			sum += p.size
 		}
-		if sum != one.bytes || sum == 0 || sum > LogTaskMax && len(one.chunks) > 1 || len(one.chunks) > LogChunksMax {
-			c.Bad("the log of task %s has %d bytes in %d chunks and says %d", ref, sum, len(one.chunks), one.bytes)
+		if sum != task.bytes || sum == 0 || sum > LogTaskMax && len(task.chunks) > 1 || len(task.chunks) > LogChunksMax {
+			c.Bad("the log of task %s has %d bytes in %d chunks and says %d", ref, sum, len(task.chunks), task.bytes)
 		}
 		return true
 	})

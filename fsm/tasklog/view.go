@@ -51,9 +51,10 @@ func (v View) Logs(id record.JobID, f LogFilter, after uint64, limit int) (p Log
 	h := DecodeJobLog(head)
 	p.Dropped = h.Dropped
 	g := v.StoredGraph(kernel.GraphOf(v.Disk.MustGet(record.KeyJob(id))))
-	looked := 0
+	scanned := 0
 	v.Disk.Scan(record.KeyLogChunk(id, max(after, h.First)), record.KeyLogChunk(id, h.Next), func(k, b []byte) bool {
-		if looked++; looked > limit {
+		scanned++
+		if scanned > limit {
 			p.More = true
 			return false
 		}

@@ -35,7 +35,9 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	}
 	bound := Bound{c.Namespaces, c.Queues}
 	if !t.Since(kernel.VersionBounds) && (role > Admin || !bound.Whole() || len(c.Nodes) > 0) {
-		return kernel.No(kernel.CodeInvalid, "scoped tokens and the backup and node roles need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionBounds)
+		return kernel.No(kernel.CodeInvalid,
+			"scoped tokens and the backup and node roles need cluster version %d: run `fanfold cluster upgrade finish`",
+			kernel.VersionBounds)
 	}
 	if r := bound.check(role); r != nil {
 		return kernel.Answer{Refusal: r}
@@ -44,7 +46,8 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	set := currentSet(t.M).Load()
 	if set == nil {
 		if !next.permanentAdmin() {
-			return kernel.No(kernel.CodeConflict, "the first token must be an admin token without an expiry, because it turns on authentication for all clients")
+			return kernel.No(kernel.CodeConflict,
+				"the first token must be an admin token without an expiry, because it turns on authentication for all clients")
 		}
 		return t.storeToken(next, nil, t.storeNodeKey(c.Nodes))
 	}
@@ -59,29 +62,29 @@ func (t Tx) SetToken(c *fsmpb.SetToken) kernel.Answer {
 	case old == nil && len(set.all) >= tokensMax:
 		return kernel.No(kernel.CodeTooLarge, "the cluster has %d tokens, the maximum: revoke unused ones", tokensMax)
 	}
-	random := set.nodeKey
-	if len(random) == 0 { // the first token predates inter-node keys
-		random = t.storeNodeKey(c.Nodes)
+	nodeKey := set.nodeKey
+	if len(nodeKey) == 0 { // the first token predates inter-node keys
+		nodeKey = t.storeNodeKey(c.Nodes)
 	}
-	return t.storeToken(next, set.all, random)
+	return t.storeToken(next, set.all, nodeKey)
 }
 
 // storeNodeKey stores the inter-node key, unless it is empty, and returns it.
-func (t Tx) storeNodeKey(random []byte) []byte {
-	if len(random) > 0 {
-		t.Tx.Set(NodesRecord(random))
+func (t Tx) storeNodeKey(nodeKey []byte) []byte {
+	if len(nodeKey) > 0 {
+		t.Tx.Set(NodesRecord(nodeKey))
 	}
-	return random
+	return nodeKey
 }
 
-func (t Tx) storeToken(next *Token, old map[string]*Token, random []byte) kernel.Answer {
+func (t Tx) storeToken(next *Token, old map[string]*Token, nodeKey []byte) kernel.Answer {
 	all := maps.Clone(old)
 	if all == nil {
 		all = map[string]*Token{}
 	}
 	all[next.Name] = next
 	t.Set(keyToken(next.Name), next.encode())
-	t.publish(newSet(all, random))
+	t.publish(newSet(all, nodeKey))
 	return kernel.Answer{}
 }
 
@@ -95,7 +98,9 @@ func (t Tx) DeleteToken(c *fsmpb.DeleteToken) kernel.Answer {
 		return kernel.No(kernel.CodeNotFound, "there is no token %q: `fanfold token list` lists them", kernel.Truncate(c.Name, 255))
 	}
 	if set.all[c.Name].permanentAdmin() && len(set.nodeSecrets) == 1 && len(set.all) > 1 {
-		return kernel.No(kernel.CodeConflict, "token %q is the last admin token without an expiry: create another first, or revoke it after all other tokens", c.Name)
+		return kernel.No(kernel.CodeConflict,
+			"token %q is the last admin token without an expiry: create another first, or revoke it after all other tokens",
+			c.Name)
 	}
 	all := maps.Clone(set.all)
 	delete(all, c.Name)

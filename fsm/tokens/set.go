@@ -17,16 +17,16 @@ type Set struct {
 	nodeKey []byte // the inter-node key, from which nodeSecrets are derived
 }
 
-func newSet(all map[string]*Token, random []byte) *Set {
+func newSet(all map[string]*Token, nodeKey []byte) *Set {
 	if len(all) == 0 {
 		return nil
 	}
-	s := &Set{all: all, bySum: make(map[[32]byte]*Token, len(all)), nodeKey: random}
+	s := &Set{all: all, bySum: make(map[[32]byte]*Token, len(all)), nodeKey: nodeKey}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		t := all[name]
 		s.bySum[t.Sum] = t
 		if t.permanentAdmin() {
-			sum := sha256.Sum256(slices.Concat([]byte("fanfold node\x00"), random, t.Sum[:]))
+			sum := sha256.Sum256(slices.Concat([]byte("fanfold node\x00"), nodeKey, t.Sum[:]))
 			s.nodeSecrets = append(s.nodeSecrets, nodePrefix+hex.EncodeToString(sum[:]))
 		}
 	}

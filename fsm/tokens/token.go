@@ -54,7 +54,8 @@ type Token struct {
 }
 
 func (t *Token) equal(u *Token) bool {
-	return t.Name == u.Name && t.Sum == u.Sum && t.Role == u.Role && t.CreatedMS == u.CreatedMS && t.ExpiresMS == u.ExpiresMS && t.Bound.equal(u.Bound)
+	return t.Name == u.Name && t.Sum == u.Sum && t.Role == u.Role && t.CreatedMS == u.CreatedMS &&
+		t.ExpiresMS == u.ExpiresMS && t.Bound.equal(u.Bound)
 }
 
 // permanentAdmin reports whether t is an admin token without an expiry.
@@ -80,7 +81,9 @@ func decodeToken(name string, b []byte) *Token {
 	d := record.NewDecoder("token", b)
 	t := &Token{Name: name}
 	copy(t.Sum[:], d.Raw(len(t.Sum)))
-	t.Role, t.CreatedMS, t.ExpiresMS = Role(d.Byte()), d.Int(), d.Int()
+	t.Role = Role(d.Byte())
+	t.CreatedMS = d.Int()
+	t.ExpiresMS = d.Int()
 	if len(d.B) > 0 {
 		t.Namespaces, t.Queues = d.Strs(), d.Strs()
 	}
@@ -119,16 +122,20 @@ func (b Bound) equal(c Bound) bool {
 // check rejects a scope that is malformed, or that a token with this role cannot have.
 func (b Bound) check(role Role) *kernel.Refusal {
 	if whose := map[Role]string{Admin: "an admin's", Join: "a joining node's"}[role]; whose != "" && !b.Whole() {
-		return kernel.Refuse(kernel.CodeInvalid, "%s token applies to the whole cluster and cannot be scoped: for namespaces or queues, use the role %s", whose, Operate)
+		return kernel.Refuse(kernel.CodeInvalid,
+			"%s token applies to the whole cluster and cannot be scoped: for namespaces or queues, use the role %s",
+			whose, Operate)
 	}
 	for what, names := range [...][]string{b.Namespaces, b.Queues} {
 		kind := [...]string{"namespaces", "queues"}[what]
 		if len(names) > scopeMax {
-			return kernel.Refuse(kernel.CodeTooLarge, "the token is scoped to %d %s, the limit is %d: create several tokens", len(names), kind, scopeMax)
+			return kernel.Refuse(kernel.CodeTooLarge,
+				"the token is scoped to %d %s, the limit is %d: create several tokens", len(names), kind, scopeMax)
 		}
 		for i, name := range names {
 			if !kernel.ValidName(name) || slices.Contains(names[:i], name) {
-				return kernel.Refuse(kernel.CodeInvalid, "the %s of a token must be distinct names of 1 to 255 bytes, without control characters", kind)
+				return kernel.Refuse(kernel.CodeInvalid,
+					"the %s of a token must be distinct names of 1 to 255 bytes, without control characters", kind)
 			}
 		}
 	}
@@ -142,9 +149,9 @@ func parseToken(k []byte) (name string) { return string(k[1:]) }
 // NodesRecord returns the storage key and value for the inter-node key: the random bytes from which
 // nodes derive the secret that authenticates them to each other. Backups omit this record, so a
 // backup gives no access to the cluster.
-func NodesRecord(random []byte) (key, value []byte) {
+func NodesRecord(nodeKey []byte) (key, value []byte) {
 	e := record.NewEncoder(40)
-	e.Bytes(random)
+	e.Bytes(nodeKey)
 	return keyNodes(), e
 }
 
@@ -155,7 +162,7 @@ func decodeNodeKey(b []byte) []byte {
 		return nil
 	}
 	d := record.NewDecoder("nodes", b)
-	random := bytes.Clone(d.Bytes())
+	nodeKey := bytes.Clone(d.Bytes())
 	d.End()
-	return random
+	return nodeKey
 }

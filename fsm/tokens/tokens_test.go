@@ -23,10 +23,10 @@ func revoke(name string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_DeleteToken{DeleteToken: &fsmpb.DeleteToken{Name: name}}}
 }
 
-// TestTokens_SomebodyCanAlwaysMakeTheNext: a cluster that asks for tokens and has no admin's would be closed for ever.
+// A permanent admin token must always remain, or nobody could ever create another token.
 func TestTokens_SomebodyCanAlwaysMakeTheNext(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	h.Refused(set("root", "s", tokens.Admin, 0), kernel.CodeInvalid) // at version 1 older programs would stop
+	h.Refused(set("root", "s", tokens.Admin, 0), kernel.CodeInvalid) // version 1 has no tokens
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
 	if h.M.Tokens() != nil {
 		t.Fatal("a new cluster asks for tokens")
@@ -72,7 +72,7 @@ func TestSet_ATokenHoldsUntilItExpires(t *testing.T) {
 	}
 }
 
-// TestSet_ABackupMakesNoNode: who has a backup, and so the sums of all tokens, cannot call as a node does.
+// A backup contains the hashes of all tokens, but must not let its reader impersonate a node.
 func TestSet_ABackupMakesNoNode(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
@@ -98,7 +98,7 @@ func TestSet_ABackupMakesNoNode(t *testing.T) {
 	h.Replay(2)
 }
 
-// TestTokens_AtVersion2: programs of then read a bounded token as one for everything.
+// Version 2 rejects scoped tokens, because its binaries would treat them as unscoped.
 func TestTokens_AtVersion2(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version2))
@@ -119,7 +119,7 @@ func TestTokens_AtVersion2(t *testing.T) {
 	h.Replay(2)
 }
 
-// TestSetToken_AnExpiredNameIsFree: tokens that live for an hour would fill the list otherwise.
+// The name of an expired token can be reused. Otherwise short-lived tokens would fill the list.
 func TestSetToken_AnExpiredNameIsFree(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version))

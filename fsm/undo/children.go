@@ -209,7 +209,8 @@ func (t Tx) request(by *kernel.Job, id record.JobID) {
 		return
 	}
 	if !child.State.Ended() {
-		kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: "its parent job " + record.JobID(by.Opts.UndoOf).String() + " is being compensated"})
+		reason := "its parent job " + record.JobID(by.Opts.UndoOf).String() + " is being compensated"
+		kernel.CancelJob(t.Tx, &fsmpb.CancelJob{Job: id[:], Reason: reason})
 	}
 	if u := t.revert(child); u.State == kernel.UndoStuck && by.Round > 0 && !u.By.IsZero() {
 		kernel.RetryJob(t.Tx, &fsmpb.RetryJob{Job: u.By[:]}) // if this is rejected, collect counts the child as stuck
@@ -269,7 +270,8 @@ func (t Tx) collect(by *kernel.Job, i uint32, id record.JobID, p *progress) (ove
 	case u.By.IsZero() || t.Job(u.By) == nil:
 		p.addLost("child job " + id.String() + " cannot be compensated: " + u.Why)
 	default:
-		if p.stuck++; p.stuck == 1 {
+		p.stuck++
+		if p.stuck == 1 {
 			p.why = "the compensation of child job " + id.String() + " is stuck: " + u.Why
 		}
 	}
@@ -283,7 +285,8 @@ func (p *progress) addLost(why string) {
 	if p.lostReported {
 		return
 	}
-	if p.lost++; p.why == "" {
+	p.lost++
+	if p.why == "" {
 		p.why = why + ". Compensate it by hand, then retry this job to continue with the earlier steps"
 	}
 }

@@ -69,7 +69,7 @@ func TestNested_AStuckChildBlocksItsParentUntilItIsRetried(t *testing.T) {
 }
 
 func TestNested_AChildThatCannotBeCompensatedIsReportedOnce(t *testing.T) {
-	s := newScenario(t, kernel.Version4) // it lets a child be purged before its parent
+	s := newScenario(t, kernel.Version4) // version 4 lets a child be purged before its parent
 	s.hangs = set("dns")
 	s.do("net(0) name(net1) vm(name1) boot(vm1) dns(boot1)", s.submit("0", provision(t, dag.Result("net"), dag.Options{})))
 	s.do("", fsmtest.Purge(s.childOf(job, 1)), kernel.FinishUpgrade(kernel.Version), fsmtest.Cancel(job))
@@ -130,7 +130,7 @@ func TestRace_TheLosingBranchIsCompensatedWhileTheJobContinues(t *testing.T) {
 	s.is(job, "RUNNING")
 	s.Now += 60_000
 	s.dies = set("confirm")
-	s.do("confirm(other1)") // and not compensated twice
+	s.do("confirm(other1)") // the loser is not compensated a second time
 	s.dies = nil
 	s.do("confirm(other1)", retry)
 	s.is(job, "SUCCESS confirm1")

@@ -100,7 +100,8 @@ type jsonList struct {
 	n int // number of elements
 }
 
-var errTooLarge = fmt.Errorf("what there is to undo has more than %d MiB: undo it by hand, and have tasks return references to what is large", kernel.BlobMax>>20)
+var errTooLarge = fmt.Errorf("what there is to undo has more than %d MiB: undo it by hand, and have tasks return references to what is large",
+	kernel.BlobMax>>20)
 
 // open starts the next element.
 func (d *jsonList) open() {

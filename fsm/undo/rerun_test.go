@@ -129,7 +129,7 @@ func TestRetry_ADelayEndsWhenItWouldHave(t *testing.T) {
 	s.dies = set("erase")
 	s.do("erase(warn1)")
 	s.dies = nil
-	s.do("erase(warn1)", retry) // it has elapsed
+	s.do("erase(warn1)", retry) // the delay has already elapsed
 }
 
 func TestRetry_KeepsAStartTimeInTheFuture(t *testing.T) {
@@ -149,7 +149,7 @@ func TestRetry_ASkippedStepBeforeADelayLeavesNoTimer(t *testing.T) {
 			b.Output(b.Task("mail", delayed(plain(in, "gift"), 8_000)))
 		}))
 		if version == kernel.Version4 {
-			s.M.Opts.CheckInvariants = false // the timer is left, and used to stop the node
+			s.M.Opts.CheckInvariants = false // version 4 leaves a stale timer, which must not stop the node
 			s.do("mail(false)", fsmtest.Cancel(job), retry)
 			s.Now += 8_000
 			s.do("")
@@ -162,7 +162,7 @@ func TestRetry_ASkippedStepBeforeADelayLeavesNoTimer(t *testing.T) {
 	}
 }
 
-// shipping decides by its input, and each branch has two steps.
+// shipping chooses a branch by its input. Each branch has two steps.
 func shipping(b *dag.Builder) {
 	air := b.Task("fly", when(plain(b.Task("air", when(plain(in), in, true))), in, true))
 	sea := b.Task("sail", when(plain(b.Task("sea", when(saga(zero), in, false))), in, false))

@@ -26,9 +26,9 @@ type scenario struct {
 	t       *testing.T
 	trace   []string
 	runs    map[string]int
-	dies    map[string]bool     // steps, or traces of tasks, that fail for good
-	hangs   map[string]bool     // likewise; they run until they are revoked
-	returns map[string][]string // by step and run, in place of the default
+	dies    map[string]bool     // steps, or task traces, that fail permanently
+	hangs   map[string]bool     // steps, or task traces, that run until they are revoked
+	returns map[string][]string // results by step and run, overriding the default
 	running []kernel.Grant
 	hanging []kernel.Grant
 
@@ -91,8 +91,8 @@ func (s *scenario) describe(g kernel.Grant) string {
 	return "-" + g.Step + "(" + strings.ReplaceAll(string(undo.Out), `"`, "") + ")"
 }
 
-// do applies the commands, lets the worker run until nothing happens for a second, and compares
-// what ran.
+// do applies the commands, runs the worker until nothing happens for a second, and compares the
+// trace with want.
 func (s *scenario) do(want string, commands ...*fsmpb.Command) {
 	s.t.Helper()
 	s.trace = nil
@@ -135,7 +135,7 @@ func (s *scenario) report(g kernel.Grant, label string) *fsmpb.Command {
 	return fsmtest.Complete(g, fmt.Sprintf(`"%s%d"`, g.Step, s.runs[g.Step]))
 }
 
-// is compares a job's state, followed by that of its compensation or by its result.
+// is checks a job's state, followed by the state of its compensation or by its result.
 func (s *scenario) is(id record.JobID, want string) {
 	s.t.Helper()
 	j := s.Job(id)
@@ -189,7 +189,7 @@ func (s *scenario) submit(input string, build func(*dag.Builder)) *fsmpb.Command
 	return fsmtest.Submit("a", fsmtest.Build(s.t, "w", build), input)
 }
 
-// plain is a step without compensation, and saga one with it.
+// plain returns a step without compensation, and saga one with it.
 func plain(input dag.Expr, after ...string) dag.Step {
 	return dag.Step{Task: "t", Input: input, After: after}
 }

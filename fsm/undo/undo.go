@@ -104,7 +104,8 @@ func (t Tx) JobEnded(j *kernel.Job) {
 		t.start(j, u, nil)
 		return
 	}
-	if t.advance(j, u); u.State == kernel.UndoRuns {
+	t.advance(j, u)
+	if u.State == kernel.UndoRuns {
 		u.Unsettled = true
 		t.save(j, u)
 	}
@@ -153,13 +154,17 @@ func (t Tx) start(j *kernel.Job, u *kernel.Undoing, lost []bool) {
 		u.Count++
 		cause = append(cause, strconv.Itoa(int(u.Count)))
 	}
-	u.State, u.Why, u.Partial = kernel.UndoRuns, "", lost != nil
+	u.State = kernel.UndoRuns
+	u.Why = ""
+	u.Partial = lost != nil
 	u.By = kernel.DerivedID(t.Wall, cause...)
 	if err == nil {
 		err = t.Derive(j, u.By, dag.Encode(graph), input, &fsmpb.JobOptions{UndoOf: j.ID[:]})
 	}
 	if err != nil {
-		u.State, u.By, u.Why = kernel.UndoStuck, record.JobID{}, kernel.Truncate(err.Error(), 1024)
+		u.State = kernel.UndoStuck
+		u.By = record.JobID{}
+		u.Why = kernel.Truncate(err.Error(), 1024)
 	}
 	t.save(j, u)
 }
@@ -188,7 +193,8 @@ func (t Tx) JobHeld(j *kernel.Job) bool {
 func (t Tx) cancelingChildren(id record.JobID) bool {
 	j := t.Job(id)
 	for i := 0; j != nil && j.Plan.Graph.Parental() && i < len(j.Steps); i++ {
-		if j.Plan.Steps[i].Step.Kind == dag.StepJobs && j.Steps[i].State.Ended() && t.Get(record.KeyTimer(t.Now+1, record.DutyMany, j.Ref(uint32(i)))) != nil {
+		if j.Plan.Steps[i].Step.Kind == dag.StepJobs && j.Steps[i].State.Ended() &&
+			t.Get(record.KeyTimer(t.Now+1, record.DutyMany, j.Ref(uint32(i)))) != nil {
 			return true
 		}
 	}
@@ -215,7 +221,8 @@ func (t Tx) compensationEnded(by *kernel.Job) {
 	if !u.Marked {
 		return
 	}
-	if t.advance(j, u); u.State != kernel.UndoRuns {
+	t.advance(j, u)
+	if u.State != kernel.UndoRuns {
 		t.release(j, u)
 	}
 }

@@ -17,11 +17,11 @@ import (
 
 var job = fsmtest.JobID("a")
 
-// lab has a worker of all tasks, and runs what is granted.
+// lab has one worker for all tasks, and runs every granted task.
 type lab struct {
 	*fsmtest.Harness
 	t    *testing.T
-	ran  []string // task:input
+	ran  []string // inputs of the compensating tasks that ran
 	fail func(g kernel.Grant) *fsmpb.Command
 }
 
@@ -35,7 +35,8 @@ func (l *lab) run(r *kernel.Result) {
 	for n := 0; n < 100; n++ {
 		if len(r.Grants) == 0 {
 			l.Now += 1000
-			if r = l.Apply(); len(r.Grants) == 0 {
+			r = l.Apply()
+			if len(r.Grants) == 0 {
 				return
 			}
 		}
@@ -108,13 +109,13 @@ func TestUndo_GivesTheSecondRunAnotherName(t *testing.T) {
 	}
 }
 
-// TestUndo_OfWhatNobodyKnows: an item that returned an error is left alone, one whose worker was lost is undone without a result.
+// An item whose outcome is unknown because its worker was lost is compensated without a result.
 func TestUndo_OfWhatNobodyKnows(t *testing.T) {
 	l := newLab(t)
 	r := l.Apply(fsmtest.Submit("a", fsmtest.Saga(t), `[3]`))
 	r = l.Apply(fsmtest.Complete(r.Grants[0], `[1,2,3]`))
 	l.Apply(fsmtest.Complete(r.Grants[0], `1`))
-	r = l.Apply(fsmtest.CloseWorker(1, true)) // it runs the second item
+	r = l.Apply(fsmtest.CloseWorker(1, true)) // while it runs the second item
 	if len(r.Finished) != 1 || r.Finished[0].State != record.JobFailure {
 		t.Fatalf("%+v", r.Finished)
 	}
@@ -139,19 +140,21 @@ func TestUndo_OfNothing(t *testing.T) {
 	}
 }
 
-// TestUndo_WaitsForTheWorker that still runs a part of a canceled job: its effect must not come after the undo.
+// Compensation waits for a worker that still runs a task of the canceled job, because that task's
+// effect must not come after its compensation.
 func TestUndo_WaitsForTheWorker(t *testing.T) {
 	l := newLab(t)
 	r := l.Apply(fsmtest.Submit("a", fsmtest.Saga(t), `[3]`))
 	running := r.Grants[0]
 	l.Apply(fsmtest.OpenWorker("w2", 1, "u"))
 	for range 5 {
-		if r = l.Apply(fsmtest.Cancel(job)); len(r.Grants) > 0 {
+		r = l.Apply(fsmtest.Cancel(job))
+		if len(r.Grants) > 0 {
 			t.Fatal("the step is undone while it runs")
 		}
 		l.Now += 1000
 	}
-	l.Apply(fsmtest.Complete(running, `1`)) // refused, and the slot is free
+	l.Apply(fsmtest.Complete(running, `1`)) // rejected, but frees the slot
 	l.Now += 1000
 	l.run(l.Apply())
 	if diff := cmp.Diff([]string{`{"in":[3],"key":"A/a/0"}`}, l.ran); diff != "" {
@@ -193,7 +196,7 @@ func TestUndo_ThatFailsIsAPersonsMatter(t *testing.T) {
 	}
 }
 
-// forks checks whether a new job may go on from the last step of this one; want is why not.
+// forks checks that a fork from the last step fails with want, or succeeds if want is "".
 func (l *lab) forks(want string) {
 	l.t.Helper()
 	v := l.M.View()
@@ -204,7 +207,7 @@ func (l *lab) forks(want string) {
 	}
 }
 
-// known checks how many jobs are said to be not undone, and what is said of this one.
+// known checks the number of failed compensations, and that Explain says want about this job.
 func (l *lab) known(notUndone uint64, want string) {
 	l.t.Helper()
 	v := l.M.View()
@@ -218,7 +221,7 @@ func (l *lab) known(notUndone uint64, want string) {
 	}
 }
 
-// TestUndo_OfMuch: what there is to undo may be larger than a command.
+// The input of a compensation job may be larger than an inline value.
 func TestUndo_OfMuch(t *testing.T) {
 	l := newLab(t)
 	l.fail = dies("last")

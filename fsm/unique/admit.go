@@ -28,7 +28,8 @@ func Check(u *fsmpb.Unique, c *fsmpb.SubmitJob) *kernel.Refusal {
 	case u.Mode == fsmpb.Unique_KEEP_LATEST && u.PeriodMs != 0, u.Mode != fsmpb.Unique_DEBOUNCE && u.MaxMs != 0:
 		return kernel.Refuse(kernel.CodeInvalid, "keep-latest has no period, and a maximum goes with debounce alone")
 	case u.Mode == fsmpb.Unique_THROTTLE && u.OnConflict == fsmpb.Unique_REPLACE:
-		return kernel.Refuse(kernel.CodeInvalid, "a throttled submission cannot replace the job before it: use debounce for the last of several")
+		return kernel.Refuse(kernel.CodeInvalid,
+			"a throttled submission cannot replace the job before it: use debounce for the last of several")
 	case u.Mode == fsmpb.Unique_DEBOUNCE && c.NotBeforeMs != 0:
 		return kernel.Refuse(kernel.CodeInvalid, "debounce decides when the job starts: leave the start time out")
 	}
@@ -60,7 +61,8 @@ func (t Tx) Admit(id record.JobID, c *fsmpb.SubmitJob, u *fsmpb.Unique) (kernel.
 		return kernel.Answer{}, false
 	}
 	if t.holderIDReused(h, k) {
-		return kernel.No(kernel.CodeExists, "the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
+		return kernel.No(kernel.CodeExists,
+			"the unique key %q is throttled by job %s, which was purged; another job has its ID now", u.Key, k.Holder), true
 	}
 	switch u.OnConflict {
 	case fsmpb.Unique_REJECT:

@@ -19,7 +19,9 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 		return kernel.ChangeInput(t.Tx, c)
 	}
 	from, u := t.hashOf(j), proto.CloneOf(j.Opts.Unique)
-	k, old, input := t.key(from), j.InputOf(t, j.ID), c.Input.GetInline()
+	k := t.key(from)
+	old := j.InputOf(t, j.ID)
+	input := c.Input.GetInline()
 	if k == nil || k.Holder != j.ID && k.Next != j.ID {
 		return kernel.ChangeInput(t.Tx, c) // the job has already released the key
 	}
@@ -32,10 +34,13 @@ func (t Tx) ChangeInput(c *fsmpb.ChangeInput) kernel.Answer {
 	u.Key, u.ByValue = inputkey.OfBytes(input), inputkey.OfValue(input)
 	to, taken := t.findKey(j.Namespace, j.Plan.Graph.Name, u)
 	if taken != nil && to != from {
-		return kernel.No(kernel.CodeExists, "job %s holds the unique key of the new input: wait for it to finish, or cancel one of the two", taken.Holder)
+		return kernel.No(kernel.CodeExists,
+			"job %s holds the unique key of the new input: wait for it to finish, or cancel one of the two",
+			taken.Holder)
 	}
 	a := kernel.ChangeInput(t.Tx, c)
-	if k = t.key(from); a.Refusal != nil || j.State.Ended() || to == from || k == nil || k.Holder != j.ID {
+	k = t.key(from)
+	if a.Refusal != nil || j.State.Ended() || to == from || k == nil || k.Holder != j.ID {
 		return a
 	}
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(u)

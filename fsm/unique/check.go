@@ -21,8 +21,8 @@ func (c Checker) CheckJob(j *kernel.Job) (held bool) {
 	if c.Memory[kernel.MemoryUnique] == nil {
 		c.Memory[kernel.MemoryUnique] = make(map[record.KeyHash][]*kernel.Job)
 	}
-	living := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
-	living[h] = append(living[h], j)
+	active := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
+	active[h] = append(active[h], j)
 	return k.Next == j.ID
 }
 
@@ -37,34 +37,36 @@ func (c Checker) key(h record.KeyHash) *uniqueKey {
 // Check verifies that no key has more active jobs than its mode allows, and that the records of the
 // keys agree with the jobs.
 func (c Checker) Check() {
-	living, _ := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
-	for h, jobs := range living {
+	active, _ := c.Memory[kernel.MemoryUnique].(map[record.KeyHash][]*kernel.Job)
+	for h, jobs := range active {
 		u := jobs[0].Opts.Unique
-		bounded := u.Mode == fsmpb.Unique_UNIQUE
+		exclusive := u.Mode == fsmpb.Unique_UNIQUE
 		for _, j := range jobs {
-			bounded = bounded && j.Opts.Unique.PeriodMs == 0 && j.Opts.Unique.Scope != fsmpb.Unique_UNTIL_START
+			exclusive = exclusive && j.Opts.Unique.PeriodMs == 0 && j.Opts.Unique.Scope != fsmpb.Unique_UNTIL_START
 		}
-		most := 1
+		maxJobs := 1
 		if len(jobs) == 2 && !c.key(h).Next.IsZero() && (jobs[0].State.Ended() || jobs[1].State.Ended()) {
-			most = 2 // one waits for the compensation of the other
+			maxJobs = 2 // one waits for the compensation of the other
 		}
-		if bounded && len(jobs) > most || u.Mode == fsmpb.Unique_KEEP_LATEST && len(jobs) > 2 {
+		if exclusive && len(jobs) > maxJobs || u.Mode == fsmpb.Unique_KEEP_LATEST && len(jobs) > 2 {
 			c.Bad("%d jobs live with the unique key %q (law 9)", len(jobs), u.Key)
 		}
-		if c.M.Stored().Get(KeyUnique(h)) == nil && (bounded || u.Mode == fsmpb.Unique_KEEP_LATEST) {
+		if c.M.Stored().Get(KeyUnique(h)) == nil && (exclusive || u.Mode == fsmpb.Unique_KEEP_LATEST) {
 			c.Bad("job %s lives and its unique key %q is free (law 9)", jobs[0].ID, u.Key)
 		}
 	}
 	c.M.Stored().Scan([]byte{record.TagUnique}, []byte{record.TagUnique + 1}, func(key, b []byte) bool {
 		h, k := record.KeyHash(key[1:]), DecodeUniqueKey(b)
-		holds, waits, throttle := false, k.Next.IsZero(), false
-		for _, j := range living[h] {
+		holds := false
+		waits := k.Next.IsZero()
+		throttle := false
+		for _, j := range active[h] {
 			holds = holds || j.ID == k.Holder
 			waits = waits || j.ID == k.Next
 		}
 		if k.until != 0 {
 			c.Timers[string(record.KeyTimer(k.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)}))] = true
-			throttle = len(living[h]) == 0 || living[h][0].Opts.Unique.Mode == fsmpb.Unique_THROTTLE
+			throttle = len(active[h]) == 0 || active[h][0].Opts.Unique.Mode == fsmpb.Unique_THROTTLE
 		}
 		if !holds && !throttle && !k.draining || !waits {
 			c.Bad("unique key %x is held by %s and waited for by %s, which do not live (law 9)", h, k.Holder, k.Next)

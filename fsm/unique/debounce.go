@@ -74,7 +74,10 @@ func (t Tx) rememberMerged(h record.KeyHash, k *uniqueKey, namespace string) {
 		t.dropKey(h, old)
 		merged = append(old.merged, merged...)
 	}
-	past := &uniqueKey{Holder: k.Holder, namespace: namespace, merged: merged[max(0, len(merged)-mergedMax):], until: t.Now + kernel.UserKeyMS}
+	past := &uniqueKey{
+		Holder: k.Holder, namespace: namespace, merged: merged[max(0, len(merged)-mergedMax):],
+		until: t.Now + kernel.UserKeyMS,
+	}
 	t.SetTimer(past.until, record.DutyUnique, record.TaskRef{Job: record.JobID(h)})
 	t.setKey(h, past)
 }

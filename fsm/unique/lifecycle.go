@@ -105,7 +105,9 @@ func MayReopen(r reader, j *kernel.Job, workflow string) *kernel.Refusal {
 	// An ended job that still holds the key is being compensated, and package undo rejects its
 	// retry.
 	if _, k := findKeyIn(r, j.Namespace, workflow, u); k != nil && (k.Holder != j.ID || k.draining && !k.Next.IsZero()) {
-		return kernel.Refuse(kernel.CodeExists, "job %s has the unique key %q by now: let it end, or cancel it, before this one runs again", k.claimant(), u.Key)
+		return kernel.Refuse(kernel.CodeExists,
+			"job %s has the unique key %q by now: let it end, or cancel it, before this one runs again",
+			k.claimant(), u.Key)
 	}
 	return nil
 }
@@ -213,7 +215,9 @@ func (t Tx) beginDraining(j *kernel.Job, h record.KeyHash, k *uniqueKey) bool {
 	}
 	k.merged = stopping[:min(len(stopping), mergedMax)]
 	t.dropKey(h, k) // also clears the timer of its period
-	k.draining, k.namespace, k.since = true, j.Namespace, t.Now
+	k.draining = true
+	k.namespace = j.Namespace
+	k.since = t.Now
 	t.recheckDraining(h, k)
 	return true
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// A key that outlives its job must not answer with another job that has taken the ID.
+// A key that outlives its job must not return an unrelated job that has reused the ID.
 func TestReusedID_IsNotTheJobOfAnOlderKey(t *testing.T) {
 	for name, c := range map[string]struct {
 		with func(*fsmpb.Command) *fsmpb.Command

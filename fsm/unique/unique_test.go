@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestUnique_FreeInTheEntryThatEndsTheHolder: however it ends, and a submission in the very same entry is
-// a new job. (Pains 12 and 23: a dead job, or a lost lock, blocks the key for ever.)
+// However the holder ends, a submission in the same entry becomes a new job. Neither a dead job nor
+// an orphaned lock can block the key (docs/internals/rationale.md, sections 12 and 23).
 func TestUnique_FreeInTheEntryThatEndsTheHolder(t *testing.T) {
 	u := &fsmpb.Unique{Key: "k"}
 	for name, end := range map[string]func(kernel.Grant) *fsmpb.Command{
@@ -26,7 +26,8 @@ func TestUnique_FreeInTheEntryThatEndsTheHolder(t *testing.T) {
 			h.Apply(fsmtest.OpenWorker("w", 2, "t"))
 			g := h.Created(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u)).Grants[0]
 			h.Existing(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`), u), "a")
-			h.Refused(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`), &fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_REJECT}), kernel.CodeExists)
+			h.Refused(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`),
+				&fsmpb.Unique{Key: "k", OnConflict: fsmpb.Unique_REJECT}), kernel.CodeExists)
 			r := h.Apply(end(g), fsmtest.Unique(fsmtest.Submit("c", fsmtest.Chain(t, 1), `3`), u))
 			if a := r.Answers[1]; a.Existing || a.Refusal != nil {
 				t.Fatalf("the key was not free: %+v", a)
@@ -65,7 +66,7 @@ func TestUnique_ReplaceCancelsTheHolder(t *testing.T) {
 		t.Fatalf("a is %s (%s), revoked %d", h.State("a"), h.Job(fsmtest.JobID("a")).CancelReason, len(r.Revokes))
 	}
 	h.Existing(fsmtest.Unique(fsmtest.Submit("c", fsmtest.Chain(t, 1), `2`), &fsmpb.Unique{Key: "k"}), "b")
-	// A repetition of the first submission brings nothing back.
+	// Repeating the first submission does not revive its job.
 	h.Existing(fsmtest.Unique(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`), u), "a")
 	if h.State("b") != record.JobRunning {
 		t.Fatal("b was replaced by a repetition of a")
@@ -93,7 +94,7 @@ func TestUnique_PeriodFreesTheKeyAtTheLatest(t *testing.T) {
 	h.Existing(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `1`), u), "a")
 	h.Now++
 	h.Created(fsmtest.Unique(fsmtest.Submit("b", fsmtest.Chain(t, 1), `1`), u))
-	h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))) // holds nothing any more
+	h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))) // a does not hold the key, so this releases nothing
 	h.Existing(fsmtest.Unique(fsmtest.Submit("c", fsmtest.Chain(t, 1), `1`), u), "b")
 }
 
@@ -145,7 +146,7 @@ func TestDebounce_TheLastInputAfterAPause(t *testing.T) {
 	if len(r.Grants) != 1 || h.Input(r.Grants[0]) != `3` {
 		t.Fatalf("started %d with %s", len(r.Grants), h.Input(r.Grants[0]))
 	}
-	h.Created(fsmtest.Unique(fsmtest.Submit("c", fsmtest.Chain(t, 1), `9`), u)) // the next wait begins
+	h.Created(fsmtest.Unique(fsmtest.Submit("c", fsmtest.Chain(t, 1), `9`), u)) // starts the next debounce period
 	h.Replay(2)
 }
 
@@ -203,13 +204,14 @@ func TestKeepLatest_OneRunsAndTheLatestWaits(t *testing.T) {
 	if len(r.Grants) != 1 || h.Input(r.Grants[0]) != `"b"` {
 		t.Fatalf("%d started", len(r.Grants))
 	}
-	if h.Created(sub("c")); h.Job(fsmtest.JobID("c")).Unique.WaitsFor != fsmtest.JobID("b") {
+	h.Created(sub("c"))
+	if h.Job(fsmtest.JobID("c")).Unique.WaitsFor != fsmtest.JobID("b") {
 		t.Fatal("c does not wait for b")
 	}
 	if r := h.Created(sub("d")); len(r.Grants) != 0 || h.State("c") != record.JobCanceled {
 		t.Fatalf("two run, or c is %s", h.State("c"))
 	}
-	h.Apply(fsmtest.Failure(r.Grants[0], "again", false)) // a retry is no end
+	h.Apply(fsmtest.Failure(r.Grants[0], "again", false)) // the job will retry, so it keeps the key
 	if g := h.Last.Grants; len(g) != 0 {
 		t.Fatal("d started beside b")
 	}
@@ -268,8 +270,8 @@ func TestUnique_NonsenseIsRefused(t *testing.T) {
 	}
 }
 
-// TestUserKey_RemembersADay: for 24 h from the submission, also when the job was purged before, and for as
-// long as the job runs.
+// An idempotency key lasts for 24 h from the submission, even if the job is purged, and for as long
+// as the job runs.
 func TestUserKey_RemembersADay(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	keyed := func(name, input string) *fsmpb.Command {
@@ -283,12 +285,12 @@ func TestUserKey_RemembersADay(t *testing.T) {
 	h.Existing(keyed("b", `1`), "a")
 	h.Refused(keyed("b", `2`), kernel.CodeConflict)
 	h.Now++
-	h.Created(keyed("b", `2`))    // a day later: as good as new
-	h.Now += 3 * kernel.UserKeyMS // b runs on
+	h.Created(keyed("b", `2`))    // after 24 h the key is free
+	h.Now += 3 * kernel.UserKeyMS // b is still running
 	h.Existing(keyed("c", `2`), "b")
 	h.Reopen()
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("b")))
-	h.Created(keyed("c", `3`)) // b has ended, and its day is over
+	h.Created(keyed("c", `3`)) // b has ended, and its 24 h are over
 	h.Replay(3)
 }
 
@@ -300,12 +302,12 @@ func TestUserKey_OfASubmissionThatWasMerged(t *testing.T) {
 	c.GetSubmitJob().Key = "order-7"
 	h.Existing(c, "a")
 	h.Apply(fsmtest.Cancel(fsmtest.JobID("a")))
-	h.Existing(c, "a") // the same answer for a day, though a has ended
+	h.Existing(c, "a") // the same answer for 24 h, although a has ended
 	h.Now += kernel.UserKeyMS
 	h.Created(c)
 }
 
-// TestKeepLatest_TheTimeOfTheOneThatWaitsBeginsWithItsTurn: not while another job of its key runs.
+// The timeout of a waiting job starts when it gets the key, not when it is submitted.
 func TestKeepLatest_TheTimeOfTheOneThatWaitsBeginsWithItsTurn(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	o := &fsmpb.JobOptions{Unique: &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_KEEP_LATEST}, TimeoutMs: 1000}
@@ -316,7 +318,7 @@ func TestKeepLatest_TheTimeOfTheOneThatWaitsBeginsWithItsTurn(t *testing.T) {
 	if r := h.Apply(fsmtest.Complete(first, `1`)); len(r.Grants) != 1 {
 		t.Fatalf("the latest is not granted: %+v", r)
 	}
-	h.Now += 999 // 1,299 ms after it came
+	h.Now += 999 // 1,299 ms after its submission
 	h.Apply()
 	if s := h.Job(fsmtest.JobID("b")).State; s != record.JobRunning {
 		t.Fatalf("999 ms after its turn has come it is %v", s)
@@ -329,7 +331,7 @@ func TestKeepLatest_TheTimeOfTheOneThatWaitsBeginsWithItsTurn(t *testing.T) {
 	h.Replay(2)
 }
 
-// TestUnique_ByValue: equal values share a key, and a job from before version 2 is found by that of its bytes.
+// Equal values share a key, and a job from before version 2 is still found by the key of its bytes.
 func TestUnique_ByValue(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	derived := func(job, bytes, value string, on fsmpb.Unique_Conflict) *fsmpb.Command {

@@ -43,11 +43,13 @@ func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err
 		return throttles[d.Step].Held
 	}
 	var at int
-	if a.Activity, at = s.Current(queue, task, held); a.Activity == 0 {
+	a.Activity, at = s.Current(queue, task, held)
+	if a.Activity == 0 {
 		a.Activity, at = s.Current("", "", held)
 	}
 	g := v.StoredGraph(j.Graph)
-	if a.Partition = s.Partition; len(s.Routes) > 0 {
+	a.Partition = s.Partition
+	if len(s.Routes) > 0 {
 		a.Route = s.Routes[0]
 	}
 	switch {
@@ -58,7 +60,9 @@ func (v View) Activity(id record.JobID, queue, task string) (a ActivityView, err
 		v.describe(&a, j, g, d.Step, throttles[d.Step])
 	case a.Activity == ActivityPaused:
 		h := v.pauseState(j, g)
-		a.Step, a.SinceMS, a.Detail = h.At, h.SinceMS, "paused"+kernel.Because(h.Reason)
+		a.Step = h.At
+		a.SinceMS = h.SinceMS
+		a.Detail = "paused" + kernel.Because(h.Reason)
 	case a.Activity == ActivityCompensating:
 		a.Job = kernel.UndoingOf(v.Disk, id).By
 		a.Detail = "job " + a.Job.String() + " is running its compensation"
@@ -108,7 +112,8 @@ func (v View) describe(a *ActivityView, j *kernel.Job, g *dag.Graph, i uint32, t
 			a.Detail = limitText(LimitFull{Limit: t.Limit}, a.Partition)
 		}
 	case ActivityPending:
-		if a.Detail = "queued in " + a.Queue; t.QueuePaused {
+		a.Detail = "queued in " + a.Queue
+		if t.QueuePaused {
 			a.Detail += ", which is paused"
 		}
 	default:
@@ -134,7 +139,9 @@ func (v View) describeWait(a *ActivityView, j *kernel.Job, i uint32) {
 	}
 	if len(x.e.Reasons) > 0 {
 		r := x.e.Reasons[0]
-		a.Detail, a.Job, a.UntilMS = r.Text, r.Job, r.UntilMS
+		a.Detail = r.Text
+		a.Job = r.Job
+		a.UntilMS = r.UntilMS
 	}
 	if a.Activity == ActivityWaiting && x.sp.Step.Kind == dag.StepSignal {
 		a.Signal = x.sp.Step.Task

@@ -138,18 +138,23 @@ func (l *attemptList) add(part byte, k, b []byte) bool {
 	a := AttemptView{Ref: record.ParseTaskPart(k)}
 	switch part {
 	case record.PartAttempt:
-		if _, a.order = record.ParseAttempt(k); a.order == kernel.StepErrorNumber {
+		_, a.order = record.ParseAttempt(k)
+		if a.order == kernel.StepErrorNumber {
 			return false // the step's own error, which belongs to no attempt
 		}
 		h := kernel.DecodeAttempt(b)
 		a.fill(h.Run)
-		a.Fence, a.Why, a.Error = h.Fence, h.Why, h.Err
+		a.Fence = h.Fence
+		a.Why = h.Why
+		a.Error = h.Err
 	case record.PartResult:
 		r := kernel.DecodeResult(bytes.Clone(b))
 		if r.Dead {
 			return false
 		}
-		a.order, a.Fence, a.Why = orderSuccess, r.Fence, kernel.EndSuccess
+		a.order = orderSuccess
+		a.Fence = r.Fence
+		a.Why = kernel.EndSuccess
 		a.fill(r.By)
 	case record.PartTask:
 		if !l.running(&a, kernel.DecodeTask(bytes.Clone(b))) {
@@ -178,7 +183,11 @@ func (l *attemptList) running(a *AttemptView, tk *kernel.Task) bool {
 		return false
 	}
 	a.order = orderRunning
-	a.Number, a.Round, a.Fence, a.Session, a.Worker = tk.Attempts+1, l.j.Round+1, tk.Fence, tk.Session, l.v.worker(tk.Session)
+	a.Number = tk.Attempts + 1
+	a.Round = l.j.Round + 1
+	a.Fence = tk.Fence
+	a.Session = tk.Session
+	a.Worker = l.v.worker(tk.Session)
 	if b := l.v.Disk.Get(record.KeyLease(tk.Session, tk.Fence)); b != nil {
 		a.BeganMS = kernel.DecodeLease(b).GrantedMS
 	}
@@ -196,5 +205,10 @@ func (l *attemptList) take(a AttemptView) bool {
 }
 
 func (a *AttemptView) fill(r kernel.Run) {
-	a.Number, a.Round, a.Session, a.Worker, a.BeganMS, a.EndedMS = r.Number, r.Round+1, r.Session, r.Worker, r.Began, r.Ended
+	a.Number = r.Number
+	a.Round = r.Round + 1
+	a.Session = r.Session
+	a.Worker = r.Worker
+	a.BeganMS = r.Began
+	a.EndedMS = r.Ended
 }

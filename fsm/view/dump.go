@@ -34,7 +34,8 @@ func (v View) DumpJob(b *strings.Builder, j *kernel.Job) {
 		dumpTask(b, &s.Task)
 		if raw := v.Disk.Get(record.KeyGroup(j.ID, uint32(i))); raw != nil {
 			gr := kernel.DecodeGroup(raw)
-			fmt.Fprintf(b, "    group next %d of %d total %d ok %d dead %d live %d queued %v\n", gr.Next, gr.Limit, gr.Total, gr.Ok, gr.Dead, gr.Live, gr.Queued)
+			fmt.Fprintf(b, "    group next %d of %d total %d ok %d dead %d live %d queued %v\n",
+				gr.Next, gr.Limit, gr.Total, gr.Ok, gr.Dead, gr.Live, gr.Queued)
 		}
 		prefix := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), uint32(i))
 		v.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, val []byte) bool {

@@ -121,7 +121,11 @@ func (v View) Explain(id record.JobID, step string, shard *uint64) (e Explanatio
 // has started together with its map but has no values yet counts as blocked.
 func (v View) mostRelevantStep(j *kernel.Job) (best uint32) {
 	rank := func(i uint32) int {
-		order := []record.TaskState{record.TaskDead, record.TaskRetry, record.TaskPending, record.TaskStarted, record.TaskScheduled, record.TaskWaiting, record.TaskBlocked, record.TaskExpired, record.TaskCanceled, record.TaskUndone, record.TaskSkipped, record.TaskSuccess}
+		order := []record.TaskState{
+			record.TaskDead, record.TaskRetry, record.TaskPending, record.TaskStarted, record.TaskScheduled,
+			record.TaskWaiting, record.TaskBlocked, record.TaskExpired, record.TaskCanceled, record.TaskUndone,
+			record.TaskSkipped, record.TaskSuccess,
+		}
 		s := j.Steps[i].State
 		if s == record.TaskPending && j.Steps[i].Waiting > 0 {
 			s = record.TaskBlocked
@@ -199,7 +203,10 @@ func (x *explainer) task(ref record.TaskRef, tk *kernel.Task) {
 	case record.TaskSuccess:
 		x.add(Reason{Why: WhyDone, Text: "the task succeeded"})
 	case record.TaskDead:
-		x.add(Reason{Why: WhyDead, Text: fmt.Sprintf("the task is dead after %d attempts and %d worker crashes%s", tk.Attempts, tk.Crashes, x.lastError(ref))})
+		x.add(Reason{
+			Why:  WhyDead,
+			Text: fmt.Sprintf("the task is dead after %d attempts and %d worker crashes%s", tk.Attempts, tk.Crashes, x.lastError(ref)),
+		})
 	case record.TaskCanceled:
 		x.add(Reason{Why: WhyCanceled, Text: "the task was canceled" + kernel.Because(x.j.EndReason(x.j.Plan.Graph))})
 	case record.TaskSkipped:
@@ -222,7 +229,11 @@ func (x *explainer) paused() {
 	if h.At != "" {
 		text += " before step " + h.At
 	}
-	x.add(Reason{Why: WhyJobPaused, Text: text + kernel.Because(h.Reason) + "; resume it with `fanfold job resume " + x.j.ID.String() + "`", SinceMS: h.SinceMS})
+	x.add(Reason{
+		Why:     WhyJobPaused,
+		Text:    text + kernel.Because(h.Reason) + "; resume it with `fanfold job resume " + x.j.ID.String() + "`",
+		SinceMS: h.SinceMS,
+	})
 }
 
 func (x *explainer) lastError(ref record.TaskRef) string {
@@ -248,13 +259,13 @@ func (x *explainer) blocked() {
 		}
 	}
 	if len(names) > 0 {
-		const most = 20 // a step can wait for thousands
+		const maxNames = 20 // a step can wait for thousands
 		text := "waiting for "
 		if s := x.sp.Step; s.Kind == dag.StepSome {
 			text += "the " + s.What() + ": "
 		}
-		text += strings.Join(texts[:min(len(texts), most)], ", ")
-		if n := len(texts) - most; n > 0 {
+		text += strings.Join(texts[:min(len(texts), maxNames)], ", ")
+		if n := len(texts) - maxNames; n > 0 {
 			text += fmt.Sprintf(" and %d more", n)
 		}
 		x.add(Reason{Why: WhyBlocked, Text: text, Steps: names})
@@ -329,7 +340,11 @@ func (x *explainer) scheduled(due int64) {
 	if x.sp.Step.Until != nil && due > 0 && !x.j.Waits(&x.v.State) {
 		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("starts at the time given by %s", x.sp.Step.Until), UntilMS: due})
 	} else if ms := x.sp.Opts.DelayMS; ms > 0 && !x.j.Waits(&x.v.State) {
-		x.add(Reason{Why: WhyScheduled, Text: fmt.Sprintf("starts %v after its dependencies finish", time.Duration(ms)*time.Millisecond), UntilMS: due})
+		x.add(Reason{
+			Why:     WhyScheduled,
+			Text:    fmt.Sprintf("starts %v after its dependencies finish", time.Duration(ms)*time.Millisecond),
+			UntilMS: due,
+		})
 	} else if !x.jobHeld() {
 		x.add(Reason{Why: WhyScheduled, Text: "the job is not due yet", UntilMS: due})
 	}
@@ -391,14 +406,18 @@ func (x *explainer) losers() {
 		return
 	}
 	if u := kernel.UndoingOf(x.v.Disk, x.j.ID); u != nil && u.State == kernel.UndoRuns && kernel.Done(x.j.Steps[x.step].State) {
-		x.add(Reason{Why: WhyWaiting, Text: "waiting for job " + u.By.String() + ", which compensates the losing branch of a race", Job: u.By})
+		x.add(Reason{
+			Why:  WhyWaiting,
+			Text: "waiting for job " + u.By.String() + ", which compensates the losing branch of a race", Job: u.By,
+		})
 	}
 }
 
 // compensatingChildren explains a step of a compensation job that waits for child jobs.
 func (x *explainer) compensatingChildren(tk *kernel.Task) {
 	r := Reason{Why: WhyWaiting, Text: "waiting for the compensation of child jobs", SinceMS: x.v.State.Shown(kernel.SinceMS(tk.Seq))}
-	if r.Job = undo.AwaitedBy(x.v.Disk, x.j.Ref(x.step)); !r.Job.IsZero() {
+	r.Job = undo.AwaitedBy(x.v.Disk, x.j.Ref(x.step))
+	if !r.Job.IsZero() {
 		r.Text = "waiting for job " + r.Job.String() + ", which compensates a child job"
 	}
 	x.add(r)

@@ -21,17 +21,23 @@ func (x *explainer) pending(ref record.TaskRef) {
 	if paused {
 		x.add(Reason{Why: WhyQueuePaused, Queue: w.Queue, Text: "queue " + w.Queue + " is paused; resume it with `fanfold queue resume`"})
 	}
-	place := w.Ahead + 1
+	position := w.Ahead + 1
 	if w.PausedUntil > x.v.WallMS() {
-		x.add(Reason{Why: WhyRateLimited, Queue: w.Queue, UntilMS: w.PausedUntil, Position: place,
+		x.add(Reason{Why: WhyRateLimited, Queue: w.Queue, UntilMS: w.PausedUntil, Position: position,
 			Text: "a handler of task " + w.Kind + " reported a rate limit" + inPartition(w.Partition)})
 	}
 	for _, l := range w.Limits {
-		x.add(Reason{Why: WhyLimitFull, Queue: w.Queue, Limit: l.Limit, UntilMS: l.UntilMS, Position: place, Text: limitText(l, w.Partition)})
+		x.add(Reason{
+			Why: WhyLimitFull, Queue: w.Queue, Limit: l.Limit, UntilMS: l.UntilMS, Position: position,
+			Text: limitText(l, w.Partition),
+		})
 	}
-	free := x.workers(&w, x.kindOf(ref), place)
+	free := x.workers(&w, x.kindOf(ref), position)
 	if free && len(x.e.Reasons) == 0 {
-		x.add(Reason{Why: WhyInLine, Queue: w.Queue, Position: place, Text: fmt.Sprintf("waiting in queue %s at position %s", w.Queue, positionText(&w))})
+		x.add(Reason{
+			Why: WhyInLine, Queue: w.Queue, Position: position,
+			Text: fmt.Sprintf("waiting in queue %s at position %s", w.Queue, positionText(&w)),
+		})
 	}
 }
 
@@ -80,7 +86,7 @@ func limitText(l LimitFull, partition string) string {
 
 // workers adds a reason if no worker can run a task of this kind now. It reports whether one has a
 // free slot.
-func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
+func (x *explainer) workers(w *WhyNot, kind string, position uint64) (free bool) {
 	all, err := x.v.Sessions()
 	record.Must(err)
 	var serving, elsewhere, draining, away, others, stuck, hosts []string
@@ -118,11 +124,16 @@ func (x *explainer) workers(w *WhyNot, kind string, place uint64) (free bool) {
 	}
 	switch {
 	case len(serving) == 0:
-		x.add(Reason{Why: WhyNoWorker, Queue: w.Queue, Position: place, Text: noWorkerText(kind, w.Queue, elsewhere, draining, away) + otherVersion(x.j.ID, version, others)})
+		x.add(Reason{
+			Why: WhyNoWorker, Queue: w.Queue, Position: position,
+			Text: noWorkerText(kind, w.Queue, elsewhere, draining, away) + otherVersion(x.j.ID, version, others),
+		})
 	case left == 0:
-		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: place, Text: fmt.Sprintf(
-			"all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue", slots, len(serving), kind, w.Queue, positionText(w)) +
-			listed("; workers with handlers that ignore their timeout: ", stuck) + listed("; workers that are isolating a task after a crash: ", hosts)})
+		text := fmt.Sprintf("all %d slots on the %d workers that run task %s in queue %s are busy; position %s in the queue",
+			slots, len(serving), kind, w.Queue, positionText(w))
+		text += listed("; workers with handlers that ignore their timeout: ", stuck)
+		text += listed("; workers that are isolating a task after a crash: ", hosts)
+		x.add(Reason{Why: WhyNoFreeSlot, Queue: w.Queue, Position: position, Text: text})
 	}
 	return left > 0
 }

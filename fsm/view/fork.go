@@ -133,7 +133,9 @@ func noSuchStep(id record.JobID, name string) error {
 // Otherwise the new job could ship an order that the old one refunds.
 func (v View) mayReuse(j *kernel.Job, step string) error {
 	if !j.State.Ended() {
-		return kernel.Refuse(kernel.CodeConflict, "job %s has not ended, and compensates step %s if it fails: cancel it or wait for it first, or fork from an earlier step", j.ID, step)
+		return kernel.Refuse(kernel.CodeConflict,
+			"job %s has not ended, and compensates step %s if it fails: cancel it or wait for it first, or fork from an earlier step",
+			j.ID, step)
 	}
 	switch u := kernel.UndoingOf(v.Disk, j.ID); {
 	case u == nil || u.State != kernel.UndoRuns && u.State != kernel.UndoStuck:
@@ -141,16 +143,20 @@ func (v View) mayReuse(j *kernel.Job, step string) error {
 	case u.State == kernel.UndoRuns:
 		return kernel.Refuse(kernel.CodeConflict, "job %s is compensating step %s of job %s: fork when it has finished", u.By, step, j.ID)
 	case u.By.IsZero() || v.Disk.Get(record.KeyJob(u.By)) == nil: // there is no compensation job to retry
-		return kernel.Refuse(kernel.CodeConflict, "step %s of job %s could not be compensated: %s. Fork from an earlier step, or give its result", step, j.ID, u.Why)
+		return kernel.Refuse(kernel.CodeConflict,
+			"step %s of job %s could not be compensated: %s. Fork from an earlier step, or give its result",
+			step, j.ID, u.Why)
 	default:
-		return kernel.Refuse(kernel.CodeConflict, "step %s of job %s was not compensated: retry the compensation job %s first", step, j.ID, u.By)
+		return kernel.Refuse(kernel.CodeConflict,
+			"step %s of job %s was not compensated: retry the compensation job %s first", step, j.ID, u.By)
 	}
 	parent, ok := record.JobIDOf(j.Opts.Parent)
 	if !ok || j.State != record.JobSuccess {
 		return nil
 	}
 	p := kernel.ReadJob(v.Disk, parent)
-	if p == nil || !bytes.Equal(v.Disk.Get(record.KeyChild(record.TaskRef{Job: parent, Step: j.Opts.ParentStep, Shard: j.Opts.ParentItem})), j.ID[:]) {
+	at := record.TaskRef{Job: parent, Step: j.Opts.ParentStep, Shard: j.Opts.ParentItem}
+	if p == nil || !bytes.Equal(v.Disk.Get(record.KeyChild(at)), j.ID[:]) {
 		return nil
 	}
 	if s := v.StoredGraph(p.Graph).Step(dag.StepID(j.Opts.ParentStep)); s.Compensable() {
@@ -166,8 +172,11 @@ type limitedBuffer struct {
 }
 
 func (b *limitedBuffer) Write(p []byte) (int, error) {
-	if b.left -= len(p); b.left < 0 {
-		return 0, kernel.Refuse(kernel.CodeTooLarge, "a fork takes over at most %d MiB of input and results: fork from an earlier step, or have tasks return references to large values", kernel.ForkMax>>20)
+	b.left -= len(p)
+	if b.left < 0 {
+		return 0, kernel.Refuse(kernel.CodeTooLarge,
+			"a fork takes over at most %d MiB of input and results: fork from an earlier step, or have tasks return references to large values",
+			kernel.ForkMax>>20)
 	}
 	return b.Buffer.Write(p)
 }

@@ -40,11 +40,14 @@ func (v View) planFork(j *kernel.Job, from string, newInput bool, results map[st
 			continue
 		}
 		if later[i] {
-			return nil, kernel.Refuse(kernel.CodeInvalid, "step %s runs in the new job: give results only of steps that do not come after %q", g.Steps[i].Name, from)
+			return nil, kernel.Refuse(kernel.CodeInvalid,
+				"step %s runs in the new job: give results only of steps that do not come after %q",
+				g.Steps[i].Name, from)
 		}
 		if h := &p.history[i]; g.Steps[i].Kind != dag.StepSome || h.Succeeded {
 			// Steps that depend on a compensated result run again, as in a retry.
-			h.Began, h.Succeeded, h.Compensated = true, true, h.Succeeded && h.Compensated
+			h.Compensated = h.Succeeded && h.Compensated
+			h.Began, h.Succeeded = true, true
 		}
 	}
 	p.actions = g.Rerun(p.history)
@@ -112,7 +115,8 @@ func (p *forkPlan) decideAgainAt(start dag.StepID, decisions []*kernel.Decision)
 		}
 		kept := slices.IndexFunc(d.Steps, p.reused)
 		if kept >= 0 && p.history[start].NotTaken {
-			return kernel.Refuse(kernel.CodeConflict, "step %s is on a branch that was not taken, and the fork would keep step %s of the other branch: fork from %[2]s to decide again",
+			return kernel.Refuse(kernel.CodeConflict,
+				"step %s is on a branch that was not taken, and the fork would keep step %s of the other branch: fork from %[2]s to decide again",
 				p.graph.Step(start).Name, p.graph.Step(d.Steps[kept]).Name)
 		}
 		for _, i := range d.Steps {
@@ -169,7 +173,8 @@ func (p *forkPlan) pinnedGraph() *dag.Graph {
 			}
 		}
 		slices.Sort(rerunBefore[i])
-		if rerunBefore[i] = slices.Compact(rerunBefore[i]); !p.reused(id) && len(rerunBefore[i]) > 0 {
+		rerunBefore[i] = slices.Compact(rerunBefore[i])
+		if !p.reused(id) && len(rerunBefore[i]) > 0 {
 			s.After = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.After, rerunBefore[i]))))
 			rerunBefore[i] = nil
 		}

@@ -24,7 +24,7 @@ type failedItem struct {
 // failedItems returns up to limit failed items of a settled map, starting after the given item
 // (zero for the first). It scans the unsuccessful attempts rather than the results, of which there
 // may be millions.
-func (v View) failedItems(j *kernel.Job, step uint32, after record.TaskRef, limit int) (lost []failedItem) {
+func (v View) failedItems(j *kernel.Job, step uint32, after record.TaskRef, limit int) (failed []failedItem) {
 	low := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartAttempt), step)
 	high := record.PrefixEnd(low)
 	if !after.Job.IsZero() && after.Step == step {
@@ -36,7 +36,7 @@ func (v View) failedItems(j *kernel.Job, step uint32, after record.TaskRef, limi
 			return
 		}
 		if b := j.ResultOf(v.Disk, item.ref); b != nil && kernel.DecodeResult(slices.Clone(b)).Dead {
-			lost = append(lost, item)
+			failed = append(failed, item)
 		}
 		item.task = nil
 	}
@@ -46,7 +46,8 @@ func (v View) failedItems(j *kernel.Job, step uint32, after record.TaskRef, limi
 			return true
 		}
 		if ref != item.ref {
-			if add(); len(lost) == limit {
+			add()
+			if len(failed) == limit {
 				return false
 			}
 			item = failedItem{ref: ref, task: &kernel.Task{State: record.TaskDead}}
@@ -62,10 +63,10 @@ func (v View) failedItems(j *kernel.Job, step uint32, after record.TaskRef, limi
 		}
 		return true
 	})
-	if len(lost) < limit {
+	if len(failed) < limit {
 		add()
 	}
-	return lost
+	return failed
 }
 
 // failedItem reconstructs the task of one item of a settled map, or returns nil if the item has not
@@ -105,6 +106,8 @@ func (v View) showRequeued(j *kernel.Job, ref record.TaskRef, tk *kernel.Task) b
 	if g := kernel.DecodeGroup(b); g.Left == 0 || ref.Shard < g.From {
 		return false
 	}
-	tk.State, tk.Attempts, tk.Crashes = record.TaskPending, 0, 0
+	tk.State = record.TaskPending
+	tk.Attempts = 0
+	tk.Crashes = 0
 	return true
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
-// TestView_FailedItemsAreCountedAndListedAlike: by the job's status, by the list of its tasks, and by Explain.
+// The job's status, its task list and Explain all report the same failed items.
 func TestView_FailedItemsAreCountedAndListedAlike(t *testing.T) {
 	once := dag.Retry{MaxAttempts: 1}
 	for name, o := range map[string]dag.Options{
@@ -55,7 +55,7 @@ func TestView_FailedItemsAreCountedAndListedAlike(t *testing.T) {
 	}
 }
 
-// TestView_PagesOfAttemptsAreTheWholeList, however small they are, of a map of which some items are done, some run and some have failed before.
+// Pages of any size add up to the whole list, for a map with finished, running and failed items.
 func TestView_PagesOfAttemptsAreTheWholeList(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 9, "t"))
@@ -84,7 +84,8 @@ func TestView_PagesOfAttemptsAreTheWholeList(t *testing.T) {
 			if err != nil || len(page) > limit {
 				t.Fatalf("%+v, %v", page, err)
 			}
-			if all, after = append(all, page...), next; next.Ref.Job.IsZero() {
+			all, after = append(all, page...), next
+			if next.Ref.Job.IsZero() {
 				break
 			}
 		}

@@ -127,7 +127,9 @@ func (v View) Jobs(f JobFilter, after record.JobID, limit int) (jobs []*JobView,
 }
 
 // JobsThat is like Jobs, but returns only the jobs for which keep also reports true.
-func (v View) JobsThat(f JobFilter, keep func(record.JobID) (bool, error), after record.JobID, limit int) (jobs []*JobView, next record.JobID, err error) {
+func (v View) JobsThat(
+	f JobFilter, keep func(record.JobID) (bool, error), after record.JobID, limit int,
+) (jobs []*JobView, next record.JobID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
 	defer func() { record.Must(it.Close()) }()
@@ -137,7 +139,9 @@ func (v View) JobsThat(f JobFilter, keep func(record.JobID) (bool, error), after
 	}
 	for ; ok; ok = it.Prev() {
 		j := kernel.DecodeJob(record.ParseJobKey(it.Key()), bytes.Clone(it.Value()))
-		if f.Namespace != "" && f.Namespace != j.Namespace || f.State != 0 && f.State != j.State || f.Scheduled && !j.Waits(&v.State) || !f.Fits(j.Opts.GetAttributes()) || !f.PartOf.IsZero() && !bytes.Equal(f.PartOf[:], j.Opts.GetParent()) {
+		if f.Namespace != "" && f.Namespace != j.Namespace || f.State != 0 && f.State != j.State ||
+			f.Scheduled && !j.Waits(&v.State) || !f.Fits(j.Opts.GetAttributes()) ||
+			!f.PartOf.IsZero() && !bytes.Equal(f.PartOf[:], j.Opts.GetParent()) {
 			continue
 		}
 		if g := v.StoredGraph(j.Graph); f.Workflow != "" && f.Workflow != g.Name {
@@ -175,7 +179,9 @@ func (v View) job(j *kernel.Job) *JobView {
 			view.Undo = u
 		}
 	}
-	view.Halt, view.Version, view.Attributes = v.pauseState(j, g), j.Opts.GetVersion(), j.Opts.GetAttributes()
+	view.Halt = v.pauseState(j, g)
+	view.Version = j.Opts.GetVersion()
+	view.Attributes = j.Opts.GetAttributes()
 	if j.Failed {
 		view.Error = v.taskError(g, j.FailedAt)
 	}
@@ -222,7 +228,10 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 	}
 	if m := v.childProgress(j, gs, i); m != nil {
 		done := m.Next - m.Live
-		view.Total, view.Succeeded, view.Started, view.Dead = m.Total, done-min(done, m.Dead), m.Live, m.Dead
+		view.Total = m.Total
+		view.Succeeded = done - min(done, m.Dead)
+		view.Started = m.Live
+		view.Dead = m.Dead
 	}
 	for _, d := range g.Dependencies(dag.StepID(i)) {
 		view.After = append(view.After, g.Step(d).Name)
@@ -241,7 +250,9 @@ func (v View) step(j *kernel.Job, g *dag.Graph, i uint32) StepView {
 	if gs.Kind == dag.StepFold {
 		view.Total = nodeCount(gr.Tree(&gs.Options))
 	}
-	view.Succeeded, view.Dead, view.Crashes = gr.Ok, gr.Dead-gr.Discarded, gr.Crash
+	view.Succeeded = gr.Ok
+	view.Dead = gr.Dead - gr.Discarded
+	view.Crashes = gr.Crash
 	view.Discarded = gr.Discarded
 	view.Started, view.Retrying = uint64(gr.Held), uint64(gr.Retry)
 	if v.failedByItem(j, i, gs) {
@@ -269,7 +280,9 @@ func (v View) plainStep(view *StepView, g *dag.Graph, ref record.TaskRef, s *ker
 		view.Dead = 1
 	case record.TaskStarted:
 		view.Started = 1
-		view.Worker, view.Session, view.Fence = v.worker(s.Session), s.Session, s.Fence
+		view.Worker = v.worker(s.Session)
+		view.Session = s.Session
+		view.Fence = s.Fence
 	case record.TaskRetry:
 		view.Retrying = 1
 	case record.TaskPending:

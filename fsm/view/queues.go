@@ -84,7 +84,10 @@ func (v View) Queues() (all []QueueView, err error) {
 }
 
 func queueView(q *kernel.Queue) *QueueView {
-	v := &QueueView{Namespace: q.Namespace, Name: q.Name, Pending: q.Pending, Started: q.Started, Paused: q.Paused, AgeingMS: q.Ageing(), Weights: q.Weights}
+	v := &QueueView{
+		Namespace: q.Namespace, Name: q.Name, Pending: q.Pending, Started: q.Started, Paused: q.Paused,
+		AgeingMS: q.Ageing(), Weights: q.Weights,
+	}
 	if q.AgeingMS < 0 {
 		v.AgeingMS = -1
 	}
@@ -141,14 +144,17 @@ type QueueJobs struct {
 // queueJobs returns the job counts and the operator settings of a queue.
 func (v View) queueJobs(q *kernel.Queue) QueueJobs {
 	out := QueueJobs{
-		Unfinished: Tally{q.Live.Jobs, q.Live.Bytes}, Success: Tally{q.Ended[0].Jobs, q.Ended[0].Bytes}, Failure: Tally{q.Ended[1].Jobs, q.Ended[1].Bytes}, Canceled: Tally{q.Ended[2].Jobs, q.Ended[2].Bytes},
+		Unfinished: Tally{q.Live.Jobs, q.Live.Bytes}, Success: Tally{q.Ended[0].Jobs, q.Ended[0].Bytes},
+		Failure: Tally{q.Ended[1].Jobs, q.Ended[1].Bytes}, Canceled: Tally{q.Ended[2].Jobs, q.Ended[2].Bytes},
 	}
 	b := v.Disk.Get(record.KeyControl(q.ID))
 	if b == nil {
 		return out
 	}
 	c := kernel.DecodeControl(bytes.Clone(b))
-	out.Draining, out.Purging, out.Purged = c.Draining, c.PurgeSeq != 0, c.Purged
+	out.Draining = c.Draining
+	out.Purging = c.PurgeSeq != 0
+	out.Purged = c.Purged
 	out.Budget = Budget{c.Budget.Jobs, c.Budget.Bytes}
 	for i, to := range []*Retention{&out.KeepSuccess, &out.KeepFailure, &out.KeepCanceled} {
 		*to = Retention{c.Keep[i].AgeMS, c.Keep[i].Count, c.Keep[i].Bytes}

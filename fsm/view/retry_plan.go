@@ -40,7 +40,9 @@ func (v View) RetryPlan(id record.JobID) (plan []RerunStep, partial bool, err er
 		return nil, false, r
 	}
 	if v.M.Version() < kernel.VersionRerun {
-		return nil, false, kernel.Refuse(kernel.CodeConflict, "a retry can be previewed from cluster version %d: run `fanfold cluster upgrade finish` when all nodes are upgraded", kernel.VersionRerun)
+		return nil, false, kernel.Refuse(kernel.CodeConflict,
+			"a retry can be previewed from cluster version %d: run `fanfold cluster upgrade finish` when all nodes are upgraded",
+			kernel.VersionRerun)
 	}
 	p := retryPlanner{v: v, left: maxChildSteps}
 	plan = p.plan(j)

@@ -76,11 +76,13 @@ func (v View) Session(id uint64) (s SessionView, err error) {
 func (v View) session(s *kernel.Session, queues map[uint32]*kernel.Queue) SessionView {
 	view := SessionView{
 		ID: s.ID, Namespace: s.Namespace, Worker: s.Worker, Kinds: s.Kinds, Labels: s.Labels,
-		OpenedMS: v.State.Shown(s.OpenedMS), TTLMS: s.TtlMS, Draining: s.Draining, Away: s.Away, Shared: s.Shared, Strict: s.Strict, Version: s.Version,
+		OpenedMS: v.State.Shown(s.OpenedMS), TTLMS: s.TtlMS, Draining: s.Draining, Away: s.Away, Shared: s.Shared,
+		Strict: s.Strict, Version: s.Version,
 	}
 	used := make(map[uint32]uint32)
 	v.EachLease(s.ID, func(_ record.Fence, l *kernel.Lease) {
-		if used[l.Queue]++; l.Revoked && l.Cause == kernel.CauseTimeout {
+		used[l.Queue]++
+		if l.Revoked && l.Cause == kernel.CauseTimeout {
 			view.Stuck++
 		}
 	})
@@ -132,7 +134,8 @@ func (v View) grant(session uint64, f record.Fence, l *kernel.Lease, queue strin
 		Session: session, Fence: f, Task: l.Ref, Kind: kind, Step: s.Name, Workflow: g.Name, Queue: queue,
 		Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: s.Options.TimeoutMS, HeartbeatMS: s.Options.HeartbeatMS,
 		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
-		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)), Undone: j.TimesUndone(v.Disk, l.Ref.Step, s),
+		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: g.Decides(dag.StepID(l.Ref.Step)),
+		Undone: j.TimesUndone(v.Disk, l.Ref.Step, s),
 	}
 }
 
@@ -188,7 +191,9 @@ func (v View) SlotHolders(id record.JobID, step string) (sessions []uint64, fenc
 	if !ok {
 		return nil, nil, kernel.ErrNotFound
 	}
-	sp, version, queues := &plan.Steps[i], j.Opts.GetVersion(), v.QueuesByID()
+	sp := &plan.Steps[i]
+	version := j.Opts.GetVersion()
+	queues := v.QueuesByID()
 	all, err := v.Sessions()
 	for _, s := range all {
 		at := slices.IndexFunc(s.Queues, func(q QueueSlots) bool { return q.Queue == sp.Opts.Queue })

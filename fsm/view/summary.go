@@ -200,7 +200,9 @@ func (z *Summarizer) shape(j *kernel.Job) *shape {
 }
 
 func (z *Summarizer) summarize(j *kernel.Job) *Summary {
-	v, sh, s := z.v, z.shape(j), &z.summary
+	v := z.v
+	sh := z.shape(j)
+	s := &z.summary
 	*s = Summary{
 		ID: j.ID, Namespace: j.Namespace, Workflow: sh.graph.Name, State: j.State, Errors: j.State == record.JobFailure,
 		CreatedMS: v.State.Shown(j.CreatedMS), FinishedMS: v.State.Shown(j.FinishedMS),
@@ -254,7 +256,8 @@ func (z *Summarizer) addDoing(j *kernel.Job, sh *shape, i uint32) {
 		return
 	}
 	for a, n := range [...]uint64{ActivityStarted: uint64(g.Held), ActivityRetry: uint64(g.Retry), ActivityPending: runnable(g)} {
-		if d.Activity = Activity(a); n > 0 && (d.Activity != ActivityPending || g.Queued || g.Live > g.Held+g.Retry) {
+		d.Activity = Activity(a)
+		if n > 0 && (d.Activity != ActivityPending || g.Queued || g.Live > g.Held+g.Retry) {
 			s.Doing = append(s.Doing, d)
 		}
 	}
@@ -282,7 +285,8 @@ func (v View) partitionOf(j *kernel.Job, g *dag.Graph, i uint32) string {
 	case s.Options.PartitionBy == "" || !s.Single():
 	case tk.Part != 0:
 		return v.partName(tk.Part)
-	case s.Input.Op == dag.OpInput || tk.Attempts > 0 && (tk.State == record.TaskRetry || tk.State == record.TaskDead || tk.State == record.TaskSuccess):
+	case s.Input.Op == dag.OpInput ||
+		tk.Attempts > 0 && (tk.State == record.TaskRetry || tk.State == record.TaskDead || tk.State == record.TaskSuccess):
 		if doc := (&limitedBuffer{left: maxKeyedInput}); v.TaskInput(doc, j.Ref(i)) == nil {
 			return cmp.Or(dag.PartitionOf(doc.Bytes(), s.Options.PartitionBy), j.Opts.GetPartition())
 		}

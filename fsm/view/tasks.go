@@ -90,7 +90,9 @@ func (e *errorScanner) last(ref record.TaskRef) *TaskError {
 		return e.v.itemError(e.g, ref)
 	}
 	if !e.seen || e.at != ref.Step || e.more && e.next.Compare(ref) < 0 {
-		e.seen, e.at, e.more = true, ref.Step, false
+		e.seen = true
+		e.at = ref.Step
+		e.more = false
 		end := record.PrefixEnd(record.BigEndian.AppendUint32(record.KeyData(ref.Job, record.PartAttempt), ref.Step))
 		e.v.Disk.Scan(record.KeyAttempts(ref), end, func(k, _ []byte) bool {
 			e.next, _ = record.ParseAttempt(k)
@@ -115,7 +117,9 @@ func (v View) errorBefore(g *dag.Graph, ref record.TaskRef, end []byte) *TaskErr
 // Tasks returns up to limit tasks of a job: those of plain steps, and the live, dead or canceled
 // tasks of maps and folds. It filters by step and state ("" and 0 for any). The page starts after
 // the given task (zero for the first page), and next is zero on the last page.
-func (v View) Tasks(id record.JobID, step string, state record.TaskState, after record.TaskRef, limit int) (tasks []TaskView, next record.TaskRef, err error) {
+func (v View) Tasks(
+	id record.JobID, step string, state record.TaskState, after record.TaskRef, limit int,
+) (tasks []TaskView, next record.TaskRef, err error) {
 	defer record.Catch(&err)
 	j := kernel.ReadJob(v.Disk, id)
 	if j == nil {
@@ -139,7 +143,8 @@ func (v View) Tasks(id record.JobID, step string, state record.TaskState, after 
 		}
 		last = ref
 		tasks = append(tasks, TaskView{
-			Step: name, Shard: ref.Shard, Fence: tk.Fence, Saved: tk.SavedBytes, State: tk.State, Attempts: tk.Attempts, Crashes: tk.Crashes,
+			Step: name, Shard: ref.Shard, Fence: tk.Fence, Saved: tk.SavedBytes, State: tk.State, Attempts: tk.Attempts,
+			Crashes: tk.Crashes,
 			Session: tk.Session, Worker: v.worker(tk.Session), DueMS: v.due(j, g.Step(dag.StepID(ref.Step)), tk), Error: failures.last(ref),
 		})
 		return true
@@ -155,14 +160,14 @@ func (v View) Tasks(id record.JobID, step string, state record.TaskState, after 
 			add(j.Ref(uint32(i)), &j.Steps[i].Task)
 			continue
 		}
-		var lost []failedItem // these have no task records, and are merged into the list in order
+		var failed []failedItem // these have no task records, and are merged into the list in order
 		if settled := g.Step(dag.StepID(i)).Options.Settled; settled && after.Step <= uint32(i) {
-			lost = v.failedItems(j, uint32(i), after, limit+1)
+			failed = v.failedItems(j, uint32(i), after, limit+1)
 		}
 		before := func(ref record.TaskRef) bool {
-			for len(lost) > 0 && !full && lost[0].ref.Compare(ref) < 0 {
-				add(lost[0].ref, lost[0].task)
-				lost = lost[1:]
+			for len(failed) > 0 && !full && failed[0].ref.Compare(ref) < 0 {
+				add(failed[0].ref, failed[0].task)
+				failed = failed[1:]
 			}
 			return !full
 		}

@@ -26,13 +26,13 @@ func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse,
 		graph   record.GraphHash
 		version string
 	}
-	places := make(map[key]*InUse)
+	groups := make(map[key]*InUse)
 	next, err := v.eachUnfinished(namespace, workflow, record.JobID{}, false, over, func(j *kernel.Job, g *dag.Graph) bool {
 		k := key{j.Graph, j.Opts.GetVersion()}
-		u := places[k]
+		u := groups[k]
 		if u == nil {
 			u = &InUse{Hash: j.Graph, Graph: g, Version: k.version, SinceMS: v.State.Shown(j.CreatedMS)}
-			places[k], all = u, append(all, u)
+			groups[k], all = u, append(all, u)
 		}
 		u.Jobs++
 		u.SinceMS = min(u.SinceMS, v.State.Shown(j.CreatedMS))
@@ -50,7 +50,9 @@ func (v View) InUse(namespace, workflow string, over func() bool) (all []*InUse,
 //
 // Ended jobs that may be retried are included, because otherwise their retry would wait for workers
 // that are gone.
-func (v View) BoundTo(namespace, workflow, version string, after record.JobID, limit int, over func() bool) (ids []record.JobID, next record.JobID, err error) {
+func (v View) BoundTo(
+	namespace, workflow, version string, after record.JobID, limit int, over func() bool,
+) (ids []record.JobID, next record.JobID, err error) {
 	next, err = v.eachUnfinished(namespace, workflow, after, true, over, func(j *kernel.Job, _ *dag.Graph) bool {
 		if j.Opts.GetVersion() == version {
 			ids = append(ids, j.ID)
@@ -63,7 +65,9 @@ func (v View) BoundTo(namespace, workflow, version string, after record.JobID, l
 // eachUnfinished calls f for the unfinished jobs, newest ID first, until f returns false or over
 // returns true. It returns the ID at which to continue, or zero at the end. With rerunnable, it
 // includes the ended jobs that may be retried.
-func (v View) eachUnfinished(namespace, workflow string, after record.JobID, rerunnable bool, over func() bool, f func(*kernel.Job, *dag.Graph) bool) (next record.JobID, err error) {
+func (v View) eachUnfinished(
+	namespace, workflow string, after record.JobID, rerunnable bool, over func() bool, f func(*kernel.Job, *dag.Graph) bool,
+) (next record.JobID, err error) {
 	defer record.Catch(&err)
 	it := v.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
 	defer func() { record.Must(it.Close()) }()
@@ -79,7 +83,8 @@ func (v View) eachUnfinished(namespace, workflow string, after record.JobID, rer
 				return j.ID, nil
 			}
 		}
-		if n++; n%256 == 0 && over() {
+		n++
+		if n%256 == 0 && over() {
 			return j.ID, nil
 		}
 	}

@@ -51,7 +51,8 @@ func (v View) WhyNot(ref record.TaskRef) (w WhyNot, err error) {
 	if at == nil {
 		return w, kernel.ErrNotFound
 	}
-	if w.State = at.state; w.State != record.TaskPending {
+	w.State = at.state
+	if w.State != record.TaskPending {
 		return w, nil
 	}
 	if sp.Step.Merge != "" && at.ref.Shard != kernel.GroupShard && dag.NodeOf(at.ref.Shard).Level > 1 {
@@ -130,7 +131,8 @@ func (v View) workersFor(w *WhyNot, q *kernel.Queue, k *kernel.Kind, version str
 	v.Disk.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(key, b []byte) bool {
 		s := kernel.DecodeSession(record.BigEndian.Uint64(key[1:]), bytes.Clone(b))
 		g := s.Group(q.ID)
-		if g == nil || s.Namespace != q.Namespace || version != "" && s.Version != version || !slices.ContainsFunc(s.Kinds, func(x *fsmpb.TaskKind) bool { return x.Name == k.Name }) {
+		if g == nil || s.Namespace != q.Namespace || version != "" && s.Version != version ||
+			!slices.ContainsFunc(s.Kinds, func(x *fsmpb.TaskKind) bool { return x.Name == k.Name }) {
 			return true
 		}
 		w.Workers++

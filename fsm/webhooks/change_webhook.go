@@ -64,7 +64,9 @@ func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) kernel.A
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_PAUSE:
 		p.paused = true
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_RESUME:
-		p.paused, p.disabled, p.notBefore = false, "", 0
+		p.paused = false
+		p.disabled = ""
+		p.notBefore = 0
 		t.Result.Webhooks = true
 	case fsmpb.WebhookChange_WEBHOOK_CHANGE_TEST:
 		if p.disabled != "" {
@@ -84,16 +86,16 @@ func (t Tx) changeEndpoint(p *hookEndpoint, change fsmpb.WebhookChange) kernel.A
 
 // RemoveSome deletes at most the given number of a namespace's sources and endpoints, and returns
 // how many it deleted.
-func (t Tx) RemoveSome(namespace string, most int) (removed int) {
+func (t Tx) RemoveSome(namespace string, limit int) (removed int) {
 	var names []*fsmpb.WebhookName
 	low := keySource(namespace, "")
-	t.Ascend(low, record.PrefixEnd(low), most, func(k, _ []byte) {
+	t.Ascend(low, record.PrefixEnd(low), limit, func(k, _ []byte) {
 		names = append(names, &fsmpb.WebhookName{Namespace: namespace, Kind: &fsmpb.WebhookName_Source{Source: string(k[len(low):])}})
 	})
 	for _, p := range slices.Clone(t.hooks().ordered[namespace]) {
 		names = append(names, &fsmpb.WebhookName{Namespace: namespace, Kind: &fsmpb.WebhookName_Endpoint{Endpoint: p.name}})
 	}
-	names = names[:min(len(names), most)]
+	names = names[:min(len(names), limit)]
 	for _, name := range names {
 		t.Spend(4 * kernel.KeyCost)
 		t.ChangeWebhook(&fsmpb.ChangeWebhook{Name: name, Change: fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE})

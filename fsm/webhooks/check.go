@@ -69,7 +69,8 @@ func (c Checker) checkDeliveries(p *hookEndpoint, keys map[string]bool) {
 			return true
 		}
 		ended++
-		if at := c.M.Stored().Get(keyEnded(p.id, d.position)); !bytes.Equal(at, record.BigEndian.AppendUint64(nil, d.ref.Seq)) || d.position < p.head || d.position >= p.tail {
+		at := c.M.Stored().Get(keyEnded(p.id, d.position))
+		if !bytes.Equal(at, record.BigEndian.AppendUint64(nil, d.ref.Seq)) || d.position < p.head || d.position >= p.tail {
 			c.Bad("delivery %d of endpoint %s ended at place %d, where another is", d.ref.Seq, p.name, d.position)
 		}
 		keys[string(keyEnded(p.id, d.position))] = true
@@ -88,7 +89,8 @@ func (v View) DumpHooks(b *strings.Builder) {
 	sources, err := v.Sources("")
 	record.Must(err)
 	for _, s := range sources {
-		fmt.Fprintf(b, "source %s %s runs %s secrets %d paused %v received %d duplicates %d\n", s.Name, s.Scheme, s.Workflow, len(s.Secrets), s.Paused, s.Received, s.Duplicates)
+		fmt.Fprintf(b, "source %s %s runs %s secrets %d paused %v received %d duplicates %d\n",
+			s.Name, s.Scheme, s.Workflow, len(s.Secrets), s.Paused, s.Received, s.Duplicates)
 	}
 	endpoints, err := v.Endpoints("")
 	record.Must(err)

@@ -105,9 +105,17 @@ func decodeDelivery(ref record.DeliveryRef, b []byte) *delivery {
 	d := record.NewDecoder("delivery", b)
 	v := &delivery{ref: ref, event: d.Str()}
 	copy(v.job[:], d.Raw(len(v.job)))
-	v.state, v.attempts, v.attemptsAtReplay = DeliveryState(d.Byte()), d.U32(), d.U32()
-	v.createdMS, v.startMS, v.dueMS, v.endedMS = d.Int(), d.Int(), d.Int(), d.Int()
-	v.position, v.status, v.err, v.body = d.Uint(), d.U32(), d.Str(), d.Bytes()
+	v.state = DeliveryState(d.Byte())
+	v.attempts = d.U32()
+	v.attemptsAtReplay = d.U32()
+	v.createdMS = d.Int()
+	v.startMS = d.Int()
+	v.dueMS = d.Int()
+	v.endedMS = d.Int()
+	v.position = d.Uint()
+	v.status = d.U32()
+	v.err = d.Str()
+	v.body = d.Bytes()
 	d.End()
 	return v
 }
@@ -127,7 +135,10 @@ func (t Tx) deliver(p *hookEndpoint, event string, job record.JobID, body []byte
 		p.dropped++
 		return record.DeliveryRef{}
 	}
-	d := &delivery{ref: record.DeliveryRef{Endpoint: p.id, Seq: t.NextSeq()}, event: event, job: job, createdMS: t.Now, startMS: t.Now, body: body}
+	d := &delivery{
+		ref: record.DeliveryRef{Endpoint: p.id, Seq: t.NextSeq()}, event: event, job: job, createdMS: t.Now,
+		startMS: t.Now, body: body,
+	}
 	t.addPending(p, d, t.Now)
 	return d.ref
 }
@@ -135,7 +146,10 @@ func (t Tx) deliver(p *hookEndpoint, event string, job record.JobID, body []byte
 // addPending makes a delivery PENDING with a due time. Precondition: the delivery is new, or
 // removePending or removeEnded has been called.
 func (t Tx) addPending(p *hookEndpoint, d *delivery, due int64) {
-	d.state, d.dueMS, d.endedMS, d.position = DeliveryPending, due, 0, 0
+	d.state = DeliveryPending
+	d.dueMS = due
+	d.endedMS = 0
+	d.position = 0
 	t.Set(keyDelivery(d.ref), d.encode())
 	t.Set(keyDue(d.ref, due), nil)
 	p.pending++
@@ -154,7 +168,9 @@ func (t Tx) removePending(p *hookEndpoint, d *delivery) {
 // addEnded ends a delivery in state s, and deletes the oldest ended ones beyond EndedMax.
 // Precondition: removePending has been called.
 func (t Tx) addEnded(p *hookEndpoint, d *delivery, s DeliveryState) {
-	d.state, d.endedMS, d.position = s, t.Now, p.tail
+	d.state = s
+	d.endedMS = t.Now
+	d.position = p.tail
 	p.tail++
 	p.ended++
 	t.Set(keyDelivery(d.ref), d.encode())
@@ -233,7 +249,9 @@ func (t Tx) ReportDelivery(c *fsmpb.ReportDelivery) kernel.Answer {
 	t.removePending(p, d)
 	d.attempts++
 	d.status, d.err = c.Status, kernel.Truncate(c.Error, deliveryErrorMax)
-	p.lastStatus, p.lastError, p.lastMS = d.status, d.err, t.Now
+	p.lastStatus = d.status
+	p.lastError = d.err
+	p.lastMS = t.Now
 	if c.Status >= 200 && c.Status < 300 {
 		d.err, p.lastError = "", ""
 		p.delivered++
@@ -281,7 +299,9 @@ func (t Tx) ReplayDelivery(c *fsmpb.ReplayDelivery) kernel.Answer {
 	}
 	d := t.delivery(deliveryRefOf(c.Delivery))
 	if d == nil {
-		return kernel.No(kernel.CodeNotFound, "there is no such delivery: `fanfold webhook delivery list ENDPOINT` lists the last %d finished deliveries and all pending ones", EndedMax)
+		return kernel.No(kernel.CodeNotFound,
+			"there is no such delivery: `fanfold webhook delivery list ENDPOINT` lists the last %d finished deliveries and all pending ones",
+			EndedMax)
 	}
 	t.replay(p, d)
 	return kernel.Answer{Delivery: d.ref, Count: 1}

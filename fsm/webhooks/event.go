@@ -16,7 +16,9 @@ func (t Tx) JobEnded(j *kernel.Job) {
 	if len(all) == 0 {
 		return
 	}
-	event := map[record.JobState]string{record.JobSuccess: EventJobSuccess, record.JobFailure: EventJobFailure, record.JobCanceled: EventJobCanceled}[j.State]
+	event := map[record.JobState]string{
+		record.JobSuccess: EventJobSuccess, record.JobFailure: EventJobFailure, record.JobCanceled: EventJobCanceled,
+	}[j.State]
 	var body []byte
 	for _, p := range all {
 		if !p.wants(event, j.Plan.Graph.Name) {
@@ -25,7 +27,8 @@ func (t Tx) JobEnded(j *kernel.Job) {
 		if body == nil {
 			data := eventData{
 				Job: j.ID.String(), Namespace: j.Namespace, Workflow: j.Plan.Graph.Name, State: j.State.String(), Key: j.Key,
-				Created: Stamp(t.Clock().Shown(j.CreatedMS)), Finished: Stamp(t.Clock().Shown(j.FinishedMS)), CancelReason: j.CancelReason(),
+				Created: Stamp(t.Clock().Shown(j.CreatedMS)), Finished: Stamp(t.Clock().Shown(j.FinishedMS)),
+				CancelReason: j.CancelReason(),
 			}
 			if j.State == record.JobFailure && j.Failed {
 				data.Error = errorOf(j, j.FailedAt, t.failure(j.FailedAt))

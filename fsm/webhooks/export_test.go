@@ -2,7 +2,7 @@ package webhooks
 
 import "github.com/fanfold/fanfold/fsm/kernel"
 
-// SkipPlaces leaves a gap among the ended deliveries of an endpoint.
+// SkipPlaces inserts a gap of n positions into an endpoint's list of ended deliveries.
 func SkipPlaces(m *kernel.Machine, endpoint string, n uint64) {
 	hooks := m.Memory[kernel.MemoryWebhooks].(*hooks)
 	p := hooks.byName["default"][endpoint]

@@ -50,7 +50,8 @@ func (t Tx) ReceiveWebhook(c *fsmpb.ReceiveWebhook) kernel.Answer {
 		return kernel.Answer{Job: decodeReceipt(b).job, Existing: true}
 	}
 	if s.receipts >= receiptsMax {
-		return kernel.No(kernel.CodeTooLarge, "the webhook source %q has stored %d message ids, the maximum: send again later", s.name, receiptsMax)
+		return kernel.No(kernel.CodeTooLarge,
+			"the webhook source %q has stored %d message ids, the maximum: send again later", s.name, receiptsMax)
 	}
 	from := kernel.OfCaller
 	if t.Since(kernel.VersionWebhookHeadroom) {
@@ -85,7 +86,9 @@ func (t Tx) sendAsSignal(s *hookSource, c *fsmpb.ReceiveWebhook) kernel.Answer {
 	subject := dag.PartitionOf(doc, s.subjectPointer)
 	t.Spend(len(doc) / kernel.WritePerCost)
 	if subject == "" {
-		return kernel.No(kernel.CodeInvalid, "the message has no string or number at %s, where the source %q expects the signal's subject", s.subjectPointer, s.name)
+		return kernel.No(kernel.CodeInvalid,
+			"the message has no string or number at %s, where the source %q expects the signal's subject",
+			s.subjectPointer, s.name)
 	}
 	signal := &fsmpb.SendSignal{Namespace: s.namespace, Name: s.signal, Subject: subject, Value: doc, Key: c.Delivery, By: s.name}
 	if s.makesJobs() {
@@ -95,8 +98,11 @@ func (t Tx) sendAsSignal(s *hookSource, c *fsmpb.ReceiveWebhook) kernel.Answer {
 		o.Unique = &fsmpb.Unique{Key: subject}
 		options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
 		record.Must(err)
-		signal.Subject, signal.Start = "", &fsmpb.SubmitJob{Job: c.Job, Namespace: s.namespace, Graph: t.MustGet(record.KeyGraph(s.graph)), Input: c.Input,
-			RetainMs: s.retainMS, Options: options}
+		signal.Subject = ""
+		signal.Start = &fsmpb.SubmitJob{
+			Job: c.Job, Namespace: s.namespace, Graph: t.MustGet(record.KeyGraph(s.graph)), Input: c.Input,
+			RetainMs: s.retainMS, Options: options,
+		}
 	}
 	a := signals.In(t.Tx).SendMessage(signal)
 	switch {
@@ -141,7 +147,10 @@ func decodeReceipt(b []byte) receipt {
 	d := record.NewDecoder("webhook receipt", b)
 	var r receipt
 	copy(r.job[:], d.Raw(len(r.job)))
-	r.expires, r.source, r.namespace, r.name = d.Int(), d.Uint(), d.Str(), d.Str()
+	r.expires = d.Int()
+	r.source = d.Uint()
+	r.namespace = d.Str()
+	r.name = d.Str()
 	d.End()
 	return r
 }

@@ -106,11 +106,17 @@ func decodeSource(namespace, name string, b []byte) *hookSource {
 	s := &hookSource{namespace: namespace, name: name, id: d.Uint(), scheme: d.Str(), secrets: d.List(), toleranceMS: d.Int(),
 		maxBytes: d.U32(), events: d.Strs()}
 	copy(s.graph[:], d.Raw(len(s.graph)))
-	if s.options = d.Bytes(); len(s.options) == 0 {
+	s.options = d.Bytes()
+	if len(s.options) == 0 {
 		s.options = nil
 	}
-	s.retainMS, s.paused, s.createdMS, s.lastMS = d.Int(), d.Bool(), d.Int(), d.Int()
-	s.received, s.duplicates, s.receipts = d.Uint(), d.Uint(), d.Uint()
+	s.retainMS = d.Int()
+	s.paused = d.Bool()
+	s.createdMS = d.Int()
+	s.lastMS = d.Int()
+	s.received = d.Uint()
+	s.duplicates = d.Uint()
+	s.receipts = d.Uint()
 	if len(d.B) > 0 {
 		s.signal, s.subjectPointer = d.Str(), d.Str()
 	}
@@ -178,7 +184,9 @@ func decodeEndpoint(namespace, name string, b []byte) *hookEndpoint {
 	for _, n := range []*uint64{&p.pending, &p.ended, &p.head, &p.tail, &p.delivered, &p.failed, &p.dropped} {
 		*n = d.Uint()
 	}
-	p.lastStatus, p.lastError, p.lastMS = d.U32(), d.Str(), d.Int()
+	p.lastStatus = d.U32()
+	p.lastError = d.Str()
+	p.lastMS = d.Int()
 	d.End()
 	return p
 }
@@ -235,7 +243,8 @@ func (h *hooks) touch(p *hookEndpoint) {
 func (t Tx) Flush() {
 	h := t.hooks()
 	for _, p := range h.changed {
-		if p.dirty = false; !p.deleted {
+		p.dirty = false
+		if !p.deleted {
 			t.Set(keyEndpoint(p.namespace, p.name), p.encode())
 		}
 	}
@@ -269,11 +278,13 @@ func (t Tx) source(namespace, name string) *hookSource {
 func (t Tx) setSource(s *hookSource) { t.Set(keySource(s.namespace, s.name), s.encode()) }
 
 func noSource(namespace, name string) *kernel.Refusal {
-	return kernel.Refuse(kernel.CodeNotFound, "there is no webhook source %q in namespace %s: `fanfold webhook source list` lists them", name, namespace)
+	return kernel.Refuse(kernel.CodeNotFound,
+		"there is no webhook source %q in namespace %s: `fanfold webhook source list` lists them", name, namespace)
 }
 
 func noEndpoint(namespace, name string) *kernel.Refusal {
-	return kernel.Refuse(kernel.CodeNotFound, "there is no webhook endpoint %q in namespace %s: `fanfold webhook endpoint list` lists them", name, namespace)
+	return kernel.Refuse(kernel.CodeNotFound,
+		"there is no webhook endpoint %q in namespace %s: `fanfold webhook endpoint list` lists them", name, namespace)
 }
 
 // The byte that follows the endpoint's ID in the keys of its deliveries and of their two indexes.
@@ -309,11 +320,11 @@ func keyDelivery(r record.DeliveryRef) []byte {
 	return record.BigEndian.AppendUint64(append(keyDeliveries(r.Endpoint), partDelivery), r.Seq)
 }
 
-func keyEnded(endpoint, place uint64) []byte {
-	return record.BigEndian.AppendUint64(append(keyDeliveries(endpoint), partEnded), place)
+func keyEnded(endpoint, position uint64) []byte {
+	return record.BigEndian.AppendUint64(append(keyDeliveries(endpoint), partEnded), position)
 }
 
-func parseEnded(k []byte) (place uint64) { return record.BigEndian.Uint64(k[10:]) }
+func parseEnded(k []byte) (position uint64) { return record.BigEndian.Uint64(k[10:]) }
 
 func keyDue(r record.DeliveryRef, due int64) []byte {
 	return record.BigEndian.AppendUint64(record.BigEndian.AppendUint64(append(keyDeliveries(r.Endpoint), partDue), uint64(due)), r.Seq)

@@ -69,7 +69,10 @@ func (t Tx) setHookSource(ns, name string, c *fsmpb.SetWebhook) kernel.Answer {
 			t.Unrefer(s.graph)
 		}
 	}
-	s.graph, s.secrets, s.scheme, s.events = hash, secrets, p.Scheme, p.Events
+	s.graph = hash
+	s.secrets = secrets
+	s.scheme = p.Scheme
+	s.events = p.Events
 	s.toleranceMS = cmp.Or(p.ToleranceMs, toleranceDefaultMS)
 	s.maxBytes = cmp.Or(p.MaxBytes, hookBytesDefault)
 	s.options, s.retainMS = p.Options, p.RetainMs
@@ -84,13 +87,16 @@ func (t Tx) checkTarget(ns string, p *fsmpb.WebhookSource) (hash record.GraphHas
 	if p.Signal != "" || p.About != "" {
 		switch {
 		case !t.Since(kernel.VersionSignals):
-			return hash, kernel.Refuse(kernel.CodeInvalid, "signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
+			return hash, kernel.Refuse(kernel.CodeInvalid,
+				"signals need cluster version %d: run `fanfold cluster upgrade finish`", kernel.VersionSignals)
 		case len(p.Graph) == 0 && (len(p.Options) > 0 || p.RetainMs != 0):
-			return hash, kernel.Refuse(kernel.CodeInvalid, "this source sends signals, so job options do not apply: omit them, or give the graph of the job that a signal starts")
+			return hash, kernel.Refuse(kernel.CodeInvalid,
+				"this source sends signals, so job options do not apply: omit them, or give the graph of the job that a signal starts")
 		case !dag.ValidName(p.Signal):
 			return hash, kernel.Refuse(kernel.CodeInvalid, "a signal name must be 1 to 255 letters, digits and ._/-")
 		case p.About == "" || !dag.ValidPointer(p.About):
-			return hash, kernel.Refuse(kernel.CodeInvalid, "give the location of the signal's subject in the message as a JSON pointer, for example /data/order")
+			return hash, kernel.Refuse(kernel.CodeInvalid,
+				"give the location of the signal's subject in the message as a JSON pointer, for example /data/order")
 		}
 		if len(p.Graph) == 0 {
 			return hash, nil
@@ -101,7 +107,8 @@ func (t Tx) checkTarget(ns string, p *fsmpb.WebhookSource) (hash record.GraphHas
 		return hash, kernel.Refuse(kernel.CodeInvalid, "the options cannot be read: %v", err)
 	}
 	if p.Signal != "" && o.Unique != nil {
-		return hash, kernel.Refuse(kernel.CodeInvalid, "the job that a signal starts uses the signal's subject as its unique key: omit the unique key")
+		return hash, kernel.Refuse(kernel.CodeInvalid,
+			"the job that a signal starts uses the signal's subject as its unique key: omit the unique key")
 	}
 	sum := sha256.Sum256(p.Graph)
 	hash = record.GraphHash(sum[:16])
@@ -117,18 +124,20 @@ func checkSource(p *fsmpb.WebhookSource) *kernel.Refusal {
 	case !slices.Contains([]string{SchemeStandard, SchemeGitHub, SchemeStripe}, p.Scheme):
 		return kernel.Refuse(kernel.CodeInvalid, "the scheme is %q: use standard, github or stripe", kernel.Truncate(p.Scheme, 64))
 	case p.ToleranceMs < 0 || p.ToleranceMs > toleranceMaxMS:
-		return kernel.Refuse(kernel.CodeInvalid, "the tolerance is %d ms: give up to %d, 0 for 5 minutes", p.ToleranceMs, int64(toleranceMaxMS))
+		return kernel.Refuse(kernel.CodeInvalid,
+			"the tolerance is %d ms: give up to %d, 0 for 5 minutes", p.ToleranceMs, int64(toleranceMaxMS))
 	case p.MaxBytes > hookBytesMax:
 		return kernel.Refuse(kernel.CodeInvalid, "a body of %d bytes is too large: allow up to %d", p.MaxBytes, hookBytesMax)
 	case p.RetainMs < 0 || p.RetainMs > dag.MaxDurationMS:
-		return kernel.Refuse(kernel.CodeInvalid, "retain_ms is %d: give milliseconds up to %d, 0 for the default", p.RetainMs, int64(dag.MaxDurationMS))
+		return kernel.Refuse(kernel.CodeInvalid,
+			"retain_ms is %d: give milliseconds up to %d, 0 for the default", p.RetainMs, int64(dag.MaxDurationMS))
 	}
 	return checkFilter("events", p.Events)
 }
 
 func (t Tx) setHookEndpoint(ns, name string, c *fsmpb.SetWebhook) kernel.Answer {
-	c2 := c.Endpoint
-	if r := checkEndpoint(c2); r != nil {
+	settings := c.Endpoint
+	if r := checkEndpoint(settings); r != nil {
 		return kernel.Answer{Refusal: r}
 	}
 	h := t.hooks()
@@ -136,7 +145,8 @@ func (t Tx) setHookEndpoint(ns, name string, c *fsmpb.SetWebhook) kernel.Answer 
 	created := p == nil
 	if created {
 		if len(h.byID) >= endpointsMax || len(h.ordered[ns]) >= namespaceEndpointsMax {
-			return kernel.No(kernel.CodeTooLarge, "the namespace has %d webhook endpoints of %d, the cluster %d of %d: delete one that is not used",
+			return kernel.No(kernel.CodeTooLarge,
+				"the namespace has %d webhook endpoints of %d, the cluster %d of %d: delete one that is not used",
 				len(h.ordered[ns]), namespaceEndpointsMax, len(h.byID), endpointsMax)
 		}
 		p = &hookEndpoint{namespace: ns, name: name, createdMS: t.Now}
@@ -149,12 +159,15 @@ func (t Tx) setHookEndpoint(ns, name string, c *fsmpb.SetWebhook) kernel.Answer 
 		p.id = t.NextSeq()
 		h.add(p)
 	}
-	if p.url != c2.Url {
+	if p.url != settings.Url {
 		p.disabled, p.notBefore = "", 0 // a 410 or Retry-After from the old URL does not apply to the new one
 	}
-	p.url, p.secrets, p.events, p.workflows = c2.Url, secrets, c2.Events, c2.Workflows
-	p.parallel = cmp.Or(c2.Parallel, parallelDefault)
-	p.timeoutMS = cmp.Or(c2.TimeoutMs, timeoutDefaultMS)
+	p.url = settings.Url
+	p.secrets = secrets
+	p.events = settings.Events
+	p.workflows = settings.Workflows
+	p.parallel = cmp.Or(settings.Parallel, parallelDefault)
+	p.timeoutMS = cmp.Or(settings.TimeoutMs, timeoutDefaultMS)
 	h.touch(p)
 	t.Result.Webhooks = true
 	return kernel.Answer{Created: created}
@@ -171,9 +184,11 @@ func checkEndpoint(p *fsmpb.WebhookEndpoint) *kernel.Refusal {
 	}
 	switch {
 	case p.Parallel > parallelMax:
-		return kernel.Refuse(kernel.CodeInvalid, "%d deliveries at once are too many: allow up to %d, 0 for %d", p.Parallel, parallelMax, parallelDefault)
+		return kernel.Refuse(kernel.CodeInvalid,
+			"%d deliveries at once are too many: allow up to %d, 0 for %d", p.Parallel, parallelMax, parallelDefault)
 	case p.TimeoutMs != 0 && (p.TimeoutMs < timeoutMinMS || p.TimeoutMs > timeoutMaxMS):
-		return kernel.Refuse(kernel.CodeInvalid, "the timeout is %d ms: give %d to %d, 0 for %d", p.TimeoutMs, timeoutMinMS, timeoutMaxMS, timeoutDefaultMS)
+		return kernel.Refuse(kernel.CodeInvalid,
+			"the timeout is %d ms: give %d to %d, 0 for %d", p.TimeoutMs, timeoutMinMS, timeoutMaxMS, timeoutDefaultMS)
 	}
 	if r := checkFilter("events", p.Events); r != nil {
 		return r
@@ -192,7 +207,8 @@ func checkHookURL(text string) *kernel.Refusal {
 		rest, ok = strings.CutPrefix(text, "http://")
 	}
 	host, _, _ := strings.Cut(rest, "/")
-	if !ok || host == "" || strings.ContainsAny(host, "@") || strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r == '#' || r == 0x7f }) {
+	if !ok || host == "" || strings.ContainsAny(host, "@") ||
+		strings.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r == '#' || r == 0x7f }) {
 		return kernel.Refuse(kernel.CodeInvalid, "the URL must have the form https://host/path, without a user name or a fragment")
 	}
 	return nil
@@ -200,7 +216,8 @@ func checkHookURL(text string) *kernel.Refusal {
 
 func checkFilter(what string, names []string) *kernel.Refusal {
 	if len(names) > hookFilterMax {
-		return kernel.Refuse(kernel.CodeTooLarge, "%d %s are listed, the limit is %d; an empty list means all", len(names), what, hookFilterMax)
+		return kernel.Refuse(kernel.CodeTooLarge,
+			"%d %s are listed, the limit is %d; an empty list means all", len(names), what, hookFilterMax)
 	}
 	for _, n := range names {
 		if !kernel.ValidName(n) {
@@ -212,7 +229,9 @@ func checkFilter(what string, names []string) *kernel.Refusal {
 
 func checkSecrets(secrets [][]byte) *kernel.Refusal {
 	if len(secrets) > secretsMax {
-		return kernel.Refuse(kernel.CodeInvalid, "%d secrets were given, but only %d can be active at once: the new one and the old one", len(secrets), secretsMax)
+		return kernel.Refuse(kernel.CodeInvalid,
+			"%d secrets were given, but only %d can be active at once: the new one and the old one",
+			len(secrets), secretsMax)
 	}
 	for _, s := range secrets {
 		if len(s) < secretBytesMin || len(s) > secretBytesMax {

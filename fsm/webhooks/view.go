@@ -113,7 +113,8 @@ func (v View) eachHook(tag byte, namespace string, f func(ns, name string, b []b
 func (v View) endpointView(p *hookEndpoint) *EndpointView {
 	return &EndpointView{
 		ID: p.id, Namespace: p.namespace, Name: p.name, URL: p.url, Secrets: p.secrets, Events: p.events, Workflows: p.workflows,
-		Parallel: p.parallel, TimeoutMS: p.timeoutMS, Paused: p.paused, Disabled: p.disabled, CreatedMS: v.State.Shown(p.createdMS), NotBeforeMS: v.State.Shown(p.notBefore),
+		Parallel: p.parallel, TimeoutMS: p.timeoutMS, Paused: p.paused, Disabled: p.disabled,
+		CreatedMS: v.State.Shown(p.createdMS), NotBeforeMS: v.State.Shown(p.notBefore),
 		Pending: p.pending, Ended: p.ended, Delivered: p.delivered, Failed: p.failed, Dropped: p.dropped,
 		LastStatus: p.lastStatus, LastError: p.lastError, LastMS: v.State.Shown(p.lastMS),
 	}
@@ -121,7 +122,8 @@ func (v View) endpointView(p *hookEndpoint) *EndpointView {
 
 func (v View) deliveryView(d *delivery) *DeliveryView {
 	return &DeliveryView{
-		Ref: d.ref, Event: d.event, Job: d.job, State: d.state, Attempts: d.attempts, CreatedMS: v.State.Shown(d.createdMS), DueMS: v.State.Shown(d.dueMS),
+		Ref: d.ref, Event: d.event, Job: d.job, State: d.state, Attempts: d.attempts,
+		CreatedMS: v.State.Shown(d.createdMS), DueMS: v.State.Shown(d.dueMS),
 		EndedMS: v.State.Shown(d.endedMS), LastStatus: d.status, LastError: d.err, Body: d.body,
 	}
 }

@@ -156,7 +156,7 @@ func TestDelivery_ListsAreBounded(t *testing.T) {
 	h.Replay(1)
 }
 
-// A receiver that is down for long fills its endpoint, and not the cluster.
+// A receiver that stays down fills its own endpoint's backlog, not the whole cluster.
 func TestDelivery_PendingOnesAreBounded(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
@@ -231,7 +231,7 @@ func TestDeliveryID_ComesBack(t *testing.T) {
 	}
 }
 
-// Replays leave gaps among the deliveries that have ended. Nothing walks through them.
+// Replays leave gaps in the list of ended deliveries. No code may iterate over a gap.
 func TestReplayDelivery_GapsAreNotWalked(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Accepted(h.Apply(fsmtest.SetEndpoint("e")))
@@ -246,7 +246,7 @@ func TestReplayDelivery_GapsAreNotWalked(t *testing.T) {
 		}
 	}
 	fail("a")
-	webhooks.SkipPlaces(h.M.Machine, "e", 1<<40) // as by so many replays
+	webhooks.SkipPlaces(h.M.Machine, "e", 1<<40) // simulates that many replays
 	fail("b")
 	r := h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_ReplayDelivery{ReplayDelivery: &fsmpb.ReplayDelivery{Namespace: "default", Endpoint: "e"}}})
 	if n := r.Answers[0].Count; n != 2 {
@@ -254,13 +254,13 @@ func TestReplayDelivery_GapsAreNotWalked(t *testing.T) {
 	}
 }
 
-// TestReceiveWebhook_AMessageIsOneSignal: it finds the job that waits for it by what it is about.
+// A message becomes one signal, which reaches the job that waits for its subject.
 func TestReceiveWebhook_AMessageIsOneSignal(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	source := fsmtest.SetSource("s", fsmtest.Chain(t, 1), "one")
 	what := source.GetSetWebhook().Source
 	what.Graph, what.Signal, what.About = nil, "go", "/data/order"
-	h.Refused(source, kernel.CodeInvalid) // before version 2
+	h.Refused(source, kernel.CodeInvalid) // the cluster version does not support signals yet
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
 	h.Accepted(h.Apply(fsmtest.SetSource("s", fsmtest.Chain(t, 1), "one")))
 	message := func(id, doc string) *fsmpb.Command {
@@ -268,7 +268,7 @@ func TestReceiveWebhook_AMessageIsOneSignal(t *testing.T) {
 		c.GetReceiveWebhook().Input, c.GetReceiveWebhook().Bare = fsmtest.Inline(doc), true
 		return c
 	}
-	h.Refused(message("m0", `{"data":{"order":7}}`), kernel.CodeWebhookPaused) // it makes jobs yet
+	h.Refused(message("m0", `{"data":{"order":7}}`), kernel.CodeWebhookPaused) // the source still creates jobs
 	h.Accepted(h.Apply(source, source))
 	h.Refused(fsmtest.Receive("s", "m0", "x"), kernel.CodeWebhookPaused)
 	h.Refused(message("m0", `{"data":{}}`), kernel.CodeInvalid)
@@ -280,7 +280,7 @@ func TestReceiveWebhook_AMessageIsOneSignal(t *testing.T) {
 	if s := h.Job(fsmtest.JobID("a")).Steps[0].State; s != record.TaskSuccess {
 		t.Errorf("the step that waited is %s", s)
 	}
-	h.Accepted(h.Apply(fsmtest.SetSource("s", fsmtest.Chain(t, 1)), source)) // to jobs, and back
+	h.Accepted(h.Apply(fsmtest.SetSource("s", fsmtest.Chain(t, 1)), source)) // switch to jobs, and back to signals
 	h.Accepted(h.Apply(fsmtest.ChangeHook(source.GetSetWebhook().Name, fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE)))
 	h.Reopen()
 	h.Replay(2)
