@@ -9,7 +9,7 @@ import (
 
 // WaitOver cancels the children of a step that no longer waits for them, unless they are detached.
 func (t Tx) WaitOver(j *kernel.Job, i uint32) {
-	j.Steps[i].Seq = 0 // the step ignores the ends that follow
+	j.Steps[i].Seq = 0 // makes the step ignore the ends of its children
 	if j.Plan.Steps[i].Step.Kind == dag.StepJobs {
 		t.cancelAllItems(j, i)
 	} else if !j.Plan.Steps[i].Opts.Detached {

@@ -71,7 +71,7 @@ func (t Tx) describeEnd(c *kernel.Job) string {
 
 // failStep fails a step that runs child jobs, and cancels the children of its items.
 func (t Tx) failStep(j *kernel.Job, i uint32, why string) {
-	j.Steps[i].Seq = 0 // the step ignores the ends that follow
+	j.Steps[i].Seq = 0 // makes the step ignore the ends of its children
 	t.cancelAllItems(j, i)
 	t.GiveUp(j, i, &fsmpb.Error{Type: errorJobFailed, Message: kernel.Truncate(why, maxErrorBytes)})
 }

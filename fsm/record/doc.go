@@ -5,4 +5,7 @@
 //
 // Every key tag, state number and timer kind in this package is stored on disk, so none may be
 // changed or reused. A disk error or a corrupt record is raised as a Fault, which stops the node.
+//
+// Times are milliseconds on one of two clocks. Elapsed time never goes back, and most timers and
+// stored times use it. Wall time is what users see, and jumps when the leader's clock is set.
 package record
