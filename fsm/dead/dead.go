@@ -120,7 +120,7 @@ func (t Tx) failureOf(j *kernel.Job) *fsmpb.Error {
 	return nil
 }
 
-// DiscardJob permanently deletes a job from the dead-letter queue, for Client.DiscardDead. The
+// DiscardJob permanently deletes a job from the dead-letter queue, for Client.DiscardJob. The
 // caller must give a reason.
 //
 // Refusals: NOT_FOUND, CONFLICT (the job has not failed), INVALID (the reason is missing or too

@@ -111,7 +111,7 @@ func (r *redrive) pace() (jobs int, waitMS int64) {
 	return int(k), (k*r.start.PeriodMs + n - 1) / n
 }
 
-// StartRedrive starts to retry or discard dead jobs, for Client.Redrive. Repeating the command
+// StartRedrive starts to retry or discard dead jobs, for Client.StartRedrive. Repeating the command
 // returns Existing and changes nothing.
 //
 // Refusals: INVALID, CONFLICT (the ID belongs to a redrive with other settings), TOO_LARGE (20 are

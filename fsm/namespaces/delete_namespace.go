@@ -56,7 +56,7 @@ func (n *namespace) beingDeleted() *kernel.Refusal {
 		n.name)
 }
 
-// DeleteNamespace deletes everything in a namespace, for Client.DeleteNamespace: jobs and their
+// DeleteNamespace deletes everything in a namespace: jobs and their
 // results, schedules, webhooks, batches, limits and queue settings. The namespace rejects new work
 // at once, and the deletion continues over the following entries. Workers stay connected but get no
 // tasks. Repeating the command during the deletion returns Existing.

@@ -72,7 +72,7 @@ const (
 	periodMax = 24 * 3600 * 1000
 )
 
-// SetNamespace sets the quotas of a namespace, for Client.SetNamespace. Quotas that the command
+// SetNamespace sets the quotas of a namespace. Quotas that the command
 // omits keep their values.
 //
 // Refusals: INVALID, TOO_LARGE (too many namespaces have quotas), CONFLICT (the namespace is being

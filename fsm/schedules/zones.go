@@ -11,6 +11,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// Countries change their time zone rules, often at a few weeks' notice. So the cluster stores the
+// rules of each zone in use as a separate record, and a leader with a newer tz database replaces
+// them by a command. Each schedule has its own copy, and a timer updates the copies one by one
+// within the entry's budget. Until then a schedule follows its old rules, so every run is computed
+// from one consistent set of rules.
+
 const (
 	// zonesMax limits the number of zones in one command. The tz database has about 600.
 	zonesMax = 1000

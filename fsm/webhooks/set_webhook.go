@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SetWebhook creates or updates a webhook source or endpoint, for Client.SetWebhookSource and
+// SetWebhook creates or updates a webhook source or endpoint, for Client.SetRawWebhookSource and
 // Client.SetWebhookEndpoint. An update keeps the counters, and keeps the secrets if none are given.
 // It is idempotent.
 //
