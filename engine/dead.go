@@ -22,7 +22,7 @@ func (e *Engine) StopRedrive(ctx context.Context, namespace string, id fsm.JobID
 
 // DiscardJob removes a dead job for good.
 func (e *Engine) DiscardJob(ctx context.Context, job fsm.JobID, reason string) (index uint64, err error) {
-	_, index, err = e.one(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_DiscardJob{
+	_, index, err = e.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_DiscardJob{
 		DiscardJob: &fsmpb.DiscardJob{Job: job[:], Reason: reason}}})
 	return index, err
 }

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/people"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -96,17 +97,17 @@ type place struct {
 
 // refusal is the one place that decides: nil if somebody with this token may make a call with this permit, about this place. at is nil where
 // that is not known yet, or does not matter.
-func (a *actor) refusal(p permit, at *place) *fsm.Refusal {
+func (a *actor) refusal(p authz.Rule, at *place) *fsm.Refusal {
 	no := func(why string, args ...any) *fsm.Refusal {
 		return refuse(codeForbidden, a.by.name()+" "+fmt.Sprintf(why, args...))
 	}
 	switch {
 	case a == nil || !a.asked:
-	case !p.who.has(a.role):
+	case !p.Roles.Has(a.role):
 		return no("has the role %s, which does not permit this call", a.role)
-	case p.about == ofCluster && len(a.bound.Namespaces) > 0:
+	case p.Scope == authz.Cluster && len(a.bound.Namespaces) > 0:
 		return no("is scoped to %s, but this call affects the whole cluster", some("namespace", a.bound.Namespaces))
-	case at == nil || p.about == ofNothing:
+	case at == nil || p.Scope == authz.Unscoped:
 	case !a.bound.HasNamespace(at.namespace) && at.id != "":
 		return refuse(fsm.CodeNotFound, fmt.Sprintf("no %s in namespace %.64s: %s is scoped to %s", at.id, at.namespace, a.by.name(), some("namespace", a.bound.Namespaces)))
 	case !a.bound.HasNamespace(at.namespace):
@@ -141,14 +142,14 @@ func (s *server) may(ctx context.Context, msg proto.Message) error {
 	if a == nil {
 		return nil
 	}
-	p := permitsOf[msg.ProtoReflect().Descriptor().FullName()]
+	p := policyByRequest[msg.ProtoReflect().Descriptor().FullName()]
 	var at *place
-	if p.about == ofNamespace && !a.unlimited() {
+	if p.scope == authz.Namespace && !a.unlimited() {
 		if at = s.place(a, msg, p); at != nil {
-			at.queues = append(at.queues, s.reachedQueues(a, at.namespace, msg)...)
+			at.queues = append(at.queues, s.reachedQueues(a, at.namespace, p.queues, msg)...)
 		}
 	}
-	if r := a.refusal(p, at); r != nil {
+	if r := a.refusal(p.rule(), at); r != nil {
 		return r
 	}
 	return nil
@@ -160,8 +161,8 @@ func (s *server) mayAdd(a *actor, j *apiv1.Job) error {
 		return nil
 	}
 	at := &place{namespace: namespaceOr(j.GetNamespace())}
-	at.queues = slices.Concat(s.pinQueues(a, at.namespace, &j.Graph), s.reachedQueues(a, at.namespace, j))
-	if r := a.refusal(permits[apiv1connect.FanfoldSubmitJobsProcedure], at); r != nil {
+	at.queues = slices.Concat(s.pinQueues(a, at.namespace, &j.Graph), s.reachedQueues(a, at.namespace, submissionQueues, j))
+	if r := a.refusal(policyByPath[apiv1connect.FanfoldSubmitJobsProcedure].rule(), at); r != nil {
 		return r
 	}
 	return nil
@@ -174,19 +175,19 @@ func namespaceOr(name string) string {
 	return name
 }
 
-// place finds what a call is about. Who only reads is not bounded to queues: a job's tasks may be in several.
-func (s *server) place(a *actor, msg proto.Message, p permit) *place {
+// place returns what a request is about.
+func (s *server) place(a *actor, msg proto.Message, p policy) *place {
+	if p.target != nil {
+		return p.target(s, a, msg)
+	}
+	return defaultTarget(msg, p)
+}
+
+// defaultTarget derives the target of a request from its fields. Reads are not limited by a queue
+// scope, because the tasks of one job may be in several queues.
+func defaultTarget(msg proto.Message, p policy) *place {
 	at := new(place)
 	switch q := msg.(type) {
-	case *apiv1.SaveTaskRequest, *apiv1.TellJobRequest:
-		if _, leading := s.h.Leading(); !leading {
-			return nil // it may not know the job yet; the leader asks again
-		}
-		at.id = msg.(interface{ GetJob() string }).GetJob()
-		if id, err := jobIDOf(at.id); err == nil {
-			at.namespace, _, _ = s.h.Machine().JobHead(id) // none: as one of another namespace
-		}
-		return at
 	case interface{ GetHello() *apiv1.Hello }:
 		at.namespace = namespaceOr(q.GetHello().GetNamespace())
 		for _, lane := range q.GetHello().GetQueues() {
@@ -196,31 +197,6 @@ func (s *server) place(a *actor, msg proto.Message, p permit) *place {
 			at.tasks = append(at.tasks, kind.GetName())
 		}
 		return at
-	case *apiv1.ListAuditRequest:
-		at.namespace = q.GetNamespace() // none: of all
-		return at
-	case *apiv1.GetNamespaceRequest:
-		at.namespace = q.GetName()
-	case *apiv1.SetScheduleRequest:
-		if at.namespace = q.GetSchedule().GetNamespace(); q.Schedule != nil {
-			at.queues = slices.Clip(s.pinQueues(a, at.namespace, &q.Schedule.Graph))
-		}
-	case *apiv1.PreviewScheduleRequest:
-		at.namespace = q.GetNamespace()
-		if q.GetSchedule() != nil {
-			at.namespace = q.GetSchedule().GetNamespace()
-		}
-	case *apiv1.SetWebhookRequest:
-		if at.namespace = q.GetName().GetNamespace(); q.GetSource() != nil {
-			at.queues = slices.Clip(s.pinQueues(a, at.namespace, &q.GetSource().Graph))
-		}
-	case *apiv1.CreateBatchRequest:
-		at.namespace = q.GetNamespace()
-		for _, then := range []*apiv1.BatchCallback{q.GetOnSuccess(), q.GetOnComplete(), q.GetOnDeath()} {
-			if then != nil {
-				at.queues = append(at.queues, s.pinQueues(a, at.namespace, &then.Graph)...)
-			}
-		}
 	case interface{ GetLimit() *apiv1.Limit }:
 		at.namespace = q.GetLimit().GetNamespace()
 		if q.GetLimit().GetScope() == "QUEUE" {
@@ -228,7 +204,7 @@ func (s *server) place(a *actor, msg proto.Message, p permit) *place {
 		}
 	case interface{ GetName() *apiv1.QueueName }:
 		at.namespace = q.GetName().GetNamespace()
-		if !p.who.has(fsm.RoleRead) {
+		if !p.roles.Has(fsm.RoleRead) {
 			at.queues = []string{q.GetName().GetQueue()}
 		}
 	case interface{ GetName() *apiv1.WebhookName }:
@@ -236,13 +212,17 @@ func (s *server) place(a *actor, msg proto.Message, p permit) *place {
 	case interface{ GetNamespace() string }:
 		at.namespace = q.GetNamespace()
 	default:
-		return at // a namespace that nobody has
+		return at // the empty namespace is in no token's scope
 	}
-	switch q := msg.(type) {
-	case *apiv1.CreateBatchRequest, *apiv1.StartRedriveRequest, *apiv1.TriggerScheduleRequest: // their ids are of what is to be made
-	case interface{ GetId() string }:
+	if q, ok := msg.(interface{ GetId() string }); ok {
 		at.id = q.GetId()
 	}
 	at.namespace = namespaceOr(at.namespace)
 	return at
+}
+
+// creationTarget is the target of a request whose ID names something that the call creates. A
+// caller outside the namespace gets FORBIDDEN instead of NOT_FOUND.
+func creationTarget(_ *server, _ *actor, msg proto.Message) *place {
+	return &place{namespace: namespaceOr(msg.(interface{ GetNamespace() string }).GetNamespace())}
 }

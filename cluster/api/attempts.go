@@ -6,10 +6,13 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("ListAttempts", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListAttempts(ctx context.Context, req *connect.Request[apiv1.ListAttemptsRequest]) (*connect.Response[apiv1.ListAttemptsResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListAttempts, listAttempts)

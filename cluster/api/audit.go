@@ -6,14 +6,23 @@ import (
 	"fmt"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
+var _ = declare("ListAudit", policy{roles: authz.Operate, scope: authz.Namespace, target: auditTarget})
+
 func (s *server) ListAudit(ctx context.Context, req *connect.Request[apiv1.ListAuditRequest]) (*connect.Response[apiv1.ListAuditResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListAudit, listAudit)
+}
+
+// auditTarget keeps an empty namespace, which here means all namespaces and not the default one.
+func auditTarget(_ *server, _ *actor, msg proto.Message) *place {
+	return &place{namespace: msg.(*apiv1.ListAuditRequest).GetNamespace()}
 }
 
 func listAudit(v *fsm.View, q *apiv1.ListAuditRequest) (*apiv1.ListAuditResponse, error) {

@@ -29,7 +29,7 @@ func (s *server) authorized(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		set, secret, may := s.tokens(), secretOf(r), permitted(r, s.cfg.PagesPath)
+		set, secret, may := s.tokens(), secretOf(r), ruleOf(r, s.cfg.PagesPath)
 		asked := set != nil && !s.cfg.IgnoreTokens
 		node := isNodeCall(r, set != nil && set.IsNode(secret))
 		if said := r.Header.Get(onBehalfHeader); said != "" && !s.isPage(r) && (node || !asked && r.TLS == nil) {
@@ -65,7 +65,7 @@ func (s *server) authorized(next http.Handler) http.Handler {
 			if set == nil {
 				by.secret = secret
 			}
-			if may.audit || by.secret != "" || r.Method == http.MethodPost && s.isPage(r) {
+			if may.Audit || by.secret != "" || r.Method == http.MethodPost && s.isPage(r) {
 				r = (&actor{by: by}).in(r)
 			}
 			next.ServeHTTP(w, r)

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -18,6 +19,8 @@ import (
 const messageTarget = 1 << 20
 
 type awaitStream = connect.BidiStream[apiv1.AwaitJobsRequest, apiv1.AwaitJobsResponse]
+
+var _ = declare("AwaitJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
 // AwaitJobs answers each id once, when its job has ended. The stream ends when the client has no more
 // ids to send and all are answered.

@@ -11,9 +11,8 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func await(t *testing.T, client apiv1connect.FanfoldClient, ids ...string) *connect.BidiStreamForClient[apiv1.AwaitJobsRequest, apiv1.AwaitJobsResponse] {

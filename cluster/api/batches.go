@@ -7,7 +7,9 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -17,6 +19,8 @@ import (
 
 // callbackDataMax bounds what is added to the input of a batch's callback.
 const callbackDataMax = 64 << 10
+
+var _ = declare("CreateBatch", policy{roles: authz.Submit, scope: authz.Namespace, target: createBatchTarget})
 
 func (s *server) CreateBatch(ctx context.Context, req *connect.Request[apiv1.CreateBatchRequest]) (*connect.Response[apiv1.CreateBatchResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateBatch,
@@ -28,6 +32,22 @@ func (s *server) CreateBatch(ctx context.Context, req *connect.Request[apiv1.Cre
 			existing, index, err := eng.CreateBatch(ctx, c)
 			return &apiv1.CreateBatchResponse{Id: id.String(), Existing: existing, Index: index}, err
 		})
+}
+
+func createBatchTarget(s *server, a *actor, msg proto.Message) *place {
+	q := msg.(*apiv1.CreateBatchRequest)
+	at := creationTarget(s, a, msg)
+	for _, callback := range []*apiv1.BatchCallback{q.GetOnSuccess(), q.GetOnComplete(), q.GetOnDeath()} {
+		if callback != nil {
+			at.queues = append(at.queues, s.pinQueues(a, at.namespace, &callback.Graph)...)
+		}
+	}
+	return at
+}
+
+// batchQueues adds the queues of a batch's callbacks.
+func batchQueues(e *effects, msg proto.Message) {
+	e.batch(msg.(interface{ GetId() string }).GetId())
 }
 
 func (s *server) createBatchOf(q *apiv1.CreateBatchRequest) (fsm.BatchID, *fsmpb.CreateBatch, error) {
@@ -134,6 +154,8 @@ func noBatch(id string, err error) error {
 	return err
 }
 
+var _ = declare("CloseBatch", policy{roles: authz.Submit, scope: authz.Namespace, queues: batchQueues})
+
 func (s *server) CloseBatch(ctx context.Context, req *connect.Request[apiv1.CloseBatchRequest]) (*connect.Response[apiv1.CloseBatchResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CloseBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CloseBatchRequest) (*apiv1.CloseBatchResponse, error) {
@@ -146,6 +168,8 @@ func (s *server) CloseBatch(ctx context.Context, req *connect.Request[apiv1.Clos
 		})
 }
 
+var _ = declare("ReopenBatch", policy{roles: authz.Submit, scope: authz.Namespace, queues: batchQueues})
+
 func (s *server) ReopenBatch(ctx context.Context, req *connect.Request[apiv1.ReopenBatchRequest]) (*connect.Response[apiv1.ReopenBatchResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ReopenBatch,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ReopenBatchRequest) (*apiv1.ReopenBatchResponse, error) {
@@ -157,6 +181,8 @@ func (s *server) ReopenBatch(ctx context.Context, req *connect.Request[apiv1.Reo
 			return &apiv1.ReopenBatchResponse{State: state.String(), Index: index}, err
 		})
 }
+
+var _ = declare("CancelBatch", policy{roles: authz.Submit, scope: authz.Namespace, audit: true, queues: batchQueues})
 
 func (s *server) CancelBatch(ctx context.Context, req *connect.Request[apiv1.CancelBatchRequest]) (*connect.Response[apiv1.CancelBatchResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CancelBatch,
@@ -172,6 +198,8 @@ func (s *server) CancelBatch(ctx context.Context, req *connect.Request[apiv1.Can
 			return &apiv1.CancelBatchResponse{State: state.String(), Index: index}, err
 		})
 }
+
+var _ = declare("PurgeBatch", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: batchQueues})
 
 func (s *server) PurgeBatch(ctx context.Context, req *connect.Request[apiv1.PurgeBatchRequest]) (*connect.Response[apiv1.PurgeBatchResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeBatch,

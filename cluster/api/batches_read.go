@@ -5,10 +5,13 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("GetBatch", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) GetBatch(ctx context.Context, req *connect.Request[apiv1.GetBatchRequest]) (*connect.Response[apiv1.GetBatchResponse], error) {
 	return reading(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.GetBatch,
@@ -20,6 +23,8 @@ func (s *server) GetBatch(ctx context.Context, req *connect.Request[apiv1.GetBat
 			return &apiv1.GetBatchResponse{Batch: batchStatus(b), Index: v.Index()}, nil
 		})
 }
+
+var _ = declare("ListBatches", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListBatches(ctx context.Context, req *connect.Request[apiv1.ListBatchesRequest]) (*connect.Response[apiv1.ListBatchesResponse], error) {
 	return reading(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListBatches, listBatches)
@@ -50,6 +55,8 @@ func listBatches(v *fsm.View, q *apiv1.ListBatchesRequest) (*apiv1.ListBatchesRe
 	}
 	return res, nil
 }
+
+var _ = declare("ListBatchJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListBatchJobs(ctx context.Context, req *connect.Request[apiv1.ListBatchJobsRequest]) (*connect.Response[apiv1.ListBatchJobsResponse], error) {
 	return reading(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListBatchJobs, listBatchJobs)

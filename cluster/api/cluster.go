@@ -8,11 +8,14 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("ListWorkers", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListWorkers(ctx context.Context, req *connect.Request[apiv1.ListWorkersRequest]) (*connect.Response[apiv1.ListWorkersResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWorkers,
@@ -42,6 +45,8 @@ func (s *server) ListWorkers(ctx context.Context, req *connect.Request[apiv1.Lis
 		})
 }
 
+var _ = declare("ListQueues", policy{roles: authz.Read, scope: authz.Namespace})
+
 func (s *server) ListQueues(ctx context.Context, req *connect.Request[apiv1.ListQueuesRequest]) (*connect.Response[apiv1.ListQueuesResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListQueues,
 		func(v *fsm.View, q *apiv1.ListQueuesRequest) (*apiv1.ListQueuesResponse, error) {
@@ -63,6 +68,8 @@ func (s *server) ListQueues(ctx context.Context, req *connect.Request[apiv1.List
 			return res, nil
 		})
 }
+
+var _ = declare("ClusterStatus", policy{roles: authz.Read | authz.Work | authz.Join, scope: authz.Unscoped})
 
 // ClusterStatus is what the answering node knows, also when there is no leader to ask.
 func (s *server) ClusterStatus(ctx context.Context, req *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
@@ -106,6 +113,8 @@ func membership(err error) error {
 	return refuse(fsm.CodeInvalid, err.Error())
 }
 
+var _ = declare("AddNode", policy{roles: authz.Join, scope: authz.Cluster, audit: true})
+
 func (s *server) AddNode(ctx context.Context, req *connect.Request[apiv1.AddNodeRequest]) (*connect.Response[apiv1.AddNodeResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.AddNode,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.AddNodeRequest) (*apiv1.AddNodeResponse, error) {
@@ -126,6 +135,8 @@ func (s *server) AddNode(ctx context.Context, req *connect.Request[apiv1.AddNode
 		})
 }
 
+var _ = declare("RemoveNode", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
+
 func (s *server) RemoveNode(ctx context.Context, req *connect.Request[apiv1.RemoveNodeRequest]) (*connect.Response[apiv1.RemoveNodeResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RemoveNode,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.RemoveNodeRequest) (*apiv1.RemoveNodeResponse, error) {
@@ -139,6 +150,8 @@ func (s *server) RemoveNode(ctx context.Context, req *connect.Request[apiv1.Remo
 		})
 }
 
+var _ = declare("TransferLeadership", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
+
 func (s *server) TransferLeadership(ctx context.Context, req *connect.Request[apiv1.TransferLeadershipRequest]) (*connect.Response[apiv1.TransferLeadershipResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.TransferLeadership,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.TransferLeadershipRequest) (*apiv1.TransferLeadershipResponse, error) {
@@ -148,6 +161,8 @@ func (s *server) TransferLeadership(ctx context.Context, req *connect.Request[ap
 			return &apiv1.TransferLeadershipResponse{}, membership(s.h.TransferLeadership(ctx, q.GetTo()))
 		})
 }
+
+var _ = declare("FinishUpgrade", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
 func (s *server) FinishUpgrade(ctx context.Context, req *connect.Request[apiv1.FinishUpgradeRequest]) (*connect.Response[apiv1.FinishUpgradeResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.FinishUpgrade,
@@ -160,6 +175,8 @@ func (s *server) FinishUpgrade(ctx context.Context, req *connect.Request[apiv1.F
 			return &apiv1.FinishUpgradeResponse{Version: version}, err
 		})
 }
+
+var _ = declare("HashState", policy{roles: authz.Operate, scope: authz.Cluster})
 
 // HashState makes all replicas hash their state at one index, and answers with the leader's hash.
 func (s *server) HashState(ctx context.Context, req *connect.Request[apiv1.HashStateRequest]) (*connect.Response[apiv1.HashStateResponse], error) {
@@ -176,6 +193,8 @@ func (s *server) HashState(ctx context.Context, req *connect.Request[apiv1.HashS
 			return &apiv1.HashStateResponse{Index: index, Hash: hash}, nil
 		})
 }
+
+var _ = declare("NodeHash", policy{roles: authz.Read, scope: authz.Cluster})
 
 // NodeHash answers for the asked node itself: it is never forwarded.
 func (s *server) NodeHash(ctx context.Context, req *connect.Request[apiv1.NodeHashRequest]) (*connect.Response[apiv1.NodeHashResponse], error) {

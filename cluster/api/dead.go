@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -61,6 +62,8 @@ func deadTo(d *fsm.DeadView) *apiv1.DeadJob {
 		ErrorType: d.ErrorType, Message: cut(d.Message, len(d.Message)), Fingerprint: fingerprintTo(d.Fingerprint)}
 }
 
+var _ = declare("ListDead", policy{roles: authz.Read, scope: authz.Namespace})
+
 func (s *server) ListDead(ctx context.Context, req *connect.Request[apiv1.ListDeadRequest]) (*connect.Response[apiv1.ListDeadResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListDead, listDead)
 }
@@ -96,6 +99,8 @@ func deadToken(token string) (after fsm.DeadToken, err error) {
 	return after, err
 }
 
+var _ = declare("ListDeadGroups", policy{roles: authz.Read, scope: authz.Namespace})
+
 func (s *server) ListDeadGroups(ctx context.Context, req *connect.Request[apiv1.ListDeadGroupsRequest]) (*connect.Response[apiv1.ListDeadGroupsResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListDeadGroups, listDeadGroups)
 }
@@ -125,6 +130,8 @@ func listDeadGroups(v *fsm.View, q *apiv1.ListDeadGroupsRequest) (*apiv1.ListDea
 	return res, nil
 }
 
+var _ = declare("StartRedrive", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, target: creationTarget})
+
 func (s *server) StartRedrive(ctx context.Context, req *connect.Request[apiv1.StartRedriveRequest]) (*connect.Response[apiv1.StartRedriveResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartRedrive,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.StartRedriveRequest) (*apiv1.StartRedriveResponse, error) {
@@ -149,6 +156,8 @@ func (s *server) StartRedrive(ctx context.Context, req *connect.Request[apiv1.St
 		})
 }
 
+var _ = declare("StopRedrive", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
 func (s *server) StopRedrive(ctx context.Context, req *connect.Request[apiv1.StopRedriveRequest]) (*connect.Response[apiv1.StopRedriveResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StopRedrive,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.StopRedriveRequest) (*apiv1.StopRedriveResponse, error) {
@@ -164,6 +173,8 @@ func (s *server) StopRedrive(ctx context.Context, req *connect.Request[apiv1.Sto
 			return &apiv1.StopRedriveResponse{Index: index, Ended: ended}, err
 		})
 }
+
+var _ = declare("ListRedrives", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListRedrives(ctx context.Context, req *connect.Request[apiv1.ListRedrivesRequest]) (*connect.Response[apiv1.ListRedrivesResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListRedrives, listRedrives)
@@ -187,6 +198,8 @@ func listRedrives(v *fsm.View, q *apiv1.ListRedrivesRequest) (*apiv1.ListRedrive
 	return res, nil
 }
 
+var _ = declare("DiscardJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
 func (s *server) DiscardJob(ctx context.Context, req *connect.Request[apiv1.DiscardJobRequest]) (*connect.Response[apiv1.DiscardJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DiscardJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DiscardJobRequest) (*apiv1.DiscardJobResponse, error) {
@@ -194,7 +207,8 @@ func (s *server) DiscardJob(ctx context.Context, req *connect.Request[apiv1.Disc
 			if err != nil {
 				return nil, err
 			}
-			index, err := eng.DiscardJob(ctx, id, q.GetReason())
+			c := &fsmpb.DiscardJob{Job: id[:], Reason: q.GetReason()}
+			_, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_DiscardJob{DiscardJob: c}})
 			return &apiv1.DiscardJobResponse{Index: index}, err
 		})
 }

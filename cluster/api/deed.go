@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -22,13 +23,13 @@ func (s *server) deed(ctx context.Context, msg proto.Message) context.Context {
 		return ctx
 	}
 	name := msg.ProtoReflect().Descriptor().FullName()
-	p := permitsOf[name]
+	p := policyByRequest[name]
 	if !p.audit {
 		return ctx
 	}
 	d := &fsmpb.Deed{Who: a.by.noted(), Certificate: a.by.Certificate, From: a.by.From, What: said(msg.ProtoReflect()),
-		Call: strings.TrimSuffix(strings.TrimPrefix(string(name), packageName), "Request")}
-	if p.about == ofNamespace {
+		Call: strings.TrimSuffix(strings.TrimPrefix(string(name), protoPackage), "Request")}
+	if p.scope == authz.Namespace {
 		d.Namespace = s.place(nil, msg, p).namespace
 	}
 	s.logger.Info("audit event", "call", d.Call, "who", d.Who, "certificate", d.Certificate, "from", d.From, "namespace", d.Namespace, "what", d.What)

@@ -27,8 +27,8 @@ type effects struct {
 }
 
 // reachedQueues lists them. It knows only on the leader, which checks every call again.
-func (s *server) reachedQueues(a *actor, namespace string, msg proto.Message) []string {
-	if _, leading := s.h.Leading(); !leading || !a.scopedToQueues() {
+func (s *server) reachedQueues(a *actor, namespace string, add func(*effects, proto.Message), msg proto.Message) []string {
+	if _, leading := s.h.Leading(); !leading || add == nil || !a.scopedToQueues() {
 		return nil
 	}
 	e := &effects{s: s, namespace: namespace}
@@ -37,7 +37,7 @@ func (s *server) reachedQueues(a *actor, namespace string, msg proto.Message) []
 			_ = e.v.Close()
 		}
 	}()
-	e.of(msg)
+	add(e, msg)
 	return e.queues
 }
 
@@ -48,52 +48,15 @@ func (e *effects) view() *fsm.View {
 	return e.v
 }
 
-func (e *effects) of(msg proto.Message) {
-	switch q := msg.(type) {
-	case *apiv1.Job:
-		e.batch(q.GetOptions().GetBatch())
-		if q.GetSignal() == nil {
-			return
-		}
-		if g, err := dag.Decode(q.GetGraph()); err == nil { // the signal may go to an existing job
-			e.jobNamed(q.GetId())
-			e.keyed(q.GetKey(), g.Name, q.GetOptions().GetUnique().GetKey())
-			if q.GetOptions().GetUnique().GetKey() == "" && q.GetOptions().GetUnique() != nil {
-				e.queues = append(e.queues, anyQueue)
-			}
-		}
-	case *apiv1.ChangeInputRequest, *apiv1.SetMapRequest, *apiv1.BindJobRequest, *apiv1.CreateLinkRequest:
-		e.jobNamed(q.(interface{ GetId() string }).GetId())
-	case *apiv1.SendSignalRequest:
-		e.jobNamed(q.GetId())
-		e.keyed(q.GetJobKey(), q.GetWorkflow(), q.GetUnique())
-		if q.GetSubject() != "" {
-			e.queues = append(e.queues, anyQueue)
-		}
-	case *apiv1.CloseBatchRequest, *apiv1.ReopenBatchRequest, *apiv1.CancelBatchRequest, *apiv1.PurgeBatchRequest:
-		e.batch(q.(interface{ GetId() string }).GetId())
-	case *apiv1.SetScheduleRequest:
-		e.schedule(q.GetSchedule().GetName())
-		e.batch(q.GetSchedule().GetOptions().GetBatch())
-	case *apiv1.DeleteScheduleRequest, *apiv1.PauseScheduleRequest, *apiv1.ResumeScheduleRequest,
-		*apiv1.TriggerScheduleRequest, *apiv1.BackfillScheduleRequest:
-		e.schedule(q.(interface{ GetName() string }).GetName())
-	case *apiv1.SetWebhookRequest:
-		e.source(q.GetName())
-		e.batch(q.GetSource().GetOptions().GetBatch())
-		if q.GetSource().GetSignal() != "" {
-			e.queues = append(e.queues, anyQueue)
-		}
-	case *apiv1.ChangeWebhookRequest:
-		e.source(q.GetName())
-	case *apiv1.SetLimitRequest, *apiv1.DeleteLimitRequest: // a task's limit holds in every queue
-		if q.(interface{ GetLimit() *apiv1.Limit }).GetLimit().GetScope() != "QUEUE" {
-			e.queues = append(e.queues, anyQueue)
-		}
-	case *apiv1.RollJobsRequest:
-		e.queues = append(e.queues, anyQueue)
-	}
+// jobQueues is the queue scope of a call that changes what a job runs: all queues of the job's graph.
+func jobQueues(e *effects, msg proto.Message) {
+	e.jobNamed(msg.(interface{ GetId() string }).GetId())
 }
+
+// allQueues is the queue scope of a call that can affect any queue.
+func allQueues(e *effects, _ proto.Message) { e.addAny() }
+
+func (e *effects) addAny() { e.queues = append(e.queues, anyQueue) }
 
 // graph adds the queues of a stored graph, with the declarations that would apply to it now.
 func (e *effects) graph(encoded []byte) {
@@ -104,12 +67,13 @@ func (e *effects) graph(encoded []byte) {
 func (e *effects) resolved(encoded []byte) {
 	g, err := dag.Decode(encoded)
 	if err != nil {
-		e.queues = append(e.queues, anyQueue)
+		e.addAny()
 		return
 	}
 	queues, open := g.Reach()
-	if e.queues = append(e.queues, queues...); open != "" {
-		e.queues = append(e.queues, anyQueue)
+	e.queues = append(e.queues, queues...)
+	if open != "" {
+		e.addAny()
 	}
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
@@ -46,11 +48,6 @@ func submitJob(t *testing.T, client apiv1connect.FanfoldClient, j *apiv1.Job) (i
 	return res.Msg.Results[0].Id, res.Msg.Results[0].GetError().GetCode()
 }
 
-// noQueueEffect lists the calls that change something and yet are not limited by a queue scope: they
-// manage the life cycle of existing jobs, concern no queue, or check the queues that they name.
-const noQueueEffect = `CancelJob RetryJob RetryNow StartJob PauseJob ResumeJob PurgeJob DiscardJob StartRedrive StopRedrive PreviewRerun
-	ListAudit ReplayDelivery PutChunk SubmitJobs SubmitStream SetBudget SetNamespace DeleteNamespace TransferLeadership HashState`
-
 // TestScope_IsCheckedOnEveryEffect makes each call about things in the token's queue, and in another.
 func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 	w := newServerWorld(t)
@@ -58,7 +55,8 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 	w.tokens("team", fsm.RoleOperate, []string{"default"}, []string{"mail"})
 	root, team := clientAs(w.leader.url, "root"), clientAs(w.follower.url, "team")
 	null := &apiv1.Value{Inline: []byte("null")}
-	covered := strings.Fields(noQueueEffect)
+	var covered []string
+	methods := apiv1.File_v1_fanfold_proto.Services().ByName("Fanfold").Methods()
 	for _, queue := range []string{"pay", "mail"} {
 		graph, own, batch := graphIn(t, queue), graphIn(t, "mail"), ulid.Make().String()
 		job, _ := submitJob(t, root, &apiv1.Job{Graph: graph, Key: queue, Options: &apiv1.JobOptions{Unique: &apiv1.Unique{Key: queue}}})
@@ -91,8 +89,13 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 				t.Errorf("a submission with %s in %s: %q", what, queue, code)
 			}
 		}
-		for _, q := range []proto.Message{
-			&apiv1.ChangeInputRequest{Id: job, Input: null}, &apiv1.SetMapRequest{Id: job}, &apiv1.BindJobRequest{Id: job}, &apiv1.ForkJobRequest{Id: job},
+		var requests []proto.Message
+		for _, name := range slices.Sorted(maps.Keys(calls)) {
+			if calls[name].traits&affectsJobQueues != 0 {
+				requests = append(requests, requestIn(methods.ByName(protoreflect.Name(name)), "default", job))
+			}
+		}
+		requests = append(requests, &apiv1.ChangeInputRequest{Id: job, Input: null},
 			&apiv1.CreateLinkRequest{Id: job, Name: "go"}, &apiv1.SendSignalRequest{Id: job, Name: "go"},
 			&apiv1.SendSignalRequest{JobKey: queue, Name: "go"}, &apiv1.SendSignalRequest{Unique: queue, Workflow: "flow", Name: "go"},
 			&apiv1.TriggerScheduleRequest{Name: queue}, &apiv1.BackfillScheduleRequest{Name: queue}, &apiv1.PauseScheduleRequest{Name: queue},
@@ -101,7 +104,8 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 			create, &apiv1.CloseBatchRequest{Id: batch}, &apiv1.ReopenBatchRequest{Id: batch}, &apiv1.CancelBatchRequest{Id: batch}, &apiv1.PurgeBatchRequest{Id: batch},
 			&apiv1.SetLimitRequest{Limit: limit}, &apiv1.DeleteLimitRequest{Limit: limit}, &apiv1.SetQueueRequest{Name: name}, &apiv1.PauseQueueRequest{Name: name},
 			&apiv1.ResumeQueueRequest{Name: name}, &apiv1.DrainQueueRequest{Name: name}, &apiv1.UndrainQueueRequest{Name: name}, &apiv1.PurgeQueueRequest{Name: name},
-		} {
+		)
+		for _, q := range requests {
 			covered = append(covered, methodOf(q))
 			if code := callCode(t, team, methodOf(q), q); (code == codeForbidden) != (queue == "pay") {
 				t.Errorf("%s %v about %s: %q", methodOf(q), q, queue, code)
@@ -117,8 +121,14 @@ func TestScope_IsCheckedOnEveryEffect(t *testing.T) {
 			t.Errorf("%s, which can reach any queue: %q", methodOf(q), code)
 		}
 	}
-	for path, p := range permits {
-		if name := path[strings.LastIndex(path, "/")+1:]; p.who.has(fsm.RoleOperate) && !p.who.has(fsm.RoleRead) && !slices.Contains(covered, name) {
+	for path, p := range policyByPath {
+		name := strings.TrimPrefix(path, servicePath)
+		changes := p.roles.Has(fsm.RoleOperate) && !p.roles.Has(fsm.RoleRead)
+		if calls[name].traits&noQueueEffect != 0 {
+			if p.queues != nil {
+				t.Errorf("%s declares queues, and should have no effect on any", name)
+			}
+		} else if changes && !slices.Contains(covered, name) {
 			t.Errorf("%s changes something, and this test does not say what that means for a queue scope", name)
 		}
 	}

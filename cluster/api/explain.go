@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -17,6 +18,8 @@ import (
 // explainPatience is how long an explanation waits for a quorum, or for the leader that it is passed on to:
 // that there is none is the explanation.
 const explainPatience = 2 * time.Second
+
+var _ = declare("ExplainTask", policy{roles: authz.Read, scope: authz.Namespace})
 
 // ExplainTask says why a task is not done. It is the one read that never fails for want of a leader.
 func (s *server) ExplainTask(ctx context.Context, req *connect.Request[apiv1.ExplainTaskRequest]) (*connect.Response[apiv1.ExplainTaskResponse], error) {

@@ -8,12 +8,15 @@ import (
 	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("ForkJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 // ForkJob begins a job that goes on from a step of another.
 func (s *server) ForkJob(ctx context.Context, req *connect.Request[apiv1.ForkJobRequest]) (*connect.Response[apiv1.ForkJobResponse], error) {

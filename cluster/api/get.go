@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -15,6 +16,8 @@ import (
 
 // waitMax bounds the wait of one call; the caller asks again.
 const waitMax = time.Minute
+
+var _ = declare("GetJob", policy{roles: authz.Read, scope: authz.Namespace})
 
 // GetJob reads a job. With wait_ms the call stays until the job has ended or the wait is over.
 func (s *server) GetJob(ctx context.Context, req *connect.Request[apiv1.GetJobRequest]) (*connect.Response[apiv1.GetJobResponse], error) {

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/find"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
 	"github.com/fanfold/fanfold/fsm"
@@ -18,6 +19,8 @@ const (
 	textMax      = 255
 	previewBytes = 128
 )
+
+var _ = declare("ListJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListJobs(ctx context.Context, req *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
 	q := req.Msg

@@ -7,7 +7,9 @@ import (
 	"sync"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -16,10 +18,29 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
+var _ = declare("SubmitJobs", policy{roles: authz.Submit, scope: authz.PerJob})
+
 // SubmitJobs answers each job for itself: one that is refused does not keep the others out.
 func (s *server) SubmitJobs(ctx context.Context, req *connect.Request[apiv1.SubmitJobsRequest]) (*connect.Response[apiv1.SubmitJobsResponse], error) {
 	traced(req.Header(), req.Msg)
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SubmitJobs, s.submitWithNotes)
+}
+
+// submissionQueues adds the queues that one submitted job affects beyond those of its graph.
+func submissionQueues(e *effects, msg proto.Message) {
+	j := msg.(*apiv1.Job)
+	e.batch(j.GetOptions().GetBatch())
+	if j.GetSignal() == nil {
+		return
+	}
+	if g, err := dag.Decode(j.GetGraph()); err == nil { // the signal may go to an existing job
+		unique := j.GetOptions().GetUnique()
+		e.jobNamed(j.GetId())
+		e.keyed(j.GetKey(), g.Name, unique.GetKey())
+		if unique != nil && unique.GetKey() == "" {
+			e.addAny()
+		}
+	}
 }
 
 func (s *server) submitJobs(ctx context.Context, eng *engine.Engine, req *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
@@ -144,6 +165,8 @@ func jobView(v *fsm.View, id fsm.JobID, namespace string) (*fsm.JobView, error) 
 	return j, nil
 }
 
+var _ = declare("CancelJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true})
+
 func (s *server) CancelJob(ctx context.Context, req *connect.Request[apiv1.CancelJobRequest]) (*connect.Response[apiv1.CancelJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CancelJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CancelJobRequest) (*apiv1.CancelJobResponse, error) {
@@ -154,10 +177,13 @@ func (s *server) CancelJob(ctx context.Context, req *connect.Request[apiv1.Cance
 			if err != nil {
 				return nil, err
 			}
-			state, index, err := eng.Cancel(ctx, id, q.GetReason())
-			return &apiv1.CancelJobResponse{State: state.String(), Index: index}, err
+			c := &fsmpb.CancelJob{Job: id[:], Reason: q.GetReason()}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: c}})
+			return &apiv1.CancelJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
+
+var _ = declare("RetryJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) RetryJob(ctx context.Context, req *connect.Request[apiv1.RetryJobRequest]) (*connect.Response[apiv1.RetryJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryJob,
@@ -166,10 +192,13 @@ func (s *server) RetryJob(ctx context.Context, req *connect.Request[apiv1.RetryJ
 			if err != nil {
 				return nil, err
 			}
-			state, index, err := eng.Retry(ctx, id)
-			return &apiv1.RetryJobResponse{State: state.String(), Index: index}, err
+			c := &fsmpb.RetryJob{Job: id[:]}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
+			return &apiv1.RetryJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
+
+var _ = declare("StartJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true})
 
 func (s *server) StartJob(ctx context.Context, req *connect.Request[apiv1.StartJobRequest]) (*connect.Response[apiv1.StartJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartJob,
@@ -181,14 +210,19 @@ func (s *server) StartJob(ctx context.Context, req *connect.Request[apiv1.StartJ
 			if err := instant("not_before_ms", q.GetNotBeforeMs()); err != nil {
 				return nil, err
 			}
-			if s.h.Machine().Version() < fsm.VersionStartJob { // a node with the program before would stop at the command
-				return nil, refuse(fsm.CodeConflict, "starting a job early or rescheduling it requires a finished cluster "+
+			err = s.requireVersion(fsm.VersionStartJob,
+				"starting a job early or rescheduling it requires a finished cluster "+
 					"upgrade: run `fanfold cluster upgrade finish`")
+			if err != nil {
+				return nil, err
 			}
-			state, index, err := eng.Start(ctx, &fsmpb.StartJob{Job: id[:], NotBeforeMs: q.GetNotBeforeMs(), StartInMs: q.GetStartInMs()})
-			return &apiv1.StartJobResponse{State: state.String(), Index: index}, err
+			c := &fsmpb.StartJob{Job: id[:], NotBeforeMs: q.GetNotBeforeMs(), StartInMs: q.GetStartInMs()}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
+			return &apiv1.StartJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
+
+var _ = declare("PurgeJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) PurgeJob(ctx context.Context, req *connect.Request[apiv1.PurgeJobRequest]) (*connect.Response[apiv1.PurgeJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeJob,
@@ -197,7 +231,8 @@ func (s *server) PurgeJob(ctx context.Context, req *connect.Request[apiv1.PurgeJ
 			if err != nil {
 				return nil, err
 			}
-			index, err := eng.Purge(ctx, id)
+			c := &fsmpb.PurgeJob{Job: id[:]}
+			_, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PurgeJob{PurgeJob: c}})
 			return &apiv1.PurgeJobResponse{Index: index}, err
 		})
 }
@@ -205,6 +240,8 @@ func (s *server) PurgeJob(ctx context.Context, req *connect.Request[apiv1.PurgeJ
 func stale(c apiv1.Consistency) bool {
 	return c == apiv1.Consistency_CONSISTENCY_STALE
 }
+
+var _ = declare("ListTasks", policy{roles: authz.Read, scope: authz.Namespace})
 
 // ListTasks shows, on the leader, the progress of running tasks too.
 func (s *server) ListTasks(ctx context.Context, req *connect.Request[apiv1.ListTasksRequest]) (*connect.Response[apiv1.ListTasksResponse], error) {

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -13,6 +14,8 @@ import (
 
 // knownMax is how many jobs one call asks for.
 const knownMax = 1000
+
+var _ = declare("KnownJobs", policy{roles: authz.Read | authz.Work, scope: authz.Namespace})
 
 // KnownJobs says which of some jobs a namespace has. Files are removed on its word, so it never reads an old state, and says in the same answer
 // whose word it is.

@@ -5,13 +5,17 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("SetLimit", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: limitQueues})
 
 func (s *server) SetLimit(ctx context.Context, req *connect.Request[apiv1.SetLimitRequest]) (*connect.Response[apiv1.SetLimitResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetLimit,
@@ -25,6 +29,8 @@ func (s *server) SetLimit(ctx context.Context, req *connect.Request[apiv1.SetLim
 		})
 }
 
+var _ = declare("DeleteLimit", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: limitQueues})
+
 func (s *server) DeleteLimit(ctx context.Context, req *connect.Request[apiv1.DeleteLimitRequest]) (*connect.Response[apiv1.DeleteLimitResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteLimit,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteLimitRequest) (*apiv1.DeleteLimitResponse, error) {
@@ -36,6 +42,15 @@ func (s *server) DeleteLimit(ctx context.Context, req *connect.Request[apiv1.Del
 			return &apiv1.DeleteLimitResponse{Index: index}, err
 		})
 }
+
+// limitQueues counts a limit on a task as affecting every queue, because it applies in all of them.
+func limitQueues(e *effects, msg proto.Message) {
+	if msg.(interface{ GetLimit() *apiv1.Limit }).GetLimit().GetScope() != "QUEUE" {
+		e.addAny()
+	}
+}
+
+var _ = declare("ListLimits", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListLimits(ctx context.Context, req *connect.Request[apiv1.ListLimitsRequest]) (*connect.Response[apiv1.ListLimitsResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListLimits,

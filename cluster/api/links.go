@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -19,6 +20,8 @@ const (
 	linkWithin    = 7 * 24 * time.Hour
 	linkWithinMax = 366 * 24 * time.Hour
 )
+
+var _ = declare("CreateLink", policy{roles: authz.Submit, scope: authz.Namespace, queues: jobQueues})
 
 func (s *server) CreateLink(ctx context.Context, req *connect.Request[apiv1.CreateLinkRequest]) (*connect.Response[apiv1.CreateLinkResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateLink,
@@ -61,8 +64,6 @@ func (s *server) CreateLink(ctx context.Context, req *connect.Request[apiv1.Crea
 
 // signalsKnown refuses what a node with the program before would stop at.
 func (s *server) signalsKnown() error {
-	if s.h.Machine().Version() < fsm.VersionSignals {
-		return refuse(fsm.CodeConflict, "signals require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
-	}
-	return nil
+	return s.requireVersion(fsm.VersionSignals,
+		"signals require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 }

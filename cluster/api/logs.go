@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -36,6 +37,8 @@ func linesOf(logs []*apiv1.TaskLog) []*fsmpb.TaskLines {
 	}
 	return out
 }
+
+var _ = declare("ListLogs", policy{roles: authz.Read, scope: authz.Namespace})
 
 // ListLogs reads a job's log. With wait_ms the call stays until there is something, the job has ended or
 // the wait is over.

@@ -10,10 +10,12 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -27,6 +29,8 @@ const (
 )
 
 var groupings = map[string]jobindex.GroupBy{"": jobindex.ByNothing, "QUEUE": jobindex.ByQueue, "TASK": jobindex.ByTask, "PARTITION": jobindex.ByPartition}
+
+var _ = declare("CountJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) CountJobs(ctx context.Context, req *connect.Request[apiv1.CountJobsRequest]) (*connect.Response[apiv1.CountJobsResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.CountJobs,
@@ -65,6 +69,8 @@ func jobCounts(c *jobindex.Count) *apiv1.JobCounts {
 	}
 	return out
 }
+
+var _ = declare("ListRetries", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListRetries(ctx context.Context, req *connect.Request[apiv1.ListRetriesRequest]) (*connect.Response[apiv1.ListRetriesResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListRetries, s.listRetries)
@@ -113,6 +119,8 @@ func addRetry(g *apiv1.RetryGroup, job string, r fsm.RetryView, allJobs bool) {
 	}
 }
 
+var _ = declare("RetryNow", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
 func (s *server) RetryNow(ctx context.Context, req *connect.Request[apiv1.RetryNowRequest]) (*connect.Response[apiv1.RetryNowResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryNow,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.RetryNowRequest) (*apiv1.RetryNowResponse, error) {
@@ -120,13 +128,18 @@ func (s *server) RetryNow(ctx context.Context, req *connect.Request[apiv1.RetryN
 			if err != nil {
 				return nil, err
 			}
-			if s.h.Machine().Version() < fsm.VersionRetryNow {
-				return nil, refuse(fsm.CodeConflict, "ending a backoff requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
+			err = s.requireVersion(fsm.VersionRetryNow,
+				"ending a backoff requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
+			if err != nil {
+				return nil, err
 			}
-			tasks, index, err := eng.RetryNow(ctx, id)
-			return &apiv1.RetryNowResponse{Tasks: tasks, Index: index}, err
+			c := &fsmpb.StartJob{Job: id[:], Retries: true}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
+			return &apiv1.RetryNowResponse{Tasks: a.Count, Index: index}, err
 		})
 }
+
+var _ = declare("GetHistory", policy{roles: authz.Read, scope: authz.Namespace})
 
 // GetHistory answers from this node's own record, with or without a leader.
 func (s *server) GetHistory(ctx context.Context, req *connect.Request[apiv1.GetHistoryRequest]) (*connect.Response[apiv1.GetHistoryResponse], error) {

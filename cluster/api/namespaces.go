@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -15,12 +17,12 @@ import (
 
 // namespacesKnown refuses what nodes with an older program would stop at.
 func (s *server) namespacesKnown() error {
-	if s.h.Machine().Version() < fsm.VersionNamespaces {
-		return refuse(fsm.CodeConflict, "namespace quotas and deletion require a finished cluster upgrade: upgrade "+
+	return s.requireVersion(fsm.VersionNamespaces,
+		"namespace quotas and deletion require a finished cluster upgrade: upgrade "+
 			"all nodes, then run `fanfold cluster upgrade finish`")
-	}
-	return nil
 }
+
+var _ = declare("SetNamespace", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
 func (s *server) SetNamespace(ctx context.Context, req *connect.Request[apiv1.SetNamespaceRequest]) (*connect.Response[apiv1.SetNamespaceResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetNamespace,
@@ -43,6 +45,8 @@ func (s *server) SetNamespace(ctx context.Context, req *connect.Request[apiv1.Se
 		})
 }
 
+var _ = declare("GetNamespace", policy{roles: authz.Read, scope: authz.Namespace, target: namespaceTarget})
+
 func (s *server) GetNamespace(ctx context.Context, req *connect.Request[apiv1.GetNamespaceRequest]) (*connect.Response[apiv1.GetNamespaceResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetNamespace,
 		func(v *fsm.View, q *apiv1.GetNamespaceRequest) (*apiv1.GetNamespaceResponse, error) {
@@ -60,6 +64,12 @@ func (s *server) GetNamespace(ctx context.Context, req *connect.Request[apiv1.Ge
 			return &apiv1.GetNamespaceResponse{Namespace: namespaceTo(&n), Index: v.Index()}, nil
 		})
 }
+
+func namespaceTarget(_ *server, _ *actor, msg proto.Message) *place {
+	return &place{namespace: namespaceOr(msg.(*apiv1.GetNamespaceRequest).GetName())}
+}
+
+var _ = declare("ListNamespaces", policy{roles: authz.Read, scope: authz.Unscoped})
 
 // ListNamespaces leaves out what the caller's token is not good for.
 func (s *server) ListNamespaces(ctx context.Context, req *connect.Request[apiv1.ListNamespacesRequest]) (*connect.Response[apiv1.ListNamespacesResponse], error) {
@@ -80,6 +90,8 @@ func (s *server) ListNamespaces(ctx context.Context, req *connect.Request[apiv1.
 	}
 	return res, err
 }
+
+var _ = declare("DeleteNamespace", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
 func (s *server) DeleteNamespace(ctx context.Context, req *connect.Request[apiv1.DeleteNamespaceRequest]) (*connect.Response[apiv1.DeleteNamespaceResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteNamespace,

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -28,106 +29,124 @@ import (
 
 const codeNotFound = string(fsm.CodeNotFound)
 
-// calls has a row for every call: the roles that may make it beside admin, and what they hear when it is about a namespace that their token is not
-// good for; "": it is about none.
-var calls = map[string]struct{ roles, elsewhere string }{
-	"SubmitJobs":         {"submit operate", codeForbidden},
-	"SubmitStream":       {"submit operate", codeForbidden},
-	"AwaitJobs":          {"read submit operate", codeForbidden},
-	"PollJobs":           {"read submit operate", codeForbidden},
-	"PollWork":           {"work backup", codeForbidden},
-	"SendWork":           {"work backup", codeForbidden},
-	"GetJob":             {"read submit operate", codeNotFound},
-	"ListJobs":           {"read submit operate", codeForbidden},
-	"CountJobs":          {"read submit operate", codeForbidden},
-	"ListRetries":        {"read submit operate", codeForbidden},
-	"GetHistory":         {"read submit operate", codeForbidden},
-	"RetryNow":           {"operate", codeNotFound},
-	"ListTasks":          {"read submit operate", codeNotFound},
-	"WatchJob":           {"read submit operate", codeNotFound},
-	"CancelJob":          {"submit operate", codeNotFound},
-	"RetryJob":           {"operate", codeNotFound},
-	"StartJob":           {"submit operate", codeNotFound},
-	"PauseJob":           {"operate", codeNotFound},
-	"ResumeJob":          {"operate", codeNotFound},
-	"ChangeInput":        {"operate", codeNotFound},
-	"ForkJob":            {"operate", codeNotFound},
-	"PreviewRerun":       {"operate", codeNotFound},
-	"BindJob":            {"operate", codeNotFound},
-	"RollJobs":           {"operate", codeForbidden},
-	"ListVersions":       {"read submit operate", codeForbidden},
-	"ListShown":          {"read submit operate", codeNotFound},
-	"SetMap":             {"operate", codeNotFound},
-	"SendSignal":         {"submit operate", codeNotFound},
-	"CreateLink":         {"submit operate", codeNotFound},
-	"PurgeJob":           {"operate", codeNotFound},
-	"PutChunk":           {"submit work operate backup", ""},
-	"ReadValue":          {"read submit work operate backup", codeNotFound},
-	"Work":               {"work backup", codeForbidden},
-	"ListWorkers":        {"read submit operate", codeForbidden},
-	"ListQueues":         {"read submit operate", codeForbidden},
-	"ClusterStatus":      {"read submit operate work backup", ""},
-	"AddNode":            {"", codeForbidden},
-	"RemoveNode":         {"", codeForbidden},
-	"TransferLeadership": {"operate", codeForbidden},
-	"FinishUpgrade":      {"", codeForbidden},
-	"HashState":          {"operate", codeForbidden},
-	"NodeHash":           {"read submit operate", codeForbidden},
-	"GetQueue":           {"read submit operate", codeForbidden},
-	"SetQueue":           {"operate", codeForbidden},
-	"PauseQueue":         {"operate", codeForbidden},
-	"ResumeQueue":        {"operate", codeForbidden},
-	"DrainQueue":         {"operate", codeForbidden},
-	"UndrainQueue":       {"operate", codeForbidden},
-	"PurgeQueue":         {"operate", codeForbidden},
-	"ListLimits":         {"read submit operate", codeForbidden},
-	"SetLimit":           {"operate", codeForbidden},
-	"DeleteLimit":        {"operate", codeForbidden},
-	"SetBudget":          {"operate", codeForbidden},
-	"GetBudget":          {"read submit operate", codeForbidden},
-	"SetSchedule":        {"operate", codeForbidden},
-	"DeleteSchedule":     {"operate", codeForbidden},
-	"PauseSchedule":      {"operate", codeForbidden},
-	"ResumeSchedule":     {"operate", codeForbidden},
-	"TriggerSchedule":    {"operate", codeForbidden},
-	"BackfillSchedule":   {"operate", codeForbidden},
-	"PreviewSchedule":    {"read submit operate", codeForbidden},
-	"GetSchedule":        {"read submit operate", codeForbidden},
-	"ListSchedules":      {"read submit operate", codeForbidden},
-	"ListAttempts":       {"read submit operate", codeNotFound},
-	"ListDead":           {"read submit operate", codeForbidden},
-	"ListDeadGroups":     {"read submit operate", codeForbidden},
-	"StartRedrive":       {"operate", codeForbidden},
-	"StopRedrive":        {"operate", codeNotFound},
-	"ListRedrives":       {"read submit operate", codeForbidden},
-	"DiscardJob":         {"operate", codeNotFound},
-	"CreateBatch":        {"submit operate", codeForbidden},
-	"CloseBatch":         {"submit operate", codeNotFound},
-	"ReopenBatch":        {"submit operate", codeNotFound},
-	"CancelBatch":        {"submit operate", codeNotFound},
-	"PurgeBatch":         {"operate", codeNotFound},
-	"GetBatch":           {"read submit operate", codeNotFound},
-	"ListBatches":        {"read submit operate", codeForbidden},
-	"ListBatchJobs":      {"read submit operate", codeNotFound},
-	"SetWebhook":         {"operate", codeForbidden},
-	"ChangeWebhook":      {"operate", codeForbidden},
-	"ListWebhooks":       {"read submit operate", codeForbidden},
-	"ListDeliveries":     {"read submit operate", codeNotFound},
-	"ReplayDelivery":     {"operate", codeNotFound},
-	"SaveTask":           {"work backup", codeNotFound},
-	"TellJob":            {"work backup", codeNotFound},
-	"ListSaved":          {"read submit work operate backup", codeNotFound},
-	"KnownJobs":          {"read submit work operate backup", codeForbidden},
-	"ListLogs":           {"read submit operate", codeNotFound},
-	"ExplainTask":        {"read submit operate", codeNotFound},
-	"CreateToken":        {"", codeForbidden},
-	"ListTokens":         {"", codeForbidden},
-	"DeleteToken":        {"", codeForbidden},
-	"SetNamespace":       {"operate", codeForbidden},
-	"GetNamespace":       {"read submit operate", codeForbidden},
-	"ListNamespaces":     {"read submit operate", ""},
-	"DeleteNamespace":    {"operate", codeForbidden},
-	"ListAudit":          {"operate", codeForbidden},
+// traits are the properties of an RPC that the tests expect.
+type traits uint8
+
+const (
+	// audited calls are recorded in the audit log.
+	audited traits = 1 << iota
+	// noQueueEffect calls change something, and yet a queue scope does not limit them. They manage the
+	// life cycle of existing jobs, concern no queue, or check the queues that they name.
+	noQueueEffect
+	// affectsJobQueues calls are rejected unless the token's scope has every queue of the job.
+	affectsJobQueues
+)
+
+// calls has a row for every RPC. It is written by hand, because a security test must not be derived
+// from the policies that it checks. A call that changes something and has neither queue trait needs
+// a case of its own in TestScope_IsCheckedOnEveryEffect.
+var calls = map[string]struct {
+	roles     string // that may make the call, besides admin
+	elsewhere string // the error for a namespace outside the token's scope; "" if the call names none
+	traits    traits
+}{
+	"SubmitJobs":         {"submit operate", codeForbidden, noQueueEffect},
+	"SubmitStream":       {"submit operate", codeForbidden, noQueueEffect},
+	"AwaitJobs":          {"read submit operate", codeForbidden, 0},
+	"PollJobs":           {"read submit operate", codeForbidden, 0},
+	"PollWork":           {"work backup", codeForbidden, 0},
+	"SendWork":           {"work backup", codeForbidden, 0},
+	"GetJob":             {"read submit operate", codeNotFound, 0},
+	"ListJobs":           {"read submit operate", codeForbidden, 0},
+	"CountJobs":          {"read submit operate", codeForbidden, 0},
+	"ListRetries":        {"read submit operate", codeForbidden, 0},
+	"GetHistory":         {"read submit operate", codeForbidden, 0},
+	"RetryNow":           {"operate", codeNotFound, audited | noQueueEffect},
+	"ListTasks":          {"read submit operate", codeNotFound, 0},
+	"WatchJob":           {"read submit operate", codeNotFound, 0},
+	"CancelJob":          {"submit operate", codeNotFound, audited | noQueueEffect},
+	"RetryJob":           {"operate", codeNotFound, audited | noQueueEffect},
+	"StartJob":           {"submit operate", codeNotFound, audited | noQueueEffect},
+	"PauseJob":           {"operate", codeNotFound, audited | noQueueEffect},
+	"ResumeJob":          {"operate", codeNotFound, audited | noQueueEffect},
+	"ChangeInput":        {"operate", codeNotFound, audited | affectsJobQueues},
+	"ForkJob":            {"operate", codeNotFound, audited | affectsJobQueues},
+	"PreviewRerun":       {"operate", codeNotFound, noQueueEffect},
+	"BindJob":            {"operate", codeNotFound, audited | affectsJobQueues},
+	"RollJobs":           {"operate", codeForbidden, audited},
+	"ListVersions":       {"read submit operate", codeForbidden, 0},
+	"ListShown":          {"read submit operate", codeNotFound, 0},
+	"SetMap":             {"operate", codeNotFound, audited | affectsJobQueues},
+	"SendSignal":         {"submit operate", codeNotFound, 0},
+	"CreateLink":         {"submit operate", codeNotFound, affectsJobQueues},
+	"PurgeJob":           {"operate", codeNotFound, audited | noQueueEffect},
+	"PutChunk":           {"submit work operate backup", "", noQueueEffect},
+	"ReadValue":          {"read submit work operate backup", codeNotFound, 0},
+	"Work":               {"work backup", codeForbidden, 0},
+	"ListWorkers":        {"read submit operate", codeForbidden, 0},
+	"ListQueues":         {"read submit operate", codeForbidden, 0},
+	"ClusterStatus":      {"read submit operate work backup", "", 0},
+	"AddNode":            {"", codeForbidden, audited},
+	"RemoveNode":         {"", codeForbidden, audited},
+	"TransferLeadership": {"operate", codeForbidden, audited | noQueueEffect},
+	"FinishUpgrade":      {"", codeForbidden, audited},
+	"HashState":          {"operate", codeForbidden, noQueueEffect},
+	"NodeHash":           {"read submit operate", codeForbidden, 0},
+	"GetQueue":           {"read submit operate", codeForbidden, 0},
+	"SetQueue":           {"operate", codeForbidden, audited},
+	"PauseQueue":         {"operate", codeForbidden, audited},
+	"ResumeQueue":        {"operate", codeForbidden, audited},
+	"DrainQueue":         {"operate", codeForbidden, audited},
+	"UndrainQueue":       {"operate", codeForbidden, audited},
+	"PurgeQueue":         {"operate", codeForbidden, audited},
+	"ListLimits":         {"read submit operate", codeForbidden, 0},
+	"SetLimit":           {"operate", codeForbidden, audited},
+	"DeleteLimit":        {"operate", codeForbidden, audited},
+	"SetBudget":          {"operate", codeForbidden, audited | noQueueEffect},
+	"GetBudget":          {"read submit operate", codeForbidden, 0},
+	"SetSchedule":        {"operate", codeForbidden, audited},
+	"DeleteSchedule":     {"operate", codeForbidden, audited},
+	"PauseSchedule":      {"operate", codeForbidden, audited},
+	"ResumeSchedule":     {"operate", codeForbidden, audited},
+	"TriggerSchedule":    {"operate", codeForbidden, audited},
+	"BackfillSchedule":   {"operate", codeForbidden, audited},
+	"PreviewSchedule":    {"read submit operate", codeForbidden, 0},
+	"GetSchedule":        {"read submit operate", codeForbidden, 0},
+	"ListSchedules":      {"read submit operate", codeForbidden, 0},
+	"ListAttempts":       {"read submit operate", codeNotFound, 0},
+	"ListDead":           {"read submit operate", codeForbidden, 0},
+	"ListDeadGroups":     {"read submit operate", codeForbidden, 0},
+	"StartRedrive":       {"operate", codeForbidden, audited | noQueueEffect},
+	"StopRedrive":        {"operate", codeNotFound, audited | noQueueEffect},
+	"ListRedrives":       {"read submit operate", codeForbidden, 0},
+	"DiscardJob":         {"operate", codeNotFound, audited | noQueueEffect},
+	"CreateBatch":        {"submit operate", codeForbidden, 0},
+	"CloseBatch":         {"submit operate", codeNotFound, 0},
+	"ReopenBatch":        {"submit operate", codeNotFound, 0},
+	"CancelBatch":        {"submit operate", codeNotFound, audited},
+	"PurgeBatch":         {"operate", codeNotFound, audited},
+	"GetBatch":           {"read submit operate", codeNotFound, 0},
+	"ListBatches":        {"read submit operate", codeForbidden, 0},
+	"ListBatchJobs":      {"read submit operate", codeNotFound, 0},
+	"SetWebhook":         {"operate", codeForbidden, audited},
+	"ChangeWebhook":      {"operate", codeForbidden, audited},
+	"ListWebhooks":       {"read submit operate", codeForbidden, 0},
+	"ListDeliveries":     {"read submit operate", codeNotFound, 0},
+	"ReplayDelivery":     {"operate", codeNotFound, audited | noQueueEffect},
+	"SaveTask":           {"work backup", codeNotFound, 0},
+	"TellJob":            {"work backup", codeNotFound, 0},
+	"ListSaved":          {"read submit work operate backup", codeNotFound, 0},
+	"KnownJobs":          {"read submit work operate backup", codeForbidden, 0},
+	"ListLogs":           {"read submit operate", codeNotFound, 0},
+	"ExplainTask":        {"read submit operate", codeNotFound, 0},
+	"CreateToken":        {"", codeForbidden, audited},
+	"ListTokens":         {"", codeForbidden, 0},
+	"DeleteToken":        {"", codeForbidden, audited},
+	"SetNamespace":       {"operate", codeForbidden, audited | noQueueEffect},
+	"GetNamespace":       {"read submit operate", codeForbidden, 0},
+	"ListNamespaces":     {"read submit operate", "", 0},
+	"DeleteNamespace":    {"operate", codeForbidden, audited | noQueueEffect},
+	"ListAudit":          {"operate", codeForbidden, noQueueEffect},
 }
 
 // lesser are the roles that are not admin.
@@ -137,8 +156,8 @@ var lesser = []fsm.Role{fsm.RoleRead, fsm.RoleSubmit, fsm.RoleWork, fsm.RoleOper
 // and at another node.
 func TestPermits_EveryCallHasARow(t *testing.T) {
 	service := apiv1.File_v1_fanfold_proto.Services().ByName("Fanfold")
-	for path, p := range permits {
-		if !p.who.has(fsm.RoleAdmin) || service.Methods().ByName(protoreflect.Name(path[strings.LastIndex(path, "/")+1:])) == nil {
+	for path, p := range policyByPath {
+		if !p.roles.Has(fsm.RoleAdmin) || service.Methods().ByName(protoreflect.Name(path[strings.LastIndex(path, "/")+1:])) == nil {
 			t.Errorf("%s is no call, or not for admins", path)
 		}
 	}
@@ -157,9 +176,16 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 	for i := range service.Methods().Len() {
 		name := string(service.Methods().Get(i).Name())
 		row, ok := calls[name]
-		if !ok || permits["/fanfold.v1.Fanfold/"+name].who == 0 {
-			t.Errorf("%s: permits, or this table, does not say who may make this call", name)
+		declared := policyByPath[servicePath+name]
+		if !ok || declared.roles == 0 {
+			t.Errorf("%s needs a call of declare beside its handler, and a row in calls", name)
 			continue
+		}
+		if policyByRequest[service.Methods().Get(i).Input().FullName()].rule() != declared.rule() {
+			t.Errorf("%s: the policy is not found by the name of its request", name)
+		}
+		if want := row.traits&audited != 0; declared.audit != want {
+			t.Errorf("%s: audit is %v, want %v", name, declared.audit, want)
 		}
 		for _, role := range lesser {
 			may := slices.Contains(strings.Fields(row.roles), role.String())
@@ -174,7 +200,7 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 				if elsewhere != want && (want != "" || elsewhere == codeForbidden) {
 					t.Errorf("%s by %s at the %s, elsewhere: %q, want %q", name, role, at, elsewhere, want)
 				}
-				if (here == codeForbidden) != (!may || permits["/fanfold.v1.Fanfold/"+name].about == ofCluster) {
+				if (here == codeForbidden) != (!may || declared.scope == authz.Cluster) {
 					t.Errorf("%s by %s at the %s, in its namespace: %q", name, role, at, here)
 				}
 				if row.elsewhere == codeNotFound && may && here != codeNotFound && here != string(fsm.CodeInvalid) {
@@ -363,12 +389,18 @@ func TestPermits_AFollowerWaitsForATokenThatWasJustMade(t *testing.T) {
 func TestPermits_WhatElseANodeAnswers(t *testing.T) {
 	for _, c := range []struct {
 		method, path string
-		want         permit
+		want         authz.Rule
 	}{
-		{"GET", "/metrics", permit{see, ofCluster, quiet}}, {"GET", "/backup", permit{backup, ofCluster, quiet}}, {"GET", "/backup/changes", permit{backup, ofCluster, quiet}}, {"GET", "/ui/jobs", permit{see, ofNothing, quiet}}, {"POST", "/ui/do", permit{see, ofNothing, quiet}}, {"GET", "/new", permit{admin, ofCluster, quiet}},
-		{"POST", "/fanfold.v1.Fanfold/GetJob", permit{see, ofNamespace, quiet}}, {"POST", "/fanfold.v1.Fanfold/NoCall", permit{admin, ofCluster, quiet}},
+		{"GET", "/metrics", authz.Rule{Roles: authz.Read, Scope: authz.Cluster}},
+		{"GET", "/backup", authz.Rule{Roles: authz.Backup, Scope: authz.Cluster}},
+		{"GET", "/backup/changes", authz.Rule{Roles: authz.Backup, Scope: authz.Cluster}},
+		{"GET", "/ui/jobs", authz.Rule{Roles: authz.Read, Scope: authz.Unscoped}},
+		{"POST", "/ui/do", authz.Rule{Roles: authz.Read, Scope: authz.Unscoped}},
+		{"GET", "/new", authz.Rule{Roles: authz.Admin, Scope: authz.Cluster}},
+		{"POST", "/fanfold.v1.Fanfold/GetJob", authz.Rule{Roles: authz.Read, Scope: authz.Namespace}},
+		{"POST", "/fanfold.v1.Fanfold/NoCall", authz.Rule{Roles: authz.Admin, Scope: authz.Cluster}},
 	} {
-		if got := permitted(httptest.NewRequest(c.method, c.path, nil), "/ui/"); got != c.want {
+		if got := ruleOf(httptest.NewRequest(c.method, c.path, nil), "/ui/"); got != c.want {
 			t.Errorf("%s %s is for %v, want %v", c.method, c.path, got, c.want)
 		}
 	}

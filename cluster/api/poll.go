@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -26,6 +27,8 @@ func pollWait(ms int64) time.Duration {
 
 // errResponseFull stops a poll's response at its first message. The next poll brings the rest.
 var errResponseFull = errors.New("cluster: the response is full")
+
+var _ = declare("PollWork", policy{roles: authz.Work, scope: authz.Namespace})
 
 // PollWork waits for tasks on behalf of a worker that cannot keep a stream open.
 func (s *server) PollWork(ctx context.Context, req *connect.Request[apiv1.PollWorkRequest]) (*connect.Response[apiv1.WorkResponse], error) {
@@ -83,6 +86,8 @@ func (w *working) gather(ctx context.Context, wait time.Duration, known map[fsm.
 		}
 	}
 }
+
+var _ = declare("SendWork", policy{roles: authz.Work, scope: authz.Namespace})
 
 // SendWork takes the reports and the heartbeat of a polling worker.
 func (s *server) SendWork(ctx context.Context, req *connect.Request[apiv1.SendWorkRequest]) (*connect.Response[apiv1.WorkResponse], error) {
@@ -142,6 +147,8 @@ func (s *server) revokesOf(session uint64, held []*apiv1.Fence) (stop []*apiv1.R
 	}
 	return stop, err
 }
+
+var _ = declare("PollJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
 // PollJobs is one round of AwaitJobs.
 func (s *server) PollJobs(ctx context.Context, req *connect.Request[apiv1.PollJobsRequest]) (*connect.Response[apiv1.AwaitJobsResponse], error) {

@@ -5,12 +5,15 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("PreviewRerun", policy{roles: authz.Operate, scope: authz.Namespace})
 
 // PreviewRerun is the dry run of RetryJob and ForkJob. It is a method of its own because an older
 // node would ignore a dry-run field and perform the retry.

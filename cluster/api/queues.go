@@ -5,6 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -28,6 +29,8 @@ func onQueue(ctx context.Context, n *apiv1.QueueName, verb func(ctx context.Cont
 	return verb(ctx, namespace, queue)
 }
 
+var _ = declare("PauseQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
 func (s *server) PauseQueue(ctx context.Context, req *connect.Request[apiv1.PauseQueueRequest]) (*connect.Response[apiv1.PauseQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PauseQueueRequest) (*apiv1.PauseQueueResponse, error) {
@@ -35,6 +38,8 @@ func (s *server) PauseQueue(ctx context.Context, req *connect.Request[apiv1.Paus
 			return &apiv1.PauseQueueResponse{Index: index}, err
 		})
 }
+
+var _ = declare("ResumeQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) ResumeQueue(ctx context.Context, req *connect.Request[apiv1.ResumeQueueRequest]) (*connect.Response[apiv1.ResumeQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeQueue,
@@ -44,6 +49,8 @@ func (s *server) ResumeQueue(ctx context.Context, req *connect.Request[apiv1.Res
 		})
 }
 
+var _ = declare("DrainQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
 func (s *server) DrainQueue(ctx context.Context, req *connect.Request[apiv1.DrainQueueRequest]) (*connect.Response[apiv1.DrainQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DrainQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DrainQueueRequest) (*apiv1.DrainQueueResponse, error) {
@@ -51,6 +58,8 @@ func (s *server) DrainQueue(ctx context.Context, req *connect.Request[apiv1.Drai
 			return &apiv1.DrainQueueResponse{Index: index}, err
 		})
 }
+
+var _ = declare("UndrainQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) UndrainQueue(ctx context.Context, req *connect.Request[apiv1.UndrainQueueRequest]) (*connect.Response[apiv1.UndrainQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.UndrainQueue,
@@ -60,6 +69,8 @@ func (s *server) UndrainQueue(ctx context.Context, req *connect.Request[apiv1.Un
 		})
 }
 
+var _ = declare("PurgeQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
 func (s *server) PurgeQueue(ctx context.Context, req *connect.Request[apiv1.PurgeQueueRequest]) (*connect.Response[apiv1.PurgeQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeQueueRequest) (*apiv1.PurgeQueueResponse, error) {
@@ -67,6 +78,8 @@ func (s *server) PurgeQueue(ctx context.Context, req *connect.Request[apiv1.Purg
 			return &apiv1.PurgeQueueResponse{Index: index}, err
 		})
 }
+
+var _ = declare("SetQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) SetQueue(ctx context.Context, req *connect.Request[apiv1.SetQueueRequest]) (*connect.Response[apiv1.SetQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetQueue,
@@ -87,6 +100,8 @@ func (s *server) SetQueue(ctx context.Context, req *connect.Request[apiv1.SetQue
 			return &apiv1.SetQueueResponse{Index: index}, err
 		})
 }
+
+var _ = declare("GetQueue", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) GetQueue(ctx context.Context, req *connect.Request[apiv1.GetQueueRequest]) (*connect.Response[apiv1.GetQueueResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetQueue,
@@ -122,6 +137,8 @@ func (s *server) addWaits(queues ...*apiv1.Queue) {
 	}
 }
 
+var _ = declare("SetBudget", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
+
 func (s *server) SetBudget(ctx context.Context, req *connect.Request[apiv1.SetBudgetRequest]) (*connect.Response[apiv1.SetBudgetResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetBudget,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetBudgetRequest) (*apiv1.SetBudgetResponse, error) {
@@ -129,6 +146,8 @@ func (s *server) SetBudget(ctx context.Context, req *connect.Request[apiv1.SetBu
 			return &apiv1.SetBudgetResponse{Index: index}, err
 		})
 }
+
+var _ = declare("GetBudget", policy{roles: authz.Read, scope: authz.Cluster})
 
 func (s *server) GetBudget(ctx context.Context, req *connect.Request[apiv1.GetBudgetRequest]) (*connect.Response[apiv1.GetBudgetResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetBudget,

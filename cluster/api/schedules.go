@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
 	"github.com/oklog/ulid/v2"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -29,6 +32,10 @@ func scheduleIn(namespace, name string) (string, error) {
 	return ns, checkName("schedule", name)
 }
 
+var _ = declare("SetSchedule", policy{
+	roles: authz.Operate, scope: authz.Namespace, audit: true, target: setScheduleTarget, queues: setScheduleQueues,
+})
+
 // SetSchedule gives the schedule the rules of its time zone as this node has them.
 func (s *server) SetSchedule(ctx context.Context, req *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetSchedule,
@@ -42,6 +49,29 @@ func (s *server) SetSchedule(ctx context.Context, req *connect.Request[apiv1.Set
 		})
 }
 
+func setScheduleTarget(s *server, a *actor, msg proto.Message) *place {
+	schedule := msg.(*apiv1.SetScheduleRequest).GetSchedule()
+	at := &place{namespace: namespaceOr(schedule.GetNamespace())}
+	if schedule != nil {
+		at.queues = slices.Clip(s.pinQueues(a, at.namespace, &schedule.Graph))
+	}
+	return at
+}
+
+// setScheduleQueues adds the queues of the schedule that is replaced, and of the new one's batch.
+func setScheduleQueues(e *effects, msg proto.Message) {
+	schedule := msg.(*apiv1.SetScheduleRequest).GetSchedule()
+	e.schedule(schedule.GetName())
+	e.batch(schedule.GetOptions().GetBatch())
+}
+
+// scheduleQueues adds the queues of the stored schedule that a request names.
+func scheduleQueues(e *effects, msg proto.Message) {
+	e.schedule(msg.(interface{ GetName() string }).GetName())
+}
+
+var _ = declare("DeleteSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
+
 func (s *server) DeleteSchedule(ctx context.Context, req *connect.Request[apiv1.DeleteScheduleRequest]) (*connect.Response[apiv1.DeleteScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteScheduleRequest) (*apiv1.DeleteScheduleResponse, error) {
@@ -53,6 +83,8 @@ func (s *server) DeleteSchedule(ctx context.Context, req *connect.Request[apiv1.
 			return &apiv1.DeleteScheduleResponse{Index: index}, err
 		})
 }
+
+var _ = declare("PauseSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
 
 func (s *server) PauseSchedule(ctx context.Context, req *connect.Request[apiv1.PauseScheduleRequest]) (*connect.Response[apiv1.PauseScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseSchedule,
@@ -69,6 +101,8 @@ func (s *server) PauseSchedule(ctx context.Context, req *connect.Request[apiv1.P
 		})
 }
 
+var _ = declare("ResumeSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
+
 func (s *server) ResumeSchedule(ctx context.Context, req *connect.Request[apiv1.ResumeScheduleRequest]) (*connect.Response[apiv1.ResumeScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ResumeScheduleRequest) (*apiv1.ResumeScheduleResponse, error) {
@@ -80,6 +114,10 @@ func (s *server) ResumeSchedule(ctx context.Context, req *connect.Request[apiv1.
 			return &apiv1.ResumeScheduleResponse{Index: index}, err
 		})
 }
+
+var _ = declare("TriggerSchedule", policy{
+	roles: authz.Operate, scope: authz.Namespace, audit: true, target: creationTarget, queues: scheduleQueues,
+})
 
 func (s *server) TriggerSchedule(ctx context.Context, req *connect.Request[apiv1.TriggerScheduleRequest]) (*connect.Response[apiv1.TriggerScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.TriggerSchedule,
@@ -99,6 +137,10 @@ func (s *server) TriggerSchedule(ctx context.Context, req *connect.Request[apiv1
 		})
 }
 
+var _ = declare("BackfillSchedule", policy{
+	roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues,
+})
+
 func (s *server) BackfillSchedule(ctx context.Context, req *connect.Request[apiv1.BackfillScheduleRequest]) (*connect.Response[apiv1.BackfillScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.BackfillSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.BackfillScheduleRequest) (*apiv1.BackfillScheduleResponse, error) {
@@ -113,6 +155,8 @@ func (s *server) BackfillSchedule(ctx context.Context, req *connect.Request[apiv
 			return &apiv1.BackfillScheduleResponse{Created: made, Existing: present, NextMs: next, Index: index}, err
 		})
 }
+
+var _ = declare("PreviewSchedule", policy{roles: authz.Read, scope: authz.Namespace, target: previewScheduleTarget})
 
 // PreviewSchedule of a schedule that is not stored needs no leader: it is a computation.
 func (s *server) PreviewSchedule(ctx context.Context, req *connect.Request[apiv1.PreviewScheduleRequest]) (*connect.Response[apiv1.PreviewScheduleResponse], error) {
@@ -135,6 +179,14 @@ func (s *server) PreviewSchedule(ctx context.Context, req *connect.Request[apiv1
 		return nil, s.fail(err)
 	}
 	return connect.NewResponse(previewAnswer(ticks)), nil
+}
+
+func previewScheduleTarget(_ *server, _ *actor, msg proto.Message) *place {
+	q := msg.(*apiv1.PreviewScheduleRequest)
+	if q.GetSchedule() != nil {
+		return &place{namespace: namespaceOr(q.GetSchedule().GetNamespace())}
+	}
+	return &place{namespace: namespaceOr(q.GetNamespace())}
 }
 
 func previewStored(v *fsm.View, q *apiv1.PreviewScheduleRequest) (*apiv1.PreviewScheduleResponse, error) {
@@ -186,6 +238,8 @@ func noSchedule(err error, namespace, name string) error {
 	return err
 }
 
+var _ = declare("GetSchedule", policy{roles: authz.Read, scope: authz.Namespace})
+
 func (s *server) GetSchedule(ctx context.Context, req *connect.Request[apiv1.GetScheduleRequest]) (*connect.Response[apiv1.GetScheduleResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetSchedule,
 		func(v *fsm.View, q *apiv1.GetScheduleRequest) (*apiv1.GetScheduleResponse, error) {
@@ -200,6 +254,8 @@ func (s *server) GetSchedule(ctx context.Context, req *connect.Request[apiv1.Get
 			return &apiv1.GetScheduleResponse{Schedule: scheduleStatus(view, true), Index: v.Index()}, nil
 		})
 }
+
+var _ = declare("ListSchedules", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListSchedules(ctx context.Context, req *connect.Request[apiv1.ListSchedulesRequest]) (*connect.Response[apiv1.ListSchedulesResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListSchedules,

@@ -283,3 +283,13 @@ func duplex(ctx context.Context, receive, send func(context.Context) error) erro
 }
 
 var errSent = errors.New("cluster: stream ended")
+
+// requireVersion rejects a call with message until the cluster has been upgraded to version. A
+// handler must call it before it proposes a command of that version, because a node that runs an
+// older binary stops at a command that it does not know.
+func (s *server) requireVersion(version uint32, message string) error {
+	if s.h.Machine().Version() < version {
+		return refuse(fsm.CodeConflict, message)
+	}
+	return nil
+}

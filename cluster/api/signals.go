@@ -5,13 +5,17 @@ import (
 	"context"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("SendSignal", policy{roles: authz.Submit, scope: authz.Namespace, queues: signalQueues})
 
 func (s *server) SendSignal(ctx context.Context, req *connect.Request[apiv1.SendSignalRequest]) (*connect.Response[apiv1.SendSignalResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SendSignal,
@@ -45,6 +49,16 @@ func (s *server) SendSignal(ctx context.Context, req *connect.Request[apiv1.Send
 			}
 			return res, err
 		})
+}
+
+// signalQueues adds the queues of every job that may receive a signal.
+func signalQueues(e *effects, msg proto.Message) {
+	q := msg.(*apiv1.SendSignalRequest)
+	e.jobNamed(q.GetId())
+	e.keyed(q.GetJobKey(), q.GetWorkflow(), q.GetUnique())
+	if q.GetSubject() != "" {
+		e.addAny()
+	}
 }
 
 // suits refuses values of a signal that a person has mistyped, where the job would take them for a no.

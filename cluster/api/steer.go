@@ -5,12 +5,15 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("PauseJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) PauseJob(ctx context.Context, req *connect.Request[apiv1.PauseJobRequest]) (*connect.Response[apiv1.PauseJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseJob,
@@ -22,10 +25,13 @@ func (s *server) PauseJob(ctx context.Context, req *connect.Request[apiv1.PauseJ
 			if err != nil {
 				return nil, err
 			}
-			state, index, err := eng.Pause(ctx, &fsmpb.PauseJob{Job: id[:], Before: q.GetBefore(), Reason: q.GetReason()})
-			return &apiv1.PauseJobResponse{State: state.String(), Index: index}, err
+			c := &fsmpb.PauseJob{Job: id[:], Before: q.GetBefore(), Reason: q.GetReason()}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
+			return &apiv1.PauseJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
+
+var _ = declare("ResumeJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) ResumeJob(ctx context.Context, req *connect.Request[apiv1.ResumeJobRequest]) (*connect.Response[apiv1.ResumeJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeJob,
@@ -34,10 +40,13 @@ func (s *server) ResumeJob(ctx context.Context, req *connect.Request[apiv1.Resum
 			if err != nil {
 				return nil, err
 			}
-			state, index, err := eng.Pause(ctx, &fsmpb.PauseJob{Job: id[:], Resume: true})
-			return &apiv1.ResumeJobResponse{State: state.String(), Index: index}, err
+			c := &fsmpb.PauseJob{Job: id[:], Resume: true}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
+			return &apiv1.ResumeJobResponse{State: a.State.String(), Index: index}, err
 		})
 }
+
+var _ = declare("SetMap", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
 
 func (s *server) SetMap(ctx context.Context, req *connect.Request[apiv1.SetMapRequest]) (*connect.Response[apiv1.SetMapResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetMap,
@@ -49,8 +58,9 @@ func (s *server) SetMap(ctx context.Context, req *connect.Request[apiv1.SetMapRe
 			if err != nil {
 				return nil, err
 			}
-			state, index, err := eng.SetMap(ctx, &fsmpb.SetMap{Job: id[:], Step: q.GetStep(), MaxParallel: q.MaxParallel, Tolerate: q.Tolerate})
-			return &apiv1.SetMapResponse{State: state.String(), Index: index}, err
+			c := &fsmpb.SetMap{Job: id[:], Step: q.GetStep(), MaxParallel: q.MaxParallel, Tolerate: q.Tolerate}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SetMap{SetMap: c}})
+			return &apiv1.SetMapResponse{State: a.State.String(), Index: index}, err
 		})
 }
 
@@ -64,10 +74,8 @@ func (s *server) steered(id, namespace string) (fsm.JobID, error) {
 }
 
 func (s *server) steers() error {
-	if s.h.Machine().Version() < fsm.VersionSteer {
-		return refuse(fsm.CodeConflict, "pausing or changing a job requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
-	}
-	return nil
+	return s.requireVersion(fsm.VersionSteer,
+		"pausing or changing a job requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
 }
 
 func pauseStatus(h *fsm.HaltView) *apiv1.PauseStatus {
@@ -76,6 +84,8 @@ func pauseStatus(h *fsm.HaltView) *apiv1.PauseStatus {
 	}
 	return &apiv1.PauseStatus{SinceMs: h.SinceMS, Reason: h.Reason, At: h.At, Before: h.Before}
 }
+
+var _ = declare("ChangeInput", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
 
 // ChangeInput gives a job, or one of its tasks that waits, another input.
 func (s *server) ChangeInput(ctx context.Context, req *connect.Request[apiv1.ChangeInputRequest]) (*connect.Response[apiv1.ChangeInputResponse], error) {
@@ -89,7 +99,8 @@ func (s *server) ChangeInput(ctx context.Context, req *connect.Request[apiv1.Cha
 			if err != nil {
 				return nil, err
 			}
-			state, index, err := eng.ChangeInput(ctx, &fsmpb.ChangeInput{Job: id[:], Step: q.GetStep(), Input: input})
-			return &apiv1.ChangeInputResponse{State: state.String(), Index: index}, err
+			c := &fsmpb.ChangeInput{Job: id[:], Step: q.GetStep(), Input: input}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{ChangeInput: c}})
+			return &apiv1.ChangeInputResponse{State: a.State.String(), Index: index}, err
 		})
 }

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -25,6 +26,8 @@ type servingKey struct{}
 func WhileServing(serving context.Context) context.Context {
 	return context.WithValue(context.WithoutCancel(serving), servingKey{}, serving)
 }
+
+var _ = declare("SubmitStream", policy{roles: authz.Submit, scope: authz.PerJob})
 
 // SubmitStream is SubmitJobs for one message after another. A follower forwards each message.
 func (s *server) SubmitStream(ctx context.Context, stream *submitStream) error {

@@ -5,13 +5,17 @@ import (
 	"encoding/json"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("SaveTask", policy{roles: authz.Work, scope: authz.Namespace, target: runningTaskTarget})
 
 // SaveTask keeps a checkpoint of a running task.
 func (s *server) SaveTask(ctx context.Context, req *connect.Request[apiv1.SaveTaskRequest]) (*connect.Response[apiv1.SaveTaskResponse], error) {
@@ -34,6 +38,8 @@ func (s *server) SaveTask(ctx context.Context, req *connect.Request[apiv1.SaveTa
 			return &apiv1.SaveTaskResponse{Index: index}, err
 		})
 }
+
+var _ = declare("TellJob", policy{roles: authz.Work, scope: authz.Namespace, target: runningTaskTarget})
 
 // TellJob keeps what a running task says of its job.
 func (s *server) TellJob(ctx context.Context, req *connect.Request[apiv1.TellJobRequest]) (*connect.Response[apiv1.TellJobResponse], error) {
@@ -58,6 +64,20 @@ func (s *server) TellJob(ctx context.Context, req *connect.Request[apiv1.TellJob
 		})
 }
 
+// runningTaskTarget looks up the namespace of the job that a worker's request names.
+func runningTaskTarget(s *server, _ *actor, msg proto.Message) *place {
+	if _, leading := s.h.Leading(); !leading {
+		return nil // a follower may not know the job yet; the leader checks again
+	}
+	at := &place{id: msg.(interface{ GetJob() string }).GetJob()}
+	if id, err := jobIDOf(at.id); err == nil {
+		at.namespace, _, _ = s.h.Machine().JobHead(id) // an unknown job counts as out of scope
+	}
+	return at
+}
+
+var _ = declare("ListShown", policy{roles: authz.Read, scope: authz.Namespace})
+
 // ListShown reads what a job shows.
 func (s *server) ListShown(ctx context.Context, req *connect.Request[apiv1.ListShownRequest]) (*connect.Response[apiv1.ListShownResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListShown, listShown)
@@ -77,6 +97,8 @@ func listShown(v *fsm.View, q *apiv1.ListShownRequest) (*apiv1.ListShownResponse
 	}
 	return res, err
 }
+
+var _ = declare("ListSaved", policy{roles: authz.Read | authz.Work, scope: authz.Namespace})
 
 // ListSaved reads the checkpoints of a task that is not done.
 func (s *server) ListSaved(ctx context.Context, req *connect.Request[apiv1.ListSavedRequest]) (*connect.Response[apiv1.ListSavedResponse], error) {

@@ -6,12 +6,15 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
+
+var _ = declare("CreateToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
 func (s *server) CreateToken(ctx context.Context, req *connect.Request[apiv1.CreateTokenRequest]) (*connect.Response[apiv1.CreateTokenResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateToken,
@@ -48,11 +51,11 @@ func (s *server) CreateToken(ctx context.Context, req *connect.Request[apiv1.Cre
 
 // tokensKnown refuses what nodes with an older program would stop at.
 func (s *server) tokensKnown() error {
-	if s.h.Machine().Version() < fsm.VersionTokens {
-		return refuse(fsm.CodeConflict, "tokens require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
-	}
-	return nil
+	return s.requireVersion(fsm.VersionTokens,
+		"tokens require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 }
+
+var _ = declare("DeleteToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
 func (s *server) DeleteToken(ctx context.Context, req *connect.Request[apiv1.DeleteTokenRequest]) (*connect.Response[apiv1.DeleteTokenResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteToken,
@@ -67,6 +70,8 @@ func (s *server) DeleteToken(ctx context.Context, req *connect.Request[apiv1.Del
 			return &apiv1.DeleteTokenResponse{Index: index}, err
 		})
 }
+
+var _ = declare("ListTokens", policy{roles: authz.Admin, scope: authz.Cluster})
 
 func (s *server) ListTokens(ctx context.Context, req *connect.Request[apiv1.ListTokensRequest]) (*connect.Response[apiv1.ListTokensResponse], error) {
 	return reading(ctx, s, req, false, apiv1connect.FanfoldClient.ListTokens,

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -15,6 +16,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
+
+var _ = declare("PutChunk", policy{roles: authz.Submit | authz.Work, scope: authz.Unscoped})
 
 // PutChunk uploads a part of a payload. The state machine refuses a value whose blob is not complete.
 func (s *server) PutChunk(ctx context.Context, req *connect.Request[apiv1.PutChunkRequest]) (*connect.Response[apiv1.PutChunkResponse], error) {
@@ -48,6 +51,8 @@ func uploader(a *actor, said string) string {
 	}
 	return said
 }
+
+var _ = declare("ReadValue", policy{roles: authz.Read | authz.Work, scope: authz.Namespace})
 
 // ReadValue streams a value in frames of 256 KiB. All of it comes from one view, so it is whole
 // whatever happens to the job meanwhile.

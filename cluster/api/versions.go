@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -35,6 +36,8 @@ func checkVersion(version string) error {
 	return checkName("version", version)
 }
 
+var _ = declare("BindJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
+
 func (s *server) BindJob(ctx context.Context, req *connect.Request[apiv1.BindJobRequest]) (*connect.Response[apiv1.BindJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.BindJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.BindJobRequest) (*apiv1.BindJobResponse, error) {
@@ -55,6 +58,8 @@ func (s *server) BindJob(ctx context.Context, req *connect.Request[apiv1.BindJob
 			return &apiv1.BindJobResponse{State: answers[0].State.String(), Index: index}, nil
 		})
 }
+
+var _ = declare("RollJobs", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: allQueues})
 
 // RollJobs binds many jobs to another version, a piece in each call.
 func (s *server) RollJobs(ctx context.Context, req *connect.Request[apiv1.RollJobsRequest]) (*connect.Response[apiv1.RollJobsResponse], error) {
@@ -110,6 +115,8 @@ func (s *server) rollJobs(ctx context.Context, eng *engine.Engine, q *apiv1.Roll
 	}
 	return res, nil
 }
+
+var _ = declare("ListVersions", policy{roles: authz.Read, scope: authz.Namespace})
 
 // ListVersions says which unfinished jobs have which graph, and who runs their tasks.
 func (s *server) ListVersions(ctx context.Context, req *connect.Request[apiv1.ListVersionsRequest]) (*connect.Response[apiv1.ListVersionsResponse], error) {

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -16,6 +17,8 @@ const (
 	watchMin     = 50 * time.Millisecond
 	watchDefault = time.Second
 )
+
+var _ = declare("WatchJob", policy{roles: authz.Read, scope: authz.Namespace})
 
 // WatchJob sends a job's status at once and after changes, at most every interval, until it ends.
 func (s *server) WatchJob(ctx context.Context, req *connect.Request[apiv1.WatchJobRequest], stream *connect.ServerStream[apiv1.WatchJobResponse]) error {

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -36,6 +39,10 @@ func hookName(n *apiv1.WebhookName) (*fsmpb.WebhookName, error) {
 	return out, err
 }
 
+var _ = declare("SetWebhook", policy{
+	roles: authz.Operate, scope: authz.Namespace, audit: true, target: setWebhookTarget, queues: setWebhookQueues,
+})
+
 func (s *server) SetWebhook(ctx context.Context, req *connect.Request[apiv1.SetWebhookRequest]) (*connect.Response[apiv1.SetWebhookResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetWebhook,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
@@ -46,6 +53,26 @@ func (s *server) SetWebhook(ctx context.Context, req *connect.Request[apiv1.SetW
 			created, index, err := eng.SetWebhook(ctx, c)
 			return &apiv1.SetWebhookResponse{Created: created, Secret: made, Index: index}, err
 		})
+}
+
+func setWebhookTarget(s *server, a *actor, msg proto.Message) *place {
+	q := msg.(*apiv1.SetWebhookRequest)
+	at := &place{namespace: namespaceOr(q.GetName().GetNamespace())}
+	if source := q.GetSource(); source != nil {
+		at.queues = slices.Clip(s.pinQueues(a, at.namespace, &source.Graph))
+	}
+	return at
+}
+
+// setWebhookQueues adds the queues of the source that is replaced, and of the new one's batch. A
+// source that sends signals can reach any job.
+func setWebhookQueues(e *effects, msg proto.Message) {
+	q := msg.(*apiv1.SetWebhookRequest)
+	e.source(q.GetName())
+	e.batch(q.GetSource().GetOptions().GetBatch())
+	if q.GetSource().GetSignal() != "" {
+		e.addAny()
+	}
 }
 
 // setWebhookOf translates a request; made is the secret that was made for a new endpoint, or for a rotation.
@@ -118,6 +145,8 @@ var hookChanges = map[string]fsmpb.WebhookChange{
 	"resume": fsmpb.WebhookChange_WEBHOOK_CHANGE_RESUME, "test": fsmpb.WebhookChange_WEBHOOK_CHANGE_TEST,
 }
 
+var _ = declare("ChangeWebhook", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: webhookQueues})
+
 func (s *server) ChangeWebhook(ctx context.Context, req *connect.Request[apiv1.ChangeWebhookRequest]) (*connect.Response[apiv1.ChangeWebhookResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ChangeWebhook,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ChangeWebhookRequest) (*apiv1.ChangeWebhookResponse, error) {
@@ -140,6 +169,13 @@ func (s *server) ChangeWebhook(ctx context.Context, req *connect.Request[apiv1.C
 			return res, nil
 		})
 }
+
+// webhookQueues adds the queues of the stored source that a request names.
+func webhookQueues(e *effects, msg proto.Message) {
+	e.source(msg.(*apiv1.ChangeWebhookRequest).GetName())
+}
+
+var _ = declare("ListWebhooks", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListWebhooks(ctx context.Context, req *connect.Request[apiv1.ListWebhooksRequest]) (*connect.Response[apiv1.ListWebhooksResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWebhooks, listWebhooks)
@@ -186,6 +222,8 @@ func hookEndpoint(p *fsm.EndpointView) *apiv1.WebhookEndpointStatus {
 		Endpoint: &apiv1.WebhookEndpoint{Url: p.URL, Events: p.Events, Workflows: p.Workflows, Parallel: p.Parallel, TimeoutMs: p.TimeoutMS},
 	}
 }
+
+var _ = declare("ListDeliveries", policy{roles: authz.Read, scope: authz.Namespace})
 
 func (s *server) ListDeliveries(ctx context.Context, req *connect.Request[apiv1.ListDeliveriesRequest]) (*connect.Response[apiv1.ListDeliveriesResponse], error) {
 	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListDeliveries, listDeliveries)
@@ -275,6 +313,8 @@ func hookDelivery(v *fsm.View, endpoint string, d *fsm.DeliveryView) *apiv1.Deli
 	}
 	return out
 }
+
+var _ = declare("ReplayDelivery", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
 func (s *server) ReplayDelivery(ctx context.Context, req *connect.Request[apiv1.ReplayDeliveryRequest]) (*connect.Response[apiv1.ReplayDeliveryResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ReplayDelivery,

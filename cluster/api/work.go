@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -19,6 +20,8 @@ import (
 const heartbeatsPerTTL = 3
 
 type workStream = connect.BidiStream[apiv1.WorkRequest, apiv1.WorkResponse]
+
+var _ = declare("Work", policy{roles: authz.Work, scope: authz.Namespace})
 
 // Work is a worker's connection. One goroutine receives: a message of reports becomes one call of the
 // engine. The other sends: whatever has gathered in the outbox becomes one message.
@@ -108,7 +111,7 @@ func (s *server) mayResume(ctx context.Context, session uint64) uint64 {
 	for _, k := range of.Kinds {
 		at.tasks = append(at.tasks, k.GetName())
 	}
-	if err != nil || a.refusal(permits[apiv1connect.FanfoldWorkProcedure], at) != nil {
+	if err != nil || a.refusal(policyByPath[apiv1connect.FanfoldWorkProcedure].rule(), at) != nil {
 		return 0
 	}
 	return session

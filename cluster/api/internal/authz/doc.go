@@ -1,0 +1,2 @@
+// Package authz decides whether a caller may make a call.
+package authz

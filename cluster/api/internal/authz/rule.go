@@ -1,0 +1,42 @@
+package authz
+
+import "github.com/fanfold/fanfold/fsm"
+
+// Roles is a set of roles. Sets combine with the | operator.
+type Roles uint8
+
+// Each set holds the roles that include the named permission.
+const (
+	Admin   Roles = 1 << fsm.RoleAdmin
+	Operate       = Admin | 1<<fsm.RoleOperate
+	Submit        = Operate | 1<<fsm.RoleSubmit
+	Read          = Submit | 1<<fsm.RoleRead
+	Join          = Admin | 1<<fsm.RoleJoin
+	Backup        = Admin | 1<<fsm.RoleBackup
+	Work          = Backup | 1<<fsm.RoleWork
+)
+
+// Has reports whether role is in the set.
+func (r Roles) Has(role fsm.Role) bool { return r&(1<<role) != 0 }
+
+// Scope says what a call affects, and so how it is checked against a token that is scoped to
+// namespaces or queues.
+type Scope uint8
+
+const (
+	// Cluster calls affect every namespace. Tokens that are scoped to namespaces are rejected.
+	Cluster Scope = iota
+	// Namespace calls affect the namespace that their request names.
+	Namespace
+	// PerJob calls carry several jobs. The handler checks, and may reject, each job separately.
+	PerJob
+	// Unscoped calls reveal nothing that one namespace keeps from another.
+	Unscoped
+)
+
+// A Rule says who may make a call. The zero Rule permits no role.
+type Rule struct {
+	Roles Roles
+	Scope Scope
+	Audit bool // the call is recorded in the audit log
+}
