@@ -9,64 +9,72 @@ import (
 	"github.com/fanfold/fanfold/engine/boottime"
 )
 
-// A cluster has two times. What counts how long something takes (delays, retries, limits) goes by the first, and people
-// read the second. Both are unix milliseconds, and the same number until the clocks of most members are set.
+// A cluster has two times, both in Unix milliseconds. Durations (delays, retries, timeouts) use the
+// elapsed time, and people see the wall time. They are equal until the clocks of a majority are
+// stepped.
 //
-//   - The elapsed time only grows, as fast as time passes. No wall clock can make it jump. It counts on over terms: the
-//     leader tells it to the others, and the next leader goes on from what it has heard (cluster/neighbours.go).
-//   - The wall time is what the clocks of most members say. One that is wrong moves nothing, the leader's own included.
+//   - The elapsed time is monotonic, and no wall clock can make it jump. It continues across terms:
+//     the leader sends it to the other members, and the next leader continues from what it last
+//     received.
+//   - The wall time follows the clocks of a majority. One wrong clock changes nothing, even the
+//     leader's.
 //
-// The naive way, to stamp entries with the leader's clock, made one node whose clock was two hours ahead for three seconds
-// start everything that was due within two hours, and left the cluster there for good, for its time never goes back.
+// Stamping entries with the leader's clock would be simpler. But then a leader whose clock is two
+// hours ahead for three seconds starts everything that is due within two hours, and the cluster
+// stays there, because its time never goes back.
 //
-// The price: a clock that most members agree on is followed stepAfter late, because many a clock that jumps comes back.
+// The cost is that a step of the majority's clocks is followed only after stepAfter, because clocks
+// that jump often jump back.
 const (
-	// stepLeast is how far the clocks of most members have to be from the wall time for it to be set. Less than that is made
-	// good by a time that goes 1/slewShare faster or slower.
-	stepLeast = 500 * time.Millisecond
+	// minStep is the offset of the majority's clocks from which the wall time is stepped. A smaller
+	// offset is slewed, by running 1/slewShare faster or slower.
+	minStep   = 500 * time.Millisecond
 	slewShare = 200
-	// stepAfter is for how long they have to be so far away.
+	// stepAfter is how long the offset must last before the step.
 	stepAfter = 10 * time.Second
-	// checkEvery is how often they are asked.
+	// checkEvery is how often the offset is computed.
 	checkEvery = 100 * time.Millisecond
-	// slewLeast is what readings over a network are wrong by. To follow them closer would be to follow noise, and a delay of a
-	// minute would end a moment early.
-	slewLeast = 20 * time.Millisecond
-	// readyWait bounds how long a leader that knows nothing of the elapsed time waits for the others' clocks.
+	// minSlew is the error of a reading over the network. Correcting a smaller offset would follow
+	// noise, and a one-minute delay could end slightly early.
+	minSlew = 20 * time.Millisecond
+	// readyWait limits how long a new leader that does not know the elapsed time waits for the
+	// other members' clocks.
 	readyWait = 3 * time.Second
 )
 
-// ClockConfig is what a Clock goes by. Zero means default.
+// ClockConfig configures a Clock. Zero fields take their defaults.
 type ClockConfig struct {
 	Wall   func() time.Time     // this node's wall clock. Default time.Now
-	Uptime func() time.Duration // a clock that only grows, also while the machine sleeps. Default: boottime.Now
-	// Others are the newest readings of the other members' clocks, and how many other members there are. Default: none.
+	Uptime func() time.Duration // a monotonic clock that counts suspended time. Default boottime.Now
+	// Others returns the latest readings of the other members' clocks, and the number of other
+	// members. Default: none.
 	Others    func() (readings []Reading, members int)
-	StepAfter time.Duration // default 10 s: for how long most clocks have to agree on another time
+	StepAfter time.Duration // how long a majority must agree before the wall time is stepped. Default 10 s
 	Logger    *slog.Logger  // default: discard
 }
 
-// Reading is what the wall clock of another member said.
+// Reading is a sample of another member's wall clock.
 type Reading struct {
 	WallMS int64
-	At     time.Duration // of ClockConfig.Uptime
+	At     time.Duration // when it was taken, by ClockConfig.Uptime
 }
 
-// Clock tells the two times on one node, for as long as its process lives. Its methods are safe from any goroutine.
+// Clock tracks the cluster's elapsed time and wall time on one node, for the life of its process.
+// It is safe for concurrent use.
 type Clock struct {
 	cfg ClockConfig
 
-	mu      sync.Mutex // guards what follows
-	now     int64      // elapsed time, in unix microseconds, at mark
-	ahead   int64      // of the wall time before it, in microseconds; whole milliseconds
-	mark    time.Duration
-	checked time.Duration
-	known   bool          // now is the cluster's, and not just what the last entry said
-	leads   bool          // nobody else tells the time
-	apart   time.Duration // for how long the clocks have been more than stepLeast away; 0: they are not
+	mu        sync.Mutex // guards the fields below
+	now       int64      // the elapsed time at mark, in Unix microseconds
+	ahead     int64      // wall time minus elapsed time, in microseconds; a multiple of 1,000
+	mark      time.Duration
+	checked   time.Duration
+	known     bool          // now is the cluster's time, not just that of the last entry
+	leads     bool          // this node leads, and so ignores Hear
+	offsetFor time.Duration // how long the offset has exceeded minStep; 0 if it does not
 }
 
-// NewClock makes a clock that does not know the cluster's time yet.
+// NewClock returns a clock that does not know the cluster's time yet.
 func NewClock(cfg ClockConfig) *Clock {
 	if cfg.Wall == nil {
 		cfg.Wall = time.Now
@@ -86,27 +94,31 @@ func NewClock(cfg ClockConfig) *Clock {
 	return &Clock{cfg: cfg, mark: cfg.Uptime()}
 }
 
-// Times are the elapsed time and the wall time, in unix milliseconds; known is false as long as this node has heard them
-// from nobody.
+// Times returns the elapsed time and the wall time in Unix milliseconds. known is false until this
+// node has led or has received them from another member.
 func (c *Clock) Times() (nowMS, wallMS int64, known bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pass()
+	c.advance()
 	return c.now / 1000, (c.now + c.ahead) / 1000, c.known
 }
 
-// Hear takes the times that another member tells. Those of the leader count; without one, anybody's are better than none.
+// Hear adopts the times that another member has sent. The leader's always count; a follower's count
+// only while this node knows none.
 func (c *Clock) Hear(nowMS, wallMS int64, leader bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if nowMS > 0 && !c.leads && (leader || !c.known) {
-		c.pass()
-		c.now, c.ahead, c.known = nowMS*1000, (wallMS-nowMS)*1000, true
+		c.advance()
+		c.now, c.ahead = nowMS*1000, (wallMS-nowMS)*1000
+		c.known = true
 	}
 }
 
-// Ready waits until this node can tell how long a cluster was away that was stopped as a whole: until it knows the
-// clocks of most members. Who leads before would count an hour's outage late, and what was to wait from then on would not.
+// Ready waits until this node knows the elapsed time or the clocks of a majority, for at most a few
+// seconds. A new leader needs one of them to tell how long a fully stopped cluster was down.
+// Otherwise it would add an hour's outage later, and timers that were set in between would fire
+// early.
 func (c *Clock) Ready(ctx context.Context) {
 	until := time.NewTimer(readyWait)
 	defer until.Stop()
@@ -114,7 +126,7 @@ func (c *Clock) Ready(ctx context.Context) {
 	defer look.Stop()
 	for {
 		c.mu.Lock()
-		clocks, members := c.clocks()
+		clocks, members := c.offsets()
 		ready := c.known || 2*len(clocks) > members
 		c.mu.Unlock()
 		if ready {
@@ -130,24 +142,26 @@ func (c *Clock) Ready(ctx context.Context) {
 	}
 }
 
-// begin begins a term, from the times of the state. two is whether the cluster has two times: before version 2 it has one,
-// which follows the wall clocks at the begin of each term.
-func (c *Clock) begin(nowMS, wallMS int64, two bool) {
+// begin starts a term from the times in the state. twoTimes reports whether the cluster has two times.
+// Before version 2 it has one, which is set from the wall clocks at the start of each term.
+func (c *Clock) begin(nowMS, wallMS int64, twoTimes bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pass()
+	c.advance()
 	last := nowMS * 1000
-	c.ahead, c.leads, c.apart, c.checked = (wallMS-nowMS)*1000, true, 0, c.mark
-	if c.known && two {
+	c.ahead = (wallMS - nowMS) * 1000
+	c.leads = true
+	c.offsetFor, c.checked = 0, c.mark
+	if c.known && twoTimes {
 		c.now = max(c.now, last)
 		return
 	}
 	c.now = last
-	// All that is known is when the last entry was: the rest is the time that the cluster was away.
-	if off := c.most(); off >= 0 {
-		c.now += c.away()
-	} else if two {
-		c.ahead += whole(off) // the state was in the future
+	// Only the time of the last entry is known. The time since then is downtime.
+	if off := c.majorityOffset(); off >= 0 {
+		c.now += c.downtime()
+	} else if twoTimes {
+		c.ahead += wholeMillis(off) // the state's time is in the future
 	}
 	c.known = true
 }
@@ -159,48 +173,50 @@ func (c *Clock) end() {
 	c.leads = false
 }
 
-// micros is Times for who leads, in microseconds: the elapsed time, and by how much the wall time is ahead of it. It follows
-// the clocks of most members.
-func (c *Clock) micros(two bool) (now, ahead int64) {
+// micros returns the elapsed time and the offset of the wall time from it, in microseconds. Only
+// the leader calls it. It also corrects the time toward the majority's clocks.
+func (c *Clock) micros(twoTimes bool) (now, ahead int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pass()
+	c.advance()
 	if gap := c.mark - c.checked; gap >= checkEvery {
 		c.checked = c.mark
-		c.follow(gap, two)
+		c.correct(gap, twoTimes)
 	}
 	return c.now, c.ahead
 }
 
-// pass counts what has elapsed. Precondition: mu is held.
-func (c *Clock) pass() {
+// advance adds the uptime since mark to the elapsed time. The caller holds mu.
+func (c *Clock) advance() {
 	us := (c.cfg.Uptime() - c.mark).Microseconds()
 	c.now += us
-	c.mark += time.Duration(us) * time.Microsecond // the rest counts next time
+	c.mark += time.Duration(us) * time.Microsecond // the remainder counts next time
 }
 
-// follow keeps the wall time with the clocks of most members. Precondition: mu is held.
-func (c *Clock) follow(gap time.Duration, two bool) {
-	off := c.most()
-	if size := time.Duration(max(off, -off)) * time.Microsecond; size < stepLeast || !two {
+// correct slews or steps the time toward the majority's clocks. The caller holds mu.
+func (c *Clock) correct(gap time.Duration, twoTimes bool) {
+	off := c.majorityOffset()
+	if size := time.Duration(max(off, -off)) * time.Microsecond; size < minStep || !twoTimes {
 		most := gap.Microseconds() / slewShare
-		if size < slewLeast {
+		if size < minSlew {
 			most = 0
 		}
 		c.now += min(max(off, -most), most)
-		c.apart = 0
+		c.offsetFor = 0
 		return
 	}
-	if c.apart == 0 {
-		c.apart = 1
+	if c.offsetFor == 0 {
+		c.offsetFor = 1
 		return
 	}
-	if c.apart += gap; c.apart >= c.cfg.StepAfter {
-		c.apart = 0
-		c.ahead += whole(off)
+	c.offsetFor += gap
+	if c.offsetFor >= c.cfg.StepAfter {
+		c.offsetFor = 0
+		c.ahead += wholeMillis(off)
 		c.cfg.Logger.Warn("adjusted the cluster's wall time to match the majority of the nodes", "by", time.Duration(off)*time.Microsecond)
 	}
 }
 
-// whole leaves whole milliseconds: the two times, which are told in them, always have the same distance then.
-func whole(us int64) int64 { return us - us%1000 }
+// wholeMillis truncates to whole milliseconds, so that the two times keep a constant distance when
+// they are reported in milliseconds.
+func wholeMillis(us int64) int64 { return us - us%1000 }

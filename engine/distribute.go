@@ -4,7 +4,7 @@ import "github.com/fanfold/fanfold/fsm"
 
 // distribute passes the events of a result on to streams and waiters.
 func (e *Engine) distribute(res *fsm.Result) {
-	e.pulses(res)
+	e.trackTaskHeartbeats(res)
 	for i := range res.Grants {
 		if s := e.streamOf(res.Grants[i].Session); s != nil {
 			s.grant(&res.Grants[i])
@@ -27,29 +27,31 @@ func (e *Engine) distribute(res *fsm.Result) {
 	e.watched.touched(res.Touched)
 }
 
-// streamOf returns the stream of a session and marks it for a wake-up at the end of the turn; nil if
-// the session is not connected: what it was granted stays in the state, and is sent when it comes back.
+// streamOf returns a session's stream, and marks it for a wake-up at the end of the loop iteration.
+// It returns nil if the session is disconnected. Its grants then stay in the state, and are sent
+// when it reconnects.
 func (e *Engine) streamOf(id uint64) *Stream {
-	one := e.sessions.byID[id]
-	if one == nil || one.stream == nil {
+	sess := e.sessions.byID[id]
+	if sess == nil || sess.stream == nil {
 		return nil
 	}
-	e.mark(one.stream)
-	return one.stream
+	e.markDirty(sess.stream)
+	return sess.stream
 }
 
-func (e *Engine) mark(s *Stream) {
+func (e *Engine) markDirty(s *Stream) {
 	if !s.dirty {
 		s.dirty = true
 		e.dirty = append(e.dirty, s)
 	}
 }
 
-// wakeStreams rings each stream once for all that a turn has brought it.
+// wakeStreams wakes each stream once for everything that this loop iteration has added to its
+// outbox.
 func (e *Engine) wakeStreams() {
 	for i, s := range e.dirty {
 		s.dirty = false
-		s.ring()
+		s.signal()
 		e.dirty[i] = nil
 	}
 	e.dirty = e.dirty[:0]

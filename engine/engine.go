@@ -11,48 +11,55 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Log is where an engine's entries go: Raft in a cluster, a LocalLog in tests and in a single process.
+// Log receives an engine's entries. It is Raft in a cluster, and a LocalLog in tests and in a
+// single process.
 type Log interface {
 	// Propose appends an entry. done is called exactly once, from any goroutine, when the entry has
 	// been applied on this node, or with ErrNotLeader (definitely not appended) or ErrOutcomeUnknown.
 	// The log keeps data. Propose must not wait for the disk or the network: the loop calls it.
 	Propose(data []byte, done func(*fsm.Result, error))
-	// VerifyLeader returns nil after a round to a quorum that began after the call confirmed that this
-	// node leads.
+	// VerifyLeader returns nil once a quorum has confirmed this node's leadership in a round that
+	// started after the call.
 	VerifyLeader(ctx context.Context) error
 }
 
-// Config says what an engine works on. Zero means default.
+// Config configures an Engine. Zero fields take their defaults.
 type Config struct {
 	Log     Log          // required
 	Machine *fsm.Machine // required: the state that Log's entries are applied to
 	Logger  *slog.Logger // default: discard
-	// Clock is the wall clock of a node that is alone. Default time.Now.
+	// Clock is the wall clock of a single node. Default time.Now.
 	Clock func() time.Time
-	// Time is the clock of a node that has others to ask. Default: one that knows Clock alone.
+	// Time is the cluster clock of a node that has peers. Default: one that is based on Clock
+	// alone.
 	Time *Clock
-	// Depth is how many entries may be on their way at once, beside those of throttled work (pieces.go). Default 2, limit 16. More gains at most
-	// 6 % and multiplies the latency of a full pipeline (docs/decisions/0037-an-entry-on-its-way.md).
+	// Depth is how many entries may be in flight, not counting throttled ones. Default 2, limit 16.
+	// More gains at most 6% and multiplies the latency of a full pipeline
+	// (docs/decisions/0037-an-entry-on-its-way.md).
 	Depth int
-	// EntryCommands bounds the commands of an entry. Default 1,000, limit 10,000.
+	// EntryCommands limits the commands in an entry. Default 1,000, limit 10,000.
 	EntryCommands int
-	// EntryBytes bounds an entry softly: a single larger command goes alone. Default 256 KiB, limit 8 MiB.
+	// EntryBytes is a soft limit on an entry's size: a larger command gets an entry of its own.
+	// Default 256 KiB, limit 8 MiB.
 	EntryBytes int
-	// QueueCommands and QueueBytes bound the submissions that wait for an entry; over it they are
-	// refused with ErrOverloaded. Reports have a queue of the same bounds. Defaults 50,000 and 64 MiB,
-	// or less under the machine's memory limit.
+	// QueueCommands and QueueBytes limit the submissions that wait for an entry; further ones are
+	// rejected with ErrOverloaded. Reports have a queue with the same limits. Defaults 50,000 and
+	// 64 MiB, or less under the machine's memory limit.
 	QueueCommands, QueueBytes int
-	// Watched bounds the job ids that all waiters together wait for. Default 1,000,000.
+	// Watched limits the job IDs that all waiters together wait for. Default 1,000,000.
 	Watched int
-	// NoGivingWay lets a loud namespace fill the log beside calm ones: it gets more done, and they wait longer.
+	// NoGivingWay disables throttling. A noisy namespace then gets more throughput, and quiet ones
+	// wait longer.
 	NoGivingWay bool
 	// StrictThrottling aims to keep the p99 of quiet namespaces within twice its usual value, at any
 	// cost to a noisy one. By default a noisy namespace keeps at least half of its throughput.
 	StrictThrottling bool
-	// Intake says why no new jobs are taken now; nil: they are. It is called for each submission. Default: they always are.
+	// Intake returns why new jobs are rejected now, or nil if they are accepted. It is called for
+	// each submission. Default: always accept.
 	Intake func() *fsm.Refusal
-	// Calm returns a channel that is closed before a connection can fail, and nil when one may fail at any time. For tests under virtual time:
-	// until then the engine does not look whether workers are there. Default: nil, always.
+	// Calm is for tests under virtual time. It returns a channel that is closed before any
+	// connection can fail, and until then the engine skips its liveness checks of workers. It
+	// returns nil if a connection may fail at any time, which is the default.
 	Calm func() <-chan struct{}
 }
 
@@ -111,41 +118,41 @@ func (c Config) validate() error {
 	return errors.Join(problems...)
 }
 
-// Engine is one term of leadership. Its methods are safe from any goroutine; they may be called
+// Engine serves one term of leadership. Its methods are safe for concurrent use. They may be called
 // before Run, and return ErrNotLeader after it.
 type Engine struct {
-	cfg    Config
-	log    Log
-	inbox  *inbox
-	gates  *gates
-	stats  stats
-	givers givers
-	ran    atomic.Bool
-	born   time.Time // origin of mono
+	cfg         Config
+	log         Log
+	inbox       *inbox
+	admission   *admission
+	stats       stats
+	throttleLog throttleLog
+	ran         atomic.Bool
+	created     time.Time // origin of mono
 
 	webhooks chan struct{} // capacity 1: a delivery is due
 
-	// What follows belongs to Run's goroutine.
-	got        delivery
-	lanes      [classes][]*lane // that have something, the next one first
-	left       []left           // fill's
-	neighbours neighbours       // lanes.go
-	pieces     pieces           // pieces.go
-	flight     []*entry         // proposed, oldest first; at most Depth, and a piece
-	proposed   uint64           // entries of this term ...
-	settled    uint64           // ... of these, applied
-	doneC      chan outcome     // one for each entry in flight: room for all, so that a send never waits
-	verifiedC  chan error       // answers of VerifyLeader: capacity 1, one check runs at a time
-	timer      *time.Timer      // the next beat or deadline
-	calm       <-chan struct{}  // Config.Calm, when it was asked last
-	due        dueTimes         // ticker.go
-	sessions   sessions         // sessions.go
-	watched    registry         // waiter.go
-	reads      reads            // read.go
-	meter      meter            // batch.go
-	packer     fsm.Packer       // of what is proposed
-	dirty      []*Stream        // have something new in their outbox
-	verifyCtx  context.Context  // of Run, for the goroutine that verifies
+	// The fields below belong to Run's goroutine.
+	received  delivery
+	lanes     [classes][]*lane // the non-empty lanes, in order of service
+	dequeued  []dequeued       // scratch space of fill
+	senders   senders          // lanes.go
+	throttle  throttle         // throttle.go
+	inFlight  []*entry         // proposed, oldest first; at most Depth plus the throttled ones
+	proposed  uint64           // entries proposed in this term
+	settled   uint64           // entries applied in this term
+	doneC     chan outcome     // has room for every entry in flight, so a send never blocks
+	verifiedC chan error       // results of VerifyLeader; capacity 1, as one runs at a time
+	timer     *time.Timer      // the next liveness check or deadline
+	reliable  <-chan struct{}  // the latest result of Config.Calm
+	due       dueTimes         // ticker.go
+	sessions  sessions         // sessions.go
+	watched   registry         // waiter.go
+	reads     reads            // read.go
+	meter     rateMeter        // batch.go
+	packer    fsm.Packer       // packs proposed entries
+	dirty     []*Stream        // streams with something new in their outbox
+	verifyCtx context.Context  // Run's context, for calls of VerifyLeader
 }
 
 // New checks the configuration. It starts nothing.
@@ -156,23 +163,23 @@ func New(cfg Config) (*Engine, error) {
 	}
 	limit := load{cfg.QueueCommands, cfg.QueueBytes}
 	return &Engine{
-		cfg:       cfg,
-		log:       cfg.Log,
-		inbox:     newInbox([classes]load{urgent: limit, bulk: limit}),
-		gates:     newGates(),
-		givers:    givers{last: map[string]time.Duration{}},
-		pieces:    pieces{turns: newTurns(cfg)},
-		born:      time.Now(),
-		doneC:     make(chan outcome, cfg.Depth+balancedDepth),
-		verifiedC: make(chan error, 1),
-		webhooks:  make(chan struct{}, 1),
-		watched:   newRegistry(cfg.Watched),
+		cfg:         cfg,
+		log:         cfg.Log,
+		inbox:       newInbox([classes]load{urgent: limit, bulk: limit}),
+		admission:   newAdmission(),
+		throttleLog: throttleLog{last: map[string]time.Duration{}},
+		throttle:    throttle{turns: newTurns(cfg)},
+		created:     time.Now(),
+		doneC:       make(chan outcome, cfg.Depth+balancedDepth),
+		verifiedC:   make(chan error, 1),
+		webhooks:    make(chan struct{}, 1),
+		watched:     newRegistry(cfg.Watched),
 	}, nil
 }
 
-// Run leads for one term and blocks. It returns nil when ctx is cancelled, ErrOutcomeUnknown when
-// the outcome of a proposal is not known and ErrNotLeader when one was refused; then the caller makes
-// a new engine if this node still leads. All who wait are answered before it returns.
+// Run leads for one term. It returns nil when ctx is canceled, ErrOutcomeUnknown when the outcome
+// of a proposal is unknown, and ErrNotLeader when one was rejected. After an error, the caller
+// creates a new engine if this node still leads. Every pending call is answered before Run returns.
 //
 // Precondition: the machine has applied everything that was committed before this term (a barrier).
 func (e *Engine) Run(ctx context.Context) error {
@@ -189,7 +196,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	return err
 }
 
-// begin learns from the state what the term starts with.
+// begin loads the sessions, leases and timers that the term starts with.
 func (e *Engine) begin(ctx context.Context) error {
 	v := e.cfg.Machine.View()
 	defer v.Close()
@@ -199,10 +206,10 @@ func (e *Engine) begin(ctx context.Context) error {
 	}
 	e.cfg.Time.begin(v.NowMS(), v.WallMS(), e.cfg.Machine.TwoTimes())
 	e.sessions.load(all, e.mono())
-	if err := e.loadPulses(v); err != nil {
+	if err := e.loadTaskHeartbeats(v); err != nil {
 		return fmt.Errorf("engine: read leases: %w", err)
 	}
-	e.due.set(v.NextDueMS(), true) // what fell due between the terms is fired at once
+	e.due.set(v.NextDueMS(), true) // timers that fell due between the terms fire at once
 	e.timer = time.NewTimer(0)
 	e.verifyCtx = ctx
 	return nil
@@ -214,7 +221,7 @@ func (e *Engine) loop(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-e.calm:
+		case <-e.reliable:
 		case <-e.inbox.wake:
 			e.receive()
 		case o := <-e.doneC:
@@ -224,58 +231,61 @@ func (e *Engine) loop(ctx context.Context) error {
 		case err := <-e.verifiedC:
 			e.verified(err)
 		case <-e.timer.C:
-			e.beat()
+			e.checkLiveness()
 		}
-		e.proposeOpen()
+		e.proposeReady()
 		e.wakeStreams()
 		e.timer.Reset(e.untilNext())
 	}
 }
 
-// mono is the monotonic time by which sessions are judged.
-func (e *Engine) mono() time.Duration { return time.Since(e.born) }
+// mono returns the monotonic time since the engine was created.
+func (e *Engine) mono() time.Duration { return time.Since(e.created) }
 
-// receive takes everything that callers have put in.
+// receive empties the inbox.
 func (e *Engine) receive() {
-	e.inbox.take(&e.got)
-	for c := range e.got.requests {
-		for _, r := range e.got.requests[c] {
+	e.inbox.take(&e.received)
+	for c := range e.received.requests {
+		for _, r := range e.received.requests[c] {
 			e.arrived(r)
 		}
 	}
-	for _, m := range e.got.messages {
+	for _, m := range e.received.messages {
 		m.deliver(e)
 	}
 }
 
-// untilNext is how long the loop may sleep when nothing happens.
+// untilNext returns how long the loop may sleep if nothing happens.
 func (e *Engine) untilNext() time.Duration {
 	now, _ := e.cfg.Time.micros(e.cfg.Machine.TwoTimes())
-	e.calm = e.cfg.Calm()
-	wait := e.due.wait(now, len(e.flight), e.calm != nil)
-	if len(e.sessions.byID) > 0 && (e.calm == nil || e.sessions.awaited()) {
-		wait = min(wait, e.sessions.untilBeat(e.mono()))
+	e.reliable = e.cfg.Calm()
+	wait := e.due.wait(now, len(e.inFlight), e.reliable != nil)
+	if len(e.sessions.byID) > 0 && (e.reliable == nil || e.sessions.needsChecks()) {
+		wait = min(wait, e.sessions.untilCheck(e.mono()))
 	}
-	if next, ok := e.untilPiece(); ok {
+	if next, ok := e.untilThrottled(); ok {
 		wait = min(wait, next)
 	}
 	return wait
 }
 
-func (e *Engine) beat() {
+// checkLiveness ends the sessions and attempts that have missed their heartbeats, if a check is
+// due.
+func (e *Engine) checkLiveness() {
 	now := e.mono()
-	if len(e.sessions.byID) > 0 && e.sessions.untilBeat(now) == 0 {
-		gap := now - e.sessions.lastBeat
-		e.closeSilent(now)
-		e.endSilent(now, gap)
+	if len(e.sessions.byID) > 0 && e.sessions.untilCheck(now) == 0 {
+		gap := now - e.sessions.lastCheck
+		e.closeExpired(now)
+		e.timeOutAttempts(now, gap)
 	}
 }
 
-// end answers everybody who still waits. What was proposed may commit yet; the rest is certain.
+// end fails every pending call. Requests that were at least partly proposed may still commit, and
+// get ErrOutcomeUnknown. The others get ErrNotLeader.
 func (e *Engine) end(cause error) {
 	e.cfg.Time.end()
 	left := e.inbox.close(ErrNotLeader)
-	for _, en := range e.flight {
+	for _, en := range e.inFlight {
 		for _, p := range en.parts {
 			finish(p.r, ErrOutcomeUnknown)
 		}
@@ -302,4 +312,18 @@ func (e *Engine) end(cause error) {
 	if cause != nil {
 		e.cfg.Logger.Warn("term ended", "cause", cause)
 	}
+}
+
+// stats holds the counters behind Stats.
+type stats struct{ entries, commands atomic.Uint64 }
+
+// Stats are counts since the term began.
+type Stats struct {
+	Entries  uint64 // proposed, ticks included
+	Commands uint64 // in those entries
+}
+
+// Stats returns the counts. It is safe for concurrent use.
+func (e *Engine) Stats() Stats {
+	return Stats{Entries: e.stats.entries.Load(), Commands: e.stats.commands.Load()}
 }

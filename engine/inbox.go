@@ -6,22 +6,21 @@ import (
 	"time"
 )
 
-// inbox is the door to the loop: many callers put in, the loop takes everything that is there at
-// once. A channel would do the same with one lock and one wake-up per element; here a thousand
-// requests cost one wake-up. What it admits is bounded by commands and bytes per class, counted until
-// the loop has put them into an entry.
+// inbox passes work to the loop. Many callers add to it, and the loop takes everything at once, so
+// a thousand requests cost one wake-up instead of one each as with a channel. Each class is limited
+// in commands and bytes, which count until the loop has put them into an entry.
 type inbox struct {
-	wake   chan struct{} // capacity 1: "there is something"
+	wake   chan struct{} // capacity 1: the inbox is not empty
 	limits [classes]load
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	closed   error      // set when Run has ended
 	waiting  [classes]load
-	lanes    [classes]map[string]*lane // of the namespaces that have something waiting
+	lanes    [classes]map[string]*lane // by namespace; only those with queued commands
 	requests [classes][]*request
 	messages []message
-	room     chan struct{} // closed when urgent commands have left; nil: nobody waits
-	rate     float64       // bulk commands proposed per second, lately
+	room     chan struct{} // closed when urgent commands are dequeued; nil if nobody waits
+	rate     float64       // the recent rate of proposed bulk commands, per second
 }
 
 // load is an amount of queued work.
@@ -29,10 +28,11 @@ type load struct{ commands, bytes int }
 
 func (l load) add(commands, bytes int) load { return load{l.commands + commands, l.bytes + bytes} }
 
-// exceeds reports whether l is over max. A single request on an empty queue always fits.
+// exceeds reports whether l is over max in commands or in bytes.
 func (l load) exceeds(max load) bool { return l.commands > max.commands || l.bytes > max.bytes }
 
-// message is anything but a request: the loop calls deliver, which must not block.
+// message is work for the loop that needs no log entry. The loop calls deliver, which must not
+// block.
 type message interface {
 	deliver(e *Engine)
 	refuse(err error) // instead of deliver, when Run has ended
@@ -46,14 +46,14 @@ func newInbox(limits [classes]load) *inbox {
 	return b
 }
 
-func (b *inbox) ring() {
+func (b *inbox) signal() {
 	select {
 	case b.wake <- struct{}{}:
 	default:
 	}
 }
 
-// push admits a request or refuses it at once.
+// push admits a request or rejects it at once.
 func (b *inbox) push(c class, r *request) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -63,22 +63,22 @@ func (b *inbox) push(c class, r *request) error {
 	if b.full(c, r) {
 		return &OverloadedError{What: c.String(), RetryAfter: b.retryAfter(b.waiting[c])}
 	}
-	if l := b.lanes[c][r.namespace]; l != nil && l.loud && r.submits() && l.waiting.exceeds(load{b.limits[c].commands / loudRoom, b.limits[c].bytes / loudRoom}) {
+	if l := b.lanes[c][r.namespace]; l != nil && l.noisy && r.submits() && l.waiting.exceeds(load{b.limits[c].commands / noisyQueueShare, b.limits[c].bytes / noisyQueueShare}) {
 		return &OverloadedError{What: "namespace " + r.namespace + " is throttled: its " + c.String(), RetryAfter: b.retryAfter(l.waiting)}
 	}
 	b.admit(c, r)
 	return nil
 }
 
-// mark says whether a lane is served in pieces.
-func (b *inbox) mark(l *lane, loud bool) {
+// setNoisy marks a lane as throttled or not.
+func (b *inbox) setNoisy(l *lane, noisy bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	l.loud = loud
+	l.noisy = noisy
 }
 
-// pushWait is push for a worker's stream: at the limit it waits, so that the stream is read more
-// slowly, and the worker, who has the slots that these reports free, is slowed down with it.
+// pushWait is like push, but blocks at the limit. It is for worker streams, which are then read
+// more slowly. That slows the worker down, because these reports free its slots.
 func (b *inbox) pushWait(ctx context.Context, r *request) error {
 	for {
 		b.mu.Lock()
@@ -104,7 +104,8 @@ func (b *inbox) pushWait(ctx context.Context, r *request) error {
 	}
 }
 
-// pushAlways admits a request of the engine itself: there is at most one for each session.
+// pushAlways admits a request of the engine itself, regardless of the limit. Their number is
+// limited by the sessions and their leases.
 func (b *inbox) pushAlways(c class, r *request) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -113,8 +114,9 @@ func (b *inbox) pushAlways(c class, r *request) {
 	}
 }
 
-// full reports whether a request has to come again. Beyond the limit, and up to twice as much, a namespace may still have what would
-// be its share of it: what others send is no reason to refuse it.
+// full reports whether a request must be rejected or wait. Between the limit and twice the limit, a
+// namespace may still use its equal share of the limit, so that other namespaces cannot lock it
+// out. A request to an empty queue always fits.
 func (b *inbox) full(c class, r *request) bool {
 	w, limit := b.waiting[c], b.limits[c]
 	all := w.add(len(r.ends), len(r.frames))
@@ -139,7 +141,7 @@ func (b *inbox) admit(c class, r *request) {
 	r.lane, l.waiting = l, l.waiting.add(len(r.ends), len(r.frames))
 	b.waiting[c] = b.waiting[c].add(len(r.ends), len(r.frames))
 	b.requests[c] = append(b.requests[c], r)
-	b.ring()
+	b.signal()
 }
 
 // post hands a message to the loop.
@@ -148,7 +150,7 @@ func (b *inbox) post(m message) {
 	err := b.closed
 	if err == nil {
 		b.messages = append(b.messages, m)
-		b.ring()
+		b.signal()
 	}
 	b.mu.Unlock()
 	if err != nil {
@@ -156,8 +158,8 @@ func (b *inbox) post(m message) {
 	}
 }
 
-// delivery is what the loop takes out of the inbox. The loop keeps it and gives the emptied slices
-// back at the next take.
+// delivery is what the loop takes from the inbox. The loop reuses it, and take swaps its emptied
+// slices back.
 type delivery struct {
 	requests [classes][]*request
 	messages []message
@@ -175,14 +177,15 @@ func (b *inbox) take(d *delivery) {
 }
 
 // proposed tells the inbox that commands have left the queues.
-func (b *inbox) proposed(all []left, rate float64) {
+func (b *inbox) proposed(all []dequeued, rate float64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.rate = rate
 	for _, one := range all {
 		l := one.lane
 		b.waiting[l.class] = b.waiting[l.class].add(-one.load.commands, -one.load.bytes)
-		if l.waiting = l.waiting.add(-one.load.commands, -one.load.bytes); l.waiting.commands == 0 {
+		l.waiting = l.waiting.add(-one.load.commands, -one.load.bytes)
+		if l.waiting.commands == 0 {
 			delete(b.lanes[l.class], l.namespace)
 		}
 		if b.room != nil && l.class == urgent {
@@ -192,22 +195,23 @@ func (b *inbox) proposed(all []left, rate float64) {
 	}
 }
 
-// waitingIn is what is admitted and in no entry yet: in all, and in those of these lanes that are loud.
-func (b *inbox) waitingIn(lanes [classes][]*lane) (all, loud load) {
+// waitingIn returns the admitted load that is in no entry yet: in total, and in the noisy ones of
+// these lanes.
+func (b *inbox) waitingIn(lanes [classes][]*lane) (all, noisy load) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for c, w := range b.waiting {
 		all = all.add(w.commands, w.bytes)
 		for _, l := range lanes[c] {
-			if l.loud {
-				loud = loud.add(l.waiting.commands, l.waiting.bytes)
+			if l.noisy {
+				noisy = noisy.add(l.waiting.commands, l.waiting.bytes)
 			}
 		}
 	}
-	return all, loud
+	return all, noisy
 }
 
-// retryAfter is the time in which half of the queue is worked off at the present rate.
+// retryAfter returns the time to process half of w at the current rate.
 func (b *inbox) retryAfter(w load) time.Duration {
 	const least, most = 20 * time.Millisecond, 2 * time.Second
 	if b.rate <= 0 {
@@ -216,7 +220,7 @@ func (b *inbox) retryAfter(w load) time.Duration {
 	return min(max(time.Duration(float64(w.commands)/2/b.rate*float64(time.Second)), least), most).Round(time.Millisecond)
 }
 
-// close refuses everything from now on and returns what nobody has taken.
+// close rejects all further work with err, and returns the work that the loop has not taken.
 func (b *inbox) close(err error) (left delivery) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

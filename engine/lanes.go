@@ -8,28 +8,31 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// lane is what one namespace has waiting in a class. Each has its share of an entry, so that nobody waits behind all that another
-// namespace sends.
+// lane is the queue of one namespace in one class. Each lane gets a share of every entry, so that
+// no namespace waits behind another's backlog.
 type lane struct {
 	namespace string
 	class     class
-	waiting   load // the inbox's: admitted, and in no entry yet
-	loud      bool // it is served in pieces; the loop sets it, under the inbox's lock
+	waiting   load // admitted and in no entry yet; guarded by the inbox's lock
+	noisy     bool // the lane is throttled; the loop sets it under the inbox's lock
 
-	queue // the loop's
+	queue // owned by the loop
 }
 
-// older reports whether what is next in l has waited longer than what is next in another.
-func (l *lane) older(than *lane) bool { return l.requests[l.head].came < than.requests[than.head].came }
+// older reports whether l's first request has waited longer than that of another lane.
+func (l *lane) older(than *lane) bool {
+	return l.requests[l.head].receivedAt < than.requests[than.head].receivedAt
+}
 
 type laneKey struct{}
 
-// For says whose work the calls with this context are where their commands do not, as of an upload. It decides only in which order they are served.
+// For attributes the calls that use the returned context to a namespace, for commands that name
+// none, such as uploads. It affects only the order of service.
 func For(ctx context.Context, namespace string) context.Context {
 	return context.WithValue(ctx, laneKey{}, namespace)
 }
 
-// laneOf says for which namespace a command brings work in; "": for none, or the cluster.
+// laneOf returns the namespace that a command's work is attributed to, or "" for the cluster.
 func laneOf(ctx context.Context, c *fsmpb.Command) string {
 	switch k := c.Kind.(type) {
 	case *fsmpb.Command_SubmitJob:
@@ -43,58 +46,58 @@ func laneOf(ctx context.Context, c *fsmpb.Command) string {
 	return namespace
 }
 
-// left is what has left a lane for an entry.
-type left struct {
+// dequeued is the load that has moved from a lane into an entry.
+type dequeued struct {
 	lane *lane
 	load load
 }
 
-// neighbours remembers whether more than one namespace sends.
-type neighbours struct {
-	last  string        // who has sent last
-	until time.Duration // mono: as long they count as several
+// senders tracks whether more than one namespace is sending.
+type senders struct {
+	last  string        // the most recent sender
+	until time.Duration // several are active until then, by mono
 }
 
-// apart is how long a namespace counts as there after it has sent something.
-const apart = time.Second
+// senderActiveFor is how long a namespace counts as active after it has sent something.
+const senderActiveFor = time.Second
 
-// heard notes who has sent something.
-func (n *neighbours) heard(namespace string, now time.Duration) {
+// heard records a request of a namespace.
+func (n *senders) heard(namespace string, now time.Duration) {
 	if namespace == "" || namespace == n.last {
 		return
 	}
 	if n.last != "" {
-		n.until = now + apart
+		n.until = now + senderActiveFor
 	}
 	n.last = namespace
 }
 
-// sharedEntry is what part of its bytes an entry has while several namespaces send: each waits for the entries that the others have on
-// their way, and a large one takes long.
+// sharedEntry divides the size limit of an entry while several namespaces are sending. Each waits
+// for the others' entries in flight, and a large entry takes long.
 const sharedEntry = 4
 
-// fullEntry is how much goes into an entry.
-func (e *Engine) fullEntry() load {
+// entryLimit returns the current capacity of an entry.
+func (e *Engine) entryLimit() load {
 	full := load{e.cfg.EntryCommands, e.cfg.EntryBytes}
-	if e.mono() < e.neighbours.until {
+	if e.mono() < e.senders.until {
 		full.bytes /= sharedEntry
 	}
 	return full
 }
 
-// arrived puts a request where its lane waits for its turn.
+// arrived appends a request to its lane.
 func (e *Engine) arrived(r *request) {
-	r.came = e.mono()
-	e.neighbours.heard(r.namespace, r.came)
-	e.pieces.volumes.Heard(r.namespace, r.units, r.came)
+	r.receivedAt = e.mono()
+	e.senders.heard(r.namespace, r.receivedAt)
+	e.throttle.volumes.Heard(r.namespace, r.units, r.receivedAt)
 	if l := r.lane; l.empty() {
 		e.lanes[l.class] = append(e.lanes[l.class], l)
 	}
 	r.lane.push(r)
 }
 
-// drain moves commands of a class into an entry up to max, which a first command may exceed. What one lane leaves of its share the
-// others have.
+// drain moves commands of a class into an entry up to max, which only a first command may exceed.
+// The share that one lane leaves unused goes to the others.
 func (e *Engine) drain(c class, en *entry, max load) {
 	for before := -1; en.commands != before && len(e.lanes[c]) > 0; {
 		before = en.commands
@@ -102,12 +105,12 @@ func (e *Engine) drain(c class, en *entry, max load) {
 		more := all[:0]
 		sharing := 0
 		for _, l := range all {
-			if l.loud == en.piece {
+			if l.noisy == en.throttled {
 				sharing++
 			}
 		}
 		for _, l := range all {
-			if l.loud == en.piece {
+			if l.noisy == en.throttled {
 				e.serve(l, en, share(en, max, sharing))
 				sharing--
 			}
@@ -120,32 +123,32 @@ func (e *Engine) drain(c class, en *entry, max load) {
 	}
 }
 
-// share is how far one of n lanes may fill an entry that may be filled up to max.
+// share returns the limit for one of n lanes that share the room between en and max.
 func share(en *entry, max load, n int) load {
 	return load{en.commands + (max.commands-en.commands+n-1)/n, len(en.data) + (max.bytes-len(en.data))/n}
 }
 
-// next is the lane of a class that goes first; nil: there is none.
-func (e *Engine) next(c class, loud bool) *lane {
+// firstLane returns the noisy or quiet lane of a class that is served first, or nil.
+func (e *Engine) firstLane(c class, noisy bool) *lane {
 	for _, l := range e.lanes[c] {
-		if l.loud == loud {
+		if l.noisy == noisy {
 			return l
 		}
 	}
 	return nil
 }
 
-// waiting is what the loud lanes have, or the others.
-func (e *Engine) waiting(loud bool) load {
-	all, ofLoud := e.inbox.waitingIn(e.lanes)
-	if loud {
-		return ofLoud
+// waiting returns the queued load of the noisy lanes, or of the quiet ones.
+func (e *Engine) waiting(noisy bool) load {
+	all, ofNoisy := e.inbox.waitingIn(e.lanes)
+	if noisy {
+		return ofNoisy
 	}
-	return all.add(-ofLoud.commands, -ofLoud.bytes)
+	return all.add(-ofNoisy.commands, -ofNoisy.bytes)
 }
 
-// turn has the lane that went first go last, if it has more.
-func (e *Engine) turn(first *lane) {
+// rotate moves the lane that was served first to the end, if it is not empty.
+func (e *Engine) rotate(first *lane) {
 	if first == nil {
 		return
 	}
@@ -160,8 +163,8 @@ func (e *Engine) turn(first *lane) {
 func (e *Engine) serve(l *lane, en *entry, max load) {
 	for !l.empty() {
 		r := l.requests[l.head]
-		if r.next == 0 && r.gone.Load() {
-			e.left = append(e.left, left{l, load{len(r.ends), len(r.frames)}})
+		if r.next == 0 && r.abandoned.Load() {
+			e.dequeued = append(e.dequeued, dequeued{l, load{len(r.ends), len(r.frames)}})
 			finish(r, ErrNotLeader)
 			l.pop()
 			continue
@@ -170,7 +173,7 @@ func (e *Engine) serve(l *lane, en *entry, max load) {
 		if n == 0 {
 			return
 		}
-		e.left = append(e.left, left{l, load{n, bytes}})
+		e.dequeued = append(e.dequeued, dequeued{l, load{n, bytes}})
 		en.commands += n
 		en.parts = append(en.parts, part{r, n})
 		if r.next == len(r.ends) {

@@ -130,7 +130,7 @@ func TestLanes_EntriesAreSmallerWhileSeveralNamespacesSend(t *testing.T) {
 		if n := most(); n != 2 {
 			t.Errorf("beside another an entry has %d", n)
 		}
-		time.Sleep(2 * apart)
+		time.Sleep(2 * senderActiveFor)
 		if n := most(); n != 9 {
 			t.Errorf("alone again an entry has %d", n)
 		}

@@ -8,14 +8,13 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// LocalLog is a Log over a machine without Raft: for tests, and for a process that wants the engine
-// and no cluster. It keeps nothing: an entry lives in the machine's state alone, which is durable as
-// far as the machine was flushed.
+// LocalLog is a Log without Raft, for tests and for a process that needs the engine but no cluster.
+// It stores no entries, so they are durable only as far as the machine has been flushed.
 type LocalLog struct {
 	machine *fsm.Machine
 	wake    chan struct{} // capacity 1
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	waiting []proposal
 	closed  bool
 	next    uint64 // index of the next entry
@@ -28,7 +27,7 @@ type proposal struct {
 
 const localTerm = 1
 
-// NewLocalLog makes a log that goes on after what the machine has applied. Run makes it work.
+// NewLocalLog returns a log that continues after the machine's applied index. Call Run to start it.
 func NewLocalLog(m *fsm.Machine) *LocalLog {
 	index, _ := m.Applied()
 	return &LocalLog{machine: m, wake: make(chan struct{}, 1), next: index + 1}
@@ -51,7 +50,7 @@ func (l *LocalLog) Propose(data []byte, done func(*fsm.Result, error)) {
 	}
 }
 
-// VerifyLeader returns nil while the log runs: nobody else could lead.
+// VerifyLeader returns nil while the log runs, because there is no other leader.
 func (l *LocalLog) VerifyLeader(context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -61,8 +60,8 @@ func (l *LocalLog) VerifyLeader(context.Context) error {
 	return nil
 }
 
-// Run applies what is proposed until ctx is cancelled, and then refuses. It returns the machine's
-// fault if there is one: nothing can go on then.
+// Run applies proposals until ctx is canceled, and rejects them afterwards. If the machine fails,
+// Run closes the log and returns the error.
 func (l *LocalLog) Run(ctx context.Context) error {
 	for {
 		select {

@@ -8,8 +8,8 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Progress is what a worker says of an attempt that it runs. It is kept like a heartbeat: in the
-// leader's memory, not in the log. A new leader hears it with the worker's next word.
+// Progress is a worker's report on a running attempt. Like a heartbeat, it is kept in the leader's
+// memory and not in the log. A new leader gets it with the worker's next report.
 type Progress struct {
 	Done, Total uint64
 	Note        string
@@ -18,35 +18,35 @@ type Progress struct {
 
 // progressBoard is the latest progress of a session's attempts.
 type progressBoard struct {
-	mu     sync.Mutex // guards what follows
-	all    map[fsm.Fence]Progress
-	pulses map[fsm.Fence]*pulse // pulse.go
+	mu         sync.Mutex // guards the fields below
+	all        map[fsm.Fence]Progress
+	heartbeats map[fsm.Fence]*taskHeartbeat // task_heartbeat.go
 }
 
-// Progress notes what the worker says of an attempt. At most twice as many attempts are noted as the
-// session has slots; then all are forgotten, and the living ones are heard of again.
+// Progress records the progress of an attempt. At most twice as many attempts are kept as the
+// session has slots. At that limit all are dropped, and the running ones report again.
 func (s *Stream) Progress(f fsm.Fence, p Progress) {
-	one := s.session.Load()
-	b := &one.progress
+	sess := s.session.Load()
+	b := &sess.progress
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if _, noted := b.all[f]; b.all == nil || !noted && len(b.all) >= 2*one.slots {
+	if _, noted := b.all[f]; b.all == nil || !noted && len(b.all) >= 2*sess.slots {
 		b.all = make(map[fsm.Fence]Progress)
 	}
 	b.all[f] = p
-	if pulse := b.pulses[f]; pulse != nil {
-		pulse.heard = s.e.mono()
+	if beat := b.heartbeats[f]; beat != nil {
+		beat.lastHeard = s.e.mono()
 	}
 }
 
-// forget drops the progress of attempts that were reported on.
+// forget drops the progress and heartbeats of attempts that have ended.
 func (b *progressBoard) forget(fences []fsm.Fence) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.all) > 0 || len(b.pulses) > 0 {
+	if len(b.all) > 0 || len(b.heartbeats) > 0 {
 		for _, f := range fences {
 			delete(b.all, f)
-			delete(b.pulses, f)
+			delete(b.heartbeats, f)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func (b *progressBoard) copy() map[fsm.Fence]Progress {
 	return maps.Clone(b.all)
 }
 
-// ProgressOf returns what the workers of these sessions have said of their attempts in this term.
+// ProgressOf returns the progress that these sessions have reported in this term.
 func (e *Engine) ProgressOf(ctx context.Context, sessions []uint64) (map[fsm.Fence]Progress, error) {
 	m := &progressRequest{sessions: sessions, reply: make(chan map[fsm.Fence]Progress, 1)}
 	e.inbox.post(m)
@@ -74,14 +74,14 @@ func (e *Engine) ProgressOf(ctx context.Context, sessions []uint64) (map[fsm.Fen
 
 type progressRequest struct {
 	sessions []uint64
-	reply    chan map[fsm.Fence]Progress // capacity 1; closed: refused
+	reply    chan map[fsm.Fence]Progress // capacity 1; closed if the term has ended
 }
 
 func (m *progressRequest) deliver(e *Engine) {
 	all := make(map[fsm.Fence]Progress)
 	for _, id := range m.sessions {
-		if one := e.sessions.byID[id]; one != nil {
-			maps.Copy(all, one.progress.copy())
+		if sess := e.sessions.byID[id]; sess != nil {
+			maps.Copy(all, sess.progress.copy())
 		}
 	}
 	m.reply <- all

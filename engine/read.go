@@ -4,16 +4,16 @@ import (
 	"context"
 )
 
-// ReadIndex returns a log index such that a read of this node's state at it, or later, is
-// linearizable: it contains everything that was acknowledged to anybody before the call, and everything
-// that another node had applied by then and may have shown in a stale read. The state has it applied already.
+// ReadIndex returns a log index at or after which a read of this node's state is linearizable. The
+// state has already applied it. It includes everything that was acknowledged before the call, and
+// everything that another node had applied by then and may have shown in a stale read.
 //
-// All that was acknowledged in this term was applied here first, and all earlier terms' entries were
-// applied before Run. What others may have applied before this node was on its way when the call was made, so
-// the answer waits for that. What remains is to make sure, by a round to a quorum, that no later term
-// existed when the call was made. Rounds are shared: while one is under way, new callers gather for
-// the next. A round never serves a caller who came after it began, because in between another leader
-// may have been elected and have acknowledged a write.
+// This node applied every entry of this term before acknowledging it, and those of earlier terms
+// before Run. An entry that another node applied first was in flight at the time of the call, so
+// ReadIndex waits for those entries. It then only has to confirm, by a round to a quorum, that no
+// later term existed at the time of the call. Callers share rounds: while one is under way, new
+// callers gather for the next. A round never serves a caller who came after it began, because in
+// between another leader may have been elected and have acknowledged a write.
 func (e *Engine) ReadIndex(ctx context.Context) (uint64, error) {
 	m := &readRequest{reply: make(chan readReply, 1)}
 	e.inbox.post(m)
@@ -39,17 +39,17 @@ func (m *readRequest) deliver(e *Engine) {
 
 func (m *readRequest) refuse(err error) { m.reply <- readReply{err: err} }
 
-// reads are the callers of ReadIndex.
+// reads holds the pending calls of ReadIndex.
 type reads struct {
-	gathered []*readRequest // wait for a round that has not begun
-	served   []*readRequest // wait for the round under way
-	until    uint64         // the entries that were proposed when it began have to be applied
+	gathered []*readRequest // waiting for the next round
+	served   []*readRequest // waiting for the current round
+	until    uint64         // entries proposed before the round began; they must be applied first
 	running  bool
-	verified bool  // the round has come back ...
-	err      error // ... with this
+	verified bool  // the round has ended
+	err      error // the round's result
 }
 
-// verify begins a round for all who have gathered, unless one is under way.
+// verify starts a round for the gathered callers, unless one is under way.
 func (e *Engine) verify() {
 	r := &e.reads
 	if r.running || len(r.gathered) == 0 {
@@ -62,14 +62,14 @@ func (e *Engine) verify() {
 	go func() { e.verifiedC <- e.log.VerifyLeader(ctx) }()
 }
 
-// verified notes how the round has ended.
+// verified records the result of the round.
 func (e *Engine) verified(err error) {
 	e.reads.verified, e.reads.err = true, err
 	e.answerReads()
 }
 
-// answerReads answers the callers of a round that has ended, once all is applied that was on its way when it began,
-// and begins the next.
+// answerReads answers the callers of a finished round once the entries that were in flight at its
+// start are applied, and starts the next round.
 func (e *Engine) answerReads() {
 	r := &e.reads
 	if !r.running || !r.verified || r.err == nil && e.settled < r.until {

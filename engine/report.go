@@ -7,12 +7,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Report sends the reports of one message (each a CompleteTask, FailTask or ReleaseTask of this
-// stream's session, fences[i] being that of cmds[i]) through the log and returns as soon as they are
-// queued. Their answers come together, as one Acks, by Take. It waits while the report queue is full
-// or the worker owes the reading of too many acknowledgements.
+// Report proposes the reports of one message, and returns as soon as they are queued. Each is a
+// CompleteTask, FailTask or ReleaseTask of this stream's session, and fences[i] belongs to cmds[i].
+// Take returns their answers together, as one Acks. Report blocks while the report queue is full or
+// the worker has too many unread acknowledgments.
 //
-// One handle for a message: the engine does nothing per report but copy its bytes into an entry.
+// The message is handled as a unit: per report, the engine only copies bytes into an entry.
 func (s *Stream) Report(ctx context.Context, cmds []*fsmpb.Command, fences []fsm.Fence) error {
 	if len(cmds) == 0 {
 		return nil
@@ -22,36 +22,36 @@ func (s *Stream) Report(ctx context.Context, cmds []*fsmpb.Command, fences []fsm
 		return err
 	}
 	s.session.Load().progress.forget(fences)
-	if err := s.owe(ctx, len(cmds)); err != nil {
+	if err := s.reserveAcks(ctx, len(cmds)); err != nil {
 		return err
 	}
 	return s.e.inbox.pushWait(ctx, r)
 }
 
-// Answer puts answers into the outbox that were found without the log, for reports that are wrong in
-// themselves.
+// Answer adds answers to the outbox that did not need the log, such as rejections of malformed
+// reports.
 func (s *Stream) Answer(a Acks) {
 	if len(a.Fences) == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.owed += len(a.Fences)
+	s.unacked += len(a.Fences)
 	s.out.Acks = append(s.out.Acks, a)
-	s.ring()
+	s.signal()
 }
 
-// owe waits until the worker may have n more reports on their way.
-func (s *Stream) owe(ctx context.Context, n int) error {
-	limit := max(owedMin, 4*s.session.Load().slots)
+// reserveAcks waits until the worker may have n more unacknowledged reports.
+func (s *Stream) reserveAcks(ctx context.Context, n int) error {
+	limit := max(minUnacked, 4*s.session.Load().slots)
 	for {
 		s.mu.Lock()
 		if s.ended != nil {
 			s.mu.Unlock()
 			return s.ended
 		}
-		if s.owed == 0 || s.owed+n <= limit {
-			s.owed += n
+		if s.unacked == 0 || s.unacked+n <= limit {
+			s.unacked += n
 			s.mu.Unlock()
 			return nil
 		}
@@ -83,7 +83,7 @@ func (p *reportReply) settle(r *request, err error) {
 	s.mu.Lock()
 	s.out.Acks = append(s.out.Acks, Acks{p.fences, r.answers})
 	s.mu.Unlock()
-	s.e.mark(s)
+	s.e.markDirty(s)
 }
 
 func releaseCommand(session uint64, f fsm.Fence, t fsm.TaskRef) *fsmpb.Command {
@@ -91,8 +91,47 @@ func releaseCommand(session uint64, f fsm.Fence, t fsm.TaskRef) *fsmpb.Command {
 		ReleaseTask: &fsmpb.ReleaseTask{Session: session, Fence: f.Proto(), Task: t.Proto()}}}
 }
 
-// Release hands an attempt back that cannot be given to the worker, for instance because the node
-// is closing its state. Nobody waits for the answer.
+// Release requeues an attempt that cannot be sent to the worker, for instance because the node is
+// closing its state. It does not wait for the answer.
 func (s *Stream) Release(g fsm.Grant) {
 	s.e.enqueue(s.namespace(), releaseCommand(g.Session, g.Fence, g.Task))
+}
+
+// Fail fails an attempt that cannot be sent to the worker. Unlike a release, it counts as an
+// attempt, so the task is not granted again forever. It does not wait for the answer.
+func (s *Stream) Fail(g fsm.Grant, e *fsmpb.Error, permanent bool) {
+	s.e.enqueue(s.namespace(), &fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{
+		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Error: e, Permanent: permanent,
+	}}})
+}
+
+// SaveTask stores a checkpoint of a running task. After it returns, every later attempt of the task
+// sees it. It queues with the reports, ahead of submissions, because a handler waits for it.
+func (e *Engine) SaveTask(ctx context.Context, c *fsmpb.SaveTask) (index uint64, err error) {
+	_, index, err = e.executeOne(For(ctx, e.sessions.namespaceOf(c.GetSession())), urgent, &fsmpb.Command{Kind: &fsmpb.Command_SaveTask{SaveTask: c}})
+	return index, err
+}
+
+// TellJob stores the attributes or the value that a running task publishes for its job. It queues
+// like SaveTask.
+func (e *Engine) TellJob(ctx context.Context, c *fsmpb.TellJob) (index uint64, err error) {
+	_, index, err = e.executeOne(For(ctx, e.sessions.namespaceOf(c.GetSession())), urgent, &fsmpb.Command{Kind: &fsmpb.Command_TellJob{TellJob: c}})
+	return index, err
+}
+
+// LogTask stores lines that tasks of this session have logged. Later calls of Report follow it in
+// the log. It does not wait, and drops the lines if the report queue is full, because results
+// matter more.
+func (s *Stream) LogTask(tasks []*fsmpb.TaskLines) {
+	if len(tasks) == 0 {
+		return
+	}
+	r, err := newRequest(s.namespace(), []*fsmpb.Command{{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: s.Session(), Tasks: tasks}}}}, noReply{})
+	if err != nil {
+		s.e.cfg.Logger.Error("cannot marshal a command", "error", err)
+		return
+	}
+	if err := s.e.inbox.push(urgent, r); err != nil {
+		s.e.cfg.Logger.Debug("task log dropped", "session", s.Session(), "error", err)
+	}
 }

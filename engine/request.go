@@ -10,41 +10,41 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// class is a request's place in the order of service.
+// class is a request's priority.
 type class int
 
 const (
-	// urgent: what frees slots and ends things (reports, session closes, cancels). It goes first, so
-	// that an overloaded cluster finishes work rather than collecting more of it.
+	// urgent commands free slots or end work: reports, session closes and cancellations. They go
+	// first, so that an overloaded cluster finishes work instead of accepting more.
 	urgent class = iota
-	// bulk: what brings work in (submissions, chunks).
+	// bulk commands add work: submissions and chunks.
 	bulk
 	classes
 )
 
 func (c class) String() string { return [...]string{"report queue", "submit queue"}[c] }
 
-// request is the commands of one call or stream message on their way through the log. It is made by
-// a caller and owned by the loop from the push into the inbox until settle.
+// request holds the commands of one call or stream message until they are answered. The caller
+// creates it, and the loop owns it from the push into the inbox until settle.
 //
-// Invariant: 0 <= next <= len(ends); left is the number of commands without an answer.
+// Invariant: 0 <= next <= len(ends); unanswered is the number of commands without an answer.
 type request struct {
-	namespace string        // whose work it brings; "": nobody's
-	units     int           // how much work that is
-	came      time.Duration // mono: to the loop
-	frames    []byte        // the commands, framed, one after another
-	ends      []int         // where each ends in frames
-	next      int           // first command that is in no entry yet
-	left      int
-	answers   []fsm.Answer
-	lane      *lane  // of namespace, from the inbox on
-	index     uint64 // of the entry that held the last command
-	opens     *Stream
-	reply     reply
-	gone      atomic.Bool // the caller has left; what was not proposed need not be
+	namespace  string        // that its work is attributed to; "" for none
+	units      int           // its cost; see unitsOf
+	receivedAt time.Duration // when the loop received it, by mono
+	frames     []byte        // the commands, framed, one after another
+	ends       []int         // where each ends in frames
+	next       int           // first command that is in no entry yet
+	unanswered int
+	answers    []fsm.Answer
+	lane       *lane  // set by the inbox
+	index      uint64 // of the entry that held the last command
+	opens      *Stream
+	reply      reply
+	abandoned  atomic.Bool // the caller has left; skip the request unless it is partly proposed
 }
 
-// reply gets the outcome of a request, from the loop: it must not block.
+// reply receives the outcome of a request. The loop calls it, so it must not block.
 type reply interface{ settle(r *request, err error) }
 
 // callerReply wakes a waiting caller. Capacity 1: settled once.
@@ -62,10 +62,10 @@ func newRequest(namespace string, cmds []*fsmpb.Command, to reply) (*request, er
 	if err != nil {
 		return nil, err
 	}
-	return &request{namespace: namespace, units: unitsOf(cmds, len(frames)), frames: frames, ends: ends, left: len(ends), reply: to}, nil
+	return &request{namespace: namespace, units: unitsOf(cmds, len(frames)), frames: frames, ends: ends, unanswered: len(ends), reply: to}, nil
 }
 
-// start is where the first command that is in no entry yet begins.
+// start returns the offset in frames of the first command that is in no entry yet.
 func (r *request) start() int {
 	if r.next == 0 {
 		return 0
@@ -77,7 +77,7 @@ func (r *request) start() int {
 // commands share an entry, keeps the result's own slice.
 func (r *request) answer(index uint64, part []fsm.Answer) {
 	r.index = index
-	r.left -= len(part)
+	r.unanswered -= len(part)
 	if r.answers == nil {
 		r.answers = part[:len(part):len(part)]
 		return
@@ -85,10 +85,11 @@ func (r *request) answer(index uint64, part []fsm.Answer) {
 	r.answers = append(r.answers, part...)
 }
 
-// do sends commands through the log and waits for all their answers. Those that found the budget of their entry used up go again, behind
-// what others have sent meanwhile.
-func (e *Engine) do(ctx context.Context, c class, cmds ...*fsmpb.Command) (*request, error) {
-	r, err := e.round(ctx, c, cmds)
+// execute proposes commands and waits for all their answers. Commands that the state machine
+// deferred, because their entry's work budget was used up, are proposed again at the end of the
+// queue.
+func (e *Engine) execute(ctx context.Context, c class, cmds ...*fsmpb.Command) (*request, error) {
+	r, err := e.executeRound(ctx, c, cmds)
 	for err == nil {
 		var left []int
 		for i := range r.answers {
@@ -104,7 +105,8 @@ func (e *Engine) do(ctx context.Context, c class, cmds ...*fsmpb.Command) (*requ
 			again[n] = cmds[i]
 		}
 		var next *request
-		if next, err = e.round(ctx, c, again); err != nil && len(left) < len(cmds) {
+		next, err = e.executeRound(ctx, c, again)
+		if err != nil && len(left) < len(cmds) {
 			return r, fmt.Errorf("%w (%d of %d commands were applied: %v)", ErrOutcomeUnknown, len(cmds)-len(left), len(cmds), err)
 		}
 		if err == nil {
@@ -117,12 +119,12 @@ func (e *Engine) do(ctx context.Context, c class, cmds ...*fsmpb.Command) (*requ
 	return r, err
 }
 
-func (e *Engine) round(ctx context.Context, c class, cmds []*fsmpb.Command) (*request, error) {
+func (e *Engine) executeRound(ctx context.Context, c class, cmds []*fsmpb.Command) (*request, error) {
 	reply := make(callerReply, 1)
-	to := e.gates.depart(cmds, reply)
+	to := e.admission.track(cmds, reply)
 	r, err := newRequest(laneOf(ctx, cmds[0]), cmds, to)
 	if err != nil {
-		arrived(to)
+		untrack(to)
 		return nil, err
 	}
 	return r, e.send(ctx, c, r, reply)
@@ -130,22 +132,23 @@ func (e *Engine) round(ctx context.Context, c class, cmds []*fsmpb.Command) (*re
 
 func (e *Engine) send(ctx context.Context, c class, r *request, reply callerReply) error {
 	if err := e.inbox.push(c, r); err != nil {
-		arrived(r.reply)
+		untrack(r.reply)
 		return err
 	}
 	select {
 	case err := <-reply:
 		return err
 	case <-ctx.Done():
-		r.gone.Store(true)
+		r.abandoned.Store(true)
 		return fmt.Errorf("%w (%w)", ErrOutcomeUnknown, context.Cause(ctx))
 	}
 }
 
-// one sends a single command and returns its answer, a refusal as an error.
-func (e *Engine) one(ctx context.Context, c class, cmd *fsmpb.Command) (fsm.Answer, uint64, error) {
-	cmd.By = deedOf(ctx)
-	r, err := e.do(ctx, c, cmd)
+// executeOne proposes a single command with the audit event of ctx, and returns its answer. A
+// rejection is also returned as the error.
+func (e *Engine) executeOne(ctx context.Context, c class, cmd *fsmpb.Command) (fsm.Answer, uint64, error) {
+	cmd.By = auditEventOf(ctx)
+	r, err := e.execute(ctx, c, cmd)
 	if err != nil {
 		return fsm.Answer{}, 0, err
 	}
@@ -154,4 +157,28 @@ func (e *Engine) one(ctx context.Context, c class, cmd *fsmpb.Command) (fsm.Answ
 		return a, r.index, a.Refusal
 	}
 	return a, r.index, nil
+}
+
+// executeUrgent is executeOne for an urgent command whose answer is not needed.
+func (e *Engine) executeUrgent(ctx context.Context, c *fsmpb.Command) (index uint64, err error) {
+	_, index, err = e.executeOne(ctx, urgent, c)
+	return index, err
+}
+
+// frame encodes commands one after another; ends[i] is where command i ends in frames. An entry is
+// a header followed by such frames. Callers can therefore encode in their own goroutines, exact
+// sizes are known, and the loop only copies.
+func frame(cmds []*fsmpb.Command) (frames []byte, ends []int, err error) {
+	size := 0
+	for _, c := range cmds {
+		size += fsm.CommandSize(c)
+	}
+	frames, ends = make([]byte, 0, size), make([]int, len(cmds))
+	for i, c := range cmds {
+		if frames, err = fsm.AppendCommand(frames, c); err != nil {
+			return nil, nil, fmt.Errorf("engine: %w", err)
+		}
+		ends[i] = len(frames)
+	}
+	return frames, ends, nil
 }

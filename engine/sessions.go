@@ -10,37 +10,38 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// beatEvery is how often the loop looks for silent sessions. A session is closed up to this much late.
-const beatEvery = 250 * time.Millisecond
+// livenessEvery is how often the loop checks for expired sessions. A session is closed up to this
+// much late.
+const livenessEvery = 250 * time.Millisecond
 
-// sessions are the sessions of the state with what only the leader knows of them: when they were
-// last heard, and on which stream. Heartbeats are not replicated: a thousand workers would cost a
-// thousand entries every few seconds to say that nothing has changed. The price is that a new leader
-// knows nothing, and gives every session a full fresh TTL: leases may end late, never early.
+// sessions mirrors the state's sessions, and adds what only the leader knows: their streams and
+// last heartbeats. Heartbeats are not replicated, because a thousand workers would cost a thousand
+// entries every few seconds. In exchange, a new leader gives every session a full TTL, so leases
+// may end late but never early.
 type sessions struct {
 	byID       map[uint64]*session
-	lastBeat   time.Duration
-	namespaces sync.Map // by id, for other goroutines than the loop
+	lastCheck  time.Duration
+	namespaces sync.Map // by session ID, for goroutines other than the loop
 }
 
 type session struct {
-	id        uint64
-	namespace string
-	owner     owner
-	ttl       time.Duration
-	slots     int
-	heard     atomic.Int64  // mono of the last message: written by the stream's goroutine
-	stream    *Stream       // nil: not connected
-	closing   bool          // CloseSession is on its way
-	away      bool          // the state has it without a connection, or will
-	backBy    time.Duration // mono: its stream has ended, and another has to come by then; 0 = its TTL alone counts
+	id          uint64
+	namespace   string
+	owner       owner
+	ttl         time.Duration
+	slots       int
+	lastHeard   atomic.Int64  // time of the last message, by mono; written by the stream's goroutine
+	stream      *Stream       // nil: not connected
+	closing     bool          // CloseSession is queued or in flight
+	away        bool          // marked as disconnected in the state, or about to be
+	reconnectBy time.Duration // the deadline for a new stream, by mono; 0 if only the TTL applies
 
 	progress progressBoard
 }
 
 func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 	s.byID = make(map[uint64]*session, len(all))
-	s.lastBeat = now
+	s.lastCheck = now
 	for _, v := range all {
 		slots := 0
 		var queues []string
@@ -48,63 +49,64 @@ func (s *sessions) load(all []fsm.SessionView, now time.Duration) {
 			slots += int(q.Slots)
 			queues = append(queues, q.Queue)
 		}
-		one := s.add(v.ID, v.Namespace, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
-		one.away = v.Away
-		one.owner = ownerOf(v.Namespace, v.Worker, queues, v.Kinds)
+		sess := s.add(v.ID, v.Namespace, time.Duration(v.TTLMS)*time.Millisecond, slots, now)
+		sess.away = v.Away
+		sess.owner = ownerOf(v.Namespace, v.Worker, queues, v.Kinds)
 	}
 }
 
 func (s *sessions) add(id uint64, namespace string, ttl time.Duration, slots int, now time.Duration) *session {
-	one := &session{id: id, namespace: namespace, ttl: ttl, slots: slots}
-	one.heard.Store(int64(now))
+	sess := &session{id: id, namespace: namespace, ttl: ttl, slots: slots}
+	sess.lastHeard.Store(int64(now))
 	if len(s.byID) == 0 {
-		s.lastBeat = now
+		s.lastCheck = now
 	}
-	s.byID[id] = one
+	s.byID[id] = sess
 	s.namespaces.Store(id, namespace)
-	return one
+	return sess
 }
 
-// namespaceOf is "" for a session that is not there. Safe from any goroutine.
+// namespaceOf returns a session's namespace, or "" if it does not exist. It is safe for concurrent
+// use.
 func (s *sessions) namespaceOf(id uint64) string {
 	found, _ := s.namespaces.Load(id)
 	namespace, _ := found.(string)
 	return namespace
 }
 
-func (s *sessions) untilBeat(now time.Duration) time.Duration {
-	return max(0, s.lastBeat+beatEvery-now)
+func (s *sessions) untilCheck(now time.Duration) time.Duration {
+	return max(0, s.lastCheck+livenessEvery-now)
 }
 
-// awaited reports whether somebody has to say something soon, or to come back.
-func (s *sessions) awaited() bool {
-	for _, one := range s.byID {
-		if one.stream == nil || one.progress.awaited() {
+// needsChecks reports whether a session is disconnected or has an attempt with a heartbeat timeout.
+func (s *sessions) needsChecks() bool {
+	for _, sess := range s.byID {
+		if sess.stream == nil || sess.progress.hasHeartbeats() {
 			return true
 		}
 	}
 	return false
 }
 
-// silent moves the beat on and returns the sessions whose TTL has passed since they were heard, and those whose connection
-// has ended for good.
+// expired records a liveness check, and returns the sessions that have exceeded their TTL or their
+// reconnect deadline.
 //
-// A gap between two beats means that this process did not run: it was stopped, or starved. The
-// heartbeats of that time lie unread in socket buffers, so a session whose TTL is under twice the
-// gap is armed afresh instead of judged. calm: so is who has a connection.
-func (s *sessions) silent(now time.Duration, calm bool) (lost []*session) {
-	gap := now - s.lastBeat
-	s.lastBeat = now
-	for _, one := range s.byID {
-		if one.backBy > 0 && gap > reconnectGrace/2 {
-			one.backBy = max(one.backBy, now+reconnectGrace)
+// A long gap between two checks means that this process was stopped or starved. The heartbeats of
+// that time are unread in socket buffers, so a session whose TTL is under twice the gap gets a new
+// TTL. If reliable is set (see Config.Calm), so does every connected session.
+func (s *sessions) expired(now time.Duration, reliable bool) (lost []*session) {
+	gap := now - s.lastCheck
+	s.lastCheck = now
+	for _, sess := range s.byID {
+		if sess.reconnectBy > 0 && gap > reconnectGrace/2 {
+			sess.reconnectBy = max(sess.reconnectBy, now+reconnectGrace)
 		}
 		switch {
-		case gap > one.ttl/2, calm && one.stream != nil:
-			one.heard.Store(int64(now))
-		case one.closing:
-		case now-time.Duration(one.heard.Load()) > one.ttl, one.backBy > 0 && now > one.backBy:
-			lost = append(lost, one)
+		case gap > sess.ttl/2, reliable && sess.stream != nil:
+			sess.lastHeard.Store(int64(now))
+		case sess.closing:
+		case now-time.Duration(sess.lastHeard.Load()) > sess.ttl, sess.reconnectBy > 0 && now > sess.reconnectBy:
+			lost = append(lost, sess)
 		}
 	}
 	slices.SortFunc(lost, func(a, b *session) int { return int(min(max(int64(a.id)-int64(b.id), -1), 1)) })
@@ -112,32 +114,32 @@ func (s *sessions) silent(now time.Duration, calm bool) (lost []*session) {
 }
 
 func (s *sessions) end(err error) {
-	for _, one := range s.byID {
-		if one.stream != nil {
-			one.stream.end(err)
+	for _, sess := range s.byID {
+		if sess.stream != nil {
+			sess.stream.end(err)
 		}
 	}
 }
 
-// closeSilent proposes the end of the sessions that have fallen silent. Their leases return to the
-// queue, and are granted elsewhere, in the apply of that very command.
-func (e *Engine) closeSilent(now time.Duration) {
-	for _, one := range e.sessions.silent(now, e.calm != nil) {
-		e.cfg.Logger.Info("session lost", "session", one.id, "silent_for", now-time.Duration(one.heard.Load()))
-		e.closeSession(one, true)
+// closeExpired proposes to close the expired sessions. Applying that command requeues their tasks
+// and grants them to other workers.
+func (e *Engine) closeExpired(now time.Duration) {
+	for _, sess := range e.sessions.expired(now, e.reliable != nil) {
+		e.cfg.Logger.Info("session lost", "session", sess.id, "silent_for", now-time.Duration(sess.lastHeard.Load()))
+		e.closeSession(sess, true)
 	}
 }
 
-func (e *Engine) closeSession(one *session, lost bool) {
-	one.closing = true
-	e.enqueue(one.namespace, closeCommand(one.id, lost))
+func (e *Engine) closeSession(sess *session, lost bool) {
+	sess.closing = true
+	e.enqueue(sess.namespace, closeCommand(sess.id, lost))
 }
 
 func closeCommand(id uint64, lost bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: id, Lost: lost}}}
 }
 
-// enqueue adds commands of the engine itself, without an answer to anybody.
+// enqueue queues commands of the engine itself, whose answers are discarded.
 func (e *Engine) enqueue(namespace string, cmds ...*fsmpb.Command) {
 	r, err := newRequest(namespace, cmds, noReply{})
 	if err != nil {
@@ -147,44 +149,44 @@ func (e *Engine) enqueue(namespace string, cmds ...*fsmpb.Command) {
 	e.inbox.pushAlways(urgent, r)
 }
 
-// opened registers a session that the state has just opened, or has had under the same nonce.
+// opened registers a session that the state machine has just created, or has found by its nonce.
 func (e *Engine) opened(r *request) {
 	a := r.answers[0]
 	if a.Refusal != nil {
 		return
 	}
-	one, known := e.sessions.byID[a.Session]
+	sess, known := e.sessions.byID[a.Session]
 	if !known {
-		one = e.sessions.add(a.Session, r.namespace, r.opens.ttl, r.opens.slots, e.mono())
-		one.owner, r.opens.created = r.opens.owner, true
+		sess = e.sessions.add(a.Session, r.namespace, r.opens.ttl, r.opens.slots, e.mono())
+		sess.owner, r.opens.created = r.opens.owner, true
 	}
-	switch gone := r.gone.Load(); {
-	case gone && !known: // nobody would read its grants: hand them back
-		e.closeSession(one, false)
-	case !gone && !one.closing:
-		e.connect(one, r.opens)
+	switch gone := r.abandoned.Load(); {
+	case gone && !known: // nobody would read its grants, so release them
+		e.closeSession(sess, false)
+	case !gone && !sess.closing:
+		e.connect(sess, r.opens)
 	}
 }
 
 // connect makes a stream the session's only one.
-func (e *Engine) connect(one *session, s *Stream) {
-	if old := one.stream; old != nil && old != s {
+func (e *Engine) connect(sess *session, s *Stream) {
+	if old := sess.stream; old != nil && old != s {
 		old.end(ErrStreamReplaced)
 	}
-	one.stream = s
-	e.back(one)
-	one.heard.Store(int64(e.mono()))
-	s.session.Store(one)
+	sess.stream = s
+	e.markConnected(sess)
+	sess.lastHeard.Store(int64(e.mono()))
+	s.session.Store(sess)
 }
 
-// closed takes the end of sessions from a result.
+// closed removes the sessions that a result has closed.
 func (e *Engine) closed(ids []uint64) {
 	for _, id := range ids {
-		if one := e.sessions.byID[id]; one != nil {
+		if sess := e.sessions.byID[id]; sess != nil {
 			delete(e.sessions.byID, id)
 			e.sessions.namespaces.Delete(id)
-			if one.stream != nil {
-				one.stream.end(ErrSessionClosed)
+			if sess.stream != nil {
+				sess.stream.end(ErrSessionClosed)
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func TestSession_ThatFallsSilentIsLostAndItsTaskGoesElsewhere(t *testing.T) {
 			}
 		})
 		again := grants(t, other, 1)[0]
-		if d := time.Since(begin); d < ttl || d > ttl+2*beatEvery {
+		if d := time.Since(begin); d < ttl || d > ttl+2*livenessEvery {
 			t.Fatalf("granted again after %v", d)
 		}
 		if again.Task != first.Task || again.Crashes != 1 || again.Fence.Compare(first.Fence) <= 0 {
@@ -135,7 +135,7 @@ func TestSession_ThatComesBackTooLateIsAnother(t *testing.T) {
 		w := newWorld(t, Config{})
 		s := w.connect(1, "a")
 		s.Detach()
-		time.Sleep(reconnectGrace + 2*beatEvery)
+		time.Sleep(reconnectGrace + 2*livenessEvery)
 		_, welcome, err := w.eng.OpenStream(w.ctx(), Hello{Session: s.Session(), Held: []fsm.Fence{{Index: 3, Pos: 1}}, Open: openCommand(1, "a")})
 		if err != nil || welcome.Resumed || welcome.Session == s.Session() || len(welcome.Drop) != 1 {
 			t.Fatalf("%+v, %v", welcome, err)
@@ -150,13 +150,13 @@ func TestSessions_AfterAPauseTheSilentAreArmedAfresh(t *testing.T) {
 	now := time.Duration(0)
 	beat := func(d time.Duration) (lost []uint64) {
 		now += d
-		for _, one := range s.silent(now, false) {
+		for _, one := range s.expired(now, false) {
 			lost = append(lost, one.id)
 		}
 		return lost
 	}
 	for now < 9*time.Second {
-		if lost := beat(beatEvery); lost != nil {
+		if lost := beat(livenessEvery); lost != nil {
 			t.Fatalf("at %v: %v", now, lost)
 		}
 	}
@@ -164,20 +164,20 @@ func TestSessions_AfterAPauseTheSilentAreArmedAfresh(t *testing.T) {
 		t.Fatalf("after the pause: %v", lost)
 	}
 	for now < 39*time.Second {
-		if lost := beat(beatEvery); lost != nil {
+		if lost := beat(livenessEvery); lost != nil {
 			t.Fatalf("at %v: %v", now, lost)
 		}
 	}
-	if lost := beat(beatEvery); len(lost) != 1 || lost[0] != 1 {
+	if lost := beat(livenessEvery); len(lost) != 1 || lost[0] != 1 {
 		t.Fatalf("10 s after the pause: %v", lost)
 	}
 	s.byID[1].closing = true
 	for now < 60*time.Second {
-		if lost := beat(beatEvery); lost != nil { // the longer TTL was not touched by the pause
+		if lost := beat(livenessEvery); lost != nil { // the longer TTL was not touched by the pause
 			t.Fatalf("at %v: %v", now, lost)
 		}
 	}
-	if lost := beat(beatEvery); len(lost) != 1 || lost[0] != 2 {
+	if lost := beat(livenessEvery); len(lost) != 1 || lost[0] != 2 {
 		t.Fatalf("60 s after the begin: %v", lost)
 	}
 }
@@ -345,7 +345,7 @@ func TestReport_AWorkerThatReadsNoAcknowledgementsIsSlowedDown(t *testing.T) {
 		sent := make(chan int, 1)
 		go func() {
 			n := 0
-			for ; n < 2*owedMin; n++ {
+			for ; n < 2*minUnacked; n++ {
 				c, f := complete(g, `1`)
 				if err := s.Report(t.Context(), []*fsmpb.Command{c}, []fsm.Fence{f}); err != nil {
 					break
@@ -354,16 +354,16 @@ func TestReport_AWorkerThatReadsNoAcknowledgementsIsSlowedDown(t *testing.T) {
 			sent <- n
 		}()
 		synctest.Wait()
-		if c := w.counters(); c.Completions+c.Duplicates != owedMin {
+		if c := w.counters(); c.Completions+c.Duplicates != minUnacked {
 			t.Fatalf("%d reports went through", c.Completions+c.Duplicates)
 		}
 		acks := 0
-		for acks < 2*owedMin {
+		for acks < 2*minUnacked {
 			for _, a := range next(t, s).Acks {
 				acks += len(a.Fences)
 			}
 		}
-		if n := <-sent; n != 2*owedMin {
+		if n := <-sent; n != 2*minUnacked {
 			t.Fatalf("%d sent", n)
 		}
 	})

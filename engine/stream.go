@@ -10,12 +10,13 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Stream is one connection of one session: an outbox that the loop fills and the connection's
-// goroutine empties, everything at once. It never blocks the loop. What it holds is bounded: grants by
-// the session's slots and prefetch (a grant takes one until the worker has reported), revokes by its grants,
-// acknowledgements by Report, which waits when the worker does not read them.
+// Stream is one connection of a session. It has an outbox, which the loop fills and the
+// connection's goroutine empties in one step, so it never blocks the loop. The outbox is limited:
+// grants by the session's slots and prefetch (a grant holds one until the worker reports),
+// revocations by the grants, and acknowledgments by Report, which blocks if the worker does not
+// read them.
 //
-// A stream's end does not end the session: after Detach another may take it up (away.go).
+// The end of a stream does not end its session. After Detach, another stream may resume it.
 type Stream struct {
 	e       *Engine
 	ready   chan struct{} // capacity 1
@@ -26,19 +27,19 @@ type Stream struct {
 	owner   owner
 
 	sendOnly bool // see OpenSender
-	dirty    bool // the loop's: something is new in this turn
-	created  bool // the loop's: the session did not exist before this stream's hello
+	dirty    bool // owned by the loop: the outbox changed in this iteration
+	created  bool // owned by the loop: this stream's hello created the session
 
-	mu    sync.Mutex // guards what follows
-	out   Outgoing
-	input int           // bytes of out.Grants' inputs
-	known uint64        // the log index up to which catchUp has given the session's grants
-	owed  int           // reports accepted whose acknowledgement nobody has taken yet
-	room  chan struct{} // closed when owed falls; nil: nobody waits
-	ended error
+	mu             sync.Mutex // guards the fields below
+	out            Outgoing
+	input          int           // bytes of out.Grants' inputs
+	deliveredIndex uint64        // catchUp has delivered the session's grants up to this log index
+	unacked        int           // accepted reports whose acknowledgments have not been taken
+	room           chan struct{} // closed when unacked falls; nil if nobody waits
+	ended          error
 }
 
-// Outgoing is what a worker is to be told.
+// Outgoing is what must be sent to a worker.
 type Outgoing struct {
 	Grants  []fsm.Grant
 	Acks    []Acks
@@ -60,15 +61,15 @@ func (o *Outgoing) reset() {
 	o.Grants, o.Acks, o.Revokes = o.Grants[:0], o.Acks[:0], o.Revokes[:0]
 }
 
-// inputMax bounds the inputs that wait in an outbox: over it a grant goes without, and its input is
-// read when it is sent.
+// inputMax limits the input bytes in an outbox. Beyond it, a grant is queued without its input,
+// which is read when the grant is sent.
 const inputMax = 4 << 20
 
 // grant puts a lease into the outbox.
 func (s *Stream) grant(g *fsm.Grant) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if g.Fence.Index <= s.known { // a worker that has reported it since would run it again
+	if g.Fence.Index <= s.deliveredIndex { // already delivered; a duplicate could make the worker run it again
 		return
 	}
 	size := len(g.Input)
@@ -76,9 +77,9 @@ func (s *Stream) grant(g *fsm.Grant) {
 		size += len(in)
 	}
 	if s.input+size > inputMax {
-		for _, one := range fsm.EachGrant([]fsm.Grant{*g}) {
-			one.Input = nil
-			s.out.Grants = append(s.out.Grants, one)
+		for _, item := range fsm.EachGrant([]fsm.Grant{*g}) {
+			item.Input = nil
+			s.out.Grants = append(s.out.Grants, item)
 		}
 		return
 	}
@@ -86,19 +87,21 @@ func (s *Stream) grant(g *fsm.Grant) {
 	s.out.Grants = append(s.out.Grants, *g)
 }
 
-// owedMin is how many acknowledgements may wait for any worker; one with many slots has more.
-const owedMin = 1024
+// minUnacked is how many acknowledgments may be pending for any worker. One with many slots may
+// have more.
+const minUnacked = 1024
 
-// Session is the id of the session.
+// Session returns the session's ID.
 func (s *Stream) Session() uint64 { return s.session.Load().id }
 
-// namespace names the lane in which all commands of the session wait, and so keep their order.
+// namespace returns the lane for the session's commands. They share one lane, and so keep their
+// order.
 func (s *Stream) namespace() string { return s.session.Load().namespace }
 
-// Heard notes that the worker is alive. Any message of the worker counts.
-func (s *Stream) Heard() { s.session.Load().heard.Store(int64(s.e.mono())) }
+// Heard records that the worker is alive. Any message of the worker counts.
+func (s *Stream) Heard() { s.session.Load().lastHeard.Store(int64(s.e.mono())) }
 
-// Ready is signalled when there may be something to take, and when the stream has ended.
+// Ready is signaled when there may be something to take, and when the stream has ended.
 func (s *Stream) Ready() <-chan struct{} { return s.ready }
 
 // Take moves everything that waits into o, whose earlier content is overwritten. It returns an error
@@ -111,23 +114,24 @@ func (s *Stream) Take(o *Outgoing) error {
 	if s.out.empty() {
 		return s.ended
 	}
-	*o, s.out, s.input = s.out, *o, 0
+	*o, s.out = s.out, *o
+	s.input = 0
 	for _, a := range o.Acks {
-		s.owed -= len(a.Fences)
+		s.unacked -= len(a.Fences)
 	}
 	if s.room != nil {
 		close(s.room)
 		s.room = nil
 	}
 	if s.ended != nil {
-		s.ring() // so that the next Take says so
+		s.signal() // so that the next Take returns the error
 	}
 	return nil
 }
 
-// Drain stops grants to the session; what it holds goes on.
+// Drain stops grants to the session. Its running tasks continue.
 func (s *Stream) Drain(ctx context.Context) error {
-	_, _, err := s.e.one(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_DrainSession{
+	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_DrainSession{
 		DrainSession: &fsmpb.DrainSession{Session: s.Session()}}})
 	return err
 }
@@ -135,16 +139,17 @@ func (s *Stream) Drain(ctx context.Context) error {
 // Announce announces a session that was opened before the cluster supported announcements.
 func (s *Stream) Announce(ctx context.Context, c *fsmpb.Announce) error {
 	c.Session = s.Session()
-	_, _, err := s.e.one(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: c}})
+	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, &fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: c}})
 	return err
 }
 
-// prefetchMax bounds the queues of one Prefetch.
+// prefetchMax limits the queues of one Prefetch.
 const prefetchMax = 1000
 
-// Prefetch says how many tasks of each of these queues the session may hold beyond its slots there, and returns
-// as soon as that is queued, like Report: what is reported later is behind it in the log. A refusal, as for a
-// queue that the session does not take from, changes nothing. Queues over 1,000 are left out.
+// Prefetch sets how many tasks of each queue the session may hold beyond its slots. Like Report, it
+// returns once the commands are queued, and later reports follow them in the log. A rejection, as
+// for a queue that the session does not serve, changes nothing. Queues after the first 1,000 are
+// ignored.
 func (s *Stream) Prefetch(ctx context.Context, tasks []QueueTasks) error {
 	if len(tasks) == 0 {
 		return nil
@@ -168,35 +173,36 @@ type QueueTasks struct {
 	Tasks uint32
 }
 
-// Goodbye closes the session: what it still holds is handed back, without a charge. Reports made
-// before it come first. The stream then ends with ErrSessionClosed.
+// Goodbye closes the session. Its remaining tasks are requeued, which does not count as an attempt.
+// Earlier reports are applied first. The stream then ends with ErrSessionClosed.
 func (s *Stream) Goodbye(ctx context.Context) error {
-	_, _, err := s.e.one(For(ctx, s.namespace()), urgent, closeCommand(s.Session(), false))
+	_, _, err := s.e.executeOne(For(ctx, s.namespace()), urgent, closeCommand(s.Session(), false))
 	return err
 }
 
-// Detach disconnects the stream. The session is granted nothing more, and ends when no other stream takes it up in time.
+// Detach disconnects the stream. The session gets no more grants, and is closed unless another
+// stream resumes it in time.
 func (s *Stream) Detach() { s.e.inbox.post(&detach{s}) }
 
 type detach struct{ stream *Stream }
 
 func (m *detach) deliver(e *Engine) {
-	if one := m.stream.session.Load(); one != nil && one.stream == m.stream {
-		one.stream = nil
-		e.parted(one, m.stream.grace)
+	if sess := m.stream.session.Load(); sess != nil && sess.stream == m.stream {
+		sess.stream = nil
+		e.markDisconnected(sess, m.stream.grace)
 	}
 }
 
 func (m *detach) refuse(error) {}
 
-func (s *Stream) ring() {
+func (s *Stream) signal() {
 	select {
 	case s.ready <- struct{}{}:
 	default:
 	}
 }
 
-// end makes Take return err after what is in the outbox.
+// end makes Take return err once the outbox is empty.
 func (s *Stream) end(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -207,5 +213,5 @@ func (s *Stream) end(err error) {
 		close(s.room)
 		s.room = nil
 	}
-	s.ring()
+	s.signal()
 }

@@ -7,24 +7,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Submit creates jobs, each all or nothing, and returns one answer for each, in order, with the index
-// of the last entry that held one. Many jobs may be spread over several entries. A full queue is
-// ErrOverloaded at once. Submitting the same ids again is safe.
+// Submit creates jobs, each atomically, and returns their answers in order, with the index of the
+// last entry that held one. The jobs may be spread over several entries. If the queue is full, it
+// returns ErrOverloaded at once. Submitting the same IDs again is safe.
 func (e *Engine) Submit(ctx context.Context, jobs []*fsmpb.SubmitJob) ([]fsm.Answer, uint64, error) {
 	answers, changes := e.refusals(jobs)
-	some, err := e.admitted(jobs, answers)
+	admitted, err := e.admitted(jobs, answers)
 	if err != nil {
 		return nil, 0, err
 	}
-	if len(some) == 0 {
+	if len(admitted) == 0 {
 		index, _ := e.cfg.Machine.Applied()
 		return answers, index, nil
 	}
-	r, err := e.do(ctx, bulk, submissions(some)...)
+	r, err := e.execute(ctx, bulk, submissions(admitted)...)
 	if err != nil {
 		return nil, 0, err
 	}
-	e.gates.learn(some, r.answers, changes, e.mono())
+	e.admission.learn(admitted, r.answers, changes, e.mono())
 	if answers == nil {
 		return r.answers, r.index, nil
 	}
@@ -38,15 +38,15 @@ func (e *Engine) Submit(ctx context.Context, jobs []*fsmpb.SubmitJob) ([]fsm.Ans
 	return answers, r.index, nil
 }
 
-// Refuses says why no new jobs are taken now, as Config.Intake does; nil: they are.
+// Refuses returns why new jobs are rejected now, or nil if they are accepted; see Config.Intake.
 func (e *Engine) Refuses() *fsm.Refusal { return e.cfg.Intake() }
 
-// refusals has, in their places, the refusals of jobs that need not go into the log, and for gates.learn how often the bounds have changed; nil: all
-// may go.
+// refusals returns, by position, the rejections of jobs that need not go into the log. answers is
+// nil if there are none. changes must be passed to admission.learn.
 func (e *Engine) refusals(jobs []*fsmpb.SubmitJob) (answers []fsm.Answer, changes uint64) {
 	r := e.Refuses()
 	if r == nil {
-		return e.gates.refusals(jobs, e.mono())
+		return e.admission.refusals(jobs, e.mono())
 	}
 	answers = make([]fsm.Answer, len(jobs))
 	for i := range answers {
@@ -55,8 +55,9 @@ func (e *Engine) refusals(jobs []*fsmpb.SubmitJob) (answers []fsm.Answer, change
 	return answers, 0
 }
 
-// admitted returns the jobs that may go into the log. Who was submitted before is not refused: the state has an answer, and does not count it again.
-func (e *Engine) admitted(jobs []*fsmpb.SubmitJob, answers []fsm.Answer) (some []*fsmpb.SubmitJob, err error) {
+// admitted returns the jobs that may go into the log. It clears the rejection of a job that was
+// submitted before, because the state machine reports it as existing and does not count it again.
+func (e *Engine) admitted(jobs []*fsmpb.SubmitJob, answers []fsm.Answer) (admitted []*fsmpb.SubmitJob, err error) {
 	if answers == nil {
 		return jobs, nil
 	}
@@ -69,10 +70,10 @@ func (e *Engine) admitted(jobs []*fsmpb.SubmitJob, answers []fsm.Answer) (some [
 			answers[i].Refusal = nil
 		}
 		if answers[i].Refusal == nil {
-			some = append(some, j)
+			admitted = append(admitted, j)
 		}
 	}
-	return some, nil
+	return admitted, nil
 }
 
 func submissions(jobs []*fsmpb.SubmitJob) []*fsmpb.Command {
@@ -91,8 +92,8 @@ func submissions(jobs []*fsmpb.SubmitJob) []*fsmpb.Command {
 	return cmds
 }
 
-// PutChunk uploads a part of a blob. It queues with the submissions.
+// PutChunk uploads a chunk of a blob. It queues with the submissions.
 func (e *Engine) PutChunk(ctx context.Context, c *fsmpb.PutChunk) (index uint64, err error) {
-	_, index, err = e.one(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_PutChunk{PutChunk: c}})
+	_, index, err = e.executeOne(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_PutChunk{PutChunk: c}})
 	return index, err
 }

@@ -6,58 +6,61 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// stamp is the times of an entry, in unix milliseconds.
+// stamp holds the times of an entry, in Unix milliseconds.
 type stamp struct {
 	nowMS, wallMS int64
-	pastMS        int64 // the last millisecond that is over: what falls due in it is not early
-	two           bool  // else the cluster has one time
+	pastMS        int64 // the last complete millisecond; a timer that is due by then is not early
+	twoTimes      bool  // the cluster has separate elapsed and wall times
 }
 
 func (e *Engine) stamp() (s stamp) {
-	s.two = e.cfg.Machine.TwoTimes()
-	now, ahead := e.cfg.Time.micros(s.two)
+	s.twoTimes = e.cfg.Machine.TwoTimes()
+	now, ahead := e.cfg.Time.micros(s.twoTimes)
 	s.nowMS, s.wallMS, s.pastMS = now/1000, (now+ahead)/1000, past(now)
 	return s
 }
 
-// past is the last millisecond that is over. A time that is stamped on an entry is up to one millisecond older than the entry.
+// past returns the last complete millisecond. An entry's stamp is up to one millisecond older than
+// the entry.
 func past(nowUS int64) int64 { return (nowUS - 999) / 1000 }
 
-// append begins an entry.
+// append appends the header of an entry to data.
 func (s stamp) append(data []byte) []byte {
-	if s.two {
+	if s.twoTimes {
 		return fsm.AppendTimes(data, s.nowMS, s.wallMS)
 	}
 	return fsm.AppendHeader(data, s.nowMS)
 }
 
-// ahead is by how much the wall time is ahead of the elapsed time.
+// ahead returns the wall time minus the elapsed time.
 func (s stamp) ahead() int64 {
-	if s.two {
+	if s.twoTimes {
 		return s.wallMS - s.nowMS
 	}
 	return 0
 }
 
-// dueTimes knows when the state has something to do by itself: a timer falls due, or an entry left
-// work behind. Every entry, whatever it carries, fires what is due by its stamp, so a tick (an entry
-// without commands) is proposed only when no other entry is about to do it, or to tell that the wall clock was set.
+// dueTimes tracks when the state machine needs an entry: a timer falls due, or the last entry left
+// work. Every entry fires the timers that are due by its stamp. A tick, which is an entry without
+// commands, is therefore proposed only if no other entry will do that, or to record a step of the
+// wall time.
 type dueTimes struct {
-	nextMS int64 // of the newest result, elapsed time; 0 = nothing is due ever
+	nextMS int64 // the next timer by the newest result, in elapsed time; 0 if there is none
 	more   bool  // the newest result left work over
 	last   stamp // of the newest entry proposed
 }
 
-// clockEvery bounds how long nobody looks whether the wall clock was set; calmEvery does where no clock can be set.
+// clockEvery is the longest interval between checks for a step of the wall time. reliableClockEvery
+// replaces it under Config.Calm, where no clock is stepped.
 const (
-	clockEvery = 5 * time.Second
-	calmEvery  = time.Hour
+	clockEvery         = 5 * time.Second
+	reliableClockEvery = time.Hour
 )
 
-// set takes what the newest result says.
+// set records the next timer and the leftover work of the newest result.
 func (d *dueTimes) set(nextMS int64, more bool) { d.nextMS, d.more = nextMS, more }
 
-// stamped notes that an entry with these times is on its way.
+// stamped records that an entry with these times was proposed.
 func (d *dueTimes) stamped(now stamp) {
 	now.nowMS = max(now.nowMS, d.last.nowMS)
 	d.last = now
@@ -75,11 +78,12 @@ func (d *dueTimes) wantsTick(now stamp, inFlight int) bool {
 	return d.more || d.nextMS != 0 && now.pastMS >= d.nextMS && now.nowMS > d.last.nowMS
 }
 
-// wait is how long nothing falls due. While an entry is in flight its result says more.
-func (d *dueTimes) wait(nowUS int64, inFlight int, calm bool) time.Duration {
+// wait returns the time until the next timer. If that is already due and an entry is in flight, the
+// entry's result will wake the loop.
+func (d *dueTimes) wait(nowUS int64, inFlight int, reliable bool) time.Duration {
 	most := clockEvery
-	if calm {
-		most = calmEvery
+	if reliable {
+		most = reliableClockEvery
 	}
 	if d.nextMS == 0 || inFlight > 0 && past(nowUS) >= d.nextMS {
 		return most

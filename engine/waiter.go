@@ -8,36 +8,37 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Waiter hears of jobs: an awaiting one of each job's end, once; a watching one is woken by every change.
-// The caller adds ids, then reads the state, then waits: what changes after Add is heard of, what
-// changed before it is in the state.
+// A Waiter receives notifications about jobs. One from Await is notified once when each job
+// finishes; one from Watch is woken by every change. The caller adds IDs, then reads the state,
+// then waits. Changes after Add cause a notification, and earlier ones are in the state.
 type Waiter struct {
 	e     *Engine
 	watch bool
 	ready chan struct{}          // capacity 1
-	ids   map[fsm.JobID]struct{} // the loop's
+	ids   map[fsm.JobID]struct{} // owned by the loop
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	finished []fsm.Finished
 	ended    error
 }
 
-// Await makes a waiter that hears once of each job that ends.
+// Await returns a waiter that is notified once for each job that finishes.
 func (e *Engine) Await() *Waiter { return e.newWaiter(false) }
 
-// Watch makes a waiter that is woken whenever one of its jobs changes.
+// Watch returns a waiter that is woken whenever one of its jobs changes.
 func (e *Engine) Watch() *Waiter { return e.newWaiter(true) }
 
 func (e *Engine) newWaiter(watch bool) *Waiter {
 	return &Waiter{e: e, watch: watch, ready: make(chan struct{}, 1), ids: map[fsm.JobID]struct{}{}}
 }
 
-// waiterStep is how many ids the loop notes or forgets in one turn: a caller with a million of them
-// must not keep it from everybody else's commands.
+// waiterStep is how many IDs the loop adds or removes in one iteration, so that a caller with a
+// million of them does not delay other commands.
 const waiterStep = 1000
 
-// Add waits for these jobs too. It returns when the loop has noted them. All waiters together may
-// wait for Config.Watched ids: over that the error is ErrOverloaded, and a part may have been noted.
+// Add subscribes to more jobs, and returns when the loop has registered them. All waiters together
+// may hold Config.Watched IDs. Beyond that, Add returns ErrOverloaded, and some IDs may have been
+// registered.
 func (w *Waiter) Add(ctx context.Context, ids ...fsm.JobID) error {
 	for part := range slices.Chunk(ids, waiterStep) {
 		m := &addIDs{w: w, ids: part, reply: make(chan error, 1)}
@@ -54,27 +55,27 @@ func (w *Waiter) Add(ctx context.Context, ids ...fsm.JobID) error {
 	return nil
 }
 
-// Ready is signalled when there may be something to take.
+// Ready is signaled when there may be something to take.
 func (w *Waiter) Ready() <-chan struct{} { return w.ready }
 
-// Take returns the jobs that have ended since the last call. The error is set once the term is over:
-// ask the next leader.
+// Take returns the jobs that have finished since the last call. It returns an error once the term
+// has ended; the caller must then ask the next leader.
 func (w *Waiter) Take() ([]fsm.Finished, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f := w.finished
 	w.finished = nil
 	if len(f) > 0 && w.ended != nil {
-		w.ring()
+		w.signal()
 		return f, nil
 	}
 	return f, w.ended
 }
 
-// Close forgets the waiter.
+// Close removes all of the waiter's subscriptions.
 func (w *Waiter) Close() { w.e.inbox.post(&closeWaiter{w}) }
 
-func (w *Waiter) ring() {
+func (w *Waiter) signal() {
 	select {
 	case w.ready <- struct{}{}:
 	default:
@@ -90,8 +91,9 @@ type addIDs struct {
 func (m *addIDs) deliver(e *Engine) { m.reply <- e.watched.add(m.w, m.ids) }
 func (m *addIDs) refuse(err error)  { m.reply <- err }
 
-// Forget ends the wait for a job whose end the caller has found in the state: no news of it will come, and its place in the
-// table is free again. It returns at once; an Add that is called later counts.
+// Forget unsubscribes from a job that the caller has found finished in the state. No notification
+// would come for it, and this frees its place in the table. Forget does not block, and a later Add
+// of the ID takes effect.
 func (w *Waiter) Forget(id fsm.JobID) { w.e.inbox.post(&forgetID{w, id}) }
 
 type forgetID struct {
@@ -110,24 +112,25 @@ func (m *forgetID) refuse(error) {}
 type closeWaiter struct{ w *Waiter }
 
 func (m *closeWaiter) deliver(e *Engine) {
-	if e.watched.drop(m.w, waiterStep); len(m.w.ids) > 0 {
+	e.watched.drop(m.w, waiterStep)
+	if len(m.w.ids) > 0 {
 		e.inbox.post(m)
 	}
 }
 
 func (m *closeWaiter) refuse(error) {}
 
-// registry knows who waits for which job.
+// registry maps jobs to their waiters.
 //
 // Invariant: w is in jobs[id] exactly if id is in w.ids; held is the sum of all len(w.ids).
 type registry struct {
 	jobs     map[fsm.JobID]waiters
-	watching int // ids held by watching waiters: without any, touched has nothing to do
+	watching int // IDs held by watching waiters; if 0, touched has nothing to do
 	held     int
 	max      int
 }
 
-// waiters are those of one job: nearly always one.
+// waiters holds the waiters of one job. There is nearly always just one.
 type waiters struct {
 	first *Waiter
 	more  []*Waiter
@@ -162,7 +165,7 @@ func (g *registry) count(w *Waiter, n int) {
 	}
 }
 
-// drop forgets at most n ids of a waiter.
+// drop removes at most n IDs of a waiter.
 func (g *registry) drop(w *Waiter, n int) {
 	for id := range w.ids {
 		if n == 0 {
@@ -195,7 +198,7 @@ func (g *registry) remove(w *Waiter, id fsm.JobID) {
 	g.jobs[id] = ws
 }
 
-// finished tells the waiters of each job that has ended; the awaiting ones let go of it.
+// finished notifies the waiters of each finished job, and unsubscribes the awaiting ones.
 func (g *registry) finished(all []fsm.Finished) {
 	if g.held == 0 {
 		return
@@ -206,7 +209,7 @@ func (g *registry) finished(all []fsm.Finished) {
 			continue
 		}
 		for _, w := range append(ws.more[:len(ws.more):len(ws.more)], ws.first) {
-			w.tell(f)
+			w.notify(f)
 			if !w.watch {
 				g.remove(w, f.Job)
 			}
@@ -233,15 +236,15 @@ func (g *registry) touched(ids []fsm.JobID) {
 
 func (w *Waiter) wake() {
 	if w.watch {
-		w.ring()
+		w.signal()
 	}
 }
 
-func (w *Waiter) tell(f fsm.Finished) {
+func (w *Waiter) notify(f fsm.Finished) {
 	w.mu.Lock()
 	w.finished = append(w.finished, f)
 	w.mu.Unlock()
-	w.ring()
+	w.signal()
 }
 
 func (g *registry) end(err error) {
@@ -250,7 +253,7 @@ func (g *registry) end(err error) {
 			w.mu.Lock()
 			w.ended = err
 			w.mu.Unlock()
-			w.ring()
+			w.signal()
 		}
 	}
 }

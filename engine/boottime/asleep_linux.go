@@ -3,6 +3,6 @@ package boottime
 import "golang.org/x/sys/unix"
 
 const (
-	counting = unix.CLOCK_BOOTTIME
-	standing = unix.CLOCK_MONOTONIC // Go's
+	bootClock      = unix.CLOCK_BOOTTIME
+	monotonicClock = unix.CLOCK_MONOTONIC // Go's monotonic clock
 )

@@ -4,5 +4,5 @@ package boottime
 
 import "time"
 
-// asleep is not known here.
+// asleep returns 0, because this system does not report its suspended time.
 func asleep() time.Duration { return 0 }

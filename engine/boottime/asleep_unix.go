@@ -8,16 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asleep is by how much the clock that counts sleep is ahead of the one that does not. They are read one after the other, and
-// again when the process had to wait in between.
+// asleep returns the total time that the machine was suspended: the difference between a clock that
+// counts it and one that does not. It reads them again if the process was descheduled between the
+// readings.
 func asleep() (d time.Duration) {
 	for range 10 {
 		var before, counted, after unix.Timespec
-		if unix.ClockGettime(standing, &before) != nil || unix.ClockGettime(counting, &counted) != nil || unix.ClockGettime(standing, &after) != nil {
+		if unix.ClockGettime(monotonicClock, &before) != nil || unix.ClockGettime(bootClock, &counted) != nil || unix.ClockGettime(monotonicClock, &after) != nil {
 			return 0
 		}
 		d = time.Duration(counted.Nano() - after.Nano())
-		if after.Nano()-before.Nano() < int64(least/10) {
+		if after.Nano()-before.Nano() < int64(minSuspend/10) {
 			break
 		}
 	}

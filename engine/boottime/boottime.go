@@ -1,9 +1,10 @@
-// Package boottime measures how much time has passed, also while the machine slept.
+// Package boottime provides a monotonic clock that keeps counting while the machine is suspended.
 //
-// Go's monotonic clock stands still in a suspended machine. A node that slept for an hour believes that a moment has
-// passed, while the others have elected another leader and workers have lost their leases. Linux and macOS keep
-// count of the sleep; elsewhere it is not seen, and neither is it where a hypervisor stops a virtual machine without
-// telling it. So this clock is for keeping time. Where being wrong after a sleep would be a fault, ask others.
+// Go's monotonic clock stops during a suspend. A node that slept for an hour would believe that
+// only a moment has passed, although the others have elected a new leader and workers have lost
+// their leases. Linux and macOS report the suspended time. Other systems do not, and neither does a
+// virtual machine that its hypervisor pauses without notice. So use this clock for timekeeping
+// only: where safety depends on the time, ask a quorum.
 package boottime
 
 import (
@@ -11,13 +12,13 @@ import (
 	"time"
 )
 
-// epoch is what Now counts from.
+// epoch is the origin of Now.
 var epoch = time.Now()
 
-// Now is the time that has passed since a moment in the past, which is another one in each process: only the
-// difference between two readings means anything. It never goes back, and costs little more than time.Now.
+// Now returns the time since an arbitrary origin that differs between processes, so only
+// differences are meaningful. It never decreases, and costs little more than time.Now.
 //
-// In a bubble of testing/synctest the time is the bubble's.
+// In a testing/synctest bubble, it follows the bubble's clock.
 func Now() time.Duration {
 	t := time.Now()
 	return machine.read(t.UnixNano(), t.Sub(epoch))
@@ -25,33 +26,35 @@ func Now() time.Duration {
 
 var machine = clock{asleep: asleep}
 
-// clock adds to the monotonic clock what it has missed. To ask the system costs two calls of the kernel, so it is asked only
-// when there may have been a sleep: the wall clock has moved against the monotonic one then.
+// clock adds the suspended time to the monotonic clock. Querying that time needs system calls, so
+// it is done only when the wall clock has moved relative to the monotonic clock, as it does after a
+// suspend.
 type clock struct {
-	asleep func() time.Duration // since the machine was started; it may be a moment too little
+	asleep func() time.Duration // suspended time since boot; may be slightly low
 
-	slept atomic.Int64 // what asleep said last, without the moments
-	ahead atomic.Int64 // by how much the wall clock was ahead of the monotonic one, before asleep was asked
+	slept atomic.Int64 // the last result of asleep, ignoring jitter
+	ahead atomic.Int64 // wall clock minus monotonic clock at the last query
 }
 
-// least is the shortest sleep that is noticed. Clocks that are read one after the other, or corrected, differ by less.
-const least = 10 * time.Millisecond
+// minSuspend is the shortest suspend that is detected. Consecutive readings and clock corrections
+// differ by less.
+const minSuspend = 10 * time.Millisecond
 
-// read is the time that has passed, of two readings that were made at once.
+// read returns the elapsed time, given simultaneous readings of the two clocks.
 func (c *clock) read(wall int64, monotonic time.Duration) time.Duration {
 	ahead := wall - int64(monotonic)
-	if moved := ahead - c.ahead.Load(); moved >= int64(least) || moved <= -int64(least) {
-		c.look()
-		c.ahead.Store(ahead) // after look: who finds it may rely on slept
+	if moved := ahead - c.ahead.Load(); moved >= int64(minSuspend) || moved <= -int64(minSuspend) {
+		c.refresh()
+		c.ahead.Store(ahead) // after refresh, so that a reader that sees it can rely on slept
 	}
 	return monotonic + time.Duration(c.slept.Load())
 }
 
-func (c *clock) look() {
+func (c *clock) refresh() {
 	now := int64(c.asleep())
 	for {
 		known := c.slept.Load()
-		if now < known+int64(least) || c.slept.CompareAndSwap(known, now) {
+		if now < known+int64(minSuspend) || c.slept.CompareAndSwap(known, now) {
 			return
 		}
 	}

@@ -67,7 +67,7 @@ func TestNow_IsTheBubbles(t *testing.T) {
 func TestAsleep_IsTheSameWhileTheMachineIsAwake(t *testing.T) {
 	first := asleep()
 	for range 1000 {
-		if moved := asleep() - first; moved >= least || moved <= -least {
+		if moved := asleep() - first; moved >= minSuspend || moved <= -minSuspend {
 			t.Fatalf("it has moved by %v", moved)
 		}
 	}

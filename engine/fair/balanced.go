@@ -6,15 +6,15 @@ const (
 	balancedTime = 4
 	// pipelineTime is the time below which a piece is mostly waiting for the network or the disk.
 	pipelineTime = 2
-	// balancedLeast is the smallest piece under the balanced policy, in units.
-	balancedLeast = 64
+	// minBalancedUnits is the smallest piece under the balanced policy.
+	minBalancedUnits = 64
 )
 
 // NewBalancedTurns returns the default policy. Throttled work never pauses. It only goes into
 // entries that are short enough for others to wait for, and long enough to be efficient.
 func NewBalancedTurns() Turns {
 	t := NewTurns()
-	t.balanced, t.units = true, 2*balancedLeast
+	t.balanced, t.units = true, 2*minBalancedUnits
 	return t
 }
 
@@ -24,14 +24,14 @@ func (t *Turns) Pipelined() bool { return t.balanced && t.cost < pipelineTime*t.
 
 // resize moves the size of pieces toward the one that takes balancedTime.
 func (t *Turns) resize(e Entry, more, overdue bool) {
-	t.piece, t.cost = e.Back, e.took()
+	t.lastPiece, t.cost = e.Back, e.took()
 	slow := e.took() > balancedTime*t.usual && !overdue
 	switch {
-	case slow && t.units > balancedLeast:
-		t.units = max(balancedLeast, t.units*0.9)
+	case slow && t.units > minBalancedUnits:
+		t.units = max(minBalancedUnits, t.units*0.9)
 	case slow: // even the smallest piece is slow, so the log has become slower
 		t.usual *= 1.05
 	case more:
-		t.units = min(pieceMost, t.units*1.1)
+		t.units = min(maxPieceUnits, t.units*1.1)
 	}
 }

@@ -58,7 +58,7 @@ func TestVolumes_ForgetsWhoHasLeft(t *testing.T) {
 	if len(v.of) != namespacesMax {
 		t.Errorf("it has %d", len(v.of))
 	}
-	if v.Heard("loud", 10_000, 2*present); len(v.of) != 1 || v.Loud("loud", 2*present) {
+	if v.Heard("loud", 10_000, 2*presentFor); len(v.of) != 1 || v.Loud("loud", 2*presentFor) {
 		t.Errorf("it has %d, or gives way to nobody", len(v.of))
 	}
 }
@@ -95,7 +95,7 @@ func (h *history) rest(after, took time.Duration) time.Duration {
 
 func TestTurns_RestsOnlyWhilePiecesMakeOthersLate(t *testing.T) {
 	h := newHistory()
-	if rest := h.rest(0, 10*ms); rest < 20*ms || rest > active/4 {
+	if rest := h.rest(0, 10*ms); rest < 20*ms || rest > activeFor/4 {
 		t.Errorf("late right after pieces: %v", rest)
 	}
 	if rest := h.rest(0, ms); rest != 0 {
@@ -124,7 +124,7 @@ func TestTurns_WhatIsOverdueGoesAtFullSpeed(t *testing.T) {
 	for range 150 {
 		h.Piece(h.entry(3*ms), true, true)
 	}
-	if h.Units() != pieceMost || h.Next(true) != h.now {
+	if h.Units() != maxPieceUnits || h.Next(true) != h.now {
 		t.Errorf("%d units after %v", h.Units(), h.Next(true)-h.now)
 	}
 }

@@ -2,64 +2,73 @@ package fair
 
 import "time"
 
-// Times are multiples of what a small entry usually takes, so that they fit fast disks and slow networks alike.
+// These times are multiples of a small entry's usual latency, so that they suit both fast disks and
+// slow networks.
 const (
-	// pieceTime is how long a piece should take: a calm command that comes just behind it waits for it.
+	// pieceTime is the target latency of a piece. A quiet command that arrives just behind it waits
+	// that long.
 	pieceTime = 2
-	// expected is how long the log is kept free after a calm entry: a grant is followed by a report, a result by the next submission.
-	expected = 1
-	// yieldTime is how long a piece waits at most for calm entries, which may never cease.
+	// reserveTime is how long the log is kept free after a quiet entry, because a report usually
+	// follows a grant, and a submission follows a result.
+	reserveTime = 1
+	// yieldTime is the longest that a piece waits for quiet entries, which may never stop.
 	yieldTime = 6
-	// lateTime is from when on a calm entry was late, unless one in a hundred takes half as long without a loud neighbour.
+	// lateTime is the latency from which a quiet entry counts as late, unless twice the p99 without
+	// a noisy neighbor is higher.
 	lateTime = 5
-	// stallTime is as much of a piece's time as is laid at its door. The rest is a stall of the machine.
+	// stallTime is the most latency that is attributed to a piece. The rest counts as a stall of
+	// the machine.
 	stallTime = 16
 )
 
 const (
-	// pieceLeast and pieceMost bound a piece, in units.
-	pieceLeast, pieceMost = 32, 4096
-	// restFirst and restMost are the rest after a piece, as a multiple of what it took longer than a small entry.
-	restFirst, restMost = 4, 40
-	// lateShare is of how many calm entries one may be late. A task needs two, and its p99 leaves room for one in a hundred.
+	// minPieceUnits and maxPieceUnits limit the size of a piece.
+	minPieceUnits, maxPieceUnits = 32, 4096
+	// initialRest and maxRest are the pause after a piece, as a multiple of the piece's extra
+	// latency.
+	initialRest, maxRest = 4, 40
+	// lateShare is the number of quiet entries of which one may be late. A task needs two entries,
+	// and its p99 allows one late task in a hundred.
 	lateShare = 250
-	// active is how long after a calm entry pieces have rests, and how long after a piece the nodes may be busy with it.
-	active = time.Second
+	// activeFor is how long after a quiet entry pieces are followed by pauses, and how long after a
+	// piece the nodes may still be busy with it.
+	activeFor = time.Second
 )
 
-// Turns says when the next piece of loud work may go, and how large it is.
+// Turns decides when the next piece of throttled work may be proposed, and how large it is.
 //
-// Small pieces alone would do if an entry cost nothing once it is applied. But it leaves garbage and tables to be written, and where processors
-// are few the calm wait behind those. So there are rests between pieces, as long as it takes for calm entries to be on time.
+// Small pieces would be enough if an applied entry had no further cost. But it leaves garbage to
+// collect and tables to write, which delay quiet entries on a machine with few processors. So the
+// strict policy pauses between pieces for as long as quiet entries need to be on time.
 type Turns struct {
-	usual float64 // nanoseconds of a small entry: the lower quartile; 0: none was seen
-	tail  float64 // the same: p99, while nobody is loud
-	units float64 // of the next piece
+	usual float64 // lower quartile of a small entry's latency, in nanoseconds; 0 if none was seen
+	tail  float64 // its p99 while no namespace is noisy
+	units float64 // the size of the next piece
 	rest  float64
-	cost  float64 // nanoseconds that the last piece took longer than usual
+	cost  float64 // how much longer than usual the last piece took, in nanoseconds
 
-	balanced          bool // see NewBalancedTurns
-	overdue           bool
-	calm, late, piece time.Duration // when the last such entry was back
+	balanced                       bool // see NewBalancedTurns
+	overdue                        bool
+	lastQuiet, lastLate, lastPiece time.Duration // when the last quiet entry, late entry and piece completed
 }
 
-// NewTurns returns the strict policy. It starts with small pieces and rests.
+// NewTurns returns the strict policy. It starts with small pieces and short pauses.
 func NewTurns() Turns {
-	return Turns{units: pieceLeast, rest: restFirst, calm: -active, piece: -active}
+	return Turns{units: minPieceUnits, rest: initialRest, lastQuiet: -activeFor, lastPiece: -activeFor}
 }
 
-// Entry is an entry of the log that is back.
+// Entry describes an applied log entry. Left is when it was proposed, and Back when it completed.
 type Entry struct {
 	Left, Back time.Duration
 	Units      int
-	Work       time.Duration // what the state reckons it to cost, with what it writes after the answer
-	Alone      bool          // no other was on its way when it left
+	Work       time.Duration // the state machine's estimate of its cost, including writes after the answer
+	Alone      bool          // no other entry was in flight when it was proposed
 }
 
 func (e Entry) took() float64 { return float64(e.Back - e.Left) }
 
-// follow moves the estimate of a quantile towards a sample.
-func follow(estimate, sample, quantile float64) float64 {
+// trackQuantile moves the estimate of a quantile toward a sample.
+func trackQuantile(estimate, sample, quantile float64) float64 {
 	const step = 0.08
 	switch {
 	case estimate == 0:
@@ -70,31 +79,33 @@ func follow(estimate, sample, quantile float64) float64 {
 	return estimate * (1 - step*(1-quantile))
 }
 
-// Calm learns from an entry with work of namespaces that are not loud.
+// Calm records an entry with the work of quiet namespaces.
 func (t *Turns) Calm(e Entry) {
 	if t.balanced && t.usual > 0 { // under steady load no entry is alone
 		t.usual = min(t.usual, pieceTime*e.took())
 	}
-	t.calm = e.Back
-	beside := e.Left-t.piece < active
-	if e.Alone && (beside || e.Units <= pieceLeast) {
-		t.usual = min(follow(t.usual, e.took(), 0.25), pieceTime*e.took()) // the first of a term may have met a stall
+	t.lastQuiet = e.Back
+	beside := e.Left-t.lastPiece < activeFor
+	if e.Alone && (beside || e.Units <= minPieceUnits) {
+		t.usual = min(trackQuantile(t.usual, e.took(), 0.25), pieceTime*e.took()) // a term's first entry may have met a stall
 		if !beside {
-			t.tail = min(follow(t.tail, e.took(), 0.99), lateTime*t.usual)
+			t.tail = min(trackQuantile(t.tail, e.took(), 0.99), lateTime*t.usual)
 		}
 	}
 	const step = 0.4
 	switch {
 	case !beside:
-	case e.took() <= max(lateTime*t.usual, 2*t.tail), float64(e.Left-t.piece) > t.usual+t.cost: // or late by the machine's own noise, which no rest mends
+	// The entry was on time, or late for a reason that no pause would prevent.
+	case e.took() <= max(lateTime*t.usual, 2*t.tail), float64(e.Left-t.lastPiece) > t.usual+t.cost:
 		t.rest = max(0, (1+t.rest)*(1-step/lateShare)-1)
-	case e.Left >= t.late: // one stall counts once
-		t.rest, t.late = min(restMost, (1+t.rest)*(1+step)-1), e.Back
+	case e.Left >= t.lastLate: // one stall counts once
+		t.rest, t.lastLate = min(maxRest, (1+t.rest)*(1+step)-1), e.Back
 	}
 }
 
-// Piece learns from a piece. more: loud work is left; overdue: some has waited so long that its sender would soon give up, which is worse than
-// a neighbour's delay.
+// Piece records a completed piece. more reports that throttled work is left. overdue reports that
+// some has waited so long that its sender will soon time out, which is worse than delaying a
+// neighbor.
 func (t *Turns) Piece(e Entry, more, overdue bool) {
 	if t.usual == 0 {
 		t.usual = e.took()
@@ -108,37 +119,38 @@ func (t *Turns) Piece(e Entry, more, overdue bool) {
 		took -= t.usual
 	}
 	took = max(took, min(t.usual+float64(e.Work), stallTime*t.usual))
-	t.piece, t.cost = e.Back, max(0, min(took, stallTime*t.usual)-t.usual)
-	if float64(e.Units) > 8*t.units { // one command that cannot be cut: whoever meets it is late, so it has to be rare
+	t.lastPiece, t.cost = e.Back, max(0, min(took, stallTime*t.usual)-t.usual)
+	if float64(e.Units) > 8*t.units { // an indivisible large command delays every entry behind it, so make it rare
 		t.cost *= 2
 	}
-	switch t.overdue = overdue; {
-	case overdue && t.rest >= 1: // shorter rests hurt the calm less than larger pieces
+	t.overdue = overdue
+	switch {
+	case overdue && t.rest >= 1: // shorter pauses hurt quiet namespaces less than larger pieces
 		t.rest *= 0.9
 	case overdue:
-		t.units = min(pieceMost, t.units*1.1)
+		t.units = min(maxPieceUnits, t.units*1.1)
 	case took > aim:
-		t.units = max(pieceLeast, t.units*0.9)
+		t.units = max(minPieceUnits, t.units*0.9)
 	case more:
-		t.units = min(pieceMost, t.units*1.05)
+		t.units = min(maxPieceUnits, t.units*1.05)
 	}
 }
 
-// Units is how large the next piece may be.
+// Units returns the maximum size of the next piece.
 func (t *Turns) Units() int { return int(t.units) }
 
-// Next is when the next piece may go. busy: another entry is on its way.
+// Next returns when the next piece may be proposed. busy reports that another entry is in flight.
 func (t *Turns) Next(busy bool) time.Duration {
 	if t.overdue || t.balanced {
-		return t.piece
+		return t.lastPiece
 	}
-	rested := t.piece
-	if t.piece-t.calm < active {
-		rested += min(time.Duration(t.rest*t.cost), active/4)
+	rested := t.lastPiece
+	if t.lastPiece-t.lastQuiet < activeFor {
+		rested += min(time.Duration(t.rest*t.cost), activeFor/4)
 	}
-	latest := rested + min(time.Duration(yieldTime*t.usual), active/4)
+	latest := rested + min(time.Duration(yieldTime*t.usual), activeFor/4)
 	if busy {
 		return latest
 	}
-	return min(latest, max(rested, t.calm+time.Duration(expected*t.usual)))
+	return min(latest, max(rested, t.lastQuiet+time.Duration(reserveTime*t.usual)))
 }

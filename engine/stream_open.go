@@ -3,14 +3,17 @@ package engine
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Hello is what a worker's stream begins with.
+// Hello is the first message of a worker's stream.
 type Hello struct {
 	Session uint64             // resume this session if the state still has it; 0 = open one
 	Held    []fsm.Fence        // attempts that the worker is running
@@ -22,9 +25,9 @@ type Hello struct {
 // Welcome is the answer to a Hello.
 type Welcome struct {
 	Session uint64
-	TTL     time.Duration // silence after which the session is lost
+	TTL     time.Duration // the session is lost after this much silence
 	Resumed bool
-	Drop    []fsm.Fence // held attempts that are not the session's leases (any more): stop them
+	Drop    []fsm.Fence // held attempts that the session has no lease for; the worker must stop them
 }
 
 // OpenStream resumes the session of a Hello, or opens one, and connects to it. An older stream of the
@@ -65,8 +68,8 @@ func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, err
 		s.Detach()
 		return nil, Welcome{}, err
 	}
-	one := s.session.Load()
-	return s, Welcome{Session: one.id, TTL: one.ttl, Resumed: resumed, Drop: drop}, nil
+	sess := s.session.Load()
+	return s, Welcome{Session: sess.id, TTL: sess.ttl, Resumed: resumed, Drop: drop}, nil
 }
 
 // OpenSender returns a stream for one request of a polling worker. It carries reports and their
@@ -121,7 +124,7 @@ func (e *Engine) resume(ctx context.Context, id uint64, s *Stream) error {
 	}
 }
 
-// attach connects a stream to a session that the state still has.
+// attach connects a stream to an existing session.
 type attach struct {
 	id     uint64
 	stream *Stream
@@ -129,17 +132,17 @@ type attach struct {
 }
 
 func (m *attach) deliver(e *Engine) {
-	one := e.sessions.byID[m.id]
-	if one == nil || one.closing || m.stream.owner != (owner{}) && m.stream.owner != one.owner {
+	sess := e.sessions.byID[m.id]
+	if sess == nil || sess.closing || m.stream.owner != (owner{}) && m.stream.owner != sess.owner {
 		m.reply <- ErrSessionUnknown
 		return
 	}
 	if m.stream.sendOnly {
-		one.backBy = 0 // the worker is alive, whatever happened to its poll
-		one.heard.Store(int64(e.mono()))
-		m.stream.session.Store(one)
+		sess.reconnectBy = 0 // the worker is alive, whatever happened to its poll
+		sess.lastHeard.Store(int64(e.mono()))
+		m.stream.session.Store(sess)
 	} else {
-		e.connect(one, m.stream)
+		e.connect(sess, m.stream)
 	}
 	m.reply <- nil
 }
@@ -153,16 +156,16 @@ type abandon struct{ stream *Stream }
 func (m *abandon) deliver(e *Engine) {
 	if !m.stream.created {
 		(&detach{m.stream}).deliver(e)
-	} else if one := m.stream.session.Load(); one != nil && one.stream == m.stream && !one.closing {
-		e.closeSession(one, false)
+	} else if sess := m.stream.session.Load(); sess != nil && sess.stream == m.stream && !sess.closing {
+		e.closeSession(sess, false)
 	}
 }
 
 func (m *abandon) refuse(error) {}
 
-// catchUp compares what the worker runs with the session's leases in the state. It runs after the
-// stream was connected, so every grant is either in the view or comes through the outbox; what comes
-// through it, before or after this, and is in the view as well, is left out.
+// catchUp reconciles the attempts that the worker holds with the session's leases in the state. It
+// runs after the stream was connected, so every grant is in the view or arrives through the outbox.
+// A grant that is in both is dropped from the outbox, whenever it arrives.
 func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, err error) {
 	v := s.e.cfg.Machine.View()
 	defer v.Close()
@@ -170,7 +173,7 @@ func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, err error) {
 	if err != nil {
 		return nil, err
 	}
-	runs := make(map[fsm.Fence]bool, len(held)) // whether the state agrees
+	runs := make(map[fsm.Fence]bool, len(held)) // true if the state has the lease too
 	for _, f := range held {
 		runs[f] = false
 	}
@@ -188,7 +191,7 @@ func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, err error) {
 		if _, has := runs[r.Fence]; has {
 			runs[r.Fence] = true
 			tell = append(tell, r)
-		} else { // nobody runs it and nobody should: give the slot back
+		} else { // revoked and not running: free the slot
 			release = append(release, releaseCommand(r.Session, r.Fence, r.Task))
 		}
 	}
@@ -204,7 +207,7 @@ func (s *Stream) catchUp(held []fsm.Fence) (drop []fsm.Fence, err error) {
 	return drop, nil
 }
 
-// prime puts what the view had in front of what has come since.
+// prime puts the grants and revocations from the view at index ahead of those that arrived since.
 func (s *Stream) prime(index uint64, missing []fsm.Grant, revokes []fsm.Revoke) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,9 +216,26 @@ func (s *Stream) prime(index uint64, missing []fsm.Grant, revokes []fsm.Revoke) 
 			missing = append(missing, g)
 		}
 	}
-	s.out.Grants, s.known = missing, index
-	s.out.Revokes = append(revokes, s.out.Revokes...) // hearing of one twice does no harm
+	s.out.Grants, s.deliveredIndex = missing, index
+	s.out.Revokes = append(revokes, s.out.Revokes...) // a duplicate revocation is harmless
 	if !s.out.empty() {
-		s.ring()
+		s.signal()
 	}
+}
+
+// owner identifies the worker of a session. Session IDs count from 1 in every cluster, so after a
+// restore, or a restart of a temporary cluster, a worker's old ID may be that of another worker.
+// Resuming it would disconnect that worker and take its tasks. The zero owner is not compared.
+type owner [sha256.Size]byte
+
+func ownerOf(namespace, worker string, queues []string, kinds []*fsmpb.TaskKind) owner {
+	var names []string
+	for _, q := range queues {
+		names = append(names, "queue "+q)
+	}
+	for _, k := range kinds {
+		names = append(names, "task "+k.GetName())
+	}
+	slices.Sort(names)
+	return sha256.Sum256([]byte(strings.Join(append(names, namespace, worker), "\n")))
 }

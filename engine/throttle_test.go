@@ -179,7 +179,7 @@ func TestPieces_WhoIsAloneAgainHasWholeEntries(t *testing.T) {
 		}
 		w.submit(jobsOf(t, "calm", 1)...)
 		beside := entries()
-		time.Sleep(2 * gaveWayFor)
+		time.Sleep(2 * throttleLogFor)
 		if alone := entries(); beside < 10 || alone != 1 || len(w.eng.GivingWay()) > 0 {
 			t.Errorf("%d entries beside another, %d alone, and %v give way", beside, alone, w.eng.GivingWay())
 		}
@@ -226,7 +226,7 @@ func TestPieces_UploadsAndCheckpointsAreOfTheirNamespace(t *testing.T) {
 
 func TestPieces_WhatWouldWaitLongIsToldToComeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := costly(t, Config{QueueCommands: 500 * loudRoom})
+		w := costly(t, Config{QueueCommands: 500 * noisyQueueShare})
 		w.submit(jobsOf(t, "calm", 1)...)
 		first := w.async(jobsOf(t, "loud", 900)...)
 		if err := <-w.async(jobsOf(t, "loud", 1)...); !errors.Is(err, ErrOverloaded) || !strings.Contains(err.Error(), "loud is throttled") {

@@ -32,7 +32,7 @@ func TestSession_WhoseConnectionHasEndedIsGrantedNothing(t *testing.T) {
 			t.Errorf("the new job came after %v: %+v", time.Since(begin), g)
 		}
 		again := grants(t, alive, 1)[0]
-		if d := time.Since(begin); again.Task != held.Task || again.Crashes != 1 || d < reconnectGrace || d > reconnectGrace+2*beatEvery {
+		if d := time.Since(begin); again.Task != held.Task || again.Crashes != 1 || d < reconnectGrace || d > reconnectGrace+2*livenessEvery {
 			t.Errorf("what the dead one held came after %v: %+v", d, again)
 		}
 	})
@@ -49,7 +49,7 @@ func TestSession_InAnOldClusterEndsWithItsConnection(t *testing.T) {
 		if n := w.eng.Stats().Entries; n != w.before || w.m.Version() != 1 {
 			t.Errorf("something was written in a cluster at version %d", w.m.Version())
 		}
-		time.Sleep(reconnectGrace + 2*beatEvery)
+		time.Sleep(reconnectGrace + 2*livenessEvery)
 		if c := w.counters(); c.SessionsLost != 1 {
 			t.Errorf("%+v", c)
 		}
@@ -67,7 +67,7 @@ func TestSession_ThatIsBackInTimeLosesNothing(t *testing.T) {
 			s.Detach()
 			w.quiet()
 			w.submit(job(single(t, "a"), `2`))
-			time.Sleep(reconnectGrace - beatEvery)
+			time.Sleep(reconnectGrace - livenessEvery)
 			back, welcome, err := w.eng.OpenStream(w.ctx(), Hello{Session: s.Session(), Held: []fsm.Fence{held.Fence}})
 			if err != nil || !welcome.Resumed || len(welcome.Drop) != 0 {
 				t.Fatalf("%+v, %v", welcome, err)
