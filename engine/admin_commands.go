@@ -18,28 +18,38 @@ func (e *Engine) SetQueue(ctx context.Context, c *fsmpb.SetQueue) (index uint64,
 
 // PauseQueue stops dispatching tasks from a queue.
 func (e *Engine) PauseQueue(ctx context.Context, namespace, queue string) (index uint64, err error) {
-	return e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseQueue{PauseQueue: &fsmpb.PauseQueue{Namespace: namespace, Queue: queue}}})
+	return e.executeUrgent(ctx, &fsmpb.Command{
+		Kind: &fsmpb.Command_PauseQueue{PauseQueue: &fsmpb.PauseQueue{Namespace: namespace, Queue: queue}},
+	})
 }
 
 // ResumeQueue reverts PauseQueue.
 func (e *Engine) ResumeQueue(ctx context.Context, namespace, queue string) (index uint64, err error) {
-	return e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_ResumeQueue{ResumeQueue: &fsmpb.ResumeQueue{Namespace: namespace, Queue: queue}}})
+	return e.executeUrgent(ctx, &fsmpb.Command{
+		Kind: &fsmpb.Command_ResumeQueue{ResumeQueue: &fsmpb.ResumeQueue{Namespace: namespace, Queue: queue}},
+	})
 }
 
 // DrainQueue makes a queue reject new jobs.
 func (e *Engine) DrainQueue(ctx context.Context, namespace, queue string) (index uint64, err error) {
-	return e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_DrainQueue{DrainQueue: &fsmpb.DrainQueue{Namespace: namespace, Queue: queue}}})
+	return e.executeUrgent(ctx, &fsmpb.Command{
+		Kind: &fsmpb.Command_DrainQueue{DrainQueue: &fsmpb.DrainQueue{Namespace: namespace, Queue: queue}},
+	})
 }
 
 // UndrainQueue reverts DrainQueue.
 func (e *Engine) UndrainQueue(ctx context.Context, namespace, queue string) (index uint64, err error) {
-	return e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_UndrainQueue{UndrainQueue: &fsmpb.UndrainQueue{Namespace: namespace, Queue: queue}}})
+	return e.executeUrgent(ctx, &fsmpb.Command{
+		Kind: &fsmpb.Command_UndrainQueue{UndrainQueue: &fsmpb.UndrainQueue{Namespace: namespace, Queue: queue}},
+	})
 }
 
 // PurgeQueue cancels the jobs that are only waiting in a queue. It returns when that has started;
 // the queue's status shows when it is done.
 func (e *Engine) PurgeQueue(ctx context.Context, namespace, queue string) (index uint64, err error) {
-	return e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PurgeQueue{PurgeQueue: &fsmpb.PurgeQueue{Namespace: namespace, Queue: queue}}})
+	return e.executeUrgent(ctx, &fsmpb.Command{
+		Kind: &fsmpb.Command_PurgeQueue{PurgeQueue: &fsmpb.PurgeQueue{Namespace: namespace, Queue: queue}},
+	})
 }
 
 // SetLimit creates or changes a rate or concurrency limit.
@@ -67,7 +77,9 @@ func (e *Engine) SetNamespace(ctx context.Context, c *fsmpb.SetNamespace) (index
 // DeleteNamespace starts to delete everything in a namespace. The namespace's status shows the
 // progress.
 func (e *Engine) DeleteNamespace(ctx context.Context, name string) (index uint64, err error) {
-	index, err = e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_DeleteNamespace{DeleteNamespace: &fsmpb.DeleteNamespace{Name: name}}})
+	index, err = e.executeUrgent(ctx, &fsmpb.Command{
+		Kind: &fsmpb.Command_DeleteNamespace{DeleteNamespace: &fsmpb.DeleteNamespace{Name: name}},
+	})
 	e.admission.reset(name)
 	return index, err
 }
@@ -84,7 +96,9 @@ func (e *Engine) DeleteToken(ctx context.Context, name string) (index uint64, er
 
 // SetNodeRemoved revokes the certificates of a node that leaves the cluster, or readmits the node.
 func (e *Engine) SetNodeRemoved(ctx context.Context, node string, removed bool) error {
-	_, err := e.executeUrgent(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SetNodeRemoved{SetNodeRemoved: &fsmpb.SetNodeRemoved{Node: node, Removed: removed}}})
+	_, err := e.executeUrgent(ctx, &fsmpb.Command{
+		Kind: &fsmpb.Command_SetNodeRemoved{SetNodeRemoved: &fsmpb.SetNodeRemoved{Node: node, Removed: removed}},
+	})
 	return err
 }
 
@@ -103,6 +117,8 @@ func (e *Engine) HashState(ctx context.Context) (index uint64, err error) {
 // HashRange makes every replica hash about maxBytes of its state, starting at the key from, at the
 // index that is returned. The cluster must be at fsm.VersionRangeHash or later.
 func (e *Engine) HashRange(ctx context.Context, from []byte, maxBytes uint64) (index uint64, err error) {
-	_, index, err = e.executeOne(ctx, urgent, &fsmpb.Command{Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{From: from, MaxBytes: maxBytes}}})
+	_, index, err = e.executeOne(ctx, urgent, &fsmpb.Command{
+		Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{From: from, MaxBytes: maxBytes}},
+	})
 	return index, err
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// TestGates_ARateIsKeptBeforeTheLog: what a namespace submits beyond its rate does not go to the disks of all nodes, and it gets all of its rate.
+// Submissions over a namespace's rate limit stay out of the log, and the namespace still gets its
+// full rate.
 func TestGates_ARateIsKeptBeforeTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
@@ -32,7 +33,7 @@ func TestGates_ARateIsKeptBeforeTheLog(t *testing.T) {
 				}
 			}
 		})
-		// flood submits again and again for a time, as soon as it is told.
+		// flood submits repeatedly for a time, following the retry hints.
 		flood := func(span time.Duration) (taken int) {
 			for end := time.Now().Add(span); time.Now().Before(end); {
 				answers, _, err := w.eng.Submit(context.Background(), jobsOf(t, "loud", 10))
@@ -62,7 +63,7 @@ func TestGates_ARateIsKeptBeforeTheLog(t *testing.T) {
 	})
 }
 
-// TestGates_WhatWasSubmittedBeforeIsAnswered: whoever repeats a call whose answer was lost would be sent away for a day, and its job runs.
+// A retry of a call whose answer was lost must not be rejected for a day while its job runs.
 func TestGates_WhatWasSubmittedBeforeIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
@@ -128,7 +129,7 @@ func TestGates_OnlyWhatTheStateCountsTakesAPlace(t *testing.T) {
 	}
 }
 
-// TestFull_WhatHasNoRoomStaysOutOfTheLog, and what has room again is taken at once.
+// Submissions over a quota stay out of the log, and are accepted as soon as there is room.
 func TestFull_WhatHasNoRoomStaysOutOfTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
@@ -189,7 +190,8 @@ func TestFull_WhatHasNoRoomStaysOutOfTheLog(t *testing.T) {
 	})
 }
 
-// TestFull_ARepeatOfWhatIsOnItsWayIsNotRefused: its caller has given up, and would be told that there was no room for a job that runs.
+// A retry of a pending submission is not rejected. Its caller would otherwise be told that there is
+// no room for a job that runs.
 func TestFull_ARepeatOfWhatIsOnItsWayIsNotRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})

@@ -142,8 +142,8 @@ func (c *Clock) Ready(ctx context.Context) {
 	}
 }
 
-// begin starts a term from the times in the state. twoTimes reports whether the cluster has two times.
-// Before version 2 it has one, which is set from the wall clocks at the start of each term.
+// begin starts a term from the times in the state. twoTimes reports whether the cluster has two
+// times. Before version 2 it has one, which is set from the wall clocks at the start of each term.
 func (c *Clock) begin(nowMS, wallMS int64, twoTimes bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -213,7 +213,8 @@ func (c *Clock) correct(gap time.Duration, twoTimes bool) {
 	if c.offsetFor >= c.cfg.StepAfter {
 		c.offsetFor = 0
 		c.ahead += wholeMillis(off)
-		c.cfg.Logger.Warn("adjusted the cluster's wall time to match the majority of the nodes", "by", time.Duration(off)*time.Microsecond)
+		c.cfg.Logger.Warn("adjusted the cluster's wall time to match the majority of the nodes",
+			"by", time.Duration(off)*time.Microsecond)
 	}
 }
 

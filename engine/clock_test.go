@@ -11,7 +11,7 @@ import (
 type clocks struct {
 	off    []time.Duration
 	silent map[int]bool
-	until  time.Time // silent counts until then; zero: for ever
+	until  time.Time // when the silence ends; zero for never
 }
 
 func (c *clocks) config() ClockConfig {
@@ -31,7 +31,7 @@ func (c *clocks) config() ClockConfig {
 	}
 }
 
-// leads is a Clock at the begin of the first term of a cluster.
+// leads returns a Clock at the start of a cluster's first term.
 func (c *clocks) leads(t *testing.T) *Clock {
 	t.Helper()
 	clock := NewClock(c.config())
@@ -40,13 +40,14 @@ func (c *clocks) leads(t *testing.T) *Clock {
 	return clock
 }
 
-// read is the clock's two times as they are stamped on entries.
+// read returns the clock's two times as they are stamped on entries.
 func (c *Clock) read(two bool) (nowMS, wallMS int64) {
 	now, ahead := c.micros(two)
 	return now / 1000, (now + ahead) / 1000
 }
 
-// after reads the clock ten times a second, as a busy leader does, and says how far both times have come.
+// after reads the clock ten times a second, as a busy leader does, and returns how far both times
+// have advanced.
 func after(c *Clock, d time.Duration) (elapsed, wall time.Duration) {
 	now, w := c.read(true)
 	for end := time.Now().Add(d); time.Now().Before(end); {
@@ -109,7 +110,7 @@ func TestClock_AllClocksJump(t *testing.T) {
 	}
 }
 
-// TestClock_TwoThatDisagreeMoveNothing: nobody knows which one is right.
+// With two clocks that disagree, neither is a majority.
 func TestClock_TwoThatDisagreeMoveNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &clocks{off: make([]time.Duration, 3)}
@@ -138,7 +139,7 @@ func TestClock_DriftAndFrozenClocks(t *testing.T) {
 	})
 }
 
-// TestClock_ElapsedCountsOnOverTerms: by what the leader told while it was there, whatever the clocks say now.
+// The next leader continues from the time that the last one sent, whatever the wall clocks say.
 func TestClock_ElapsedCountsOnOverTerms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &clocks{off: make([]time.Duration, 3)}
@@ -155,7 +156,7 @@ func TestClock_ElapsedCountsOnOverTerms(t *testing.T) {
 	})
 }
 
-// TestClock_AnOutageOfAllIsElapsedTime: nobody counted, so the clocks of most members say how long it was.
+// No node counted during a full outage, so the majority's clocks determine its length.
 func TestClock_AnOutageOfAllIsElapsedTime(t *testing.T) {
 	for wrong := range 3 {
 		synctest.Test(t, func(t *testing.T) {
@@ -188,7 +189,7 @@ func TestClock_ReadyDoesNotWaitForEver(t *testing.T) {
 	})
 }
 
-// TestClock_AStateFromTheFuture: a leader with a wrong clock has left it there, in the days of one time.
+// Before version 2, a leader with a wrong clock could leave the state's time in the future.
 func TestClock_AStateFromTheFuture(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ahead := time.Now().Add(2 * time.Hour).UnixMilli()
@@ -203,7 +204,7 @@ func TestClock_AStateFromTheFuture(t *testing.T) {
 	})
 }
 
-// TestClock_BeforeVersion2ThereIsOneTime, which follows the clocks at the begin of a term.
+// The single time of version 1 is set from the wall clocks at the start of a term.
 func TestClock_BeforeVersion2ThereIsOneTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &clocks{off: make([]time.Duration, 1)}

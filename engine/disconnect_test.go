@@ -15,7 +15,7 @@ func (w *world) upgrade() {
 	}
 }
 
-// TestSession_WhoseConnectionHasEndedIsGrantedNothing: a program that has ended, and the next run of it.
+// After a worker process has died, tasks go to its replacement.
 func TestSession_WhoseConnectionHasEndedIsGrantedNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
@@ -38,7 +38,7 @@ func TestSession_WhoseConnectionHasEndedIsGrantedNothing(t *testing.T) {
 	})
 }
 
-// TestSession_InAnOldClusterEndsWithItsConnection: a node that runs the program before would stop at SetConnected.
+// A node that runs an older binary would stop at SetConnected.
 func TestSession_InAnOldClusterEndsWithItsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})
@@ -80,14 +80,14 @@ func TestSession_ThatIsBackInTimeLosesNothing(t *testing.T) {
 		if c := w.counters(); c.SessionsLost != 0 || c.Crashes != 0 || c.JobsSucceeded != 4 {
 			t.Errorf("%+v", c)
 		}
-		time.Sleep(ttl / 2) // the time to come back is over, not only longer
+		time.Sleep(ttl / 2) // the reconnect deadline is cleared, not just extended
 		if c := w.counters(); c.SessionsLost != 0 {
 			t.Errorf("%+v", c)
 		}
 	})
 }
 
-// TestSession_ThatWentAwayBeforeTheTermHasItsTTL: its leader died, perhaps, and its worker looks for the next one.
+// The session's leader may have died, and its worker may be looking for the next one.
 func TestSession_ThatWentAwayBeforeTheTermHasItsTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})

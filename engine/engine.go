@@ -149,7 +149,7 @@ type Engine struct {
 	sessions  sessions         // sessions.go
 	watched   registry         // waiter.go
 	reads     reads            // read.go
-	meter     rateMeter        // batch.go
+	meter     rateMeter        // group_commit.go
 	packer    fsm.Packer       // packs proposed entries
 	dirty     []*Stream        // streams with something new in their outbox
 	verifyCtx context.Context  // Run's context, for calls of VerifyLeader

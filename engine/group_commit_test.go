@@ -35,7 +35,7 @@ func TestEntry_PiecesAddUpToTheMachinesEncoding(t *testing.T) {
 	}
 }
 
-// held is what a test's log keeps back: how many commands each entry has.
+// held returns the number of commands in each entry that the test's log is holding back.
 func held(t *testing.T, w *world) (sizes []int) {
 	t.Helper()
 	synctest.Wait()
@@ -115,7 +115,7 @@ func TestBatch_AFewDoNotFollowManyBeforeTheseAreBack(t *testing.T) {
 		w.log.hold()
 		done := []<-chan error{w.async(jobs(5, graph, `1`)...), w.async(job(graph, `1`))}
 		equal(t, held(t, w), 5)
-		done = append(done, w.async(jobs(4, graph, `1`)...)) // as many wait now as are on their way
+		done = append(done, w.async(jobs(4, graph, `1`)...)) // as many are queued as are in flight
 		equal(t, held(t, w), 5, 5)
 		done = append(done, w.async(job(graph, `1`)))
 		equal(t, held(t, w), 5, 5)
@@ -306,8 +306,7 @@ func TestBatch_OutcomesThatComeOutOfOrderArePassedOnInOrder(t *testing.T) {
 	})
 }
 
-// TestBatch_LargeJobsInOneEntryAreDoneInSeveral: what finds the budget of its entry used up is proposed again, and its caller notices
-// nothing.
+// Commands that exceed their entry's work budget are proposed again, without the caller noticing.
 func TestBatch_LargeJobsInOneEntryAreDoneInSeveral(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{EntryBytes: 8 << 20})

@@ -63,8 +63,11 @@ func (b *inbox) push(c class, r *request) error {
 	if b.full(c, r) {
 		return &OverloadedError{What: c.String(), RetryAfter: b.retryAfter(b.waiting[c])}
 	}
-	if l := b.lanes[c][r.namespace]; l != nil && l.noisy && r.submits() && l.waiting.exceeds(load{b.limits[c].commands / noisyQueueShare, b.limits[c].bytes / noisyQueueShare}) {
-		return &OverloadedError{What: "namespace " + r.namespace + " is throttled: its " + c.String(), RetryAfter: b.retryAfter(l.waiting)}
+	noisyLimit := load{b.limits[c].commands / noisyQueueShare, b.limits[c].bytes / noisyQueueShare}
+	if l := b.lanes[c][r.namespace]; l != nil && l.noisy && r.submits() && l.waiting.exceeds(noisyLimit) {
+		return &OverloadedError{
+			What: "namespace " + r.namespace + " is throttled: its " + c.String(), RetryAfter: b.retryAfter(l.waiting),
+		}
 	}
 	b.admit(c, r)
 	return nil
@@ -129,7 +132,8 @@ func (b *inbox) full(c class, r *request) bool {
 	} else {
 		n++
 	}
-	return n == 1 || own.exceeds(load{limit.commands / n, limit.bytes / n}) || all.exceeds(load{2 * limit.commands, 2 * limit.bytes})
+	return n == 1 || own.exceeds(load{limit.commands / n, limit.bytes / n}) ||
+		all.exceeds(load{2 * limit.commands, 2 * limit.bytes})
 }
 
 func (b *inbox) admit(c class, r *request) {

@@ -38,7 +38,9 @@ func (e *Engine) Retry(ctx context.Context, job fsm.JobID) (fsm.JobState, uint64
 
 // RetryNow ends the backoff of a job's tasks in RETRY, and returns how many there were.
 func (e *Engine) RetryNow(ctx context.Context, id fsm.JobID) (tasks uint32, index uint64, err error) {
-	a, index, err := e.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: id[:], Retries: true}}})
+	a, index, err := e.JobCommand(ctx, &fsmpb.Command{
+		Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: id[:], Retries: true}},
+	})
 	return a.Count, index, err
 }
 

@@ -82,7 +82,10 @@ func TestLanes_WhoFillsTheQueueIsRefusedAndOthersAreNot(t *testing.T) {
 			namespace string
 			n         int
 			taken     bool
-		}{{"loud", 1, false}, {"calm", 6, false}, {"calm", 5, true}, {"calm", 1, false}, {"third", 3, true}, {"fourth", 3, false}, {"fourth", 2, true}, {"fifth", 1, false}} {
+		}{
+			{"loud", 1, false}, {"calm", 6, false}, {"calm", 5, true}, {"calm", 1, false}, {"third", 3, true},
+			{"fourth", 3, false}, {"fourth", 2, true}, {"fifth", 1, false},
+		} {
 			sent := w.async(jobsOf(t, c.namespace, c.n)...)
 			if c.taken {
 				done = append(done, sent)

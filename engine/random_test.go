@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,7 +18,11 @@ import (
 // forget and repeat, and terms end at any moment, and then expects every job in SUCCESS with exactly
 // one accepted result for each of its tasks.
 func TestRandom_EveryJobEndsOnceWhateverHappensToStreamsAndTerms(t *testing.T) {
-	for seed := range uint64(12) {
+	seeds := uint64(4)
+	if os.Getenv("FANFOLD_TEST_FULL") != "" {
+		seeds = 12
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { newChaos(t, seed).run(150) })
 		})
@@ -108,7 +113,7 @@ func (c *chaos) submitSome() {
 	}
 }
 
-// sturdy is a chain whose tasks may be lost and fail as often as it pleases chance.
+// sturdy returns a chain whose tasks survive any number of crashes and failures.
 func sturdy(t testing.TB, n int) []byte {
 	b := dag.NewBuilder("sturdy")
 	at := dag.Input()
@@ -151,7 +156,8 @@ func (c *chaos) connectOne(w *chaosWorker) {
 	clear(w.sent)
 }
 
-// work takes what there is and reports on a part of what the worker holds; on all of it if it must end.
+// work takes the pending grants and reports on some of the worker's tasks, or on all of them at the
+// end.
 func (c *chaos) work(w *chaosWorker, all bool) {
 	if w.s == nil {
 		return

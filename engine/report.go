@@ -108,14 +108,16 @@ func (s *Stream) Fail(g fsm.Grant, e *fsmpb.Error, permanent bool) {
 // SaveTask stores a checkpoint of a running task. After it returns, every later attempt of the task
 // sees it. It queues with the reports, ahead of submissions, because a handler waits for it.
 func (e *Engine) SaveTask(ctx context.Context, c *fsmpb.SaveTask) (index uint64, err error) {
-	_, index, err = e.executeOne(For(ctx, e.sessions.namespaceOf(c.GetSession())), urgent, &fsmpb.Command{Kind: &fsmpb.Command_SaveTask{SaveTask: c}})
+	_, index, err = e.executeOne(For(ctx, e.sessions.namespaceOf(c.GetSession())), urgent,
+		&fsmpb.Command{Kind: &fsmpb.Command_SaveTask{SaveTask: c}})
 	return index, err
 }
 
 // TellJob stores the attributes or the value that a running task publishes for its job. It queues
 // like SaveTask.
 func (e *Engine) TellJob(ctx context.Context, c *fsmpb.TellJob) (index uint64, err error) {
-	_, index, err = e.executeOne(For(ctx, e.sessions.namespaceOf(c.GetSession())), urgent, &fsmpb.Command{Kind: &fsmpb.Command_TellJob{TellJob: c}})
+	_, index, err = e.executeOne(For(ctx, e.sessions.namespaceOf(c.GetSession())), urgent,
+		&fsmpb.Command{Kind: &fsmpb.Command_TellJob{TellJob: c}})
 	return index, err
 }
 
@@ -126,7 +128,9 @@ func (s *Stream) LogTask(tasks []*fsmpb.TaskLines) {
 	if len(tasks) == 0 {
 		return
 	}
-	r, err := newRequest(s.namespace(), []*fsmpb.Command{{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: s.Session(), Tasks: tasks}}}}, noReply{})
+	r, err := newRequest(s.namespace(), []*fsmpb.Command{
+		{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: s.Session(), Tasks: tasks}}},
+	}, noReply{})
 	if err != nil {
 		s.e.cfg.Logger.Error("cannot marshal a command", "error", err)
 		return

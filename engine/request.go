@@ -62,7 +62,9 @@ func newRequest(namespace string, cmds []*fsmpb.Command, to reply) (*request, er
 	if err != nil {
 		return nil, err
 	}
-	return &request{namespace: namespace, units: unitsOf(cmds, len(frames)), frames: frames, ends: ends, unanswered: len(ends), reply: to}, nil
+	return &request{
+		namespace: namespace, units: unitsOf(cmds, len(frames)), frames: frames, ends: ends, unanswered: len(ends), reply: to,
+	}, nil
 }
 
 // start returns the offset in frames of the first command that is in no entry yet.

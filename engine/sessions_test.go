@@ -143,7 +143,8 @@ func TestSession_ThatComesBackTooLateIsAnother(t *testing.T) {
 	})
 }
 
-// A pause of the process is a gap between two beats; it cannot be made inside a bubble.
+// A pause of the process shows as a gap between two liveness checks. It cannot be simulated inside
+// a bubble.
 func TestSessions_AfterAPauseTheSilentAreArmedAfresh(t *testing.T) {
 	var s sessions
 	s.load([]fsm.SessionView{{ID: 1, TTLMS: 10_000}, {ID: 2, TTLMS: 60_000}}, 0)
@@ -252,7 +253,8 @@ func TestOpenStream_WhatTheOpeningGrantedComesOnce(t *testing.T) {
 	})
 }
 
-// The loop may come to the entry that granted a task after the worker was given it from the state, and has reported it already.
+// The loop may process the entry that granted a task after the worker has got the task from the
+// state and reported it.
 func TestOpenStream_WhatTheStateHadIsNotGivenAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})

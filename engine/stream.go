@@ -104,9 +104,9 @@ func (s *Stream) Heard() { s.session.Load().lastHeard.Store(int64(s.e.mono())) }
 // Ready is signaled when there may be something to take, and when the stream has ended.
 func (s *Stream) Ready() <-chan struct{} { return s.ready }
 
-// Take moves everything that waits into o, whose earlier content is overwritten. It returns an error
-// once everything has been taken and the stream has ended: ErrSessionClosed, ErrStreamReplaced or
-// ErrNotLeader.
+// Take moves everything that waits into o, whose earlier content is overwritten. It returns an
+// error once everything has been taken and the stream has ended: ErrSessionClosed,
+// ErrStreamReplaced or ErrNotLeader.
 func (s *Stream) Take(o *Outgoing) error {
 	o.reset()
 	s.mu.Lock()

@@ -30,12 +30,15 @@ type Welcome struct {
 	Drop    []fsm.Fence // held attempts that the session has no lease for; the worker must stop them
 }
 
-// OpenStream resumes the session of a Hello, or opens one, and connects to it. An older stream of the
-// same session ends with ErrStreamReplaced. A session is not resumed if Hello.Open names another
-// namespace, worker, queues or tasks. The caller reads the stream by Ready and Take, and must Detach
-// it at the end.
+// OpenStream resumes the session of a Hello, or opens one, and connects to it. An older stream of
+// the same session ends with ErrStreamReplaced. A session is not resumed if Hello.Open names
+// another namespace, worker, queues or tasks. The caller reads the stream by Ready and Take, and
+// must Detach it at the end.
 func (e *Engine) OpenStream(ctx context.Context, h Hello) (*Stream, Welcome, error) {
-	s := &Stream{e: e, ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond, grace: cmp.Or(h.Grace, reconnectGrace)}
+	s := &Stream{
+		e: e, ready: make(chan struct{}, 1), ttl: time.Duration(h.Open.GetTtlMs()) * time.Millisecond,
+		grace: cmp.Or(h.Grace, reconnectGrace),
+	}
 	var queues []string
 	for _, q := range h.Open.GetQueues() {
 		s.slots += int(q.GetSlots())

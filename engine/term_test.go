@@ -68,7 +68,7 @@ func TestRun_AnUnknownOutcomeEndsTheTerm(t *testing.T) {
 		w.log.lose = false
 		w.log.mu.Unlock()
 		w.begin()
-		if a := w.submit(j)[0]; !a.Existing { // the retry tells
+		if a := w.submit(j)[0]; !a.Existing { // the retry reveals the outcome
 			t.Fatalf("%+v", a)
 		}
 	})
@@ -212,8 +212,8 @@ func TestReadIndex_HasEverythingThatWasAcknowledged(t *testing.T) {
 	})
 }
 
-// TestReadIndex_WaitsForWhatIsOnItsWay: another node may have applied it, and shown it in a stale read, while the
-// state of this one hangs. Found by jepsen-lite (register, disk-hang).
+// Another node may have applied an entry in flight, and shown it in a stale read, while this node's
+// state machine is stalled. Found by jepsen-lite (register, disk-hang).
 func TestReadIndex_WaitsForWhatIsOnItsWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, Config{})

@@ -106,7 +106,9 @@ func (e *Engine) throttledLimit() load {
 
 // recordLatency passes the latency of an applied entry to the throttling policy.
 func (e *Engine) recordLatency(en *entry) {
-	back := fair.Entry{Left: en.proposedAt, Back: e.mono(), Alone: en.alone, Work: time.Duration(en.outcome.res.Work.Micros()) * time.Microsecond}
+	back := fair.Entry{
+		Left: en.proposedAt, Back: e.mono(), Alone: en.alone, Work: time.Duration(en.outcome.res.Work.Micros()) * time.Microsecond,
+	}
 	for _, p := range en.parts {
 		if p.r.namespace != "" {
 			back.Units += p.r.units * p.n / len(p.r.ends)

@@ -18,7 +18,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// costly is a world whose log takes one entry after another, each for a millisecond of virtual time and more by its size.
+// costly returns a world whose log processes one entry at a time, in a millisecond of virtual time
+// plus more by its size.
 func costly(t *testing.T, cfg Config) *world {
 	w := newWorld(t, cfg)
 	w.quiet()
@@ -43,7 +44,8 @@ func (w *world) workerOf(namespace string, slots uint32) *Stream {
 	return s
 }
 
-// calmP99 is of tasks that come at random, from the submission to the acknowledged result.
+// calmP99 returns the p99 latency of randomly arriving tasks, from submission to acknowledged
+// result.
 func calmP99(t *testing.T, w *world, worker *Stream) time.Duration {
 	chance := rand.New(rand.NewPCG(1, 2))
 	spans := make([]time.Duration, 100)
@@ -240,7 +242,7 @@ func TestPieces_WhatWouldWaitLongIsToldToComeAgain(t *testing.T) {
 func TestPieces_GoOnBesideCalmWorkThatNeverCeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := costly(t, Config{})
-		ctx, stop := context.WithTimeout(w.ctx(), 5*time.Second) // a client's try
+		ctx, stop := context.WithTimeout(w.ctx(), 5*time.Second) // a client's attempt timeout
 		var calm sync.WaitGroup
 		defer calm.Wait()
 		defer stop()

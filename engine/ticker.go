@@ -16,7 +16,8 @@ type stamp struct {
 func (e *Engine) stamp() (s stamp) {
 	s.twoTimes = e.cfg.Machine.TwoTimes()
 	now, ahead := e.cfg.Time.micros(s.twoTimes)
-	s.nowMS, s.wallMS, s.pastMS = now/1000, (now+ahead)/1000, past(now)
+	s.nowMS, s.wallMS = now/1000, (now+ahead)/1000
+	s.pastMS = past(now)
 	return s
 }
 

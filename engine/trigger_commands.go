@@ -38,7 +38,9 @@ func (e *Engine) ResumeSchedule(ctx context.Context, namespace, name string) (in
 
 // TriggerSchedule starts a run of a schedule at once, with the given job ID. existing reports that
 // the job had already been created.
-func (e *Engine) TriggerSchedule(ctx context.Context, namespace, name string, job fsm.JobID, tickMS int64) (existing bool, index uint64, err error) {
+func (e *Engine) TriggerSchedule(
+	ctx context.Context, namespace, name string, job fsm.JobID, tickMS int64,
+) (existing bool, index uint64, err error) {
 	a, index, err := e.executeOne(ctx, bulk, &fsmpb.Command{Kind: &fsmpb.Command_TriggerSchedule{
 		TriggerSchedule: &fsmpb.TriggerSchedule{Namespace: namespace, Name: name, Job: job[:], TickMs: tickMS}}})
 	return a.Existing, index, err
@@ -51,7 +53,9 @@ const clientSkewMS = 10_000
 // too many for one call, nextMS says where to continue; otherwise it is 0.
 //
 // A toMS that is slightly in the future counts as now, to allow for the client's clock skew.
-func (e *Engine) BackfillSchedule(ctx context.Context, namespace, name string, fromMS, toMS int64) (made, present uint64, nextMS int64, index uint64, err error) {
+func (e *Engine) BackfillSchedule(
+	ctx context.Context, namespace, name string, fromMS, toMS int64,
+) (made, present uint64, nextMS int64, index uint64, err error) {
 	if _, now, _ := e.cfg.Time.Times(); toMS > now && toMS < now+clientSkewMS {
 		toMS = now
 	}
@@ -72,7 +76,8 @@ func (e *Engine) SetWebhook(ctx context.Context, c *fsmpb.SetWebhook) (created b
 	return a.Created, index, err
 }
 
-// ChangeWebhook pauses, resumes, tests or deletes a webhook source or endpoint; test is the delivery of a test.
+// ChangeWebhook pauses, resumes, tests or deletes a webhook source or endpoint; test is the
+// delivery of a test.
 func (e *Engine) ChangeWebhook(ctx context.Context, c *fsmpb.ChangeWebhook) (test fsm.DeliveryRef, index uint64, err error) {
 	a, index, err := e.executeOne(ctx, urgent, &fsmpb.Command{Kind: &fsmpb.Command_ChangeWebhook{ChangeWebhook: c}})
 	return a.Delivery, index, err

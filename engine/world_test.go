@@ -42,8 +42,8 @@ type gate struct {
 	refuse    bool     // answer ErrNotLeader
 	kept      [][]byte // of waiting
 	onPropose func(data []byte)
-	cost      func(data []byte) time.Duration // of an entry, after those before it; nil: none
-	free      time.Time                       // from them
+	cost      func(data []byte) time.Duration // the latency of an entry after those before it; may be nil
+	free      time.Time                       // when the log has finished the earlier entries
 	keeping   int                             // so many outcomes are still to be kept
 	outcomes  []func()
 	verifies  chan chan error // nil: at once
@@ -113,7 +113,6 @@ func (g *gate) VerifyLeader(ctx context.Context) error {
 	}
 }
 
-// hold keeps entries back until release.
 // decoded is for onPropose: it decodes what is proposed.
 func decoded(see func(*fsmpb.Entry)) func(data []byte) {
 	return func(data []byte) {
@@ -125,6 +124,7 @@ func decoded(see func(*fsmpb.Entry)) func(data []byte) {
 	}
 }
 
+// hold keeps entries back until release.
 func (g *gate) hold() { g.mu.Lock(); g.held = true; g.mu.Unlock() }
 
 func (g *gate) release() {

@@ -33,7 +33,8 @@ func (w *serverWorld) deeds(q *apiv1.ListAuditRequest, from string) (all []strin
 	return all
 }
 
-// TestAudit_HasWhatPeopleChange: whichever node they ask, and nothing that is secret, was refused, or is what programs do.
+// The audit log records changes made through any node. It omits secrets, rejected calls and the
+// routine calls of applications.
 func TestAudit_HasWhatPeopleChange(t *testing.T) {
 	w := newServerWorld(t)
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
@@ -46,11 +47,16 @@ func TestAudit_HasWhatPeopleChange(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	do(ops.SetQueue(t.Context(), connect.NewRequest(&apiv1.SetQueueRequest{Name: &apiv1.QueueName{Namespace: "eu", Queue: "mail"}, Settings: &apiv1.QueueSettings{Budget: &apiv1.Budget{Jobs: 7}}})))
+	do(ops.SetQueue(t.Context(), connect.NewRequest(&apiv1.SetQueueRequest{
+		Name: &apiv1.QueueName{Namespace: "eu", Queue: "mail"}, Settings: &apiv1.QueueSettings{Budget: &apiv1.Budget{Jobs: 7}},
+	})))
 	do(ops.CancelJob(t.Context(), connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Namespace: "eu", Reason: "not now"})))
-	do(ops.SetWebhook(t.Context(), connect.NewRequest(&apiv1.SetWebhookRequest{Name: &apiv1.WebhookName{Namespace: "eu", Kind: &apiv1.WebhookName_Endpoint{Endpoint: "crm"}},
+	do(ops.SetWebhook(t.Context(), connect.NewRequest(&apiv1.SetWebhookRequest{Name: &apiv1.WebhookName{
+		Namespace: "eu", Kind: &apiv1.WebhookName_Endpoint{Endpoint: "crm"},
+	},
 		Endpoint: &apiv1.WebhookEndpoint{Url: "https://crm.example/?password=hidden"}})))
-	if _, err := ops.PauseQueue(t.Context(), connect.NewRequest(&apiv1.PauseQueueRequest{Name: &apiv1.QueueName{Namespace: "eu", Queue: "nothing"}})); err == nil {
+	if _, err := ops.PauseQueue(t.Context(),
+		connect.NewRequest(&apiv1.PauseQueueRequest{Name: &apiv1.QueueName{Namespace: "eu", Queue: "nothing"}})); err == nil {
 		t.Error("a queue that there is not was paused")
 	}
 	do(clientAs(w.follower.url, "root").RemoveNode(t.Context(), connect.NewRequest(&apiv1.RemoveNodeRequest{Id: "n3"})))
@@ -77,7 +83,8 @@ FinishUpgrade`
 	do(ops.ListAudit(t.Context(), connect.NewRequest(&apiv1.ListAuditRequest{Namespace: "eu"})))
 }
 
-// TestAudit_PagesAndStrangers: a button is noted as the call that it makes, also in a cluster that asks for no token; a node can be told to note nothing.
+// A dashboard action is audited as the call that it makes, even in a cluster without tokens.
+// Config.NoAudit turns that off.
 func TestAudit_PagesAndStrangers(t *testing.T) {
 	w := newServerWorld(t)
 	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {

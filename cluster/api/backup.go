@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"strconv"
 	"time"
@@ -13,39 +14,40 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// Headers of GET /backup.
+// Response headers of GET /backup.
 const (
 	BackupCluster = "Fanfold-Cluster"
 	BackupNode    = "Fanfold-Node"
-	BackupIndex   = "Fanfold-Index" // that the node had applied when it began to answer
+	BackupIndex   = "Fanfold-Index" // the node's applied index when the response began
 )
 
-// backups answers GET /backup with the state of this node as it is at that moment, in the form of a snapshot. The work goes on beside it. One
-// at a time: it reads the whole disk.
+// backups serves GET /backup, which streams a snapshot of this node's state while the node keeps
+// working. Only one runs at a time, because it reads the whole store.
 type backups struct {
-	s                 *server
-	taking, following chan struct{} // a value for each answer under way
+	s                   *server
+	snapshots, logReads chan struct{} // semaphores for full backups and for log reads
 }
 
 func newBackups(s *server) *backups {
-	return &backups{s: s, taking: make(chan struct{}, 1), following: make(chan struct{}, changesAtOnce)}
+	return &backups{s: s, snapshots: make(chan struct{}, 1), logReads: make(chan struct{}, concurrentChanges)}
 }
 
 func (b *backups) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	done, ok := b.begin(w, r, b.taking)
+	done, ok := b.begin(w, r, b.snapshots)
 	if !ok {
 		return
 	}
 	defer done()
-	if _, err := b.s.h.Machine().WriteBackup(&patient{w, http.NewResponseController(w)}); err != nil {
+	if _, err := b.s.host.Machine().WriteBackup(&deadlineWriter{w, http.NewResponseController(w)}); err != nil {
 		b.s.logger.Warn("backup was interrupted", "to", r.RemoteAddr, "error", err)
-		panic(http.ErrAbortHandler) // who reads must not take it for whole
+		panic(http.ErrAbortHandler) // the client must not take the response for complete
 	}
 }
 
-// begin takes one of the places and sets the headers, when this node is up to date; else it has answered.
+// begin checks that this node is up to date, acquires the semaphore places and sets the headers. If
+// ok is false, it has written an error response.
 func (b *backups) begin(w http.ResponseWriter, r *http.Request, places chan struct{}) (done func(), ok bool) {
-	h := b.s.h
+	h := b.s.host
 	_, leading := h.Leading()
 	_, known := h.LeaderAPI()
 	why := h.Unready()
@@ -78,29 +80,70 @@ func (b *backups) begin(w http.ResponseWriter, r *http.Request, places chan stru
 	return func() { <-places }, true
 }
 
-// catchUpWithin is how long a node that follows may take to have what the leader had.
-const catchUpWithin = 10 * time.Second
+// catchUpTimeout is how long a follower may take to reach the leader's applied index.
+const catchUpTimeout = 10 * time.Second
 
-// catchUp waits until this node has all that callers had been told before they asked for a backup.
+// catchUp waits until this node has applied everything that was acknowledged before the backup was
+// requested.
 func (b *backups) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, catchUpWithin)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	leader, err := forward(ctx, b.s, connect.NewRequest(&apiv1.ClusterStatusRequest{}), apiv1connect.FanfoldClient.ClusterStatus)
 	if err != nil {
 		return err
 	}
-	return b.s.h.Machine().WaitApplied(ctx, leader.Msg.GetAppliedIndex())
+	return b.s.host.Machine().WaitApplied(ctx, leader.Msg.GetAppliedIndex())
 }
 
-// patient writes as long as the reader takes something: one that has stopped would keep what the state has deleted on the disk.
-type patient struct {
+// deadlineWriter sets a new deadline for each write. A stalled client would otherwise hold its
+// snapshot open, which keeps deleted data on disk.
+type deadlineWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
 }
 
-func (p *patient) Write(b []byte) (int, error) {
+func (p *deadlineWriter) Write(b []byte) (int, error) {
 	if err := p.control.SetWriteDeadline(time.Now().Add(wire.WriteTimeout)); err != nil {
 		return 0, err
 	}
 	return p.ResponseWriter.Write(b)
+}
+
+// ErrLogCut means that the requested entries have been compacted out of the node's log.
+var ErrLogCut = errors.New("this node's log does not go back that far")
+
+// concurrentChanges limits the responses of GET /backup/changes that are in memory at once.
+const concurrentChanges = 4
+
+// changes serves GET /backup/changes?cluster=ID&after=INDEX with the applied entries after INDEX,
+// encoded as backup.Change. If the cluster ID is missing or different, the response has only the
+// headers. With &kept, the caller confirms that it can restore everything up to INDEX.
+func (b *backups) changes(w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	after, err := strconv.ParseUint(query.Get("after"), 10, 64)
+	if err != nil {
+		http.Error(w, "after must be the index of the last entry that the caller has", http.StatusBadRequest)
+		return
+	}
+	done, ok := b.begin(w, r, b.logReads)
+	if !ok {
+		return
+	}
+	defer done()
+	b.s.cfg.BackedUp(0) // record that a continuous backup exists
+	if query.Get("cluster") != b.s.host.ClusterID() {
+		return
+	}
+	if query.Has("kept") {
+		b.s.cfg.BackedUp(after)
+	}
+	switch changes, err := b.s.cfg.Changes(after); {
+	case errors.Is(err, ErrLogCut):
+		http.Error(w, err.Error(), http.StatusGone)
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	default:
+		w.Header().Set("Content-Length", strconv.Itoa(len(changes))) // lets the client detect truncation
+		_, _ = (&deadlineWriter{w, http.NewResponseController(w)}).Write(changes)
+	}
 }

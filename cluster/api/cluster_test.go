@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
@@ -35,7 +36,8 @@ func TestClusterStatus_IsAnsweredWithoutALeader(t *testing.T) {
 	w.submit(w.client, `1`)
 	w.follower.leader.Store(nil)
 	res, err := w.other.ClusterStatus(t.Context(), connect.NewRequest(&apiv1.ClusterStatusRequest{}))
-	if err != nil || res.Msg.GetNodeId() != "n2" || res.Msg.GetTerm() != 7 || len(res.Msg.GetNodes()) != 1 || res.Msg.GetCounters().GetJobsSubmitted() != 1 {
+	if err != nil || res.Msg.GetNodeId() != "n2" || res.Msg.GetTerm() != 7 || len(res.Msg.GetNodes()) != 1 ||
+		res.Msg.GetCounters().GetJobsSubmitted() != 1 {
 		t.Fatalf("%v, %v", res, err)
 	}
 }
@@ -63,7 +65,7 @@ func TestMembership_IsPassedToTheLeadersNode(t *testing.T) {
 	if info := wantCode(t, err, "INVALID"); info.GetMessage() != "not a member" {
 		t.Fatal(info)
 	}
-	w.leader.err = refuse(fsm.CodeConflict, "another cluster's")
+	w.leader.err = convert.Refuse(fsm.CodeConflict, "another cluster's")
 	_, err = w.client.AddNode(t.Context(), connect.NewRequest(add))
 	wantCode(t, err, "CONFLICT")
 	w.leader.err = engine.ErrNotLeader

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net"
 	"net/http"
@@ -10,45 +9,94 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// forwardedHeader marks a call that a follower has passed on. It is passed on once: two nodes that
-// each take the other for the leader must not play ball with a call.
-const forwardedHeader = "X-Fanfold-Forwarded"
+// method is a method expression of FanfoldClient for a unary call.
+type method[Q, R any] func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Q]) (*connect.Response[R], error)
 
-// onBehalfHeader says whose a call is that another node passes on. The leader decides by it as that node did, and notes it.
-const onBehalfHeader = "X-Fanfold-On-Behalf"
-
-func (who identity) String() string {
-	text, _ := json.Marshal(who) // of strings: it cannot fail
-	return string(text)
+// onLeader authorizes a unary call, and then runs here if this node leads or forwards the call with
+// there.
+func onLeader[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], there method[Q, R],
+	here func(context.Context, *engine.Engine, *Q) (*R, error)) (*connect.Response[R], error) {
+	// Check leadership first: authorize leaves some checks to the leader, and the node could be
+	// elected in between.
+	eng, leading := s.host.Leading()
+	if err := s.authorize(ctx, any(req.Msg).(proto.Message)); err != nil {
+		return nil, s.fail(err)
+	}
+	if !leading {
+		return forward(ctx, s, req, there)
+	}
+	res, err := here(s.withAuditEvent(ctx, any(req.Msg).(proto.Message)), eng, req.Msg)
+	if errors.Is(err, engine.ErrNotLeader) { // deposed before anything was proposed
+		return forward(ctx, s, req, there)
+	}
+	if err != nil {
+		return nil, s.fail(err)
+	}
+	return connect.NewResponse(res), nil
 }
 
-// onBehalf reads the header; not ok: its token is not there any more.
-func onBehalf(said string, set *fsm.Tokens) (a *actor, ok bool) {
-	var who identity
-	if json.Unmarshal([]byte(said), &who) != nil {
-		return nil, false
+// serveRead answers a unary read from a view of the state. The read is linearizable on the leader,
+// unless stale is set; then it uses this node's state, however old.
+func serveRead[Q any, R any](ctx context.Context, s *server, req *connect.Request[Q], stale bool, there method[Q, R],
+	read func(*fsm.View, *Q) (*R, error)) (*connect.Response[R], error) {
+	if stale {
+		if err := s.authorize(ctx, any(req.Msg).(proto.Message)); err != nil {
+			return nil, s.fail(err)
+		}
+		res, err := withView(s, req.Msg, read)
+		if err != nil {
+			return nil, s.fail(err)
+		}
+		return connect.NewResponse(res), nil
 	}
-	if who.Person != "" {
-		return who.person(), true
-	}
-	if who.Token == "" {
-		return &actor{by: who}, true
-	}
-	if set == nil { // the last one was revoked: nobody is asked any more
-		return &actor{by: who}, true
-	}
-	token, ok := set.Named(who.Token)
-	return who.with(token), ok
+	return onLeader(ctx, s, req, there, func(ctx context.Context, eng *engine.Engine, q *Q) (*R, error) {
+		if _, err := eng.ReadIndex(ctx); err != nil {
+			return nil, err
+		}
+		return withView(s, q, read)
+	})
 }
 
-// peers are clients of the other nodes' APIs, one for each address, over one pool of connections.
+func withView[Q, R any](s *server, q *Q, read func(*fsm.View, *Q) (*R, error)) (*R, error) {
+	v := s.host.Machine().View()
+	defer v.Close()
+	return read(v, q)
+}
+
+// leaderEngine returns the engine for a stream, which only the leader serves.
+func (s *server) leaderEngine() (*engine.Engine, error) {
+	if eng, ok := s.host.Leading(); ok {
+		return eng, nil
+	}
+	return nil, engine.ErrNotLeader
+}
+
+// requireVersion rejects a call with message until the cluster has been upgraded to version. A
+// handler must call it before it proposes a command of that version, because a node that runs an
+// older binary stops at a command that it does not know.
+func (s *server) requireVersion(version uint32, message string) error {
+	if s.host.Machine().Version() < version {
+		return convert.Refuse(fsm.CodeConflict, message)
+	}
+	return nil
+}
+
+func isStale(c apiv1.Consistency) bool {
+	return c == apiv1.Consistency_CONSISTENCY_STALE
+}
+
+// peers holds a client for each other node's API address. They share one connection pool.
 type peers struct {
 	http *http.Client
 
@@ -56,7 +104,8 @@ type peers struct {
 	clients map[string]apiv1connect.FanfoldClient
 }
 
-// peersMax bounds the table: addresses of nodes that are gone are forgotten with all others.
+// peersMax limits the cached clients. The cache is cleared when it is full, which drops removed
+// nodes.
 const peersMax = 64
 
 func newPeers(client *http.Client) *peers {
@@ -84,20 +133,21 @@ func (p *peers) client(address string) apiv1connect.FanfoldClient {
 		if len(p.clients) >= peersMax {
 			clear(p.clients)
 		}
-		c = apiv1connect.NewFanfoldClient(p.http, "http://"+address, connect.WithReadMaxBytes(readMax), connect.WithCodec(wire.Codec{}))
+		c = apiv1connect.NewFanfoldClient(p.http, "http://"+address, connect.WithReadMaxBytes(readMax),
+			connect.WithCodec(wire.Codec{}))
 		p.clients[address] = c
 	}
 	return c
 }
 
-// forward passes a unary call on to the leader, unless it has been passed on before.
+// forward sends a unary call to the leader, unless it has already been forwarded.
 func forward[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], there method[Q, R]) (*connect.Response[R], error) {
-	leader, known := s.h.LeaderAPI()
-	if !known || req.Header().Get(forwardedHeader) != "" {
+	leader, known := s.host.LeaderAPI()
+	if !known || req.Header().Get(authz.ForwardedHeader) != "" {
 		return nil, wireError(s.notLeader())
 	}
 	out := connect.NewRequest(req.Msg)
-	s.markForwarded(ctx, out.Header())
+	authz.MarkForwarded(ctx, out.Header())
 	if namespace := req.Header().Get(wire.NamespaceHeader); namespace != "" {
 		out.Header().Set(wire.NamespaceHeader, namespace)
 	}
@@ -110,19 +160,9 @@ func forward[Q, R any](ctx context.Context, s *server, req *connect.Request[Q], 
 	return connect.NewResponse(res.Msg), nil
 }
 
-// markForwarded says in a request to another node that it is passed on, and for whom.
-func (s *server) markForwarded(ctx context.Context, h http.Header) {
-	h.Set(forwardedHeader, "1")
-	if a := actorOf(ctx); a != nil {
-		h.Set(onBehalfHeader, a.by.String())
-		if a.by.secret != "" {
-			h.Set("Authorization", "Bearer "+a.by.secret)
-		}
-	}
-}
-
-// forwardFailed passes the leader's own error on as it is. A connection that could not be made means
-// that the leader never saw the call; one that broke, that nobody knows.
+// forwardFailed converts the error of a forwarded call. The leader's own errors pass unchanged. A
+// failed dial means that the leader never saw the call; after a broken connection, the outcome is
+// unknown.
 func (s *server) forwardFailed(ctx context.Context, leader string, err error) error {
 	var wire *connect.Error
 	if errors.As(err, &wire) && connect.IsWireError(wire) {
@@ -141,9 +181,9 @@ func (s *server) forwardFailed(ctx context.Context, leader string, err error) er
 	}
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "dial" {
-		return wireError(&apiv1.ErrorInfo{Code: codeNoLeader, RetryAfterMs: noLeaderRetryMS,
+		return wireError(&apiv1.ErrorInfo{Code: convert.CodeNoLeader, RetryAfterMs: noLeaderRetryMS,
 			Message: "the leader at " + leader + " is unreachable; try again"})
 	}
-	return wireError(&apiv1.ErrorInfo{Code: codeOutcomeUnknown,
+	return wireError(&apiv1.ErrorInfo{Code: convert.CodeOutcomeUnknown,
 		Message: "the connection to the leader at " + leader + " was lost, and the call may have taken effect: it is safe to retry"})
 }

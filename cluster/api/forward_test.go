@@ -9,6 +9,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -28,7 +30,7 @@ func TestForward_AFollowerAnswersUnaryCallsThroughTheLeader(t *testing.T) {
 func TestForward_AnUploadIsChargedToItsNamespace(t *testing.T) {
 	w := newServerWorld(t)
 	w.submit(w.other, `1`)
-	req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: make([]byte, blobIDBytes), Data: make([]byte, inlineMax)})
+	req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: make([]byte, convert.BlobIDBytes), Data: make([]byte, convert.InlineMax)})
 	req.Header().Set(wire.NamespaceHeader, "loud")
 	for ; req.Msg.Index < 4; req.Msg.Index++ {
 		if _, err := w.other.PutChunk(t.Context(), req); err != nil {
@@ -38,13 +40,13 @@ func TestForward_AnUploadIsChargedToItsNamespace(t *testing.T) {
 	if got := strings.Join(w.leader.eng.Load().GivingWay(), " "); got != "loud" {
 		t.Errorf("%q gives way", got)
 	}
-	bounded := &actor{bound: fsm.Bound{Namespaces: []string{"own", "second"}}}
+	bounded := &authz.Actor{Scope: fsm.Bound{Namespaces: []string{"own", "second"}}}
 	for said, want := range map[string]string{"": "own", "second": "second", "another": "own"} {
-		if got := uploader(bounded, said); got != want {
+		if got := uploadNamespace(bounded, said); got != want {
 			t.Errorf("a bounded token that says %q is charged to %q", said, got)
 		}
 	}
-	if got := uploader(nil, "no name"); got != "" {
+	if got := uploadNamespace(nil, "no name"); got != "" {
 		t.Errorf("%q is taken for a namespace", got)
 	}
 }
@@ -71,7 +73,8 @@ func TestForward_AFollowerRelaysStreams(t *testing.T) {
 	if res, err := results.Receive(); err != nil || string(res.GetResults()[0].GetResult()) != `2` {
 		t.Fatalf("%v, %v", res, err)
 	}
-	if err := receiveAll(w.other.ReadValue(t.Context(), connect.NewRequest(&apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Result{Result: true}}))); err != nil {
+	if err := receiveAll(w.other.ReadValue(t.Context(),
+		connect.NewRequest(&apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Result{Result: true}}))); err != nil {
 		t.Fatal(err)
 	}
 	w.endTerm()
@@ -114,7 +117,7 @@ func TestForward_ALeaderThatCannotBeReachedIsNoLeader(t *testing.T) {
 
 func TestForward_ALeaderOfBeforeIsSaidToBeOne(t *testing.T) {
 	w := newServerWorld(t)
-	old := httptest.NewUnstartedServer(http.NotFoundHandler()) // as a program answers a call that it does not know
+	old := httptest.NewUnstartedServer(http.NotFoundHandler()) // like an older binary that does not know the call
 	old.Config.Protocols = unencryptedHTTP2()
 	old.Start()
 	defer old.Close()

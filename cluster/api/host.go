@@ -2,36 +2,114 @@ package api
 
 import (
 	"context"
+	"time"
 
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// Host is what the API server needs from the node that it answers for. Node implements it. All
-// methods are safe from any goroutine.
+// Host is what the API server needs from its node. cluster.Node implements it. All methods are safe
+// for concurrent use.
 type Host interface {
-	// Machine returns the current state machine. It is another one after a snapshot was installed:
-	// ask for it at each use, do not keep it.
+	// Machine returns the current state machine. Installing a snapshot replaces it, so callers must
+	// not keep it.
 	Machine() *fsm.Machine
-	// Leading returns the engine of the current term when this node is a leader that is ready.
+	// Leading returns the engine of the current term if this node is the leader and ready.
 	Leading() (*engine.Engine, bool)
 	// LeaderAPI returns the API address of the leader as far as this node knows.
 	LeaderAPI() (address string, known bool)
 	// Status describes the cluster as this node sees it.
 	Status() Status
-	// Unready says why this node should not be asked, though it knows a leader; "": it may.
+	// Unready says why this node should not get traffic although it knows a leader. It is empty if
+	// the node is ready.
 	Unready() string
-	// ClusterID is the cluster's identity; "" while this node knows none.
+	// ClusterID returns the cluster's ID, or "" if this node does not know it yet.
 	ClusterID() string
-	// AddNode takes a node into the cluster and returns the cluster's id. clusterID is the one that the
-	// node has been in ("" = none): another cluster's is refused. Leader only.
+	// AddNode adds a member and returns the cluster's ID. clusterID is the cluster that the node
+	// already belongs to, if any; a node of another cluster is rejected. Leader only.
 	AddNode(ctx context.Context, id, raftAddress, apiAddress, clusterID string) (string, error)
-	// RemoveNode takes a node out of the cluster. Leader only.
+	// RemoveNode removes a member. Leader only.
 	RemoveNode(ctx context.Context, id string) error
-	// TransferLeadership makes another voter the leader; to "" leaves the choice to Raft. Leader only.
+	// TransferLeadership makes another voter the leader. If to is empty, Raft chooses. Leader only.
 	TransferLeadership(ctx context.Context, to string) error
-	// FinishUpgrade raises the cluster's version to the newest that all members know, and returns it. Leader only.
+	// FinishUpgrade raises the cluster's version to the newest that all members know, and returns
+	// it. Leader only.
 	FinishUpgrade(ctx context.Context, e *engine.Engine) (uint32, error)
-	// NodeHash returns this node's state hash at an index. It waits until the hash is known or ctx ends.
+	// NodeHash returns this node's state hash at an index. It waits until the hash is known or ctx
+	// ends.
 	NodeHash(ctx context.Context, index uint64) (hash string, known bool)
+}
+
+// Status is what this node knows about the cluster and itself.
+type Status struct {
+	ClusterID     string // "" = not yet known
+	NodeID        string
+	LeaderID      string // "" = no leader known
+	LeaderAddress string // the leader's API address
+	Term          uint64
+	CommitIndex   uint64
+	AppliedIndex  uint64
+	FlushedIndex  uint64 // the state is on disk up to here
+	FirstLogIndex uint64 // 0 = the log is empty
+	LastLogIndex  uint64
+	LogBytes      uint64 // written to the log since this process started, including compacted entries
+	Nodes         []NodeStatus
+	Version       string
+
+	ClockMS           int64 // this node's wall clock, unix milliseconds
+	ElapsedMS, WallMS int64 // the cluster's times (engine.Clock); 0 if unknown here
+
+	ClusterVersion uint32   // the version that determines the effect of log entries
+	NewestVersion  uint32   // the newest cluster version that this binary supports
+	MembersIndex   uint64   // the log index of the membership in Nodes; 0 while a change is uncommitted
+	Process        string   // a random ID, new at each start
+	Advertised     string   // this node's Raft ServerAddress
+	Founders       string   // the bootstrap peers that a node without data waits for
+	AbsentFounders []string // the bootstrap peers that have not responded yet
+	DiskFull       bool     // this node has no room for new jobs
+	GivingWay      []string // namespaces that this node has recently throttled as the leader
+	BackupFollows  bool     // a continuous backup has contacted this node since it started
+	BackedUpIndex  uint64   // the index that a continuous backup has confirmed to this node; 0 if none
+
+	Disk DiskStatus
+
+	// Results of comparing state hashes with the voters, as log indexes; 0 = none.
+	VerifiedIndex uint64 // the latest at which this node agreed with a majority
+	DivergedIndex uint64 // where it differed from an agreeing majority
+	DisputedIndex uint64 // where it differed from another voter, and no majority agreed
+}
+
+// NodeStatus describes a member as this node sees it.
+type NodeStatus struct {
+	ID, RaftAddress, APIAddress string
+	Voter, Leader               bool
+	Reachable                   bool          // the leader judges by Raft's messages, and a follower by the API
+	AppliedIndex                uint64        // as last reported; 0 if it has not responded recently
+	Behind                      uint64        // how many entries it then lagged behind another node
+	NewestVersion               uint32        // the newest that its binary supports; 0 if unknown
+	ClockAhead                  time.Duration // relative to the cluster's wall time; 0 if unknown
+}
+
+// Quorum returns the number of voters that this node reaches, including itself, and the number of
+// all voters.
+func (s *Status) Quorum() (reached, voters int) {
+	for _, node := range s.Nodes {
+		if node.Voter {
+			voters++
+			if node.Reachable {
+				reached++
+			}
+		}
+	}
+	return reached, voters
+}
+
+// DiskStatus is a node's use of its disk.
+type DiskStatus struct {
+	FreeBytes     uint64
+	ReservedBytes uint64 // with less free, the node has no room for new jobs; 0: the disk's size is unknown
+	StateBytes    uint64 // of the state store's tables
+	KeptBytes     uint64 // of the stored jobs
+	Rejecting     string // why the cluster rejects new jobs, as this node sees it; "": it accepts them
+	Rejected      uint64 // requests that this node has rejected for that reason since it started
 }

@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/find"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
 	"github.com/fanfold/fanfold/fsm"
@@ -15,20 +16,22 @@ import (
 )
 
 const (
-	// textMax bounds what is searched for, as names.
+	// textMax limits search text to the length of a name.
 	textMax      = 255
 	previewBytes = 128
 )
 
 var _ = declare("ListJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListJobs(ctx context.Context, req *connect.Request[apiv1.ListJobsRequest]) (*connect.Response[apiv1.ListJobsResponse], error) {
+func (s *server) ListJobs(
+	ctx context.Context, req *connect.Request[apiv1.ListJobsRequest],
+) (*connect.Response[apiv1.ListJobsResponse], error) {
 	q := req.Msg
 	// During an upgrade the leader may be an older binary, which would ignore these filters. They
 	// came with the same release as RetryNow.
 	newer := q.GetQueue() != "" || q.GetTask() != "" || q.GetPartition() != "" || q.GetTime() != nil || q.GetWithErrors()
-	local := stale(q.GetConsistency()) || newer && s.h.Machine().Version() < fsm.VersionRetryNow
-	return reading(ctx, s, req, local, apiv1connect.FanfoldClient.ListJobs, s.listJobs)
+	local := isStale(q.GetConsistency()) || newer && s.host.Machine().Version() < fsm.VersionRetryNow
+	return serveRead(ctx, s, req, local, apiv1connect.FanfoldClient.ListJobs, s.listJobs)
 }
 
 // jobQuery is what ListJobsRequest and CountJobsRequest have in common.
@@ -42,7 +45,9 @@ type jobQuery interface {
 	GetWithErrors() bool
 }
 
-var jobTimes = map[string]jobindex.Time{"": jobindex.Created, "CREATED": jobindex.Created, "FINISHED": jobindex.Finished, "ACTIVE": jobindex.Active}
+var jobTimes = map[string]jobindex.Time{
+	"": jobindex.Created, "CREATED": jobindex.Created, "FINISHED": jobindex.Finished, "ACTIVE": jobindex.Active,
+}
 
 func jobFilterOf(q jobQuery, state string) (f jobindex.Filter, err error) {
 	t := q.GetTime()
@@ -52,26 +57,26 @@ func jobFilterOf(q jobQuery, state string) (f jobindex.Filter, err error) {
 	}
 	var known bool
 	if f.Time, known = jobTimes[t.GetOf()]; !known {
-		return f, invalid("invalid time.of %.32q: use CREATED, FINISHED or ACTIVE", t.GetOf())
+		return f, convert.Invalid("invalid time.of %.32q: use CREATED, FINISHED or ACTIVE", t.GetOf())
 	}
 	if f.SinceMS < 0 || f.UntilMS < 0 || f.UntilMS != 0 && f.UntilMS <= f.SinceMS {
-		return f, invalid("invalid time range: since must be before until, and neither before 1970")
+		return f, convert.Invalid("invalid time range: since must be before until, and neither before 1970")
 	}
 	if max(len(f.Queue), len(f.Task), len(f.Partition)) > textMax {
-		return f, invalid("a queue, task or fairness key has at most %d bytes", textMax)
+		return f, convert.Invalid("a queue, task or fairness key has at most %d bytes", textMax)
 	}
 	if f.State, known = fsm.ParseJobState(state); !known && state != "" {
 		if f.Activity, known = fsm.ParseActivity(state); !known {
-			return f, invalid("invalid state %.32q: use RUNNING, PAUSED, SUCCESS, FAILURE or CANCELED, "+
+			return f, convert.Invalid("invalid state %.32q: use RUNNING, PAUSED, SUCCESS, FAILURE or CANCELED, "+
 				"or the activity PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING or COMPENSATING", state)
 		}
 	}
-	f.Namespace, err = namespaceOf(q.GetNamespace())
+	f.Namespace, err = convert.ParseNamespace(q.GetNamespace())
 	return f, err
 }
 
 func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
-	_, size, after, err := pageOf(q, jobIDOf)
+	_, size, after, err := convert.ParsePage(q, convert.ParseJobID)
 	if err != nil {
 		return nil, err
 	}
@@ -79,16 +84,19 @@ func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJob
 	if err != nil {
 		return nil, err
 	}
-	filter := fsm.JobFilter{Namespace: indexed.Namespace, State: indexed.State, Workflow: q.GetWorkflow(), Scheduled: q.GetScheduled(), Where: (*fsm.Having)(&q.Where)}
+	filter := fsm.JobFilter{
+		Namespace: indexed.Namespace, State: indexed.State, Workflow: q.GetWorkflow(), Scheduled: q.GetScheduled(),
+		Where: (*fsm.Having)(&q.Where),
+	}
 	if q.GetPartOf() != "" {
-		if filter.PartOf, err = jobIDOf(q.GetPartOf()); err != nil {
+		if filter.PartOf, err = convert.ParseJobID(q.GetPartOf()); err != nil {
 			return nil, err
 		}
 	}
 	if len(q.GetText()) > textMax || strings.ContainsRune(q.GetText(), 0) {
-		return nil, invalid("text: the search text must be 1 to %d bytes, without NUL", textMax)
+		return nil, convert.Invalid("text: the search text must be 1 to %d bytes, without NUL", textMax)
 	}
-	matcher, summaries := jobindex.NewMatcher(s.h.Machine(), indexed), v.Summarizer()
+	matcher, summaries := jobindex.NewMatcher(s.host.Machine(), indexed), v.Summarizer()
 	keep := func(id fsm.JobID) (bool, error) {
 		summary, err := summaries.Of(id)
 		return err == nil && matcher.Selects(summary), err
@@ -107,8 +115,8 @@ func (s *server) listJobs(v *fsm.View, q *apiv1.ListJobsRequest) (*apiv1.ListJob
 	}
 	res := &apiv1.ListJobsResponse{Index: v.Index(), Searched: found.Searched}
 	for _, j := range found.Jobs {
-		status := jobStatus(j)
-		if err := addActivity(status, v, j.ID, q.GetQueue(), q.GetTask()); err != nil {
+		status := convert.JobStatus(j)
+		if err := convert.AddActivity(status, v, j.ID, q.GetQueue(), q.GetTask()); err != nil {
 			return nil, err
 		}
 		if q.GetWithInput() {
@@ -138,27 +146,3 @@ func (s *server) listIndexed(v *fsm.View, f jobindex.Filter, after fsm.JobID, si
 	}
 	return found, nil
 }
-
-// addActivity describes what a job is doing, preferring its steps in a queue and of a task.
-func addActivity(to *apiv1.JobStatus, v *fsm.View, id fsm.JobID, queue, task string) error {
-	a, err := v.Activity(id, queue, task)
-	to.Queue, to.Partition = a.Queue, validText(a.Partition)
-	if err != nil || a.Activity == 0 {
-		return err
-	}
-	to.Activity = &apiv1.Activity{
-		State: a.Activity.String(), Detail: validText(a.Detail), Step: a.Step, Task: a.Task, Queue: a.Queue, Partition: to.GetPartition(),
-		Attempt: a.Attempt, MaxAttempts: a.MaxAttempts, SinceMs: a.SinceMS, UntilMs: a.UntilMS,
-		Signal: a.Signal, Worker: a.Worker, LastError: validText(a.LastError),
-	}
-	if a.Limit != nil {
-		to.Activity.Limit = limitTo(a.Limit)
-	}
-	if !a.Job.IsZero() {
-		to.Activity.Job = a.Job.String()
-	}
-	return nil
-}
-
-// validText makes text that comes from an input or was cut short fit for a protobuf string.
-func validText(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }

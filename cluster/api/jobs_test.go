@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -33,7 +34,7 @@ func TestServer_JobRunsFromSubmitToResult(t *testing.T) {
 	if ack := worker.ack(); !ack.GetAccepted() || ack.GetFence().GetIndex() != a.GetFence().GetIndex() {
 		t.Fatalf("ack %v", ack)
 	}
-	worker.send(result(a, `[42]`)) // the reply was lost, it may be thought
+	worker.send(result(a, `[42]`)) // as if the acknowledgment had been lost
 	if ack := worker.ack(); !ack.GetAccepted() {
 		t.Fatalf("the same result again: %v", ack)
 	}
@@ -54,7 +55,7 @@ func TestSubmitJobs_BadJobsAreRefusedOneByOne(t *testing.T) {
 	w := newServerWorld(t)
 	graph := testGraph(t, "a")
 	id := ulid.Make().String()
-	big := append(append([]byte{'"'}, bytes.Repeat([]byte("x"), inlineMax)...), '"')
+	big := append(append([]byte{'"'}, bytes.Repeat([]byte("x"), convert.InlineMax)...), '"')
 	jobs := []*apiv1.Job{
 		{Id: id, Graph: graph, Input: &apiv1.Value{Inline: []byte(`1`)}},
 		{Id: "nonsense", Graph: graph},
@@ -86,7 +87,10 @@ func TestSubmitJobs_BadJobsAreRefusedOneByOne(t *testing.T) {
 			got = append(got, "new")
 		}
 	}
-	want := []string{"new", "INVALID", "INVALID", "TOO_LARGE", "INVALID", "INVALID", "INVALID", "NOT_FOUND", "existing", "CONFLICT", "new", "INVALID", "INVALID", "INVALID"}
+	want := []string{
+		"new", "INVALID", "INVALID", "TOO_LARGE", "INVALID", "INVALID", "INVALID", "NOT_FOUND", "existing", "CONFLICT",
+		"new", "INVALID", "INVALID", "INVALID",
+	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Fatalf("-want +got\n%s", diff)
 	}
@@ -95,7 +99,7 @@ func TestSubmitJobs_BadJobsAreRefusedOneByOne(t *testing.T) {
 	}
 }
 
-// TestSubmitStream_AnswersEachMessageOnAnyNode, until the node ends.
+// SubmitStream answers each message on any node, until the node stops.
 func TestSubmitStream_AnswersEachMessageOnAnyNode(t *testing.T) {
 	w := newServerWorld(t)
 	graph := testGraph(t, "a")
@@ -130,7 +134,7 @@ func TestSubmitStream_AnswersEachMessageOnAnyNode(t *testing.T) {
 
 func TestSubmitJobs_ThatAreTooManyAreRefusedWhole(t *testing.T) {
 	w := newServerWorld(t)
-	_, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, submitJobsMax+1)}))
+	_, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, convert.SubmitJobsMax+1)}))
 	wantCode(t, err, "TOO_LARGE")
 }
 
@@ -221,13 +225,13 @@ func TestListJobs_PagesAreWholeAndNewestFirst(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Fatalf("-want +got\n%s", diff)
 	}
-	for _, bad := range []*apiv1.ListJobsRequest{{State: "DONE"}, {PageSize: pageMax + 1}, {PageToken: "x"}, {Namespace: "\x00"}} {
+	for _, bad := range []*apiv1.ListJobsRequest{{State: "DONE"}, {PageSize: convert.PageMax + 1}, {PageToken: "x"}, {Namespace: "\x00"}} {
 		_, err := w.client.ListJobs(t.Context(), connect.NewRequest(bad))
 		wantCode(t, err, "INVALID")
 	}
 }
 
-// TestLists_RefuseABadPage: all lists begin alike.
+// All lists validate their paging fields alike.
 func TestLists_RefuseABadPage(t *testing.T) {
 	w := newServerWorld(t)
 	ctx, id := t.Context(), w.submit(w.client, `1`)
@@ -253,7 +257,9 @@ func TestLists_RefuseABadPage(t *testing.T) {
 			return err
 		},
 		"batch jobs": func(size uint32, token string) error {
-			_, err := w.client.ListBatchJobs(ctx, connect.NewRequest(&apiv1.ListBatchJobsRequest{Id: batch.Msg.GetId(), PageSize: size, PageToken: token}))
+			_, err := w.client.ListBatchJobs(ctx, connect.NewRequest(&apiv1.ListBatchJobsRequest{
+				Id: batch.Msg.GetId(), PageSize: size, PageToken: token,
+			}))
 			return err
 		},
 		"deliveries": func(size uint32, token string) error {
@@ -263,7 +269,7 @@ func TestLists_RefuseABadPage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			wantCode(t, list(1, "no token"), "INVALID")
-			wantCode(t, list(pageMax+1, ""), "INVALID")
+			wantCode(t, list(convert.PageMax+1, ""), "INVALID")
 		})
 	}
 }

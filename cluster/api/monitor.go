@@ -11,11 +11,10 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/history"
 	"github.com/fanfold/fanfold/cluster/internal/jobindex"
-	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -28,12 +27,16 @@ const (
 	maxRunningListed = 10
 )
 
-var groupings = map[string]jobindex.GroupBy{"": jobindex.ByNothing, "QUEUE": jobindex.ByQueue, "TASK": jobindex.ByTask, "PARTITION": jobindex.ByPartition}
+var groupings = map[string]jobindex.GroupBy{
+	"": jobindex.ByNothing, "QUEUE": jobindex.ByQueue, "TASK": jobindex.ByTask, "PARTITION": jobindex.ByPartition,
+}
 
 var _ = declare("CountJobs", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) CountJobs(ctx context.Context, req *connect.Request[apiv1.CountJobsRequest]) (*connect.Response[apiv1.CountJobsResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.CountJobs,
+func (s *server) CountJobs(
+	ctx context.Context, req *connect.Request[apiv1.CountJobsRequest],
+) (*connect.Response[apiv1.CountJobsResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.CountJobs,
 		func(v *fsm.View, q *apiv1.CountJobsRequest) (*apiv1.CountJobsResponse, error) {
 			f, err := jobFilterOf(q, "")
 			if err != nil {
@@ -41,7 +44,7 @@ func (s *server) CountJobs(ctx context.Context, req *connect.Request[apiv1.Count
 			}
 			by, known := groupings[q.GetGroupBy()]
 			if !known {
-				return nil, invalid("invalid group_by %.32q: use QUEUE, TASK or PARTITION", q.GetGroupBy())
+				return nil, convert.Invalid("invalid group_by %.32q: use QUEUE, TASK or PARTITION", q.GetGroupBy())
 			}
 			counts, err := s.jobs.Count(f, by)
 			if err != nil {
@@ -56,7 +59,7 @@ func (s *server) CountJobs(ctx context.Context, req *connect.Request[apiv1.Count
 }
 
 func jobCounts(c *jobindex.Count) *apiv1.JobCounts {
-	out := &apiv1.JobCounts{Name: validText(c.Name), Jobs: c.Jobs, States: map[string]uint64{}}
+	out := &apiv1.JobCounts{Name: convert.ValidUTF8(c.Name), Jobs: c.Jobs, States: map[string]uint64{}}
 	for state, n := range c.States {
 		if n > 0 {
 			out.States[fsm.JobState(state).String()] = n
@@ -72,12 +75,14 @@ func jobCounts(c *jobindex.Count) *apiv1.JobCounts {
 
 var _ = declare("ListRetries", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListRetries(ctx context.Context, req *connect.Request[apiv1.ListRetriesRequest]) (*connect.Response[apiv1.ListRetriesResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListRetries, s.listRetries)
+func (s *server) ListRetries(
+	ctx context.Context, req *connect.Request[apiv1.ListRetriesRequest],
+) (*connect.Response[apiv1.ListRetriesResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListRetries, s.listRetries)
 }
 
 func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.ListRetriesResponse, error) {
-	ns, err := namespaceOf(q.GetNamespace())
+	ns, err := convert.ParseNamespace(q.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
@@ -89,9 +94,13 @@ func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.L
 	for i := 0; i < len(ids) && left > 0; i++ {
 		err := v.EachRetry(ids[i], func(r fsm.RetryView) bool {
 			fingerprint := fmt.Sprintf("%016x", r.Fingerprint)
-			if cmp.Or(q.GetQueue(), r.Queue) == r.Queue && cmp.Or(q.GetTask(), r.Task) == r.Task && cmp.Or(q.GetFingerprint(), fingerprint) == fingerprint {
+			if cmp.Or(q.GetQueue(), r.Queue) == r.Queue && cmp.Or(q.GetTask(), r.Task) == r.Task &&
+				cmp.Or(q.GetFingerprint(), fingerprint) == fingerprint {
 				if groups[fingerprint] == nil {
-					groups[fingerprint] = &apiv1.RetryGroup{Fingerprint: fingerprint, ErrorType: validText(r.ErrorType), Message: validText(r.Message), NextMs: r.DueMS}
+					groups[fingerprint] = &apiv1.RetryGroup{
+						Fingerprint: fingerprint, ErrorType: convert.ValidUTF8(r.ErrorType),
+						Message: convert.ValidUTF8(r.Message), NextMs: r.DueMS,
+					}
 				}
 				addRetry(groups[fingerprint], ids[i].String(), r, q.GetFingerprint() != "")
 			}
@@ -105,7 +114,9 @@ func (s *server) listRetries(v *fsm.View, q *apiv1.ListRetriesRequest) (*apiv1.L
 	all := slices.SortedFunc(maps.Values(groups), func(a, b *apiv1.RetryGroup) int {
 		return cmp.Or(cmp.Compare(b.GetCount(), a.GetCount()), cmp.Compare(a.GetFingerprint(), b.GetFingerprint()))
 	})
-	return &apiv1.ListRetriesResponse{Groups: all[:min(len(all), maxRetryGroups)], Partial: partial || left == 0 || len(all) > maxRetryGroups, Index: v.Index()}, nil
+	return &apiv1.ListRetriesResponse{
+		Groups: all[:min(len(all), maxRetryGroups)], Partial: partial || left == 0 || len(all) > maxRetryGroups, Index: v.Index(),
+	}, nil
 }
 
 func addRetry(g *apiv1.RetryGroup, job string, r fsm.RetryView, allJobs bool) {
@@ -119,80 +130,51 @@ func addRetry(g *apiv1.RetryGroup, job string, r fsm.RetryView, allJobs bool) {
 	}
 }
 
-var _ = declare("RetryNow", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
-
-func (s *server) RetryNow(ctx context.Context, req *connect.Request[apiv1.RetryNowRequest]) (*connect.Response[apiv1.RetryNowResponse], error) {
-	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryNow,
-		func(ctx context.Context, eng *engine.Engine, q *apiv1.RetryNowRequest) (*apiv1.RetryNowResponse, error) {
-			id, err := s.jobIn(q.GetId(), q.GetNamespace())
-			if err != nil {
-				return nil, err
-			}
-			err = s.requireVersion(fsm.VersionRetryNow,
-				"ending a backoff requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
-			if err != nil {
-				return nil, err
-			}
-			c := &fsmpb.StartJob{Job: id[:], Retries: true}
-			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
-			return &apiv1.RetryNowResponse{Tasks: a.Count, Index: index}, err
-		})
-}
-
 var _ = declare("GetHistory", policy{roles: authz.Read, scope: authz.Namespace})
 
-// GetHistory answers from this node's own record, with or without a leader.
-func (s *server) GetHistory(ctx context.Context, req *connect.Request[apiv1.GetHistoryRequest]) (*connect.Response[apiv1.GetHistoryResponse], error) {
+// GetHistory returns this node's own metrics history. It works without a leader.
+func (s *server) GetHistory(
+	ctx context.Context, req *connect.Request[apiv1.GetHistoryRequest],
+) (*connect.Response[apiv1.GetHistoryResponse], error) {
 	q := req.Msg
 	key, err := s.historyKey(ctx, q)
 	if err != nil {
 		return nil, s.fail(err)
 	}
-	status := s.h.Status()
-	r := s.cfg.History.Get(key, time.Duration(min(q.GetRangeMs(), 1<<40))*time.Millisecond, cmp.Or(status.WallMS, s.cfg.Now().UnixMilli()))
+	status := s.host.Status()
+	r := s.cfg.History.Get(key, time.Duration(min(q.GetRangeMs(), 1<<40))*time.Millisecond,
+		cmp.Or(status.WallMS, s.cfg.Now().UnixMilli()))
 	res := &apiv1.GetHistoryResponse{StartMs: r.StartMS, StepMs: r.StepMS, Untracked: r.Untracked}
 	for _, p := range r.Points {
-		res.Points = append(res.Points, historyPoint(p))
+		res.Points = append(res.Points, convert.HistoryPoint(p))
 	}
 	for _, m := range r.Marks {
-		res.Marks = append(res.Marks, historyMark(m))
+		res.Marks = append(res.Marks, convert.HistoryMark(m))
 	}
 	if q.GetTotals() {
 		for _, t := range s.cfg.History.Totals(key.Namespace) {
-			res.Totals = append(res.Totals, &apiv1.HistoryTotal{Queue: t.Queue, Task: t.Task, Total: historyPoint(t.Point), Version: historyMark(t.Version)})
+			res.Totals = append(res.Totals, &apiv1.HistoryTotal{
+				Queue: t.Queue, Task: t.Task, Total: convert.HistoryPoint(t.Point), Version: convert.HistoryMark(t.Version),
+			})
 		}
 	}
 	return connect.NewResponse(res), nil
 }
 
 func (s *server) historyKey(ctx context.Context, q *apiv1.GetHistoryRequest) (history.Key, error) {
-	if err := s.may(ctx, q); err != nil {
+	if err := s.authorize(ctx, q); err != nil {
 		return history.Key{}, err
 	}
 	switch {
 	case q.GetQueue() != "" && q.GetTask() != "" || q.GetCluster() && q.GetQueue()+q.GetTask() != "":
-		return history.Key{}, invalid("give at most one of queue, task and cluster")
+		return history.Key{}, convert.Invalid("give at most one of queue, task and cluster")
 	case q.GetRangeMs() < 0:
-		return history.Key{}, invalid("range_ms must not be negative")
-	case q.GetCluster(): // it takes the permission of any other read of all namespaces
-		return history.Key{}, s.may(ctx, &apiv1.GetBudgetRequest{})
+		return history.Key{}, convert.Invalid("range_ms must not be negative")
+	case q.GetCluster(): // needs the same permission as any other cluster-wide read
+		return history.Key{}, s.authorize(ctx, &apiv1.GetBudgetRequest{})
 	}
-	ns, err := namespaceOf(q.GetNamespace())
+	ns, err := convert.ParseNamespace(q.GetNamespace())
 	return history.Key{Namespace: ns, Queue: q.GetQueue(), Task: q.GetTask()}, err
-}
-
-func historyPoint(p history.Point) *apiv1.HistoryPoint {
-	return &apiv1.HistoryPoint{
-		Started: p.Started, Succeeded: p.Succeeded, Failed: p.Failed, Backlog: p.Backlog,
-		WaitP50Ms: int64(p.WaitP50), WaitP99Ms: int64(p.WaitP99), RunP50Ms: int64(p.RunP50), RunP99Ms: int64(p.RunP99),
-	}
-}
-
-func historyMark(m history.Mark) *apiv1.HistoryMark {
-	if m.Kind == "" {
-		return nil
-	}
-	return &apiv1.HistoryMark{AtMs: m.AtMS, Kind: m.Kind, Name: m.Name}
 }
 
 // addRunning lists the oldest attempts of a worker.
@@ -200,8 +182,41 @@ func addRunning(w *apiv1.Worker, v *fsm.View) error {
 	all, err := v.RunningOn(w.GetSession(), maxRunningListed)
 	for _, r := range all {
 		w.Running = append(w.Running, &apiv1.RunningTask{
-			Job: r.Ref.Job.String(), Step: r.Step, Shard: r.Ref.Shard, Task: r.Task, Queue: r.Queue, SinceMs: r.SinceMS, Stuck: r.Stuck, Revoked: r.Revoked,
+			Job: r.Ref.Job.String(), Step: r.Step, Shard: r.Ref.Shard, Task: r.Task, Queue: r.Queue, SinceMs: r.SinceMS,
+			Stuck: r.Stuck, Revoked: r.Revoked,
 		})
 	}
 	return err
+}
+
+var _ = declare("ListWorkers", policy{roles: authz.Read, scope: authz.Namespace})
+
+func (s *server) ListWorkers(
+	ctx context.Context, req *connect.Request[apiv1.ListWorkersRequest],
+) (*connect.Response[apiv1.ListWorkersResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWorkers,
+		func(v *fsm.View, q *apiv1.ListWorkersRequest) (*apiv1.ListWorkersResponse, error) {
+			ns, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			all, err := v.Sessions()
+			if err != nil {
+				return nil, err
+			}
+			res := &apiv1.ListWorkersResponse{Index: v.Index()}
+			for i := range all {
+				if all[i].Namespace != ns {
+					continue
+				}
+				w := s.withDeclaredQueues(convert.Worker(&all[i]))
+				if q.GetWithRunning() {
+					if err := addRunning(w, v); err != nil {
+						return nil, err
+					}
+				}
+				res.Workers = append(res.Workers, w)
+			}
+			return res, nil
+		})
 }

@@ -50,17 +50,17 @@ var calls = map[string]struct {
 	elsewhere string // the error for a namespace outside the token's scope; "" if the call names none
 	traits    traits
 }{
-	"SubmitJobs":         {"submit operate", codeForbidden, noQueueEffect},
-	"SubmitStream":       {"submit operate", codeForbidden, noQueueEffect},
-	"AwaitJobs":          {"read submit operate", codeForbidden, 0},
-	"PollJobs":           {"read submit operate", codeForbidden, 0},
-	"PollWork":           {"work backup", codeForbidden, 0},
-	"SendWork":           {"work backup", codeForbidden, 0},
+	"SubmitJobs":         {"submit operate", authz.CodeForbidden, noQueueEffect},
+	"SubmitStream":       {"submit operate", authz.CodeForbidden, noQueueEffect},
+	"AwaitJobs":          {"read submit operate", authz.CodeForbidden, 0},
+	"PollJobs":           {"read submit operate", authz.CodeForbidden, 0},
+	"PollWork":           {"work backup", authz.CodeForbidden, 0},
+	"SendWork":           {"work backup", authz.CodeForbidden, 0},
 	"GetJob":             {"read submit operate", codeNotFound, 0},
-	"ListJobs":           {"read submit operate", codeForbidden, 0},
-	"CountJobs":          {"read submit operate", codeForbidden, 0},
-	"ListRetries":        {"read submit operate", codeForbidden, 0},
-	"GetHistory":         {"read submit operate", codeForbidden, 0},
+	"ListJobs":           {"read submit operate", authz.CodeForbidden, 0},
+	"CountJobs":          {"read submit operate", authz.CodeForbidden, 0},
+	"ListRetries":        {"read submit operate", authz.CodeForbidden, 0},
+	"GetHistory":         {"read submit operate", authz.CodeForbidden, 0},
 	"RetryNow":           {"operate", codeNotFound, audited | noQueueEffect},
 	"ListTasks":          {"read submit operate", codeNotFound, 0},
 	"WatchJob":           {"read submit operate", codeNotFound, 0},
@@ -73,8 +73,8 @@ var calls = map[string]struct {
 	"ForkJob":            {"operate", codeNotFound, audited | affectsJobQueues},
 	"PreviewRerun":       {"operate", codeNotFound, noQueueEffect},
 	"BindJob":            {"operate", codeNotFound, audited | affectsJobQueues},
-	"RollJobs":           {"operate", codeForbidden, audited},
-	"ListVersions":       {"read submit operate", codeForbidden, 0},
+	"RollJobs":           {"operate", authz.CodeForbidden, audited},
+	"ListVersions":       {"read submit operate", authz.CodeForbidden, 0},
 	"ListShown":          {"read submit operate", codeNotFound, 0},
 	"SetMap":             {"operate", codeNotFound, audited | affectsJobQueues},
 	"SendSignal":         {"submit operate", codeNotFound, 0},
@@ -82,78 +82,78 @@ var calls = map[string]struct {
 	"PurgeJob":           {"operate", codeNotFound, audited | noQueueEffect},
 	"PutChunk":           {"submit work operate backup", "", noQueueEffect},
 	"ReadValue":          {"read submit work operate backup", codeNotFound, 0},
-	"Work":               {"work backup", codeForbidden, 0},
-	"ListWorkers":        {"read submit operate", codeForbidden, 0},
-	"ListQueues":         {"read submit operate", codeForbidden, 0},
+	"Work":               {"work backup", authz.CodeForbidden, 0},
+	"ListWorkers":        {"read submit operate", authz.CodeForbidden, 0},
+	"ListQueues":         {"read submit operate", authz.CodeForbidden, 0},
 	"ClusterStatus":      {"read submit operate work backup", "", 0},
-	"AddNode":            {"", codeForbidden, audited},
-	"RemoveNode":         {"", codeForbidden, audited},
-	"TransferLeadership": {"operate", codeForbidden, audited | noQueueEffect},
-	"FinishUpgrade":      {"", codeForbidden, audited},
-	"HashState":          {"operate", codeForbidden, noQueueEffect},
-	"NodeHash":           {"read submit operate", codeForbidden, 0},
-	"GetQueue":           {"read submit operate", codeForbidden, 0},
-	"SetQueue":           {"operate", codeForbidden, audited},
-	"PauseQueue":         {"operate", codeForbidden, audited},
-	"ResumeQueue":        {"operate", codeForbidden, audited},
-	"DrainQueue":         {"operate", codeForbidden, audited},
-	"UndrainQueue":       {"operate", codeForbidden, audited},
-	"PurgeQueue":         {"operate", codeForbidden, audited},
-	"ListLimits":         {"read submit operate", codeForbidden, 0},
-	"SetLimit":           {"operate", codeForbidden, audited},
-	"DeleteLimit":        {"operate", codeForbidden, audited},
-	"SetBudget":          {"operate", codeForbidden, audited | noQueueEffect},
-	"GetBudget":          {"read submit operate", codeForbidden, 0},
-	"SetSchedule":        {"operate", codeForbidden, audited},
-	"DeleteSchedule":     {"operate", codeForbidden, audited},
-	"PauseSchedule":      {"operate", codeForbidden, audited},
-	"ResumeSchedule":     {"operate", codeForbidden, audited},
-	"TriggerSchedule":    {"operate", codeForbidden, audited},
-	"BackfillSchedule":   {"operate", codeForbidden, audited},
-	"PreviewSchedule":    {"read submit operate", codeForbidden, 0},
-	"GetSchedule":        {"read submit operate", codeForbidden, 0},
-	"ListSchedules":      {"read submit operate", codeForbidden, 0},
+	"AddNode":            {"", authz.CodeForbidden, audited},
+	"RemoveNode":         {"", authz.CodeForbidden, audited},
+	"TransferLeadership": {"operate", authz.CodeForbidden, audited | noQueueEffect},
+	"FinishUpgrade":      {"", authz.CodeForbidden, audited},
+	"HashState":          {"operate", authz.CodeForbidden, noQueueEffect},
+	"NodeHash":           {"read submit operate", authz.CodeForbidden, 0},
+	"GetQueue":           {"read submit operate", authz.CodeForbidden, 0},
+	"SetQueue":           {"operate", authz.CodeForbidden, audited},
+	"PauseQueue":         {"operate", authz.CodeForbidden, audited},
+	"ResumeQueue":        {"operate", authz.CodeForbidden, audited},
+	"DrainQueue":         {"operate", authz.CodeForbidden, audited},
+	"UndrainQueue":       {"operate", authz.CodeForbidden, audited},
+	"PurgeQueue":         {"operate", authz.CodeForbidden, audited},
+	"ListLimits":         {"read submit operate", authz.CodeForbidden, 0},
+	"SetLimit":           {"operate", authz.CodeForbidden, audited},
+	"DeleteLimit":        {"operate", authz.CodeForbidden, audited},
+	"SetBudget":          {"operate", authz.CodeForbidden, audited | noQueueEffect},
+	"GetBudget":          {"read submit operate", authz.CodeForbidden, 0},
+	"SetSchedule":        {"operate", authz.CodeForbidden, audited},
+	"DeleteSchedule":     {"operate", authz.CodeForbidden, audited},
+	"PauseSchedule":      {"operate", authz.CodeForbidden, audited},
+	"ResumeSchedule":     {"operate", authz.CodeForbidden, audited},
+	"TriggerSchedule":    {"operate", authz.CodeForbidden, audited},
+	"BackfillSchedule":   {"operate", authz.CodeForbidden, audited},
+	"PreviewSchedule":    {"read submit operate", authz.CodeForbidden, 0},
+	"GetSchedule":        {"read submit operate", authz.CodeForbidden, 0},
+	"ListSchedules":      {"read submit operate", authz.CodeForbidden, 0},
 	"ListAttempts":       {"read submit operate", codeNotFound, 0},
-	"ListDead":           {"read submit operate", codeForbidden, 0},
-	"ListDeadGroups":     {"read submit operate", codeForbidden, 0},
-	"StartRedrive":       {"operate", codeForbidden, audited | noQueueEffect},
+	"ListDead":           {"read submit operate", authz.CodeForbidden, 0},
+	"ListDeadGroups":     {"read submit operate", authz.CodeForbidden, 0},
+	"StartRedrive":       {"operate", authz.CodeForbidden, audited | noQueueEffect},
 	"StopRedrive":        {"operate", codeNotFound, audited | noQueueEffect},
-	"ListRedrives":       {"read submit operate", codeForbidden, 0},
+	"ListRedrives":       {"read submit operate", authz.CodeForbidden, 0},
 	"DiscardJob":         {"operate", codeNotFound, audited | noQueueEffect},
-	"CreateBatch":        {"submit operate", codeForbidden, 0},
+	"CreateBatch":        {"submit operate", authz.CodeForbidden, 0},
 	"CloseBatch":         {"submit operate", codeNotFound, 0},
 	"ReopenBatch":        {"submit operate", codeNotFound, 0},
 	"CancelBatch":        {"submit operate", codeNotFound, audited},
 	"PurgeBatch":         {"operate", codeNotFound, audited},
 	"GetBatch":           {"read submit operate", codeNotFound, 0},
-	"ListBatches":        {"read submit operate", codeForbidden, 0},
+	"ListBatches":        {"read submit operate", authz.CodeForbidden, 0},
 	"ListBatchJobs":      {"read submit operate", codeNotFound, 0},
-	"SetWebhook":         {"operate", codeForbidden, audited},
-	"ChangeWebhook":      {"operate", codeForbidden, audited},
-	"ListWebhooks":       {"read submit operate", codeForbidden, 0},
+	"SetWebhook":         {"operate", authz.CodeForbidden, audited},
+	"ChangeWebhook":      {"operate", authz.CodeForbidden, audited},
+	"ListWebhooks":       {"read submit operate", authz.CodeForbidden, 0},
 	"ListDeliveries":     {"read submit operate", codeNotFound, 0},
 	"ReplayDelivery":     {"operate", codeNotFound, audited | noQueueEffect},
 	"SaveTask":           {"work backup", codeNotFound, 0},
 	"TellJob":            {"work backup", codeNotFound, 0},
 	"ListSaved":          {"read submit work operate backup", codeNotFound, 0},
-	"KnownJobs":          {"read submit work operate backup", codeForbidden, 0},
+	"KnownJobs":          {"read submit work operate backup", authz.CodeForbidden, 0},
 	"ListLogs":           {"read submit operate", codeNotFound, 0},
 	"ExplainTask":        {"read submit operate", codeNotFound, 0},
-	"CreateToken":        {"", codeForbidden, audited},
-	"ListTokens":         {"", codeForbidden, 0},
-	"DeleteToken":        {"", codeForbidden, audited},
-	"SetNamespace":       {"operate", codeForbidden, audited | noQueueEffect},
-	"GetNamespace":       {"read submit operate", codeForbidden, 0},
+	"CreateToken":        {"", authz.CodeForbidden, audited},
+	"ListTokens":         {"", authz.CodeForbidden, 0},
+	"DeleteToken":        {"", authz.CodeForbidden, audited},
+	"SetNamespace":       {"operate", authz.CodeForbidden, audited | noQueueEffect},
+	"GetNamespace":       {"read submit operate", authz.CodeForbidden, 0},
 	"ListNamespaces":     {"read submit operate", "", 0},
-	"DeleteNamespace":    {"operate", codeForbidden, audited | noQueueEffect},
-	"ListAudit":          {"operate", codeForbidden, noQueueEffect},
+	"DeleteNamespace":    {"operate", authz.CodeForbidden, audited | noQueueEffect},
+	"ListAudit":          {"operate", authz.CodeForbidden, noQueueEffect},
 }
 
 // lesser are the roles that are not admin.
 var lesser = []fsm.Role{fsm.RoleRead, fsm.RoleSubmit, fsm.RoleWork, fsm.RoleOperate, fsm.RoleBackup}
 
-// TestPermits_EveryCallHasARow: each role makes each call, about a namespace that its token is not good for and about one that it is, at the leader
-// and at another node.
+// Every RPC must declare a policy. Each role makes each call, inside and outside its token's
+// namespace, on the leader and on a follower.
 func TestPermits_EveryCallHasARow(t *testing.T) {
 	service := apiv1.File_v1_fanfold_proto.Services().ByName("Fanfold")
 	for path, p := range policyByPath {
@@ -170,8 +170,13 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 	if err := errors.Join(batch, redrive); err != nil {
 		t.Fatal(err)
 	}
+	clients := map[fsm.Role]map[string]apiv1connect.FanfoldClient{}
 	for _, role := range lesser {
 		w.tokens(role.String(), role, []string{"mine"}, nil)
+		clients[role] = map[string]apiv1connect.FanfoldClient{
+			"leader":   clientAs(w.leader.url, role.String()),
+			"follower": clientAs(w.follower.url, role.String()),
+		}
 	}
 	for i := range service.Methods().Len() {
 		name := string(service.Methods().Get(i).Name())
@@ -189,18 +194,17 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 		}
 		for _, role := range lesser {
 			may := slices.Contains(strings.Fields(row.roles), role.String())
-			for at, address := range map[string]string{"leader": w.leader.url, "follower": w.follower.url} {
-				client := clientAs(address, role.String())
+			for at, client := range clients[role] {
 				elsewhere := callCode(t, client, name, requestIn(service.Methods().Get(i), "theirs", theirs))
 				here := callCode(t, client, name, requestIn(service.Methods().Get(i), "mine", theirs))
 				want := row.elsewhere
 				if !may {
-					want = codeForbidden
+					want = authz.CodeForbidden
 				}
-				if elsewhere != want && (want != "" || elsewhere == codeForbidden) {
+				if elsewhere != want && (want != "" || elsewhere == authz.CodeForbidden) {
 					t.Errorf("%s by %s at the %s, elsewhere: %q, want %q", name, role, at, elsewhere, want)
 				}
-				if (here == codeForbidden) != (!may || declared.scope == authz.Cluster) {
+				if (here == authz.CodeForbidden) != (!may || declared.scope == authz.Cluster) {
 					t.Errorf("%s by %s at the %s, in its namespace: %q", name, role, at, here)
 				}
 				if row.elsewhere == codeNotFound && may && here != codeNotFound && here != string(fsm.CodeInvalid) {
@@ -209,12 +213,13 @@ func TestPermits_EveryCallHasARow(t *testing.T) {
 			}
 		}
 	}
-	if job, err := root.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: theirs, Namespace: "theirs"})); err != nil || job.Msg.GetJob().GetState() != "RUNNING" {
+	if job, err := root.GetJob(t.Context(),
+		connect.NewRequest(&apiv1.GetJobRequest{Id: theirs, Namespace: "theirs"})); err != nil || job.Msg.GetJob().GetState() != "RUNNING" {
 		t.Errorf("the job of others: %v, %v", job, err)
 	}
 }
 
-// TestPermits_AJoinTokenLetsANodeInAndNothingElse, so that a machine which is being set up need not have an admin's.
+// A join token lets a new machine join without an admin token, and permits nothing else.
 func TestPermits_AJoinTokenLetsANodeInAndNothingElse(t *testing.T) {
 	w := newServerWorld(t)
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
@@ -223,13 +228,13 @@ func TestPermits_AJoinTokenLetsANodeInAndNothingElse(t *testing.T) {
 	for i := range methods.Len() {
 		name := string(methods.Get(i).Name())
 		may := name == "AddNode" || name == "ClusterStatus"
-		if got := callCode(t, clientAs(w.leader.url, "join"), name, requestIn(methods.Get(i), "default", "x")); (got == codeForbidden) == may {
+		if got := callCode(t, clientAs(w.leader.url, "join"), name, requestIn(methods.Get(i), "default", "x")); (got == authz.CodeForbidden) == may {
 			t.Errorf("%s: %q", name, got)
 		}
 	}
 }
 
-// tokens makes a token whose secret is its name.
+// tokens creates a token whose secret is its name.
 func (w *serverWorld) tokens(name string, role fsm.Role, namespaces, queues []string) {
 	w.t.Helper()
 	if w.m.Tokens() == nil {
@@ -238,7 +243,9 @@ func (w *serverWorld) tokens(name string, role fsm.Role, namespaces, queues []st
 		}
 	}
 	sum := sha256.Sum256([]byte(name))
-	_, err := clientAs(w.leader.url, "root").CreateToken(w.t.Context(), connect.NewRequest(&apiv1.CreateTokenRequest{Name: name, Sha256: sum[:], Role: role.String(), Namespaces: namespaces, Queues: queues}))
+	_, err := clientAs(w.leader.url, "root").CreateToken(w.t.Context(), connect.NewRequest(&apiv1.CreateTokenRequest{
+		Name: name, Sha256: sum[:], Role: role.String(), Namespaces: namespaces, Queues: queues,
+	}))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -246,12 +253,16 @@ func (w *serverWorld) tokens(name string, role fsm.Role, namespaces, queues []st
 
 func clientAs(address, secret string) apiv1connect.FanfoldClient {
 	by := &http.Transport{Protocols: unencryptedHTTP2()}
-	return apiv1connect.NewFanfoldClient(&http.Client{Transport: &wire.Bearer{Token: func() string { return secret }, By: by}}, address, connect.WithCodec(wire.Codec{}))
+	return apiv1connect.NewFanfoldClient(&http.Client{
+		Transport: &wire.Bearer{Token: func() string { return secret }, By: by},
+	}, address, connect.WithCodec(wire.Codec{}))
 }
 
 func (w *serverWorld) submitAs(secret, namespace string) (id string) {
 	w.t.Helper()
-	res, err := clientAs(w.leader.url, secret).SubmitJobs(w.t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{Namespace: namespace, Graph: testGraph(w.t, "a")}}}))
+	res, err := clientAs(w.leader.url, secret).SubmitJobs(w.t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{
+		Jobs: []*apiv1.Job{{Namespace: namespace, Graph: testGraph(w.t, "a")}},
+	}))
 	if err != nil || res.Msg.GetResults()[0].GetError() != nil {
 		w.t.Fatalf("%v, %v", res, err)
 	}
@@ -265,7 +276,7 @@ func requestIn(m protoreflect.MethodDescriptor, namespace, id string) proto.Mess
 		panic(err)
 	}
 	if slices.Contains([]protoreflect.Name{"CreateBatch", "StartRedrive", "TriggerSchedule"}, m.Name()) {
-		id = "" // of what they make
+		id = "" // their IDs name what they create
 	}
 	out := of.New()
 	nameIn(out, namespace, id, 0)
@@ -288,7 +299,7 @@ func nameIn(m protoreflect.Message, namespace, id string, depth int) {
 	}
 }
 
-// callCode makes a call by its name, and returns the code of its refusal, "" without one.
+// callCode calls an RPC by name, and returns its error code, or "" on success.
 func callCode(t *testing.T, client apiv1connect.FanfoldClient, name string, q proto.Message) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -343,7 +354,7 @@ func callCode(t *testing.T, client apiv1connect.FanfoldClient, name string, q pr
 	return infoOf(err).GetCode()
 }
 
-// TestPermits_ARefusalEndsNoOtherCall: the calls of a program share a connection.
+// A rejection must not close the connection, which a client's calls share.
 func TestPermits_ARefusalEndsNoOtherCall(t *testing.T) {
 	w := newServerWorld(t)
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
@@ -359,14 +370,14 @@ func TestPermits_ARefusalEndsNoOtherCall(t *testing.T) {
 		stream := client.AwaitJobs(ctx)
 		_ = errors.Join(stream.Send(&apiv1.AwaitJobsRequest{}), stream.CloseRequest())
 		_, err := stream.Receive()
-		wantCode(t, err, codeForbidden)
+		wantCode(t, err, authz.CodeForbidden)
 	}
 	if connections != 1 {
 		t.Errorf("10 refused calls took %d connections", connections)
 	}
 }
 
-// TestPermits_AFollowerWaitsForATokenThatWasJustMade: a worker that begins with it would end for good.
+// A follower waits for a new token, because a worker that is rejected at its start exits.
 func TestPermits_AFollowerWaitsForATokenThatWasJustMade(t *testing.T) {
 	w := newServerWorld(t)
 	w.tokens("root", fsm.RoleAdmin, nil, nil)
@@ -378,7 +389,7 @@ func TestPermits_AFollowerWaitsForATokenThatWasJustMade(t *testing.T) {
 	select {
 	case got := <-code:
 		t.Fatalf("it does not wait: %q", got)
-	case <-time.After(3 * hearEvery):
+	case <-time.After(3 * authz.TokenPollInterval):
 	}
 	w.tokens("late", fsm.RoleRead, nil, nil)
 	if got := <-code; got != "" {
@@ -404,21 +415,23 @@ func TestPermits_WhatElseANodeAnswers(t *testing.T) {
 			t.Errorf("%s %s is for %v, want %v", c.method, c.path, got, c.want)
 		}
 	}
-	for path, open := range map[string]bool{"/livez": true, "/readyz": true, "/openapi.json": true, "/ui/assets/style.css": true, "/ui/jobs": false, "/metrics": false} {
-		if got := openToStrangers(httptest.NewRequest("GET", path, nil), "/ui/"); got != open {
+	for path, open := range map[string]bool{"/livez": true, "/readyz": true, "/openapi.json": true,
+		"/ui/assets/style.css": true, "/ui/jobs": false, "/metrics": false} {
+		if got := needsNoToken(httptest.NewRequest("GET", path, nil), "/ui/"); got != open {
 			t.Errorf("%s is open to strangers: %v", path, got)
 		}
 	}
 }
 
-// TestSignIn_ABrowserGetsTheTokenAsACookie: what is no token is asked for again, and the page says so.
+// An invalid token shows the form again with an error, and a valid one becomes a cookie.
 func TestSignIn_ABrowserGetsTheTokenAsACookie(t *testing.T) {
 	w := newServerWorld(t)
 	sum := sha256.Sum256([]byte("secret"))
 	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.client.CreateToken(t.Context(), connect.NewRequest(&apiv1.CreateTokenRequest{Name: "root", Sha256: sum[:], Role: "admin"})); err != nil {
+	if _, err := w.client.CreateToken(t.Context(),
+		connect.NewRequest(&apiv1.CreateTokenRequest{Name: "root", Sha256: sum[:], Role: "admin"})); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.client.ListJobs(t.Context(), connect.NewRequest(&apiv1.ListJobsRequest{})); connect.CodeOf(err) != connect.CodeUnauthenticated {
@@ -426,7 +439,10 @@ func TestSignIn_ABrowserGetsTheTokenAsACookie(t *testing.T) {
 	}
 	page := func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("the page")) }
 	var logs strings.Builder
-	handler := New(w.leader, Config{Logger: slog.New(slog.NewTextHandler(&logs, nil)), PagesPath: "/ui/", Pages: func(apiv1connect.FanfoldHandler) http.Handler { return http.HandlerFunc(page) }})
+	handler := New(w.leader, Config{
+		Logger: slog.New(slog.NewTextHandler(&logs, nil)), PagesPath: "/ui/",
+		Pages: func(apiv1connect.FanfoldHandler) http.Handler { return http.HandlerFunc(page) },
+	})
 	ask := func(method, path, form string, cookies ...*http.Cookie) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, path, strings.NewReader(form))
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -438,13 +454,15 @@ func TestSignIn_ABrowserGetsTheTokenAsACookie(t *testing.T) {
 		return answer
 	}
 	asked := ask("GET", "/ui/jobs?state=FAILURE", "")
-	if asked.Code != http.StatusUnauthorized || !strings.Contains(asked.Body.String(), `action="sign-in"`) || !strings.Contains(asked.Body.String(), `name="back" value="jobs?state=FAILURE"`) {
+	if asked.Code != http.StatusUnauthorized || !strings.Contains(asked.Body.String(), `action="sign-in"`) ||
+		!strings.Contains(asked.Body.String(), `name="back" value="jobs?state=FAILURE"`) {
 		t.Errorf("a stranger got %d: %s", asked.Code, asked.Body)
 	}
 	if a := ask("POST", "/ui/sign-in", "token=wrong"); a.Code != http.StatusUnauthorized || len(a.Result().Cookies()) > 0 {
 		t.Errorf("a wrong token got %d", a.Code)
 	}
-	for back, page := range map[string]string{"jobs%3Fstate%3DFAILURE": "jobs?state=FAILURE", "https%3A%2F%2Felsewhere.example": "overview", "": "overview"} {
+	for back, page := range map[string]string{"jobs%3Fstate%3DFAILURE": "jobs?state=FAILURE",
+		"https%3A%2F%2Felsewhere.example": "overview", "": "overview"} {
 		if a := ask("POST", "/ui/sign-in", "token=secret&back="+back); a.Header().Get("Location") != page {
 			t.Errorf("back to %q is %q", back, a.Header().Get("Location"))
 		}
@@ -457,7 +475,7 @@ func TestSignIn_ABrowserGetsTheTokenAsACookie(t *testing.T) {
 		t.Errorf("who has signed in got %d: %s", a.Code, a.Body)
 	}
 
-	// What people change is in the node's log, with whose token it was, and without the token.
+	// The node's log records a change with the token's name, and without its secret.
 	call := httptest.NewRequest("POST", "/fanfold.v1.Fanfold/SetBudget", strings.NewReader("{}"))
 	call.Header.Set("Content-Type", "application/json")
 	call.Header.Set("Authorization", "Bearer secret")

@@ -1,19 +1,25 @@
 package api
 
 import (
+	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/internal/httpapi"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// A policy says who may call an RPC, whether the call is audited, and which queues it affects. Every
-// RPC declares its policy beside its handler. One that declares none is rejected for every token.
+// A policy says who may call an RPC, whether the call is audited, and which queues it affects.
+// Every RPC declares its policy beside its handler. One that declares none is rejected for every
+// token.
 type policy struct {
 	roles authz.Roles
 	scope authz.Scope
@@ -22,10 +28,10 @@ type policy struct {
 	audit bool
 	// target finds the namespace, queues and ID that a request names. It is only needed for requests
 	// that defaultTarget does not understand. A nil result leaves the check to the leader.
-	target func(s *server, a *actor, msg proto.Message) *place
+	target func(s *server, a *authz.Actor, msg proto.Message) *authz.Target
 	// queues adds the queues that the call affects without naming them, for tokens that are scoped
 	// to queues. If it is nil, such tokens are limited only by the queues of the target.
-	queues func(e *effects, msg proto.Message)
+	queues func(e *affectedQueues, msg proto.Message)
 }
 
 func (p policy) rule() authz.Rule { return authz.Rule{Roles: p.roles, Scope: p.scope, Audit: p.audit} }
@@ -53,8 +59,9 @@ func declare(rpc string, p policy) struct{} {
 	return struct{}{}
 }
 
-// ruleOf returns the rule for an HTTP request. pages is the path of the dashboard. The dashboard and
-// the plain HTTP API call the RPC handlers, which check each call again. Unknown paths are for admins.
+// ruleOf returns the rule for an HTTP request. pages is the path of the dashboard. The dashboard
+// and the plain HTTP API call the RPC handlers, which check each call again. Unknown paths are for
+// admins.
 func ruleOf(r *http.Request, pages string) authz.Rule {
 	path := r.URL.Path
 	switch {
@@ -74,7 +81,97 @@ func ruleOf(r *http.Request, pages string) authz.Rule {
 	return authz.Rule{Roles: authz.Admin, Scope: authz.Cluster}
 }
 
-// openToStrangers reports what needs no token: probes, signed messages, and what is the same in every cluster.
-func openToStrangers(r *http.Request, pages string) bool {
-	return openToAll(r) || r.URL.Path == "/" || r.URL.Path == "/openapi.json" || isReflection(r.URL.Path) || pages != "" && strings.HasPrefix(r.URL.Path, pages+"assets/")
+// needsNoToken reports what needs no token: probes, signed messages, and what is the same in every
+// cluster.
+func needsNoToken(r *http.Request, pages string) bool {
+	return needsNoCertificate(r) || r.URL.Path == "/" || r.URL.Path == "/openapi.json" || isReflection(r.URL.Path) ||
+		pages != "" && strings.HasPrefix(r.URL.Path, pages+"assets/")
+}
+
+// authorize rejects a request that its caller may not make. The handlers call it, rather than a
+// middleware, because the dashboard calls them directly and because only the decoded message names
+// the target.
+func (s *server) authorize(ctx context.Context, msg proto.Message) error {
+	a := authz.FromContext(ctx)
+	if a == nil {
+		return nil
+	}
+	p := policyByRequest[msg.ProtoReflect().Descriptor().FullName()]
+	var at *authz.Target
+	if p.scope == authz.Namespace && !a.Unlimited() {
+		at = s.targetOf(a, msg, p)
+		if at != nil {
+			at.Queues = append(at.Queues, s.indirectQueues(a, at.Namespace, p.queues, msg)...)
+		}
+	}
+	if r := a.Check(p.rule(), at); r != nil {
+		return r
+	}
+	return nil
+}
+
+// authorizeJob rejects a job whose namespace or queues are outside the caller's scope. It may
+// replace the job's graph; see pinQueues.
+func (s *server) authorizeJob(a *authz.Actor, j *apiv1.Job) error {
+	if a == nil || a.Scope.Whole() {
+		return nil
+	}
+	at := &authz.Target{Namespace: convert.NamespaceOrDefault(j.GetNamespace())}
+	at.Queues = slices.Concat(s.pinQueues(a, at.Namespace, &j.Graph), s.indirectQueues(a, at.Namespace, submissionQueues, j))
+	if r := a.Check(policyByPath[apiv1connect.FanfoldSubmitJobsProcedure].rule(), at); r != nil {
+		return r
+	}
+	return nil
+}
+
+// targetOf returns what a request is about.
+func (s *server) targetOf(a *authz.Actor, msg proto.Message, p policy) *authz.Target {
+	if p.target != nil {
+		return p.target(s, a, msg)
+	}
+	return defaultTarget(msg, p)
+}
+
+// defaultTarget derives the target of a request from its fields. Reads are not limited by a queue
+// scope, because the tasks of one job may be in several queues.
+func defaultTarget(msg proto.Message, p policy) *authz.Target {
+	at := new(authz.Target)
+	switch q := msg.(type) {
+	case interface{ GetHello() *apiv1.Hello }:
+		at.Namespace = convert.NamespaceOrDefault(q.GetHello().GetNamespace())
+		for _, lane := range q.GetHello().GetQueues() {
+			at.Queues = append(at.Queues, lane.GetQueue())
+		}
+		for _, kind := range q.GetHello().GetKinds() {
+			at.Tasks = append(at.Tasks, kind.GetName())
+		}
+		return at
+	case interface{ GetLimit() *apiv1.Limit }:
+		at.Namespace = q.GetLimit().GetNamespace()
+		if q.GetLimit().GetScope() == "QUEUE" {
+			at.Queues = []string{q.GetLimit().GetName()}
+		}
+	case interface{ GetName() *apiv1.QueueName }:
+		at.Namespace = q.GetName().GetNamespace()
+		if !p.roles.Has(fsm.RoleRead) {
+			at.Queues = []string{q.GetName().GetQueue()}
+		}
+	case interface{ GetName() *apiv1.WebhookName }:
+		at.Namespace = q.GetName().GetNamespace()
+	case interface{ GetNamespace() string }:
+		at.Namespace = q.GetNamespace()
+	default:
+		return at // the empty namespace is in no token's scope
+	}
+	if q, ok := msg.(interface{ GetId() string }); ok {
+		at.ID = q.GetId()
+	}
+	at.Namespace = convert.NamespaceOrDefault(at.Namespace)
+	return at
+}
+
+// creationTarget is the target of a request whose ID names something that the call creates. A
+// caller outside the namespace gets FORBIDDEN instead of NOT_FOUND.
+func creationTarget(_ *server, _ *authz.Actor, msg proto.Message) *authz.Target {
+	return &authz.Target{Namespace: convert.NamespaceOrDefault(msg.(interface{ GetNamespace() string }).GetNamespace())}
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -13,16 +15,11 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-func queueNameOf(n *apiv1.QueueName) (namespace, queue string, err error) {
-	if namespace, err = namespaceOf(n.GetNamespace()); err != nil {
-		return "", "", err
-	}
-	return namespace, n.GetQueue(), checkName("queue", n.GetQueue())
-}
-
-// onQueue runs a verb of the engine on the queue that a request names.
-func onQueue(ctx context.Context, n *apiv1.QueueName, verb func(ctx context.Context, namespace, queue string) (uint64, error)) (uint64, error) {
-	namespace, queue, err := queueNameOf(n)
+// onQueue validates a queue's name and calls an engine method with it.
+func onQueue(
+	ctx context.Context, n *apiv1.QueueName, verb func(ctx context.Context, namespace, queue string) (uint64, error),
+) (uint64, error) {
+	namespace, queue, err := convert.ParseQueueName(n)
 	if err != nil {
 		return 0, err
 	}
@@ -31,7 +28,9 @@ func onQueue(ctx context.Context, n *apiv1.QueueName, verb func(ctx context.Cont
 
 var _ = declare("PauseQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
-func (s *server) PauseQueue(ctx context.Context, req *connect.Request[apiv1.PauseQueueRequest]) (*connect.Response[apiv1.PauseQueueResponse], error) {
+func (s *server) PauseQueue(
+	ctx context.Context, req *connect.Request[apiv1.PauseQueueRequest],
+) (*connect.Response[apiv1.PauseQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PauseQueueRequest) (*apiv1.PauseQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.PauseQueue)
@@ -41,7 +40,9 @@ func (s *server) PauseQueue(ctx context.Context, req *connect.Request[apiv1.Paus
 
 var _ = declare("ResumeQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
-func (s *server) ResumeQueue(ctx context.Context, req *connect.Request[apiv1.ResumeQueueRequest]) (*connect.Response[apiv1.ResumeQueueResponse], error) {
+func (s *server) ResumeQueue(
+	ctx context.Context, req *connect.Request[apiv1.ResumeQueueRequest],
+) (*connect.Response[apiv1.ResumeQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ResumeQueueRequest) (*apiv1.ResumeQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.ResumeQueue)
@@ -51,7 +52,9 @@ func (s *server) ResumeQueue(ctx context.Context, req *connect.Request[apiv1.Res
 
 var _ = declare("DrainQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
-func (s *server) DrainQueue(ctx context.Context, req *connect.Request[apiv1.DrainQueueRequest]) (*connect.Response[apiv1.DrainQueueResponse], error) {
+func (s *server) DrainQueue(
+	ctx context.Context, req *connect.Request[apiv1.DrainQueueRequest],
+) (*connect.Response[apiv1.DrainQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DrainQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DrainQueueRequest) (*apiv1.DrainQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.DrainQueue)
@@ -61,7 +64,9 @@ func (s *server) DrainQueue(ctx context.Context, req *connect.Request[apiv1.Drai
 
 var _ = declare("UndrainQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
-func (s *server) UndrainQueue(ctx context.Context, req *connect.Request[apiv1.UndrainQueueRequest]) (*connect.Response[apiv1.UndrainQueueResponse], error) {
+func (s *server) UndrainQueue(
+	ctx context.Context, req *connect.Request[apiv1.UndrainQueueRequest],
+) (*connect.Response[apiv1.UndrainQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.UndrainQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.UndrainQueueRequest) (*apiv1.UndrainQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.UndrainQueue)
@@ -71,7 +76,9 @@ func (s *server) UndrainQueue(ctx context.Context, req *connect.Request[apiv1.Un
 
 var _ = declare("PurgeQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
-func (s *server) PurgeQueue(ctx context.Context, req *connect.Request[apiv1.PurgeQueueRequest]) (*connect.Response[apiv1.PurgeQueueResponse], error) {
+func (s *server) PurgeQueue(
+	ctx context.Context, req *connect.Request[apiv1.PurgeQueueRequest],
+) (*connect.Response[apiv1.PurgeQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeQueueRequest) (*apiv1.PurgeQueueResponse, error) {
 			index, err := onQueue(ctx, q.GetName(), eng.PurgeQueue)
@@ -81,17 +88,20 @@ func (s *server) PurgeQueue(ctx context.Context, req *connect.Request[apiv1.Purg
 
 var _ = declare("SetQueue", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
-func (s *server) SetQueue(ctx context.Context, req *connect.Request[apiv1.SetQueueRequest]) (*connect.Response[apiv1.SetQueueResponse], error) {
+func (s *server) SetQueue(
+	ctx context.Context, req *connect.Request[apiv1.SetQueueRequest],
+) (*connect.Response[apiv1.SetQueueResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetQueue,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetQueueRequest) (*apiv1.SetQueueResponse, error) {
-			namespace, queue, err := queueNameOf(q.GetName())
+			namespace, queue, err := convert.ParseQueueName(q.GetName())
 			if err != nil {
 				return nil, err
 			}
 			set := q.GetSettings()
 			c := &fsmpb.SetQueue{
-				Namespace: namespace, Queue: queue, Weights: set.GetWeights(), Budget: budgetOf(set.GetBudget()),
-				Success: retentionOf(set.GetSuccess()), Failure: retentionOf(set.GetFailure()), Canceled: retentionOf(set.GetCanceled()),
+				Namespace: namespace, Queue: queue, Weights: set.GetWeights(), Budget: convert.ParseBudget(set.GetBudget()),
+				Success: convert.ParseRetention(set.GetSuccess()), Failure: convert.ParseRetention(set.GetFailure()),
+				Canceled: convert.ParseRetention(set.GetCanceled()),
 			}
 			if set != nil {
 				c.AgeingMs = set.AgeingMs
@@ -103,27 +113,30 @@ func (s *server) SetQueue(ctx context.Context, req *connect.Request[apiv1.SetQue
 
 var _ = declare("GetQueue", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) GetQueue(ctx context.Context, req *connect.Request[apiv1.GetQueueRequest]) (*connect.Response[apiv1.GetQueueResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetQueue,
+func (s *server) GetQueue(
+	ctx context.Context, req *connect.Request[apiv1.GetQueueRequest],
+) (*connect.Response[apiv1.GetQueueResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetQueue,
 		func(v *fsm.View, q *apiv1.GetQueueRequest) (*apiv1.GetQueueResponse, error) {
-			namespace, name, err := queueNameOf(q.GetName())
+			namespace, name, err := convert.ParseQueueName(q.GetName())
 			if err != nil {
 				return nil, err
 			}
 			one, err := v.Queue(namespace, name)
 			if err != nil {
-				return nil, refuse(fsm.CodeNotFound, "no queue "+name+" in namespace "+namespace+"; list queues with `fanfold queue list`")
+				return nil, convert.Refuse(fsm.CodeNotFound,
+					"no queue "+name+" in namespace "+namespace+"; list queues with `fanfold queue list`")
 			}
-			res := &apiv1.GetQueueResponse{Queue: queue(&one), Index: v.Index()}
+			res := &apiv1.GetQueueResponse{Queue: convert.Queue(&one), Index: v.Index()}
 			s.addWaits(res.GetQueue())
 			return res, nil
 		})
 }
 
-// addWaits says for how long the first task of each queue has waited.
+// addWaits fills in how long the oldest task of each queue has waited.
 func (s *server) addWaits(queues ...*apiv1.Queue) {
-	now, since := s.h.Status().ElapsedMS, map[[2]string]fsm.Line{}
-	for _, l := range s.h.Machine().Lines() {
+	now, since := s.host.Status().ElapsedMS, map[[2]string]fsm.Line{}
+	for _, l := range s.host.Machine().Lines() {
 		since[[2]string{l.Namespace, l.Name}] = l
 	}
 	for _, q := range queues {
@@ -139,70 +152,117 @@ func (s *server) addWaits(queues ...*apiv1.Queue) {
 
 var _ = declare("SetBudget", policy{roles: authz.Operate, scope: authz.Cluster, audit: true})
 
-func (s *server) SetBudget(ctx context.Context, req *connect.Request[apiv1.SetBudgetRequest]) (*connect.Response[apiv1.SetBudgetResponse], error) {
+func (s *server) SetBudget(
+	ctx context.Context, req *connect.Request[apiv1.SetBudgetRequest],
+) (*connect.Response[apiv1.SetBudgetResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetBudget,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetBudgetRequest) (*apiv1.SetBudgetResponse, error) {
-			index, err := eng.SetBudget(ctx, budgetOf(q.GetBudget()))
+			index, err := eng.SetBudget(ctx, convert.ParseBudget(q.GetBudget()))
 			return &apiv1.SetBudgetResponse{Index: index}, err
 		})
 }
 
 var _ = declare("GetBudget", policy{roles: authz.Read, scope: authz.Cluster})
 
-func (s *server) GetBudget(ctx context.Context, req *connect.Request[apiv1.GetBudgetRequest]) (*connect.Response[apiv1.GetBudgetResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetBudget,
+func (s *server) GetBudget(
+	ctx context.Context, req *connect.Request[apiv1.GetBudgetRequest],
+) (*connect.Response[apiv1.GetBudgetResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetBudget,
 		func(v *fsm.View, _ *apiv1.GetBudgetRequest) (*apiv1.GetBudgetResponse, error) {
 			b, used, err := v.Budget()
-			return &apiv1.GetBudgetResponse{Budget: &apiv1.Budget{Jobs: b.Jobs, Bytes: b.Bytes}, Used: tally(used), Index: v.Index()}, err
+			return &apiv1.GetBudgetResponse{
+				Budget: &apiv1.Budget{Jobs: b.Jobs, Bytes: b.Bytes}, Used: convert.Usage(used), Index: v.Index(),
+			}, err
 		})
 }
 
-func budgetOf(b *apiv1.Budget) *fsmpb.Budget {
-	if b == nil {
-		return nil
-	}
-	return &fsmpb.Budget{Jobs: b.GetJobs(), Bytes: b.GetBytes()}
+var _ = declare("ListQueues", policy{roles: authz.Read, scope: authz.Namespace})
+
+func (s *server) ListQueues(
+	ctx context.Context, req *connect.Request[apiv1.ListQueuesRequest],
+) (*connect.Response[apiv1.ListQueuesResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListQueues,
+		func(v *fsm.View, q *apiv1.ListQueuesRequest) (*apiv1.ListQueuesResponse, error) {
+			ns, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			all, err := v.Queues()
+			if err != nil {
+				return nil, err
+			}
+			res := &apiv1.ListQueuesResponse{Index: v.Index()}
+			for i := range all {
+				if all[i].Namespace == ns {
+					res.Queues = append(res.Queues, convert.Queue(&all[i]))
+				}
+			}
+			s.addWaits(res.GetQueues()...)
+			return res, nil
+		})
 }
 
-func retentionOf(r *apiv1.Retention) *fsmpb.Retention {
-	if r == nil {
-		return nil
-	}
-	return &fsmpb.Retention{AgeMs: r.GetAgeMs(), Count: r.GetCount(), Bytes: r.GetBytes()}
+var _ = declare("SetLimit", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: limitQueues})
+
+func (s *server) SetLimit(
+	ctx context.Context, req *connect.Request[apiv1.SetLimitRequest],
+) (*connect.Response[apiv1.SetLimitResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetLimit,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetLimitRequest) (*apiv1.SetLimitResponse, error) {
+			l, err := convert.ParseLimit(q.GetLimit())
+			if err != nil {
+				return nil, err
+			}
+			index, err := eng.SetLimit(ctx, l)
+			return &apiv1.SetLimitResponse{Index: index}, err
+		})
 }
 
-func queueSettings(q *fsm.QueueView) *apiv1.QueueSettings {
-	keep := func(r fsm.Retention) *apiv1.Retention {
-		return &apiv1.Retention{AgeMs: r.AgeMS, Count: r.Count, Bytes: r.Bytes}
-	}
-	return &apiv1.QueueSettings{
-		AgeingMs: &q.AgeingMS, Weights: q.Weights, Budget: &apiv1.Budget{Jobs: q.Jobs.Budget.Jobs, Bytes: q.Jobs.Budget.Bytes},
-		Success: keep(q.Jobs.KeepSuccess), Failure: keep(q.Jobs.KeepFailure), Canceled: keep(q.Jobs.KeepCanceled),
+var _ = declare("DeleteLimit", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: limitQueues})
+
+func (s *server) DeleteLimit(
+	ctx context.Context, req *connect.Request[apiv1.DeleteLimitRequest],
+) (*connect.Response[apiv1.DeleteLimitResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteLimit,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteLimitRequest) (*apiv1.DeleteLimitResponse, error) {
+			l, err := convert.ParseLimit(q.GetLimit())
+			if err != nil {
+				return nil, err
+			}
+			index, err := eng.DeleteLimit(ctx, l)
+			return &apiv1.DeleteLimitResponse{Index: index}, err
+		})
+}
+
+// limitQueues counts a limit on a task as affecting every queue, because it applies in all of them.
+func limitQueues(e *affectedQueues, msg proto.Message) {
+	if msg.(interface{ GetLimit() *apiv1.Limit }).GetLimit().GetScope() != "QUEUE" {
+		e.addAny()
 	}
 }
 
-func queueJobs(j *fsm.QueueJobs) *apiv1.QueueJobs {
-	return &apiv1.QueueJobs{
-		Unfinished: tally(j.Unfinished), Success: tally(j.Success), Failure: tally(j.Failure), Canceled: tally(j.Canceled),
-		Purging: j.Purging, Purged: j.Purged,
-	}
-}
+var _ = declare("ListLimits", policy{roles: authz.Read, scope: authz.Namespace})
 
-func tally(t fsm.Tally) *apiv1.JobTally { return &apiv1.JobTally{Jobs: t.Jobs, Bytes: t.Bytes} }
-
-// fillFlow translates the options of queues, keys and limits.
-func fillFlow(out *fsmpb.JobOptions, o *apiv1.JobOptions) error {
-	if len(o.GetPartition()) > nameMax {
-		return invalid("the partition is %d bytes; the maximum is %d: use a hash of it", len(o.GetPartition()), nameMax)
-	}
-	for _, r := range o.GetPartition() {
-		if r < ' ' || r == 0x7f {
-			return invalid("the partition %.64q contains a control character", o.GetPartition())
-		}
-	}
-	if o.GetPriority() > 10 {
-		return invalid("priority is %d: expected 1 (highest) to 10 (lowest), or 0 for the graph's priority", o.GetPriority())
-	}
-	out.Partition, out.Priority = o.GetPartition(), o.GetPriority()
-	return nil
+func (s *server) ListLimits(
+	ctx context.Context, req *connect.Request[apiv1.ListLimitsRequest],
+) (*connect.Response[apiv1.ListLimitsResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListLimits,
+		func(v *fsm.View, q *apiv1.ListLimitsRequest) (*apiv1.ListLimitsResponse, error) {
+			namespace, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			all, err := v.Limits(namespace)
+			if err != nil {
+				return nil, err
+			}
+			res := &apiv1.ListLimitsResponse{Index: v.Index()}
+			for i := range all {
+				res.Limits = append(res.Limits, &apiv1.LimitStatus{
+					Limit: convert.Limit(all[i].Limit), Held: all[i].Held, Partitions: all[i].Partitions, Full: all[i].Full,
+					FreeMs: all[i].FreeMS,
+				})
+			}
+			return res, nil
+		})
 }

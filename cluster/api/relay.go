@@ -14,6 +14,8 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -21,23 +23,25 @@ import (
 
 // isLeaderStream reports whether a path is a stream that only the leader can serve.
 func isLeaderStream(path string) bool {
-	return path == apiv1connect.FanfoldWorkProcedure || path == apiv1connect.FanfoldAwaitJobsProcedure || path == apiv1connect.FanfoldWatchJobProcedure
+	return path == apiv1connect.FanfoldWorkProcedure || path == apiv1connect.FanfoldAwaitJobsProcedure ||
+		path == apiv1connect.FanfoldWatchJobProcedure
 }
 
 func isServerStream(path string) bool {
-	return isLeaderStream(path) || path == apiv1connect.FanfoldReadValueProcedure || path == apiv1connect.FanfoldSubmitStreamProcedure
+	return isLeaderStream(path) || path == apiv1connect.FanfoldReadValueProcedure ||
+		path == apiv1connect.FanfoldSubmitStreamProcedure
 }
 
 // withRelay passes streams on to the leader, and requests for another member to that member. It
 // copies bytes without decoding them, so a relayed worker costs a follower little.
 func (s *server) withRelay(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, leading := s.h.Leading()
+		_, leading := s.host.Leading()
 		if !leading {
 			w.Header().Set(wire.FollowerHeader, "1")
 		}
 		member := r.Header.Get(wire.NodeHeader)
-		if member == "" && !isLeaderStream(r.URL.Path) || r.Header.Get(forwardedHeader) != "" {
+		if member == "" && !isLeaderStream(r.URL.Path) || r.Header.Get(authz.ForwardedHeader) != "" {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -45,7 +49,7 @@ func (s *server) withRelay(next http.Handler) http.Handler {
 			s.relayToMember(w, r, member, next)
 			return
 		}
-		leader, known := s.h.LeaderAPI()
+		leader, known := s.host.LeaderAPI()
 		if leading || !known {
 			next.ServeHTTP(w, r)
 			return
@@ -57,13 +61,13 @@ func (s *server) withRelay(next http.Handler) http.Handler {
 }
 
 func (s *server) relayToMember(w http.ResponseWriter, r *http.Request, id string, local http.Handler) {
-	status := s.h.Status()
+	status := s.host.Status()
 	i := slices.IndexFunc(status.Nodes, func(n NodeStatus) bool { return n.ID == id })
 	switch {
 	case id == status.NodeID:
 		local.ServeHTTP(w, r)
 	case i < 0:
-		relayFailed(w, r, "the cluster has no member "+cut(id, nameMax))
+		relayFailed(w, r, "the cluster has no member "+convert.Truncate(id, convert.NameMax))
 	default:
 		s.relay(r.Context(), w, r, status.Nodes[i].APIAddress)
 	}
@@ -89,7 +93,7 @@ func (s *server) relay(ctx context.Context, w http.ResponseWriter, r *http.Reque
 			out.Header[name] = values
 		}
 	}
-	s.markForwarded(ctx, out.Header)
+	authz.MarkForwarded(ctx, out.Header)
 	res, err := s.peers.http.Do(out)
 	if err != nil {
 		relayFailed(w, r, "the node at "+address+" is unreachable; try again")
@@ -127,14 +131,15 @@ func copyFlushing(w io.Writer, control *http.ResponseController, from io.Reader)
 
 func relayFailed(w http.ResponseWriter, r *http.Request, why string) {
 	if errors := connect.NewErrorWriter(); r.Method == http.MethodPost && errors.IsSupported(r) {
-		_ = errors.Write(w, r, wireError(&apiv1.ErrorInfo{Code: codeNoLeader, RetryAfterMs: noLeaderRetryMS, Message: why}))
+		_ = errors.Write(w, r, wireError(&apiv1.ErrorInfo{Code: convert.CodeNoLeader, RetryAfterMs: noLeaderRetryMS, Message: why}))
 		return
 	}
 	http.Error(w, why, http.StatusBadGateway)
 }
 
-// relayedBody lends a request's body to a transport, which reads it in a goroutine of its own. Close
-// interrupts that read and waits for it, because nothing may use the body after its handler returns.
+// relayedBody lends a request's body to a transport, which reads it in a goroutine of its own.
+// Close interrupts that read and waits for it, because nothing may use the body after its handler
+// returns.
 type relayedBody struct {
 	body    io.Reader
 	control *http.ResponseController
@@ -166,8 +171,8 @@ func (b *relayedBody) Close() error {
 
 const (
 	leaderCheckEvery = 200 * time.Millisecond
-	// deposedPatience lets a leader that has handed over in good order finish its responses.
-	deposedPatience = 500 * time.Millisecond
+	// deposedGrace lets a leader that has handed over in good order finish its responses.
+	deposedGrace = 500 * time.Millisecond
 )
 
 // untilDeposed ends a call to the leader when another node leads. A frozen leader would neither
@@ -178,8 +183,8 @@ func (s *server) untilDeposed(ctx context.Context, leader string) (context.Conte
 		defer cancel()
 		for deposed := false; !deposed; {
 			pause := leaderCheckEvery
-			if now, known := s.h.LeaderAPI(); known && now != leader {
-				deposed, pause = true, deposedPatience
+			if now, known := s.host.LeaderAPI(); known && now != leader {
+				deposed, pause = true, deposedGrace
 			}
 			select {
 			case <-ctx.Done():

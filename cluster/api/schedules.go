@@ -12,8 +12,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/cron"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -23,21 +26,23 @@ const (
 	previewMax     = 1000
 )
 
-// scheduleIn reads the namespace and name of a request.
+// scheduleIn validates the namespace and name of a schedule, and returns the namespace.
 func scheduleIn(namespace, name string) (string, error) {
-	ns, err := namespaceOf(namespace)
+	ns, err := convert.ParseNamespace(namespace)
 	if err != nil {
 		return "", err
 	}
-	return ns, checkName("schedule", name)
+	return ns, convert.CheckName("schedule", name)
 }
 
 var _ = declare("SetSchedule", policy{
 	roles: authz.Operate, scope: authz.Namespace, audit: true, target: setScheduleTarget, queues: setScheduleQueues,
 })
 
-// SetSchedule gives the schedule the rules of its time zone as this node has them.
-func (s *server) SetSchedule(ctx context.Context, req *connect.Request[apiv1.SetScheduleRequest]) (*connect.Response[apiv1.SetScheduleResponse], error) {
+// SetSchedule creates or updates a schedule, and stores the rules of its time zone with it.
+func (s *server) SetSchedule(
+	ctx context.Context, req *connect.Request[apiv1.SetScheduleRequest],
+) (*connect.Response[apiv1.SetScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetScheduleRequest) (*apiv1.SetScheduleResponse, error) {
 			set, err := s.scheduleOf(q.GetSchedule())
@@ -49,30 +54,32 @@ func (s *server) SetSchedule(ctx context.Context, req *connect.Request[apiv1.Set
 		})
 }
 
-func setScheduleTarget(s *server, a *actor, msg proto.Message) *place {
+func setScheduleTarget(s *server, a *authz.Actor, msg proto.Message) *authz.Target {
 	schedule := msg.(*apiv1.SetScheduleRequest).GetSchedule()
-	at := &place{namespace: namespaceOr(schedule.GetNamespace())}
+	at := &authz.Target{Namespace: convert.NamespaceOrDefault(schedule.GetNamespace())}
 	if schedule != nil {
-		at.queues = slices.Clip(s.pinQueues(a, at.namespace, &schedule.Graph))
+		at.Queues = slices.Clip(s.pinQueues(a, at.Namespace, &schedule.Graph))
 	}
 	return at
 }
 
 // setScheduleQueues adds the queues of the schedule that is replaced, and of the new one's batch.
-func setScheduleQueues(e *effects, msg proto.Message) {
+func setScheduleQueues(e *affectedQueues, msg proto.Message) {
 	schedule := msg.(*apiv1.SetScheduleRequest).GetSchedule()
-	e.schedule(schedule.GetName())
-	e.batch(schedule.GetOptions().GetBatch())
+	e.addSchedule(schedule.GetName())
+	e.addBatch(schedule.GetOptions().GetBatch())
 }
 
 // scheduleQueues adds the queues of the stored schedule that a request names.
-func scheduleQueues(e *effects, msg proto.Message) {
-	e.schedule(msg.(interface{ GetName() string }).GetName())
+func scheduleQueues(e *affectedQueues, msg proto.Message) {
+	e.addSchedule(msg.(interface{ GetName() string }).GetName())
 }
 
 var _ = declare("DeleteSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
 
-func (s *server) DeleteSchedule(ctx context.Context, req *connect.Request[apiv1.DeleteScheduleRequest]) (*connect.Response[apiv1.DeleteScheduleResponse], error) {
+func (s *server) DeleteSchedule(
+	ctx context.Context, req *connect.Request[apiv1.DeleteScheduleRequest],
+) (*connect.Response[apiv1.DeleteScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteScheduleRequest) (*apiv1.DeleteScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
@@ -86,15 +93,17 @@ func (s *server) DeleteSchedule(ctx context.Context, req *connect.Request[apiv1.
 
 var _ = declare("PauseSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
 
-func (s *server) PauseSchedule(ctx context.Context, req *connect.Request[apiv1.PauseScheduleRequest]) (*connect.Response[apiv1.PauseScheduleResponse], error) {
+func (s *server) PauseSchedule(
+	ctx context.Context, req *connect.Request[apiv1.PauseScheduleRequest],
+) (*connect.Response[apiv1.PauseScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.PauseScheduleRequest) (*apiv1.PauseScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
 			if err != nil {
 				return nil, err
 			}
-			if len(q.GetNote()) > reasonMax {
-				return nil, tooLarge("the note is %d bytes; the maximum is %d", len(q.GetNote()), reasonMax)
+			if len(q.GetNote()) > convert.ReasonMax {
+				return nil, convert.TooLarge("the note is %d bytes; the maximum is %d", len(q.GetNote()), convert.ReasonMax)
 			}
 			index, err := eng.PauseSchedule(ctx, ns, q.GetName(), q.GetNote())
 			return &apiv1.PauseScheduleResponse{Index: index}, err
@@ -103,7 +112,9 @@ func (s *server) PauseSchedule(ctx context.Context, req *connect.Request[apiv1.P
 
 var _ = declare("ResumeSchedule", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues})
 
-func (s *server) ResumeSchedule(ctx context.Context, req *connect.Request[apiv1.ResumeScheduleRequest]) (*connect.Response[apiv1.ResumeScheduleResponse], error) {
+func (s *server) ResumeSchedule(
+	ctx context.Context, req *connect.Request[apiv1.ResumeScheduleRequest],
+) (*connect.Response[apiv1.ResumeScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ResumeScheduleRequest) (*apiv1.ResumeScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
@@ -119,7 +130,9 @@ var _ = declare("TriggerSchedule", policy{
 	roles: authz.Operate, scope: authz.Namespace, audit: true, target: creationTarget, queues: scheduleQueues,
 })
 
-func (s *server) TriggerSchedule(ctx context.Context, req *connect.Request[apiv1.TriggerScheduleRequest]) (*connect.Response[apiv1.TriggerScheduleResponse], error) {
+func (s *server) TriggerSchedule(
+	ctx context.Context, req *connect.Request[apiv1.TriggerScheduleRequest],
+) (*connect.Response[apiv1.TriggerScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.TriggerSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.TriggerScheduleRequest) (*apiv1.TriggerScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
@@ -128,7 +141,7 @@ func (s *server) TriggerSchedule(ctx context.Context, req *connect.Request[apiv1
 			}
 			id := fsm.JobID(ulid.Make())
 			if q.GetId() != "" {
-				if id, err = jobIDOf(q.GetId()); err != nil {
+				if id, err = convert.ParseJobID(q.GetId()); err != nil {
 					return nil, err
 				}
 			}
@@ -141,14 +154,17 @@ var _ = declare("BackfillSchedule", policy{
 	roles: authz.Operate, scope: authz.Namespace, audit: true, queues: scheduleQueues,
 })
 
-func (s *server) BackfillSchedule(ctx context.Context, req *connect.Request[apiv1.BackfillScheduleRequest]) (*connect.Response[apiv1.BackfillScheduleResponse], error) {
+func (s *server) BackfillSchedule(
+	ctx context.Context, req *connect.Request[apiv1.BackfillScheduleRequest],
+) (*connect.Response[apiv1.BackfillScheduleResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.BackfillSchedule,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.BackfillScheduleRequest) (*apiv1.BackfillScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
 			if err != nil {
 				return nil, err
 			}
-			if err := cmp.Or(instant("from_ms", q.GetFromMs()), instant("to_ms", q.GetToMs())); err != nil {
+			if err := cmp.Or(convert.CheckTimestamp("from_ms", q.GetFromMs()),
+				convert.CheckTimestamp("to_ms", q.GetToMs())); err != nil {
 				return nil, err
 			}
 			made, present, next, index, err := eng.BackfillSchedule(ctx, ns, q.GetName(), q.GetFromMs(), q.GetToMs())
@@ -158,12 +174,15 @@ func (s *server) BackfillSchedule(ctx context.Context, req *connect.Request[apiv
 
 var _ = declare("PreviewSchedule", policy{roles: authz.Read, scope: authz.Namespace, target: previewScheduleTarget})
 
-// PreviewSchedule of a schedule that is not stored needs no leader: it is a computation.
-func (s *server) PreviewSchedule(ctx context.Context, req *connect.Request[apiv1.PreviewScheduleRequest]) (*connect.Response[apiv1.PreviewScheduleResponse], error) {
+// PreviewSchedule lists a schedule's next runs. For a schedule that is given in the request, it
+// needs no leader.
+func (s *server) PreviewSchedule(
+	ctx context.Context, req *connect.Request[apiv1.PreviewScheduleRequest],
+) (*connect.Response[apiv1.PreviewScheduleResponse], error) {
 	if req.Msg.GetSchedule() == nil {
-		return reading(ctx, s, req, false, apiv1connect.FanfoldClient.PreviewSchedule, previewStored)
+		return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.PreviewSchedule, previewStored)
 	}
-	if err := s.may(ctx, req.Msg); err != nil {
+	if err := s.authorize(ctx, req.Msg); err != nil {
 		return nil, s.fail(err)
 	}
 	after, n, err := previewSpan(req.Msg)
@@ -181,12 +200,12 @@ func (s *server) PreviewSchedule(ctx context.Context, req *connect.Request[apiv1
 	return connect.NewResponse(previewAnswer(ticks)), nil
 }
 
-func previewScheduleTarget(_ *server, _ *actor, msg proto.Message) *place {
+func previewScheduleTarget(_ *server, _ *authz.Actor, msg proto.Message) *authz.Target {
 	q := msg.(*apiv1.PreviewScheduleRequest)
 	if q.GetSchedule() != nil {
-		return &place{namespace: namespaceOr(q.GetSchedule().GetNamespace())}
+		return &authz.Target{Namespace: convert.NamespaceOrDefault(q.GetSchedule().GetNamespace())}
 	}
-	return &place{namespace: namespaceOr(q.GetNamespace())}
+	return &authz.Target{Namespace: convert.NamespaceOrDefault(q.GetNamespace())}
 }
 
 func previewStored(v *fsm.View, q *apiv1.PreviewScheduleRequest) (*apiv1.PreviewScheduleResponse, error) {
@@ -207,7 +226,7 @@ func previewStored(v *fsm.View, q *apiv1.PreviewScheduleRequest) (*apiv1.Preview
 
 func previewSpan(q *apiv1.PreviewScheduleRequest) (afterMS int64, n int, err error) {
 	from := q.GetFromMs()
-	if err := instant("from_ms", from); err != nil {
+	if err := convert.CheckTimestamp("from_ms", from); err != nil {
 		return 0, 0, err
 	}
 	if from == 0 {
@@ -218,7 +237,7 @@ func previewSpan(q *apiv1.PreviewScheduleRequest) (afterMS int64, n int, err err
 		n = previewDefault
 	}
 	if n > previewMax {
-		return 0, 0, invalid("a preview takes a count of up to %d runs and a start time in Unix milliseconds", previewMax)
+		return 0, 0, convert.Invalid("a preview takes a count of up to %d runs and a start time in Unix milliseconds", previewMax)
 	}
 	return from - 1, n, nil
 }
@@ -233,15 +252,18 @@ func previewAnswer(ticks []fsm.TickView) *apiv1.PreviewScheduleResponse {
 
 func noSchedule(err error, namespace, name string) error {
 	if errors.Is(err, fsm.ErrNotFound) {
-		return refuse(fsm.CodeNotFound, "no schedule "+name+" in namespace "+namespace+"; list schedules with `fanfold schedule list`")
+		return convert.Refuse(fsm.CodeNotFound,
+			"no schedule "+name+" in namespace "+namespace+"; list schedules with `fanfold schedule list`")
 	}
 	return err
 }
 
 var _ = declare("GetSchedule", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) GetSchedule(ctx context.Context, req *connect.Request[apiv1.GetScheduleRequest]) (*connect.Response[apiv1.GetScheduleResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetSchedule,
+func (s *server) GetSchedule(
+	ctx context.Context, req *connect.Request[apiv1.GetScheduleRequest],
+) (*connect.Response[apiv1.GetScheduleResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.GetSchedule,
 		func(v *fsm.View, q *apiv1.GetScheduleRequest) (*apiv1.GetScheduleResponse, error) {
 			ns, err := scheduleIn(q.GetNamespace(), q.GetName())
 			if err != nil {
@@ -251,16 +273,18 @@ func (s *server) GetSchedule(ctx context.Context, req *connect.Request[apiv1.Get
 			if err != nil {
 				return nil, noSchedule(err, ns, q.GetName())
 			}
-			return &apiv1.GetScheduleResponse{Schedule: scheduleStatus(view, true), Index: v.Index()}, nil
+			return &apiv1.GetScheduleResponse{Schedule: convert.ScheduleStatus(view, true), Index: v.Index()}, nil
 		})
 }
 
 var _ = declare("ListSchedules", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListSchedules(ctx context.Context, req *connect.Request[apiv1.ListSchedulesRequest]) (*connect.Response[apiv1.ListSchedulesResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListSchedules,
+func (s *server) ListSchedules(
+	ctx context.Context, req *connect.Request[apiv1.ListSchedulesRequest],
+) (*connect.Response[apiv1.ListSchedulesResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListSchedules,
 		func(v *fsm.View, q *apiv1.ListSchedulesRequest) (*apiv1.ListSchedulesResponse, error) {
-			ns, size, after, err := pageOf(q, func(name string) (string, error) { return name, nil })
+			ns, size, after, err := convert.ParsePage(q, func(name string) (string, error) { return name, nil })
 			if err != nil {
 				return nil, err
 			}
@@ -270,8 +294,94 @@ func (s *server) ListSchedules(ctx context.Context, req *connect.Request[apiv1.L
 			}
 			res := &apiv1.ListSchedulesResponse{NextPageToken: next, Index: v.Index()}
 			for _, view := range all {
-				res.Schedules = append(res.Schedules, scheduleStatus(view, false))
+				res.Schedules = append(res.Schedules, convert.ScheduleStatus(view, false))
 			}
 			return res, nil
 		})
+}
+
+// scheduleOf validates and converts a schedule. The state machine validates its timing.
+func (s *server) scheduleOf(p *apiv1.Schedule) (*fsmpb.SetSchedule, error) {
+	set, err := s.timesOf(p)
+	if err != nil {
+		return nil, err
+	}
+	if err := convert.CheckName("schedule", p.GetName()); err != nil {
+		return nil, err
+	}
+	if err := s.graphs.check(p.GetGraph()); err != nil {
+		return nil, err
+	}
+	if set.Input, err = convert.ParseValue("the input", p.GetInput()); err != nil {
+		return nil, err
+	}
+	if err := convert.CheckRetention("retain_ms", p.GetRetainMs()); err != nil {
+		return nil, err
+	}
+	set.Graph, set.RetainMs = p.GetGraph(), p.GetRetainMs()
+	set.Options, err = convert.ParseJobOptions(p.GetOptions(), nil, s.host.Machine().Version())
+	return set, err
+}
+
+// timesOf converts the timing fields of a schedule. A preview needs nothing else, not even a name.
+func (s *server) timesOf(p *apiv1.Schedule) (*fsmpb.SetSchedule, error) {
+	ns, err := convert.ParseNamespace(p.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(convert.CheckTimestamp("start_ms", p.GetStartMs()),
+		convert.CheckTimestamp("end_ms", p.GetEndMs())); err != nil {
+		return nil, err
+	}
+	set := &fsmpb.SetSchedule{
+		Namespace: ns, Name: p.GetName(), Cron: p.GetCron(), EveryMs: p.GetEveryMs(), Zone: p.GetZone(),
+		MissedMax: p.GetMissedMax(), StartMs: p.GetStartMs(), EndMs: p.GetEndMs(), JitterMs: p.GetJitterMs(), LateMs: p.GetLateMs(),
+		Paused: p.GetPaused(),
+	}
+	if set.Name == "" {
+		set.Name = "preview"
+	}
+	set.Cron = cron.Whole(set.Cron, ns+"/"+set.Name) // the same seed as in the state machine
+	if set.Zone == "UTC" {
+		set.Zone = ""
+	}
+	if set.Zone != "" {
+		if set.ZoneData, set.ZoneRelease, err = s.zoneRules(set.Zone); err != nil {
+			return nil, err
+		}
+	}
+	missed, ok := fsmpb.Missed_value["MISSED_"+orDefault(p.GetMissed(), "FIRE_ONCE")]
+	if !ok {
+		return nil, convert.Invalid("invalid missed policy %.32q: use FIRE_ONCE, FIRE_ALL or SKIP", p.GetMissed())
+	}
+	overlap, ok := fsmpb.Overlap_value["OVERLAP_"+orDefault(p.GetOverlap(), "SKIP")]
+	if !ok {
+		return nil, convert.Invalid("invalid overlap policy %.32q: use SKIP, ALLOW, QUEUE_ONE or CANCEL_OLD", p.GetOverlap())
+	}
+	set.Missed, set.Overlap = fsmpb.Missed(missed), fsmpb.Overlap(overlap)
+	return set, nil
+}
+
+func orDefault(name, otherwise string) string {
+	if name == "" {
+		return otherwise
+	}
+	return name
+}
+
+// zoneRules returns the rules of a time zone: the replicated ones if there are any, and otherwise
+// this node's. release is empty until the cluster's version supports it.
+func (s *server) zoneRules(name string) (rules []byte, release string, err error) {
+	v := s.host.Machine().View()
+	defer v.Close()
+	if release, rules, err = v.ZoneRules(name); err == nil {
+		return rules, release, nil
+	}
+	if rules, release, err = s.cfg.Zones().Load(name); err != nil {
+		return nil, "", convert.Invalid("%v", err)
+	}
+	if s.host.Machine().Version() < fsm.VersionZones {
+		release = ""
+	}
+	return rules, release, nil
 }

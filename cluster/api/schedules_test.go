@@ -9,10 +9,11 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// TestSetSchedule_EveryStepOfTheWeekTicks: what is accepted has a next tick. The state machine takes 7/2 for no day.
+// Every accepted schedule has a next run. The state machine would read 7/2 as no day at all.
 func TestSetSchedule_EveryStepOfTheWeekTicks(t *testing.T) {
 	w := newServerWorld(t)
-	for text, want := range map[string]string{"0 9 * * 7/2": "0 9 * * 0/2", "0 0 31 4,6 7/1": "0 0 31 4,6 0/1", "0 9 * * 5~7/2": "", "0 9 * * SUN/2": "0 9 * * SUN/2"} {
+	for text, want := range map[string]string{"0 9 * * 7/2": "0 9 * * 0/2", "0 0 31 4,6 7/1": "0 0 31 4,6 0/1",
+		"0 9 * * 5~7/2": "", "0 9 * * SUN/2": "0 9 * * SUN/2"} {
 		for _, name := range []string{"a", "b", "c", "d", "e"} { // ~ chooses by the name
 			set := &apiv1.Schedule{Name: name, Cron: text, Graph: testGraph(t, "a")}
 			if _, err := w.client.SetSchedule(t.Context(), connect.NewRequest(&apiv1.SetScheduleRequest{Schedule: set})); err != nil {
@@ -30,7 +31,7 @@ func TestSetSchedule_EveryStepOfTheWeekTicks(t *testing.T) {
 	}
 }
 
-// TestPreviewSchedule_GoesToTheEndOfTime: an interval is further from its start there than a duration reaches.
+// At the end of time, an interval's distance from its start overflows a time.Duration.
 func TestPreviewSchedule_GoesToTheEndOfTime(t *testing.T) {
 	w := newServerWorld(t)
 	const tenYears = 3650 * 24 * time.Hour

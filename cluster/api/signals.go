@@ -3,11 +3,13 @@ package api
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -17,10 +19,12 @@ import (
 
 var _ = declare("SendSignal", policy{roles: authz.Submit, scope: authz.Namespace, queues: signalQueues})
 
-func (s *server) SendSignal(ctx context.Context, req *connect.Request[apiv1.SendSignalRequest]) (*connect.Response[apiv1.SendSignalResponse], error) {
+func (s *server) SendSignal(
+	ctx context.Context, req *connect.Request[apiv1.SendSignalRequest],
+) (*connect.Response[apiv1.SendSignalResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SendSignal,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SendSignalRequest) (*apiv1.SendSignalResponse, error) {
-			namespace, err := namespaceOf(q.GetNamespace())
+			namespace, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {
 				return nil, err
 			}
@@ -28,7 +32,7 @@ func (s *server) SendSignal(ctx context.Context, req *connect.Request[apiv1.Send
 				Namespace: namespace, Name: q.GetName(), JobKey: q.GetJobKey(), Unique: q.GetUnique(), Workflow: q.GetWorkflow(),
 				Subject: q.GetSubject(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(),
 			}
-			complete(ctx, c)
+			fillSignalDefaults(ctx, c)
 			if q.GetId() != "" {
 				id, err := s.jobIn(q.GetId(), q.GetNamespace())
 				if err != nil {
@@ -36,10 +40,10 @@ func (s *server) SendSignal(ctx context.Context, req *connect.Request[apiv1.Send
 				}
 				c.Job = id[:]
 			}
-			if err := s.signalsKnown(); err != nil {
+			if err := s.requireSignals(); err != nil {
 				return nil, err
 			}
-			if err := s.suits(c, c.Value); err != nil {
+			if err := s.checkSignalValues(c, c.Value); err != nil {
 				return nil, err
 			}
 			job, existing, index, err := eng.Signal(ctx, c)
@@ -52,18 +56,18 @@ func (s *server) SendSignal(ctx context.Context, req *connect.Request[apiv1.Send
 }
 
 // signalQueues adds the queues of every job that may receive a signal.
-func signalQueues(e *effects, msg proto.Message) {
+func signalQueues(e *affectedQueues, msg proto.Message) {
 	q := msg.(*apiv1.SendSignalRequest)
-	e.jobNamed(q.GetId())
-	e.keyed(q.GetJobKey(), q.GetWorkflow(), q.GetUnique())
+	e.addJobByID(q.GetId())
+	e.addJobsByKey(q.GetJobKey(), q.GetWorkflow(), q.GetUnique())
 	if q.GetSubject() != "" {
 		e.addAny()
 	}
 }
 
-// suits refuses values of a signal that a person has mistyped, where the job would take them for a no.
-func (s *server) suits(c *fsmpb.SendSignal, values ...[]byte) error {
-	v := s.h.Machine().View()
+// checkSignalValues rejects a mistyped signal value that the receiving job would take for a "no".
+func (s *server) checkSignalValues(c *fsmpb.SendSignal, values ...[]byte) error {
+	v := s.host.Machine().View()
 	defer v.Close()
 	g, err := v.Listener(c)
 	if err != nil || g == nil {
@@ -71,30 +75,34 @@ func (s *server) suits(c *fsmpb.SendSignal, values ...[]byte) error {
 	}
 	for _, value := range values {
 		if err := g.Suits(c.Name, value); err != nil {
-			return invalid("%v", err)
+			return convert.Invalid("%v", err)
 		}
 	}
 	return nil
 }
 
-// complete fills in who sends a signal, and a value where there is none.
-func complete(ctx context.Context, c *fsmpb.SendSignal) {
-	if a := actorOf(ctx); a != nil { // whoever says more has no proof of it
-		c.By = cmp.Or(a.by.noted(), a.by.Certificate, c.By)
+// fillSignalDefaults sets the sender of a signal, and null as its default value.
+func fillSignalDefaults(ctx context.Context, c *fsmpb.SendSignal) {
+	if a := authz.FromContext(ctx); a != nil { // the authenticated name overrides the claimed one
+		c.By = cmp.Or(a.Identity.Name(), a.Identity.Certificate, c.By)
 	}
 	if len(c.Value) == 0 {
 		c.Value = []byte("null")
 	}
 }
 
-// submitWithSignal submits a job to which a signal comes along, in one entry.
-func (s *server) submitWithSignal(ctx context.Context, eng *engine.Engine, q *apiv1.JobSignal, job *fsmpb.SubmitJob, r *apiv1.SubmitResult) {
-	c := &fsmpb.SendSignal{Namespace: job.Namespace, Name: q.GetName(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Start: job}
-	complete(ctx, c)
-	if c.Key == "" {
-		c.Key = "~" + r.GetId() // a call that is repeated has the same job
+// submitWithSignal submits a job and sends it a signal in one entry.
+func (s *server) submitWithSignal(
+	ctx context.Context, eng *engine.Engine, q *apiv1.JobSignal, job *fsmpb.SubmitJob, r *apiv1.SubmitResult,
+) {
+	c := &fsmpb.SendSignal{
+		Namespace: job.Namespace, Name: q.GetName(), Value: q.GetValue(), Key: q.GetKey(), By: q.GetBy(), Start: job,
 	}
-	err := s.signalsKnown()
+	fillSignalDefaults(ctx, c)
+	if c.Key == "" {
+		c.Key = "~" + r.GetId() // a retried call has the same job ID, and so the same key
+	}
+	err := s.requireSignals()
 	if err == nil {
 		var id fsm.JobID
 		if id, r.Existing, _, err = eng.Signal(ctx, c); err == nil {
@@ -102,6 +110,63 @@ func (s *server) submitWithSignal(ctx context.Context, eng *engine.Engine, q *ap
 		}
 	}
 	if err != nil {
-		r.Error = s.info(err)
+		r.Error = s.errorInfo(err)
 	}
+}
+
+const (
+	// The default and maximum validity period of an approval link.
+	linkTTLDefault = 7 * 24 * time.Hour
+	linkTTLMax     = 366 * 24 * time.Hour
+)
+
+var _ = declare("CreateLink", policy{roles: authz.Submit, scope: authz.Namespace, queues: jobQueues})
+
+func (s *server) CreateLink(
+	ctx context.Context, req *connect.Request[apiv1.CreateLinkRequest],
+) (*connect.Response[apiv1.CreateLinkResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateLink,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.CreateLinkRequest) (*apiv1.CreateLinkResponse, error) {
+			namespace, err := convert.ParseNamespace(q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			if q.GetWithinMs() < 0 || q.GetWithinMs() > linkTTLMax.Milliseconds() {
+				return nil, convert.Invalid("a link can be valid for at most %v", linkTTLMax)
+			}
+			if err := s.requireSignals(); err != nil {
+				return nil, err
+			}
+			c := &fsmpb.CreateLink{Namespace: namespace, Job: id[:], Name: q.GetName(), Sha256: q.GetSha256(),
+				Person: q.GetPerson(), Asks: q.GetAsks(),
+				UntilMs: s.cfg.Now().UnixMilli() + cmp.Or(q.GetWithinMs(), linkTTLDefault.Milliseconds())}
+			if a := authz.FromContext(ctx); a != nil {
+				c.By = cmp.Or(a.Identity.Name(), a.Identity.Certificate)
+			}
+			var values [][]byte
+			for _, a := range q.GetAnswers() {
+				value := a.GetValue()
+				if len(value) == 0 {
+					value = []byte("null")
+				}
+				values = append(values, value)
+				c.Answers = append(c.Answers, &fsmpb.Choice{Label: a.GetLabel(), Value: value})
+			}
+			if err := s.checkSignalValues(&fsmpb.SendSignal{Job: c.Job, Namespace: namespace, Name: c.Name},
+				values...); err != nil {
+				return nil, err
+			}
+			index, err := eng.CreateLink(ctx, c)
+			return &apiv1.CreateLinkResponse{Index: index, UntilMs: c.UntilMs}, err
+		})
+}
+
+// requireSignals rejects a call until the cluster's version supports signals.
+func (s *server) requireSignals() error {
+	return s.requireVersion(fsm.VersionSignals,
+		"signals require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 }

@@ -10,14 +10,16 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Who types "true" for true would have said no.
+// The string "true" instead of the boolean would count as a "no".
 func TestSignal_AValueThatCannotDecideIsRefused(t *testing.T) {
 	w := upgraded(t)
 	job, api := ulid.Make().String(), clientAs(w.follower.url, "root")
-	if _, err := api.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{Id: job, Input: &apiv1.Value{Inline: []byte(`{"id": 7}`)}, Graph: []byte(
-		`{"v": 1, "name": "refund", "output": {"op": "step", "step": "pay"}, "steps": [
+	if _, err := api.SubmitJobs(t.Context(),
+		connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{Id: job, Input: &apiv1.Value{Inline: []byte(`{"id": 7}`)}, Graph: []byte(
+			`{"v": 1, "name": "refund", "output": {"op": "step", "step": "pay"}, "steps": [
 			{"name": "said", "kind": "signal", "task": "said", "input": {"op": "input"}, "options": {"subject": "/id"}},
-			{"name": "pay", "kind": "task", "task": "pay", "input": {"op": "input"}, "when": [{"of": {"op": "pick", "of": {"op": "step", "step": "said"}, "at": "/value/yes"}, "is": [true]}]}]}`)}}})); err != nil {
+			{"name": "pay", "kind": "task", "task": "pay", "input": {"op": "input"},
+			"when": [{"of": {"op": "pick", "of": {"op": "step", "step": "said"}, "at": "/value/yes"}, "is": [true]}]}]}`)}}})); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {

@@ -3,11 +3,15 @@ package api
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"math"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -17,18 +21,22 @@ import (
 
 var _ = declare("SaveTask", policy{roles: authz.Work, scope: authz.Namespace, target: runningTaskTarget})
 
-// SaveTask keeps a checkpoint of a running task.
-func (s *server) SaveTask(ctx context.Context, req *connect.Request[apiv1.SaveTaskRequest]) (*connect.Response[apiv1.SaveTaskResponse], error) {
+// SaveTask stores a checkpoint of a running task.
+func (s *server) SaveTask(
+	ctx context.Context, req *connect.Request[apiv1.SaveTaskRequest],
+) (*connect.Response[apiv1.SaveTaskResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SaveTask,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SaveTaskRequest) (*apiv1.SaveTaskResponse, error) {
-			id, err := jobIDOf(q.GetJob())
+			id, err := convert.ParseJobID(q.GetJob())
 			switch {
 			case err != nil:
 				return nil, err
 			case len(q.GetData()) > fsm.SaveMax:
-				return nil, tooLarge("the checkpoint is %d bytes; the maximum is %d: store the data elsewhere and save a reference", len(q.GetData()), fsm.SaveMax)
+				return nil, convert.TooLarge(
+					"the checkpoint is %d bytes; the maximum is %d: store the data elsewhere and save a reference",
+					len(q.GetData()), fsm.SaveMax)
 			case !json.Valid(q.GetData()):
-				return nil, invalidJSON("data", q.GetData())
+				return nil, convert.InvalidJSON("data", q.GetData())
 			}
 			index, err := eng.SaveTask(ctx, &fsmpb.SaveTask{
 				Session: q.GetSession(), Fence: &fsmpb.Fence{Index: q.GetFenceIndex(), Pos: q.GetFencePos()},
@@ -41,19 +49,21 @@ func (s *server) SaveTask(ctx context.Context, req *connect.Request[apiv1.SaveTa
 
 var _ = declare("TellJob", policy{roles: authz.Work, scope: authz.Namespace, target: runningTaskTarget})
 
-// TellJob keeps what a running task says of its job.
-func (s *server) TellJob(ctx context.Context, req *connect.Request[apiv1.TellJobRequest]) (*connect.Response[apiv1.TellJobResponse], error) {
+// TellJob stores the attributes or the value that a running task publishes for its job.
+func (s *server) TellJob(
+	ctx context.Context, req *connect.Request[apiv1.TellJobRequest],
+) (*connect.Response[apiv1.TellJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.TellJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.TellJobRequest) (*apiv1.TellJobResponse, error) {
-			id, err := jobIDOf(q.GetJob())
+			id, err := convert.ParseJobID(q.GetJob())
 			if err == nil {
-				err = s.steers()
+				err = s.requireJobControl()
 			}
 			switch {
 			case err != nil:
 				return nil, err
 			case q.GetShow() != "" && !json.Valid(q.GetValue()):
-				return nil, invalidJSON("value", q.GetValue())
+				return nil, convert.InvalidJSON("value", q.GetValue())
 			}
 			index, err := eng.TellJob(ctx, &fsmpb.TellJob{
 				Session: q.GetSession(), Fence: &fsmpb.Fence{Index: q.GetFence().GetIndex(), Pos: q.GetFence().GetPos()},
@@ -65,26 +75,28 @@ func (s *server) TellJob(ctx context.Context, req *connect.Request[apiv1.TellJob
 }
 
 // runningTaskTarget looks up the namespace of the job that a worker's request names.
-func runningTaskTarget(s *server, _ *actor, msg proto.Message) *place {
-	if _, leading := s.h.Leading(); !leading {
+func runningTaskTarget(s *server, _ *authz.Actor, msg proto.Message) *authz.Target {
+	if _, leading := s.host.Leading(); !leading {
 		return nil // a follower may not know the job yet; the leader checks again
 	}
-	at := &place{id: msg.(interface{ GetJob() string }).GetJob()}
-	if id, err := jobIDOf(at.id); err == nil {
-		at.namespace, _, _ = s.h.Machine().JobHead(id) // an unknown job counts as out of scope
+	at := &authz.Target{ID: msg.(interface{ GetJob() string }).GetJob()}
+	if id, err := convert.ParseJobID(at.ID); err == nil {
+		at.Namespace, _, _ = s.host.Machine().JobHead(id) // an unknown job counts as out of scope
 	}
 	return at
 }
 
 var _ = declare("ListShown", policy{roles: authz.Read, scope: authz.Namespace})
 
-// ListShown reads what a job shows.
-func (s *server) ListShown(ctx context.Context, req *connect.Request[apiv1.ListShownRequest]) (*connect.Response[apiv1.ListShownResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListShown, listShown)
+// ListShown returns the values that a job's tasks have published.
+func (s *server) ListShown(
+	ctx context.Context, req *connect.Request[apiv1.ListShownRequest],
+) (*connect.Response[apiv1.ListShownResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListShown, listShown)
 }
 
 func listShown(v *fsm.View, q *apiv1.ListShownRequest) (*apiv1.ListShownResponse, error) {
-	id, err := jobIn(v, q.GetId(), q.GetNamespace())
+	id, err := existingJob(v, q.GetId(), q.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
@@ -100,9 +112,11 @@ func listShown(v *fsm.View, q *apiv1.ListShownRequest) (*apiv1.ListShownResponse
 
 var _ = declare("ListSaved", policy{roles: authz.Read | authz.Work, scope: authz.Namespace})
 
-// ListSaved reads the checkpoints of a task that is not done.
-func (s *server) ListSaved(ctx context.Context, req *connect.Request[apiv1.ListSavedRequest]) (*connect.Response[apiv1.ListSavedResponse], error) {
-	return reading(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListSaved, listSaved)
+// ListSaved returns the checkpoints of an unfinished task.
+func (s *server) ListSaved(
+	ctx context.Context, req *connect.Request[apiv1.ListSavedRequest],
+) (*connect.Response[apiv1.ListSavedResponse], error) {
+	return serveRead(ctx, s, req, req.Msg.GetStale(), apiv1connect.FanfoldClient.ListSaved, listSaved)
 }
 
 func listSaved(v *fsm.View, q *apiv1.ListSavedRequest) (*apiv1.ListSavedResponse, error) {
@@ -118,31 +132,224 @@ func listSaved(v *fsm.View, q *apiv1.ListSavedRequest) (*apiv1.ListSavedResponse
 	return res, err
 }
 
-// taskOf finds a task that is named by job, step and shard. step "" is the only step of a job of one.
+// taskOf finds a task by job, step and shard. step may be empty for a job with one step.
 func taskOf(v *fsm.View, id, namespace, step string, shard uint64) (ref fsm.TaskRef, err error) {
-	job, err := jobIn(v, id, namespace)
+	job, err := existingJob(v, id, namespace)
 	if err != nil {
 		return ref, err
 	}
 	n, err := v.Step(job, step)
 	if err != nil {
-		return ref, refuse(fsm.CodeNotFound, "the job has no such step; `fanfold job show` lists its steps")
+		return ref, convert.Refuse(fsm.CodeNotFound, "the job has no such step; `fanfold job show` lists its steps")
 	}
 	return fsm.TaskRef{Job: job, Step: n, Shard: shard}, nil
 }
 
-// jobIn reads a job's id and makes sure that it is of the namespace.
-func jobIn(v *fsm.View, id, namespace string) (job fsm.JobID, err error) {
-	if job, err = jobIDOf(id); err != nil {
-		return job, err
+var _ = declare("ListTasks", policy{roles: authz.Read, scope: authz.Namespace})
+
+// ListTasks lists a job's tasks. Unless the read is stale, it includes the progress of running
+// tasks.
+func (s *server) ListTasks(
+	ctx context.Context, req *connect.Request[apiv1.ListTasksRequest],
+) (*connect.Response[apiv1.ListTasksResponse], error) {
+	if isStale(req.Msg.GetConsistency()) {
+		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.ListTasks, listTasks)
 	}
-	ns, err := namespaceOf(namespace)
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ListTasks,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
+			if _, err := eng.ReadIndex(ctx); err != nil {
+				return nil, err
+			}
+			v := s.host.Machine().View()
+			defer v.Close()
+			res, err := listTasks(v, q)
+			if err != nil {
+				return nil, err
+			}
+			return res, addTaskProgress(ctx, eng, res.GetTasks())
+		})
+}
+
+func listTasks(v *fsm.View, q *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
+	id, err := convert.ParseJobID(q.GetId())
 	if err != nil {
-		return job, err
+		return nil, err
 	}
-	of, _, err := v.JobHead(job)
-	if err == nil && of != ns {
-		err = notIn(ns, job)
+	ns, size, after, err := convert.ParsePage(q, taskToken)
+	if err != nil {
+		return nil, err
 	}
-	return job, err
+	if q.GetPageToken() != "" {
+		after.Job = id
+	}
+	state, err := taskStateOf(q.GetState())
+	if err != nil {
+		return nil, err
+	}
+	if of, _, err := v.JobHead(id); err != nil {
+		return nil, err
+	} else if of != ns {
+		return nil, notIn(ns, id)
+	}
+	tasks, next, err := v.Tasks(id, q.GetStep(), state, after, size)
+	if err != nil {
+		return nil, err
+	}
+	res := &apiv1.ListTasksResponse{Index: v.Index()}
+	for i := range tasks {
+		res.Tasks = append(res.Tasks, convert.TaskStatus(&tasks[i]))
+	}
+	if !next.Job.IsZero() {
+		res.NextPageToken = fmt.Sprintf("%d.%d", next.Step, next.Shard)
+	}
+	return res, nil
+}
+
+func taskStateOf(name string) (fsm.TaskState, error) {
+	if name == "" {
+		return 0, nil
+	}
+	if s, ok := fsm.ParseTaskState(name); ok {
+		return s, nil
+	}
+	return 0, convert.Invalid("invalid state %.32q: use a task state, such as STARTED, RETRY or DEAD", name)
+}
+
+// taskToken parses the page token of ListTasks: the step and shard of the previous page's last
+// task.
+func taskToken(token string) (after fsm.TaskRef, err error) {
+	_, err = fmt.Sscanf(token, "%d.%d", &after.Step, &after.Shard)
+	return after, err
+}
+
+var _ = declare("ListAttempts", policy{roles: authz.Read, scope: authz.Namespace})
+
+func (s *server) ListAttempts(
+	ctx context.Context, req *connect.Request[apiv1.ListAttemptsRequest],
+) (*connect.Response[apiv1.ListAttemptsResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListAttempts, listAttempts)
+}
+
+func listAttempts(v *fsm.View, q *apiv1.ListAttemptsRequest) (*apiv1.ListAttemptsResponse, error) {
+	id, err := convert.ParseJobID(q.GetId())
+	if err != nil {
+		return nil, err
+	}
+	ns, size, after, err := convert.ParsePage(q, attemptToken)
+	if err != nil {
+		return nil, err
+	}
+	if q.Shard != nil && q.GetStep() == "" {
+		return nil, convert.Invalid("shard requires step")
+	}
+	if q.GetPageToken() != "" {
+		after.Ref.Job = id
+	}
+	if of, _, err := v.JobHead(id); err != nil {
+		return nil, err
+	} else if of != ns {
+		return nil, notIn(ns, id)
+	}
+	if step := q.GetStep(); step != "" {
+		if _, err := v.Step(id, step); err != nil {
+			return nil, convert.Refuse(fsm.CodeNotFound, "the job has no such step; `fanfold job show` lists its steps")
+		}
+	}
+	all, next, err := v.Attempts(id, fsm.AttemptFilter{Step: q.GetStep(), Shard: q.Shard}, after, size)
+	if err != nil {
+		return nil, err
+	}
+	res := &apiv1.ListAttemptsResponse{Index: v.Index()}
+	for i := range all {
+		res.Attempts = append(res.Attempts, convert.Attempt(&all[i]))
+	}
+	if !next.Ref.Job.IsZero() {
+		res.NextPageToken = fmt.Sprintf("%d.%d.%d", next.Ref.Step, next.Ref.Shard, next.Order)
+	}
+	return res, nil
+}
+
+func attemptToken(token string) (after fsm.AttemptToken, err error) {
+	_, err = fmt.Sscanf(token, "%d.%d.%d", &after.Ref.Step, &after.Ref.Shard, &after.Order)
+	return after, err
+}
+
+var _ = declare("ListLogs", policy{roles: authz.Read, scope: authz.Namespace})
+
+// ListLogs reads a job's log. With wait_ms, it blocks until there are new lines, the job has
+// finished, or the wait is over.
+func (s *server) ListLogs(
+	ctx context.Context, req *connect.Request[apiv1.ListLogsRequest],
+) (*connect.Response[apiv1.ListLogsResponse], error) {
+	if req.Msg.GetStale() {
+		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.ListLogs, listLogs)
+	}
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ListLogs, s.listLogs)
+}
+
+func (s *server) listLogs(ctx context.Context, eng *engine.Engine, q *apiv1.ListLogsRequest) (*apiv1.ListLogsResponse, error) {
+	id, err := convert.ParseJobID(q.GetId())
+	if err != nil {
+		return nil, err
+	}
+	wait := min(time.Duration(max(0, q.GetWaitMs()))*time.Millisecond, waitMax)
+	w := eng.Watch()
+	defer w.Close()
+	if wait > 0 {
+		if err := w.Add(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	for {
+		if _, err := eng.ReadIndex(ctx); err != nil {
+			return nil, err
+		}
+		res, err := withView(s, q, listLogs)
+		if err != nil || wait == 0 || len(res.GetEntries()) > 0 || res.GetMore() || res.GetEnded() {
+			return res, err
+		}
+		select {
+		case <-w.Ready():
+			if _, err := w.Take(); err != nil {
+				return nil, err
+			}
+		case <-timer.C:
+			return res, nil
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+func listLogs(v *fsm.View, q *apiv1.ListLogsRequest) (*apiv1.ListLogsResponse, error) {
+	id, err := existingJob(v, q.GetId(), q.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	if q.GetStep() != "" {
+		if _, err := taskOf(v, q.GetId(), q.GetNamespace(), q.GetStep(), q.GetShard()); err != nil {
+			return nil, err
+		}
+	}
+	size, err := convert.ParsePageSize(q.GetPageSize())
+	if err != nil {
+		return nil, err
+	}
+	f := fsm.LogFilter{Step: q.GetStep(), Shard: q.Shard, MinLevel: math.MinInt32}
+	if q.MinLevel != nil {
+		f.MinLevel = q.GetMinLevel()
+	}
+	p, err := v.Logs(id, f, q.GetAfter(), size)
+	if err != nil {
+		return nil, err
+	}
+	res := &apiv1.ListLogsResponse{Next: p.Next, More: p.More, Ended: p.Ended, Dropped: p.Dropped, Index: v.Index()}
+	for i := range p.Lines {
+		l := &p.Lines[i]
+		res.Entries = append(res.Entries, &apiv1.TaskLogEntry{Step: l.Step, Shard: l.Shard, Attempt: l.Attempt,
+			Line: &apiv1.LogLine{TimeMs: l.TimeMS, Level: l.Level, Text: l.Text}})
+	}
+	return res, nil
 }

@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -16,32 +17,40 @@ import (
 
 var _ = declare("CreateToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
-func (s *server) CreateToken(ctx context.Context, req *connect.Request[apiv1.CreateTokenRequest]) (*connect.Response[apiv1.CreateTokenResponse], error) {
+func (s *server) CreateToken(
+	ctx context.Context, req *connect.Request[apiv1.CreateTokenRequest],
+) (*connect.Response[apiv1.CreateTokenResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CreateToken,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.CreateTokenRequest) (*apiv1.CreateTokenResponse, error) {
 			role, ok := fsm.ParseRole(q.GetRole())
 			if !ok {
-				return nil, invalid("a token's role must be read, submit, work, operate, backup, join or admin, not %.32q", q.GetRole())
+				return nil, convert.Invalid(
+					"a token's role must be read, submit, work, operate, backup, join or admin, not %.32q",
+					q.GetRole())
 			}
-			if err := checkName("token", q.GetName()); err != nil {
+			if err := convert.CheckName("token", q.GetName()); err != nil {
 				return nil, err
 			}
 			for what, names := range map[string][]string{"namespace": q.GetNamespaces(), "queue": q.GetQueues()} {
 				for _, name := range names {
-					if err := checkName(what, name); err != nil {
+					if err := convert.CheckName(what, name); err != nil {
 						return nil, err
 					}
 				}
 			}
-			if err := s.tokensKnown(); err != nil {
+			if err := s.requireTokens(); err != nil {
 				return nil, err
 			}
-			c := &fsmpb.SetToken{Name: q.GetName(), Sha256: q.GetSha256(), Role: uint32(role), ExpiresMs: q.GetExpiresMs(), Namespaces: q.GetNamespaces(), Queues: q.GetQueues()}
-			if s.h.Machine().Version() >= fsm.VersionBounds {
+			c := &fsmpb.SetToken{
+				Name: q.GetName(), Sha256: q.GetSha256(), Role: uint32(role), ExpiresMs: q.GetExpiresMs(),
+				Namespaces: q.GetNamespaces(), Queues: q.GetQueues(),
+			}
+			if s.host.Machine().Version() >= fsm.VersionBounds {
 				c.Nodes = make([]byte, 32)
 				_, _ = rand.Read(c.Nodes) // never fails
-			} else if role > fsm.RoleAdmin || len(c.Namespaces)+len(c.Queues) > 0 { // nodes with an older program would make a token for everything
-				return nil, refuse(fsm.CodeConflict, "scoped tokens and the backup and join roles require a finished "+
+				// an older binary would create an unrestricted token
+			} else if role > fsm.RoleAdmin || len(c.Namespaces)+len(c.Queues) > 0 {
+				return nil, convert.Refuse(fsm.CodeConflict, "scoped tokens and the backup and join roles require a finished "+
 					"cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 			}
 			index, err := eng.SetToken(ctx, c)
@@ -49,21 +58,23 @@ func (s *server) CreateToken(ctx context.Context, req *connect.Request[apiv1.Cre
 		})
 }
 
-// tokensKnown refuses what nodes with an older program would stop at.
-func (s *server) tokensKnown() error {
+// requireTokens rejects a call until the cluster's version supports tokens.
+func (s *server) requireTokens() error {
 	return s.requireVersion(fsm.VersionTokens,
 		"tokens require a finished cluster upgrade: upgrade all nodes, then run `fanfold cluster upgrade finish`")
 }
 
 var _ = declare("DeleteToken", policy{roles: authz.Admin, scope: authz.Cluster, audit: true})
 
-func (s *server) DeleteToken(ctx context.Context, req *connect.Request[apiv1.DeleteTokenRequest]) (*connect.Response[apiv1.DeleteTokenResponse], error) {
+func (s *server) DeleteToken(
+	ctx context.Context, req *connect.Request[apiv1.DeleteTokenRequest],
+) (*connect.Response[apiv1.DeleteTokenResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.DeleteToken,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.DeleteTokenRequest) (*apiv1.DeleteTokenResponse, error) {
-			if err := checkName("token", q.GetName()); err != nil {
+			if err := convert.CheckName("token", q.GetName()); err != nil {
 				return nil, err
 			}
-			if err := s.tokensKnown(); err != nil {
+			if err := s.requireTokens(); err != nil {
 				return nil, err
 			}
 			index, err := eng.DeleteToken(ctx, q.GetName())
@@ -73,13 +84,16 @@ func (s *server) DeleteToken(ctx context.Context, req *connect.Request[apiv1.Del
 
 var _ = declare("ListTokens", policy{roles: authz.Admin, scope: authz.Cluster})
 
-func (s *server) ListTokens(ctx context.Context, req *connect.Request[apiv1.ListTokensRequest]) (*connect.Response[apiv1.ListTokensResponse], error) {
-	return reading(ctx, s, req, false, apiv1connect.FanfoldClient.ListTokens,
+func (s *server) ListTokens(
+	ctx context.Context, req *connect.Request[apiv1.ListTokensRequest],
+) (*connect.Response[apiv1.ListTokensResponse], error) {
+	return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.ListTokens,
 		func(v *fsm.View, _ *apiv1.ListTokensRequest) (*apiv1.ListTokensResponse, error) {
 			res := &apiv1.ListTokensResponse{Index: v.Index()}
-			for _, t := range s.h.Machine().Tokens().List() {
-				res.Tokens = append(res.Tokens, &apiv1.Token{Name: t.Name, Role: t.Role.String(), CreatedMs: t.CreatedMS, ExpiresMs: t.ExpiresMS,
-					Namespaces: t.Namespaces, Queues: t.Queues})
+			for _, t := range s.host.Machine().Tokens().List() {
+				res.Tokens = append(res.Tokens,
+					&apiv1.Token{Name: t.Name, Role: t.Role.String(), CreatedMs: t.CreatedMS, ExpiresMs: t.ExpiresMS,
+						Namespaces: t.Namespaces, Queues: t.Queues})
 			}
 			return res, nil
 		})

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -15,10 +16,10 @@ import (
 func bigValue(t *testing.T, w *serverWorld, size int) bigDoc {
 	t.Helper()
 	doc := append(append([]byte{'"'}, bytes.Repeat([]byte("0123456789abcdef"), size/16)...), '"')
-	id := bytes.Repeat([]byte{7}, blobIDBytes)
+	id := bytes.Repeat([]byte{7}, convert.BlobIDBytes)
 	var sums []byte
-	for i := 0; i*inlineMax < len(doc); i++ {
-		chunk := doc[i*inlineMax : min(len(doc), (i+1)*inlineMax)]
+	for i := 0; i*convert.InlineMax < len(doc); i++ {
+		chunk := doc[i*convert.InlineMax : min(len(doc), (i+1)*convert.InlineMax)]
 		sum := sha256.Sum256(chunk)
 		sums = append(sums, sum[:]...)
 		if _, err := w.other.PutChunk(t.Context(), connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(i), Data: chunk})); err != nil {
@@ -38,7 +39,7 @@ func readValue(t *testing.T, client apiv1connect.FanfoldClient, req *apiv1.ReadV
 	defer s.Close()
 	var doc []byte
 	for s.Receive() {
-		if n := len(s.Msg().GetData()); n == 0 || n > inlineMax {
+		if n := len(s.Msg().GetData()); n == 0 || n > convert.InlineMax {
 			t.Fatalf("a frame of %d bytes", n)
 		}
 		doc = append(doc, s.Msg().GetData()...)
@@ -52,8 +53,10 @@ func readValue(t *testing.T, client apiv1connect.FanfoldClient, req *apiv1.ReadV
 func TestReadValue_ALargeInputReachesTheWorkerAsAStream(t *testing.T) {
 	w := newServerWorld(t)
 	worker, _ := w.work(testHello(1))
-	big := bigValue(t, w, inlineMax+100)
-	res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{Graph: testGraph(t, "a"), Input: big.value}}}))
+	big := bigValue(t, w, convert.InlineMax+100)
+	res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{
+		Jobs: []*apiv1.Job{{Graph: testGraph(t, "a"), Input: big.value}},
+	}))
 	if err != nil || res.Msg.GetResults()[0].GetError() != nil {
 		t.Fatalf("%v, %v", res, err)
 	}
@@ -72,16 +75,20 @@ func TestReadValue_ALargeInputReachesTheWorkerAsAStream(t *testing.T) {
 	}
 }
 
-// What a job was submitted with makes another one like it.
+// The graph that is read from a job can be used to submit another.
 func TestReadValue_TheGraphOfAJobIsThatOfTheNext(t *testing.T) {
 	w := newServerWorld(t)
 	graph := testGraph(t, "a")
 	for range 2 {
-		res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{{Graph: graph, Input: &apiv1.Value{Inline: []byte("1")}}}}))
+		res, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{
+			Jobs: []*apiv1.Job{{Graph: graph, Input: &apiv1.Value{Inline: []byte("1")}}},
+		}))
 		if err != nil || res.Msg.GetResults()[0].GetError() != nil {
 			t.Fatalf("%v, %v", res, err)
 		}
-		again := readValue(t, w.client, &apiv1.ReadValueRequest{Id: res.Msg.GetResults()[0].GetId(), What: &apiv1.ReadValueRequest_Graph{Graph: true}})
+		again := readValue(t, w.client, &apiv1.ReadValueRequest{
+			Id: res.Msg.GetResults()[0].GetId(), What: &apiv1.ReadValueRequest_Graph{Graph: true},
+		})
 		if !bytes.Equal(again, graph) {
 			t.Errorf("%s, want %s", again, graph)
 		}
@@ -109,10 +116,10 @@ func TestReadValue_WhatIsNotThereIsAnError(t *testing.T) {
 
 func TestPutChunk_WrongPartsAreRefused(t *testing.T) {
 	w := newServerWorld(t)
-	id := make([]byte, blobIDBytes)
+	id := make([]byte, convert.BlobIDBytes)
 	for code, q := range map[string]*apiv1.PutChunkRequest{
 		"INVALID":   {Blob: id[:3], Data: []byte("x")},
-		"TOO_LARGE": {Blob: id, Data: make([]byte, inlineMax+1)},
+		"TOO_LARGE": {Blob: id, Data: make([]byte, convert.InlineMax+1)},
 	} {
 		_, err := w.client.PutChunk(t.Context(), connect.NewRequest(q))
 		wantCode(t, err, code)

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
 	"github.com/fanfold/fanfold/cluster/offers"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
@@ -18,33 +19,29 @@ import (
 
 const (
 	rollMax = 1000 // jobs in one call
-	// countFor and rollFor bound how long jobs are gone over for one call: some hundred thousand in a second.
-	countFor = 3 * time.Second
-	rollFor  = 500 * time.Millisecond
+	// countTimeout and rollTimeout limit how long one call scans jobs, at several hundred thousand
+	// per second.
+	countTimeout = 3 * time.Second
+	rollTimeout  = 500 * time.Millisecond
 )
 
-// within begins a time, and says whether it is over.
-func within(d time.Duration) (over func() bool) {
+// expiresAfter returns a function that reports whether d has passed.
+func expiresAfter(d time.Duration) (over func() bool) {
 	end := time.Now().Add(d)
 	return func() bool { return time.Now().After(end) }
 }
 
-func checkVersion(version string) error {
-	if version == "" {
-		return nil
-	}
-	return checkName("version", version)
-}
-
 var _ = declare("BindJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
 
-func (s *server) BindJob(ctx context.Context, req *connect.Request[apiv1.BindJobRequest]) (*connect.Response[apiv1.BindJobResponse], error) {
+func (s *server) BindJob(
+	ctx context.Context, req *connect.Request[apiv1.BindJobRequest],
+) (*connect.Response[apiv1.BindJobResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.BindJob,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.BindJobRequest) (*apiv1.BindJobResponse, error) {
-			if err := checkVersion(q.GetVersion()); err != nil {
+			if err := convert.CheckVersion(q.GetVersion()); err != nil {
 				return nil, err
 			}
-			id, err := s.steered(q.GetId(), q.GetNamespace())
+			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
 			if err != nil {
 				return nil, err
 			}
@@ -61,38 +58,40 @@ func (s *server) BindJob(ctx context.Context, req *connect.Request[apiv1.BindJob
 
 var _ = declare("RollJobs", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: allQueues})
 
-// RollJobs binds many jobs to another version, a piece in each call.
-func (s *server) RollJobs(ctx context.Context, req *connect.Request[apiv1.RollJobsRequest]) (*connect.Response[apiv1.RollJobsResponse], error) {
+// RollJobs pins many jobs to another version, one page per call.
+func (s *server) RollJobs(
+	ctx context.Context, req *connect.Request[apiv1.RollJobsRequest],
+) (*connect.Response[apiv1.RollJobsResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RollJobs, s.rollJobs)
 }
 
 func (s *server) rollJobs(ctx context.Context, eng *engine.Engine, q *apiv1.RollJobsRequest) (*apiv1.RollJobsResponse, error) {
-	ns, err := namespaceOf(q.GetNamespace())
+	ns, err := convert.ParseNamespace(q.GetNamespace())
 	for _, version := range []string{q.GetFrom(), q.GetTo()} {
 		if err == nil {
-			err = checkVersion(version)
+			err = convert.CheckVersion(version)
 		}
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case q.GetFrom() == q.GetTo():
-		return nil, invalid("from and to must be different versions")
+		return nil, convert.Invalid("from and to must be different versions")
 	}
 	var after fsm.JobID
 	if q.GetPageToken() != "" {
-		if after, err = jobIDOf(q.GetPageToken()); err != nil {
+		if after, err = convert.ParseJobID(q.GetPageToken()); err != nil {
 			return nil, err
 		}
 	}
-	if err := s.steers(); err != nil {
+	if err := s.requireJobControl(); err != nil {
 		return nil, err
 	}
 	if _, err := eng.ReadIndex(ctx); err != nil {
 		return nil, err
 	}
-	v := s.h.Machine().View()
-	ids, next, err := v.BoundTo(ns, q.GetWorkflow(), q.GetFrom(), after, rollMax, within(rollFor))
+	v := s.host.Machine().View()
+	ids, next, err := v.BoundTo(ns, q.GetWorkflow(), q.GetFrom(), after, rollMax, expiresAfter(rollTimeout))
 	_ = v.Close()
 	if err != nil {
 		return nil, err
@@ -106,7 +105,8 @@ func (s *server) rollJobs(ctx context.Context, eng *engine.Engine, q *apiv1.Roll
 		switch {
 		case a.Refusal == nil:
 			res.Jobs++
-		case a.Refusal.Code != fsm.CodeNotFound && a.Refusal.Code != fsm.CodeConflict: // else it has ended meanwhile
+		// NOT_FOUND and CONFLICT mean that the job has finished meanwhile.
+		case a.Refusal.Code != fsm.CodeNotFound && a.Refusal.Code != fsm.CodeConflict:
 			return nil, a.Refusal
 		}
 	}
@@ -118,17 +118,20 @@ func (s *server) rollJobs(ctx context.Context, eng *engine.Engine, q *apiv1.Roll
 
 var _ = declare("ListVersions", policy{roles: authz.Read, scope: authz.Namespace})
 
-// ListVersions says which unfinished jobs have which graph, and who runs their tasks.
-func (s *server) ListVersions(ctx context.Context, req *connect.Request[apiv1.ListVersionsRequest]) (*connect.Response[apiv1.ListVersionsResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListVersions, listVersions)
+// ListVersions groups unfinished jobs by graph and version, and counts the workers that can run
+// each group.
+func (s *server) ListVersions(
+	ctx context.Context, req *connect.Request[apiv1.ListVersionsRequest],
+) (*connect.Response[apiv1.ListVersionsResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListVersions, listVersions)
 }
 
 func listVersions(v *fsm.View, q *apiv1.ListVersionsRequest) (*apiv1.ListVersionsResponse, error) {
-	ns, err := namespaceOf(q.GetNamespace())
+	ns, err := convert.ParseNamespace(q.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
-	all, whole, err := v.InUse(ns, q.GetWorkflow(), within(countFor))
+	all, whole, err := v.InUse(ns, q.GetWorkflow(), expiresAfter(countTimeout))
 	if err != nil {
 		return nil, err
 	}
@@ -139,14 +142,16 @@ func listVersions(v *fsm.View, q *apiv1.ListVersionsRequest) (*apiv1.ListVersion
 	var workers []*apiv1.Worker
 	for i := range sessions {
 		if w := &sessions[i]; w.Namespace == ns && !w.Draining && !w.Away {
-			workers = append(workers, worker(w))
+			workers = append(workers, convert.Worker(w))
 		}
 	}
 	res := &apiv1.ListVersionsResponse{Partial: !whole, Index: v.Index()}
 	bound := make(map[string]bool)
 	for _, u := range all {
 		bound[u.Version] = true
-		status := &apiv1.VersionStatus{Workflow: u.Graph.Name, Graph: hex.EncodeToString(u.Hash[:4]), Version: u.Version, Jobs: u.Jobs, SinceMs: u.SinceMS}
+		status := &apiv1.VersionStatus{
+			Workflow: u.Graph.Name, Graph: hex.EncodeToString(u.Hash[:4]), Version: u.Version, Jobs: u.Jobs, SinceMs: u.SinceMS,
+		}
 		of := workers
 		if u.Version != "" {
 			of = slices.DeleteFunc(slices.Clone(workers), func(w *apiv1.Worker) bool { return w.GetVersion() != u.Version })
@@ -166,13 +171,13 @@ func listVersions(v *fsm.View, q *apiv1.ListVersionsRequest) (*apiv1.ListVersion
 		res.Versions = append(res.Versions, status)
 	}
 	if whole && q.GetWorkflow() == "" {
-		res.Versions = append(res.Versions, drained(workers, bound)...)
+		res.Versions = append(res.Versions, idleVersions(workers, bound)...)
 	}
 	return res, nil
 }
 
-// drained are the versions of workers to which no job is bound.
-func drained(workers []*apiv1.Worker, bound map[string]bool) (all []*apiv1.VersionStatus) {
+// idleVersions returns the versions that workers run and to which no job is pinned.
+func idleVersions(workers []*apiv1.Worker, bound map[string]bool) (all []*apiv1.VersionStatus) {
 	by := make(map[string]*apiv1.VersionStatus)
 	for _, w := range workers {
 		version := w.GetVersion()

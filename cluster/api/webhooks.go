@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/cluster/api/internal/inbound"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -21,29 +23,13 @@ import (
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
-// hookName translates and checks the name of a webhook.
-func hookName(n *apiv1.WebhookName) (*fsmpb.WebhookName, error) {
-	ns, err := namespaceOf(n.GetNamespace())
-	if err != nil {
-		return nil, err
-	}
-	out := &fsmpb.WebhookName{Namespace: ns}
-	switch k := n.GetKind().(type) {
-	case *apiv1.WebhookName_Source:
-		out.Kind, err = &fsmpb.WebhookName_Source{Source: k.Source}, checkName("webhook source", k.Source)
-	case *apiv1.WebhookName_Endpoint:
-		out.Kind, err = &fsmpb.WebhookName_Endpoint{Endpoint: k.Endpoint}, checkName("webhook endpoint", k.Endpoint)
-	default:
-		err = invalid("a webhook source or endpoint is required")
-	}
-	return out, err
-}
-
 var _ = declare("SetWebhook", policy{
 	roles: authz.Operate, scope: authz.Namespace, audit: true, target: setWebhookTarget, queues: setWebhookQueues,
 })
 
-func (s *server) SetWebhook(ctx context.Context, req *connect.Request[apiv1.SetWebhookRequest]) (*connect.Response[apiv1.SetWebhookResponse], error) {
+func (s *server) SetWebhook(
+	ctx context.Context, req *connect.Request[apiv1.SetWebhookRequest],
+) (*connect.Response[apiv1.SetWebhookResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetWebhook,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetWebhookRequest) (*apiv1.SetWebhookResponse, error) {
 			c, made, err := s.setWebhookOf(q)
@@ -55,29 +41,30 @@ func (s *server) SetWebhook(ctx context.Context, req *connect.Request[apiv1.SetW
 		})
 }
 
-func setWebhookTarget(s *server, a *actor, msg proto.Message) *place {
+func setWebhookTarget(s *server, a *authz.Actor, msg proto.Message) *authz.Target {
 	q := msg.(*apiv1.SetWebhookRequest)
-	at := &place{namespace: namespaceOr(q.GetName().GetNamespace())}
+	at := &authz.Target{Namespace: convert.NamespaceOrDefault(q.GetName().GetNamespace())}
 	if source := q.GetSource(); source != nil {
-		at.queues = slices.Clip(s.pinQueues(a, at.namespace, &source.Graph))
+		at.Queues = slices.Clip(s.pinQueues(a, at.Namespace, &source.Graph))
 	}
 	return at
 }
 
 // setWebhookQueues adds the queues of the source that is replaced, and of the new one's batch. A
 // source that sends signals can reach any job.
-func setWebhookQueues(e *effects, msg proto.Message) {
+func setWebhookQueues(e *affectedQueues, msg proto.Message) {
 	q := msg.(*apiv1.SetWebhookRequest)
-	e.source(q.GetName())
-	e.batch(q.GetSource().GetOptions().GetBatch())
+	e.addSource(q.GetName())
+	e.addBatch(q.GetSource().GetOptions().GetBatch())
 	if q.GetSource().GetSignal() != "" {
 		e.addAny()
 	}
 }
 
-// setWebhookOf translates a request; made is the secret that was made for a new endpoint, or for a rotation.
+// setWebhookOf converts a request. made is the secret that was generated for a new endpoint or a
+// rotation.
 func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, made string, err error) {
-	name, err := hookName(q.GetName())
+	name, err := convert.ParseWebhookName(q.GetName())
 	if err != nil {
 		return nil, "", err
 	}
@@ -85,12 +72,12 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, 
 	scheme := webhook.Standard
 	if p := q.GetSource(); p != nil {
 		scheme = p.GetScheme()
-		if err := checkEventFilter(scheme, p.GetEvents(), s.h.Machine().Version()); err != nil {
+		if err := inbound.CheckEventFilter(scheme, p.GetEvents(), s.host.Machine().Version()); err != nil {
 			return nil, "", err
 		}
 		var options []byte
 		if p.GetSignal() != "" || p.GetAbout() != "" {
-			if err := s.signalsKnown(); err != nil {
+			if err := s.requireSignals(); err != nil {
 				return nil, "", err
 			}
 		}
@@ -98,31 +85,35 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, 
 			if err := s.graphs.check(p.GetGraph()); err != nil {
 				return nil, "", err
 			}
-			if options, err = optionsOf(p.GetOptions(), nil, s.h.Machine().Version()); err != nil {
+			if options, err = convert.ParseJobOptions(p.GetOptions(), nil, s.host.Machine().Version()); err != nil {
 				return nil, "", err
 			}
 		}
-		c.Source = &fsmpb.WebhookSource{Scheme: scheme, ToleranceMs: p.GetToleranceMs(), MaxBytes: p.GetMaxBytes(), Events: p.GetEvents(),
-			Graph: p.GetGraph(), Options: options, RetainMs: p.GetRetainMs(), Signal: p.GetSignal(), About: p.GetAbout()}
+		c.Source = &fsmpb.WebhookSource{Scheme: scheme, ToleranceMs: p.GetToleranceMs(), MaxBytes: p.GetMaxBytes(),
+			Events: p.GetEvents(),
+			Graph:  p.GetGraph(), Options: options, RetainMs: p.GetRetainMs(), Signal: p.GetSignal(), About: p.GetAbout()}
 		if scheme == fsm.SchemeGitHub && c.Source.MaxBytes == 0 {
-			c.Source.MaxBytes = githubBodyBytes
+			c.Source.MaxBytes = inbound.GitHubBodyBytes
 		}
 	}
 	if p := q.GetEndpoint(); p != nil {
 		if u, err := url.Parse(p.GetUrl()); err != nil || u.Hostname() == "" || u.User != nil {
-			return nil, "", invalid("invalid URL %.200q: expected https://host/path", p.GetUrl())
+			return nil, "", convert.Invalid("invalid URL %.200q: expected https://host/path", p.GetUrl())
 		}
 		for _, name := range p.GetWorkflows() {
 			if strings.Contains(name, "*") {
-				return nil, "", invalid("invalid workflow filter %.100q: list exact names, or none for all workflows", name)
+				return nil, "", convert.Invalid("invalid workflow filter %.100q: list exact names, or none for all workflows", name)
 			}
 		}
-		c.Endpoint = &fsmpb.WebhookEndpoint{Url: p.GetUrl(), Events: p.GetEvents(), Workflows: p.GetWorkflows(), Parallel: p.GetParallel(), TimeoutMs: p.GetTimeoutMs()}
+		c.Endpoint = &fsmpb.WebhookEndpoint{
+			Url: p.GetUrl(), Events: p.GetEvents(), Workflows: p.GetWorkflows(), Parallel: p.GetParallel(),
+			TimeoutMs: p.GetTimeoutMs(),
+		}
 	}
 	for _, text := range q.GetSecrets() {
 		key, err := webhook.ParseSecret(scheme, text)
 		if err != nil {
-			return nil, "", invalid("%v", err)
+			return nil, "", convert.Invalid("%v", err)
 		}
 		c.Secrets = append(c.Secrets, key)
 	}
@@ -134,7 +125,7 @@ func (s *server) setWebhookOf(q *apiv1.SetWebhookRequest) (c *fsmpb.SetWebhook, 
 }
 
 func (s *server) hasEndpoint(name *fsmpb.WebhookName) bool {
-	v := s.h.Machine().View()
+	v := s.host.Machine().View()
 	defer v.Close()
 	_, _, err := v.Deliveries(name.GetNamespace(), name.GetEndpoint(), 0, 0, 1)
 	return err == nil
@@ -147,16 +138,18 @@ var hookChanges = map[string]fsmpb.WebhookChange{
 
 var _ = declare("ChangeWebhook", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: webhookQueues})
 
-func (s *server) ChangeWebhook(ctx context.Context, req *connect.Request[apiv1.ChangeWebhookRequest]) (*connect.Response[apiv1.ChangeWebhookResponse], error) {
+func (s *server) ChangeWebhook(
+	ctx context.Context, req *connect.Request[apiv1.ChangeWebhookRequest],
+) (*connect.Response[apiv1.ChangeWebhookResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ChangeWebhook,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ChangeWebhookRequest) (*apiv1.ChangeWebhookResponse, error) {
-			name, err := hookName(q.GetName())
+			name, err := convert.ParseWebhookName(q.GetName())
 			if err != nil {
 				return nil, err
 			}
 			change, ok := hookChanges[q.GetChange()]
 			if !ok {
-				return nil, invalid("invalid change %.32q: use delete, pause, resume or test", q.GetChange())
+				return nil, convert.Invalid("invalid change %.32q: use delete, pause, resume or test", q.GetChange())
 			}
 			test, index, err := eng.ChangeWebhook(ctx, &fsmpb.ChangeWebhook{Name: name, Change: change})
 			if err != nil {
@@ -164,25 +157,27 @@ func (s *server) ChangeWebhook(ctx context.Context, req *connect.Request[apiv1.C
 			}
 			res := &apiv1.ChangeWebhookResponse{Index: index}
 			if test != (fsm.DeliveryRef{}) {
-				res.Delivery = fsm.DeliveryID(s.h.ClusterID(), test)
+				res.Delivery = fsm.DeliveryID(s.host.ClusterID(), test)
 			}
 			return res, nil
 		})
 }
 
 // webhookQueues adds the queues of the stored source that a request names.
-func webhookQueues(e *effects, msg proto.Message) {
-	e.source(msg.(*apiv1.ChangeWebhookRequest).GetName())
+func webhookQueues(e *affectedQueues, msg proto.Message) {
+	e.addSource(msg.(*apiv1.ChangeWebhookRequest).GetName())
 }
 
 var _ = declare("ListWebhooks", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListWebhooks(ctx context.Context, req *connect.Request[apiv1.ListWebhooksRequest]) (*connect.Response[apiv1.ListWebhooksResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWebhooks, listWebhooks)
+func (s *server) ListWebhooks(
+	ctx context.Context, req *connect.Request[apiv1.ListWebhooksRequest],
+) (*connect.Response[apiv1.ListWebhooksResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListWebhooks, listWebhooks)
 }
 
 func listWebhooks(v *fsm.View, q *apiv1.ListWebhooksRequest) (*apiv1.ListWebhooksResponse, error) {
-	ns, err := namespaceOf(q.GetNamespace())
+	ns, err := convert.ParseNamespace(q.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
@@ -196,41 +191,24 @@ func listWebhooks(v *fsm.View, q *apiv1.ListWebhooksRequest) (*apiv1.ListWebhook
 	}
 	res := &apiv1.ListWebhooksResponse{Index: v.Index()}
 	for _, p := range sources {
-		res.Sources = append(res.Sources, hookSource(p))
+		res.Sources = append(res.Sources, convert.WebhookSource(p))
 	}
 	for _, p := range endpoints {
-		res.Endpoints = append(res.Endpoints, hookEndpoint(p))
+		res.Endpoints = append(res.Endpoints, convert.WebhookEndpoint(p))
 	}
 	return res, nil
 }
 
-// hookSource shows a source without its secrets and its graph.
-func hookSource(p *fsm.SourceView) *apiv1.WebhookSourceStatus {
-	return &apiv1.WebhookSourceStatus{
-		Name: p.Name, Namespace: p.Namespace, Workflow: p.Workflow, Secrets: uint32(len(p.Secrets)), Paused: p.Paused,
-		Received: p.Received, Duplicates: p.Duplicates, LastMs: p.LastMS, CreatedMs: p.CreatedMS,
-		Source: &apiv1.WebhookSource{Scheme: p.Scheme, ToleranceMs: p.ToleranceMS, MaxBytes: p.MaxBytes, Events: p.Events, RetainMs: p.RetainMS, Signal: p.Signal, About: p.About},
-	}
-}
-
-// hookEndpoint shows an endpoint without its secrets.
-func hookEndpoint(p *fsm.EndpointView) *apiv1.WebhookEndpointStatus {
-	return &apiv1.WebhookEndpointStatus{
-		Name: p.Name, Namespace: p.Namespace, Secrets: uint32(len(p.Secrets)), Paused: p.Paused, Disabled: p.Disabled,
-		Pending: p.Pending, Delivered: p.Delivered, Failed: p.Failed, Dropped: p.Dropped,
-		LastStatus: p.LastStatus, LastError: p.LastError, LastMs: p.LastMS, NotBeforeMs: p.NotBeforeMS, CreatedMs: p.CreatedMS,
-		Endpoint: &apiv1.WebhookEndpoint{Url: p.URL, Events: p.Events, Workflows: p.Workflows, Parallel: p.Parallel, TimeoutMs: p.TimeoutMS},
-	}
-}
-
 var _ = declare("ListDeliveries", policy{roles: authz.Read, scope: authz.Namespace})
 
-func (s *server) ListDeliveries(ctx context.Context, req *connect.Request[apiv1.ListDeliveriesRequest]) (*connect.Response[apiv1.ListDeliveriesResponse], error) {
-	return reading(ctx, s, req, stale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListDeliveries, listDeliveries)
+func (s *server) ListDeliveries(
+	ctx context.Context, req *connect.Request[apiv1.ListDeliveriesRequest],
+) (*connect.Response[apiv1.ListDeliveriesResponse], error) {
+	return serveRead(ctx, s, req, isStale(req.Msg.GetConsistency()), apiv1connect.FanfoldClient.ListDeliveries, listDeliveries)
 }
 
 func listDeliveries(v *fsm.View, q *apiv1.ListDeliveriesRequest) (*apiv1.ListDeliveriesResponse, error) {
-	ns, size, before, err := pageOf(q, func(token string) (uint64, error) { return strconv.ParseUint(token, 10, 64) })
+	ns, size, before, err := convert.ParsePage(q, func(token string) (uint64, error) { return strconv.ParseUint(token, 10, 64) })
 	if err != nil {
 		return nil, err
 	}
@@ -238,7 +216,7 @@ func listDeliveries(v *fsm.View, q *apiv1.ListDeliveriesRequest) (*apiv1.ListDel
 	if q.GetState() != "" {
 		var ok bool
 		if state, ok = fsm.ParseDeliveryState(q.GetState()); !ok {
-			return nil, invalid("invalid state %.32q: use PENDING, DELIVERED or FAILED", q.GetState())
+			return nil, convert.Invalid("invalid state %.32q: use PENDING, DELIVERED or FAILED", q.GetState())
 		}
 	}
 	res := &apiv1.ListDeliveriesResponse{Index: v.Index()}
@@ -252,13 +230,15 @@ func listDeliveries(v *fsm.View, q *apiv1.ListDeliveriesRequest) (*apiv1.ListDel
 	}
 	all, next, err := v.Deliveries(ns, q.GetEndpoint(), state, before, size)
 	if errors.Is(err, fsm.ErrNotFound) {
-		return nil, refuse(fsm.CodeNotFound, fmt.Sprintf("no webhook endpoint %q in namespace %s: list endpoints with `fanfold webhook endpoint list`", q.GetEndpoint(), ns))
+		return nil, convert.Refuse(fsm.CodeNotFound,
+			fmt.Sprintf("no webhook endpoint %q in namespace %s: list endpoints with `fanfold webhook endpoint list`",
+				q.GetEndpoint(), ns))
 	}
 	if err != nil {
 		return nil, err
 	}
 	for _, d := range all {
-		res.Deliveries = append(res.Deliveries, hookDelivery(v, q.GetEndpoint(), d))
+		res.Deliveries = append(res.Deliveries, convert.Delivery(v, q.GetEndpoint(), d))
 	}
 	if next > 0 {
 		res.NextPageToken = strconv.FormatUint(next, 10)
@@ -266,9 +246,9 @@ func listDeliveries(v *fsm.View, q *apiv1.ListDeliveriesRequest) (*apiv1.ListDel
 	return res, nil
 }
 
-// oneDelivery finds a delivery by its id, with its body. The id knows the endpoint.
+// oneDelivery returns a delivery with its body. The delivery's ID identifies its endpoint.
 func oneDelivery(v *fsm.View, ns string, q *apiv1.ListDeliveriesRequest) (*apiv1.Delivery, error) {
-	ref, err := deliveryOf(q.GetId())
+	ref, err := convert.ParseDeliveryID(q.GetId())
 	if err != nil {
 		return nil, err
 	}
@@ -287,48 +267,31 @@ func oneDelivery(v *fsm.View, ns string, q *apiv1.ListDeliveriesRequest) (*apiv1
 		if err != nil {
 			return nil, err
 		}
-		out := hookDelivery(v, p.Name, d)
+		out := convert.Delivery(v, p.Name, d)
 		out.Body = d.Body
 		return out, nil
 	}
-	return nil, refuse(fsm.CodeNotFound, "no such delivery: `fanfold webhook delivery list ENDPOINT` lists all "+
+	return nil, convert.Refuse(fsm.CodeNotFound, "no such delivery: `fanfold webhook delivery list ENDPOINT` lists all "+
 		"pending deliveries and the last 1000 finished ones")
-}
-
-func deliveryOf(id string) (fsm.DeliveryRef, error) {
-	ref, ok := fsm.ParseDeliveryID(id)
-	if !ok {
-		return ref, invalid("invalid delivery ID %.64q: expected msg_..., as printed by `fanfold webhook delivery list`", id)
-	}
-	return ref, nil
-}
-
-func hookDelivery(v *fsm.View, endpoint string, d *fsm.DeliveryView) *apiv1.Delivery {
-	out := &apiv1.Delivery{
-		Id: fsm.DeliveryID(v.ClusterID(), d.Ref), Endpoint: endpoint, Event: d.Event, State: d.State.String(), Attempts: d.Attempts,
-		CreatedMs: d.CreatedMS, DueMs: d.DueMS, EndedMs: d.EndedMS, LastStatus: d.LastStatus, LastError: d.LastError,
-	}
-	if !d.Job.IsZero() {
-		out.Job = d.Job.String()
-	}
-	return out
 }
 
 var _ = declare("ReplayDelivery", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
 
-func (s *server) ReplayDelivery(ctx context.Context, req *connect.Request[apiv1.ReplayDeliveryRequest]) (*connect.Response[apiv1.ReplayDeliveryResponse], error) {
+func (s *server) ReplayDelivery(
+	ctx context.Context, req *connect.Request[apiv1.ReplayDeliveryRequest],
+) (*connect.Response[apiv1.ReplayDeliveryResponse], error) {
 	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ReplayDelivery,
 		func(ctx context.Context, eng *engine.Engine, q *apiv1.ReplayDeliveryRequest) (*apiv1.ReplayDeliveryResponse, error) {
-			ns, err := namespaceOf(q.GetNamespace())
+			ns, err := convert.ParseNamespace(q.GetNamespace())
 			if err != nil {
 				return nil, err
 			}
-			if err := instant("since_ms", q.GetSinceMs()); err != nil {
+			if err := convert.CheckTimestamp("since_ms", q.GetSinceMs()); err != nil {
 				return nil, err
 			}
 			c := &fsmpb.ReplayDelivery{Namespace: ns, Endpoint: q.GetEndpoint(), SinceMs: q.GetSinceMs()}
 			if q.GetId() != "" {
-				ref, err := deliveryOf(q.GetId())
+				ref, err := convert.ParseDeliveryID(q.GetId())
 				if err != nil {
 					return nil, err
 				}

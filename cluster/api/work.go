@@ -3,12 +3,17 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"runtime/debug"
 	"sync/atomic"
 
 	"connectrpc.com/connect"
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/engine"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -16,21 +21,21 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// heartbeatsPerTTL is how many heartbeats a worker sends in its TTL: two may be lost.
+// heartbeatsPerTTL is how many heartbeats a worker sends per TTL, so that two may be lost.
 const heartbeatsPerTTL = 3
 
 type workStream = connect.BidiStream[apiv1.WorkRequest, apiv1.WorkResponse]
 
 var _ = declare("Work", policy{roles: authz.Work, scope: authz.Namespace})
 
-// Work is a worker's connection. One goroutine receives: a message of reports becomes one call of the
-// engine. The other sends: whatever has gathered in the outbox becomes one message.
+// Work serves a worker's stream. One goroutine receives, and passes each message of reports to the
+// engine in one call. Another sends everything in the outbox as one message.
 func (s *server) Work(ctx context.Context, stream *workStream) error {
 	return s.fail(s.work(ctx, stream))
 }
 
 func (s *server) work(ctx context.Context, stream *workStream) error {
-	eng, err := s.leading()
+	eng, err := s.leaderEngine()
 	if err != nil {
 		return err
 	}
@@ -39,9 +44,9 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 		return err
 	}
 	if first.GetHello() == nil {
-		return invalid("the first message on a worker's stream must be a hello")
+		return convert.Invalid("the first message on a worker's stream must be a hello")
 	}
-	if err := s.may(ctx, first); err != nil {
+	if err := s.authorize(ctx, first); err != nil {
 		return err
 	}
 	w, welcome, err := s.connectWorker(ctx, eng, first.GetHello(), s.proxied(ctx), false)
@@ -58,23 +63,25 @@ func (s *server) work(ctx context.Context, stream *workStream) error {
 }
 
 // connectWorker resumes the session of a hello, or opens one unless resumeOnly is set.
-func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *apiv1.Hello, proxied, resumeOnly bool) (*working, *apiv1.Welcome, error) {
-	open, err := openOf(hello)
+func (s *server) connectWorker(
+	ctx context.Context, eng *engine.Engine, hello *apiv1.Hello, proxied, resumeOnly bool,
+) (*workerConn, *apiv1.Welcome, error) {
+	open, err := convert.ParseHello(hello)
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.steers() != nil {
-		open.Version = "" // nodes with the program before would not know it
+	if s.requireJobControl() != nil {
+		open.Version = "" // an older binary would ignore it
 	}
 	announcement, err := announcementOf(ctx, hello)
 	if err != nil {
 		return nil, nil, err
 	}
-	announces := s.announces()
+	announces := s.supportsAnnounce()
 	if announces {
 		open.Announce = announcement
 	}
-	h := engine.Hello{Session: s.mayResume(ctx, hello.GetSession()), Held: fencesOf(hello.GetHeld())}
+	h := engine.Hello{Session: s.resumableSession(ctx, hello.GetSession()), Held: convert.ParseFences(hello.GetHeld())}
 	if !resumeOnly {
 		h.Open = open
 	}
@@ -85,61 +92,63 @@ func (s *server) connectWorker(ctx context.Context, eng *engine.Engine, hello *a
 	if err != nil {
 		return nil, nil, err
 	}
-	w := &working{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
+	w := &workerConn{s: s, out: out, items: hello.GetItems(), beat: make(chan struct{}, 1)}
 	if announcement != nil && (!announces || welcome.Resumed && !s.hasAnnounced(welcome.Session)) {
 		w.unannounced = announcement
 	}
 	return w, &apiv1.Welcome{
 		Session: welcome.Session, TtlMs: welcome.TTL.Milliseconds(), HeartbeatMs: welcome.TTL.Milliseconds() / heartbeatsPerTTL,
-		Resumed: welcome.Resumed, Drop: fencesTo(welcome.Drop), StuckReports: announces,
+		Resumed: welcome.Resumed, Drop: convert.Fences(welcome.Drop), StuckReports: announces,
 	}, nil
 }
 
-// mayResume is a session that a worker wants to go on with; 0 if its token is not good for that.
-func (s *server) mayResume(ctx context.Context, session uint64) uint64 {
-	a := actorOf(ctx)
-	if session == 0 || a == nil || a.unlimited() {
+// resumableSession returns session if the caller's token permits its namespace, queues and tasks,
+// and 0 otherwise.
+func (s *server) resumableSession(ctx context.Context, session uint64) uint64 {
+	a := authz.FromContext(ctx)
+	if session == 0 || a == nil || a.Unlimited() {
 		return session
 	}
-	v := s.h.Machine().View()
+	v := s.host.Machine().View()
 	defer v.Close()
 	of, err := v.Session(session)
-	at := &place{namespace: of.Namespace}
+	at := &authz.Target{Namespace: of.Namespace}
 	for _, q := range of.Queues {
-		at.queues = append(at.queues, q.Queue)
+		at.Queues = append(at.Queues, q.Queue)
 	}
 	for _, k := range of.Kinds {
-		at.tasks = append(at.tasks, k.GetName())
+		at.Tasks = append(at.Tasks, k.GetName())
 	}
-	if err != nil || a.refusal(policyByPath[apiv1connect.FanfoldWorkProcedure].rule(), at) != nil {
+	if err != nil || a.Check(policyByPath[apiv1connect.FanfoldWorkProcedure].rule(), at) != nil {
 		return 0
 	}
 	return session
 }
 
-// working is one Work stream after its welcome, or one request of a polling worker.
-type working struct {
+// workerConn is one Work stream after its welcome, or one request of a polling worker.
+type workerConn struct {
 	s       *server
 	out     *engine.Stream
-	items   bool          // the worker takes several as one assignment
-	beat    chan struct{} // capacity 1: a heartbeat is to be answered
-	goodbye atomic.Bool   // the worker closed its session: its end is no error
+	items   bool          // the worker accepts several map items in one assignment
+	beat    chan struct{} // capacity 1: a heartbeat needs a response
+	goodbye atomic.Bool   // the worker closed its session, so the end of the stream is no error
 
-	unannounced *fsmpb.Announce // waits for the cluster's upgrade; nil: nothing does
+	unannounced *fsmpb.Announce // held until the cluster's upgrade; usually nil
 }
 
 var errDisconnected = errors.New("cluster: the worker closed the stream")
 
-func (w *working) receive(ctx context.Context, stream *workStream, msg *apiv1.WorkRequest) error {
+func (w *workerConn) receive(ctx context.Context, stream *workStream, msg *apiv1.WorkRequest) error {
 	for {
 		w.out.Heard()
 		if err := w.handle(ctx, msg); err != nil {
 			return err
 		}
 		var err error
-		if msg, err = stream.Receive(); errors.Is(err, io.EOF) {
+		msg, err = stream.Receive()
+		if errors.Is(err, io.EOF) {
 			if w.goodbye.Load() {
-				return nil // the sending side still has acknowledgements, and ends with the session
+				return nil // send still has acknowledgments, and ends with the session
 			}
 			return errDisconnected
 		} else if err != nil {
@@ -148,23 +157,26 @@ func (w *working) receive(ctx context.Context, stream *workStream, msg *apiv1.Wo
 	}
 }
 
-func (w *working) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
+func (w *workerConn) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	if err := w.announceLate(ctx); err != nil {
 		return err
 	}
-	w.out.LogTask(linesOf(msg.GetLogs())) // before the reports that end their tasks
+	w.out.LogTask(convert.ParseTaskLogs(msg.GetLogs())) // before the reports that end their tasks
 	var prefetch []engine.QueueTasks
 	for _, q := range msg.GetPrefetch() {
 		prefetch = append(prefetch, engine.QueueTasks{Queue: q.GetQueue(), Tasks: q.GetSlots()})
 	}
-	if err := w.out.Prefetch(ctx, prefetch); err != nil { // before the reports that make room for it
+	if err := w.out.Prefetch(ctx, prefetch); err != nil { // before the reports that free its slots
 		return err
 	}
 	if err := w.report(ctx, msg.GetReports()); err != nil {
 		return err
 	}
 	for _, p := range msg.GetProgress() {
-		w.out.Progress(fenceOf(p.GetFence()), engine.Progress{Done: p.GetDone(), Total: p.GetTotal(), Note: cut(p.GetNote(), noteMax), Awaiting: awaitedOf(p)})
+		w.out.Progress(convert.ParseFence(p.GetFence()), engine.Progress{
+			Done: p.GetDone(), Total: p.GetTotal(), Note: convert.Truncate(p.GetNote(), convert.NoteMax),
+			Awaiting: convert.AwaitedJob(p),
+		})
 	}
 	if msg.GetHeartbeat() {
 		select {
@@ -184,14 +196,14 @@ func (w *working) handle(ctx context.Context, msg *apiv1.WorkRequest) error {
 	return nil
 }
 
-// report passes the reports of a message on. Those that are wrong in themselves are answered here.
-func (w *working) report(ctx context.Context, reports []*apiv1.Report) error {
+// report passes reports to the engine. Malformed ones are rejected here.
+func (w *workerConn) report(ctx context.Context, reports []*apiv1.Report) error {
 	if len(reports) == 0 {
 		return nil
 	}
-	cmds, fences, wrong := commandsOf(w.out.Session(), reports)
+	cmds, fences, wrong := convert.ParseReports(w.out.Session(), reports)
 	for _, c := range cmds {
-		if f := c.GetFailTask(); f.GetStuck() && !w.s.announces() {
+		if f := c.GetFailTask(); f.GetStuck() && !w.s.supportsAnnounce() {
 			f.Stuck = false
 		}
 	}
@@ -199,7 +211,7 @@ func (w *working) report(ctx context.Context, reports []*apiv1.Report) error {
 	return w.out.Report(ctx, cmds, fences)
 }
 
-func (w *working) send(ctx context.Context, stream *workStream) error {
+func (w *workerConn) send(ctx context.Context, stream *workStream) error {
 	var o engine.Outgoing
 	keepAlive, stop := keepAlives(ctx)
 	defer stop()
@@ -233,22 +245,22 @@ func (w *working) send(ctx context.Context, stream *workStream) error {
 	}
 }
 
-// sendAll sends what was taken, as one message unless the inputs are large. Acknowledgements go first:
-// the worker frees its memory by them.
-func (w *working) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Outgoing, beat bool) error {
-	msg := &apiv1.WorkResponse{Heartbeat: beat, Acks: acksTo(o.Acks)}
+// sendAll sends o as one message, or as several if the inputs are large. Acknowledgments go first,
+// because they let the worker free memory.
+func (w *workerConn) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Outgoing, beat bool) error {
+	msg := &apiv1.WorkResponse{Heartbeat: beat, Acks: convert.Acks(o.Acks)}
 	for _, r := range o.Revokes {
-		msg.Revokes = append(msg.Revokes, revokeTo(r))
+		msg.Revokes = append(msg.Revokes, convert.Revoke(r))
 	}
-	machine := w.s.h.Machine()
-	if err := machine.LoadInputs(o.Grants, inlineMax); err != nil {
-		w.s.logger.Error("cannot read the inputs of dispatched tasks", "error", err) // each is tried by itself below
+	machine := w.s.host.Machine()
+	if err := machine.LoadInputs(o.Grants, convert.InlineMax); err != nil {
+		w.s.logger.Error("cannot read the inputs of dispatched tasks", "error", err) // each is retried separately below
 	}
 	grants := o.Grants
 	if !w.items {
 		grants = fsm.EachGrant(grants)
 	}
-	slab := make([]assignment, len(grants))
+	slab := make([]convert.AssignmentBuffer, len(grants))
 	size := 0
 	for i := range grants {
 		g := &grants[i]
@@ -257,11 +269,12 @@ func (w *working) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Outgoi
 			w.undeliverable(g, err)
 			continue
 		}
-		msg.Assignments = append(msg.Assignments, slab[i].fill(g, input, large))
+		msg.Assignments = append(msg.Assignments, slab[i].Fill(g, input, large))
 		for _, one := range g.Items {
 			size += len(one)
 		}
-		if size += len(input); size > messageTarget {
+		size += len(input)
+		if size > messageTarget {
 			if err := send(msg); err != nil {
 				return err
 			}
@@ -274,27 +287,90 @@ func (w *working) sendAll(send func(*apiv1.WorkResponse) error, o *engine.Outgoi
 	return send(msg)
 }
 
-func revokeTo(r fsm.Revoke) *apiv1.Revoke {
-	return &apiv1.Revoke{Fence: &apiv1.Fence{Index: r.Fence.Index, Pos: r.Fence.Pos}, Cause: r.Cause, Reason: r.Reason}
+// announcementOf extracts the task defaults and isolation setting from a Hello. It returns nil for
+// a worker that announces nothing.
+func announcementOf(ctx context.Context, h *apiv1.Hello) (*fsmpb.Announce, error) {
+	c := &fsmpb.Announce{Isolate: h.GetIsolate(), Scoped: authz.FromContext(ctx).ScopedToQueues()}
+	for _, k := range h.GetKinds() {
+		options := []byte(k.GetDefaults())
+		if len(options) == 0 {
+			continue
+		}
+		if k.GetDefaults() != "{}" {
+			o, err := dag.ParseDefaults(options)
+			if err != nil {
+				return nil, convert.Invalid("the defaults of task %q are invalid: %.1024v", k.GetName(), err)
+			}
+			options = dag.EncodeDefaults(o)
+		}
+		c.Defaults = append(c.Defaults, &fsmpb.TaskDefaults{Task: k.GetName(), Options: options})
+	}
+	if !c.Isolate && c.Defaults == nil {
+		return nil, nil
+	}
+	return c, nil
 }
 
-// assignment is the messages of one assignment in one allocation.
-type assignment struct {
-	msg   apiv1.Assignment
-	fence apiv1.Fence
-	task  apiv1.Task
+func (s *server) supportsAnnounce() bool { return s.host.Machine().Version() >= fsm.VersionAnnounce }
+
+func (s *server) hasAnnounced(session uint64) bool {
+	v := s.host.Machine().View()
+	defer v.Close()
+	return v.Announced(session)
 }
 
-func (a *assignment) fill(g *fsm.Grant, input []byte, large bool) *apiv1.Assignment {
-	a.fence.Index, a.fence.Pos = g.Fence.Index, g.Fence.Pos
-	a.task.Job, a.task.Step, a.task.Shard = g.Task.Job[:], g.Task.Step, g.Task.Shard
-	m := &a.msg
-	m.Fence, m.Task = &a.fence, &a.task
-	m.Kind, m.Step, m.Job, m.Workflow, m.Queue = g.Kind, g.Step, g.Task.Job.String(), g.Workflow, g.Queue
-	m.Schedule, m.TickMs = g.Schedule, g.TickMS
-	m.Attempt, m.Crashes, m.TimeoutMs, m.HeartbeatMs = g.Attempt, g.Crashes, g.TimeoutMS, g.HeartbeatMS
-	m.Open, m.Undone = g.Open, g.Undone
-	m.Input, m.Large, m.Saved, m.Headers = input, large, g.Saved, g.Headers
-	m.Items = g.Items
-	return m
+// announceLate announces a worker that connected before the cluster's upgrade was finished.
+func (w *workerConn) announceLate(ctx context.Context) error {
+	if w.unannounced == nil || !w.s.supportsAnnounce() {
+		return nil
+	}
+	c := w.unannounced
+	w.unannounced = nil
+	return w.out.Announce(ctx, c)
+}
+
+// withDeclaredQueues adds to a worker's tasks the queue that the cluster remembers for each.
+func (s *server) withDeclaredQueues(w *apiv1.Worker) *apiv1.Worker {
+	declared := s.host.Machine().Declarations().In(w.Namespace)
+	for _, k := range w.Kinds {
+		if o, _ := declared(k.Name); o.Queue != "" {
+			k.Defaults = string(dag.EncodeDefaults(dag.Options{Queue: o.Queue}))
+		}
+	}
+	return w
+}
+
+// errorUnreadableInput is the error type of a task whose input the leader could not read.
+const errorUnreadableInput = "fanfold.UnreadableInput"
+
+// grantInput reads the input of a granted task. A panic over one job's records must not end the
+// stream, because the worker would reconnect and be sent the same task.
+func (w *workerConn) grantInput(m *fsm.Machine, g *fsm.Grant) (input []byte, large bool, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			w.s.logger.Error("internal error while reading the input of a task",
+				"task", g.Task, "panic", v, "stack", string(debug.Stack()))
+			err = fmt.Errorf("%w: internal error; the leader's log has the details", fsm.ErrUnreadableInput)
+		}
+	}()
+	return m.GrantInput(g, convert.InlineMax)
+}
+
+// undeliverable ends an attempt whose input could not be read. A released task is granted again at
+// once, so only a node that is closing its state may release it.
+func (w *workerConn) undeliverable(g *fsm.Grant, err error) {
+	if errors.Is(err, pebble.ErrClosed) {
+		w.out.Release(*g)
+		return
+	}
+	e := &fsmpb.Error{Type: errorUnreadableInput, Message: err.Error()}
+	permanent := errors.Is(err, fsm.ErrUnreadableInput)
+	if !permanent { // this node's disk, or the attempt is over already
+		e.Message = "the leader could not read the task's input; its log has the details"
+	}
+	if !errors.Is(err, fsm.ErrNotFound) {
+		w.s.logger.Error("the input of a task cannot be read; the attempt fails",
+			"task", g.Task, "fence", g.Fence, "permanent", permanent, "error", err)
+	}
+	w.out.Fail(*g, e, permanent)
 }

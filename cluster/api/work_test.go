@@ -8,7 +8,11 @@ import (
 	"testing"
 
 	"connectrpc.com/connect"
+	"github.com/oklog/ulid/v2"
 
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -33,22 +37,22 @@ func TestWork_AStreamBeginsWithAValidHello(t *testing.T) {
 	}
 }
 
-// TestOpen_AGreetingIsBounded: it would be in the state of every node.
+// A Hello is limited, because every node stores it.
 func TestOpen_AGreetingIsBounded(t *testing.T) {
-	refused := func(h *apiv1.Hello) bool { _, err := openOf(h); return err != nil }
+	refused := func(h *apiv1.Hello) bool { _, err := convert.ParseHello(h); return err != nil }
 	long, many := testHello(1), testHello(1)
-	long.Kinds[0].Types = strings.Repeat("x", nameMax+1)
-	for i := range kindsMax {
+	long.Kinds[0].Types = strings.Repeat("x", convert.NameMax+1)
+	for i := range convert.KindsMax {
 		many.Kinds = append(many.Kinds[:i], &apiv1.TaskKind{Name: fmt.Sprint("task-", i), Types: strings.Repeat("x", 16)})
 	}
 	if refused(many) {
-		t.Errorf("a worker with %d tasks is refused", kindsMax)
+		t.Errorf("a worker with %d tasks is refused", convert.KindsMax)
 	}
 	for _, k := range many.Kinds {
-		k.Types = strings.Repeat("x", nameMax)
+		k.Types = strings.Repeat("x", convert.NameMax)
 	}
 	labels := testHello(1)
-	labels.Labels = map[string]string{"l": strings.Repeat("x", helloMax)}
+	labels.Labels = map[string]string{"l": strings.Repeat("x", convert.HelloMax)}
 	for what, h := range map[string]*apiv1.Hello{"a long fingerprint": long, "many long ones": many, "a long label": labels} {
 		if !refused(h) {
 			t.Errorf("%s is taken", what)
@@ -172,7 +176,8 @@ func TestWork_ADrainingWorkerGetsNothingNew(t *testing.T) {
 	}
 	id := w.submit(w.client, `1`)
 	res, err := w.client.ListWorkers(t.Context(), connect.NewRequest(&apiv1.ListWorkersRequest{}))
-	if err != nil || len(res.Msg.GetWorkers()) != 1 || !res.Msg.GetWorkers()[0].GetDraining() || res.Msg.GetWorkers()[0].GetSession() != welcome.GetSession() {
+	if err != nil || len(res.Msg.GetWorkers()) != 1 || !res.Msg.GetWorkers()[0].GetDraining() ||
+		res.Msg.GetWorkers()[0].GetSession() != welcome.GetSession() {
 		t.Fatalf("%v, %v", res, err)
 	}
 	got, err := w.client.GetJob(t.Context(), connect.NewRequest(&apiv1.GetJobRequest{Id: id}))
@@ -188,7 +193,7 @@ func TestWork_ProgressIsShownUntilTheTaskEnds(t *testing.T) {
 	a := worker.assignment()
 	shown := func() *apiv1.Progress {
 		t.Helper()
-		worker.send(&apiv1.WorkRequest{Heartbeat: true}) // its answer: everything before it was handled
+		worker.send(&apiv1.WorkRequest{Heartbeat: true}) // the response shows that everything before it was handled
 		for !worker.receive().GetHeartbeat() {
 			continue
 		}
@@ -211,7 +216,7 @@ func TestWork_ProgressIsShownUntilTheTaskEnds(t *testing.T) {
 	}
 }
 
-// TestListWorkers_SaysHowSlotsAreShared between the queues of a worker.
+// ListWorkers shows how a worker's queues share its slots.
 func TestListWorkers_SaysHowSlotsAreShared(t *testing.T) {
 	w := newServerWorld(t)
 	hello := testHello(3)
@@ -223,5 +228,56 @@ func TestListWorkers_SaysHowSlotsAreShared(t *testing.T) {
 	}
 	if got := res.Msg.GetWorkers()[0]; got.GetSlots() != 8 || !got.GetStrict() || got.GetQueues()[0].GetSlots() != 3 {
 		t.Fatalf("%v", got)
+	}
+}
+
+// The worker has one slot, so the second job runs only if the first lets go of it.
+func TestWork_ATaskWithAnUnreadableInputFails(t *testing.T) {
+	w := newServerWorld(t)
+	b := dag.NewBuilder("flow")
+	b.Output(b.Task("only", dag.Step{Task: "a", Input: dag.Chunk(dag.Input(), 2)})) // not a list
+	g, err := b.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := ulid.Make()
+	if _, err := w.client.SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{
+		{Id: id.String(), Graph: dag.Encode(g), Input: &apiv1.Value{Inline: []byte(`7`)}},
+	}})); err != nil {
+		t.Fatal(err)
+	}
+	next := w.submit(w.client, `1`)
+	worker, _ := w.work(testHello(1))
+	if got := worker.assignment().GetJob(); got != next {
+		t.Fatalf("the worker got job %s, want %s", got, next)
+	}
+	v := w.m.View()
+	defer v.Close()
+	j, err := v.Job(fsm.JobID(id))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if j.State != fsm.JobFailure || j.Error.Err.GetType() != errorUnreadableInput ||
+		!strings.Contains(j.Error.Err.GetMessage(), "list") || v.Counters().Releases > 0 {
+		t.Errorf("the job is %s with %+v, after %d releases", j.State, j.Error, v.Counters().Releases)
+	}
+}
+
+func TestClusterStatus_NamesATaskThatIsAlwaysReleased(t *testing.T) {
+	w := newServerWorld(t)
+	worker, _ := w.work(testHello(1))
+	job := w.submit(w.client, `1`)
+	for range 10 {
+		release := result(worker.assignment(), ``)
+		release.Reports[0].Outcome = &apiv1.Report_Release{Release: true}
+		worker.send(release)
+		worker.ack()
+	}
+	status, err := w.client.ClusterStatus(t.Context(), connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := status.Msg.GetReleasedTasks(); len(got) != 1 || got[0].GetJob() != job || got[0].GetStep() != "only" {
+		t.Errorf("the released tasks are %v", got)
 	}
 }

@@ -185,7 +185,7 @@ func (w *serverWorld) lead() {
 	})
 }
 
-// nodes is how a node calls others.
+// nodes returns the client with which a node calls others.
 func (w *serverWorld) nodes(h *testHost) *http.Client {
 	return &http.Client{Transport: &wire.Bearer{By: &http.Transport{Protocols: unencryptedHTTP2()}, Token: func() string {
 		if set := h.m.Tokens(); set != nil {
@@ -256,7 +256,9 @@ func (w *serverWorld) work(hello *apiv1.Hello) (*testWorker, *apiv1.Welcome) {
 }
 
 func testHello(slots uint32) *apiv1.Hello {
-	return &apiv1.Hello{Worker: "w", TtlMs: 60_000, Queues: []*apiv1.QueueSlots{{Queue: "default", Slots: slots}}, Kinds: []*apiv1.TaskKind{{Name: "a"}}}
+	return &apiv1.Hello{
+		Worker: "w", TtlMs: 60_000, Queues: []*apiv1.QueueSlots{{Queue: "default", Slots: slots}}, Kinds: []*apiv1.TaskKind{{Name: "a"}},
+	}
 }
 
 func (w *testWorker) send(msg *apiv1.WorkRequest) {

@@ -14,7 +14,8 @@ import (
 func asleep() (d time.Duration) {
 	for range 10 {
 		var before, counted, after unix.Timespec
-		if unix.ClockGettime(monotonicClock, &before) != nil || unix.ClockGettime(bootClock, &counted) != nil || unix.ClockGettime(monotonicClock, &after) != nil {
+		if unix.ClockGettime(monotonicClock, &before) != nil || unix.ClockGettime(bootClock, &counted) != nil ||
+			unix.ClockGettime(monotonicClock, &after) != nil {
 			return 0
 		}
 		d = time.Duration(counted.Nano() - after.Nano())

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// sleeper is a machine that sleeps: its monotonic clock stands still, the wall clock and the count of sleep do not.
+// sleeper is a machine that can be suspended. Its monotonic clock then stops, while its wall clock
+// and suspended time advance.
 type sleeper struct {
 	passed, slept time.Duration
 	asked         int
@@ -46,7 +47,7 @@ func TestNow_ClocksThatAreReadInTurnMakeNoSleep(t *testing.T) {
 	s := &sleeper{slept: time.Hour}
 	c := clock{asleep: s.asleep}
 	before := s.read(&c)
-	for i := range 100 { // somebody sets the wall clock, so that the system is asked each time
+	for i := range 100 { // the wall clock is stepped, so the system is queried each time
 		s.slept = time.Hour - time.Duration(i%7)*time.Millisecond
 		if got := c.read(int64(i)*int64(time.Hour), s.passed); got != before {
 			t.Fatalf("%v have passed while nothing did", got-before)

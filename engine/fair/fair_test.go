@@ -63,7 +63,7 @@ func TestVolumes_ForgetsWhoHasLeft(t *testing.T) {
 	}
 }
 
-// history is entries one after another, on a log whose small ones take a millisecond.
+// history is a sequence of entries on a log where a small entry takes a millisecond.
 type history struct {
 	Turns
 	now time.Duration
@@ -80,7 +80,8 @@ func (h *history) entry(took time.Duration) Entry {
 	return Entry{Left: h.now - took, Back: h.now, Units: 1, Alone: true}
 }
 
-// rest is the pause after a piece, when for a while every tenth calm entry, so long after one, has taken so long.
+// rest returns the pause after a piece, once every tenth quiet entry has had the given delay and
+// latency for a while.
 func (h *history) rest(after, took time.Duration) time.Duration {
 	for i := range 3000 {
 		if h.now += after; i%10 == 0 {

@@ -105,5 +105,6 @@ func (v *Volumes) Loud(namespace string, now time.Duration) bool {
 		return false
 	}
 	one, line := v.of[namespace], v.largest.now(now)/ratio
-	return one != nil && one.now(now) >= max(line, minNoisyUnits) && min(v.smallest[0].ifPresent(now), v.smallest[1].ifPresent(now)) < line
+	return one != nil && one.now(now) >= max(line, minNoisyUnits) &&
+		min(v.smallest[0].ifPresent(now), v.smallest[1].ifPresent(now)) < line
 }

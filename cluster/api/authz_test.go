@@ -1,0 +1,246 @@
+package api
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/people"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func helloTo(queue string, session uint64) *apiv1.Hello {
+	return &apiv1.Hello{Worker: "w", Session: session, Queues: []*apiv1.QueueSlots{{Queue: queue, Slots: 1}}, Kinds: []*apiv1.TaskKind{{Name: "a"}}}
+}
+
+// A worker cannot leave its queue scope, not even by resuming another session, whose ID is easy to
+// guess.
+func TestBound_AWorkerServesOnlyItsQueues(t *testing.T) {
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.tokens("mailer", fsm.RoleWork, []string{"default"}, []string{"mail"})
+	others := &testWorker{t: t, stream: clientAs(w.leader.url, "root").Work(t.Context())}
+	others.send(&apiv1.WorkRequest{Hello: helloTo("default", 0)})
+	theirs := others.receive().GetWelcome().GetSession()
+
+	refused := clientAs(w.leader.url, "mailer").Work(t.Context())
+	if err := refused.Send(&apiv1.WorkRequest{Hello: helloTo("default", theirs)}); err != nil {
+		t.Fatal(err)
+	}
+	_, err := refused.Receive()
+	wantCode(t, err, authz.CodeForbidden)
+
+	own := &testWorker{t: t, stream: clientAs(w.leader.url, "mailer").Work(t.Context())}
+	own.send(&apiv1.WorkRequest{Hello: helloTo("mail", theirs)})
+	welcome := own.receive().GetWelcome()
+	if welcome.GetResumed() || welcome.GetSession() == theirs {
+		t.Fatalf("a worker of mail took over session %d of default", theirs)
+	}
+	again := &testWorker{t: t, stream: clientAs(w.leader.url, "mailer").Work(t.Context())}
+	again.send(&apiv1.WorkRequest{Hello: helloTo("mail", welcome.GetSession())})
+	if got := again.receive().GetWelcome(); !got.GetResumed() {
+		t.Error("a bounded worker cannot take up its own session")
+	}
+}
+
+// Each job of a call is authorized separately, because a client batches the jobs of many callers.
+func TestBound_EachJobIsLookedAtByItself(t *testing.T) {
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.tokens("ci", fsm.RoleSubmit, []string{"eu"}, []string{"default"})
+	w.tokens("mail", fsm.RoleSubmit, []string{"eu"}, []string{"mail"})
+	for _, at := range []string{w.leader.url, w.follower.url} {
+		jobs := []*apiv1.Job{{Namespace: "eu", Graph: testGraph(t, "a")}, {Namespace: "us", Graph: testGraph(t, "a")}, {Graph: testGraph(t, "a")}}
+		for name, want := range map[string][3]string{"ci": {"", authz.CodeForbidden, authz.CodeForbidden},
+			"mail": {authz.CodeForbidden, authz.CodeForbidden, authz.CodeForbidden}} {
+			res, err := clientAs(at, name).SubmitJobs(t.Context(), connect.NewRequest(&apiv1.SubmitJobsRequest{Jobs: jobs}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i, r := range res.Msg.GetResults() {
+				if got := r.GetError().GetCode(); got != want[i] {
+					t.Errorf("job %d by %s: %q, want %q", i, name, got, want[i])
+				}
+			}
+		}
+	}
+}
+
+// Lists are filtered by the token's scope, even when a follower forwards the call.
+func TestBound_ListsAreCut(t *testing.T) {
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.tokens("eu", fsm.RoleRead, []string{"eu", "asia"}, nil)
+	w.submitAs("root", "eu")
+	w.submitAs("root", "us")
+	for _, at := range []string{w.leader.url, w.follower.url} {
+		for name, want := range map[string]int{"root": 2, "eu": 1} {
+			res, err := clientAs(at, name).ListNamespaces(t.Context(), connect.NewRequest(&apiv1.ListNamespacesRequest{}))
+			if err != nil || len(res.Msg.GetNamespaces()) != want {
+				t.Errorf("%s sees %v, %v", name, res, err)
+			}
+		}
+	}
+}
+
+// The dashboard redirects to a namespace in the token's scope, which the browser does not know.
+func TestBound_PagesBeginWhereTheirReaderMayLook(t *testing.T) {
+	w := newServerWorld(t)
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.tokens("eu", fsm.RoleRead, []string{"eu", "us"}, nil)
+	page := func(api apiv1connect.FanfoldHandler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			res, err := api.ClusterStatus(r.Context(), connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+			if err != nil || res.Msg.GetCounters() != nil {
+				t.Errorf("the status of the cluster: %v, %v", res, err)
+			}
+			if _, err := api.ListQueues(r.Context(),
+				connect.NewRequest(&apiv1.ListQueuesRequest{
+					Namespace: r.URL.Query().Get("namespace"), Consistency: apiv1.Consistency_CONSISTENCY_STALE,
+				})); err != nil {
+				http.Error(w, err.Error(), http.StatusForbidden)
+			}
+		})
+	}
+	handler := New(w.leader, Config{PagesPath: "/ui/", Pages: page})
+	for path, want := range map[string]struct {
+		status int
+		to     string
+	}{
+		"/ui/jobs?state=FAILURE":  {http.StatusFound, "?namespace=eu&state=FAILURE"},
+		"/ui/jobs?namespace=us":   {http.StatusOK, ""},
+		"/ui/jobs?namespace=asia": {http.StatusForbidden, ""},
+	} {
+		r := httptest.NewRequest(http.MethodGet, path, nil)
+		r.AddCookie(&http.Cookie{Name: authz.TokenCookie, Value: "eu"})
+		answer := httptest.NewRecorder()
+		handler.ServeHTTP(answer, r)
+		if answer.Code != want.status || answer.Header().Get("Location") != want.to {
+			t.Errorf("%s: %d to %q, want %v", path, answer.Code, answer.Header().Get("Location"), want)
+		}
+	}
+}
+
+// The first token works at once on a node that has not applied it yet.
+func TestForward_ANodeThatIsBehindPassesTheTokenOn(t *testing.T) {
+	w, behind := newServerWorld(t), newServerWorld(t)
+	behind.follower.leader.Store(w.follower.leader.Load())
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	w.tokens("ci", fsm.RoleRead, nil, nil)
+	list := func(secret string) error {
+		_, err := clientAs(behind.follower.url, secret).ListTokens(t.Context(), connect.NewRequest(&apiv1.ListTokensRequest{}))
+		return err
+	}
+	if err := list("root"); err != nil {
+		t.Error(err)
+	}
+	wantCode(t, list("ci"), authz.CodeForbidden)
+	wantCode(t, list(""), authz.CodeUnauthenticated)
+}
+
+// buttons is a dashboard whose pages pause a queue on behalf of the user.
+func buttons(api apiv1connect.FanfoldHandler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, err := api.SetQueue(r.Context(), connect.NewRequest(&apiv1.SetQueueRequest{
+			Name: &apiv1.QueueName{Namespace: r.URL.Query().Get("namespace"), Queue: "mail"},
+		}))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusForbidden)
+		}
+	})
+}
+
+func proxied(t *testing.T, texts ...string) *people.People {
+	p := &people.People{Proxy: &people.Proxy{At: []netip.Prefix{netip.MustParsePrefix("10.0.0.5/32")}, User: "X-User", Groups: "X-Groups"}}
+	for _, text := range texts {
+		r, err := people.ParseRule(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Rules = append(p.Rules, r)
+	}
+	return p
+}
+
+// A proxy signs users in to the dashboard only, with the role that the rules assign. This holds on
+// the leader and on a follower, with and without tokens.
+func TestPeople_AProxySignsThemIn(t *testing.T) {
+	w := newServerWorld(t)
+	if _, err := w.client.FinishUpgrade(t.Context(), connect.NewRequest(&apiv1.FinishUpgradeRequest{})); err != nil {
+		t.Fatal(err)
+	}
+	try := func() {
+		t.Helper()
+		for _, node := range []*testHost{w.leader, w.follower} {
+			client := w.nodes(node)
+			handler := New(node, Config{PagesPath: "/ui/", Pages: buttons, Client: client, People: proxied(t, "ops=operate:eu", "staff=read")})
+			for _, c := range []struct {
+				name, path, from string
+				header           map[string]string
+				status           int
+			}{
+				{"an operator", "/ui/do?namespace=eu", "10.0.0.5:1", map[string]string{"X-User": "ann", "X-Groups": "ops"}, http.StatusOK},
+				{"an operator, elsewhere", "/ui/do?namespace=us", "10.0.0.5:1",
+					map[string]string{"X-User": "ann", "X-Groups": "ops"}, http.StatusForbidden},
+				{"a reader", "/ui/do?namespace=eu", "10.0.0.5:1", map[string]string{"X-User": "bob", "X-Groups": "staff"}, http.StatusForbidden},
+				{"somebody without a role", "/ui/do?namespace=eu", "10.0.0.5:1", map[string]string{"X-User": "eve"}, http.StatusUnauthorized},
+				{"nobody", "/ui/do?namespace=eu", "10.0.0.5:1", nil, http.StatusUnauthorized},
+				{"who passes the proxy by", "/ui/do?namespace=eu", "10.0.0.6:1",
+					map[string]string{"X-User": "ann", "X-Groups": "ops"}, http.StatusUnauthorized},
+				{"who says that a node asks for them", "/ui/do?namespace=eu", "10.0.0.5:1", map[string]string{
+					authz.OnBehalfHeader: `{"person":"eve","role":5}`,
+				}, http.StatusUnauthorized},
+			} {
+				r := httptest.NewRequest(http.MethodPost, c.path, nil)
+				r.RemoteAddr = c.from
+				for k, v := range c.header {
+					r.Header.Set(k, v)
+				}
+				answer := httptest.NewRecorder()
+				handler.ServeHTTP(answer, r)
+				if answer.Code != c.status {
+					t.Errorf("%s at %s: %d %s, want %d", c.name, node.id, answer.Code, answer.Body, c.status)
+				}
+			}
+		}
+	}
+	try()
+	w.tokens("root", fsm.RoleAdmin, nil, nil)
+	try()
+	got := strings.Join(w.deeds(&apiv1.ListAuditRequest{Call: "SetQueue"}, "10.0.0.5:"), "; ")
+	if got != strings.Repeat("ann eu SetQueue queue=mail; ", 3)+"ann eu SetQueue queue=mail" {
+		t.Errorf("noted: %s", got)
+	}
+}
+
+// A signal's sender is the user who has signed in, whatever the request claims.
+func TestPeople_ASignalIsByWhoHasSignedIn(t *testing.T) {
+	w := upgraded(t)
+	for _, node := range []*testHost{w.leader, w.follower} {
+		job, _ := w.asking("")
+		approve := func(api apiv1connect.FanfoldHandler) http.Handler {
+			return http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				if _, err := api.SendSignal(r.Context(),
+					connect.NewRequest(&apiv1.SendSignalRequest{Name: "go", Id: job, By: "by hand"})); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		r := httptest.NewRequest(http.MethodPost, "/ui/do", nil)
+		r.RemoteAddr = "10.0.0.5:1"
+		r.Header.Set("X-User", "ann")
+		New(node, Config{
+			PagesPath: "/ui/", Pages: approve, Client: w.nodes(node), People: proxied(t, "user:ann=submit"),
+		}).ServeHTTP(httptest.NewRecorder(), r)
+		if got := w.result(job); !strings.HasPrefix(got, `{"value":null,"by":"ann"`) {
+			t.Errorf("at %s: the job returns %s", node.id, got)
+		}
+	}
+}

@@ -1,0 +1,148 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/internal/httpapi"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+)
+
+// Caller describes the client certificate of a connection.
+type Caller struct {
+	certs.Identity        // zero if the client presented no valid certificate
+	Wrong          string // why the certificate was rejected
+}
+
+type callerKey struct{}
+
+// Connected returns the context for the requests of a TLS connection whose client is c.
+func Connected(ctx context.Context, c Caller) context.Context {
+	return context.WithValue(ctx, callerKey{}, c)
+}
+
+// callerOf returns the certificate identity of a request, which is zero without TLS.
+func callerOf(r *http.Request) Caller {
+	c, _ := r.Context().Value(callerKey{}).(Caller)
+	return c
+}
+
+// Guard rejects requests without a valid client certificate. Health probes are exempt, as are
+// incoming webhooks, which are signed, and approval links, whose URL is the credential.
+func Guard(next http.Handler) http.Handler {
+	errors := connect.NewErrorWriter()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		caller := callerOf(r)
+		if caller.Role != "" || needsNoCertificate(r) {
+			next.ServeHTTP(w, r)
+			return
+		}
+		why := "client certificate required: set --tls or FANFOLD_TLS to a certificate directory, which `fanfold tls " +
+			"add` creates"
+		if caller.Wrong != "" {
+			why = "client certificate rejected: " + caller.Wrong
+		}
+		rejectRequest(errors, w, r, authz.CodeUnauthenticated, why)
+	})
+}
+
+func needsNoCertificate(r *http.Request) bool {
+	return r.URL.Path == "/livez" || r.URL.Path == "/readyz" || isHealthCheck(r.URL.Path) ||
+		strings.HasPrefix(r.URL.Path, wire.AnswerPath) || r.Method == http.MethodPost && strings.HasPrefix(r.URL.Path, "/hooks/")
+}
+
+// PlainRefused returns a handler that rejects plaintext requests to a TLS port.
+func PlainRefused() http.Handler {
+	errors := connect.NewErrorWriter()
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rejectRequest(errors, w, r, authz.CodeUnauthenticated,
+			"this port requires TLS: use https://, and set --tls or FANFOLD_TLS to a certificate directory")
+	})
+}
+
+// rejectRequest writes an error in the protocol of the request, before the request reaches a
+// handler.
+func rejectRequest(errors *connect.ErrorWriter, w http.ResponseWriter, r *http.Request, code, why string) {
+	// The request body of a stream stays open until it gets a response, and net/http would wait for
+	// its end.
+	control := http.NewResponseController(w)
+	_, _ = control.EnableFullDuplex(), control.SetReadDeadline(time.Now().Add(time.Second))
+	if r.ProtoMajor == 1 { // closing an HTTP/2 connection would fail its other calls
+		w.Header().Set("Connection", "close")
+	}
+	if strings.HasPrefix(r.URL.Path, "/"+apiv1connect.FanfoldName+"/") && errors.IsSupported(r) {
+		_ = errors.Write(w, r, wireError(&apiv1.ErrorInfo{Code: code, Message: why}))
+		return
+	}
+	status := http.StatusUnauthorized
+	if code == authz.CodeForbidden {
+		status = http.StatusForbidden
+	}
+	if strings.HasPrefix(r.URL.Path, httpapi.Path) {
+		httpapi.WriteError(w, &apiv1.ErrorInfo{Code: code, Message: why})
+		return
+	}
+	http.Error(w, why, status)
+}
+
+// rejectRemovedNodes rejects the certificate of a node that was removed from the cluster. Such a
+// node may only read the member IDs, from which it learns that it has to exit.
+func (s *server) rejectRemovedNodes(next http.Handler) http.Handler {
+	errors := connect.NewErrorWriter()
+	membership := connect.NewUnaryHandler(apiv1connect.FanfoldClusterStatusProcedure, s.memberIDs, connect.WithReadMaxBytes(1<<10))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch who := callerOf(r); {
+		case who.Role != certs.Node || !s.isRemoved(who.Name) || needsNoCertificate(r):
+			next.ServeHTTP(w, r)
+		case r.URL.Path == apiv1connect.FanfoldClusterStatusProcedure:
+			membership.ServeHTTP(w, r)
+		default:
+			rejectRequest(errors, w, r, authz.CodeUnauthenticated, removedMessage(who.Name))
+		}
+	})
+}
+
+// isRemoved also checks the members, because a removal is recorded before it is attempted.
+func (s *server) isRemoved(id string) bool {
+	return s.host.Machine().NodeRemoved(id) &&
+		!slices.ContainsFunc(s.host.Status().Nodes, func(n NodeStatus) bool { return n.ID == id })
+}
+
+func (s *server) memberIDs(
+	ctx context.Context, req *connect.Request[apiv1.ClusterStatusRequest],
+) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	if !req.Msg.GetBrief() {
+		who, _ := ctx.Value(callerKey{}).(Caller)
+		return nil, wireError(&apiv1.ErrorInfo{Code: authz.CodeUnauthenticated, Message: removedMessage(who.Name)})
+	}
+	status := s.host.Status()
+	res := &apiv1.ClusterStatusResponse{ClusterId: status.ClusterID, NodeId: status.NodeID, MembersIndex: status.MembersIndex}
+	for _, n := range status.Nodes {
+		res.Nodes = append(res.Nodes, &apiv1.Node{Id: n.ID})
+	}
+	return connect.NewResponse(res), nil
+}
+
+func removedMessage(id string) string {
+	return fmt.Sprintf("client certificate rejected: node %s was removed from the cluster; an admin can "+
+		"readmit it with `fanfold cluster add %[1]s=RAFT/API`", id)
+}
+
+// isNodeCall reports whether a request comes from a node. Over TLS only the certificate counts,
+// because a removed node still has the nodes' shared secret on its disk.
+func isNodeCall(r *http.Request, hasNodeSecret bool) bool {
+	if who, secured := r.Context().Value(callerKey{}).(Caller); secured {
+		return who.Role == certs.Node
+	}
+	return hasNodeSecret
+}

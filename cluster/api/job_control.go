@@ -1,0 +1,211 @@
+package api
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+var _ = declare("CancelJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true})
+
+func (s *server) CancelJob(
+	ctx context.Context, req *connect.Request[apiv1.CancelJobRequest],
+) (*connect.Response[apiv1.CancelJobResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.CancelJob,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.CancelJobRequest) (*apiv1.CancelJobResponse, error) {
+			if len(q.GetReason()) > convert.ReasonMax {
+				return nil, convert.TooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), convert.ReasonMax)
+			}
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.CancelJob{Job: id[:], Reason: q.GetReason()}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: c}})
+			return &apiv1.CancelJobResponse{State: a.State.String(), Index: index}, err
+		})
+}
+
+var _ = declare("RetryJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
+func (s *server) RetryJob(
+	ctx context.Context, req *connect.Request[apiv1.RetryJobRequest],
+) (*connect.Response[apiv1.RetryJobResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryJob,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.RetryJobRequest) (*apiv1.RetryJobResponse, error) {
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.RetryJob{Job: id[:]}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: c}})
+			return &apiv1.RetryJobResponse{State: a.State.String(), Index: index}, err
+		})
+}
+
+var _ = declare("StartJob", policy{roles: authz.Submit, scope: authz.Namespace, audit: true})
+
+func (s *server) StartJob(
+	ctx context.Context, req *connect.Request[apiv1.StartJobRequest],
+) (*connect.Response[apiv1.StartJobResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.StartJob,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.StartJobRequest) (*apiv1.StartJobResponse, error) {
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			if err := convert.CheckTimestamp("not_before_ms", q.GetNotBeforeMs()); err != nil {
+				return nil, err
+			}
+			err = s.requireVersion(fsm.VersionStartJob,
+				"starting a job early or rescheduling it requires a finished cluster "+
+					"upgrade: run `fanfold cluster upgrade finish`")
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.StartJob{Job: id[:], NotBeforeMs: q.GetNotBeforeMs(), StartInMs: q.GetStartInMs()}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
+			return &apiv1.StartJobResponse{State: a.State.String(), Index: index}, err
+		})
+}
+
+var _ = declare("PurgeJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
+func (s *server) PurgeJob(
+	ctx context.Context, req *connect.Request[apiv1.PurgeJobRequest],
+) (*connect.Response[apiv1.PurgeJobResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PurgeJob,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.PurgeJobRequest) (*apiv1.PurgeJobResponse, error) {
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.PurgeJob{Job: id[:]}
+			_, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PurgeJob{PurgeJob: c}})
+			return &apiv1.PurgeJobResponse{Index: index}, err
+		})
+}
+
+var _ = declare("RetryNow", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
+func (s *server) RetryNow(
+	ctx context.Context, req *connect.Request[apiv1.RetryNowRequest],
+) (*connect.Response[apiv1.RetryNowResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.RetryNow,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.RetryNowRequest) (*apiv1.RetryNowResponse, error) {
+			id, err := s.jobIn(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			err = s.requireVersion(fsm.VersionRetryNow,
+				"ending a backoff requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.StartJob{Job: id[:], Retries: true}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: c}})
+			return &apiv1.RetryNowResponse{Tasks: a.Count, Index: index}, err
+		})
+}
+
+var _ = declare("PauseJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
+func (s *server) PauseJob(
+	ctx context.Context, req *connect.Request[apiv1.PauseJobRequest],
+) (*connect.Response[apiv1.PauseJobResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PauseJob,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.PauseJobRequest) (*apiv1.PauseJobResponse, error) {
+			if len(q.GetReason()) > convert.ReasonMax {
+				return nil, convert.TooLarge("the reason is %d bytes; the maximum is %d", len(q.GetReason()), convert.ReasonMax)
+			}
+			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.PauseJob{Job: id[:], Before: q.GetBefore(), Reason: q.GetReason()}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
+			return &apiv1.PauseJobResponse{State: a.State.String(), Index: index}, err
+		})
+}
+
+var _ = declare("ResumeJob", policy{roles: authz.Operate, scope: authz.Namespace, audit: true})
+
+func (s *server) ResumeJob(
+	ctx context.Context, req *connect.Request[apiv1.ResumeJobRequest],
+) (*connect.Response[apiv1.ResumeJobResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ResumeJob,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.ResumeJobRequest) (*apiv1.ResumeJobResponse, error) {
+			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.PauseJob{Job: id[:], Resume: true}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_PauseJob{PauseJob: c}})
+			return &apiv1.ResumeJobResponse{State: a.State.String(), Index: index}, err
+		})
+}
+
+var _ = declare("SetMap", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
+
+func (s *server) SetMap(
+	ctx context.Context, req *connect.Request[apiv1.SetMapRequest],
+) (*connect.Response[apiv1.SetMapResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SetMap,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.SetMapRequest) (*apiv1.SetMapResponse, error) {
+			if q.MaxParallel == nil && q.Tolerate == nil {
+				return nil, convert.Invalid("max_parallel or tolerate is required")
+			}
+			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.SetMap{Job: id[:], Step: q.GetStep(), MaxParallel: q.MaxParallel, Tolerate: q.Tolerate}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_SetMap{SetMap: c}})
+			return &apiv1.SetMapResponse{State: a.State.String(), Index: index}, err
+		})
+}
+
+// controlledJob is jobIn followed by requireJobControl.
+func (s *server) controlledJob(id, namespace string) (fsm.JobID, error) {
+	job, err := s.jobIn(id, namespace)
+	if err == nil {
+		err = s.requireJobControl()
+	}
+	return job, err
+}
+
+// requireJobControl rejects a call until the cluster's version supports pausing and changing jobs.
+func (s *server) requireJobControl() error {
+	return s.requireVersion(fsm.VersionSteer,
+		"pausing or changing a job requires a finished cluster upgrade: run `fanfold cluster upgrade finish`")
+}
+
+var _ = declare("ChangeInput", policy{roles: authz.Operate, scope: authz.Namespace, audit: true, queues: jobQueues})
+
+// ChangeInput replaces the input of a job, or of one of its waiting tasks.
+func (s *server) ChangeInput(
+	ctx context.Context, req *connect.Request[apiv1.ChangeInputRequest],
+) (*connect.Response[apiv1.ChangeInputResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.ChangeInput,
+		func(ctx context.Context, eng *engine.Engine, q *apiv1.ChangeInputRequest) (*apiv1.ChangeInputResponse, error) {
+			input, err := convert.ParseValue("the input", q.GetInput())
+			if err != nil {
+				return nil, err
+			}
+			id, err := s.controlledJob(q.GetId(), q.GetNamespace())
+			if err != nil {
+				return nil, err
+			}
+			c := &fsmpb.ChangeInput{Job: id[:], Step: q.GetStep(), Input: input}
+			a, index, err := eng.JobCommand(ctx, &fsmpb.Command{Kind: &fsmpb.Command_ChangeInput{ChangeInput: c}})
+			return &apiv1.ChangeInputResponse{State: a.State.String(), Index: index}, err
+		})
+}

@@ -1,0 +1,212 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// waitMax limits the wait of one call. The client then calls again.
+const waitMax = time.Minute
+
+var _ = declare("GetJob", policy{roles: authz.Read, scope: authz.Namespace})
+
+// GetJob reads a job. With wait_ms, it blocks until the job has finished or the wait is over.
+func (s *server) GetJob(
+	ctx context.Context, req *connect.Request[apiv1.GetJobRequest],
+) (*connect.Response[apiv1.GetJobResponse], error) {
+	if isStale(req.Msg.GetConsistency()) {
+		return serveRead(ctx, s, req, true, apiv1connect.FanfoldClient.GetJob, readJob)
+	}
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.GetJob, s.getJob)
+}
+
+func (s *server) getJob(ctx context.Context, eng *engine.Engine, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
+	id, err := convert.ParseJobID(q.GetId())
+	if err != nil {
+		return nil, err
+	}
+	wait := min(time.Duration(max(0, q.GetWaitMs()))*time.Millisecond, waitMax)
+	var waiter *engine.Waiter
+	if wait > 0 {
+		waiter = eng.Await()
+		defer waiter.Close()
+		if err := waiter.Add(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := eng.ReadIndex(ctx); err != nil {
+		return nil, err
+	}
+	res, err := s.jobWithProgress(ctx, eng, q)
+	if err != nil || wait == 0 || ended(res) {
+		return res, err
+	}
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	var heard []fsm.Finished
+	select {
+	case <-waiter.Ready(): // the job finished during this call, so no new read index is needed
+		if heard, err = waiter.Take(); err != nil {
+			return nil, err
+		}
+	case <-timer.C:
+		if _, err := eng.ReadIndex(ctx); err != nil {
+			return nil, err
+		}
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	res, err = s.jobWithProgress(ctx, eng, q)
+	if len(heard) > 0 && errors.Is(err, fsm.ErrNotFound) {
+		return convert.PurgedJob(heard[0], q.GetWithResult())
+	}
+	return res, err
+}
+
+// jobWithProgress reads a job from this node's state, and adds the progress that workers have
+// reported to the leader.
+func (s *server) jobWithProgress(ctx context.Context, eng *engine.Engine, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
+	res, err := withView(s, q, readJob)
+	if err != nil {
+		return nil, err
+	}
+	return res, addStepProgress(ctx, eng, res.GetJob().GetSteps())
+}
+
+func ended(res *apiv1.GetJobResponse) bool {
+	state, _ := fsm.ParseJobState(res.GetJob().GetState())
+	return state.Ended()
+}
+
+func readJob(v *fsm.View, q *apiv1.GetJobRequest) (*apiv1.GetJobResponse, error) {
+	id, err := convert.ParseJobID(q.GetId())
+	if err != nil {
+		return nil, err
+	}
+	ns, err := convert.ParseNamespace(q.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	j, err := jobView(v, id, ns)
+	if err != nil {
+		return nil, err
+	}
+	res := &apiv1.GetJobResponse{Job: convert.JobStatus(j), Index: v.Index()}
+	if q.GetWaitMs() == 0 { // a caller that waits wants the result, and should not pay for this
+		if err := convert.AddActivity(res.GetJob(), v, id, "", ""); err != nil {
+			return nil, err
+		}
+	}
+	if q.GetWithResult() && j.State.Ended() {
+		res.Result, err = convert.JobResult(v, j)
+	}
+	return res, err
+}
+
+// jobIn parses the ID and namespace of a request, and rejects a job that is in another
+// namespace. A job that this node does not know is left to the state machine.
+func (s *server) jobIn(id, namespace string) (fsm.JobID, error) {
+	job, err := convert.ParseJobID(id)
+	if err != nil {
+		return job, err
+	}
+	ns, err := convert.ParseNamespace(namespace)
+	if err != nil {
+		return job, err
+	}
+	of, _, err := s.host.Machine().JobHead(job)
+	switch {
+	case errors.Is(err, fsm.ErrNotFound):
+		return job, nil
+	case err == nil && of != ns:
+		return job, notIn(ns, job)
+	}
+	return job, err
+}
+
+func notIn(namespace string, id fsm.JobID) error {
+	return convert.Refuse(fsm.CodeNotFound, "no job "+id.String()+" in namespace "+namespace)
+}
+
+// jobView reads a job of a namespace.
+func jobView(v *fsm.View, id fsm.JobID, namespace string) (*fsm.JobView, error) {
+	j, err := v.Job(id)
+	if err != nil {
+		return nil, err
+	}
+	if j.Namespace != namespace {
+		return nil, notIn(namespace, id)
+	}
+	return j, nil
+}
+
+// existingJob parses a job's ID, and checks that the job exists in the namespace.
+func existingJob(v *fsm.View, id, namespace string) (job fsm.JobID, err error) {
+	if job, err = convert.ParseJobID(id); err != nil {
+		return job, err
+	}
+	ns, err := convert.ParseNamespace(namespace)
+	if err != nil {
+		return job, err
+	}
+	of, _, err := v.JobHead(job)
+	if err == nil && of != ns {
+		err = notIn(ns, job)
+	}
+	return job, err
+}
+
+// knownMax limits the IDs in one KnownJobs call.
+const knownMax = 1000
+
+var _ = declare("KnownJobs", policy{roles: authz.Read | authz.Work, scope: authz.Namespace})
+
+// KnownJobs returns those of the given jobs that exist in a namespace. Callers delete files based
+// on the response, so the read is always linearizable, and the response names the cluster and
+// namespace.
+func (s *server) KnownJobs(
+	ctx context.Context, req *connect.Request[apiv1.KnownJobsRequest],
+) (*connect.Response[apiv1.KnownJobsResponse], error) {
+	return serveRead(ctx, s, req, false, apiv1connect.FanfoldClient.KnownJobs, knownJobs)
+}
+
+func knownJobs(v *fsm.View, q *apiv1.KnownJobsRequest) (*apiv1.KnownJobsResponse, error) {
+	ns, err := convert.ParseNamespace(q.GetNamespace())
+	if err != nil {
+		return nil, err
+	}
+	if len(q.GetIds()) > knownMax {
+		return nil, convert.Invalid("%d jobs requested; the maximum is %d: split them into several calls",
+			len(q.GetIds()), knownMax)
+	}
+	res := &apiv1.KnownJobsResponse{ClusterId: v.ClusterID(), Namespace: ns}
+	for _, text := range q.GetIds() {
+		id, err := convert.ParseJobID(text)
+		if err != nil {
+			return nil, err
+		}
+		job, err := v.Job(id)
+		switch {
+		case errors.Is(err, fsm.ErrNotFound), err == nil && job.Namespace != ns:
+			continue
+		case err != nil:
+			return nil, err
+		}
+		known := &apiv1.KnownJob{Id: text}
+		if !job.PartOf.IsZero() {
+			known.PartOf = job.PartOf.String()
+		}
+		res.Jobs = append(res.Jobs, known)
+	}
+	return res, nil
+}

@@ -1,0 +1,190 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/engine"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+const (
+	watchMin     = 50 * time.Millisecond
+	watchDefault = time.Second
+)
+
+var _ = declare("WatchJob", policy{roles: authz.Read, scope: authz.Namespace})
+
+// WatchJob sends a job's status at once and after each change, at most once per interval, until the
+// job finishes.
+func (s *server) WatchJob(
+	ctx context.Context, req *connect.Request[apiv1.WatchJobRequest], stream *connect.ServerStream[apiv1.WatchJobResponse],
+) error {
+	if err := s.authorize(ctx, req.Msg); err != nil {
+		return s.fail(err)
+	}
+	return s.fail(s.watchJob(ctx, req.Msg, stream))
+}
+
+func (s *server) watchJob(
+	ctx context.Context, q *apiv1.WatchJobRequest, stream *connect.ServerStream[apiv1.WatchJobResponse],
+) error {
+	eng, err := s.leaderEngine()
+	if err != nil {
+		return err
+	}
+	id, err := convert.ParseJobID(q.GetId())
+	if err != nil {
+		return err
+	}
+	interval := watchDefault
+	if q.GetIntervalMs() > 0 {
+		interval = max(watchMin, time.Duration(q.GetIntervalMs())*time.Millisecond)
+	}
+	w := eng.Watch()
+	defer w.Close()
+	if err := w.Add(ctx, id); err != nil {
+		return err
+	}
+	timer := time.NewTimer(interval)
+	defer timer.Stop()
+	keepAlive, stop := keepAlives(ctx)
+	defer stop()
+	idle := func() error { return stream.Send(new(apiv1.WatchJobResponse)) }
+	get := &apiv1.GetJobRequest{Id: q.GetId(), Namespace: q.GetNamespace()}
+	var sent *apiv1.JobStatus
+	for {
+		if _, err := eng.ReadIndex(ctx); err != nil {
+			return err
+		}
+		res, err := s.jobWithProgress(ctx, eng, get)
+		if err != nil {
+			return err
+		}
+		// Skip duplicates. Some changes, such as log lines, do not show in the status, and a change
+		// made before the view was opened has been sent already.
+		if !proto.Equal(sent, res.GetJob()) {
+			sent = res.GetJob()
+			if err := stream.Send(&apiv1.WatchJobResponse{Job: sent, Index: res.GetIndex()}); err != nil || ended(res) {
+				return err
+			}
+		}
+		for changed := false; !changed; {
+			timer.Reset(interval)
+			if changed, err = untilChanged(ctx, w, timer, hasRunningStep(res.GetJob()), keepAlive, idle); err != nil {
+				return err
+			}
+			if !changed {
+				if changed, err = s.progressed(ctx, eng, res.GetJob()); err != nil {
+					return err
+				}
+			}
+		}
+	}
+}
+
+// hasRunningStep reports whether a task step of the job is running. Its progress is not part of the
+// state, and must be polled.
+func hasRunningStep(j *apiv1.JobStatus) bool {
+	return slices.ContainsFunc(j.GetSteps(), func(s *apiv1.StepStatus) bool { return s.GetFence() != nil })
+}
+
+// progressed reports whether the progress of a step differs from the status that was sent.
+func (s *server) progressed(ctx context.Context, eng *engine.Engine, sent *apiv1.JobStatus) (bool, error) {
+	now := make([]*apiv1.StepStatus, len(sent.GetSteps()))
+	for i, step := range sent.GetSteps() {
+		now[i] = &apiv1.StepStatus{Session: step.GetSession(), Fence: step.GetFence()}
+	}
+	if err := addStepProgress(ctx, eng, now); err != nil {
+		return false, err
+	}
+	for i, step := range sent.GetSteps() {
+		if !proto.Equal(step.GetProgress(), now[i].GetProgress()) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// untilChanged waits for a change and then for the rest of the interval, unless the job has
+// finished. If look is set, it also returns after an interval without a change. It calls idle for
+// each keepAlive tick.
+func untilChanged(
+	ctx context.Context, w *engine.Waiter, interval *time.Timer, look bool, keepAlive <-chan time.Time, idle func() error,
+) (changed bool, err error) {
+	var due <-chan time.Time
+	if look {
+		due = interval.C
+	}
+	for {
+		select {
+		case <-w.Ready():
+			finished, err := w.Take()
+			if err != nil || len(finished) > 0 {
+				return true, err
+			}
+			changed, due = true, interval.C
+		case <-keepAlive:
+			if err := idle(); err != nil {
+				return false, err
+			}
+		case <-due:
+			return changed, nil
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		}
+	}
+}
+
+// runningAttempt is a message that may describe a running attempt: a StepStatus, TaskStatus or
+// Reason.
+type runningAttempt interface {
+	GetSession() uint64
+	GetFence() *apiv1.Fence
+}
+
+// addProgress calls put for each element of all whose attempt has reported progress to the leader.
+func addProgress[T runningAttempt](ctx context.Context, eng *engine.Engine, all []T, put func(T, *apiv1.Progress)) error {
+	var sessions []uint64
+	seen := make(map[uint64]bool)
+	for _, a := range all {
+		if id := a.GetSession(); a.GetFence() != nil && !seen[id] {
+			seen[id] = true
+			sessions = append(sessions, id)
+		}
+	}
+	if len(sessions) == 0 {
+		return nil
+	}
+	progress, err := eng.ProgressOf(ctx, sessions)
+	if err != nil {
+		return err
+	}
+	for _, a := range all {
+		if a.GetFence() == nil {
+			continue
+		}
+		if p, ok := progress[convert.ParseFence(a.GetFence())]; ok {
+			put(a, &apiv1.Progress{Fence: a.GetFence(), Done: p.Done, Total: p.Total, Note: p.Note, Awaiting: p.Awaiting})
+		}
+	}
+	return nil
+}
+
+func addStepProgress(ctx context.Context, eng *engine.Engine, steps []*apiv1.StepStatus) error {
+	return addProgress(ctx, eng, steps, func(s *apiv1.StepStatus, p *apiv1.Progress) { s.Progress = p })
+}
+
+func addTaskProgress(ctx context.Context, eng *engine.Engine, tasks []*apiv1.TaskStatus) error {
+	return addProgress(ctx, eng, tasks, func(t *apiv1.TaskStatus, p *apiv1.Progress) { t.Progress = p })
+}
+
+func addReasonProgress(ctx context.Context, eng *engine.Engine, reasons []*apiv1.Reason) error {
+	return addProgress(ctx, eng, reasons, func(r *apiv1.Reason, p *apiv1.Progress) { r.Progress = p })
+}

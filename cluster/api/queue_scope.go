@@ -1,0 +1,156 @@
+package api
+
+import (
+	"bytes"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// A token that is scoped to queues must not put work into other queues, nor change what runs there.
+// A request often names only a schedule, a batch or a job, so the leader looks up its queues.
+// Viewing, canceling, pausing, retrying and deleting jobs are not limited.
+
+// anyQueue stands for queues that cannot be known in advance. It is in no token's scope.
+const anyQueue = "all queues"
+
+// affectedQueues collects the queues that a call can affect beyond those that it names.
+type affectedQueues struct {
+	s         *server
+	v         *fsm.View
+	namespace string
+	queues    []string
+}
+
+// indirectQueues returns the queues that add finds for a request, if the actor is scoped to queues.
+// On a follower it returns nil; the leader checks every call again.
+func (s *server) indirectQueues(
+	a *authz.Actor, namespace string, add func(*affectedQueues, proto.Message), msg proto.Message,
+) []string {
+	if _, leading := s.host.Leading(); !leading || add == nil || !a.ScopedToQueues() {
+		return nil
+	}
+	e := &affectedQueues{s: s, namespace: namespace}
+	defer func() {
+		if e.v != nil {
+			_ = e.v.Close()
+		}
+	}()
+	add(e, msg)
+	return e.queues
+}
+
+func (e *affectedQueues) view() *fsm.View {
+	if e.v == nil {
+		e.v = e.s.host.Machine().View()
+	}
+	return e.v
+}
+
+// jobQueues is the queue scope of a call that changes what a job runs: all queues of the job's
+// graph.
+func jobQueues(e *affectedQueues, msg proto.Message) {
+	e.addJobByID(msg.(interface{ GetId() string }).GetId())
+}
+
+// allQueues is the queue scope of a call that can affect any queue.
+func allQueues(e *affectedQueues, _ proto.Message) { e.addAny() }
+
+func (e *affectedQueues) addAny() { e.queues = append(e.queues, anyQueue) }
+
+// addGraph adds the queues of a stored graph, with the declarations that would apply to it now.
+func (e *affectedQueues) addGraph(encoded []byte) {
+	e.addResolvedGraph(e.s.graphs.pinned(encoded, e.namespace, e.s.host.Machine().Declarations()))
+}
+
+// addResolvedGraph adds the queues of a graph whose defaults are filled in.
+func (e *affectedQueues) addResolvedGraph(encoded []byte) {
+	g, err := dag.Decode(encoded)
+	if err != nil {
+		e.addAny()
+		return
+	}
+	queues, open := g.Reach()
+	e.queues = append(e.queues, queues...)
+	if open != "" {
+		e.addAny()
+	}
+}
+
+func (e *affectedQueues) addJobByID(text string) {
+	if id, err := convert.ParseJobID(text); err == nil {
+		e.addJob(id)
+	}
+}
+
+func (e *affectedQueues) addJob(id fsm.JobID) {
+	if namespace, _, err := e.view().JobHead(id); err != nil || namespace != e.namespace {
+		return // the handler reports NOT_FOUND
+	}
+	var encoded bytes.Buffer
+	_ = e.view().JobGraph(&encoded, id) // a graph that cannot be read counts as any queue
+	e.addResolvedGraph(encoded.Bytes())
+}
+
+func (e *affectedQueues) addJobsByKey(idempotencyKey, workflow, uniqueKey string) {
+	if idempotencyKey != "" {
+		if id, ok := e.view().JobOfKey(e.namespace, idempotencyKey); ok {
+			e.addJob(id)
+		}
+	}
+	if uniqueKey != "" {
+		for _, id := range e.view().Holders(e.namespace, workflow, uniqueKey) {
+			e.addJob(id)
+		}
+	}
+}
+
+func (e *affectedQueues) addBatch(text string) {
+	id, err := convert.ParseBatchID(text)
+	if err != nil {
+		return
+	}
+	if b, err := e.view().Batch(id); err == nil && b.Namespace == e.namespace {
+		for _, graph := range e.view().Callbacks(id) {
+			e.addGraph(graph)
+		}
+	}
+}
+
+func (e *affectedQueues) addSchedule(name string) {
+	if s, err := e.view().Schedule(e.namespace, name); err == nil {
+		e.addGraph(s.Set.GetGraph())
+	}
+}
+
+func (e *affectedQueues) addSource(name *apiv1.WebhookName) {
+	if name.GetSource() == "" {
+		return
+	}
+	if s, err := e.view().Source(e.namespace, name.GetSource()); err == nil {
+		e.addGraph(s.Graph) // a source that only sends signals has no graph, and counts as any queue
+	}
+}
+
+// pinQueues returns the queues that a graph's tasks go to, for checking a token's scope. For a
+// token that is scoped to queues it also writes them into the graph, so that a later declaration
+// cannot move a task out of the scope that was checked.
+func (s *server) pinQueues(a *authz.Actor, namespace string, graph *[]byte) []string {
+	if !a.ScopedToQueues() {
+		return nil
+	}
+	if s.supportsAnnounce() {
+		*graph = s.graphs.pinned(*graph, convert.NamespaceOrDefault(namespace), s.host.Machine().Declarations())
+		if s.graphs.check(*graph) == nil {
+			if v, _ := s.graphs.lookup(*graph); v.open {
+				*graph, _ = dag.ScopePlans(*graph, a.Scope.Queues) // it has just been decoded
+			}
+		}
+	}
+	return s.graphs.queues(*graph)
+}

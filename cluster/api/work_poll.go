@@ -1,0 +1,154 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/cluster/api/internal/authz"
+	"github.com/fanfold/fanfold/cluster/api/internal/convert"
+	"github.com/fanfold/fanfold/engine"
+	"github.com/fanfold/fanfold/fsm"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// The leader keeps no state between polls. Each poll reconnects the session and gets what the state
+// has and the worker lacks, so requests may be lost, repeated or sent to different nodes.
+
+// pollWaitMax keeps a long poll well below the 60 s after which stock proxies give up.
+const pollWaitMax = 30 * time.Second
+
+func pollWait(ms int64) time.Duration {
+	return time.Duration(min(max(0, ms), pollWaitMax.Milliseconds())) * time.Millisecond
+}
+
+// errResponseFull ends a poll after its first message. The next poll gets the rest.
+var errResponseFull = errors.New("cluster: the response is full")
+
+var _ = declare("PollWork", policy{roles: authz.Work, scope: authz.Namespace})
+
+// PollWork waits for tasks on behalf of a worker that cannot keep a stream open.
+func (s *server) PollWork(
+	ctx context.Context, req *connect.Request[apiv1.PollWorkRequest],
+) (*connect.Response[apiv1.WorkResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.PollWork, s.pollWork)
+}
+
+func (s *server) pollWork(ctx context.Context, eng *engine.Engine, q *apiv1.PollWorkRequest) (*apiv1.WorkResponse, error) {
+	w, welcome, err := s.connectWorker(ctx, eng, q.GetHello(), true, q.GetResumeOnly())
+	if err != nil {
+		return nil, err
+	}
+	known := make(map[fsm.Fence]bool, len(q.GetRevoked()))
+	for _, f := range q.GetRevoked() {
+		known[convert.ParseFence(f)] = true
+	}
+	wait := min(pollWait(q.GetWaitMs()), time.Duration(welcome.TtlMs)*time.Millisecond*2/3)
+	if !welcome.Resumed || slices.ContainsFunc(welcome.Drop, func(f *apiv1.Fence) bool { return !known[convert.ParseFence(f)] }) {
+		wait = 0
+	}
+	var o engine.Outgoing
+	if err = w.announceLate(ctx); err == nil {
+		o, err = w.gather(ctx, wait, known)
+	}
+	if err != nil {
+		w.out.Detach() // after a response, the session stays connected until the next poll
+		return nil, err
+	}
+	res := new(apiv1.WorkResponse)
+	_ = w.sendAll(func(first *apiv1.WorkResponse) error { res = first; return errResponseFull }, &o, false)
+	res.Welcome = welcome
+	return res, nil
+}
+
+// gather waits until there are grants, or revocations that the worker does not know yet.
+func (w *workerConn) gather(ctx context.Context, wait time.Duration, known map[fsm.Fence]bool) (all engine.Outgoing, err error) {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	for {
+		var o engine.Outgoing
+		if err := w.out.Take(&o); err != nil {
+			return all, err
+		}
+		all.Grants, all.Revokes = o.Grants, append(all.Revokes, o.Revokes...)
+		if len(o.Grants) > 0 || slices.ContainsFunc(o.Revokes, func(r fsm.Revoke) bool { return !known[r.Fence] }) {
+			return all, nil
+		}
+		select {
+		case <-w.out.Ready():
+		case <-timer.C:
+			return all, nil
+		case <-nodeStopping(ctx):
+			return all, nil
+		case <-ctx.Done():
+			return all, context.Cause(ctx)
+		}
+	}
+}
+
+var _ = declare("SendWork", policy{roles: authz.Work, scope: authz.Namespace})
+
+// SendWork receives the reports and the heartbeat of a polling worker.
+func (s *server) SendWork(
+	ctx context.Context, req *connect.Request[apiv1.SendWorkRequest],
+) (*connect.Response[apiv1.WorkResponse], error) {
+	return onLeader(ctx, s, req, apiv1connect.FanfoldClient.SendWork, s.sendWork)
+}
+
+func (s *server) sendWork(ctx context.Context, eng *engine.Engine, q *apiv1.SendWorkRequest) (*apiv1.WorkResponse, error) {
+	if q.GetWork().GetHello() != nil {
+		return nil, convert.Invalid("a hello belongs in PollWork")
+	}
+	out, err := eng.OpenSender(ctx, s.resumableSession(ctx, q.GetSession()))
+	if err != nil {
+		return nil, err
+	}
+	w := &workerConn{s: s, out: out, beat: make(chan struct{}, 1)}
+	if err := w.handle(ctx, q.GetWork()); err != nil {
+		return nil, err
+	}
+	res := &apiv1.WorkResponse{Heartbeat: q.GetWork().GetHeartbeat()}
+	for len(res.Acks) < len(q.GetWork().GetReports()) {
+		select {
+		case <-out.Ready():
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+		var o engine.Outgoing
+		if err := out.Take(&o); err != nil {
+			return nil, err
+		}
+		res.Acks = append(res.Acks, convert.Acks(o.Acks)...)
+	}
+	res.Revokes, err = s.revokesOf(q.GetSession(), q.GetHeld())
+	return res, err
+}
+
+// revokesOf returns the attempts in held that the worker must stop.
+func (s *server) revokesOf(session uint64, held []*apiv1.Fence) (stop []*apiv1.Revoke, err error) {
+	if len(held) == 0 {
+		return nil, nil
+	}
+	v := s.host.Machine().View()
+	defer v.Close()
+	grants, revokes, err := v.Leases(session)
+	verdicts := make(map[fsm.Fence]*apiv1.Revoke, len(grants)+len(revokes))
+	for _, g := range grants {
+		verdicts[g.Fence] = nil
+	}
+	for _, r := range revokes {
+		verdicts[r.Fence] = convert.Revoke(r)
+	}
+	for _, f := range held {
+		if r, leased := verdicts[convert.ParseFence(f)]; !leased {
+			stop = append(stop, &apiv1.Revoke{Fence: f, Cause: "LEASE_LOST"})
+		} else if r != nil {
+			stop = append(stop, r)
+		}
+	}
+	return stop, err
+}
