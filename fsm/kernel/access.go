@@ -23,7 +23,7 @@ func (m *Machine) FindQueue(namespace, name string) *dispatch.Queue {
 
 // FindSpace returns what the queues of a namespace have together, or nil if it never had a queue.
 func (m *Machine) FindSpace(namespace string) *dispatch.NamespaceUsage {
-	return m.Names.Spaces[namespace]
+	return m.Names.FindSpace(namespace)
 }
 
 // ClusterUsage returns the number of unfinished jobs and the bytes of all jobs.
@@ -33,7 +33,7 @@ func (m *Machine) ClusterUsage() *dispatch.Tally { return &m.Names.Total }
 func (m *Machine) ClusterQuota() *dispatch.QueueSettings { return m.Names.Budget }
 
 // ControlledQueues is the number of queues that have a Control.
-func (m *Machine) ControlledQueues() int { return m.Names.Controlled }
+func (m *Machine) ControlledQueues() int { return m.Names.QueuesWithSettings() }
 
 // Stored reads the committed state while a feature loads or is checked.
 func (m *Machine) Stored() job.Committed { return m.Disk }

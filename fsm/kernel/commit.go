@@ -47,10 +47,10 @@ func (m *Machine) begin() {
 	if m.Tasks == nil {
 		m.Tasks = make(map[record.TaskRef]*txn.HeldTask)
 	}
-	m.api = &Tx{txn.Tx{M: &m.Env, Tasks: m.Tasks, Held: m.HeldTasks, Kept: len(m.HeldTasks), Worth: min(1+m.Leases/leasesPerScale, maxScale)}, m}
+	m.api = &Tx{txn.Tx{M: &m.Env, Tasks: m.Tasks, Held: m.HeldTasks, Kept: len(m.HeldTasks), Worth: min(1+m.LeaseCount()/leasesPerScale, maxScale)}, m}
 	m.Tx = &m.api.Tx
 	m.Tx.Began = m.State.Index
-	m.Dispatcher.Granter, m.Dispatcher.Records = worker.Granter{m.Tx}, m.Tx
+	m.SetTx(worker.Granter{m.Tx}, m.Tx)
 	m.uncommitted.Store(true)
 }
 
@@ -101,7 +101,7 @@ func done(t *txn.Tx) {
 		}
 	}
 	for _, l := range t.Leases {
-		l.Listed, l.Stored = false, true
+		l.MarkStored()
 	}
 	t.M.Tx = nil
 }

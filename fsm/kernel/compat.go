@@ -37,6 +37,7 @@ type (
 	Began        = dispatch.Began
 	Expiry       = dispatch.Expiry
 	Session      = dispatch.Session
+	Throttle     = dispatch.Throttle
 	Lease        = dispatch.Lease
 	Doing        = txn.Doing
 	Origin       = txn.Origin
@@ -418,7 +419,7 @@ func (t *Tx) FireBegin(id record.JobID) { workflow.ContinueDeferred(&t.Tx, id) }
 
 func RefuseDamaged(j *Job) *Refusal { return job.RefuseDamaged(j) }
 
-func (t *Tx) DropPauses(namespace string) { worker.DropPauses(&t.Tx, namespace) }
+func (t *Tx) DropPauses(namespace string) { t.M.DropPauses(namespace) }
 
 func (t *Tx) Repair() { manage.Repair(&t.Tx) }
 

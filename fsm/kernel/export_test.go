@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -81,13 +80,18 @@ func (m *Machine) GrantInputCounted(g *txn.Grant, w *meter.Work) ([]byte, error)
 }
 
 // SessionIDs lists the live sessions.
-func (m *Machine) SessionIDs() []uint64 { return slices.Sorted(maps.Keys(m.Sessions)) }
+func (m *Machine) SessionIDs() (ids []uint64) {
+	for _, s := range m.SessionsAfter(0) {
+		ids = append(ids, s.ID)
+	}
+	return ids
+}
 
 // Held lists all leases.
 func (m *Machine) Held() (held []txn.Grant) {
-	for _, s := range m.Sessions {
-		for f, l := range s.Leases {
-			held = append(held, txn.Grant{Session: s.ID, Fence: f, Task: l.Ref})
+	for _, s := range m.SessionsAfter(0) {
+		for _, f := range s.Fences() {
+			held = append(held, txn.Grant{Session: s.ID, Fence: f, Task: s.Lease(f).Ref})
 		}
 	}
 	return held
@@ -96,9 +100,10 @@ func (m *Machine) Held() (held []txn.Grant) {
 // FreeShared frees a slot of the first session with shared ones as if it had been used for its nth queue, and tells how many queues match looks at
 // then, and did before.
 func (m *Machine) FreeShared(n int) (before, after int) {
-	before = len(m.Checks)
-	m.FreeSlot(m.Sharing[0].Slots[n])
-	return before, len(m.Checks)
+	before = m.MarkedQueues()
+	all := m.SessionsAfter(0)
+	m.FreeSlot(all[slices.IndexFunc(all, func(s *Session) bool { return s.Shared > 0 })].Slots[n])
+	return before, m.MarkedQueues()
 }
 
 // Inside is how many read the store at the moment.

@@ -62,14 +62,14 @@ func inStore() bool {
 
 // recoverEntry applies an entry whose first run has ended with first. It panics if no remedy helps.
 func (m *Machine) recoverEntry(e txn.LogEntry, first *txn.Failure) *txn.Result {
-	begun := m.begunByQueue()
+	grants := m.Names.GrantCounts()
 	m.Meters.After = max(m.Meters.After, e.Index-1) // the journal is about to be replayed
 	m.rollBack()
 	_, decoded := decodeEntry(e)
 	r := new(txn.Recovery)
 	for {
 		m.reload()
-		m.restoreBegun(begun)
+		m.Names.RestoreGrantCounts(grants)
 		m.Progress.Apply(e.Index)
 		m.Tx.Recovery = r
 		res, f := m.tryApply(e)
@@ -115,19 +115,4 @@ func (m *Machine) reload() {
 	m.ResetMemory()
 	m.load()
 	m.begin()
-}
-
-// begunByQueue and restoreBegun carry a statistic that is not stored across reloads.
-func (m *Machine) begunByQueue() []uint64 {
-	begun := make([]uint64, len(m.Names.Queues))
-	for _, q := range m.Names.Queues[1:] {
-		begun[q.ID] = q.Begun
-	}
-	return begun
-}
-
-func (m *Machine) restoreBegun(begun []uint64) {
-	for _, q := range m.Names.Queues[1:min(len(begun), len(m.Names.Queues))] {
-		q.Begun = begun[q.ID]
-	}
 }

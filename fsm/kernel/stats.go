@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
@@ -53,13 +52,9 @@ func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
 	defer m.applying.Unlock()
 	all := make([]Line, 0, len(m.Names.Queues))
 	for _, q := range m.Names.Queues[1:] {
-		l := Line{Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Runnable: runnable(q), Paused: q.Paused, Begun: q.Begun}
-		for _, g := range q.Slots {
-			if g.S.Shared > 0 {
-				l.Slots += uint64(g.S.Shared)
-			} else {
-				l.Slots += uint64(g.Slots)
-			}
+		l := Line{
+			Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Slots: q.SlotCount(),
+			Runnable: runnable(q), Paused: q.Paused, Begun: q.GrantCount(),
 		}
 		if first := q.First(); first != 0 {
 			l.OldestMS = meta.SinceMS(first)
@@ -82,7 +77,7 @@ func (m *Machine) Full() float64 {
 	if m.Names.Budget == nil {
 		return 0
 	}
-	return m.Names.Budget.Budget.Full(dispatch.Tally{m.Names.Total.Jobs, m.Names.Total.Bytes})
+	return m.Names.Budget.Budget.Full(m.Names.Total)
 }
 
 // StartSampling makes the entries after an index produce samples.
@@ -108,8 +103,8 @@ func (m *Machine) TakeReading(afterSession uint64) txn.Reading {
 			r.Queues[meter.Route{Namespace: q.Namespace, Queue: q.Name}] = int64(q.Pending)
 		}
 	}
-	for _, s := range m.Sessions { // Order-independent: no entry depends on a reading.
-		if s.ID <= afterSession || s.Version == "" {
+	for _, s := range m.SessionsAfter(afterSession) {
+		if s.Version == "" {
 			continue
 		}
 		a := txn.Arrival{Session: s.ID, Namespace: s.Namespace, Version: s.Version, WallMS: m.State.Shown(s.OpenedMS)}
@@ -146,41 +141,9 @@ func (m *Machine) ReleasedTasks() []txn.ReleasedTask {
 	return slices.Clone(m.Releases.Tasks)
 }
 
-// Throttle is what holds back the waiting tasks of a route and partition, as memory has it.
-type Throttle struct {
-	Held    bool
-	Limit   *fsmpb.Limit // nil: a handler has reported a rate limit
-	UntilMS int64        // when there is room, unix ms; 0: when a lease ends
-	// PerPartition is false if the answer is the same for every partition.
-	PerPartition bool
-	QueuePaused  bool
-}
-
 // ThrottleOf reports which limit holds back a task. Of several, it is the one that lasts longest.
-func (m *Machine) ThrottleOf(r meter.Route, partition string) (t Throttle) {
+func (m *Machine) ThrottleOf(r meter.Route, partition string) Throttle {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	queue, kind := m.Names.QueueIDs[[2]string{r.Namespace, r.Queue}], m.Names.KindIDs[[2]string{r.Namespace, r.Task}]
-	if queue == 0 || kind == 0 {
-		return t
-	}
-	q, now := m.Names.Queues[queue], m.State.NowMS
-	t.QueuePaused, t.PerPartition = q.Paused, len(m.Pauses) > 0
-	if until := m.Pauses[dispatch.PauseKey{kind, partition}]; until > now {
-		t.Held, t.UntilMS = true, until
-	}
-	for _, l := range slices.Concat(q.Limits, m.Names.Kinds[kind].Limits) {
-		s := l.States[""]
-		if l.Per {
-			s, t.PerPartition = l.States[partition], true
-		}
-		if s == nil {
-			continue
-		}
-		if ok, until := s.Room(now); !ok && (!t.Held || until > t.UntilMS) {
-			t.Held, t.Limit, t.UntilMS = true, l.Proto(), until
-		}
-	}
-	t.UntilMS = m.State.Shown(t.UntilMS)
-	return t
+	return m.Dispatcher.ThrottleOf(r, partition)
 }

@@ -20,7 +20,7 @@ import (
 
 // DumpControls prints what is set, after the queues.
 func (v *View) DumpControls(b *strings.Builder, queues map[uint32]*dispatch.Queue) {
-	v.Disk.Scan([]byte{record.TagControl}, []byte{record.TagControl + 1}, func(k, val []byte) bool {
+	for k, val := range v.Disk.ScanTag(record.TagControl) {
 		c, name := dispatch.DecodeControl(bytes.Clone(val)), "of the cluster"
 		if q := queues[record.BigEndian.Uint32(k[1:])]; q != nil {
 			name = "queue " + q.Name
@@ -37,8 +37,7 @@ func (v *View) DumpControls(b *strings.Builder, queues map[uint32]*dispatch.Queu
 			}
 		}
 		fmt.Fprintf(b, " purge to %d, %d purged\n", c.PurgeSeq, c.Purged)
-		return true
-	})
+	}
 }
 
 // Incidents returns the internal errors up to the view's index.
@@ -184,10 +183,10 @@ func (v *View) NextDueMS() (due int64) {
 	var closed error
 	defer record.Catch(&closed)
 	first := func(tag byte) (due int64) {
-		v.Disk.Scan([]byte{tag}, []byte{tag + 1}, func(k, _ []byte) bool {
+		for k := range v.Disk.ScanTag(tag) {
 			due, _, _ = record.ParseTimer(k)
-			return false
-		})
+			break
+		}
 		return due
 	}
 	return meta.Sooner(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))

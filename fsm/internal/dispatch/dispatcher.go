@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"iter"
+
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
@@ -73,7 +75,7 @@ type Granter interface {
 // storedState is the committed state, from which the dispatcher is loaded.
 type storedState interface {
 	Get(key []byte) []byte
-	Scan(low, high []byte, f func(key, val []byte) bool)
+	ScanTag(tag byte) iter.Seq2[[]byte, []byte]
 	Iter(low, high []byte) store.Iterator
 }
 
@@ -111,3 +113,6 @@ func (d *Dispatcher) NextWakeMS() int64 {
 	}
 	return d.trialWakeMS
 }
+
+// SetTx connects the dispatcher to a new transaction.
+func (d *Dispatcher) SetTx(g Granter, w recordWriter) { d.Granter, d.Records = g, w }

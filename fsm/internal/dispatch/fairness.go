@@ -1,8 +1,6 @@
 package dispatch
 
-import (
-	"github.com/fanfold/fanfold/fsm/record"
-)
+import "github.com/fanfold/fanfold/fsm/record"
 
 // MaxPartitions limits the fairness keys that have a waiting or leased task or a limiter, since all
 // are in memory. At the limit, submissions that need another are rejected; existing jobs still get
@@ -166,3 +164,10 @@ func (d *Dispatcher) flushPartitions() {
 	}
 	d.dirtyParts = d.dirtyParts[:0]
 }
+
+// PartitionByID returns a partition that has tasks, or nil. ID 0, the empty key, has none.
+func (d *Dispatcher) PartitionByID(id uint64) *Partition { return d.Parts[id] }
+
+// TrackedPartitions returns what counts toward MaxPartitions: the partitions that have tasks, and the
+// limiters and pauses that have yet to expire.
+func (d *Dispatcher) TrackedPartitions() int { return len(d.Parts) + d.Expiries.Len() }

@@ -34,7 +34,9 @@ func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uin
 		}
 	}
 	stored := 0
-	from.Scan([]byte{record.TagPartition}, []byte{record.TagPartition + 1}, func(k, _ []byte) bool { stored++; return true })
+	for range from.ScanTag(record.TagPartition) {
+		stored++
+	}
 	if stored != len(d.Parts) {
 		bad("%d partitions are stored and %d in memory", stored, len(d.Parts))
 	}
@@ -94,5 +96,65 @@ func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 				bad("queue %s has kind %d in its index under %v, and the first task is %v", q.Name, class.Kind, e.head, head)
 			}
 		}
+	}
+}
+
+// CheckSessions checks that every session is stored and counts its slots correctly, and returns the
+// number of leases in memory. inRanges returns a new map of a session's leases in ranges, by queue.
+func (d *Dispatcher) CheckSessions(from storedState, inRanges func(*Session) map[uint32]uint32, bad func(string, ...any)) (leases int) {
+	for _, s := range d.Sessions { // Order-independent: only checks.
+		used := inRanges(s)
+		for _, l := range s.Leases { // Order-independent: only counts.
+			used[l.Queue]++
+		}
+		for _, n := range used { // Order-independent: only counts.
+			leases += int(n)
+		}
+		for _, g := range s.Slots {
+			badOwn := s.Shared == 0 && g.Used > SlotsMax
+			badShared := s.Shared > 0 && (g.Prefetch > 0 || int(s.Used) != len(s.Leases) || s.Used > s.Shared)
+			if used[g.Queue] != g.Used || badOwn || badShared {
+				bad("session %d uses %d slots of queue %d, has %d, and says %d", s.ID, used[g.Queue], g.Queue, g.Slots, g.Used)
+			}
+		}
+		if from.Get(record.KeySession(s.ID)) == nil {
+			bad("session %d is in memory and not stored", s.ID)
+		}
+	}
+	return leases
+}
+
+// CheckFreeSlots checks that no task waits which a free slot could run. mayPrefetch reports whether
+// the prefetch room of a queue's workers counts as free.
+func (d *Dispatcher) CheckFreeSlots(from storedState, mayPrefetch func(queue uint32) bool, bad func(string, ...any)) {
+	for k := range from.ScanTag(record.TagRunnable) {
+		p := record.ParseRunnable(k)
+		q := d.names.Queues[p.Queue]
+		if q.Paused || d.Throttled(q, p.Kind, p.Part) {
+			continue
+		}
+		prefetch := mayPrefetch(q.ID)
+		for _, g := range q.Slots {
+			if (g.S.Shared == 0 && g.Free() > 0 && (prefetch || g.Idle() > 0) || g.S.FreeShared() > 0) && g.S.Offers(p.Kind) {
+				bad("session %d has a free slot and %x waits", g.S.ID, k)
+			}
+		}
+	}
+}
+
+// CheckPins compares the pinned versions in the store and in memory with jobs, which counts the
+// unfinished jobs by the ID of their version. It consumes jobs.
+func (d *Dispatcher) CheckPins(from storedState, jobs map[uint32]uint64, bad func(string, ...any)) {
+	delete(jobs, 0)
+	pins := d.names.Bounds
+	for k, v := range from.ScanTag(record.TagBound) {
+		b := DecodeBound(record.BigEndian.Uint32(k[1:]), v)
+		if b.Jobs != jobs[b.ID] || int(b.ID) >= len(pins) || pins[b.ID] == nil || pins[b.ID].Jobs != b.Jobs {
+			bad("%d jobs are bound to version %s, and it says %d", jobs[b.ID], b.Name, b.Jobs)
+		}
+		delete(jobs, b.ID)
+	}
+	for id := range jobs { // Order-independent: only checks.
+		bad("jobs are bound to version %d, which is not there", id)
 	}
 }

@@ -130,7 +130,7 @@ func (d *Dispatcher) startTrials(q *Queue, c *class, needed []*Session) []*Sessi
 		}
 		length := d.Granter.TrialLengthMS(l, head)
 		k := d.names.KindAt(c.Kind)
-		whole, narrow := d.OverallLimits(q, k), d.PartitionLimits(q, k, d.PartName(l.PartID()))
+		whole, narrow := d.OverallLimits(q, k), d.PartitionLimits(q, k, d.PartName(l.Part.Number()))
 		roomAt := max(whole.until, narrow.until)
 		if roomAt > d.state.NowMS+length { // no worker has to stand idle for a rate limit yet
 			d.wakeForTrials(roomAt - length)
@@ -194,3 +194,6 @@ const (
 	// laneTrial marks the lane of tasks that wait for a trial. No session offers such a lane.
 	laneTrial = 1 << 31
 )
+
+// Trial returns the fencing token of the attempt that the session runs in isolation, or zero.
+func (s *Session) Trial() record.Fence { return s.Host.Trial }

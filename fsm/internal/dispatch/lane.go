@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/btree"
 
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -49,7 +50,13 @@ type Lane struct {
 	parked *wake
 }
 
-func (l *Lane) PartID() uint64 { return l.Part.Number() }
+// Partition returns the lane's partition, which is nil for tasks without a fairness key.
+func (l *Lane) Partition() *Partition { return l.Part }
+
+// Place returns the place in the lane that has a sequence number.
+func (l *Lane) Place(seq uint64) LanePlace {
+	return LanePlace{Queue: l.Queue, Kind: l.Kind, Part: l.Part.Number(), Prio: l.Prio, Seq: seq}
+}
 
 // Class returns the class of a kind and a priority, which it creates if necessary.
 func (d *Dispatcher) Class(q *Queue, kind uint32, prio uint8) *class {
@@ -114,27 +121,73 @@ func (l *Lane) first(d *Dispatcher) (window.Item, bool) {
 	return l.W.First(func(after window.Item, n int) []window.Item { return d.Granter.ReadLane(l, after, n) })
 }
 
-// Push adds a task whose key was stored to its lane.
-func (d *Dispatcher) Push(q *Queue, l *Lane, i window.Item) {
-	l.W.Push(i)
+// PrepareEnqueue returns the lane for a task that becomes runnable, and counts the task for fairness.
+// The caller then stores the task's key, and calls Enqueue. The key must not be stored earlier,
+// because this may read lanes.
+func (d *Dispatcher) PrepareEnqueue(q *Queue, kind uint32, prio uint8, p *Partition) *Lane {
+	l := d.Class(q, kind, prio).Lane(p)
+	d.Waits(q, p)
+	return l
+}
+
+// Enqueue adds a task whose key was stored to its lane.
+func (d *Dispatcher) Enqueue(l *Lane, seq uint64, ref record.TaskRef) {
+	l.W.Push(window.Item{A: uint64(l.Prio), B: seq, Ref: ref})
 	l.Touch()
 	if l.Part != nil {
 		d.Settle(l)
 	}
 	if l.Kind&laneTrial != 0 {
-		d.noteTrials(q.ID)
+		d.noteTrials(l.Queue)
 	}
 }
 
-// Remove takes a task whose key was deleted out of its lane.
-func (d *Dispatcher) Remove(l *Lane, i window.Item) {
-	l.W.Remove(i)
-	l.Touch()
-	if l.Part != nil {
+// Dequeue takes a task whose key was deleted out of its lane.
+func (d *Dispatcher) Dequeue(at LanePlace, ref record.TaskRef) {
+	if l := d.removeFromWindow(at, ref); l.Part != nil {
 		d.WaitsNoMore(l.Part)
 		d.Settle(l)
 	}
 }
+
+// DequeueDamaged is Dequeue for a task of a damaged job. It also counts the task out of its queue,
+// and lets no counter wrap.
+func (d *Dispatcher) DequeueDamaged(at LanePlace, ref record.TaskRef) {
+	if l := d.removeFromWindow(at, ref); l.Part != nil {
+		if l.Part.Waiting > 0 {
+			d.WaitsNoMore(l.Part)
+		}
+		d.Settle(l)
+	}
+	q := d.names.Queues[at.Queue]
+	if ref.Shard != meta.GroupShard && q.Pending > 0 {
+		q.Pending--
+	}
+	d.names.TouchQueue(q)
+}
+
+func (d *Dispatcher) removeFromWindow(at LanePlace, ref record.TaskRef) *Lane {
+	l := d.Class(d.names.Queues[at.Queue], at.Kind, at.Prio).Lane(d.Parts[at.Part])
+	l.W.Remove(window.Item{A: uint64(at.Prio), B: at.Seq, Ref: ref})
+	l.Touch()
+	return l
+}
+
+// CountForPrefetch counts a task or group that enters (delta 1) or leaves (-1) a lane of a queue.
+// noPrefetch says that it has to start when it is granted. When the last task that prevents
+// prefetching leaves, the others may be prefetched again.
+func (d *Dispatcher) CountForPrefetch(q *Queue, kind uint32, noPrefetch bool, delta int64) {
+	if noPrefetch {
+		q.NoPrefetchTasks = uint64(int64(q.NoPrefetchTasks) + delta)
+		d.names.TouchQueue(q)
+	}
+	if delta < 0 && (noPrefetch && q.NoPrefetchTasks == 0 || len(d.names.KindAt(kind).Limits) > 0) {
+		d.Look(q)
+	}
+}
+
+// NoPrefetchCount returns the number of runnable tasks and groups that must not be prefetched.
+func (q *Queue) NoPrefetchCount() uint64 { return q.NoPrefetchTasks }
 
 // Settle repositions a keyed lane after its head or its tag has changed, or drops it if it is
 // empty.
@@ -170,11 +223,6 @@ func (l *Lane) out() {
 		l.Touch()
 	}
 }
-
-// CancelLive trusts a job's records: given a wrong one it panics, or lets a shared counter wrap.
-// The teardown of a damaged job trusts the leases and lanes instead, and removes what is really
-// there. Timers and lane entries that no record points to cannot be found without reading them
-// all. They are dropped when their turn comes (outlivesQuarantine, enterGrant).
 
 // LanePlace is where a task or a group is in its lane.
 type LanePlace struct {

@@ -314,3 +314,40 @@ func (d *Dispatcher) SetPause(key PauseKey, old, until int64) {
 	d.Pauses[key] = until
 	d.Expiries.ReplaceOrInsert(Expiry{At: until, Kind: key.Kind, Name: key.Partition})
 }
+
+// Throttled reports whether a limit or a pause holds back the tasks of a kind and a partition.
+func (d *Dispatcher) Throttled(q *Queue, kind uint32, part uint64) bool {
+	k := d.names.KindAt(kind)
+	return d.OverallLimits(q, k).Yes || d.PartitionLimits(q, k, d.PartName(part)).Yes
+}
+
+// HasLimits reports whether any limit applies to the tasks of a kind in a queue.
+func (d *Dispatcher) HasLimits(queue, kind uint32) bool {
+	return len(d.names.Queues[queue].Limits)+len(d.names.KindAt(kind).Limits) > 0
+}
+
+// DropExpiry cancels the expiry of a limiter whose limit is removed.
+func (d *Dispatcher) DropExpiry(s *Limiter) {
+	d.Expiries.Delete(Expiry{At: s.Expires, Limit: s.L.ID, Name: s.Name})
+}
+
+// PauseKind stops the grants of a kind of task in a partition until a time, unless they are paused
+// for longer already.
+func (d *Dispatcher) PauseKind(kind uint32, part uint64, until int64) {
+	key := PauseKey{kind, d.PartName(part)}
+	if old := d.Pauses[key]; until > old {
+		d.SetPause(key, old, until)
+		d.Records.Set(record.KeyPause(key.Kind, key.Partition), EncodePause(until))
+	}
+}
+
+// DropPauses ends the pauses that the handlers of a namespace have asked for.
+func (d *Dispatcher) DropPauses(namespace string) {
+	for key, until := range d.Pauses { // Order-independent: each pause has its own key and expiry.
+		if d.names.Kinds[key.Kind].Namespace == namespace {
+			delete(d.Pauses, key)
+			d.Expiries.Delete(Expiry{At: until, Kind: key.Kind, Name: key.Partition})
+			d.Records.Del(record.KeyPause(key.Kind, key.Partition))
+		}
+	}
+}

@@ -8,32 +8,68 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// Load rebuilds the dispatcher and its registry from the stored state.
+func (d *Dispatcher) Load(from storedState) {
+	d.loadNames(from)
+	d.loadBounds(from)
+	d.LoadPartitions(from)
+	d.LoadLimits(from)
+	d.loadControls(from)
+	d.LoadSessions(from)
+	d.LoadLanes(from)
+}
+
+func (d *Dispatcher) loadNames(from storedState) {
+	for k, v := range from.ScanTag(record.TagQueue) {
+		d.names.AddQueue(DecodeQueue(record.BigEndian.Uint32(k[1:]), v))
+	}
+	for k, v := range from.ScanTag(record.TagKind) {
+		d.names.AddKind(DecodeKind(record.BigEndian.Uint32(k[1:]), v))
+	}
+}
+
+func (d *Dispatcher) loadBounds(from storedState) {
+	for k, v := range from.ScanTag(record.TagBound) {
+		d.names.AddBound(DecodeBound(record.BigEndian.Uint32(k[1:]), v))
+	}
+}
+
+// loadControls reads all of them; there are at most as many as queues.
+func (d *Dispatcher) loadControls(from storedState) {
+	for k, v := range from.ScanTag(record.TagControl) {
+		c := DecodeControl(append([]byte(nil), v...))
+		if id := record.BigEndian.Uint32(k[1:]); id == 0 {
+			d.names.Budget = c
+		} else {
+			d.names.Queues[id].Control = c
+			d.names.Controlled++
+		}
+	}
+}
+
 // LoadLimits reads the limits and their limiters. Concurrency is derived from the leases
 // (loadHeld).
 func (d *Dispatcher) LoadLimits(from storedState) {
-	from.Scan([]byte{record.TagLimit}, []byte{record.TagLimit + 1}, func(k, v []byte) bool {
+	for k, v := range from.ScanTag(record.TagLimit) {
 		d.AddLimit(DecodeLimit(record.BigEndian.Uint32(k[1:]), v))
-		return true
-	})
-	from.Scan([]byte{record.TagLimiter}, []byte{record.TagLimiter + 1}, func(k, v []byte) bool {
+	}
+	for k, v := range from.ScanTag(record.TagLimiter) {
 		if id := record.BigEndian.Uint32(k[1:]); id > 0 {
 			s := d.limit(id).State(string(k[5:]))
 			s.Tat, s.N = DecodeRate(v)
 			d.SetExpiry(s)
-			return true
+			continue
 		}
 		d.SetPause(PauseKey{record.BigEndian.Uint32(k[5:]), string(k[9:])}, 0, DecodePause(v))
-		return true
-	})
-	from.Scan([]byte{record.TagBegan}, []byte{record.TagBegan + 1}, func(k, v []byte) bool {
+	}
+	for k, v := range from.ScanTag(record.TagBegan) {
 		id, name, ms := record.ParseBegan(k)
 		s := d.limit(id).State(name)
 		b := Began{Ms: ms, N: DecodeBegan(v)}
 		s.Times = append(s.Times, b)
 		s.Total += b.N
 		d.SetExpiry(s)
-		return true
-	})
+	}
 }
 
 // loadHeld counts a lease in the concurrency limits that apply to it.
@@ -89,22 +125,20 @@ func (d *Dispatcher) CountHeld(l *Limit) {
 }
 
 func (d *Dispatcher) LoadSessions(from storedState) {
-	from.Scan([]byte{record.TagSession}, []byte{record.TagSession + 1}, func(k, v []byte) bool {
+	for k, v := range from.ScanTag(record.TagSession) {
 		d.Attach(DecodeSession(record.BigEndian.Uint64(k[1:]), append([]byte(nil), v...)))
-		return true
-	})
-	from.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, v []byte) bool {
+	}
+	for k, v := range from.ScanTag(record.TagLease) {
 		id, f := record.ParseLease(k)
 		s, l := d.Sessions[id], DecodeLease(v)
-		l.Stored = true
+		l.stored = true
 		s.Leases[f] = l
 		d.Leases++
 		g := s.Group(l.Queue)
 		g.Used++
 		s.Used++
 		d.loadHeld(l)
-		return true
-	})
+	}
 }
 
 // LoadLanes finds the lanes by jumping from the head of each to the next.
@@ -132,8 +166,7 @@ func (d *Dispatcher) LoadLanes(from storedState) {
 }
 
 func (d *Dispatcher) LoadPartitions(from storedState) {
-	from.Scan([]byte{record.TagPartition}, []byte{record.TagPartition + 1}, func(k, v []byte) bool {
+	for k, v := range from.ScanTag(record.TagPartition) {
 		d.addPartition(DecodePartition(record.BigEndian.Uint64(k[1:]), v))
-		return true
-	})
+	}
 }

@@ -173,3 +173,36 @@ func mostFree(free []*SlotGroup, kind uint32, ahead bool) *SlotGroup {
 
 // takes reports whether a group with room may get a task, given whether its queue allows prefetch.
 func (g *SlotGroup) takes(ahead bool) bool { return ahead || g.S.Shared > 0 || g.Idle() > 0 }
+
+// ChooseForSpeculation chooses the session with the most idle slots, then the oldest. What makes an item slow is often its worker: that one gets the
+// copy only if there is no other.
+func (d *Dispatcher) ChooseForSpeculation(q *Queue, kind uint32, holder uint64) *SlotGroup {
+	var best, same *SlotGroup
+	others, most := false, uint32(0)
+	d.work.Visits += len(q.Slots)
+	idle := func(g *SlotGroup) uint32 {
+		if g.S.Shared > 0 || g.Free() == 0 {
+			return g.S.FreeShared()
+		}
+		return g.Idle()
+	}
+	for _, g := range q.Slots {
+		switch {
+		case !g.S.Offers(kind):
+		case g.S.ID == holder:
+			same = g
+		default:
+			others = true
+			if n := idle(g); n > most {
+				best, most = g, n
+			}
+		}
+	}
+	if !others && same != nil && idle(same) > 0 {
+		return same
+	}
+	return best
+}
+
+// MarkedQueues returns the number of queues that the next dispatch examines.
+func (d *Dispatcher) MarkedQueues() int { return len(d.Checks) }

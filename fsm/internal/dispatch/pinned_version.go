@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"slices"
+
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -81,4 +83,57 @@ func (n *Names) flushBounds(t recordWriter) {
 		}
 	}
 	n.dirtyBound = n.dirtyBound[:0]
+}
+
+// PinID returns the ID of a version that unfinished jobs are pinned to, or 0 if none are.
+func (n *Names) PinID(namespace, version string) uint32 {
+	return n.BoundIDs[[2]string{namespace, version}]
+}
+
+// PinCount returns the number of versions that unfinished jobs are pinned to.
+func (n *Names) PinCount() int { return len(n.BoundIDs) }
+
+// AddPin gives a version that has no ID the lowest free one, and returns it. The caller counts the
+// first job with Pin.
+func (d *Dispatcher) AddPin(namespace, version string) uint32 {
+	n := d.names
+	b := &PinnedVersion{ID: uint32(len(n.Bounds)), Namespace: namespace, Name: version}
+	if free := slices.Index(n.Bounds[1:], nil); free >= 0 {
+		b.ID = uint32(free) + 1
+	}
+	n.AddBound(b)
+	d.Epoch++
+	d.work.Visits += len(d.Sessions)
+	for _, s := range d.Sessions { // Order-independent: updates each session alone.
+		if s.Namespace == namespace && s.Version == version {
+			s.Bound = b.ID
+		}
+	}
+	return b.ID
+}
+
+// Pin counts one more job that is pinned to the version with an ID.
+func (d *Dispatcher) Pin(id uint32) {
+	b := d.names.Bounds[id]
+	b.Jobs++
+	d.names.TouchBound(b)
+}
+
+// Unpin counts one job less. The last one frees the ID.
+func (d *Dispatcher) Unpin(id uint32) {
+	n := d.names
+	b := n.Bounds[id]
+	n.TouchBound(b)
+	b.Jobs--
+	if b.Jobs > 0 {
+		return
+	}
+	n.Bounds[id] = nil
+	delete(n.BoundIDs, [2]string{b.Namespace, b.Name})
+	d.work.Visits += len(d.Sessions)
+	for _, s := range d.Sessions { // Order-independent: updates each session alone.
+		if s.Bound == id {
+			s.Bound = 0
+		}
+	}
 }

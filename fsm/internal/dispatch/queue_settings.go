@@ -180,3 +180,15 @@ func (q *Queue) Stored() uint64 {
 	}
 	return n
 }
+
+// EnsureSettings returns the settings of a queue, which it creates if necessary.
+func (n *Names) EnsureSettings(q *Queue) *QueueSettings {
+	if q.Control == nil {
+		q.Control = new(QueueSettings)
+		n.Controlled++
+	}
+	return q.Control
+}
+
+// QueuesWithSettings returns the number of queues that have settings.
+func (n *Names) QueuesWithSettings() int { return n.Controlled }

@@ -275,3 +275,6 @@ func (n *Names) Space(name string) *NamespaceUsage {
 func (s *NamespaceUsage) full() bool {
 	return s.leases != nil && s.leases.States[""] != nil && s.leases.States[""].Held >= s.leases.N
 }
+
+// FindSpace returns the usage of a namespace, or nil if it never had a queue.
+func (n *Names) FindSpace(name string) *NamespaceUsage { return n.Spaces[name] }

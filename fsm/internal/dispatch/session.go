@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -66,24 +67,6 @@ func (s *Session) Resting() bool { return s.Draining || s.Away || s.Host.reserve
 
 // Idle is how many of those would start at once.
 func (g *SlotGroup) Idle() uint32 { return g.Slots - min(g.Slots, g.Used) }
-
-// Lease is the right of a session to run one attempt of a task.
-type Lease struct {
-	Ref     record.TaskRef
-	Queue   uint32
-	Kind    uint32
-	Part    uint64 // partition; 0 = ""
-	Revoked bool   // the attempt is over: only the slot is still taken
-	Cause   string
-
-	GrantedMS int64
-	LimitMS   int64 // when the attempt times out; 0 = never
-	PulseMS   int64 // the heartbeat timeout; 0 = none
-
-	Stored bool // Pebble has a record of it
-	Listed bool // in Tx.leases
-	Over   bool
-}
 
 func (s *Session) Encode() []byte {
 	e := record.NewEncoder(128)
@@ -170,36 +153,6 @@ func DecodeSession(id uint64, b []byte) *Session {
 	return s
 }
 
-func EncodeLease(l *Lease) []byte {
-	e := record.NewEncoder(48)
-	e = record.AppendRef(e, l.Ref)
-	e.Uint(uint64(l.Queue))
-	e.Bool(l.Revoked)
-	e.Str(l.Cause)
-	e.Int(l.GrantedMS)
-	e.Int(l.LimitMS)
-	e.Uint(uint64(l.PulseMS))
-	e.Uint(uint64(l.Kind))
-	e.Uint(l.Part)
-	return e
-}
-
-func DecodeLease(b []byte) *Lease {
-	d := record.NewDecoder("lease", b)
-	l := new(Lease)
-	l.Ref, _ = record.ParseRef(d.Raw(record.RefBytes))
-	l.Queue = d.U32()
-	l.Revoked = d.Bool()
-	l.Cause = d.Str()
-	l.GrantedMS = d.Int()
-	l.LimitMS = d.Int()
-	l.PulseMS = int64(d.Uint())
-	l.Kind = d.U32()
-	l.Part = d.Uint()
-	d.End()
-	return l
-}
-
 // Attach puts a session into memory: its kinds, its slots.
 func (d *Dispatcher) Attach(s *Session) {
 	s.KindID = make(map[uint32]bool, len(s.Kinds))
@@ -226,8 +179,9 @@ func (d *Dispatcher) Attach(s *Session) {
 	d.Nonces[string(s.Nonce)] = s.ID
 }
 
-// Detach takes a session out of memory. Precondition: it holds no leases.
-func (d *Dispatcher) Detach(s *Session) {
+// RemoveSession deletes a session and its record. Precondition: it holds no leases.
+func (d *Dispatcher) RemoveSession(s *Session) {
+	d.Records.Del(record.KeySession(s.ID))
 	for _, k := range s.Kinds {
 		d.names.Kind(s.Namespace, k.Name).Sessions--
 	}
@@ -251,44 +205,106 @@ func (s *Session) Group(queue uint32) *SlotGroup {
 	return nil
 }
 
-// Leased takes a slot for a new lease, and counts it for fairness and in the limits.
-func (d *Dispatcher) Leased(g *SlotGroup, f record.Fence, l *Lease, part *Partition) {
-	q := d.names.Queues[l.Queue]
-	g.S.Leases[f] = l
-	d.Leases++
-	d.useSlot(g)
-	q.Started++
-	q.Begun++
-	d.names.TouchQueue(q)
-	name := ""
-	if part != nil {
-		part.Leased++
-		name = part.Name
-	}
-	d.served(q, part)
-	d.acquireLimits(q, l.Kind, name)
-}
-
-// Released is the inverse of leased.
-func (d *Dispatcher) Released(s *Session, f record.Fence, l *Lease) {
-	delete(s.Leases, f)
-	d.Leases--
-	d.FreeSlot(s.Group(l.Queue))
-	q := d.names.Queues[l.Queue]
-	q.Started--
-	d.names.TouchQueue(q)
-	if p := d.Parts[l.Part]; p != nil {
-		p.Leased--
-		d.touchPartition(p)
-	}
-	d.releaseLimits(q, l)
-}
-
-// Fences lists a session's leases in the order of their fences.
-func (s *Session) Fences() []record.Fence {
-	return slices.SortedFunc(maps.Keys(s.Leases), record.Fence.Compare)
-}
-
 const (
 	SlotsMax = 10_000 // of a session, in all its queues
 )
+
+// Session returns a live session, or nil.
+func (d *Dispatcher) Session(id uint64) *Session { return d.Sessions[id] }
+
+// SessionByNonce returns the live session that was opened with a nonce, or nil.
+func (d *Dispatcher) SessionByNonce(nonce []byte) *Session {
+	return d.Sessions[d.Nonces[string(nonce)]]
+}
+
+// SessionsAfter returns the live sessions with an ID above id, in ascending order.
+func (d *Dispatcher) SessionsAfter(id uint64) (all []*Session) {
+	for _, s := range d.Sessions { // Order-independent: sorted below.
+		if s.ID > id {
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(x, y *Session) int { return cmp.Compare(x.ID, y.ID) })
+	return all
+}
+
+// AddSession creates the session that a valid command describes. The caller stores it with
+// SaveSession.
+func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
+	d.state.NextSession++
+	s := &Session{
+		ID: d.state.NextSession, Namespace: c.Namespace, Worker: c.Worker, Kinds: c.Kinds, Labels: c.Labels,
+		OpenedMS: d.state.NowMS, TtlMS: c.TtlMs, Nonce: c.Nonce, Shared: c.Slots, Strict: c.Strict && c.Slots > 0,
+		Version: c.Version,
+	}
+	for _, q := range c.Queues {
+		s.Slots = append(s.Slots, &SlotGroup{S: s, Queue: d.names.Queue(c.Namespace, q.Queue).ID, Slots: q.Slots})
+	}
+	d.Attach(s)
+	return s
+}
+
+// SaveSession writes the record of a session.
+func (d *Dispatcher) SaveSession(s *Session) { d.Records.Set(record.KeySession(s.ID), s.Encode()) }
+
+// DrainSession stops all further grants to a session.
+func (d *Dispatcher) DrainSession(s *Session) {
+	s.Draining = true
+	d.SaveSession(s)
+}
+
+// SetConnected stops grants to a session whose connection has ended, or resumes them.
+func (d *Dispatcher) SetConnected(s *Session, connected bool) {
+	if s.Away != connected {
+		return
+	}
+	s.Away, s.AwayMS = !connected, 0
+	if s.Away && s.Isolate {
+		s.AwayMS = d.state.NowMS
+	}
+	d.SaveSession(s)
+	d.work.Visits += len(s.Slots)
+	for _, g := range s.Slots {
+		if q := d.names.Queues[g.Queue]; connected && q.Pending > 0 {
+			d.Look(q)
+		}
+	}
+}
+
+// SetPrefetch sets how many leases a slot group may hold beyond its slots.
+func (d *Dispatcher) SetPrefetch(g *SlotGroup, tasks uint32) {
+	if g.Prefetch != tasks {
+		g.Prefetch = tasks
+		d.Look(d.names.Queues[g.Queue])
+		d.SaveSession(g.S)
+	}
+}
+
+// SetAnnounced records that the worker has announced itself, and whether it wants crash isolation.
+func (s *Session) SetAnnounced(isolate bool) { s.Announced, s.Isolate = true, isolate }
+
+// Isolates reports whether the tasks of the session become suspects if it is lost.
+func (s *Session) Isolates() bool { return s.Isolate }
+
+// LostAtMS estimates when the worker of a lost session died: when its connection ended, or else now.
+func (s *Session) LostAtMS(now int64) int64 {
+	if s.Away && s.AwayMS > 0 {
+		return s.AwayMS
+	}
+	return now
+}
+
+// OffersKind reports whether the worker has registered a kind of task, at whatever version.
+func (s *Session) OffersKind(kind uint32) bool { return s.KindID[kind] }
+
+// Serves reports whether a session takes tasks from a queue.
+func (d *Dispatcher) Serves(s *Session, queue string) bool {
+	id, ok := d.names.QueueIDs[[2]string{s.Namespace, queue}]
+	return ok && s.Group(id) != nil
+}
+
+// Offered reports whether a live session takes a kind of task from a queue.
+func (d *Dispatcher) Offered(k *Kind, queue string) bool {
+	id, ok := d.names.QueueIDs[[2]string{k.Namespace, queue}]
+	return ok && slices.ContainsFunc(d.names.Queues[id].Slots, func(g *SlotGroup) bool { return g.S.KindID[k.ID] })
+}

@@ -26,7 +26,7 @@ func newWakes() ordered.Set[*wake] {
 		if x.lane == nil || y.lane == nil {
 			return x.lane == nil && y.lane != nil
 		}
-		return cmp.Or(cmp.Compare(x.lane.Kind, y.lane.Kind), cmp.Compare(x.lane.Prio, y.lane.Prio), cmp.Compare(x.lane.PartID(), y.lane.PartID())) < 0
+		return cmp.Or(cmp.Compare(x.lane.Kind, y.lane.Kind), cmp.Compare(x.lane.Prio, y.lane.Prio), cmp.Compare(x.lane.Part.Number(), y.lane.Part.Number())) < 0
 	})
 }
 

@@ -24,10 +24,9 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 		waiting: make(map[uint64]uint64), leased: make(map[uint64]uint64), exact: make(map[uint32]uint64), bound: make(map[uint32]uint64), limited: make(map[uint32]bool),
 	}
 	c.putOffs()
-	m.Disk.Scan([]byte{record.TagJob}, []byte{record.TagJob + 1}, func(k, _ []byte) bool {
+	for k := range m.Disk.ScanTag(record.TagJob) {
 		c.job(job.ReadJob(m.Disk, record.ParseJobKey(k)))
-		return true
-	})
+	}
 	c.userKeys()
 	c.sessions()
 	checkFeatures()
@@ -36,7 +35,7 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 	c.Index("wall timer", record.TagWall, byTag(c.Timers, record.TagWall))
 	c.Index("ended key", record.TagEnded, c.ended)
 	c.names()
-	c.bounds()
+	m.CheckPins(m.Disk, c.bound, c.Bad)
 	c.graphs()
 	c.workConserving()
 	m.CheckLanes(m.Disk, c.waiting, c.leased, c.Bad)
@@ -260,16 +259,16 @@ func (c *Checker) group(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job
 func (c *Checker) sessions() {
 	m := c.M
 	count := 0
-	m.Disk.Scan([]byte{record.TagLease}, []byte{record.TagLease + 1}, func(k, b []byte) bool {
+	for k, b := range m.Disk.ScanTag(record.TagLease) {
 		id, f := record.ParseLease(k)
 		l := dispatch.DecodeLease(b)
 		count++
 		c.started[l.Queue]++
 		c.leased[l.Part]++
-		l.Stored = true
+		l.MarkStored()
 		if in := m.LeaseAt(id, f, l.Ref); in == nil || *in != *l {
 			c.Bad("lease %s of session %d is stored and not in memory", f, id)
-			return true
+			continue
 		}
 		if l.LimitMS > 0 && !l.Revoked {
 			c.Timers[string(record.KeyTimer(l.LimitMS, record.DutyAttempt, l.Ref))] = true
@@ -279,33 +278,8 @@ func (c *Checker) sessions() {
 				c.Bad("lease %s of session %d is for task %s, which is not STARTED", f, id, l.Ref)
 			}
 		}
-		return true
-	})
-	inMemory := 0
-	for _, s := range m.Sessions {
-		inMemory += len(s.Leases)
-		used := make(map[uint32]uint32)
-		for _, l := range s.Leases {
-			used[l.Queue]++
-		}
-		for _, all := range m.Stretches {
-			for _, x := range all {
-				if x.S == s {
-					used[x.Queue] += uint32(x.Len())
-					inMemory += x.Len()
-				}
-			}
-		}
-		for _, g := range s.Slots {
-			if used[g.Queue] != g.Used || s.Shared == 0 && g.Used > dispatch.SlotsMax || s.Shared > 0 && g.Prefetch > 0 || s.Shared > 0 && int(s.Used) != len(s.Leases) || s.Shared > 0 && s.Used > s.Shared {
-				c.Bad("session %d uses %d slots of queue %d, has %d, and says %d", s.ID, used[g.Queue], g.Queue, g.Slots, g.Used)
-			}
-		}
-		if m.Disk.Get(record.KeySession(s.ID)) == nil {
-			c.Bad("session %d is in memory and not stored", s.ID)
-		}
 	}
-	if count != inMemory {
+	if inMemory := m.CheckSessions(m.Disk, m.RangeLeases, c.Bad); count != inMemory {
 		c.Bad("%d leases are stored and %d in memory", count, inMemory)
 	}
 }
@@ -313,20 +287,18 @@ func (c *Checker) sessions() {
 // Index compares an index with what the records imply. The timers of uploads derive from blobs.
 func (c *Checker) Index(what string, tag byte, want map[string]bool) {
 	if tag == record.TagTimer {
-		c.M.Disk.Scan([]byte{record.TagBlob}, []byte{record.TagBlob + 1}, func(k, b []byte) bool {
+		for k, b := range c.M.Disk.ScanTag(record.TagBlob) {
 			if bl := job.DecodeBlob(b); bl.Owner.IsZero() {
 				want[string(record.KeyTimer(bl.Expires, record.DutyBlob, job.BlobTimer(record.BlobID(k[1:]))))] = true
 			}
-			return true
-		})
+		}
 	}
-	c.M.Disk.Scan([]byte{tag}, []byte{tag + 1}, func(k, _ []byte) bool {
+	for k := range c.M.Disk.ScanTag(tag) {
 		if !want[string(k)] && !c.maybe[string(k)] && !record.OfNoRecord(k) {
 			c.Bad("%s %x has no record", what, k)
 		}
 		delete(want, string(k))
-		return true
-	})
+	}
 	for k := range want {
 		c.Bad("%s %x is missing", what, k)
 	}
@@ -337,8 +309,8 @@ func (c *Checker) names() {
 		if q.Pending != c.pending[q.ID] || q.Started != c.started[q.ID] {
 			c.Bad("queue %s has %d pending and %d leased tasks and says %d and %d", q.Name, c.pending[q.ID], c.started[q.ID], q.Pending, q.Started)
 		}
-		if q.NoPrefetchTasks != c.exact[q.ID] {
-			c.Bad("in queue %s wait %d tasks that begin when they are granted, and it says %d", q.Name, c.exact[q.ID], q.NoPrefetchTasks)
+		if q.NoPrefetchCount() != c.exact[q.ID] {
+			c.Bad("in queue %s wait %d tasks that begin when they are granted, and it says %d", q.Name, c.exact[q.ID], q.NoPrefetchCount())
 		}
 	}
 	for _, k := range c.M.Names.Kinds[1:] {
@@ -349,15 +321,14 @@ func (c *Checker) names() {
 }
 
 func (c *Checker) graphs() {
-	c.M.Disk.Scan([]byte{record.TagRefs}, []byte{record.TagRefs + 1}, func(k, b []byte) bool {
+	for k, b := range c.M.Disk.ScanTag(record.TagRefs) {
 		d := record.NewDecoder("graph references", b)
 		h := record.GraphHash(k[1:])
 		if n := d.Uint(); n != c.Refs[h] {
 			c.Bad("graph %x has %d jobs and says %d", h, c.Refs[h], n)
 		}
 		delete(c.Refs, h)
-		return true
-	})
+	}
 	for h := range c.Refs {
 		c.Bad("graph %x has no count", h)
 	}
@@ -366,21 +337,7 @@ func (c *Checker) graphs() {
 // workConserving: no task waits that a free slot could run, but for what grantMax left to the next entry. Room beyond the slots
 // stands empty while a task waits that needs a slot.
 func (c *Checker) workConserving() {
-	if len(c.M.Checks) > 0 {
-		return
+	if c.M.MarkedQueues() == 0 {
+		c.M.CheckFreeSlots(c.M.Disk, func(queue uint32) bool { return c.exact[queue] == 0 && !c.limited[queue] }, c.Bad)
 	}
-	c.M.Disk.Scan([]byte{record.TagRunnable}, []byte{record.TagRunnable + 1}, func(k, _ []byte) bool {
-		p := record.ParseRunnable(k)
-		q, kd := c.M.Names.Queues[p.Queue], c.M.Names.KindAt(p.Kind)
-		if q.Paused || c.M.OverallLimits(q, kd).Yes || c.M.PartitionLimits(q, kd, c.M.PartName(p.Part)).Yes {
-			return true
-		}
-		ahead := c.exact[q.ID] == 0 && !c.limited[q.ID]
-		for _, g := range q.Slots {
-			if (g.S.Shared == 0 && g.Free() > 0 && (ahead || g.Idle() > 0) || g.S.FreeShared() > 0) && g.S.Offers(p.Kind) {
-				c.Bad("session %d has a free slot and %x waits", g.S.ID, k)
-			}
-		}
-		return true
-	})
 }

@@ -3,28 +3,11 @@ package invariant
 import (
 	"bytes"
 
-	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// bounds compares the versions that jobs are bound to with those that are stored.
-func (c *Checker) bounds() {
-	delete(c.bound, 0)
-	c.M.Disk.Scan([]byte{record.TagBound}, []byte{record.TagBound + 1}, func(k, v []byte) bool {
-		b := dispatch.DecodeBound(record.BigEndian.Uint32(k[1:]), v)
-		if b.Jobs != c.bound[b.ID] || int(b.ID) >= len(c.M.Names.Bounds) || c.M.Names.Bounds[b.ID] == nil || c.M.Names.Bounds[b.ID].Jobs != b.Jobs {
-			c.Bad("%d jobs are bound to version %s, and it says %d", c.bound[b.ID], b.Name, b.Jobs)
-		}
-		delete(c.bound, b.ID)
-		return true
-	})
-	for id := range c.bound {
-		c.Bad("jobs are bound to version %d, which is not there", id)
-	}
-}
 
 // ScalarOfInput recomputes Tx.ScalarOfInput.
 func (c *Checker) ScalarOfInput(j *job.Job, i uint32, pointer string) string {
@@ -97,10 +80,10 @@ func (c *Checker) waits(j *job.Job, sp *job.StepPlan, kind uint32, ref record.Ta
 	if j.BeginsAtGrant(sp) {
 		c.exact[sp.Queue]++
 	}
-	if len(c.M.Names.Queues[sp.Queue].Limits)+len(c.M.Names.KindAt(kind).Limits) > 0 {
+	if c.M.HasLimits(sp.Queue, kind) {
 		c.limited[sp.Queue] = true
 	}
-	if p := c.M.Parts[part]; part != 0 && (p == nil || p.Queue != sp.Queue) {
+	if p := c.M.PartitionByID(part); part != 0 && (p == nil || p.Queue != sp.Queue) {
 		c.Bad("task %s waits in partition %d of queue %d, which is not there", ref, part, sp.Queue)
 	}
 }
@@ -139,24 +122,22 @@ func (c *Checker) savedOf(j *job.Job) {
 
 // putOffs notes the jobs of which something is left over.
 func (c *Checker) putOffs() {
-	c.M.Disk.Scan([]byte{record.TagTimer}, []byte{record.TagTimer + 1}, func(k, _ []byte) bool {
+	for k := range c.M.Disk.ScanTag(record.TagTimer) {
 		if _, d, ref := record.ParseTimer(k); d == record.DutyBegin {
 			c.maybe[string(k)] = true
 			c.putOff[ref.Job] = true
 		}
-		return true
-	})
+	}
 }
 
 // userKeys holds idempotency keys against their jobs.
 func (c *Checker) userKeys() {
-	c.M.Disk.Scan([]byte{record.TagUserKey}, []byte{record.TagUserKey + 1}, func(key, b []byte) bool {
+	for key, b := range c.M.Disk.ScanTag(record.TagUserKey) {
 		k := submit.DecodeUserKey(b)
 		if k.Until != 0 {
 			c.Timers[string(record.KeyTimer(k.Until, record.DutyUserKey, record.TaskRef{Job: record.JobID(key[1:])}))] = true
 		} else if _, s, err := c.M.Disk.JobHead(k.Job); err != nil || s.Ended() {
 			c.Bad("idempotency key %x is over and its job %s does not run", key[1:], k.Job)
 		}
-		return true
-	})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/store"
@@ -103,3 +104,9 @@ type Reader interface {
 
 // ErrNotFound is returned by a View for an id that the state does not have.
 var ErrNotFound = errors.New("fsm: not found")
+
+// ScanTag iterates over all keys with a tag, in order. Key and value are valid only until the next
+// iteration.
+func (d Committed) ScanTag(tag byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, val []byte) bool) { d.Scan([]byte{tag}, []byte{tag + 1}, yield) }
+}

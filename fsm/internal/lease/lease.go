@@ -60,8 +60,7 @@ func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant 
 // Drop ends a lease and frees its slot.
 func Drop(t *txn.Tx, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
 	leaseOver(t, l)
-	l.Over = true
-	if l.Stored {
+	if l.Stored() {
 		t.Del(record.KeyLease(s.ID, f))
 	}
 	t.M.Released(s, f, l)

@@ -13,18 +13,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CountNoPrefetch counts the runnable tasks that have to begin when they are granted. What waits beside the last one may go beyond the slots again.
-func CountNoPrefetch(t *txn.Tx, j *job.Job, q *dispatch.Queue, sp *job.StepPlan, kind uint32, delta int64) {
-	exact := j.BeginsAtGrant(sp)
-	if exact {
-		q.NoPrefetchTasks = uint64(int64(q.NoPrefetchTasks) + delta)
-		t.M.Names.TouchQueue(q)
-	}
-	if delta < 0 && (exact && q.NoPrefetchTasks == 0 || len(t.M.Names.KindAt(kind).Limits) > 0) {
-		t.M.Look(q)
-	}
-}
-
 // QueueGroup puts the group's cursor into its lane when it has shards to make and room for them.
 func QueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	sp := &j.Plan.Steps[step]
@@ -111,22 +99,20 @@ func eachGroup(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task f
 func enqueue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq uint64, p *dispatch.Partition, sus job.Suspicion) {
 	sp := &j.Plan.Steps[ref.Step]
 	q, kind, prio := t.M.Names.Queues[sp.Queue], txn.LaneKind(j, sp.KindOf(ref))|sus.Lane(), j.Priority(sp)
-	l := t.M.Class(q, kind, prio).Lane(p)
-	t.M.Waits(q, p)
-	t.SetNew(record.KeyRunnable(sp.Queue, kind, l.PartID(), prio, seq, ref.Shard), record.AppendRef(make([]byte, 0, record.RefBytes), ref))
-	t.M.Push(q, l, window.Item{A: uint64(prio), B: seq, Ref: ref})
-	CountNoPrefetch(t, j, q, sp, kind, 1)
+	l := t.M.PrepareEnqueue(q, kind, prio, p)
+	t.SetNew(record.KeyRunnable(sp.Queue, kind, p.Number(), prio, seq, ref.Shard), record.AppendRef(make([]byte, 0, record.RefBytes), ref))
+	t.M.Enqueue(l, seq, ref)
+	t.M.CountForPrefetch(q, kind, j.BeginsAtGrant(sp), 1)
 	t.M.Look(q)
 }
 
 // dequeue takes it out of its lane.
 func dequeue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq, part uint64, sus job.Suspicion) {
 	sp := &j.Plan.Steps[ref.Step]
-	kind, prio, p := txn.LaneKind(j, sp.KindOf(ref))|sus.Lane(), j.Priority(sp), t.M.Parts[part]
-	t.Del(record.KeyRunnable(sp.Queue, kind, part, prio, seq, ref.Shard))
-	q := t.M.Names.Queues[sp.Queue]
-	t.M.Remove(t.M.Class(q, kind, prio).Lane(p), window.Item{A: uint64(prio), B: seq, Ref: ref})
-	CountNoPrefetch(t, j, q, sp, kind, -1)
+	at := txn.PlaceOf(j, ref, seq, part, sus)
+	t.Del(at.Key(ref.Shard))
+	t.M.Dequeue(at, ref)
+	t.M.CountForPrefetch(t.M.Names.Queues[sp.Queue], at.Kind, j.BeginsAtGrant(sp), -1)
 }
 
 // AddPending counts the runnable tasks of a queue, except those of paused jobs.

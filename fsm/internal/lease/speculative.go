@@ -59,8 +59,8 @@ func CancelOtherAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, f record.Fe
 		tk.Session, tk.Fence = tk.Speculative.Session, f
 	}
 	tk.Speculative.Session, tk.Dirty = 0, true
-	s := t.M.Sessions[other.Session]
-	l := s.Leases[other.Fence]
+	s := t.M.Session(other.Session)
+	l := s.Lease(other.Fence)
 	KeepAttempt(t, ref, tk, s, other.Fence, l, job.EndCanceled, nil)
 	Revoke(t, ref, other.Fence, s, l, job.CauseCanceled, "another attempt of the same item was first")
 }

@@ -42,7 +42,7 @@ func EnqueueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 		seq = t.NextSeq()
 		tk.Seq = seq
 	}
-	p := t.M.Parts[tk.Part] // one that comes back stays where it was
+	p := t.M.PartitionByID(tk.Part) // one that comes back stays where it was
 	if p == nil {
 		p = partitionOf(t, j, ref)
 	}
@@ -111,8 +111,8 @@ func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause s
 }
 
 func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holder, cause string) {
-	s := t.M.Sessions[h.Session]
-	l := s.Leases[h.Fence]
+	s := t.M.Session(h.Session)
+	l := s.Lease(h.Fence)
 	var e *fsmpb.Error
 	if j.Failed && j.Reason != "" { // the job was out of time: nobody has canceled it
 		e = &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -83,8 +82,7 @@ func newRemedy(f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
 		}
 		r.Hunts = true
 	case txn.PhaseGrant:
-		l := f.Op.Lane
-		r.Subject, r.Place = r.Ref.Job, dispatch.LanePlace{l.Queue, l.Kind, l.PartID(), l.Prio, r.N}
+		r.Subject, r.Place = r.Ref.Job, f.Op.Lane.Place(r.N)
 	case txn.PhaseCopy:
 		r.Subject = r.Ref.Job
 	case txn.PhaseChoose:

@@ -1,18 +1,20 @@
 package quarantine
 
 import (
-	"slices"
-
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+// CancelLive trusts a job's records: given a wrong one it panics, or lets a shared counter wrap.
+// The teardown of a damaged job trusts the leases and lanes instead, and removes what is really
+// there. Timers and lane entries that no record points to cannot be found without reading them
+// all. They are dropped when their turn comes (outlivesQuarantine, enterGrant).
 
 // activeGroup returns the group of a map or fold that is under way, or nil.
 func activeGroup(t *txn.Tx, j *job.Job, step uint32) *job.Group {
@@ -72,26 +74,17 @@ func intact(t *txn.Tx, j *job.Job) bool {
 	return ok && started == len(leases) && left == j.Left
 }
 
-// leasesOf returns the holders of a job's leases that are not revoked, in the order of the fences.
-func leasesOf(t *txn.Tx, id record.JobID) (all []job.Holder) {
+// leasesOf returns a job's leases that are not revoked, in the order of their fencing tokens.
+func leasesOf(t *txn.Tx, id record.JobID) []dispatch.HeldLease {
 	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Ref.Job == id })
-	for _, s := range t.M.Sessions { // Order-independent: sorted below.
-		for f, l := range s.Leases { // Order-independent: sorted below.
-			if l.Ref.Job == id && !l.Revoked {
-				all = append(all, job.Holder{s.ID, f})
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b job.Holder) int { return a.Fence.Compare(b.Fence) })
-	return all
+	return t.M.ActiveLeases(id)
 }
 
 // revokeAll revokes every lease of a job. With j it records the attempts, from which compensation
 // learns that their tasks may have had an effect.
 func revokeAll(t *txn.Tx, id record.JobID, j *job.Job) {
 	for _, h := range leasesOf(t, id) {
-		s := t.M.Sessions[h.Session]
-		l := s.Leases[h.Fence]
+		s, l := h.Session, h.Lease
 		if j != nil {
 			if tk := t.Task(j, l.Ref); tk != nil {
 				lease.KeepAttempt(t, l.Ref, tk, s, h.Fence, l, job.EndCanceled, nil)
@@ -157,23 +150,10 @@ func dropRunnable(t *txn.Tx, at dispatch.LanePlace, ref record.TaskRef) {
 		return
 	}
 	t.Del(key)
-	q, p := t.M.Names.Queues[at.Queue], t.M.Parts[at.Part]
-	l := t.M.Class(q, at.Kind, at.Prio).Lane(p)
-	l.W.Remove(window.Item{A: uint64(at.Prio), B: at.Seq, Ref: ref})
-	l.Touch()
-	if p != nil {
-		if p.Waiting > 0 {
-			t.M.WaitsNoMore(p)
-		}
-		t.M.Settle(l)
-	}
-	if ref.Shard != meta.GroupShard && q.Pending > 0 {
-		q.Pending--
-	}
-	t.M.Names.TouchQueue(q)
-	if q.NoPrefetchTasks > 0 {
+	t.M.DequeueDamaged(at, ref)
+	if q := t.M.Names.Queues[at.Queue]; q.NoPrefetchCount() > 0 {
 		if j := t.Job(ref.Job); j != nil && int(ref.Step) < len(j.Steps) {
-			lease.CountNoPrefetch(t, j, q, &j.Plan.Steps[ref.Step], at.Kind, -1)
+			t.M.CountForPrefetch(q, at.Kind, j.BeginsAtGrant(&j.Plan.Steps[ref.Step]), -1)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 // AdmitPartition rejects a submission with an invalid fairness key or priority, or one that needs a
 // fairness key when there are too many.
 func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
-	known := len(t.M.Parts) + t.M.Expiries.Len()
+	known := t.M.TrackedPartitions()
 	switch {
 	case !refusal.ValidPartition(o.Partition):
 		return refusal.New(refusal.CodeInvalid, "a partition is at most 255 bytes without control characters")

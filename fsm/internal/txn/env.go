@@ -48,18 +48,10 @@ func (t *Tx) SetClusterQuota(b dispatch.Quota) {
 func (t *Tx) AllLimits() []*dispatch.Limit { return t.M.Limits }
 
 // DropExpiry cancels the expiry of a limiter whose limit is removed.
-func (t *Tx) DropExpiry(s *dispatch.Limiter) {
-	t.M.Expiries.Delete(dispatch.Expiry{At: s.Expires, Limit: s.L.ID, Name: s.Name})
-}
+func (t *Tx) DropExpiry(s *dispatch.Limiter) { t.M.DropExpiry(s) }
 
 // Control returns what is set for a queue, for changing it; the caller ends with SaveControl.
-func (t *Tx) Control(q *dispatch.Queue) *dispatch.QueueSettings {
-	if q.Control == nil {
-		q.Control = new(dispatch.QueueSettings)
-		t.M.Names.Controlled++
-	}
-	return q.Control
-}
+func (t *Tx) Control(q *dispatch.Queue) *dispatch.QueueSettings { return t.M.Names.EnsureSettings(q) }
 
 func (t *Tx) SaveControl(q *dispatch.Queue) { t.Set(record.KeyControl(q.ID), q.Control.Encode()) }
 

@@ -25,13 +25,13 @@ func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
 		return nil
 	}
 	k := m.Names.Kinds[id]
-	if k.Types == "" || k.Types == types || k.Live == 0 && k.Sessions == 0 {
+	if k.Types == "" || k.Types == types || k.Live == 0 && k.SessionCount() == 0 {
 		return nil
 	}
 	return refusal.New(refusal.CodeTypeMismatch, m.Tx.StoredText(
 		"task %q is in use with other types: %s here, %s elsewhere (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those finish first",
 		"task %q is in use with other types: here %s, there %s (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those end first"),
-		name, types, k.Types, k.Live, k.Sessions, name)
+		name, types, k.Types, k.Live, k.SessionCount(), name)
 }
 
 // CheckNames refuses queues and kinds that would be more than maxNames of either: all names are in memory,

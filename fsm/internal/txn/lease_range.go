@@ -21,8 +21,7 @@ type heldLease struct {
 // have.
 func (t *Tx) KeepLease(session uint64, f record.Fence, l *dispatch.Lease) {
 	t.M.Did.KeysWritten++
-	if !l.Listed {
-		l.Listed = true
+	if l.MarkDirty() {
 		t.Leases = append(t.Leases, heldLease{l, session, f})
 	}
 }
@@ -69,7 +68,11 @@ func (x *LeaseRange) FenceOf(i int) record.Fence {
 }
 
 func (x *LeaseRange) lease(i int) *dispatch.Lease {
-	return &dispatch.Lease{Ref: x.RefOf(i), Queue: x.Queue, Kind: x.Kind, GrantedMS: x.Granted, Stored: x.Stored}
+	l := &dispatch.Lease{Ref: x.RefOf(i), Queue: x.Queue, Kind: x.Kind, GrantedMS: x.Granted}
+	if x.Stored {
+		l.MarkStored()
+	}
+	return l
 }
 
 func (x *LeaseRange) Task(i int) *job.Task {
@@ -115,8 +118,8 @@ func (m *Env) LeaseAt(session uint64, f record.Fence, ref record.TaskRef) *dispa
 		}
 		return nil
 	}
-	if s := m.Sessions[session]; s != nil && s.Leases[f] != nil && s.Leases[f].Ref == ref {
-		return s.Leases[f]
+	if s := m.Session(session); s != nil && s.Lease(f) != nil && s.Lease(f).Ref == ref {
+		return s.Lease(f)
 	}
 	return nil
 }
@@ -140,7 +143,7 @@ func (t *Tx) SplitRange(x *LeaseRange) {
 	t.M.Did.Visits += x.Len()
 	for i := range x.Cursors {
 		l := x.lease(i)
-		x.S.Leases[x.FenceOf(i)] = l
+		x.S.AdoptLease(x.FenceOf(i), l)
 		if x.Stored {
 			continue
 		}
@@ -208,4 +211,17 @@ func EachGrant(grants []Grant) []Grant {
 		}
 	}
 	return all
+}
+
+// RangeLeases counts the leases that a session has in ranges, by queue. It is for checks.
+func (m *Env) RangeLeases(s *dispatch.Session) map[uint32]uint32 {
+	byQueue := make(map[uint32]uint32)
+	for _, all := range m.Stretches { // Order-independent: only counts.
+		for _, x := range all {
+			if x.S == s {
+				byQueue[x.Queue] += uint32(x.Len())
+			}
+		}
+	}
+	return byQueue
 }

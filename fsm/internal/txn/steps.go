@@ -16,7 +16,7 @@ func LaneKind(j *job.Job, kind uint32) uint32 { return kind | j.Bound<<dispatch.
 // BoundID is the number of the version that an unfinished job is bound to.
 func BoundID(n *dispatch.Names, j *job.Job) uint32 {
 	if v := j.Opts.GetVersion(); v != "" && !j.State.Ended() {
-		return n.BoundIDs[[2]string{j.Namespace, v}]
+		return n.PinID(j.Namespace, v)
 	}
 	return 0
 }

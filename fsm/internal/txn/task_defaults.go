@@ -2,24 +2,12 @@ package txn
 
 import (
 	"maps"
-	"slices"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-func (m *Env) Serves(s *dispatch.Session, queue string) bool {
-	id, ok := m.Names.QueueIDs[[2]string{s.Namespace, queue}]
-	return ok && s.Group(id) != nil
-}
-
-// Offered reports whether a live session takes a kind of task from a queue.
-func (m *Env) Offered(k *dispatch.Kind, queue string) bool {
-	id, ok := m.Names.QueueIDs[[2]string{k.Namespace, queue}]
-	return ok && slices.ContainsFunc(m.Names.Queues[id].Slots, func(g *dispatch.SlotGroup) bool { return g.S.KindID[k.ID] })
-}
 
 // Declarations are the remembered defaults of all tasks. A value is immutable, so its address
 // identifies its content, and caches can be keyed by it.

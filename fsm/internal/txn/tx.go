@@ -253,7 +253,7 @@ func (t *Tx) Flush() {
 		}
 	}
 	for _, l := range t.Leases {
-		if !l.Over {
+		if !l.Ended() {
 			t.setFinal(record.KeyLease(l.session, l.fence), dispatch.EncodeLease(l.Lease))
 		}
 	}

@@ -96,12 +96,8 @@ func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command {
 func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	j, n := t.Job(x.Ref.Job), uint32(x.Len())
 	t.M.ForgetStretch(x)
-	t.M.Leases -= int(n)
-	s, q := x.S, t.M.Names.Queues[x.Queue]
-	s.Group(x.Queue).Used -= n
-	q.Started -= uint64(n)
-	t.M.Names.TouchQueue(q)
-	t.M.Look(q)
+	s := x.S
+	t.M.RemoveRangeLeases(s, x.Queue, n)
 	if x.Stored {
 		for i := range x.Cursors {
 			t.Del(record.KeyTask(x.RefOf(i)))

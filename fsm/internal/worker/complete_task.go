@@ -76,14 +76,14 @@ func Reported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref re
 
 // leaseOf finds the lease that a report names, or nil.
 func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatch.Session, *dispatch.Lease) {
-	s := t.M.Sessions[id]
+	s := t.M.Session(id)
 	if s == nil {
 		return nil, nil
 	}
 	if x := t.M.RangeOf(ref); x != nil {
 		t.SplitRange(x)
 	}
-	if l := s.Leases[f]; l != nil && l.Ref == ref {
+	if l := s.Lease(f); l != nil && l.Ref == ref {
 		return s, l
 	}
 	return nil, nil

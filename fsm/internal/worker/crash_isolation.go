@@ -41,16 +41,13 @@ type loss struct {
 
 // judge examines a lost session before its leases are dropped.
 func judge(t *txn.Tx, s *dispatch.Session, fences []record.Fence) loss {
-	v := loss{atMS: t.Now, trial: s.Host.Trial}
-	if s.Away && s.AwayMS > 0 {
-		v.atMS = s.AwayMS
-	}
-	if len(fences) != 1 && s.Leases[v.trial] == nil {
+	v := loss{atMS: s.LostAtMS(t.Now), trial: s.Trial()}
+	if len(fences) != 1 && s.Lease(v.trial) == nil {
 		return v
 	}
 	var last []record.Fence
 	for _, f := range fences {
-		if l := s.Leases[f]; !l.Revoked {
+		if l := s.Lease(f); !l.Revoked {
 			t.Op.Focus = l.Ref.Job
 			j := t.Job(l.Ref.Job)
 			if limit := j.CrashLimit(l.Ref); limit > 1 && t.Task(j, l.Ref).Crashes+1 >= limit {

@@ -265,28 +265,12 @@ const pauseMaxMS = 24 * 3_600_000
 // Of several such answers the latest end counts.
 func rateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence, l *dispatch.Lease, ms int64) {
 	t.M.State.RateLimited++
-	key := dispatch.PauseKey{l.Kind, t.M.PartName(l.Part)}
-	until := t.Now + min(ms, pauseMaxMS, dag.MaxDurationMS)
-	if old := t.M.Pauses[key]; until > old {
-		t.M.SetPause(key, old, until)
-		t.Set(record.KeyPause(key.Kind, key.Partition), dispatch.EncodePause(until))
-	}
+	t.M.PauseKind(l.Kind, l.Part, t.Now+min(ms, pauseMaxMS, dag.MaxDurationMS))
 	if lease.HasOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
 	lease.DecrementLeased(t, j, ref)
 	lease.MakePending(t, j, ref, tk)
-}
-
-// DropPauses ends the pauses that the handlers of a namespace have asked for.
-func DropPauses(t *txn.Tx, namespace string) {
-	for key, until := range t.M.Pauses { // Order-independent: each pause has its own key and expiry.
-		if t.M.Names.Kinds[key.Kind].Namespace == namespace {
-			delete(t.M.Pauses, key)
-			t.M.Expiries.Delete(dispatch.Expiry{At: until, Kind: key.Kind, Name: key.Partition})
-			t.Del(record.KeyPause(key.Kind, key.Partition))
-		}
-	}
 }
 
 // ReleaseTask hands an attempt back unfinished: the task returns to its place, nothing is charged.

@@ -72,7 +72,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	t.Mark(j, ref, tk)
 	lease.StepStarted(t, j, ref)
 	t.M.Hooks.JobGranted(t, j)
-	lease.Create(t, j, ref, tk, job.Holder{tk.Session, tk.Fence}, g, from.Part)
+	lease.Create(t, j, ref, tk, job.Holder{tk.Session, tk.Fence}, g, from.Partition())
 	lease.WatchSlow(t, j, ref.Step)
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Input = input
@@ -84,10 +84,11 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 }
 
 func (t Granter) ReadLane(l *dispatch.Lane, after window.Item, n int) (items []window.Item) {
-	low := append(record.KeyRunnable(l.Queue, l.Kind, l.PartID(), l.Prio, after.B, after.Ref.Shard), 0)
-	t.AscendUncharged(low, record.PrefixEnd(record.KeyLane(l.Queue, l.Kind, l.PartID(), l.Prio)), n, func(k, v []byte) {
+	at := l.Place(after.B)
+	low := append(at.Key(after.Ref.Shard), 0)
+	t.AscendUncharged(low, record.PrefixEnd(record.KeyLane(at.Queue, at.Kind, at.Part, at.Prio)), n, func(k, v []byte) {
 		ref, _ := record.ParseRef(v)
-		items = append(items, window.Item{A: uint64(l.Prio), B: record.ParseRunnable(k).Seq, Ref: ref})
+		items = append(items, window.Item{A: uint64(at.Prio), B: record.ParseRunnable(k).Seq, Ref: ref})
 	})
 	lease.Preload(t.Tx, items)
 	return items
@@ -99,7 +100,7 @@ var RangesPerPrefetch = new(uint32(8)) // a variable for tests
 // grantRange grants a session items of the map at the head of a lane, as many as may wait in it, and reports whether it did. What fills slots,
 // and all that limits and partitions have a say in, goes one by one.
 func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *dispatch.SlotGroup) bool {
-	if head.Ref.Shard != meta.GroupShard || g.S.Shared > 0 || g.Idle() > 0 || len(q.Parts) > 0 || t.M.TaskLimits > 0 || !t.Since(meta.VersionItems) {
+	if head.Ref.Shard != meta.GroupShard || !t.M.MayGrantRange(q, g) || !t.Since(meta.VersionItems) {
 		return false
 	}
 	step := head.Ref.Step
@@ -142,12 +143,8 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 	t.MarkChanged(j)
 	t.M.Hooks.JobGranted(t, j)
 
-	t.M.Leases += int(n)
-	g.Used += n
-	q.Started += uint64(n)
-	q.Begun += uint64(n)
+	t.M.AddRangeLeases(g, n)
 	t.MeterStart(j, x.Ref, n)
-	t.M.Names.TouchQueue(q)
 	t.M.State.Grants += uint64(n)
 	t.M.KeepStretch(x)
 	t.Stretches = append(t.Stretches, x)

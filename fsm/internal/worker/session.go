@@ -21,19 +21,19 @@ import (
 //
 // Again: a session that is not there has been closed; nothing changes.
 func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
-	s := t.M.Sessions[c.Session]
+	s := t.M.Session(c.Session)
 	if s == nil {
 		return txn.Answer{Session: c.Session}
 	}
 	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.S == s })
 	held := make(map[uint32]uint32) // by queue: looked up only
-	fences, suspects := s.Fences(), c.Lost && s.Isolate
+	fences, suspects := s.Fences(), c.Lost && s.Isolates()
 	var verdict loss
 	if suspects {
 		verdict = judge(t, s, fences)
 	}
 	for _, f := range fences {
-		l := s.Leases[f]
+		l := s.Lease(f)
 		t.Op.Focus = l.Ref.Job
 		lease.Drop(t, s, f, l)
 		if l.Revoked {
@@ -53,8 +53,7 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 		}
 	}
 	t.Op.Focus, t.Op.Last = record.JobID{}, record.JobID{}
-	t.Del(record.KeySession(s.ID))
-	t.M.Detach(s)
+	t.M.RemoveSession(s)
 	if c.Lost {
 		t.M.State.SessionsLost++
 	}
@@ -104,12 +103,11 @@ func handBack(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispat
 
 // DrainSession stops grants to a session; what it holds goes on. Proposed when a worker shuts down.
 func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
-	s := t.M.Sessions[c.Session]
+	s := t.M.Session(c.Session)
 	if s == nil {
 		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
 	}
-	s.Draining = true
-	t.Set(record.KeySession(s.ID), s.Encode())
+	t.M.DrainSession(s)
 	return txn.Answer{Session: s.ID}
 }
 
@@ -130,8 +128,8 @@ func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	if r := checkSession(t, c); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if id, ok := t.M.Nonces[string(c.Nonce)]; ok {
-		return txn.Answer{Session: id}
+	if s := t.M.SessionByNonce(c.Nonce); s != nil {
+		return txn.Answer{Session: s.ID}
 	}
 	var queues, kinds []string
 	for _, q := range c.Queues {
@@ -148,23 +146,14 @@ func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	if r != nil && announces {
 		return txn.Answer{Refusal: r}
 	}
-	t.M.State.NextSession++
-	s := &dispatch.Session{
-		ID: t.M.State.NextSession, Namespace: c.Namespace, Worker: c.Worker, Kinds: c.Kinds, Labels: c.Labels,
-		OpenedMS: t.Now, TtlMS: c.TtlMs, Nonce: c.Nonce, Shared: c.Slots, Strict: c.Strict && c.Slots > 0,
-		Version: c.Version,
-	}
-	for _, q := range c.Queues {
-		s.Slots = append(s.Slots, &dispatch.SlotGroup{S: s, Queue: t.M.Names.Queue(c.Namespace, q.Queue).ID, Slots: q.Slots})
-	}
-	t.M.Attach(s)
+	s := t.M.AddSession(c)
 	for _, k := range c.Kinds {
 		t.M.UseTypes(t.M.Names.Kind(c.Namespace, k.Name), k.Types)
 	}
 	if announces {
 		announce(t, s, c.Announce, defaults)
 	}
-	t.Set(record.KeySession(s.ID), s.Encode())
+	t.M.SaveSession(s)
 	t.M.State.SessionsOpened++
 	return txn.Answer{Session: s.ID}
 }
@@ -225,24 +214,11 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 // Refusals: NOT_FOUND (the session has ended).
 // Again: nothing changes.
 func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
-	s := t.M.Sessions[c.Session]
+	s := t.M.Session(c.Session)
 	if s == nil {
 		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
 	}
-	if s.Away != c.Connected {
-		return txn.Answer{Session: s.ID}
-	}
-	s.Away, s.AwayMS = !c.Connected, 0
-	if s.Away && s.Isolate {
-		s.AwayMS = t.Now
-	}
-	t.Set(record.KeySession(s.ID), s.Encode())
-	t.M.Did.Visits += len(s.Slots)
-	for _, g := range s.Slots {
-		if q := t.M.Names.Queues[g.Queue]; !s.Away && q.Pending > 0 {
-			t.M.Look(q)
-		}
-	}
+	t.M.SetConnected(s, c.Connected)
 	return txn.Answer{Session: s.ID}
 }
 
@@ -254,7 +230,7 @@ func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
 // or it would have more than slotsMax with it).
 // Again: the same number changes nothing.
 func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
-	s := t.M.Sessions[c.Session]
+	s := t.M.Session(c.Session)
 	if s == nil {
 		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
 	}
@@ -276,10 +252,7 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 		return txn.No(refusal.CodeInvalid, "the queues of session %d share its slots, so it cannot prefetch", c.Session)
 	case all > dispatch.SlotsMax && c.Tasks > of.Prefetch:
 		return txn.No(refusal.CodeInvalid, "%d slots and prefetched tasks exceed the limit of %d", all, dispatch.SlotsMax)
-	case of.Prefetch != c.Tasks:
-		of.Prefetch = c.Tasks
-		t.M.Look(t.M.Names.Queues[of.Queue])
-		t.Set(record.KeySession(s.ID), s.Encode())
 	}
+	t.M.SetPrefetch(of, c.Tasks)
 	return txn.Answer{Session: s.ID}
 }

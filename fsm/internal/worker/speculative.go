@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
@@ -62,10 +61,10 @@ func copyItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int64) {
 		if tk.State != record.TaskStarted || tk.Saves > 0 || tk.Speculative.Fence != (record.Fence{}) {
 			return
 		}
-		if t.M.Sessions[tk.Session].Host.Trial == tk.Fence { // a copy could crash a second worker
+		if t.M.Session(tk.Session).Trial() == tk.Fence { // a copy could crash a second worker
 			return
 		}
-		due := t.M.Sessions[tk.Session].Leases[tk.Fence].GrantedMS + slow
+		due := t.M.Session(tk.Session).Lease(tk.Fence).GrantedMS + slow
 		if due <= t.Now {
 			if copyItem(t, j, ref, tk) {
 				return
@@ -82,49 +81,19 @@ func copyItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (next int64) {
 // copyItem leases an item a second time, if a slot is free for it.
 func copyItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	sp := &j.Plan.Steps[ref.Step]
-	q, k, part := t.M.Names.Queues[sp.Queue], t.M.Names.Kinds[sp.Kind], t.M.PartName(tk.Part)
-	if q.Paused || j.State == record.JobPaused && t.Since(meta.VersionFamily) || t.M.OverallLimits(q, k).Yes || t.M.PartitionLimits(q, k, part).Yes {
+	q := t.M.Names.Queues[sp.Queue]
+	if q.Paused || j.State == record.JobPaused && t.Since(meta.VersionFamily) || t.M.Throttled(q, sp.Kind, tk.Part) {
 		return false
 	}
-	g := copyTaker(t, q, txn.LaneKind(j, sp.Kind), tk.Session)
+	g := t.M.ChooseForSpeculation(q, txn.LaneKind(j, sp.Kind), tk.Session)
 	if g == nil {
 		return false
 	}
 	tk.Speculative = job.Holder{g.S.ID, lease.NextFence(t)}
 	t.Mark(j, ref, tk)
-	lease.Create(t, j, ref, tk, tk.Speculative, g, t.M.Parts[tk.Part])
+	lease.Create(t, j, ref, tk, tk.Speculative, g, t.M.PartitionByID(tk.Part))
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Session, gr.Fence = tk.Speculative.Session, tk.Speculative.Fence
 	t.Result.Grants = append(t.Result.Grants, gr)
 	return true
-}
-
-// copyTaker chooses the session with the most idle slots, then the oldest. What makes an item slow is often its worker: that one gets the
-// copy only if there is no other.
-func copyTaker(t *txn.Tx, q *dispatch.Queue, kind uint32, has uint64) *dispatch.SlotGroup {
-	var best, same *dispatch.SlotGroup
-	others, most := false, uint32(0)
-	t.M.Did.Visits += len(q.Slots)
-	idle := func(g *dispatch.SlotGroup) uint32 {
-		if g.S.Shared > 0 || g.Free() == 0 {
-			return g.S.FreeShared()
-		}
-		return g.Idle()
-	}
-	for _, g := range q.Slots {
-		switch {
-		case !g.S.Offers(kind):
-		case g.S.ID == has:
-			same = g
-		default:
-			others = true
-			if n := idle(g); n > most {
-				best, most = g, n
-			}
-		}
-	}
-	if !others && same != nil && idle(same) > 0 {
-		return same
-	}
-	return best
 }

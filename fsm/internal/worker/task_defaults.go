@@ -10,7 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Announce applies the announcement of a worker whose session was opened before VersionAnnounce.
@@ -19,7 +18,7 @@ import (
 // Refusals: NOT_FOUND (the session has ended), INVALID.
 // Again: a session announces once; nothing changes.
 func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
-	s := t.M.Sessions[c.Session]
+	s := t.M.Session(c.Session)
 	switch {
 	case !t.Since(meta.VersionAnnounce):
 		return txn.No(refusal.CodeInvalid, "announcing task defaults needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionAnnounce)
@@ -33,7 +32,7 @@ func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	announce(t, s, c, defaults)
-	t.Set(record.KeySession(s.ID), s.Encode())
+	t.M.SaveSession(s)
 	return txn.Answer{Session: s.ID}
 }
 
@@ -56,13 +55,13 @@ func parseDefaults(c *fsmpb.Announce) (all []dag.Options, r *refusal.Refusal) {
 
 // announce remembers the defaults of the tasks that the session offers.
 func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.Options) {
-	s.Announced, s.Isolate = true, c.Isolate
+	s.SetAnnounced(c.Isolate)
 	m := t.M
 	current := m.Declarations()
 	var changed []*dispatch.Kind
 	for i, d := range c.Defaults {
 		id := m.Names.KindIDs[[2]string{s.Namespace, d.Task}]
-		if !s.KindID[id] {
+		if !s.OffersKind(id) {
 			continue
 		}
 		k, o := m.Names.Kinds[id], defaults[i]
@@ -93,7 +92,7 @@ func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.
 func ForgetDefaults(t *txn.Tx, namespace string) {
 	var changed []*dispatch.Kind
 	for _, k := range t.M.Names.Kinds[1:] {
-		if k.Defaults != nil && k.Namespace == namespace && k.Sessions == 0 {
+		if k.Defaults != nil && k.Namespace == namespace && k.SessionCount() == 0 {
 			k.Defaults = nil
 			changed = append(changed, k)
 		}

@@ -34,8 +34,8 @@ func expireRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 func FireAttempt(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
-	s := t.M.Sessions[tk.Session]
-	l := s.Leases[tk.Fence]
+	s := t.M.Session(tk.Session)
+	l := s.Lease(tk.Fence)
 	timedOut(t, j, ref, tk, s, tk.Fence, l, job.EndTimeout, fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.MsText(t.Now-l.GrantedMS)))
 }
 

@@ -84,17 +84,7 @@ func Draining(t *txn.Tx, id record.JobID) bool { return len(DrainingJobs(t, id))
 // DrainingJobs lists the jobs that make Draining true. Whoever waits for them across a purge has to
 // keep this list, because the link from a child to its parent is purged too.
 func DrainingJobs(t *txn.Tx, id record.JobID) []record.JobID {
-	var jobs []record.JobID
-	t.M.Did.Visits += len(t.M.Sessions)
-	for _, s := range t.M.Sessions { // Order-independent: sorted below.
-		for _, l := range s.Leases { // Order-independent: sorted below.
-			if l.Revoked {
-				jobs = append(jobs, l.Ref.Job)
-			}
-		}
-	}
-	slices.SortFunc(jobs, func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
-	return slices.DeleteFunc(slices.Compact(jobs), func(holder record.JobID) bool {
+	return slices.DeleteFunc(t.M.JobsWithRevokedLeases(), func(holder record.JobID) bool {
 		if holder == id {
 			return false
 		}
@@ -110,15 +100,7 @@ func DrainingJobs(t *txn.Tx, id record.JobID) []record.JobID {
 // HasLeases reports whether a worker still runs a part of a job that has ended.
 func HasLeases(t *txn.Tx, id record.JobID) bool {
 	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Ref.Job == id })
-	t.M.Did.Visits += len(t.M.Sessions)
-	for _, s := range t.M.Sessions { // Order-independent: tests whether any lease matches.
-		for _, l := range s.Leases { // Order-independent: as above.
-			if l.Ref.Job == id {
-				return true
-			}
-		}
-	}
-	return false
+	return t.M.HasLeases(id)
 }
 
 // HadEffect reports whether a task has had an effect, as far as the cluster knows. known: it has succeeded. A task of which every attempt has

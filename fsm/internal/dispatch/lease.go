@@ -1,0 +1,197 @@
+package dispatch
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Lease is the right of a session to run one attempt of a task.
+type Lease struct {
+	Ref     record.TaskRef
+	Queue   uint32
+	Kind    uint32
+	Part    uint64 // partition; 0 = ""
+	Revoked bool   // the attempt is over: only the slot is still taken
+	Cause   string
+
+	GrantedMS int64
+	LimitMS   int64 // when the attempt times out; 0 = never
+	PulseMS   int64 // the heartbeat timeout; 0 = none
+
+	stored bool // Pebble has a record of it
+	dirty  bool // it has changed since the last commit
+	ended  bool
+}
+
+func EncodeLease(l *Lease) []byte {
+	e := record.NewEncoder(48)
+	e = record.AppendRef(e, l.Ref)
+	e.Uint(uint64(l.Queue))
+	e.Bool(l.Revoked)
+	e.Str(l.Cause)
+	e.Int(l.GrantedMS)
+	e.Int(l.LimitMS)
+	e.Uint(uint64(l.PulseMS))
+	e.Uint(uint64(l.Kind))
+	e.Uint(l.Part)
+	return e
+}
+
+func DecodeLease(b []byte) *Lease {
+	d := record.NewDecoder("lease", b)
+	l := new(Lease)
+	l.Ref, _ = record.ParseRef(d.Raw(record.RefBytes))
+	l.Queue = d.U32()
+	l.Revoked = d.Bool()
+	l.Cause = d.Str()
+	l.GrantedMS = d.Int()
+	l.LimitMS = d.Int()
+	l.PulseMS = int64(d.Uint())
+	l.Kind = d.U32()
+	l.Part = d.Uint()
+	d.End()
+	return l
+}
+
+// Leased takes a slot for a new lease, and counts it for fairness and in the limits.
+func (d *Dispatcher) Leased(g *SlotGroup, f record.Fence, l *Lease, part *Partition) {
+	q := d.names.Queues[l.Queue]
+	g.S.Leases[f] = l
+	d.Leases++
+	d.useSlot(g)
+	q.Started++
+	q.Begun++
+	d.names.TouchQueue(q)
+	name := ""
+	if part != nil {
+		part.Leased++
+		name = part.Name
+	}
+	d.served(q, part)
+	d.acquireLimits(q, l.Kind, name)
+}
+
+// Released is the inverse of leased.
+func (d *Dispatcher) Released(s *Session, f record.Fence, l *Lease) {
+	l.ended = true
+	delete(s.Leases, f)
+	d.Leases--
+	d.FreeSlot(s.Group(l.Queue))
+	q := d.names.Queues[l.Queue]
+	q.Started--
+	d.names.TouchQueue(q)
+	if p := d.Parts[l.Part]; p != nil {
+		p.Leased--
+		d.touchPartition(p)
+	}
+	d.releaseLimits(q, l)
+}
+
+// Fences lists a session's leases in the order of their fences.
+func (s *Session) Fences() []record.Fence {
+	return slices.SortedFunc(maps.Keys(s.Leases), record.Fence.Compare)
+}
+
+// MarkDirty notes that the next commit has to write the lease, and reports whether that is new.
+func (l *Lease) MarkDirty() (first bool) {
+	first = !l.dirty
+	l.dirty = true
+	return first
+}
+
+// MarkStored notes that the store has the lease as it is in memory.
+func (l *Lease) MarkStored() { l.dirty, l.stored = false, true }
+
+// Stored reports whether the store has a record of the lease.
+func (l *Lease) Stored() bool { return l.stored }
+
+// Ended reports whether the lease has been removed from its session.
+func (l *Lease) Ended() bool { return l.ended }
+
+// Lease returns the session's lease with a fencing token, or nil. It does not find the leases of a
+// range that has not been split.
+func (s *Session) Lease(f record.Fence) *Lease { return s.Leases[f] }
+
+// LeaseCount returns the number of leases of all sessions, including revoked ones and those in ranges.
+func (d *Dispatcher) LeaseCount() int { return d.Leases }
+
+// MayGrantRange reports whether a slot group may be granted several items at once. That requires
+// that they are all prefetched, and that no fairness key or limit has to count them one by one.
+func (d *Dispatcher) MayGrantRange(q *Queue, g *SlotGroup) bool {
+	return g.S.Shared == 0 && g.Idle() == 0 && len(q.Parts) == 0 && d.TaskLimits == 0
+}
+
+// AddRangeLeases counts the n leases of a new range. Precondition: MayGrantRange.
+func (d *Dispatcher) AddRangeLeases(g *SlotGroup, n uint32) {
+	q := d.names.Queues[g.Queue]
+	d.Leases += int(n)
+	g.Used += n
+	q.Started += uint64(n)
+	q.Begun += uint64(n)
+	d.names.TouchQueue(q)
+}
+
+// RemoveRangeLeases is the inverse of AddRangeLeases, for a range that ends as a whole.
+func (d *Dispatcher) RemoveRangeLeases(s *Session, queue, n uint32) {
+	q := d.names.Queues[queue]
+	d.Leases -= int(n)
+	s.Group(queue).Used -= n
+	q.Started -= uint64(n)
+	d.names.TouchQueue(q)
+	d.Look(q)
+}
+
+// AdoptLease gives the session a lease of a range that is being split. AddRangeLeases has counted it.
+func (s *Session) AdoptLease(f record.Fence, l *Lease) { s.Leases[f] = l }
+
+// HeldLease is a lease with its session and its fencing token.
+type HeldLease struct {
+	*Lease
+	Session *Session
+	Fence   record.Fence
+}
+
+// ActiveLeases returns the leases of a job that are not revoked, in the order of their fencing
+// tokens. The caller has split the job's lease ranges.
+func (d *Dispatcher) ActiveLeases(job record.JobID) (all []HeldLease) {
+	for _, s := range d.Sessions { // Order-independent: sorted below.
+		for f, l := range s.Leases { // Order-independent: sorted below.
+			if l.Ref.Job == job && !l.Revoked {
+				all = append(all, HeldLease{l, s, f})
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b HeldLease) int { return a.Fence.Compare(b.Fence) })
+	return all
+}
+
+// HasLeases reports whether a job has any lease, revoked or not. The caller has split the job's
+// lease ranges.
+func (d *Dispatcher) HasLeases(job record.JobID) bool {
+	d.work.Visits += len(d.Sessions)
+	for _, s := range d.Sessions { // Order-independent: tests whether any lease matches.
+		for _, l := range s.Leases { // Order-independent: as above.
+			if l.Ref.Job == job {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// JobsWithRevokedLeases returns the IDs of the jobs that have a revoked lease, in ascending order.
+func (d *Dispatcher) JobsWithRevokedLeases() (jobs []record.JobID) {
+	d.work.Visits += len(d.Sessions)
+	for _, s := range d.Sessions { // Order-independent: sorted below.
+		for _, l := range s.Leases { // Order-independent: sorted below.
+			if l.Revoked {
+				jobs = append(jobs, l.Ref.Job)
+			}
+		}
+	}
+	slices.SortFunc(jobs, func(a, b record.JobID) int { return bytes.Compare(a[:], b[:]) })
+	return slices.Compact(jobs)
+}
