@@ -1,10 +1,20 @@
 package fsm
 
 import (
+	"cmp"
+	"math"
+
 	"github.com/fanfold/fanfold/fsm/audit"
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/children"
 	"github.com/fanfold/fanfold/fsm/dead"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/manage"
+	"github.com/fanfold/fanfold/fsm/internal/payload"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/internal/worker"
+	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/namespaces"
 	"github.com/fanfold/fanfold/fsm/queues"
@@ -16,80 +26,143 @@ import (
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
-// Fire does what is due: the list of all that timers stand for.
-func (joined) Fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
-	t.WithPromptTimers(func() { fire(t, d, ref) })
+// timerKind is a row of timerKinds.
+type timerKind struct {
+	// name is stored in incidents, and owner decides which job is quarantined if the timer panics.
+	// Changing either needs a new cluster version.
+	name  string
+	owner txn.TimerOwner
+	fire  func(t *kernel.Tx, ref record.TaskRef)
 }
 
-func fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
-	switch d {
-	case record.DutyUnique:
-		unique.In(t).PeriodOver(record.KeyHash(ref.Job))
-	case record.DutyUserKey:
-		t.FireUserKey(record.KeyHash(ref.Job))
-	case record.DutyBatch:
-		batches.In(t).FireBatch(ref.Job)
-	case record.DutyCopies:
-		t.FireCopies(ref)
-	case record.DutyTask:
-		t.FireTask(ref)
-	case record.DutyStep:
-		t.FireStep(ref)
-	case record.DutyLate:
+// timerKinds lists all kinds of timers. record.Duty says what ref means for each. A timer of a kind
+// that has no row does nothing.
+var timerKinds = [math.MaxUint8 + 1]timerKind{
+	// Tasks and steps.
+	record.DutyTask: {"retry timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
+		lease.FireTask(&t.Tx, ref)
+	}},
+	record.DutyAttempt: {"attempt timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
+		worker.FireAttempt(&t.Tx, ref)
+	}},
+	record.DutyQueueWait: {"queue wait timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
+		worker.FireQueueWait(&t.Tx, ref)
+	}},
+	record.DutyCopies: {"speculative execution timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
+		worker.FireCopies(&t.Tx, ref)
+	}},
+	record.DutyStep: {"delay timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
+		workflow.FireStep(&t.Tx, ref)
+	}},
+	record.DutyLate: {"signal timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
 		signals.In(t).FireLate(ref)
-	case record.DutyLetter:
-		signals.In(t).FireLetter(record.KeyHash(ref.Job), ref.Shard)
-	case record.DutySignals:
-		signals.In(t).FireSignals(ref.Job)
-	case record.DutySubject:
-		signals.In(t).FireSubject(record.KeyHash(ref.Job))
-	case record.DutySignalKey:
-		signals.In(t).FireKey(record.KeyHash(ref.Job))
-	case record.DutyMany:
-		children.In(t).FireMany(ref)
-	case record.DutyBind:
-		t.FireBind(ref)
-	case record.DutyNeeded:
-		queues.In(t).FireNeeded(ref.Job)
-	case record.DutyRecount:
-		children.In(t).FireRecount(ref.Job)
-	case record.DutyUndo:
+	}},
+
+	// Jobs.
+	record.DutyStart: {"start timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		workflow.FireStart(&t.Tx, ref.Job)
+	}},
+	record.DutyBegin: {"start timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		workflow.ContinueDeferred(&t.Tx, ref.Job)
+	}},
+	record.DutyUndo: {"start timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		undo.In(t).Fire(ref)
-	case record.DutyStart:
-		t.FireStart(ref.Job)
-	case record.DutyPurge:
-		t.FirePurge(ref.Job)
-	case record.DutyBlob:
-		t.DropBlob(record.BlobID(ref.Job))
-	case record.DutyReceipt:
-		webhooks.In(t).FireReceipt(ref.Job)
-	case record.DutyRetain:
+	}},
+	record.DutyStartBy: {"job timeout", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		workflow.FireStartBy(&t.Tx, ref.Job)
+	}},
+	record.DutyJobLimit: {"job timeout", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		workflow.FireJobLimit(&t.Tx, ref.Job)
+	}},
+	record.DutyMany: {"child job timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		children.In(t).FireMany(ref)
+	}},
+	record.DutyBind: {"child job timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		manage.FireBind(&t.Tx, ref)
+	}},
+	record.DutySignals: {"signal delivery timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		signals.In(t).FireSignals(ref.Job)
+	}},
+	record.DutyPurge: {"purge timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
+		manage.FirePurge(&t.Tx, ref.Job)
+	}},
+	record.DutyRecount: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		children.In(t).FireRecount(ref.Job)
+	}},
+
+	// Keys and uploads.
+	record.DutyUserKey: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		submit.FireUserKey(&t.Tx, record.KeyHash(ref.Job))
+	}},
+	record.DutyUnique: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		unique.In(t).PeriodOver(record.KeyHash(ref.Job))
+	}},
+	record.DutyBlob: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		payload.DropBlob(&t.Tx, record.BlobID(ref.Job))
+	}},
+
+	// Signals.
+	record.DutyLetter: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		signals.In(t).FireLetter(record.KeyHash(ref.Job), ref.Shard)
+	}},
+	record.DutySubject: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		signals.In(t).FireSubject(record.KeyHash(ref.Job))
+	}},
+	record.DutySignalKey: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		signals.In(t).FireKey(record.KeyHash(ref.Job))
+	}},
+
+	// Queues.
+	record.DutyRetain: {"retention timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		queues.In(t).FireRetain(t.M.QueueByID(ref.Step), record.JobState(ref.Shard))
-	case record.DutyPurgeQueue:
+	}},
+	record.DutyNeeded: {"retention timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		queues.In(t).FireNeeded(ref.Job)
+	}},
+	record.DutyPurgeQueue: {"queue purge timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		queues.In(t).FirePurgeQueue(t.M.QueueByID(ref.Step))
-	case record.DutyTick:
+	}},
+
+	// Schedules.
+	record.DutyTick: {"schedule timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		schedules.In(t).FireTick(schedules.ScheduleID(ref.Job))
-	case record.DutyRelease:
+	}},
+	record.DutyRelease: {"schedule timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		schedules.In(t).FireRelease(schedules.ScheduleID(ref.Job))
-	case record.DutyBegin:
-		t.FireBegin(ref.Job)
-	case record.DutyRedrive:
-		dead.In(t).FireRedrive(dead.RedriveID(ref.Job), redriveWaits)
-	case record.DutyAttempt:
-		t.FireAttempt(ref)
-	case record.DutyQueueWait:
-		t.FireQueueWait(ref)
-	case record.DutyStartBy:
-		t.FireStartBy(ref.Job)
-	case record.DutyJobLimit:
-		t.FireJobLimit(ref.Job)
-	case record.DutySetBack:
+	}},
+	record.DutySetBack: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		schedules.In(t).FireSetBack(schedules.ScheduleID(ref.Job))
-	case record.DutyDeed:
-		audit.In(t).FireDeed(ref)
-	case record.DutyNamespace:
-		namespaces.In(t).FireNamespace(ref.Shard)
-	case record.DutyZones:
+	}},
+	record.DutyZones: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		schedules.In(t).FireZones(schedules.ScheduleID(ref.Job), ref.Step == 1)
+	}},
+
+	// Other features.
+	record.DutyBatch: {"batch timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		batches.In(t).FireBatch(ref.Job)
+	}},
+	record.DutyRedrive: {"redrive timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		dead.In(t).FireRedrive(dead.RedriveID(ref.Job), redriveWaits)
+	}},
+	record.DutyReceipt: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		webhooks.In(t).FireReceipt(ref.Job)
+	}},
+	record.DutyDeed: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		audit.In(t).FireDeed(ref)
+	}},
+	record.DutyNamespace: {"namespace deletion timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
+		namespaces.In(t).FireNamespace(ref.Shard)
+	}},
+}
+
+// Fire runs a timer that is due.
+func (joined) Fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
+	if fire := timerKinds[d].fire; fire != nil {
+		t.WithPromptTimers(func() { fire(t, ref) })
 	}
+}
+
+// DescribeTimer returns the name of a timer kind, as incidents store it, and what its reference names.
+func (joined) DescribeTimer(d record.Duty) (name string, owner txn.TimerOwner) {
+	return cmp.Or(timerKinds[d].name, "timer"), timerKinds[d].owner
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/quarantine"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
-	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -81,7 +80,7 @@ func decodeEntry(e txn.LogEntry) (droppedTimers [][]byte, decoded *fsmpb.Entry) 
 func (m *Machine) applyEntry(e txn.LogEntry) *txn.Result {
 	droppedTimers, decoded := decodeEntry(e)
 	for _, key := range droppedTimers {
-		m.Tx.DropTimer(key)
+		m.Tx.DropTimer(txn.ParseTimer(key))
 	}
 	m.Tx.HashRequest = hashRequest(decoded)
 	return m.apply(e, decoded)
@@ -150,7 +149,7 @@ func command(t *txn.Tx, c *fsmpb.Command) txn.Answer {
 func fire(t *txn.Tx) {
 	t.Work = 0
 	for n := 0; ; n++ {
-		i, byWall, ok := t.DueTimer()
+		timer, ok := t.DueTimer()
 		if !ok {
 			t.M.Progress.FireNoMore()
 			return
@@ -160,39 +159,34 @@ func fire(t *txn.Tx) {
 			t.M.Progress.FireNoMore()
 			return
 		}
-		t.M.Progress.Fire(i, byWall)
-		t.Enter(txn.Site{txn.PhaseTimer, uint64(n), i.Ref})
-		fireOne(t, i, byWall)
+		t.M.Progress.Fire(timer)
+		t.Enter(txn.Site{Phase: txn.PhaseTimer, N: uint64(n), Ref: timer.Ref})
+		fireOne(t, timer)
 		t.Op.Site = txn.Site{}
 	}
 }
 
-func fireOne(t *txn.Tx, i window.Item, byWall bool) {
-	d := record.Duty(i.B)
-	t.Op.Duty = d
-	if r := t.Recovery.Find(t.Op.Site); r != nil && !quarantine.RemedyTimer(t, r, txn.TimerKey(i, byWall)) {
+func fireOne(t *txn.Tx, timer txn.Timer) {
+	t.Op.Duty = timer.Kind
+	if r := t.Recovery.Find(t.Op.Site); r != nil && !quarantine.RemedyTimer(t, r, timer) {
 		return
 	}
 	if t.M.Opts.OnCommand != nil {
 		t.M.Opts.OnCommand(nil)
 	}
-	if byWall {
-		t.TakeWallTimer(i)
-	} else {
-		t.ClearTimer(int64(i.A), d, i.Ref)
-	}
+	t.DropTimer(timer)
 	t.M.State.TimersFired++
 	t.M.Did.Visits++
 	t.Spend(2 * txn.KeyCost)
-	if quarantine.OutlivesQuarantine(t, d, i.Ref) {
+	if quarantine.OutlivesQuarantine(t, timer.Kind, timer.Ref) {
 		return
 	}
-	t.M.Hooks.Fire(t, d, i.Ref)
+	t.M.Hooks.Fire(t, timer.Kind, timer.Ref)
 	if t.M.Opts.AfterOperation != nil {
-		name, owner := txn.DescribeTimer(d)
+		name, owner := t.M.Hooks.DescribeTimer(timer.Kind)
 		if owner == txn.OwnerOther {
-			i.Ref.Job = record.JobID{}
+			timer.Ref.Job = record.JobID{}
 		}
-		t.AfterOperation(name, i.Ref.Job)
+		t.AfterOperation(name, timer.Ref.Job)
 	}
 }

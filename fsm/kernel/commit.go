@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
@@ -35,8 +34,6 @@ const (
 	sharedDivisor, sharedEntries, sharedBatches = 16, 4, 64
 	// maxSharedChanges is the mean size of those entries above which small batches only cost speed.
 	maxSharedChanges = 300
-	// maxHeldTasks limits the running tasks whose records stay in memory: each commit visits them.
-	maxHeldTasks = 1 << 12
 )
 
 // begin starts the changes that the next commit writes.
@@ -44,13 +41,10 @@ func (m *Machine) begin() {
 	if m.Tx != nil {
 		return
 	}
-	if m.Tasks == nil {
-		m.Tasks = make(map[record.TaskRef]*txn.HeldTask)
-	}
-	m.api = &Tx{txn.Tx{M: &m.Env, Tasks: m.Tasks, Held: m.HeldTasks, Kept: len(m.HeldTasks), Worth: min(1+m.LeaseCount()/leasesPerScale, maxScale)}, m}
-	m.Tx = &m.api.Tx
-	m.Tx.Began = m.State.Index
-	m.SetTx(worker.Granter{m.Tx}, m.Tx)
+	m.api = &Tx{M: m}
+	m.BeginTx(&m.api.Tx)
+	m.batchScale = min(1+m.LeaseCount()/leasesPerScale, maxScale)
+	m.SetTx(worker.Granter{Tx: m.Tx}, m.Tx)
 	m.uncommitted.Store(true)
 }
 
@@ -69,7 +63,7 @@ func (m *Machine) commit() {
 	}
 	m.TrimJobs(t)
 	m.tenants.saw(t.Jobs)
-	done(t)
+	m.EndTx(2 * maxScale * batchChanges)
 	m.uncommitted.Store(false)
 	m.publish()
 	if m.Opts.CheckInvariants {
@@ -79,53 +73,23 @@ func (m *Machine) commit() {
 	}
 }
 
-// done ends the transaction. The records of running tasks stay in memory, since most are needed
-// again.
-func done(t *txn.Tx) {
-	t.M.Writes.Reset(2 * maxScale * batchChanges)
-	running := t.Held[:0]
-	for _, h := range t.Held {
-		if h.Gone || h.State != record.TaskStarted || len(running) == maxHeldTasks {
-			delete(t.Tasks, h.Ref)
-			continue
-		}
-		h.Dirty, h.Fresh = false, false
-		running = append(running, h)
-	}
-	clear(t.Held[len(running):])
-	t.M.HeldTasks = running
-	if len(t.Held) > 2*maxScale*batchChanges {
-		t.M.HeldTasks, t.M.Tasks = slices.Clone(running), make(map[record.TaskRef]*txn.HeldTask, len(running))
-		for _, h := range running {
-			t.M.Tasks[h.Ref] = h
-		}
-	}
-	for _, l := range t.Leases {
-		l.MarkStored()
-	}
-	t.M.Tx = nil
-}
-
 // bufferFull reports whether the changes are n times what is worth a batch.
-func bufferFull(t *txn.Tx, n int) bool {
-	n *= t.Worth
+func (m *Machine) bufferFull(n int) bool {
+	t := m.Tx
+	n *= m.batchScale
 	if len(t.Journal) >= n*journalEntries || t.Journaled >= n*journalBytes {
 		return true
 	}
-	return gathered(t) >= n*batchChanges || t.M.Writes.Bytes() >= n*batchBytes
-}
-
-func gathered(t *txn.Tx) int {
-	return len(t.M.Writes.Changes()) + len(t.Jobs) + len(t.Held) - t.Kept + len(t.Leases)
+	return t.PendingKeys() >= n*batchChanges || t.M.Writes.Bytes() >= n*batchBytes
 }
 
 // hasShare reports whether the changes are worth a batch for the sake of other namespaces.
 func hasShare(t *txn.Tx, active *tenants) bool {
 	entries := int(t.M.State.Index - t.Began)
-	if active.batches == 0 || entries < sharedEntries || gathered(t) > entries*maxSharedChanges {
+	if active.batches == 0 || entries < sharedEntries || t.PendingKeys() > entries*maxSharedChanges {
 		return false
 	}
-	return gathered(t) >= batchChanges/sharedDivisor || t.M.Writes.Bytes() >= batchBytes/sharedDivisor
+	return t.PendingKeys() >= batchChanges/sharedDivisor || t.M.Writes.Bytes() >= batchBytes/sharedDivisor
 }
 
 // tenants tracks whether recent commits had jobs of several namespaces.
@@ -146,8 +110,9 @@ func (s *tenants) saw(jobs []*job.Job) {
 
 // endCall commits a full buffer, or asks OnFull to do so while the results are delivered.
 func (m *Machine) endCall() {
-	switch full := bufferFull(m.Tx, 1) || hasShare(m.Tx, &m.tenants); {
-	case m.Opts.CheckInvariants || bufferFull(m.Tx, maxBatches) || m.Opts.OnFull == nil && full:
+	full := m.bufferFull(1) || hasShare(m.Tx, &m.tenants)
+	switch {
+	case m.Opts.CheckInvariants || m.bufferFull(maxBatches) || m.Opts.OnFull == nil && full:
 		m.commit()
 		return
 	case full:

@@ -258,7 +258,7 @@ func (t *Tx) ReplaceInput(j *Job, input Value) { payload.ReplaceInput(&t.Tx, j, 
 func (t *Tx) Caught(j *Job, i uint32, e *fsmpb.Error) { workflow.Caught(&t.Tx, j, i, e) }
 
 func (t *Tx) KeepItemError(j *Job, ref record.TaskRef, e *fsmpb.Error) {
-	payload.KeepItemError(&t.Tx, j, ref, e)
+	payload.KeepError(&t.Tx, j, ref, record.Fence{Index: t.Index}, e)
 }
 
 func (t *Tx) JobError(j *Job) *fsmpb.Error { return lease.JobError(&t.Tx, j) }
@@ -337,7 +337,7 @@ func (t *Tx) EachChild(from record.TaskRef, f func(at record.TaskRef) bool) {
 
 func (t *Tx) AdvanceChildren(step record.TaskRef) { workflow.AdvanceChildren(&t.Tx, step) }
 
-func (t *Tx) ResumeLater(j *Job) { workflow.ResumeLater(&t.Tx, j) }
+func (t *Tx) ResumeLater(j *Job) { t.DeferToNextEntry(j) }
 
 func (t *Tx) FinallyDue(j *Job, i uint32) bool { return workflow.FinallyDue(&t.Tx, j, i) }
 

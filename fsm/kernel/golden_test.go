@@ -32,12 +32,12 @@ func TestGolden_Records(t *testing.T) {
 	r := job.TaskResult{Fence: f, Dead: true, Value: job.Value{Inline: []byte(`{"a":1}`)}, By: by}
 	rb := job.TaskResult{Fence: f, Value: job.Value{Blob: bl}}
 	up := &job.Blob{Size: 300000, Chunks: 2, Owner: id, Expires: 5, Sums: bytes.Repeat([]byte{1}, 64)}
-	q := &dispatch.Queue{ID: 1, Namespace: "ns", Name: "q", Pending: 5, Started: 6, Paused: true, AgeingMS: -1, Weights: map[string]uint32{"a": 2, "b": 3}, Vtime: 7, Tag: 8, Live: dispatch.Tally{7, 300}}
+	q := &dispatch.Queue{ID: 1, Namespace: "ns", Name: "q", Pending: 5, Started: 6, Paused: true, AgeingMS: -1, Weights: map[string]uint32{"a": 2, "b": 3}, Vtime: 7, Tag: 8, Live: dispatch.Tally{Jobs: 7, Bytes: 300}}
 	pt := &dispatch.Partition{Id: 78, Queue: 1, Name: "p", Waiting: 2, Leased: 3, Tag: 4}
 	lim := &dispatch.Limit{ID: 3, Namespace: "ns", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "t", Per: true, Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 5, Burst: 2, Period: 1000}
-	ct := &dispatch.QueueSettings{Draining: true, Budget: dispatch.Quota{1, 2}, PurgeSeq: 3, PurgeCursor: []byte("key"), PurgeDue: 4, Purged: 5}
+	ct := &dispatch.QueueSettings{Draining: true, Budget: dispatch.Quota{Jobs: 1, Bytes: 2}, PurgeSeq: 3, PurgeCursor: []byte("key"), PurgeDue: 4, Purged: 5}
 	for i := range dispatch.EndedStates {
-		q.Ended[i] = dispatch.Tally{uint64(i), 8}
+		q.Ended[i] = dispatch.Tally{Jobs: uint64(i), Bytes: 8}
 		ct.Keep[i] = dispatch.Retention{AgeMS: 6, Count: 7, Bytes: uint64(i), Due: 9, Listed: true, Cursor: id}
 	}
 	k := &dispatch.Kind{ID: 1, Namespace: "ns", Name: "t", Types: "x", Live: 3}

@@ -32,6 +32,7 @@ type features interface {
 	WallSetBack(t *Tx)
 	Upgraded(t *Tx, from uint32)
 	Recount(t *Tx)
+	DescribeTimer(d record.Duty) (name string, owner txn.TimerOwner)
 	TimerSubject(t *Tx, d record.Duty, ref record.TaskRef) string
 
 	Admit(t *Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) (a txn.Answer, done bool)
@@ -77,6 +78,10 @@ func (h featureHooks) WallSetBack(_ *txn.Tx) { h.m.features.WallSetBack(h.m.api)
 func (h featureHooks) Upgraded(_ *txn.Tx, from uint32) { h.m.features.Upgraded(h.m.api, from) }
 
 func (h featureHooks) Recount(_ *txn.Tx) { h.m.features.Recount(h.m.api) }
+
+func (h featureHooks) DescribeTimer(d record.Duty) (name string, owner txn.TimerOwner) {
+	return h.m.features.DescribeTimer(d)
+}
 
 func (h featureHooks) TimerSubject(_ *txn.Tx, d record.Duty, ref record.TaskRef) string {
 	return h.m.features.TimerSubject(h.m.api, d, ref)

@@ -31,7 +31,6 @@ func (m *Machine) load() {
 	}
 	m.Dispatcher.Load(m.Disk)
 	m.PublishDefaults(nil, m.Names.Kinds[1:])
-	m.Timers.More, m.WallTimers.More = true, true
 	m.loadNewest()
 	m.features.Load(m)
 	for _, q := range m.Names.Queues[1:] {

@@ -10,10 +10,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/lru"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -85,6 +83,8 @@ type Machine struct {
 	applying    applyLock     // guards what follows: Apply holds it, and Settle
 	broken      error         // the first fault; the process has to stop
 
+	batchScale int // how many times batchChanges and batchBytes are worth a commit of this transaction
+
 	features features
 	api      *Tx // tx as features see it
 
@@ -133,7 +133,7 @@ func newMachine(s *store.Store, o txn.Options, f features) (_ *Machine, err erro
 		reads: job.Committed{R: s.Reader()}, Readers: s.Readers, features: f, applying: newApplyLock(), wake: make(chan struct{}),
 	}
 	m.Hooks = featureHooks{m}
-	m.Graphs.Graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(txn.GraphCacheBytes))
+	m.Graphs.Init(&o)
 	m.confIdx, m.conf = m.Disk.R.Configuration()
 	m.ResetMemory()
 	m.load()

@@ -143,7 +143,7 @@ func (m *Machine) JobResultBytes(id record.JobID, max int) (doc []byte, large bo
 // MayRetryAlone returns the refusal that RetryJob would give a child job that only its parent may
 // retry. It reads stored state only.
 func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
-	return manage.MayRetryAlone(manage.StoredAncestry{d, &m.Graphs}, j)
+	return manage.MayRetryAlone(manage.StoredAncestry{Reader: d, Graphs: &m.Graphs}, j)
 }
 
 // sourceOf reads the values of a stored job, whose record is b.

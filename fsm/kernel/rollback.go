@@ -63,7 +63,7 @@ func inStore() bool {
 // recoverEntry applies an entry whose first run has ended with first. It panics if no remedy helps.
 func (m *Machine) recoverEntry(e txn.LogEntry, first *txn.Failure) *txn.Result {
 	grants := m.Names.GrantCounts()
-	m.Meters.After = max(m.Meters.After, e.Index-1) // the journal is about to be replayed
+	m.Meters.SkipThrough(e.Index - 1) // the journal is about to be replayed
 	m.rollBack()
 	_, decoded := decodeEntry(e)
 	r := new(txn.Recovery)
@@ -80,7 +80,7 @@ func (m *Machine) recoverEntry(e txn.LogEntry, first *txn.Failure) *txn.Result {
 			}
 			return res
 		}
-		if !quarantine.Escalate(r, f, decoded) {
+		if !quarantine.Escalate(&m.Env, r, f, decoded) {
 			m.Opts.Logger.Error("internal error that cannot be isolated", "index", e.Index, "panic", f.Value, "stack", f.Stack)
 			panic(f.Value)
 		}

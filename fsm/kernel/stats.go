@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"cmp"
-	"encoding/hex"
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
@@ -17,16 +16,7 @@ func (m *Machine) Demand() []Line {
 }
 
 // Doing may be called at any time.
-func (m *Machine) Doing() txn.Doing {
-	d := &m.Progress
-	d.Mu.Lock()
-	defer d.Mu.Unlock()
-	at := txn.Doing{Index: d.Index, Firing: d.Firing, Writing: d.Writing, Progress: d.Progress}
-	if d.Fired {
-		at.Timer = hex.EncodeToString(txn.TimerKey(d.Timer, d.ByWall))
-	}
-	return at
-}
+func (m *Machine) Doing() txn.Doing { return m.Progress.Snapshot() }
 
 // Line is a queue as this replica has it in memory. Who looks every few seconds reads nothing from the store.
 type Line struct {
@@ -84,7 +74,7 @@ func (m *Machine) Full() float64 {
 func (m *Machine) StartSampling(after uint64) {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	m.Meters.On, m.Meters.After = true, after
+	m.Meters.Start(after)
 }
 
 // TakeReading returns the meters, and the sessions that were opened after the given one. It reads
@@ -92,12 +82,8 @@ func (m *Machine) StartSampling(after uint64) {
 func (m *Machine) TakeReading(afterSession uint64) txn.Reading {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	ms := &m.Meters
-	r := txn.Reading{Index: max(m.State.Index, ms.After), Samples: ms.Samples, Queues: map[meter.Route]int64{}, Routes: ms.Waiting()}
-	ms.Samples, ms.Round = nil, ms.Round+1
-	for _, m := range ms.All {
-		m.Sample = nil
-	}
+	r := txn.Reading{Queues: map[meter.Route]int64{}, Routes: m.Meters.Waiting()}
+	r.Samples, r.Index = m.Meters.Take(m.State.Index)
 	for _, q := range m.Names.Queues[1:] {
 		if q.Pending > 0 {
 			r.Queues[meter.Route{Namespace: q.Namespace, Queue: q.Name}] = int64(q.Pending)
@@ -135,11 +121,7 @@ func (m *Machine) BacklogView() (v *View, routes map[meter.Route]int64, err erro
 
 // ReleasedTasks returns the latest tasks that this node has seen released repeatedly, oldest first.
 // It is safe for concurrent use.
-func (m *Machine) ReleasedTasks() []txn.ReleasedTask {
-	m.Releases.Mu.Lock()
-	defer m.Releases.Mu.Unlock()
-	return slices.Clone(m.Releases.Tasks)
-}
+func (m *Machine) ReleasedTasks() []txn.ReleasedTask { return m.Releases.List() }
 
 // ThrottleOf reports which limit holds back a task. Of several, it is the one that lasts longest.
 func (m *Machine) ThrottleOf(r meter.Route, partition string) Throttle {

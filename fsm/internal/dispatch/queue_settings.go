@@ -192,3 +192,36 @@ func (n *Names) EnsureSettings(q *Queue) *QueueSettings {
 
 // QueuesWithSettings returns the number of queues that have settings.
 func (n *Names) QueuesWithSettings() int { return n.Controlled }
+
+// AddUsage changes the jobs and bytes that a queue counts under a state, and the totals of its
+// namespace and of the cluster. Those count the bytes of all jobs, but only unfinished jobs.
+func (n *Names) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
+	if s.Ended() {
+		q.EndedTally(s).change(jobs, bytes)
+		jobs = 0
+	} else {
+		q.Live.change(jobs, bytes)
+	}
+	q.Space.Total.change(jobs, bytes)
+	n.Total.change(jobs, bytes)
+	n.TouchQueue(q)
+}
+
+func (a *Tally) change(jobs, bytes int64) {
+	a.Jobs += uint64(jobs)
+	a.Bytes += uint64(bytes)
+}
+
+// ResetUsage sets all counts of jobs, bytes and unfinished steps to zero, for a recount.
+func (n *Names) ResetUsage() {
+	n.Total = Tally{}
+	for _, q := range n.Queues[1:] {
+		q.Live, q.Space.Total = Tally{}, Tally{}
+		clear(q.Ended[:])
+		n.TouchQueue(q)
+	}
+	for _, k := range n.Kinds[1:] {
+		k.Live = 0
+		n.TouchKind(k)
+	}
+}

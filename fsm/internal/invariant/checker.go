@@ -213,7 +213,7 @@ func (c *Checker) group(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job
 	}
 	var live, held, retry uint32
 	var dead uint64
-	prefix := record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), ref.Step)
+	prefix := job.KeyStepPart(j.ID, record.PartTask, ref.Step)
 	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 		r, tk := record.ParseTaskPart(k), job.DecodeTask(append([]byte(nil), b...))
 		if j.ResultOf(c.M.Disk, r) != nil {

@@ -15,6 +15,12 @@ import (
 // Altered reports whether the input of the job or of one of its tasks was changed.
 func (j *Job) Altered() bool { return j.InputChanged }
 
+// KeyStepPart is the prefix of a step's keys in one part of its job's data.
+func KeyStepPart(id record.JobID, part byte, step uint32) []byte {
+	return record.BigEndian.AppendUint32(record.KeyData(id, part), step)
+}
+
+// KeyInputOverride holds the input that an operator has set for one task.
 func KeyInputOverride(id record.JobID, step uint32) []byte {
 	return record.BigEndian.AppendUint32(record.KeyData(id, record.PartOther), step)
 }

@@ -1,8 +1,6 @@
 package lease
 
 import (
-	"slices"
-
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -66,11 +64,7 @@ func NoteRelease(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 			return
 		}
 	}
-	r := &t.M.Releases
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	r.Tasks = slices.DeleteFunc(r.Tasks, func(one txn.ReleasedTask) bool { return one.Job == j.ID })
-	r.Tasks = append(r.Tasks[max(0, len(r.Tasks)+1-txn.MaxReleasedJobs):], txn.ReleasedTask{j.ID, j.Plan.Steps[ref.Step].Step.Name, t.Wall})
+	t.M.Releases.Note(txn.ReleasedTask{Job: j.ID, Step: j.Plan.Steps[ref.Step].Step.Name, AtMS: t.Wall})
 }
 
 const (

@@ -49,8 +49,7 @@ func partitionOf(t *txn.Tx, j *job.Job, ref record.TaskRef) *dispatch.Partition 
 
 // OffLanes takes what of a job waits for a worker out of its lanes.
 func OffLanes(t *txn.Tx, j *job.Job) {
-	t.SpendJob(j)
-	t.M.Did.Steps += len(j.Steps)
+	t.SpendSteps(j)
 	eachGroup(t, j, func(i uint32, g *job.Group) {
 		UnqueueGroup(t, j, i, g)
 		AddPending(t, j, &j.Plan.Steps[i], -int64(g.Waiting()))
@@ -59,8 +58,7 @@ func OffLanes(t *txn.Tx, j *job.Job) {
 
 // OntoLanes puts it back, in the places that it had.
 func OntoLanes(t *txn.Tx, j *job.Job) {
-	t.SpendJob(j)
-	t.M.Did.Steps += len(j.Steps)
+	t.SpendSteps(j)
 	eachGroup(t, j, func(i uint32, g *job.Group) {
 		AddPending(t, j, &j.Plan.Steps[i], int64(g.Waiting()))
 		QueueGroup(t, j, i, g)

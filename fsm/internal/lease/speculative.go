@@ -55,7 +55,7 @@ func CancelOtherAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, f record.Fe
 	}
 	other := tk.Speculative
 	if f == other.Fence {
-		other = job.Holder{tk.Session, tk.Fence}
+		other = job.Holder{Session: tk.Session, Fence: tk.Fence}
 		tk.Session, tk.Fence = tk.Speculative.Session, f
 	}
 	tk.Speculative.Session, tk.Dirty = 0, true

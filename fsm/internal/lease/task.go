@@ -101,7 +101,7 @@ func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause s
 			cancelAttempt(t, j, ref, tk, tk.Speculative, cause)
 			tk.Speculative.Session = 0
 		}
-		cancelAttempt(t, j, ref, tk, job.Holder{tk.Session, tk.Fence}, cause)
+		cancelAttempt(t, j, ref, tk, job.Holder{Session: tk.Session, Fence: tk.Fence}, cause)
 	case record.TaskWaiting:
 		StopWaiting(t, j, ref, tk)
 	}

@@ -21,8 +21,7 @@ func CancelJob(t *txn.Tx, c *fsmpb.CancelJob) txn.Answer {
 	}
 	if !j.State.Ended() {
 		j.Reason = refusal.Truncate(c.Reason, 1024)
-		workflow.CancelLive(t, j, job.CauseCanceled)
-		workflow.End(t, j, record.JobCanceled)
+		workflow.Abort(t, j, job.CauseCanceled, record.JobCanceled)
 	}
 	return txn.Answer{Job: j.ID, State: j.State}
 }

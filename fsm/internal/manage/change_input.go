@@ -38,14 +38,9 @@ func forkInput(t *txn.Tx, j *job.Job, input job.Value) (job.Value, *refusal.Refu
 	}
 	doc := fmt.Appendf(nil, `{%q:%s,%q:%s}`, dag.ForkInput, given, dag.ForkSteps, old.Steps)
 	t.Spend(len(doc) / txn.WritePerCost)
-	if len(doc) <= job.InlineMax {
-		return job.Value{Inline: doc}, nil
-	}
-	blob, r := payload.Upload(t, job.DerivedID(t.Wall, "fork input", string(j.ID[:]), strconv.FormatUint(t.NextSeq(), 10)), doc)
-	if r != nil {
-		return job.Value{}, r
-	}
-	return payload.CheckValue(t, blob, j.ID)
+	return payload.NewValue(t, j, doc, func() record.JobID {
+		return job.DerivedID(t.Wall, "fork input", string(j.ID[:]), strconv.FormatUint(t.NextSeq(), 10))
+	})
 }
 
 // ForkMax is the maximum size in bytes of the input and results that a fork takes over. Each of
@@ -59,12 +54,10 @@ const ForkMax = 4 << 20
 // the input as a list, or would be undone with another input than it had).
 // Again: answers the job's state.
 func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
-	j := t.Lookup(c.Job)
+	j, r := findJob(t, c.Job, meta.VersionSteer, "changing an input needs")
 	switch {
-	case !t.Since(meta.VersionSteer):
-		return txn.No(refusal.CodeInvalid, "changing an input needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSteer)
-	case j == nil:
-		return txn.UnknownJob(c.Job)
+	case r != nil:
+		return txn.Answer{Refusal: r}
 	case j.State.Ended():
 		return txn.No(refusal.CodeConflict, "job %s has ended as %s: use `fanfold job fork` to start a new job with another input", j.ID, j.State)
 	}
@@ -87,11 +80,10 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 
 // changeTask gives a task an input in place of what its graph says.
 func changeTask(t *txn.Tx, j *job.Job, name string, input job.Value) *refusal.Refusal {
-	id, ok := j.Plan.Graph.Lookup(name)
-	if !ok {
-		return refusal.New(refusal.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", j.ID, name)
+	i, r := findStep(j, name)
+	if r != nil {
+		return r
 	}
-	i := uint32(id)
 	switch s := j.Plan.Steps[i].Step; {
 	case s.Kind != dag.StepTask:
 		return refusal.New(refusal.CodeInvalid, "step %s is a %s, and only a single task can have its own input: change the job's input instead", name, s.Kind)
@@ -157,8 +149,7 @@ func emptyFoldRan(t *txn.Tx, j *job.Job, i uint32) bool {
 
 // changeJob replaces the input of a job. Lists of which no item has begun are counted anew, and dates are looked at again.
 func changeJob(t *txn.Tx, j *job.Job, input job.Value) *refusal.Refusal {
-	t.SpendJob(j)
-	t.M.Did.Steps += len(j.Steps)
+	t.SpendSteps(j)
 	var lists, dates []uint32
 	for i := range j.Steps {
 		i := uint32(i)
@@ -195,9 +186,7 @@ func changeJob(t *txn.Tx, j *job.Job, input job.Value) *refusal.Refusal {
 	}
 	payload.ReplaceInput(t, j, input)
 	j.Known = nil
-	for i := range j.Steps {
-		t.M.Lists.Delete(j.Ref(uint32(i)))
-	}
+	payload.CloseLists(t, j)
 	for _, i := range dates {
 		workflow.DropDelay(t, j, i)
 		j.Steps[i].Due = 0

@@ -50,16 +50,7 @@ func HashState(*txn.Tx, *fsmpb.HashState) txn.Answer { return txn.Answer{} }
 // map over an empty list alone, was counted twice, and counts below zero say that a queue is full. It reads every job once, a second for
 // some hundred thousand, when the cluster leaves that version.
 func recount(t *txn.Tx) {
-	names := &t.M.Names
-	names.Total = dispatch.Tally{}
-	for _, q := range names.Queues[1:] {
-		q.Live, q.Ended, q.Space.Total = dispatch.Tally{}, [len(q.Ended)]dispatch.Tally{}, dispatch.Tally{}
-		names.TouchQueue(q)
-	}
-	for _, k := range names.Kinds[1:] {
-		k.Live = 0
-		names.TouchKind(k)
-	}
+	t.M.Names.ResetUsage()
 	count := func(j *job.Job) {
 		if j.Purged {
 			return
@@ -69,7 +60,7 @@ func recount(t *txn.Tx) {
 		}
 		t.TallyIn(j)
 		if !j.State.Ended() {
-			job.Kinds(j.Plan.Graph, func(name, _ string) { names.Kind(j.Namespace, name).Live++ })
+			t.CountKinds(j, 1)
 		}
 	}
 	// Order-independent: only adds to counters. Cached jobs may have changed since they were

@@ -16,12 +16,10 @@ import (
 // Refusals: NOT_FOUND (the job, or the step), CONFLICT (it has ended, or the step has begun), INVALID.
 // Again: answers the job's state and changes nothing. To resume a job that is not paused takes back before which steps it was to be.
 func PauseJob(t *txn.Tx, c *fsmpb.PauseJob) txn.Answer {
-	j := t.Lookup(c.Job)
+	j, r := findJob(t, c.Job, meta.VersionSteer, "pausing a job needs")
 	switch {
-	case !t.Since(meta.VersionSteer):
-		return txn.No(refusal.CodeInvalid, "pausing a job needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSteer)
-	case j == nil:
-		return txn.UnknownJob(c.Job)
+	case r != nil:
+		return txn.Answer{Refusal: r}
 	case j.State.Ended():
 		return txn.No(refusal.CodeConflict, "job %s has ended as %s: there is nothing to pause or resume", j.ID, j.State)
 	case c.Resume && c.Before != "":
@@ -44,11 +42,10 @@ func PauseJob(t *txn.Tx, c *fsmpb.PauseJob) txn.Answer {
 }
 
 func holdBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {
-	id, ok := j.Plan.Graph.Lookup(c.Before)
-	if !ok {
-		return refusal.New(refusal.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", j.ID, c.Before)
+	i, r := findStep(j, c.Before)
+	if r != nil {
+		return r
 	}
-	i := uint32(id)
 	switch s := &j.Steps[i]; s.State {
 	case record.TaskBlocked, record.TaskScheduled:
 		h := j.HaltOf(t)

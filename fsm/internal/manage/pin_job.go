@@ -33,9 +33,7 @@ func bindFamily(t *txn.Tx, j *job.Job, from record.TaskRef) {
 	first := true // always handled, so that every timer makes progress
 	workflow.EachChild(t, from, func(at record.TaskRef) bool {
 		if !first && t.Spent() {
-			if due := t.Now + 1; t.Get(record.KeyTimer(due, record.DutyBind, at)) == nil {
-				t.SetTimer(due, record.DutyBind, at)
-			}
+			t.SetTimerSoon(record.DutyBind, at)
 			return false
 		}
 		first = false
@@ -58,12 +56,10 @@ func FireBind(t *txn.Tx, from record.TaskRef) {
 // Refusals: NOT_FOUND, CONFLICT (it has succeeded and awaits no compensation), INVALID, TOO_LARGE (versions).
 // Again: answers the job's state and changes nothing.
 func BindJob(t *txn.Tx, c *fsmpb.BindJob) txn.Answer {
-	j := t.Lookup(c.Job)
+	j, r := findJob(t, c.Job, meta.VersionSteer, "pinning jobs to a worker version needs")
 	switch {
-	case !t.Since(meta.VersionSteer):
-		return txn.No(refusal.CodeInvalid, "pinning jobs to a worker version needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSteer)
-	case j == nil:
-		return txn.UnknownJob(c.Job)
+	case r != nil:
+		return txn.Answer{Refusal: r}
 	case j.State.Ended() && !(t.Since(meta.VersionFamily) && job.MayRunAgain(t, j)):
 		return txn.No(refusal.CodeConflict, "job %s has ended as %s, so it cannot be pinned to a version", j.ID, j.State)
 	}

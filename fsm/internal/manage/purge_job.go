@@ -3,7 +3,6 @@ package manage
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
@@ -104,37 +103,24 @@ func PurgeJob(t *txn.Tx, c *fsmpb.PurgeJob) txn.Answer {
 
 // Purge removes an ended job. Precondition: its purge timer is gone.
 func Purge(t *txn.Tx, j *job.Job) {
-	t.SpendJob(j)
+	t.SpendSteps(j)
 	t.M.Hooks.JobPurged(t, j)
-	if j.Blobs > 0 {
-		t.Scan(record.KeyData(j.ID, record.PartBlob), func(k, _ []byte) bool {
-			payload.DropBlob(t, record.BlobID(k[18:34]))
-			return true
-		})
-	}
+	payload.DropBlobs(t, j)
 	if workflow.DeletableByKey(t, j) {
-		for i := range j.Steps {
-			ref := j.Ref(uint32(i))
-			payload.DropResult(t, j, ref)
-			lease.DropAttempts(t, ref, &j.Steps[i].Task)
-			if j.Failed && j.FailedAt == ref {
-				t.Del(record.KeyAttempt(ref, job.StepErrorNumber))
-			}
+		workflow.DeleteByKey(t, j)
+		if at := j.FailedAt; j.Failed && at == j.Ref(at.Step) {
+			t.Del(record.KeyAttempt(at, job.StepErrorNumber))
 		}
-		payload.DropInput(t, j)
 		if j.Plan.Graph.Again != nil {
 			t.Del(record.KeyData(j.ID, record.PartRun))
 		}
 	} else {
 		t.DropRange(j.ID)
 	}
-	t.M.Did.Steps += len(j.Steps)
 	t.M.Hooks.EndUndone(t, j)
 	t.Del(record.KeyJob(j.ID))
 	t.Unrefer(j.Graph)
-	for i := range j.Steps {
-		t.M.Lists.Delete(j.Ref(uint32(i))) // a job of the same id may come again, with another input
-	}
+	payload.CloseLists(t, j) // a job of the same id may come again, with another input
 	j.Purged = true
 	t.M.State.JobsPurged++
 	t.MarkChanged(j)

@@ -85,5 +85,3 @@ type liveAncestry struct{ *txn.Tx }
 func (a liveAncestry) AttachedParent(child *job.Job) *job.Job {
 	return workflow.AttachedParent(a.Tx, child)
 }
-
-func (a liveAncestry) History(j *job.Job) []dag.StepHistory { return a.Tx.History(j) }

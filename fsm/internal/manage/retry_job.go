@@ -62,12 +62,7 @@ func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	} else {
 		retryV4(t, j)
 	}
-	job.Kinds(j.Plan.Graph, func(name, types string) {
-		k := t.M.Names.Kind(j.Namespace, name)
-		k.Live++
-		t.M.UseTypes(k, types)
-		t.M.Names.TouchKind(k)
-	})
+	t.CountKinds(j, 1)
 	t.MarkChanged(j)
 	t.M.Hooks.JobReopened(t, j)
 	workflow.Start(t, j)
@@ -99,8 +94,7 @@ func retryNow(t *txn.Tx, j *job.Job) txn.Answer {
 		if j.Plan.Steps[i].Plain() {
 			wake(j.Ref(i))
 		} else if g := t.Group(j, i); g != nil && g.Retry > 0 {
-			t.SplitStepRanges(j.ID, i)
-			for _, ref := range t.TaskRefs(record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), i)) {
+			for _, ref := range t.TaskRefs(j.ID, i) {
 				wake(ref)
 			}
 		}

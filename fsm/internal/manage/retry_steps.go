@@ -139,7 +139,7 @@ func clearStep(t *txn.Tx, j *job.Job, i uint32) {
 
 // dropStepPart deletes a step's keys in one part of its job's data.
 func dropStepPart(t *txn.Tx, j *job.Job, i uint32, part byte) {
-	t.Scan(record.BigEndian.AppendUint32(record.KeyData(j.ID, part), i), func(k, v []byte) bool {
+	t.Scan(job.KeyStepPart(j.ID, part, i), func(k, v []byte) bool {
 		if part == record.PartResult {
 			j.Bytes -= job.DecodeResult(v).Value.Size()
 			j.Dirty = true

@@ -14,8 +14,7 @@ import (
 func retryV4(t *txn.Tx, j *job.Job) {
 	j.NotBefore, j.ByWall = 0, false
 	j.Left = 0
-	t.M.Did.Steps += len(j.Steps)
-	t.SpendJob(j)
+	t.SpendSteps(j)
 	cleared := make(map[uint32]bool)
 	for i := range j.Steps {
 		resetStepV4(t, j, uint32(i), cleared)

@@ -18,20 +18,17 @@ import (
 //
 // Refusals: NOT_FOUND (the job, or the step), CONFLICT (the map has not begun, or is done), INVALID.
 func SetMap(t *txn.Tx, c *fsmpb.SetMap) txn.Answer {
-	j := t.Lookup(c.Job)
+	j, r := findJob(t, c.Job, meta.VersionSteer, "changing a map needs")
 	switch {
-	case !t.Since(meta.VersionSteer):
-		return txn.No(refusal.CodeInvalid, "changing a map needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSteer)
-	case j == nil:
-		return txn.UnknownJob(c.Job)
+	case r != nil:
+		return txn.Answer{Refusal: r}
 	case c.MaxParallel != nil && (*c.MaxParallel == 0 || *c.MaxParallel > dag.MaxParallel):
 		return txn.No(refusal.CodeInvalid, "a parallelism of %d is not between 1 and %d; use `fanfold job pause` to stop all items", *c.MaxParallel, dag.MaxParallel)
 	}
-	id, ok := j.Plan.Graph.Lookup(c.Step)
-	if !ok {
-		return txn.No(refusal.CodeNotFound, "job %s has no step %.100q: `fanfold job show` lists them", j.ID, c.Step)
+	i, r := findStep(j, c.Step)
+	if r != nil {
+		return txn.Answer{Refusal: r}
 	}
-	i := uint32(id)
 	sp, state := &j.Plan.Steps[i], j.Steps[i].State
 	if sp.Step.Kind != dag.StepMap {
 		return txn.No(refusal.CodeInvalid, "step %s is not a map", c.Step)

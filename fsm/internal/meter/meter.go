@@ -1,8 +1,6 @@
 package meter
 
-import (
-	"math/bits"
-)
+import "math/bits"
 
 // Meters count attempts and their durations for each queue and task, for the history that a node
 // keeps. They are not part of the state, and no entry reads them. Plans point to their meters, so
@@ -99,4 +97,43 @@ func (ms *Meters) Waiting() map[Route]int64 {
 		}
 	}
 	return all
+}
+
+// Start makes the entries after an index produce samples.
+func (ms *Meters) Start(after uint64) { ms.On, ms.After = true, after }
+
+// SkipThrough keeps the entries up to an index from being counted again when they are replayed.
+func (ms *Meters) SkipThrough(index uint64) { ms.After = max(ms.After, index) }
+
+// Counts reports whether the entry at an index produces samples.
+func (ms *Meters) Counts(index uint64) bool { return ms.On && index > ms.After }
+
+// SampleAt returns the sample in which a meter counts at a wall time.
+func (ms *Meters) SampleAt(m *Meter, wallMS int64) *Sample {
+	if wallMS >= ms.EndMS || wallMS < ms.EndMS-SampleMS {
+		ms.Round, ms.EndMS = ms.Round+1, wallMS-wallMS%SampleMS+SampleMS
+	}
+	if m.Round == ms.Round {
+		return m.Sample
+	}
+	if len(ms.Samples) >= MaxSamples {
+		m = &ms.Spill
+		if len(ms.Samples) > MaxSamples {
+			return m.Sample
+		}
+	}
+	m.Sample, m.Round = &Sample{Route: m.Route, WallMS: ms.EndMS - SampleMS}, ms.Round
+	ms.Samples = append(ms.Samples, m.Sample)
+	return m.Sample
+}
+
+// Take returns the samples since its previous call, oldest first, and the last entry that they
+// include, given the last one that was applied.
+func (ms *Meters) Take(applied uint64) (samples []*Sample, index uint64) {
+	samples = ms.Samples
+	ms.Samples, ms.Round = nil, ms.Round+1
+	for _, m := range ms.All {
+		m.Sample = nil
+	}
+	return samples, max(applied, ms.After)
 }

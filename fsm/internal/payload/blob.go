@@ -129,3 +129,26 @@ func DropBlob(t *txn.Tx, id record.BlobID) {
 	}
 	t.Del(record.KeyBlob(id))
 }
+
+// DropBlobs removes the blobs that a job owns.
+func DropBlobs(t *txn.Tx, j *job.Job) {
+	if j.Blobs > 0 {
+		t.Scan(record.KeyData(j.ID, record.PartBlob), func(k, _ []byte) bool {
+			DropBlob(t, record.BlobID(k[18:34]))
+			return true
+		})
+	}
+}
+
+// NewValue turns a document that the state machine has made into a value for a job, which still has
+// to claim it. A document above InlineMax is uploaded as a blob, and only then is blobID called.
+func NewValue(t *txn.Tx, j *job.Job, doc []byte, blobID func() record.JobID) (job.Value, *refusal.Refusal) {
+	if len(doc) <= job.InlineMax {
+		return job.Value{Inline: doc}, nil
+	}
+	blob, r := Upload(t, blobID(), doc)
+	if r != nil {
+		return job.Value{}, r
+	}
+	return CheckValue(t, blob, j.ID)
+}

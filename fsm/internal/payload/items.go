@@ -39,23 +39,19 @@ func KeepItem(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) *refusal.Re
 		return r
 	}
 	SetResult(t, j, ref, job.TaskResult{Fence: record.Fence{Index: t.Index}, Value: v, By: job.Run{Began: t.Now, Ended: t.Now}})
-	t.Charge(j, v)
+	t.Charge(j, v.Size())
 	return nil
 }
 
 // StoreDocument is a document that the machine itself has made, as the result of a task.
 func StoreDocument(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) (job.Value, *refusal.Refusal) {
-	v := job.Value{Inline: doc}
-	if len(doc) > job.InlineMax {
-		p, r := Upload(t, job.DerivedID(t.Wall, "arrived", ref.String(), strconv.Itoa(int(j.Round))), doc)
-		if r == nil {
-			v, r = CheckValue(t, p, j.ID)
-		}
-		if r != nil {
-			return v, r
-		}
-		Claim(t, v, j)
+	v, r := NewValue(t, j, doc, func() record.JobID {
+		return job.DerivedID(t.Wall, "arrived", ref.String(), strconv.Itoa(int(j.Round)))
+	})
+	if r != nil {
+		return v, r
 	}
+	Claim(t, v, j)
 	t.Spend(len(doc) / txn.WritePerCost)
 	return v, nil
 }
@@ -83,19 +79,13 @@ func TakeItems(t *txn.Tx, j *job.Job, i uint32, total uint64) ([]byte, error) {
 	for _, key := range keys {
 		t.Del(key)
 	}
-	uncharge(t, j, freed)
+	t.Resize(j, -int64(freed))
 	return w.Buf, nil
 }
 
 // DropItem removes the result of an item that has to run again.
 func DropItem(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	key := record.KeyResult(ref)
-	uncharge(t, j, job.DecodeResult(t.MustGet(key)).Value.Size())
+	t.Resize(j, -int64(job.DecodeResult(t.MustGet(key)).Value.Size()))
 	t.Del(key)
-}
-
-func uncharge(t *txn.Tx, j *job.Job, bytes uint64) {
-	t.TallyOut(j)
-	j.Bytes, j.Dirty = j.Bytes-bytes, true
-	t.TallyIn(j)
 }

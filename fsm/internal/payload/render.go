@@ -17,7 +17,7 @@ func OpenList(t *txn.Tx, j *job.Job, step uint32) (*dag.List, error) {
 		return l, nil
 	}
 	t.FlushGroups(j) // a list of a map's results takes its length from the map's group
-	src := &job.SizedSource{Source: t.SourceFor(j, txn.LiveReader{t.M}), Bytes: 2 * job.ChunkBytes}
+	src := &job.SizedSource{Source: t.SourceFor(j, txn.LiveReader{M: t.M}), Bytes: 2 * job.ChunkBytes}
 	l, err := dag.NewList(src.ListOf(step), src)
 	if err == nil {
 		t.M.Lists.Put(key, l, src.Bytes)
@@ -60,7 +60,7 @@ func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (n
 	if t.Since(meta.VersionQueueRules) {
 		most, whole = job.BlobMax, whole && !j.InputChanged // a step may have an input of its own
 	}
-	key := job.PartitionKey{e.Op, e.StepID(), sp.Opts.PartitionBy}
+	key := job.PartitionKey{Op: e.Op, Step: e.StepID(), Pointer: sp.Opts.PartitionBy}
 	if whole {
 		if name, ok := t.Memo(j).Partitions[key]; ok {
 			return name
@@ -129,4 +129,11 @@ func GrantInput(t *txn.Tx, j *job.Job, ref record.TaskRef) (doc, key []byte) {
 		doc = job.StoredValue(key, c.Value).Inline
 	}
 	return doc, key
+}
+
+// CloseLists drops the open lists of all steps of a job from the cache.
+func CloseLists(t *txn.Tx, j *job.Job) {
+	for i := range j.Steps {
+		t.M.Lists.Delete(j.Ref(uint32(i)))
+	}
 }

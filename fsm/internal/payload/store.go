@@ -53,27 +53,18 @@ func ReplaceInput(t *txn.Tx, j *job.Job, input job.Value) {
 		t.Del(record.KeyOwned(j.ID, old.Blob.ID))
 		j.Blobs--
 	}
-	t.TallyOut(j)
-	j.Bytes += input.Size() - old.Size()
-	j.Dirty = true
-	t.TallyIn(j)
+	t.Resize(j, int64(input.Size())-int64(old.Size()))
 	DropInput(t, j)
 	SetInput(t, j, input)
 	Claim(t, input, j)
 }
 
-// KeepItemError stores the error of a settled item's child as the item's result.
-func KeepItemError(t *txn.Tx, j *job.Job, ref record.TaskRef, e *fsmpb.Error) {
+// KeepError stores the error of a settled step or item as its result. fence is that of the failed
+// attempt, or has only the entry's index if a child job has failed.
+func KeepError(t *txn.Tx, j *job.Job, ref record.TaskRef, fence record.Fence, e *fsmpb.Error) {
 	v := settledError(e)
-	SetResult(t, j, ref, job.TaskResult{Fence: record.Fence{Index: t.Index}, Dead: true, Value: v})
-	t.Charge(j, v)
-}
-
-// KeepError makes the error of an item of a settled map its result.
-func KeepError(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
-	v := settledError(e)
-	SetResult(t, j, ref, job.TaskResult{Fence: tk.Fence, Dead: true, Value: v})
-	t.Charge(j, v)
+	SetResult(t, j, ref, job.TaskResult{Fence: fence, Dead: true, Value: v})
+	t.Charge(j, v.Size())
 }
 
 // settledError is a dead item of a settled map as a value. encoding/json writes a struct's fields in

@@ -96,7 +96,7 @@ func forceEnd(t *txn.Tx, j *job.Job) {
 // OutlivesQuarantine reports whether a timer is one that the records of a quarantined job did not
 // account for. It must not bring a step back to life.
 func OutlivesQuarantine(t *txn.Tx, d record.Duty, ref record.TaskRef) bool {
-	if _, owner := txn.DescribeTimer(d); owner != txn.OwnerStep {
+	if _, owner := t.M.Hooks.DescribeTimer(d); owner != txn.OwnerStep {
 		return false
 	}
 	j := t.Job(ref.Job)

@@ -38,7 +38,7 @@ const (
 )
 
 // Escalate decides what the next run does about f. It returns false if nothing is left to try.
-func Escalate(r *txn.Recovery, f *txn.Failure, e *fsmpb.Entry) bool {
+func Escalate(m *txn.Env, r *txn.Recovery, f *txn.Failure, e *fsmpb.Entry) bool {
 	one := r.Find(f.Op.Site)
 	switch {
 	case f.Op.Phase == txn.PhaseEntry:
@@ -48,7 +48,7 @@ func Escalate(r *txn.Recovery, f *txn.Failure, e *fsmpb.Entry) bool {
 		r.MaxGrants, r.Limited = f.Op.Granted, true
 		return true
 	default:
-		one = newRemedy(f, e)
+		one = newRemedy(m, f, e)
 		r.Remedies = append(r.Remedies, one)
 	}
 	return escalate(one, f)
@@ -63,7 +63,7 @@ func count(r *txn.Recovery, p txn.Phase) (n int) {
 	return n
 }
 
-func newRemedy(f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
+func newRemedy(m *txn.Env, f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
 	r := &txn.RecoveryAction{Site: f.Op.Site, Cause: f, What: "dispatch"}
 	switch r.Phase {
 	case txn.PhaseCommand:
@@ -76,8 +76,9 @@ func newRemedy(f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
 			r.Hunts = true
 		}
 	case txn.PhaseTimer:
-		var owner txn.TimerOwner
-		if r.What, owner = txn.DescribeTimer(f.Op.Duty); owner != txn.OwnerOther {
+		name, owner := m.Hooks.DescribeTimer(f.Op.Duty)
+		r.What = name
+		if owner != txn.OwnerOther {
 			r.Subject = r.Ref.Job
 		}
 		r.Hunts = true
@@ -191,15 +192,15 @@ func rejectReport(t *txn.Tx, session uint64, f *fsmpb.Fence, task *fsmpb.TaskRef
 	return worker.Withdrawn(t, ref, fence, l)
 }
 
-// RemedyTimer applies the remedy of the timer with the given key, and reports whether the timer
+// RemedyTimer applies the remedy of a timer, and reports whether the timer
 // still fires.
-func RemedyTimer(t *txn.Tx, r *txn.RecoveryAction, key []byte) (fires bool) {
+func RemedyTimer(t *txn.Tx, r *txn.RecoveryAction, timer txn.Timer) (fires bool) {
 	quarantined := quarantineFor(t, r)
 	t.Cost += *txn.EntryBudget / remediesPerEntry
 	if !r.Skip {
-		return t.Get(key) != nil // a quarantine may have removed it
+		return t.Get(timer.Key()) != nil // a quarantine may have removed it
 	}
-	t.DropTimer(key)
+	t.DropTimer(timer)
 	switch {
 	case quarantined:
 	case r.Subject.IsZero():

@@ -48,7 +48,7 @@ func intact(t *txn.Tx, j *job.Job) bool {
 			case record.TaskRetry:
 				ok = ok && t.Get(record.KeyTimer(tk.Due, record.DutyTask, ref)) != nil
 			case record.TaskStarted:
-				for _, h := range []job.Holder{{tk.Session, tk.Fence}, tk.Speculative} {
+				for _, h := range []job.Holder{{Session: tk.Session, Fence: tk.Fence}, tk.Speculative} {
 					if l := t.M.LeaseAt(h.Session, h.Fence, ref); l != nil && !l.Revoked {
 						started++
 					} else if h != tk.Speculative {

@@ -22,13 +22,6 @@ import (
 // Derive submits a child or compensation job of another job. The new job has the options o, and
 // inherits version, partition, priority, headers and, unless it is detached, retention.
 func Derive(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
-	value := &fsmpb.Value{Inline: input}
-	if len(input) > job.InlineMax {
-		var r *refusal.Refusal
-		if value, r = payload.Upload(t, id, input); r != nil {
-			return r
-		}
-	}
 	o.Version = of.Opts.GetVersion()
 	o.Partition, o.Priority, o.Headers = of.Opts.GetPartition(), of.Opts.GetPriority(), of.Opts.GetHeaders()
 	if t.Since(meta.VersionAnnounce) {
@@ -36,11 +29,11 @@ func Derive(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsm
 	}
 	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
 	record.Must(err)
-	c := &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: value, Options: options}
+	c := &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: &fsmpb.Value{Inline: input}, Options: options}
 	if detached := len(o.Parent) > 0 && of.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(meta.VersionFamily) {
 		c.RetainMs = of.RetainMS
 	}
-	if a := SubmitJob(t, c, txn.OfCluster); a.Refusal != nil {
+	if a := Resubmit(t, c); a.Refusal != nil {
 		return a.Refusal
 	}
 	return nil
@@ -110,7 +103,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 			c.Graph, graph, hash = r.Encoded, r.Graph, r.Hash
 		}
 	}
-	plan := t.M.Plans.Get(job.PlanKey{hash, c.Namespace})
+	plan := t.M.Plans.Get(job.PlanKey{Graph: hash, Namespace: c.Namespace})
 	if plan == nil { // else its names are there
 		if r := t.M.CheckNames(c.Namespace, job.QueuesOf(graph), job.KindsOf(graph)); r != nil {
 			return txn.Answer{Refusal: r}
@@ -123,7 +116,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 
 	t.Refer(hash, c.Graph)
 	if plan == nil {
-		plan = t.M.NewPlan(job.PlanKey{hash, c.Namespace}, graph, c.Graph)
+		plan = t.M.NewPlan(job.PlanKey{Graph: hash, Namespace: c.Namespace}, graph, c.Graph)
 	}
 	// The job outlives the log entry that c may be a part of (hot.go).
 	j := &job.Job{
@@ -132,20 +125,14 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		Bytes: input.Size(), Left: uint32(graph.Len()), Steps: make([]job.Step, graph.Len()), Dirty: true, Listed: true, Plan: plan,
 		NoPrefetch: plan.Once && t.Since(meta.VersionAnnounce),
 	}
-	t.M.Did.Steps += len(j.Steps)
-	t.SpendJob(j)
+	t.SpendSteps(j)
 	workflow.SetStart(t, j)
 	for i := range j.Steps {
 		j.Steps[i].SetState(j.Ref(uint32(i)), record.TaskBlocked)
 		j.Steps[i].Waiting = uint32(len(graph.Dependencies(dag.StepID(i))))
 		j.Touch(uint32(i))
 	}
-	job.Kinds(graph, func(name, types string) {
-		k := t.M.Names.Kind(j.Namespace, name)
-		k.Live++
-		t.M.UseTypes(k, types)
-		t.M.Names.TouchKind(k)
-	})
+	t.CountKinds(j, 1)
 	lease.Bind(t, j)
 	t.M.Jobs[id] = j
 	t.M.Recent.Add(id)

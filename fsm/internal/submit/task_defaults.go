@@ -27,7 +27,7 @@ func resolve(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.Graph, o
 	if !d.Any() {
 		return nil
 	}
-	key := txn.ResolutionKey{job.PlanKey{hash, namespace}, strings.Join(opts.NoDefaults, " ")}
+	key := txn.ResolutionKey{PlanKey: job.PlanKey{Graph: hash, Namespace: namespace}, Unset: strings.Join(opts.NoDefaults, " ")}
 	r := m.LastResolution
 	if r == nil || r.Key != key {
 		r = m.Resolutions.Get(key)

@@ -1,9 +1,8 @@
 package txn
 
 import (
+	"encoding/hex"
 	"sync"
-
-	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
 // Doing is where Apply is, for whoever finds that it does not come back.
@@ -20,8 +19,7 @@ type Doing struct {
 type applyProgress struct {
 	Mu              sync.Mutex
 	Index           uint64
-	Timer           window.Item
-	ByWall          bool // that timer goes by wall time
+	timer           Timer
 	Fired           bool
 	Firing, Writing bool
 	Progress        uint64
@@ -33,9 +31,9 @@ func (d *applyProgress) Apply(index uint64) {
 	d.Mu.Unlock()
 }
 
-func (d *applyProgress) Fire(i window.Item, byWall bool) {
+func (d *applyProgress) Fire(timer Timer) {
 	d.Mu.Lock()
-	d.Timer, d.ByWall, d.Fired, d.Firing = i, byWall, true, true
+	d.timer, d.Fired, d.Firing = timer, true, true
 	d.Mu.Unlock()
 }
 
@@ -55,4 +53,15 @@ func (d *applyProgress) Write() {
 	d.Mu.Lock()
 	d.Writing = true
 	d.Mu.Unlock()
+}
+
+// Snapshot reports where Apply is. It is safe for concurrent use.
+func (d *applyProgress) Snapshot() Doing {
+	d.Mu.Lock()
+	defer d.Mu.Unlock()
+	at := Doing{Index: d.Index, Firing: d.Firing, Writing: d.Writing, Progress: d.Progress}
+	if d.Fired {
+		at.Timer = hex.EncodeToString(d.timer.Key())
+	}
+	return at
 }

@@ -39,6 +39,12 @@ func (t *Tx) Spend(cost int) {
 // SpendJob counts a turn of a job that takes all of its steps.
 func (t *Tx) SpendJob(j *job.Job) { t.Spend(KeyCost + StepCost*len(j.Steps)) }
 
+// SpendSteps is SpendJob for a loop over the job's steps, which it also counts in Work.
+func (t *Tx) SpendSteps(j *job.Job) {
+	t.CountSteps(len(j.Steps))
+	t.SpendJob(j)
+}
+
 // Spent reports whether the rest has to wait for the next entry.
 func (t *Tx) Spent() bool {
 	t.Op.look(scanWeight)

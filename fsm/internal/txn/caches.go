@@ -58,6 +58,11 @@ type GraphCache struct {
 	Graphs *lru.Cache[record.GraphHash, *dag.Graph]
 }
 
+// Init sizes the cache. It must be called before Get.
+func (c *GraphCache) Init(o *Options) {
+	c.Graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(GraphCacheBytes))
+}
+
 // Get returns a stored graph.
 func (c *GraphCache) Get(r job.Reader, h record.GraphHash) *dag.Graph {
 	c.mu.Lock()

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
@@ -8,7 +9,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/store"
-	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -88,16 +88,15 @@ type Env struct {
 // memory is everything that the kernel derives from the store or has not written to it yet. After a
 // panic it is replaced as a whole (rollback.go).
 type memory struct {
-	State      meta.State
-	Names      dispatch.Names
-	Stretches  map[record.TaskRef][]*LeaseRange // by step, in the order of their items
-	Timers     *window.Window
-	WallTimers *window.Window
-	Tx         *Tx
-	Writes     store.Buffer                 // of tx, empty without one
-	Did        meter.Work                   // since the present entry began
-	Tasks      map[record.TaskRef]*HeldTask // of tx, and without one held
-	HeldTasks  []*HeldTask                  // records of tasks that run: most are needed again
+	State     meta.State
+	Names     dispatch.Names
+	Stretches map[record.TaskRef][]*LeaseRange // by step, in the order of their items
+	timers    timerQueues
+	Tx        *Tx
+	Writes    store.Buffer                 // of tx, empty without one
+	Did       meter.Work                   // since the present entry began
+	Tasks     map[record.TaskRef]*HeldTask // of tx, and without one held
+	HeldTasks []*HeldTask                  // records of tasks that run: most are needed again
 
 	// Caches of what the state says.
 
@@ -113,7 +112,7 @@ type memory struct {
 func (m *Env) ResetMemory() {
 	m.memory = memory{
 		State: meta.State{Version: meta.Version1}, Names: dispatch.NewNames(),
-		Stretches: make(map[record.TaskRef][]*LeaseRange), Timers: window.NewWindow(timerWindow), WallTimers: window.NewWindow(timerWindow),
+		Stretches: make(map[record.TaskRef][]*LeaseRange), timers: newTimerQueues(),
 		Jobs: make(map[record.JobID]*job.Job), Caches: NewCaches(&m.Opts),
 	}
 	m.Dispatcher = dispatch.NewDispatcher(&m.State, &m.Names, &m.Did)
@@ -121,3 +120,45 @@ func (m *Env) ResetMemory() {
 
 // RepairSoon has Repair called at the end of the entry.
 func (t *Tx) RepairSoon() { t.Miscounted = true }
+
+// BeginTx makes the zero Tx that t points to the current transaction.
+func (m *Env) BeginTx(t *Tx) {
+	if m.Tasks == nil {
+		m.Tasks = make(map[record.TaskRef]*HeldTask)
+	}
+	t.M, t.Began = m, m.State.Index
+	t.Tasks, t.Held, t.Kept = m.Tasks, m.HeldTasks, len(m.HeldTasks)
+	m.Tx = t
+}
+
+// maxHeldTasks limits the running tasks whose records stay in memory: each commit visits them.
+const maxHeldTasks = 1 << 12
+
+// EndTx ends the transaction. The records of running tasks stay in memory, since most are needed
+// again.
+// Buffers that have grown beyond maxBuffer entries are released.
+func (m *Env) EndTx(maxBuffer int) {
+	t := m.Tx
+	m.Writes.Reset(maxBuffer)
+	running := t.Held[:0]
+	for _, h := range t.Held {
+		if h.Gone || h.State != record.TaskStarted || len(running) == maxHeldTasks {
+			delete(t.Tasks, h.Ref)
+			continue
+		}
+		h.Dirty, h.Fresh = false, false
+		running = append(running, h)
+	}
+	clear(t.Held[len(running):])
+	m.HeldTasks = running
+	if len(t.Held) > maxBuffer {
+		m.HeldTasks, m.Tasks = slices.Clone(running), make(map[record.TaskRef]*HeldTask, len(running))
+		for _, h := range running {
+			m.Tasks[h.Ref] = h
+		}
+	}
+	for _, l := range t.Leases {
+		l.MarkStored()
+	}
+	m.Tx = nil
+}

@@ -68,7 +68,7 @@ func (m *Env) UseTypes(k *dispatch.Kind, types string) {
 
 // PlanOf makes the plan of a stored graph.
 func (m *Env) PlanOf(r job.Reader, h record.GraphHash, namespace string) *job.Plan {
-	key := job.PlanKey{h, namespace}
+	key := job.PlanKey{Graph: h, Namespace: namespace}
 	if p := m.Plans.Get(key); p != nil {
 		return p
 	}
@@ -96,8 +96,8 @@ func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
 		}
 		if !s.Waits() {
 			queue := m.Names.Queues[sp.Queue]
-			sp.Meter = m.Meters.Of(meter.Route{queue.Namespace, queue.Name, m.Names.Kinds[sp.Kind].Name})
-			sp.MergeMeter = m.Meters.Of(meter.Route{queue.Namespace, queue.Name, m.Names.Kinds[sp.Merge].Name})
+			sp.Meter = m.Meters.Of(meter.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.Kind].Name})
+			sp.MergeMeter = m.Meters.Of(meter.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.Merge].Name})
 		}
 		p.Steps[i] = sp
 		p.Once = p.Once || sp.Retry.CrashLimit == 1

@@ -22,6 +22,8 @@ type hooks interface {
 	Upgraded(t *Tx, from uint32)
 	// Recount recomputes the job counters that features keep.
 	Recount(t *Tx)
+	// DescribeTimer returns the name of a timer kind, as incidents store it, and what its reference names.
+	DescribeTimer(d record.Duty) (name string, owner TimerOwner)
 	// TimerSubject names what a timer that belongs to no job is for.
 	TimerSubject(t *Tx, d record.Duty, ref record.TaskRef) string
 

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -11,28 +12,13 @@ import (
 
 // sample returns where the current entry counts for a task, or nil if it does not count.
 func (t *Tx) sample(sp *job.StepPlan, ref record.TaskRef) *meter.Sample {
-	ms, m := &t.M.Meters, sp.Meter
-	if !ms.On || t.Index <= ms.After || m == nil {
+	if sp.Meter == nil || !t.M.Meters.Counts(t.Index) {
 		return nil
 	}
 	if sp.KindOf(ref) != sp.Kind {
-		m = sp.MergeMeter
+		return t.M.Meters.SampleAt(sp.MergeMeter, t.Wall)
 	}
-	if t.Wall >= ms.EndMS || t.Wall < ms.EndMS-meter.SampleMS {
-		ms.Round, ms.EndMS = ms.Round+1, t.Wall-t.Wall%meter.SampleMS+meter.SampleMS
-	}
-	if m.Round == ms.Round {
-		return m.Sample
-	}
-	if len(ms.Samples) >= meter.MaxSamples {
-		m = &ms.Spill
-		if len(ms.Samples) > meter.MaxSamples {
-			return m.Sample
-		}
-	}
-	m.Sample, m.Round = &meter.Sample{Route: m.Route, WallMS: ms.EndMS - meter.SampleMS}, ms.Round
-	ms.Samples = append(ms.Samples, m.Sample)
-	return m.Sample
+	return t.M.Meters.SampleAt(sp.Meter, t.Wall)
 }
 
 // MeterStart counts n attempts that begin now. The items of a map wait from the start of their step.
@@ -101,4 +87,19 @@ type ReleasedTask struct {
 type releases struct {
 	Mu    sync.Mutex
 	Tasks []ReleasedTask // one for each job, oldest first
+}
+
+// Note records a task in place of any other of its job, and forgets the oldest beyond MaxReleasedJobs.
+func (r *releases) Note(task ReleasedTask) {
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	r.Tasks = slices.DeleteFunc(r.Tasks, func(one ReleasedTask) bool { return one.Job == task.Job })
+	r.Tasks = append(r.Tasks[max(0, len(r.Tasks)+1-MaxReleasedJobs):], task)
+}
+
+// List returns the noted tasks, oldest first. It is safe for concurrent use.
+func (r *releases) List() []ReleasedTask {
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	return slices.Clone(r.Tasks)
 }

@@ -109,47 +109,6 @@ type TimerOwner uint8
 
 const (
 	OwnerOther TimerOwner = iota
-	ownerJob
+	OwnerJob
 	OwnerStep // the timer exists only while a step of the job is in a certain state
 )
-
-// DescribeTimer returns the name of a timer kind, as incidents store it.
-func DescribeTimer(d record.Duty) (name string, owner TimerOwner) {
-	switch d {
-	case record.DutyTask:
-		return "retry timer", OwnerStep
-	case record.DutyStep:
-		return "delay timer", OwnerStep
-	case record.DutyLate:
-		return "signal timeout", OwnerStep
-	case record.DutyAttempt:
-		return "attempt timeout", OwnerStep
-	case record.DutyQueueWait:
-		return "queue wait timeout", OwnerStep
-	case record.DutyCopies:
-		return "speculative execution timer", OwnerStep
-	case record.DutyStart, record.DutyBegin, record.DutyUndo:
-		return "start timer", ownerJob
-	case record.DutyStartBy, record.DutyJobLimit:
-		return "job timeout", ownerJob
-	case record.DutyMany, record.DutyBind:
-		return "child job timer", ownerJob
-	case record.DutySignals:
-		return "signal delivery timer", ownerJob
-	case record.DutyPurge:
-		return "purge timer", ownerJob
-	case record.DutyTick, record.DutyRelease:
-		return "schedule timer", OwnerOther
-	case record.DutyRetain, record.DutyNeeded:
-		return "retention timer", OwnerOther
-	case record.DutyPurgeQueue:
-		return "queue purge timer", OwnerOther
-	case record.DutyBatch:
-		return "batch timer", OwnerOther
-	case record.DutyRedrive:
-		return "redrive timer", OwnerOther
-	case record.DutyNamespace:
-		return "namespace deletion timer", OwnerOther
-	}
-	return "timer", OwnerOther
-}

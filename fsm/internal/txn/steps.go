@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"math"
 	"slices"
 
 	"github.com/fanfold/fanfold/dag"
@@ -40,9 +41,7 @@ func (t *Tx) GroupOf(j *job.Job, ref record.TaskRef) *job.Group {
 
 // EachTask calls f for every task record of a step, in shard order.
 func (t *Tx) EachTask(id record.JobID, step uint32, f func(ref record.TaskRef, tk *job.Task)) {
-	t.SplitStepRanges(id, step)
-	prefix := record.BigEndian.AppendUint32(record.KeyData(id, record.PartTask), step)
-	for _, ref := range t.TaskRefs(prefix) {
+	for _, ref := range t.TaskRefs(id, step) {
 		if h := t.taskRecord(ref); h != nil {
 			f(ref, h.Task)
 		}
@@ -52,23 +51,39 @@ func (t *Tx) EachTask(id record.JobID, step uint32, f func(ref record.TaskRef, t
 // EachLive calls f for the task records of a step that have not ended: the dead ones are not even decoded, for there may be many.
 func (t *Tx) EachLive(id record.JobID, step uint32, f func(ref record.TaskRef, tk *job.Task)) {
 	t.SplitStepRanges(id, step)
-	var refs []record.TaskRef
-	prefix := record.BigEndian.AppendUint32(record.KeyData(id, record.PartTask), step)
-	t.ScanDisk(prefix, record.PrefixEnd(prefix), func(k, v []byte) bool {
-		if ref := record.ParseTaskPart(k); t.Tasks[ref] == nil && !job.StateOf(v).Ended() {
+	for _, ref := range t.listTasks(record.TaskRef{Job: id, Step: step}, math.MaxInt, true) {
+		f(ref, t.taskRecord(ref).Task)
+	}
+}
+
+// TaskRefs lists the task records of a step, in shard order. It splits the step's lease ranges.
+func (t *Tx) TaskRefs(id record.JobID, step uint32) []record.TaskRef {
+	t.SplitStepRanges(id, step)
+	return t.listTasks(record.TaskRef{Job: id, Step: step}, math.MaxInt, false)
+}
+
+// TaskPage lists up to limit task records of a step, from a shard on. It splits no lease ranges.
+func (t *Tx) TaskPage(from record.TaskRef, limit int) []record.TaskRef {
+	return t.listTasks(from, limit, false)
+}
+
+// listTasks merges the stored task records of a step with those in memory, which take precedence.
+func (t *Tx) listTasks(from record.TaskRef, limit int, liveOnly bool) (refs []record.TaskRef) {
+	end := record.PrefixEnd(job.KeyStepPart(from.Job, record.PartTask, from.Step))
+	t.ScanDisk(record.KeyTask(from), end, func(k, v []byte) bool {
+		if ref := record.ParseTaskPart(k); t.Tasks[ref] == nil && !(liveOnly && job.StateOf(v).Ended()) {
 			refs = append(refs, ref)
 		}
-		return true
+		return len(refs) < limit
 	})
 	for _, h := range t.Held {
-		if !h.Gone && h.Ref.Job == id && h.Ref.Step == step && !h.Task.State.Ended() {
+		inRange := h.Ref.Job == from.Job && h.Ref.Step == from.Step && h.Ref.Shard >= from.Shard
+		if inRange && !h.Gone && !(liveOnly && h.State.Ended()) {
 			refs = append(refs, h.Ref)
 		}
 	}
 	slices.SortFunc(refs, record.TaskRef.Compare)
-	for _, ref := range refs {
-		f(ref, t.taskRecord(ref).Task)
-	}
+	return refs[:min(len(refs), limit)]
 }
 
 // SourceFor reads the values of a job through r. Precondition: the job has its plan.
@@ -85,7 +100,7 @@ func (r LiveReader) MustGet(key []byte) []byte { return r.M.Tx.MustGet(key) }
 
 func (t *Tx) Memo(j *job.Job) *job.EntryMemo {
 	if j.Known == nil || j.Known.Index != t.Index {
-		j.Known = &job.EntryMemo{t.Index, make(dag.Counts), make(map[job.PartitionKey]string)}
+		j.Known = &job.EntryMemo{Index: t.Index, Lists: make(dag.Counts), Partitions: make(map[job.PartitionKey]string)}
 	}
 	return j.Known
 }
@@ -111,14 +126,13 @@ func (t *Tx) MarkStep(j *job.Job, i uint32, m job.StepMarks) {
 // History is Job.History within an entry.
 func (t *Tx) History(j *job.Job) []dag.StepHistory {
 	t.FlushGroups(j)
-	t.SpendJob(j)
-	t.M.Did.Steps += len(j.Steps)
+	t.SpendSteps(j)
 	return j.History(t, j.Plan.Graph)
 }
 
 func PlaceOf(j *job.Job, ref record.TaskRef, seq, part uint64, sus job.Suspicion) dispatch.LanePlace {
 	sp := &j.Plan.Steps[ref.Step]
-	return dispatch.LanePlace{sp.Queue, LaneKind(j, sp.KindOf(ref)) | sus.Lane(), part, j.Priority(sp), seq}
+	return dispatch.LanePlace{Queue: sp.Queue, Kind: LaneKind(j, sp.KindOf(ref)) | sus.Lane(), Part: part, Prio: j.Priority(sp), Seq: seq}
 }
 
 // SetUndoing writes it.

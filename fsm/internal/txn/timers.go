@@ -17,25 +17,25 @@ import (
 // state that a restart could lose.
 type promptTimers struct {
 	active bool
-	list   []window.Item
+	list   []Timer
 }
 
 // SetPromptTimer arranges for duty d right after the running command or timer, or else in 1 ms.
 func (t *Tx) SetPromptTimer(d record.Duty, ref record.TaskRef) {
 	due := t.SetTimerSoon(d, ref)
 	if t.prompt.active {
-		t.prompt.list = append(t.prompt.list, window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+		t.prompt.list = append(t.prompt.list, Timer{due, d, ref, false})
 	}
 }
 
 // SetTimerSoon arranges for duty d in 1 ms, once, and returns the due time.
 func (t *Tx) SetTimerSoon(d record.Duty, ref record.TaskRef) (due int64) {
-	due = t.Now + 1
-	if key := record.KeyTimer(due, d, ref); t.Get(key) == nil {
+	x := Timer{t.Now + 1, d, ref, false}
+	if key := x.Key(); t.Get(key) == nil {
 		t.SetNew(key, nil) // most are cleared before the next commit, and need no tombstone
-		t.M.Timers.Push(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+		t.M.timers.elapsed.Push(x.item())
 	}
-	return due
+	return x.Due
 }
 
 // WithPromptTimers runs a command or timer, and then the prompt timers that it has set.
@@ -47,11 +47,10 @@ func (t *Tx) WithPromptTimers(op func()) {
 	t.prompt.active = true
 	op()
 	for n := 0; n < len(t.prompt.list) && !t.Spent(); n++ {
-		i := t.prompt.list[n]
-		if due, d := int64(i.A), record.Duty(i.B); t.Get(record.KeyTimer(due, d, i.Ref)) != nil {
-			t.ClearTimer(due, d, i.Ref)
+		if x := t.prompt.list[n]; t.Get(x.Key()) != nil {
+			t.DropTimer(x)
 			t.Spend(2 * KeyCost)
-			t.M.Hooks.Fire(t, d, i.Ref)
+			t.M.Hooks.Fire(t, x.Kind, x.Ref)
 		}
 	}
 	t.prompt = promptTimers{}
@@ -65,19 +64,13 @@ func (t *Tx) WithPromptTimers(op func()) {
 
 // DeferToNextEntry arranges for a job to go on in the next entry.
 func (t *Tx) DeferToNextEntry(j *job.Job) {
-	if due, at := t.Now+1, (record.TaskRef{Job: j.ID}); t.Get(record.KeyTimer(due, record.DutyBegin, at)) == nil {
-		t.SetTimer(due, record.DutyBegin, at)
-	}
+	t.SetTimerSoon(record.DutyBegin, record.TaskRef{Job: j.ID})
 }
 
 // DropTimer removes a timer, which need not be there any more.
-func (t *Tx) DropTimer(key []byte) {
-	due, d, ref := record.ParseTimer(key)
-	if key[0] == record.TagWall {
-		t.TakeWallTimer(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
-	} else {
-		t.ClearTimer(due, d, ref)
-	}
+func (t *Tx) DropTimer(x Timer) {
+	t.Del(x.Key())
+	t.M.timers.of(x.ByWall).Remove(x.item())
 }
 
 const (
@@ -91,35 +84,17 @@ const (
 
 // SetTimer arranges for duty d. Times not after the machine's clock fire with the next entry.
 func (t *Tx) SetTimer(due int64, d record.Duty, ref record.TaskRef) {
-	t.Set(record.KeyTimer(due, d, ref), nil)
-	t.M.Timers.Push(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+	t.addTimer(Timer{due, d, ref, false})
 }
 
+func (t *Tx) addTimer(x Timer) {
+	t.Set(x.Key(), nil)
+	t.M.timers.of(x.ByWall).Push(x.item())
+}
+
+// ClearTimer removes a timer that SetTimer has set. It need not exist any more.
 func (t *Tx) ClearTimer(due int64, d record.Duty, ref record.TaskRef) {
-	t.Del(record.KeyTimer(due, d, ref))
-	t.M.Timers.Remove(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
-}
-
-func (t *Tx) firstTimer() (window.Item, bool) {
-	return t.M.Timers.First(func(after window.Item, n int) []window.Item {
-		return t.timersAfter(record.KeyTimer(int64(after.A), record.Duty(after.B), after.Ref), n)
-	})
-}
-
-// timersAfter reads up to n timers of an order after a key of it.
-func (t *Tx) timersAfter(key []byte, n int) (items []window.Item) {
-	t.AscendUncharged(append(key, 0), []byte{key[0] + 1}, n, func(k, _ []byte) {
-		due, d, ref := record.ParseTimer(k)
-		items = append(items, window.Item{A: uint64(due), B: uint64(d), Ref: ref})
-	})
-	return items
-}
-
-func TimerKey(i window.Item, byWall bool) []byte {
-	if byWall {
-		return record.KeyWallTimer(int64(i.A), record.Duty(i.B), i.Ref)
-	}
-	return record.KeyTimer(int64(i.A), record.Duty(i.B), i.Ref)
+	t.DropTimer(Timer{due, d, ref, false})
 }
 
 // The machine has two times (engine/clock.go has where they come from). Every record, key and timer goes by the elapsed
@@ -151,51 +126,89 @@ func (m *Env) SetTimes(t *Tx, e *fsmpb.Entry) {
 
 // SetWallTimer is SetTimer by the wall clock.
 func (t *Tx) SetWallTimer(due int64, d record.Duty, ref record.TaskRef) {
-	if !t.Since(meta.VersionTwoClocks) {
-		t.SetTimer(due, d, ref)
-		return
-	}
-	t.Set(record.KeyWallTimer(due, d, ref), nil)
-	t.M.WallTimers.Push(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+	t.addTimer(Timer{due, d, ref, t.Since(meta.VersionTwoClocks)})
 }
 
 // ClearWallTimer undoes SetWallTimer, also that of an earlier version.
 func (t *Tx) ClearWallTimer(due int64, d record.Duty, ref record.TaskRef) {
 	t.ClearTimer(due, d, ref)
 	if t.Since(meta.VersionTwoClocks) {
-		t.TakeWallTimer(window.Item{A: uint64(due), B: uint64(d), Ref: ref})
+		t.DropTimer(Timer{due, d, ref, true})
 	}
-}
-
-func (t *Tx) TakeWallTimer(i window.Item) {
-	t.Del(record.KeyWallTimer(int64(i.A), record.Duty(i.B), i.Ref))
-	t.M.WallTimers.Remove(i)
-}
-
-func (t *Tx) firstWallTimer() (window.Item, bool) {
-	return t.M.WallTimers.First(func(after window.Item, n int) []window.Item {
-		return t.timersAfter(record.KeyWallTimer(int64(after.A), record.Duty(after.B), after.Ref), n)
-	})
 }
 
 // DueTimer is the timer that is due for longest; ok is false when none is due.
-func (t *Tx) DueTimer() (i window.Item, byWall, ok bool) {
-	i, ok = t.firstTimer()
-	ok = ok && int64(i.A) <= t.Now
-	w, has := t.firstWallTimer()
-	if has && int64(w.A) <= t.Wall && (!ok || t.Wall-int64(w.A) > t.Now-int64(i.A)) {
-		return w, true, true
+func (t *Tx) DueTimer() (x Timer, ok bool) {
+	x, ok = t.firstTimer(false)
+	ok = ok && x.Due <= t.Now
+	if w, has := t.firstTimer(true); has && w.Due <= t.Wall && (!ok || t.Wall-w.Due > t.Now-x.Due) {
+		return w, true
 	}
-	return i, false, ok
+	return x, ok
 }
 
 // NextDue is when the next timer is due, as elapsed time; 0 = none is set.
 func (t *Tx) NextDue() (due int64) {
-	if i, ok := t.firstTimer(); ok {
-		due = int64(i.A)
+	if x, ok := t.firstTimer(false); ok {
+		due = x.Due
 	}
-	if w, ok := t.firstWallTimer(); ok {
-		due = meta.Sooner(due, max(1, t.M.State.Elapsed(int64(w.A))))
+	if w, ok := t.firstTimer(true); ok {
+		due = meta.Sooner(due, max(1, t.M.State.Elapsed(w.Due)))
 	}
 	return due
+}
+
+// firstTimer returns the earliest timer of one clock.
+func (t *Tx) firstTimer(byWall bool) (Timer, bool) {
+	first, ok := t.M.timers.of(byWall).First(func(after window.Item, n int) (items []window.Item) {
+		key := timerOf(after, byWall).Key()
+		t.AscendUncharged(append(key, 0), []byte{key[0] + 1}, n, func(k, _ []byte) { items = append(items, ParseTimer(k).item()) })
+		return items
+	})
+	return timerOf(first, byWall), ok
+}
+
+// Timer is a stored timer. Its key holds all of it.
+type Timer struct {
+	Due    int64 // unix ms
+	Kind   record.Duty
+	Ref    record.TaskRef // what it is for; the meaning depends on Kind
+	ByWall bool           // Due is a wall time, not an elapsed time
+}
+
+// ParseTimer is the inverse of Timer.Key.
+func ParseTimer(key []byte) Timer {
+	due, kind, ref := record.ParseTimer(key)
+	return Timer{due, kind, ref, key[0] == record.TagWall}
+}
+
+// Key returns the timer's key in the store.
+func (x Timer) Key() []byte {
+	if x.ByWall {
+		return record.KeyWallTimer(x.Due, x.Kind, x.Ref)
+	}
+	return record.KeyTimer(x.Due, x.Kind, x.Ref)
+}
+
+func (x Timer) item() window.Item {
+	return window.Item{A: uint64(x.Due), B: uint64(x.Kind), Ref: x.Ref}
+}
+
+func timerOf(i window.Item, byWall bool) Timer {
+	return Timer{int64(i.A), record.Duty(i.B), i.Ref, byWall}
+}
+
+// timerQueues holds the earliest timers of each clock in memory.
+type timerQueues struct{ elapsed, wall *window.Window }
+
+// newTimerQueues returns queues that fill themselves from the store when they are first read.
+func newTimerQueues() timerQueues {
+	return timerQueues{window.NewUnread(timerWindow), window.NewUnread(timerWindow)}
+}
+
+func (q *timerQueues) of(byWall bool) *window.Window {
+	if byWall {
+		return q.wall
+	}
+	return q.elapsed
 }

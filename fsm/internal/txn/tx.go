@@ -2,7 +2,6 @@ package txn
 
 import (
 	"bytes"
-	"slices"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
@@ -69,7 +68,6 @@ type Tx struct {
 	M         *Env
 	Returned  bool                            // Apply has given Result away: others read it
 	Began     uint64                          // the index of the state before it
-	Worth     int                             // how many times batchChanges and batchBytes are worth a batch
 	refs      map[record.GraphHash]*graphRefs // counts that this call has read; nil: none yet
 	heldRefs  []*graphRefs                    // the same, in the order of reading
 	Work      int                             // of the timers that this entry has fired, see fireWork
@@ -364,25 +362,6 @@ func (t *Tx) taskRecord(ref record.TaskRef) *HeldTask {
 	return h
 }
 
-// TaskRefs lists the task records with a key prefix, this call's included, in order.
-func (t *Tx) TaskRefs(prefix []byte) []record.TaskRef {
-	seen := make(map[record.TaskRef]bool)
-	var refs []record.TaskRef
-	t.ScanDisk(prefix, record.PrefixEnd(prefix), func(k, _ []byte) bool {
-		ref := record.ParseTaskPart(k)
-		seen[ref] = true
-		refs = append(refs, ref)
-		return true
-	})
-	for _, h := range t.Held {
-		if !h.Gone && !seen[h.Ref] && bytes.HasPrefix(record.KeyTask(h.Ref), prefix) {
-			refs = append(refs, h.Ref)
-		}
-	}
-	slices.SortFunc(refs, record.TaskRef.Compare)
-	return refs
-}
-
 // NewTask makes a task record. Precondition: there is none.
 func (t *Tx) NewTask(ref record.TaskRef, tk *job.Task) *job.Task {
 	if h, ok := t.Tasks[ref]; ok {
@@ -427,3 +406,17 @@ func (t *Tx) DropPrefix(low []byte) {
 
 // Since reports whether the cluster is at version v or later.
 func (t *Tx) Since(v uint32) bool { return t.M.State.Version >= v }
+
+// PendingKeys estimates how many keys a commit would write.
+func (t *Tx) PendingKeys() int {
+	return len(t.M.Writes.Changes()) + len(t.Jobs) + len(t.Held) - t.Kept + len(t.Leases)
+}
+
+// RequireVersion rejects a command before a version gate. subject starts the message and ends with
+// its verb, as in "pausing a job needs".
+func RequireVersion(t *Tx, gate uint32, subject string) *refusal.Refusal {
+	if t.Since(gate) {
+		return nil
+	}
+	return refusal.New(refusal.CodeInvalid, "%s cluster version %d: run `fanfold cluster upgrade finish`", subject, gate)
+}

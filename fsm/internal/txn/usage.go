@@ -4,54 +4,41 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // Home is the queue that a job belongs to.
 func (t *Tx) Home(j *job.Job) *dispatch.Queue { return t.M.Names.Queues[j.Plan.Steps[0].Queue] }
 
 // TallyIn adds a job to its queue's tally, under the state that it has now.
-func (t *Tx) TallyIn(j *job.Job) {
-	q := t.Home(j)
-	if j.State.Ended() {
-		q.EndedTally(j.State).Add(j.Bytes)
-	} else {
-		q.Live.Add(j.Bytes)
-		t.M.Names.Total.Jobs++
-		q.Space.Total.Jobs++
-	}
-	t.M.Names.Total.Bytes += j.Bytes
-	q.Space.Total.Bytes += j.Bytes
-	t.M.Names.TouchQueue(q)
-}
+func (t *Tx) TallyIn(j *job.Job) { t.M.Names.AddUsage(t.Home(j), j.State, 1, int64(j.Bytes)) }
 
 // TallyOut takes it out again.
-func (t *Tx) TallyOut(j *job.Job) {
-	q := t.Home(j)
-	if j.State.Ended() {
-		q.EndedTally(j.State).Sub(j.Bytes)
-	} else {
-		q.Live.Sub(j.Bytes)
-		t.M.Names.Total.Jobs--
-		q.Space.Total.Jobs--
-	}
-	t.M.Names.Total.Bytes -= j.Bytes
-	q.Space.Total.Bytes -= j.Bytes
-	t.M.Names.TouchQueue(q)
+func (t *Tx) TallyOut(j *job.Job) { t.M.Names.AddUsage(t.Home(j), j.State, -1, -int64(j.Bytes)) }
+
+// Charge counts the bytes of a value that a running job has stored.
+func (t *Tx) Charge(j *job.Job, bytes uint64) {
+	j.Bytes, j.Dirty = j.Bytes+bytes, true
+	t.M.Names.AddUsage(t.Home(j), record.JobRunning, 0, int64(bytes))
 }
 
-// Charge counts a value that a running job has taken in.
-func (t *Tx) Charge(j *job.Job, v job.Value) {
-	t.ChargeBytes(j, v.Size())
+// Resize changes the bytes of a job, in whatever state it is counted.
+func (t *Tx) Resize(j *job.Job, delta int64) {
+	j.Bytes, j.Dirty = j.Bytes+uint64(delta), true
+	t.M.Names.AddUsage(t.Home(j), j.State, 0, delta)
 }
 
-func (t *Tx) ChargeBytes(j *job.Job, n uint64) {
-	q := t.Home(j)
-	j.Bytes += n
-	j.Dirty = true
-	q.Live.Bytes += n
-	t.M.Names.Total.Bytes += n
-	q.Space.Total.Bytes += n
-	t.M.Names.TouchQueue(q)
+// CountKinds counts the steps of a job in the kinds of their tasks: delta is 1 for a job that starts
+// or is retried, and -1 for one that ends.
+func (t *Tx) CountKinds(j *job.Job, delta int64) {
+	job.Kinds(j.Plan.Graph, func(name, types string) {
+		k := t.M.Names.Kind(j.Namespace, name)
+		k.Live += uint64(delta)
+		if delta > 0 {
+			t.M.UseTypes(k, types)
+		}
+		t.M.Names.TouchKind(k)
+	})
 }
 
 // AtQuota reports whether the cluster or a namespace has as many unfinished jobs as it may. Quotas

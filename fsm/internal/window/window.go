@@ -85,3 +85,10 @@ func (w *Window) fill(items []Item) {
 		w.Last = items[len(items)-1]
 	}
 }
+
+// NewUnread returns a window over a key range that may have stored items already.
+func NewUnread(size int) *Window {
+	w := NewWindow(size)
+	w.More = true
+	return w
+}

@@ -32,8 +32,9 @@ func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
 	if x := t.M.RangeOf(ref); x != nil && x.Ref == ref && x.Fence == fence && x.S.ID == c.Session && x.Len() == len(c.Results) {
 		return completeRange(t, x, c.Results)
 	}
+	claimed := txn.LeaseRange{Ref: ref, Fence: fence}
 	for i := range c.Results {
-		if _, l := leaseOf(t, c.Session, nth(fence, i), nthItem(ref, i)); l == nil || l.Revoked {
+		if _, l := leaseOf(t, c.Session, claimed.FenceOf(i), claimed.RefOf(i)); l == nil || l.Revoked {
 			return RefuseRange(ref)
 		}
 	}
@@ -46,16 +47,6 @@ func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
 
 func RefuseRange(ref record.TaskRef) txn.Answer {
 	return txn.No(refusal.CodeConflict, "the items from %s on cannot be completed together: report them one by one", ref)
-}
-
-func nth(f record.Fence, i int) record.Fence {
-	f.Pos += uint32(i)
-	return f
-}
-
-func nthItem(ref record.TaskRef, i int) record.TaskRef {
-	ref.Shard += uint64(i)
-	return ref
 }
 
 // eachItem is the commands that a CompleteItems stands for.
@@ -112,7 +103,7 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 		t.Set(record.KeyResult(x.RefOf(i)), job.EncodeResult(job.TaskResult{Fence: x.FenceOf(i), Value: job.Value{Inline: doc}, By: by}))
 		size += len(doc)
 	}
-	t.ChargeBytes(j, uint64(size))
+	t.Charge(j, uint64(size))
 	t.M.State.Completions += uint64(n)
 	t.MeterEnd(j, x.Ref, job.EndSuccess, x.Granted, n)
 	t.MarkChanged(j)

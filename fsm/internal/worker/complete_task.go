@@ -45,7 +45,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	tk.Session = 0
 	payload.DropSaved(t, ref, tk)
 	payload.Claim(t, v, j)
-	t.Charge(j, v)
+	t.Charge(j, v.Size())
 	t.M.State.Completions++
 	t.MeterEnd(j, ref, job.EndSuccess, l.GrantedMS, 1)
 	t.MarkChanged(j)

@@ -158,7 +158,7 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 	if sp.Plain() && sp.Opts.Settled {
 		tk.Session = 0
 		t.M.Hooks.TaskDead(t, j, ref, tk, e)
-		payload.KeepError(t, j, ref, tk, e)
+		payload.KeepError(t, j, ref, tk.Fence, e)
 		payload.DropSaved(t, ref, tk)
 		workflow.StepDone(t, j, ref.Step)
 		return
@@ -168,9 +168,7 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 	t.Mark(j, ref, tk)
 	t.M.Hooks.TaskDead(t, j, ref, tk, e)
 	if sp.Plain() {
-		if !workflow.DeferJobEnd(t, j, ref, record.TaskDead) {
-			workflow.FailStep(t, j, ref, nil)
-		}
+		workflow.FailStepOrDefer(t, j, ref)
 		return
 	}
 	lease.DecrementLeased(t, j, ref)
@@ -185,13 +183,11 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 		if t.Since(meta.VersionRerun) {
 			g.Fatal = ref.Shard + 1
 		}
-		if !workflow.DeferJobEnd(t, j, ref, record.TaskDead) {
-			workflow.FailStep(t, j, ref, nil)
-		}
+		workflow.FailStepOrDefer(t, j, ref)
 		return
 	}
 	if sp.Opts.Settled {
-		payload.KeepError(t, j, ref, tk, e)
+		payload.KeepError(t, j, ref, tk.Fence, e)
 		payload.DropSaved(t, ref, tk)
 		t.DropTask(ref)
 	}
@@ -220,7 +216,7 @@ func discarded(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb
 	sp := &j.Plan.Steps[ref.Step]
 	if sp.Step.Kind == dag.StepMap {
 		if sp.Opts.Settled {
-			payload.KeepError(t, j, ref, tk, e)
+			payload.KeepError(t, j, ref, tk.Fence, e)
 		}
 		payload.DropSaved(t, ref, tk)
 		t.DropTask(ref) // a canceled item would run again when its job is retried
@@ -248,8 +244,7 @@ func discarded(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb
 		return
 	}
 	j.Failed, j.FailedAt = true, ref
-	workflow.CancelLive(t, j, job.CauseFailed)
-	workflow.End(t, j, record.JobCanceled)
+	workflow.Abort(t, j, job.CauseFailed, record.JobCanceled)
 }
 
 // bounded cuts an error to what is stored of it.

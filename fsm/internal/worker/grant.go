@@ -72,7 +72,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	t.Mark(j, ref, tk)
 	lease.StepStarted(t, j, ref)
 	t.M.Hooks.JobGranted(t, j)
-	lease.Create(t, j, ref, tk, job.Holder{tk.Session, tk.Fence}, g, from.Partition())
+	lease.Create(t, j, ref, tk, job.Holder{Session: tk.Session, Fence: tk.Fence}, g, from.Partition())
 	lease.WatchSlow(t, j, ref.Step)
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Input = input

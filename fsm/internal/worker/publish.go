@@ -32,9 +32,10 @@ const (
 // Again: the same is there already, and changes nothing.
 func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 	ref, fence, _, l, refused := Reported(t, c.Session, c.Fence, c.Task)
+	if r := txn.RequireVersion(t, meta.VersionSteer, "job attributes and views need"); r != nil {
+		return txn.Answer{Refusal: r}
+	}
 	switch {
-	case !t.Since(meta.VersionSteer):
-		return txn.No(refusal.CodeInvalid, "job attributes and views need cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionSteer)
 	case refused != nil:
 		return txn.Answer{Refusal: refused}
 	case l == nil || l.Revoked && l.Cause == job.CauseTimeout:

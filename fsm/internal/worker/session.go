@@ -105,7 +105,7 @@ func handBack(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispat
 func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 	s := t.M.Session(c.Session)
 	if s == nil {
-		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
+		return unknownSession(c.Session)
 	}
 	t.M.DrainSession(s)
 	return txn.Answer{Session: s.ID}
@@ -216,7 +216,7 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
 	s := t.M.Session(c.Session)
 	if s == nil {
-		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
+		return unknownSession(c.Session)
 	}
 	t.M.SetConnected(s, c.Connected)
 	return txn.Answer{Session: s.ID}
@@ -232,7 +232,7 @@ func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
 func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 	s := t.M.Session(c.Session)
 	if s == nil {
-		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
+		return unknownSession(c.Session)
 	}
 	var all uint64
 	var of *dispatch.SlotGroup
@@ -255,4 +255,8 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 	}
 	t.M.SetPrefetch(of, c.Tasks)
 	return txn.Answer{Session: s.ID}
+}
+
+func unknownSession(id uint64) txn.Answer {
+	return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", id)
 }

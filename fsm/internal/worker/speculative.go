@@ -89,7 +89,7 @@ func copyItem(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	if g == nil {
 		return false
 	}
-	tk.Speculative = job.Holder{g.S.ID, lease.NextFence(t)}
+	tk.Speculative = job.Holder{Session: g.S.ID, Fence: lease.NextFence(t)}
 	t.Mark(j, ref, tk)
 	lease.Create(t, j, ref, tk, tk.Speculative, g, t.M.PartitionByID(tk.Part))
 	gr := lease.GrantOf(t, j, ref, tk)

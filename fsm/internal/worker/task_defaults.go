@@ -18,12 +18,13 @@ import (
 // Refusals: NOT_FOUND (the session has ended), INVALID.
 // Again: a session announces once; nothing changes.
 func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
+	if r := txn.RequireVersion(t, meta.VersionAnnounce, "announcing task defaults needs"); r != nil {
+		return txn.Answer{Refusal: r}
+	}
 	s := t.M.Session(c.Session)
 	switch {
-	case !t.Since(meta.VersionAnnounce):
-		return txn.No(refusal.CodeInvalid, "announcing task defaults needs cluster version %d: run `fanfold cluster upgrade finish`", meta.VersionAnnounce)
 	case s == nil:
-		return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", c.Session)
+		return unknownSession(c.Session)
 	case s.Announced:
 		return txn.Answer{Session: s.ID}
 	}

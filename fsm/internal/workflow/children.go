@@ -72,11 +72,7 @@ func CompensationOf(t *txn.Tx, j *job.Job) *job.Job {
 }
 
 // AdvanceChildren makes a step look at its child jobs in the next entry.
-func AdvanceChildren(t *txn.Tx, step record.TaskRef) {
-	if due := t.Now + 1; t.Get(record.KeyTimer(due, record.DutyMany, step)) == nil {
-		t.SetTimer(due, record.DutyMany, step)
-	}
-}
+func AdvanceChildren(t *txn.Tx, step record.TaskRef) { t.SetTimerSoon(record.DutyMany, step) }
 
 // ParentOf returns the job that submitted a child job, or nil if there is none any more. Job ids
 // can be reused after a purge; a job that is younger than the child is not its parent.

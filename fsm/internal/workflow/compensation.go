@@ -56,7 +56,7 @@ func Settle(t *txn.Tx, j *job.Job) { t.M.Hooks.JobSettled(t, j) }
 // It returns nil if there are no such races.
 func TakeLosers(t *txn.Tx, j *job.Job) (lost []bool) {
 	var history []dag.StepHistory
-	t.M.Did.Steps += len(j.Steps)
+	t.CountSteps(len(j.Steps))
 	for i := range j.Steps {
 		s, step := &j.Steps[i], j.Plan.Steps[i].Step
 		if step.Kind != dag.StepSome || !job.Done(s.State) || s.Marked(job.MarkLosersHandled) {

@@ -76,13 +76,9 @@ func nextRunInput(t *txn.Tx, j *job.Job) (input job.Value, yes bool, err error) 
 		return input, false, err
 	}
 	t.Spend(len(w.Buf) / txn.ReadPerCost)
-	if len(w.Buf) <= job.InlineMax {
-		return job.Value{Inline: w.Buf}, true, nil
-	}
-	p, r := payload.Upload(t, job.DerivedID(t.Wall, "again", string(j.ID[:]), fmt.Sprint(j.Round)), w.Buf)
-	if r == nil {
-		input, r = payload.CheckValue(t, p, j.ID)
-	}
+	input, r := payload.NewValue(t, j, w.Buf, func() record.JobID {
+		return job.DerivedID(t.Wall, "again", string(j.ID[:]), fmt.Sprint(j.Round))
+	})
 	if r != nil {
 		return input, false, r
 	}
@@ -95,8 +91,7 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	if run.Number == 0 && t.Since(meta.VersionRepeats) {
 		run.FirstInput = inputSum(t, j)
 	}
-	t.SpendJob(j)
-	t.M.Did.Steps += len(j.Steps)
+	t.SpendSteps(j)
 	t.TallyOut(j)
 	consumed := t.Since(meta.VersionPromptAgain) && t.M.Hooks.RunEnded(t, j)
 	byRange := leaveRun(t, j)
@@ -143,27 +138,17 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 // leaveRun deletes the data of a run, and reports whether that took range tombstones. Buffered
 // signals and links stay.
 func leaveRun(t *txn.Tx, j *job.Job) (byRange bool) {
-	if j.Blobs > 0 {
-		t.Scan(record.KeyData(j.ID, record.PartBlob), func(k, _ []byte) bool {
-			payload.DropBlob(t, record.BlobID(k[18:34]))
-			return true
-		})
-	}
+	payload.DropBlobs(t, j)
 	if DeletableByKey(t, j) {
-		for i := range j.Steps {
-			payload.DropResult(t, j, j.Ref(uint32(i)))
-			lease.DropAttempts(t, j.Ref(uint32(i)), &j.Steps[i].Task)
-		}
-		payload.DropInput(t, j)
-	} else if byRange = !t.Since(meta.VersionPromptAgain) || !dropRunKeys(t, j); byRange {
+		DeleteByKey(t, j)
+	} else if !t.Since(meta.VersionPromptAgain) || !dropRunKeys(t, j) {
+		byRange = true
 		for _, part := range record.PartsOfRun {
 			t.DropPrefix(record.KeyData(j.ID, part))
 		}
 		t.DropData(j.ID, false)
 	}
-	for i := range j.Steps {
-		t.M.Lists.Delete(j.Ref(uint32(i)))
-	}
+	payload.CloseLists(t, j)
 	j.InlineValues, j.Groups, j.Known = job.InlineValues{}, nil, nil
 	j.Blobs, j.Logged, j.Dirty = 0, false, true
 	j.Failed, j.FailedAt = false, record.TaskRef{}
@@ -192,7 +177,7 @@ func dropRunKeys(t *txn.Tx, j *job.Job) bool {
 		case record.PartResult:
 			for i := range j.Steps {
 				if sp := &j.Plan.Steps[i]; !sp.Plain() || sp.Step.Kind == dag.StepJobs {
-					prefixes = append(prefixes, record.BigEndian.AppendUint32(record.KeyData(j.ID, part), uint32(i)))
+					prefixes = append(prefixes, job.KeyStepPart(j.ID, part, uint32(i)))
 				}
 			}
 		default:
@@ -271,4 +256,14 @@ func inputSum(t *txn.Tx, j *job.Job) [16]byte {
 		return WorkflowSum("", &fsmpb.Value{Blob: &fsmpb.Blob{Size: v.Blob.Size, Sha256: v.Blob.Sum[:]}})
 	}
 	return WorkflowSum("", &fsmpb.Value{Inline: v.Inline})
+}
+
+// DeleteByKey deletes the input, results and attempts of a job. Precondition: DeletableByKey.
+func DeleteByKey(t *txn.Tx, j *job.Job) {
+	for i := range j.Steps {
+		ref := j.Ref(uint32(i))
+		payload.DropResult(t, j, ref)
+		lease.DropAttempts(t, ref, &j.Steps[i].Task)
+	}
+	payload.DropInput(t, j)
 }

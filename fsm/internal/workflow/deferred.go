@@ -28,13 +28,7 @@ func DeferJobEnd(t *txn.Tx, j *job.Job, at record.TaskRef, s record.TaskState) b
 		return false
 	}
 	j.Failed, j.FailedAt, j.Dirty = true, at, true
-	if st := &j.Steps[at.Step]; !st.State.Ended() {
-		if g := t.GroupOf(j, at); g != nil {
-			lease.CancelGroup(t, j, at.Step, g, job.CauseFailed)
-		}
-		st.SetState(j.Ref(at.Step), s)
-		j.Touch(at.Step)
-	}
+	endFailedStep(t, j, at, s)
 	t.DeferToNextEntry(j)
 	return true
 }
@@ -78,7 +72,7 @@ func ContinueDeferred(t *txn.Tx, id record.JobID) {
 	if t.Since(meta.VersionReusedIDs) && t.M.Hooks.JobHeld(t, j) {
 		return // the timer was set for an earlier job with this ID
 	}
-	t.M.Did.Steps += len(j.Steps)
+	t.CountSteps(len(j.Steps))
 	for i := range j.Steps {
 		s := &j.Steps[i]
 		if j.State.Ended() {
@@ -107,6 +101,5 @@ func endAsFailed(t *txn.Tx, j *job.Job) {
 	if j.Steps[j.FailedAt.Step].State == record.TaskCanceled { // discarded
 		state = record.JobCanceled
 	}
-	CancelLive(t, j, job.CauseFailed)
-	End(t, j, state)
+	Abort(t, j, job.CauseFailed, state)
 }

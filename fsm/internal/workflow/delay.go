@@ -75,7 +75,7 @@ func DropDelay(t *txn.Tx, j *job.Job, i uint32) {
 		return
 	}
 	if key := j.DelayKey(i); t.Get(key) != nil {
-		t.DropTimer(key)
+		t.DropTimer(txn.ParseTimer(key))
 	}
 }
 

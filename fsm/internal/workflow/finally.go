@@ -37,9 +37,6 @@ func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 	return left == 0 // else the last finally step to end comes here again
 }
 
-// ResumeLater has a running job continue in the next entry.
-func ResumeLater(t *txn.Tx, j *job.Job) { t.DeferToNextEntry(j) }
-
 // FinallyDue reports whether the compensation job of an ended job has to run one of its finally
 // steps. As with Go's defer, the job must have got as far as the step's inputs.
 func FinallyDue(t *txn.Tx, j *job.Job, i uint32) bool {

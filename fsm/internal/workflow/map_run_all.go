@@ -54,9 +54,7 @@ func itemsFailed(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	}
 	at := j.Ref(step)
 	lease.StepError(t, at, failuresOf(t, j, step, g))
-	if !DeferJobEnd(t, j, at, record.TaskDead) {
-		FailStep(t, j, at, nil)
-	}
+	FailStepOrDefer(t, j, at)
 }
 
 // failuresOf sums up why items died. Its type is that of the most frequent error.
@@ -86,13 +84,7 @@ func failuresOf(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.Error {
 
 // runAgain has the items of a retried job that ended without a result run again.
 func runAgain(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
-	g.ItemRetries = job.ItemRetries{}
-	t.SplitStepRanges(j.ID, step)
-	for _, ref := range t.TaskRefs(record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), step)) {
-		if h := t.Tasks[ref]; h == nil || !h.Gone {
-			g.Left++
-		}
-	}
+	g.ItemRetries = job.ItemRetries{Left: uint64(len(t.TaskRefs(j.ID, step)))}
 	t.Spend(txn.KeyCost * int(g.Left))
 	g.Dead = g.Discarded
 }
@@ -124,20 +116,11 @@ func NextAgain(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.Tas
 const againPage = 1024
 
 // nextPage finds the next records from g.from on.
-func nextPage(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (shards []uint64) {
-	from := record.TaskRef{Job: j.ID, Step: step, Shard: g.From}
-	t.ScanDisk(record.KeyTask(from), record.PrefixEnd(record.BigEndian.AppendUint32(record.KeyData(j.ID, record.PartTask), step)), func(k, _ []byte) bool {
-		ref := record.ParseTaskPart(k)
-		if h := t.Tasks[ref]; h == nil {
-			shards = append(shards, ref.Shard)
-		}
-		return len(shards) < againPage
-	})
-	for _, h := range t.Held {
-		if !h.Gone && h.Ref.Job == j.ID && h.Ref.Step == step && h.Ref.Shard >= g.From {
-			shards = append(shards, h.Ref.Shard)
-		}
+func nextPage(t *txn.Tx, j *job.Job, step uint32, g *job.Group) []uint64 {
+	refs := t.TaskPage(record.TaskRef{Job: j.ID, Step: step, Shard: g.From}, againPage)
+	shards := make([]uint64, len(refs))
+	for i, ref := range refs {
+		shards[i] = ref.Shard
 	}
-	slices.Sort(shards)
-	return shards[:min(len(shards), againPage)]
+	return shards
 }

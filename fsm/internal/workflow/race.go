@@ -23,7 +23,7 @@ func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
 			return false
 		}
 	}
-	t.M.Did.Steps += len(step.Input.Any)
+	t.CountSteps(len(step.Input.Any))
 	there, open := j.RaceValues(i)
 	return len(there) >= step.Enough() || len(there)+open < step.Enough()
 }

@@ -12,7 +12,7 @@ import (
 func Postpone(t *txn.Tx, j *job.Job, due int64) {
 	j.NotBefore = due
 	j.Dirty = true
-	t.M.Did.Steps += len(j.Steps)
+	t.CountSteps(len(j.Steps))
 	for i := range j.Steps {
 		if s := &j.Steps[i]; s.State == record.TaskScheduled {
 			s.Due = due

@@ -21,8 +21,7 @@ func Start(t *txn.Tx, j *job.Job) {
 	} else if t.M.Hooks.JobDue(t, j) {
 		return // the end of another job starts it
 	}
-	t.M.Did.Steps += len(j.Steps)
-	t.SpendJob(j)
+	t.SpendSteps(j)
 	for i := range j.Steps {
 		s := &j.Steps[i]
 		switch {
@@ -149,21 +148,41 @@ func FailStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
 	if e != nil {
 		lease.StepError(t, at, e)
 	}
-	if s := &j.Steps[at.Step]; !s.State.Ended() {
-		if g := t.GroupOf(j, at); g != nil {
-			lease.CancelGroup(t, j, at.Step, g, job.CauseFailed)
-		}
-		s.SetState(j.Ref(at.Step), record.TaskDead)
-		j.Touch(at.Step)
-	}
+	endFailedStep(t, j, at, record.TaskDead)
 	if j.ToleratesFailure(at.Step) {
 		j.Failed, j.FailedAt = false, record.TaskRef{}
 		t.MarkStep(j, at.Step, job.MarkPassedOver)
 		FinishStep(t, j, at.Step, record.TaskSkipped)
 		return
 	}
-	CancelLive(t, j, job.CauseFailed)
-	End(t, j, record.JobFailure)
+	Abort(t, j, job.CauseFailed, record.JobFailure)
+}
+
+// FailStepOrDefer is FailStep for a task whose error is stored. It leaves the end of the job to the
+// next entry if the budget is spent.
+func FailStepOrDefer(t *txn.Tx, j *job.Job, at record.TaskRef) {
+	if !DeferJobEnd(t, j, at, record.TaskDead) {
+		FailStep(t, j, at, nil)
+	}
+}
+
+// endFailedStep moves the step of a failed task to a final state, and cancels its other tasks.
+func endFailedStep(t *txn.Tx, j *job.Job, at record.TaskRef, state record.TaskState) {
+	s := &j.Steps[at.Step]
+	if s.State.Ended() {
+		return
+	}
+	if g := t.GroupOf(j, at); g != nil {
+		lease.CancelGroup(t, j, at.Step, g, job.CauseFailed)
+	}
+	s.SetState(j.Ref(at.Step), state)
+	j.Touch(at.Step)
+}
+
+// Abort cancels the unfinished tasks of a job for a cause, and ends the job in a state.
+func Abort(t *txn.Tx, j *job.Job, cause string, state record.JobState) {
+	CancelLive(t, j, cause)
+	End(t, j, state)
 }
 
 const (
@@ -181,12 +200,8 @@ func End(t *txn.Tx, j *job.Job, s record.JobState) {
 	DropHalt(t, j)
 	j.FinishedMS = t.Now
 	j.Dirty = true
-	t.M.Did.Steps += len(j.Steps)
-	job.Kinds(j.Plan.Graph, func(name, _ string) {
-		k := t.M.Names.Kind(j.Namespace, name)
-		k.Live--
-		t.M.Names.TouchKind(k)
-	})
+	t.CountSteps(len(j.Steps))
+	t.CountKinds(j, -1)
 	retain := cmp.Or(j.RetainMS, t.Home(j).AgeMS(s))
 	switch s {
 	case record.JobSuccess:
@@ -218,8 +233,7 @@ func AnnounceEnd(t *txn.Tx, j *job.Job) {
 // CancelLive takes every task of a job out of work: queued tasks leave their lanes, leases are
 // revoked. A revoked lease keeps its slot until the worker says that it is done with it.
 func CancelLive(t *txn.Tx, j *job.Job, cause string) {
-	t.SpendJob(j)
-	t.M.Did.Steps += len(j.Steps)
+	t.SpendSteps(j)
 	for i := range j.Steps {
 		s, ref := &j.Steps[i], j.Ref(uint32(i))
 		DropDelay(t, j, uint32(i))

@@ -19,8 +19,7 @@ func MsText(ms int64) time.Duration { return time.Duration(ms) * time.Millisecon
 func ExpireJob(t *txn.Tx, j *job.Job, reason string) {
 	t.M.State.JobsExpired++
 	j.Reason = reason
-	CancelLive(t, j, job.CauseExpired)
-	End(t, j, record.JobCanceled)
+	Abort(t, j, job.CauseExpired, record.JobCanceled)
 }
 
 // clearStartBy removes the timer that expires a job which has not started.
@@ -76,7 +75,7 @@ func FireStartBy(t *txn.Tx, id record.JobID) {
 
 // started reports whether any task of a job was ever leased, or a step with child jobs has begun.
 func started(t *txn.Tx, j *job.Job) bool {
-	t.M.Did.Steps += len(j.Steps)
+	t.CountSteps(len(j.Steps))
 	if j.Plan.Graph.Again != nil && job.ReadRunInfo(t, j.ID).Number > 0 {
 		return true
 	}
@@ -114,6 +113,5 @@ func FireJobLimit(t *txn.Tx, id record.JobID) {
 	j.Failed, j.FailedAt = true, at
 	j.Reason = refusal.Truncate(fmt.Sprintf("the job ran for %v, its limit; step %s was not done", MsText(j.Opts.TimeoutMs), j.Plan.Steps[at.Step].Step.Name), 1024)
 	lease.StepError(t, at, &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason})
-	CancelLive(t, j, job.CauseFailed)
-	End(t, j, record.JobFailure)
+	Abort(t, j, job.CauseFailed, record.JobFailure)
 }

@@ -51,7 +51,7 @@ func CompleteWait(t *txn.Tx, j *job.Job, i uint32, doc []byte) {
 		return
 	}
 	payload.SetResult(t, j, ref, job.TaskResult{Fence: record.Fence{Index: t.Index}, Value: v, By: job.Run{Began: t.Now, Ended: t.Now}})
-	t.Charge(j, v)
+	t.Charge(j, v.Size())
 	if kind == dag.StepSome && t.Since(meta.VersionSignalBuffers) {
 		judgeWaits(t, j, i)
 	}
@@ -67,6 +67,6 @@ func LateFired(t *txn.Tx, j *job.Job, i uint32) {
 // Caught ends the wait of a settled step whose child failed. The error becomes the step's result.
 func Caught(t *txn.Tx, j *job.Job, i uint32, e *fsmpb.Error) {
 	j.Steps[i].Seq = 0
-	payload.KeepItemError(t, j, j.Ref(i), e)
+	payload.KeepError(t, j, j.Ref(i), record.Fence{Index: t.Index}, e)
 	StepDone(t, j, i)
 }
