@@ -62,7 +62,7 @@ var commands = []command{
 
 	// The cluster.
 	core(inOrder, (*fsmpb.Command).GetInitCluster, manage.InitCluster),
-	core(inOrder, (*fsmpb.Command).GetFinishUpgrade, manage.LiftVersion),
+	core(inOrder, (*fsmpb.Command).GetFinishUpgrade, manage.FinishUpgrade),
 	core(inOrder, (*fsmpb.Command).GetHashState, manage.HashState),
 	feature(inOrder, (*fsmpb.Command).GetSetNodeRemoved, tokens.In, tokens.Tx.SetNodeRemoved),
 

@@ -40,19 +40,19 @@ type timerKind struct {
 var timerKinds = [math.MaxUint8 + 1]timerKind{
 	// Tasks and steps.
 	record.DutyTask: {"retry timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		lease.FireTask(&t.Tx, ref)
+		lease.FireRetry(&t.Tx, ref)
 	}},
 	record.DutyAttempt: {"attempt timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		worker.FireAttempt(&t.Tx, ref)
+		worker.FireAttemptTimeout(&t.Tx, ref)
 	}},
 	record.DutyQueueWait: {"queue wait timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
 		worker.FireQueueWait(&t.Tx, ref)
 	}},
 	record.DutyCopies: {"speculative execution timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		worker.FireCopies(&t.Tx, ref)
+		worker.FireSpeculation(&t.Tx, ref)
 	}},
 	record.DutyStep: {"delay timer", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
-		workflow.FireStep(&t.Tx, ref)
+		workflow.FireDelay(&t.Tx, ref)
 	}},
 	record.DutyLate: {"signal timeout", txn.OwnerStep, func(t *kernel.Tx, ref record.TaskRef) {
 		signals.In(t).FireLate(ref)
@@ -72,13 +72,13 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 		workflow.FireStartBy(&t.Tx, ref.Job)
 	}},
 	record.DutyJobLimit: {"job timeout", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		workflow.FireJobLimit(&t.Tx, ref.Job)
+		workflow.FireJobTimeout(&t.Tx, ref.Job)
 	}},
 	record.DutyMany: {"child job timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		children.In(t).FireMany(ref)
 	}},
 	record.DutyBind: {"child job timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
-		manage.FireBind(&t.Tx, ref)
+		manage.FirePin(&t.Tx, ref)
 	}},
 	record.DutySignals: {"signal delivery timer", txn.OwnerJob, func(t *kernel.Tx, ref record.TaskRef) {
 		signals.In(t).FireSignals(ref.Job)
@@ -92,7 +92,7 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 
 	// Keys and uploads.
 	record.DutyUserKey: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
-		submit.FireUserKey(&t.Tx, record.KeyHash(ref.Job))
+		submit.FireKeyExpiry(&t.Tx, record.KeyHash(ref.Job))
 	}},
 	record.DutyUnique: {"timer", txn.OwnerOther, func(t *kernel.Tx, ref record.TaskRef) {
 		unique.In(t).PeriodOver(record.KeyHash(ref.Job))

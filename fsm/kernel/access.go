@@ -23,14 +23,14 @@ func (m *Machine) FindQueue(namespace, name string) *dispatch.Queue {
 
 // FindSpace returns what the queues of a namespace have together, or nil if it never had a queue.
 func (m *Machine) FindSpace(namespace string) *dispatch.NamespaceUsage {
-	return m.Names.FindSpace(namespace)
+	return m.Names.FindNamespace(namespace)
 }
 
 // ClusterUsage returns the number of unfinished jobs and the bytes of all jobs.
-func (m *Machine) ClusterUsage() *dispatch.Tally { return &m.Names.Total }
+func (m *Machine) ClusterUsage() *dispatch.Usage { return &m.Names.Total }
 
 // ClusterQuota returns the limits on ClusterUsage, or nil.
-func (m *Machine) ClusterQuota() *dispatch.QueueSettings { return m.Names.Budget }
+func (m *Machine) ClusterQuota() *dispatch.QueueSettings { return m.Names.ClusterSettings }
 
 // ControlledQueues is the number of queues that have a Control.
 func (m *Machine) ControlledQueues() int { return m.Names.QueuesWithSettings() }

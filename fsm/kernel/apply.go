@@ -40,7 +40,7 @@ func (m *Machine) Apply(entries []txn.LogEntry) (results []*txn.Result, err erro
 		if e.Index <= m.State.Index {
 			continue
 		}
-		m.Progress.Apply(e.Index)
+		m.Progress.BeginEntry(e.Index)
 		result, f := m.tryApply(e)
 		if f != nil {
 			result = m.recoverEntry(e, f)
@@ -48,8 +48,8 @@ func (m *Machine) Apply(entries []txn.LogEntry) (results []*txn.Result, err erro
 		results[i] = result
 		m.reportIncidents()
 		t := m.Tx
-		t.Journal, t.Journaled = append(t.Journal, e), t.Journaled+len(e.Data)
-		m.Progress.Write()
+		t.Journal, t.JournalBytes = append(t.Journal, e), t.JournalBytes+len(e.Data)
+		m.Progress.BeginWrite()
 		if hash := t.HashRequest; hash != nil || f != nil || t.EndsBatch || m.Writes.HasRanges() {
 			m.commit()
 			if hash != nil {
@@ -92,13 +92,13 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 	m.State.Index, m.State.Term = e.Index, e.Term
 	t.Enter(txn.Site{})
 	m.SetTimes(t, entry)
-	t.Index, t.Pos, t.Extra = e.Index, 0, 0
+	t.Index, t.NextFencePos, t.ExtraGrants = e.Index, 0, 0
 	t.Retired, t.Cost = 0, 0
-	t.Returned = false
+	t.ResultReturned = false
 	t.Result = &txn.Result{Index: e.Index, Answers: make([]txn.Answer, len(entry.Commands))}
 	m.Did = meter.Work{}
-	t.M.Expire()
-	fire(t)
+	t.M.ExpireLimiters()
+	fireTimers(t)
 	t.Cost = 0 // what is due must not keep out who calls
 	for i, c := range entry.Commands {
 		t.Enter(txn.Site{Phase: txn.PhaseCommand, N: uint64(i)})
@@ -106,29 +106,29 @@ func (m *Machine) apply(e txn.LogEntry, entry *fsmpb.Entry) *txn.Result {
 			t.Result.Answers[i].Again = true
 			continue
 		}
-		t.Result.Answers[i] = command(t, c)
+		t.Result.Answers[i] = runCommand(t, c)
 	}
 	t.Enter(txn.Site{})
-	quarantine.RemedyDispatch(t)
+	quarantine.RecoverDispatch(t)
 	t.Cost = 0
 	if m.Dispatch() {
 		t.Result.More = true
 	}
-	worker.CopySlow(t)
+	worker.Speculate(t)
 	t.Enter(txn.Site{})
-	if t.Miscounted {
+	if t.NeedsRepair {
 		manage.Repair(t)
 	}
 	m.EndEntry()
-	t.Result.NextDueMS = meta.Sooner(t.NextDue(), m.NextWakeMS())
+	t.Result.NextDueMS = meta.Earliest(t.NextDue(), m.NextWakeMS())
 	t.Result.Work = m.Did
 	return t.Result
 }
 
-// command runs one command of the entry.
-func command(t *txn.Tx, c *fsmpb.Command) txn.Answer {
+// runCommand runs one command of the entry.
+func runCommand(t *txn.Tx, c *fsmpb.Command) txn.Answer {
 	if r := t.Recovery.Find(t.Op.Site); r != nil {
-		if a, done := quarantine.RemedyCommand(t, r, c); done {
+		if a, done := quarantine.RecoverCommand(t, r, c); done {
 			return a
 		}
 	}
@@ -145,30 +145,30 @@ func command(t *txn.Tx, c *fsmpb.Command) txn.Answer {
 	return a
 }
 
-// fire does what is due by the machine's times, up to FireMax duties, fireWork and the entry's budget, earliest first.
-func fire(t *txn.Tx) {
+// fireTimers does what is due by the machine's times, up to FireMax duties, fireWork and the entry's budget, earliest first.
+func fireTimers(t *txn.Tx) {
 	t.Work = 0
 	for n := 0; ; n++ {
 		timer, ok := t.DueTimer()
 		if !ok {
-			t.M.Progress.FireNoMore()
+			t.M.Progress.EndTimers()
 			return
 		}
-		if n == txn.FireMax || t.Work >= txn.FireWork || t.Spent() {
+		if n == txn.MaxTimersPerEntry || t.Work >= txn.MaxTimerWork || t.Spent() {
 			t.Result.More = true
-			t.M.Progress.FireNoMore()
+			t.M.Progress.EndTimers()
 			return
 		}
-		t.M.Progress.Fire(timer)
+		t.M.Progress.BeginTimer(timer)
 		t.Enter(txn.Site{Phase: txn.PhaseTimer, N: uint64(n), Ref: timer.Ref})
-		fireOne(t, timer)
+		fireTimer(t, timer)
 		t.Op.Site = txn.Site{}
 	}
 }
 
-func fireOne(t *txn.Tx, timer txn.Timer) {
-	t.Op.Duty = timer.Kind
-	if r := t.Recovery.Find(t.Op.Site); r != nil && !quarantine.RemedyTimer(t, r, timer) {
+func fireTimer(t *txn.Tx, timer txn.Timer) {
+	t.Op.TimerKind = timer.Kind
+	if r := t.Recovery.Find(t.Op.Site); r != nil && !quarantine.RecoverTimer(t, r, timer) {
 		return
 	}
 	if t.M.Opts.OnCommand != nil {
@@ -178,7 +178,7 @@ func fireOne(t *txn.Tx, timer txn.Timer) {
 	t.M.State.TimersFired++
 	t.M.Did.Visits++
 	t.Spend(2 * txn.KeyCost)
-	if quarantine.OutlivesQuarantine(t, timer.Kind, timer.Ref) {
+	if quarantine.IsStaleTimer(t, timer.Kind, timer.Ref) {
 		return
 	}
 	t.M.Hooks.Fire(t, timer.Kind, timer.Ref)

@@ -41,8 +41,8 @@ func (m *Machine) begin() {
 	if m.Tx != nil {
 		return
 	}
-	m.api = &Tx{M: m}
-	m.BeginTx(&m.api.Tx)
+	m.featureTx = &Tx{M: m}
+	m.BeginTx(&m.featureTx.Tx)
 	m.batchScale = min(1+m.LeaseCount()/leasesPerScale, maxScale)
 	m.SetTx(worker.Granter{Tx: m.Tx}, m.Tx)
 	m.uncommitted.Store(true)
@@ -53,7 +53,7 @@ func (m *Machine) commit() {
 	t := m.Tx
 	m.Did = meter.Work{}
 	t.Flush()
-	if t.Result != nil && !t.Returned {
+	if t.Result != nil && !t.ResultReturned {
 		t.Result.Work.Add(m.Did)
 	}
 	m.Writes.SetLast(record.KeyState(), m.State.Encode())
@@ -62,12 +62,12 @@ func (m *Machine) commit() {
 		f.note(t)
 	}
 	m.TrimJobs(t)
-	m.tenants.saw(t.Jobs)
+	m.activity.observe(t.Jobs)
 	m.EndTx(2 * maxScale * batchChanges)
 	m.uncommitted.Store(false)
 	m.publish()
 	if m.Opts.CheckInvariants {
-		if err := m.compare(); err != nil {
+		if err := m.checkInvariants(); err != nil {
 			panic(fmt.Sprintf("fsm: after index %d: %v", m.State.Index, err))
 		}
 	}
@@ -77,28 +77,28 @@ func (m *Machine) commit() {
 func (m *Machine) bufferFull(n int) bool {
 	t := m.Tx
 	n *= m.batchScale
-	if len(t.Journal) >= n*journalEntries || t.Journaled >= n*journalBytes {
+	if len(t.Journal) >= n*journalEntries || t.JournalBytes >= n*journalBytes {
 		return true
 	}
 	return t.PendingKeys() >= n*batchChanges || t.M.Writes.Bytes() >= n*batchBytes
 }
 
-// hasShare reports whether the changes are worth a batch for the sake of other namespaces.
-func hasShare(t *txn.Tx, active *tenants) bool {
-	entries := int(t.M.State.Index - t.Began)
+// worthEarlyCommit reports whether the changes are worth a batch for the sake of other namespaces.
+func worthEarlyCommit(t *txn.Tx, active *namespaceActivity) bool {
+	entries := int(t.M.State.Index - t.BaseIndex)
 	if active.batches == 0 || entries < sharedEntries || t.PendingKeys() > entries*maxSharedChanges {
 		return false
 	}
 	return t.PendingKeys() >= batchChanges/sharedDivisor || t.M.Writes.Bytes() >= batchBytes/sharedDivisor
 }
 
-// tenants tracks whether recent commits had jobs of several namespaces.
-type tenants struct {
+// namespaceActivity tracks whether recent commits had jobs of several namespaces.
+type namespaceActivity struct {
 	last    string
 	batches int // commits for which that still counts
 }
 
-func (s *tenants) saw(jobs []*job.Job) {
+func (s *namespaceActivity) observe(jobs []*job.Job) {
 	s.batches = max(0, s.batches-1)
 	for _, j := range jobs {
 		if j.Namespace != s.last && s.last != "" {
@@ -110,7 +110,7 @@ func (s *tenants) saw(jobs []*job.Job) {
 
 // endCall commits a full buffer, or asks OnFull to do so while the results are delivered.
 func (m *Machine) endCall() {
-	full := m.bufferFull(1) || hasShare(m.Tx, &m.tenants)
+	full := m.bufferFull(1) || worthEarlyCommit(m.Tx, &m.activity)
 	switch {
 	case m.Opts.CheckInvariants || m.bufferFull(maxBatches) || m.Opts.OnFull == nil && full:
 		m.commit()
@@ -118,7 +118,7 @@ func (m *Machine) endCall() {
 	case full:
 		m.Opts.OnFull()
 	}
-	m.Tx.Returned = true
+	m.Tx.ResultReturned = true
 	m.publish()
 }
 

@@ -25,7 +25,7 @@ type (
 	Turn         = job.RunInfo
 	Declarations = txn.Declarations
 	LogEntry     = txn.LogEntry
-	End          = job.End
+	End          = job.AttemptEnd
 	Run          = job.Run
 	Bound        = dispatch.PinnedVersion
 	Control      = dispatch.QueueSettings
@@ -34,12 +34,12 @@ type (
 	Decision     = job.Decision
 	Limit        = dispatch.Limit
 	Limiter      = dispatch.Limiter
-	Began        = dispatch.Began
+	Began        = dispatch.WindowBucket
 	Expiry       = dispatch.Expiry
 	Session      = dispatch.Session
 	Throttle     = dispatch.Throttle
 	Lease        = dispatch.Lease
-	Doing        = txn.Doing
+	Doing        = txn.ApplyStatus
 	Origin       = txn.Origin
 	Group        = job.Group
 	Action       = txn.Action
@@ -51,8 +51,8 @@ type (
 	Route        = meter.Route
 	Histogram    = meter.Histogram
 	Sample       = meter.Sample
-	Reading      = txn.Reading
-	Arrival      = txn.Arrival
+	Reading      = txn.MeterReading
+	Arrival      = txn.VersionedWorker
 	Queue        = dispatch.Queue
 	Kind         = dispatch.Kind
 	Options      = txn.Options
@@ -70,12 +70,12 @@ type (
 	HashResult   = txn.HashResult
 	Counters     = meta.Counters
 	Space        = dispatch.NamespaceUsage
-	Tally        = dispatch.Tally
+	Tally        = dispatch.Usage
 	Task         = job.Task
-	Shown        = worker.Shown
-	UndoState    = job.UndoState
+	Shown        = worker.PublishedView
+	UndoState    = job.CompensationState
 	Undoing      = job.Compensation
-	Undone       = job.Undone
+	Undone       = job.CompensationCount
 	Value        = job.Value
 	Work         = meter.Work
 )
@@ -84,20 +84,20 @@ const (
 	EndSuccess             = job.EndSuccess
 	EndError               = job.EndError
 	EndTimeout             = job.EndTimeout
-	EndSilent              = job.EndSilent
+	EndSilent              = job.EndNoHeartbeat
 	EndWorkerLost          = job.EndWorkerLost
 	EndReleased            = job.EndReleased
 	EndCanceled            = job.EndCanceled
 	EndDiscarded           = job.EndDiscarded
 	AttemptsKept           = job.AttemptsKept
 	StepErrorNumber        = job.StepErrorNumber
-	BoundsMax              = dispatch.BoundsMax
+	BoundsMax              = dispatch.MaxPinnedVersions
 	KeyCost                = txn.KeyCost
-	ReadPerCost            = txn.ReadPerCost
-	WritePerCost           = txn.WritePerCost
-	CarryInputMax          = job.CarryInputMax
-	CarryResultMax         = job.CarryResultMax
-	ForkMax                = manage.ForkMax
+	ReadPerCost            = txn.ReadBytesPerCost
+	WritePerCost           = txn.WriteBytesPerCost
+	CarryInputMax          = job.MaxInlineInput
+	CarryResultMax         = job.MaxInlineResult
+	ForkMax                = manage.MaxForkBytes
 	GraceMS                = dispatch.GraceMS
 	MemoryWebhooks         = txn.MemoryWebhooks
 	MemorySchedules        = txn.MemorySchedules
@@ -108,9 +108,9 @@ const (
 	MemoryAudit            = txn.MemoryAudit
 	MemoryNamespaces       = txn.MemoryNamespaces
 	MemorySignals          = txn.MemorySignals
-	OfCluster              = txn.OfCluster
-	OfCaller               = txn.OfCaller
-	OfMessage              = txn.OfMessage
+	OfCluster              = txn.FromCluster
+	OfCaller               = txn.FromCaller
+	OfMessage              = txn.FromWebhook
 	GroupShard             = meta.GroupShard
 	ActionQuarantined      = txn.ActionQuarantined
 	ActionRejected         = txn.ActionRejected
@@ -122,8 +122,8 @@ const (
 	SampleMS               = meter.SampleMS
 	DefaultAgeingMS        = dispatch.DefaultAgeingMS
 	AgeingOff              = dispatch.AgeingOff
-	WeightMax              = dispatch.WeightMax
-	WeightsMax             = dispatch.WeightsMax
+	WeightMax              = dispatch.MaxWeight
+	WeightsMax             = dispatch.MaxWeights
 	ErrorInternal          = quarantine.ErrorInternal
 	RepeatedReleases       = txn.RepeatedReleases
 	CodeExists             = refusal.CodeExists
@@ -140,25 +140,25 @@ const (
 	CodeWebhookPaused      = refusal.CodeWebhookPaused
 	CodeQueueDraining      = refusal.CodeQueueDraining
 	CodeOverBudget         = refusal.CodeOverBudget
-	DeadPerCost            = lease.DeadPerCost
-	SaveMax                = worker.SaveMax
-	SavedMax               = worker.SavedMax
-	SavedSlots             = worker.SavedSlots
-	AttributesMax          = worker.AttributesMax
-	AttributesBytes        = worker.AttributesBytes
-	ShownMax               = worker.ShownMax
-	ShownNames             = worker.ShownNames
+	DeadPerCost            = lease.DeadTasksPerCost
+	SaveMax                = worker.MaxCheckpointBytes
+	SavedMax               = worker.MaxSavedBytes
+	SavedSlots             = worker.MaxSubSteps
+	AttributesMax          = worker.MaxAttributes
+	AttributesBytes        = worker.MaxAttributeBytes
+	ShownMax               = worker.MaxViewBytes
+	ShownNames             = worker.MaxViews
 	CausePurged            = job.CausePurged
 	CauseTimeout           = job.CauseTimeout
-	FireMax                = txn.FireMax
-	UndoRuns               = job.UndoRuns
-	UndoDone               = job.UndoDone
-	UndoStuck              = job.UndoStuck
-	UndoSuffix             = job.UndoSuffix
-	UserKeyMS              = submit.UserKeyMS
-	InlineMax              = job.InlineMax
+	FireMax                = txn.MaxTimersPerEntry
+	UndoRuns               = job.CompensationRunning
+	UndoDone               = job.CompensationDone
+	UndoStuck              = job.CompensationStuck
+	UndoSuffix             = job.CompensationSuffix
+	UserKeyMS              = submit.KeyTTLMS
+	InlineMax              = job.MaxInline
 	ChunkBytes             = job.ChunkBytes
-	BlobMax                = job.BlobMax
+	BlobMax                = job.MaxBlob
 	Version1               = meta.Version1
 	Version2               = meta.Version2
 	Version3               = meta.Version3
@@ -221,7 +221,7 @@ func Refuse(code Code, format string, args ...any) *Refusal {
 	return refusal.New(code, format, args...)
 }
 
-func No(code Code, format string, args ...any) Answer { return txn.No(code, format, args...) }
+func No(code Code, format string, args ...any) Answer { return txn.Reject(code, format, args...) }
 
 func DecodeAttempt(b []byte) *job.Attempt { return job.DecodeAttempt(b) }
 
@@ -229,13 +229,13 @@ func (t *Tx) GiveUp(j *Job, i uint32, e *fsmpb.Error) { workflow.FailWait(&t.Tx,
 
 func (t *Tx) Arrived(j *Job, i uint32, doc []byte) { workflow.CompleteWait(&t.Tx, j, i, doc) }
 
-func (t *Tx) LateFired(j *Job, i uint32) { workflow.LateFired(&t.Tx, j, i) }
+func (t *Tx) LateFired(j *Job, i uint32) { workflow.WaitTimedOut(&t.Tx, j, i) }
 
-func (t *Tx) FireBind(from record.TaskRef) { manage.FireBind(&t.Tx, from) }
+func (t *Tx) FireBind(from record.TaskRef) { manage.FirePin(&t.Tx, from) }
 
 func MayRunAgain(r job.Reader, j *Job) bool { return job.MayRunAgain(r, j) }
 
-func DecodeBound(id uint32, v []byte) *Bound { return dispatch.DecodeBound(id, v) }
+func DecodeBound(id uint32, v []byte) *Bound { return dispatch.DecodePinnedVersion(id, v) }
 
 func BindJob(t *Tx, c *fsmpb.BindJob) Answer { return manage.BindJob(&t.Tx, c) }
 
@@ -245,7 +245,7 @@ func UnknownJob(id []byte) Answer { return txn.UnknownJob(id) }
 
 func Truncate(s string, n int) string { return refusal.Truncate(s, n) }
 
-func Because(reason string) string { return refusal.Because(reason) }
+func Because(reason string) string { return refusal.ReasonSuffix(reason) }
 
 func (t *Tx) SetInput(j *Job, v Value) { payload.SetInput(&t.Tx, j, v) }
 
@@ -255,10 +255,10 @@ func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer { return manage.ChangeInput
 
 func (t *Tx) ReplaceInput(j *Job, input Value) { payload.ReplaceInput(&t.Tx, j, input) }
 
-func (t *Tx) Caught(j *Job, i uint32, e *fsmpb.Error) { workflow.Caught(&t.Tx, j, i, e) }
+func (t *Tx) Caught(j *Job, i uint32, e *fsmpb.Error) { workflow.CompleteWaitWithError(&t.Tx, j, i, e) }
 
 func (t *Tx) KeepItemError(j *Job, ref record.TaskRef, e *fsmpb.Error) {
-	payload.KeepError(&t.Tx, j, ref, record.Fence{Index: t.Index}, e)
+	payload.StoreError(&t.Tx, j, ref, record.Fence{Index: t.Index}, e)
 }
 
 func (t *Tx) JobError(j *Job) *fsmpb.Error { return lease.JobError(&t.Tx, j) }
@@ -269,26 +269,26 @@ func DrainSession(t *Tx, c *fsmpb.DrainSession) Answer { return worker.DrainSess
 
 func CompleteItems(t *Tx, c *fsmpb.CompleteItems) Answer { return worker.CompleteItems(&t.Tx, c) }
 
-func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command { return worker.EachReport(cmds) }
+func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command { return worker.ExpandReports(cmds) }
 
 func CompleteTask(t *Tx, c *fsmpb.CompleteTask) Answer { return worker.CompleteTask(&t.Tx, c) }
 
 func (t *Tx) Reported(id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (record.TaskRef, record.Fence, *Session, *Lease, *Refusal) {
-	return worker.Reported(&t.Tx, id, f, task)
+	return worker.FindReported(&t.Tx, id, f, task)
 }
 
-func DecodeControl(b []byte) *Control { return dispatch.DecodeControl(b) }
+func DecodeControl(b []byte) *Control { return dispatch.DecodeQueueSettings(b) }
 
-func (t *Tx) FireCopies(ref record.TaskRef) { worker.FireCopies(&t.Tx, ref) }
+func (t *Tx) FireCopies(ref record.TaskRef) { worker.FireSpeculation(&t.Tx, ref) }
 
 func DecisionKey(c *dag.Condition) record.KeyHash { return job.DecisionKey(c) }
 
-func (t *Tx) FireStep(ref record.TaskRef) { workflow.FireStep(&t.Tx, ref) }
+func (t *Tx) FireStep(ref record.TaskRef) { workflow.FireDelay(&t.Tx, ref) }
 
 func DerivedID(wallMS int64, cause ...string) record.JobID { return job.DerivedID(wallMS, cause...) }
 
 func (t *Tx) Derive(of *Job, id record.JobID, graph []byte, input []byte, o *fsmpb.JobOptions) error {
-	return submit.Derive(&t.Tx, of, id, graph, input, o)
+	return submit.SubmitDerived(&t.Tx, of, id, graph, input, o)
 }
 
 func (t *Tx) DropTaskInputs(j *Job) { manage.DropTaskInputs(&t.Tx, j) }
@@ -299,7 +299,7 @@ func DecodeLimit(id uint32, b []byte) *Limit { return dispatch.DecodeLimit(id, b
 
 func DecodeRate(b []byte) (uint64, uint64) { return dispatch.DecodeRate(b) }
 
-func DecodeBegan(b []byte) uint64 { return dispatch.DecodeBegan(b) }
+func DecodeBegan(b []byte) uint64 { return dispatch.DecodeWindowCount(b) }
 
 func DecodePause(b []byte) int64 { return dispatch.DecodePause(b) }
 
@@ -341,11 +341,11 @@ func (t *Tx) ResumeLater(j *Job) { t.DeferToNextEntry(j) }
 
 func (t *Tx) FinallyDue(j *Job, i uint32) bool { return workflow.FinallyDue(&t.Tx, j, i) }
 
-func (t *Tx) Reached(j *Job) bool { return workflow.Reached(&t.Tx, j) }
+func (t *Tx) Reached(j *Job) bool { return workflow.HasBegunOrFailed(&t.Tx, j) }
 
 func Fingerprint(e *fsmpb.Error) uint64 { return job.Fingerprint(e) }
 
-func LiftVersion(t *Tx, c *fsmpb.FinishUpgrade) Answer { return manage.LiftVersion(&t.Tx, c) }
+func LiftVersion(t *Tx, c *fsmpb.FinishUpgrade) Answer { return manage.FinishUpgrade(&t.Tx, c) }
 
 func DecodeGroup(b []byte) *Group { return job.DecodeGroup(b) }
 
@@ -362,7 +362,7 @@ func (t *Tx) ItemAt(j *Job, i uint32, at dag.Cursor) ([]byte, dag.Cursor, bool, 
 func (t *Tx) HasItem(ref record.TaskRef) bool { return payload.HasItem(&t.Tx, ref) }
 
 func (t *Tx) KeepItem(j *Job, ref record.TaskRef, doc []byte) *Refusal {
-	return payload.KeepItem(&t.Tx, j, ref, doc)
+	return payload.StoreItem(&t.Tx, j, ref, doc)
 }
 
 func (t *Tx) TakeItems(j *Job, i uint32, total uint64) ([]byte, error) {
@@ -389,7 +389,7 @@ func ValidPartition(s string) bool { return refusal.ValidPartition(s) }
 
 func (t *Tx) RecheckAt(j *Job) int64 { return manage.RecheckAt(&t.Tx, j) }
 
-func (t *Tx) Needed(j *Job) bool { return manage.Needed(&t.Tx, j) }
+func (t *Tx) Needed(j *Job) bool { return manage.StillNeeded(&t.Tx, j) }
 
 func (t *Tx) FirePurge(id record.JobID) { manage.FirePurge(&t.Tx, id) }
 
@@ -439,11 +439,11 @@ func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer { return manage.RetryJob(&t.Tx, c
 
 func (t *Tx) Reopen(j *Job) *Refusal { return manage.Reopen(&t.Tx, j) }
 
-func SinceMS(seq uint64) int64 { return meta.SinceMS(seq) }
+func SinceMS(seq uint64) int64 { return meta.SeqTimeMS(seq) }
 
 func SaveTask(t *Tx, c *fsmpb.SaveTask) Answer { return worker.SaveTask(&t.Tx, c) }
 
-func DecodeSaved(b []byte) job.Checkpoint { return job.DecodeSaved(b) }
+func DecodeSaved(b []byte) job.Checkpoint { return job.DecodeCheckpoint(b) }
 
 func SetConnected(t *Tx, c *fsmpb.SetConnected) Answer { return worker.SetConnected(&t.Tx, c) }
 
@@ -451,7 +451,7 @@ func SetMap(t *Tx, c *fsmpb.SetMap) Answer { return manage.SetMap(&t.Tx, c) }
 
 func SetPrefetch(t *Tx, c *fsmpb.SetPrefetch) Answer { return worker.SetPrefetch(&t.Tx, c) }
 
-func Done(s record.TaskState) bool { return job.Done(s) }
+func Done(s record.TaskState) bool { return job.IsDone(s) }
 
 func StartJob(t *Tx, c *fsmpb.StartJob) Answer { return manage.StartJob(&t.Tx, c) }
 
@@ -479,7 +479,7 @@ func TellJob(t *Tx, c *fsmpb.TellJob) Answer { return worker.TellJob(&t.Tx, c) }
 
 func CheckAttributes(all map[string]string) *Refusal { return worker.CheckAttributes(all) }
 
-func (t *Tx) FireAttempt(ref record.TaskRef) { worker.FireAttempt(&t.Tx, ref) }
+func (t *Tx) FireAttempt(ref record.TaskRef) { worker.FireAttemptTimeout(&t.Tx, ref) }
 
 func TimeOutTask(t *Tx, c *fsmpb.TimeOutTask) Answer { return worker.TimeOutTask(&t.Tx, c) }
 
@@ -489,23 +489,23 @@ func (t *Tx) CheckTimes(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
 	return submit.CheckTimes(&t.Tx, c, o)
 }
 
-func (t *Tx) WatchTime(j *Job) { workflow.WatchTime(&t.Tx, j) }
+func (t *Tx) WatchTime(j *Job) { workflow.SetJobTimeouts(&t.Tx, j) }
 
-func (t *Tx) LimitTime(j *Job) { workflow.LimitTime(&t.Tx, j) }
+func (t *Tx) LimitTime(j *Job) { workflow.SetRunTimeout(&t.Tx, j) }
 
-func (t *Tx) UnwatchTime(j *Job) { workflow.UnwatchTime(&t.Tx, j) }
+func (t *Tx) UnwatchTime(j *Job) { workflow.ClearJobTimeouts(&t.Tx, j) }
 
 func (t *Tx) FireStartBy(id record.JobID) { workflow.FireStartBy(&t.Tx, id) }
 
-func (t *Tx) FireJobLimit(id record.JobID) { workflow.FireJobLimit(&t.Tx, id) }
+func (t *Tx) FireJobLimit(id record.JobID) { workflow.FireJobTimeout(&t.Tx, id) }
 
-func (t *Tx) FireTask(ref record.TaskRef) { lease.FireTask(&t.Tx, ref) }
+func (t *Tx) FireTask(ref record.TaskRef) { lease.FireRetry(&t.Tx, ref) }
 
 func (t *Tx) Saw(j *Job) { t.Tx.MarkChanged(j) }
 
-func DecodeUndoing(b []byte) *Undoing { return job.DecodeUndoing(b) }
+func DecodeUndoing(b []byte) *Undoing { return job.DecodeCompensation(b) }
 
-func UndoingOf(r job.Reader, id record.JobID) *Undoing { return job.UndoingOf(r, id) }
+func UndoingOf(r job.Reader, id record.JobID) *Undoing { return job.ReadCompensation(r, id) }
 
 func (t *Tx) Undid(j *Job, u *Undoing, step uint32) { workflow.MarkCompensated(&t.Tx, j, u, step) }
 
@@ -531,7 +531,7 @@ func (t *Tx) EachBegun(j *Job, step uint32, f func(ref record.TaskRef, item []by
 	return workflow.EachBegun(&t.Tx, j, step, f)
 }
 
-func (t *Tx) Existing(id record.JobID) Answer { return submit.Existing(&t.Tx, id) }
+func (t *Tx) Existing(id record.JobID) Answer { return submit.AnswerExisting(&t.Tx, id) }
 
 func (t *Tx) RememberKey(c *fsmpb.SubmitJob, graph record.GraphHash, id record.JobID) {
 	submit.RememberKey(&t.Tx, c, graph, id)
@@ -541,20 +541,20 @@ func (t *Tx) JobOfKey(namespace string, key string) (record.JobID, bool) {
 	return submit.JobOfKey(&t.Tx, namespace, key)
 }
 
-func (t *Tx) FireUserKey(h record.KeyHash) { submit.FireUserKey(&t.Tx, h) }
+func (t *Tx) FireUserKey(h record.KeyHash) { submit.FireKeyExpiry(&t.Tx, h) }
 
-func (t *Tx) UserKeyEnded(j *Job) { submit.UserKeyEnded(&t.Tx, j) }
+func (t *Tx) UserKeyEnded(j *Job) { submit.FreeExpiredKey(&t.Tx, j) }
 
-func (t *Tx) KeepEndInKey(j *Job) { submit.KeepEndInKey(&t.Tx, j) }
+func (t *Tx) KeepEndInKey(j *Job) { submit.StoreOutcomeInKey(&t.Tx, j) }
 
 func (t *Tx) EndOfKey(namespace string, key string) record.JobState {
-	return submit.EndOfKey(&t.Tx, namespace, key)
+	return submit.OutcomeOfKey(&t.Tx, namespace, key)
 }
 
-func (t *Tx) DropUserKeyOf(j *Job) { submit.DropUserKeyOf(&t.Tx, j) }
+func (t *Tx) DropUserKeyOf(j *Job) { submit.DropKeyOf(&t.Tx, j) }
 
 func (t *Tx) DropUserKeyIn(namespace string, h record.KeyHash, stored []byte) {
-	submit.DropUserKeyIn(&t.Tx, namespace, h, stored)
+	submit.DropKeyIn(&t.Tx, namespace, h, stored)
 }
 
 func DecodeResult(b []byte) job.TaskResult { return job.DecodeResult(b) }

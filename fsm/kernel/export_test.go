@@ -67,15 +67,15 @@ const BehindMost = maxBatches * batchChanges
 func (m *Machine) Forget() {
 	m.Settle()
 	clear(m.Jobs)
-	m.JobOrder, m.Caches = job.JobOrder{}, txn.NewCaches(&m.Opts)
+	m.LargeJobs, m.Caches = job.LRU{}, txn.NewCaches(&m.Opts)
 }
 
 // GrantInputCounted is GrantInput, and adds what it reads to w. No other reader may be active.
 func (m *Machine) GrantInputCounted(g *txn.Grant, w *meter.Work) ([]byte, error) {
 	m.Settle()
-	m.reads.Did = w
-	defer func() { m.reads.Did = nil }()
-	doc, _, err := m.GrantInput(g, job.BlobMax)
+	m.reads.Work = w
+	defer func() { m.reads.Work = nil }()
+	doc, _, err := m.GrantInput(g, job.MaxBlob)
 	return doc, err
 }
 
@@ -134,4 +134,4 @@ func ReadNewer() (err error) {
 }
 
 // Current is the transaction of the entry that is being applied.
-func (m *Machine) Current() *Tx { return m.api }
+func (m *Machine) Current() *Tx { return m.featureTx }

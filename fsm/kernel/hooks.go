@@ -64,85 +64,89 @@ type features interface {
 type featureHooks struct{ m *Machine }
 
 func (h featureHooks) Run(_ *txn.Tx, c *fsmpb.Command) (a txn.Answer, known bool) {
-	return h.m.features.Run(h.m.api, c)
+	return h.m.features.Run(h.m.featureTx, c)
 }
 
 func (h featureHooks) Fire(_ *txn.Tx, d record.Duty, ref record.TaskRef) {
-	h.m.features.Fire(h.m.api, d, ref)
+	h.m.features.Fire(h.m.featureTx, d, ref)
 }
 
-func (h featureHooks) Flush(_ *txn.Tx) { h.m.features.Flush(h.m.api) }
+func (h featureHooks) Flush(_ *txn.Tx) { h.m.features.Flush(h.m.featureTx) }
 
-func (h featureHooks) WallSetBack(_ *txn.Tx) { h.m.features.WallSetBack(h.m.api) }
+func (h featureHooks) WallSetBack(_ *txn.Tx) { h.m.features.WallSetBack(h.m.featureTx) }
 
-func (h featureHooks) Upgraded(_ *txn.Tx, from uint32) { h.m.features.Upgraded(h.m.api, from) }
+func (h featureHooks) Upgraded(_ *txn.Tx, from uint32) { h.m.features.Upgraded(h.m.featureTx, from) }
 
-func (h featureHooks) Recount(_ *txn.Tx) { h.m.features.Recount(h.m.api) }
+func (h featureHooks) Recount(_ *txn.Tx) { h.m.features.Recount(h.m.featureTx) }
 
 func (h featureHooks) DescribeTimer(d record.Duty) (name string, owner txn.TimerOwner) {
 	return h.m.features.DescribeTimer(d)
 }
 
 func (h featureHooks) TimerSubject(_ *txn.Tx, d record.Duty, ref record.TaskRef) string {
-	return h.m.features.TimerSubject(h.m.api, d, ref)
+	return h.m.features.TimerSubject(h.m.featureTx, d, ref)
 }
 
 func (h featureHooks) Admit(_ *txn.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from txn.Origin) (a txn.Answer, done bool) {
-	return h.m.features.Admit(h.m.api, id, c, o, from)
+	return h.m.features.Admit(h.m.featureTx, id, c, o, from)
 }
 
-func (h featureHooks) JobCreated(_ *txn.Tx, j *job.Job) { h.m.features.JobCreated(h.m.api, j) }
+func (h featureHooks) JobCreated(_ *txn.Tx, j *job.Job) { h.m.features.JobCreated(h.m.featureTx, j) }
 
 func (h featureHooks) JobDue(_ *txn.Tx, j *job.Job) (held bool) {
-	return h.m.features.JobDue(h.m.api, j)
+	return h.m.features.JobDue(h.m.featureTx, j)
 }
 
-func (h featureHooks) JobHeld(_ *txn.Tx, j *job.Job) bool { return h.m.features.JobHeld(h.m.api, j) }
+func (h featureHooks) JobHeld(_ *txn.Tx, j *job.Job) bool {
+	return h.m.features.JobHeld(h.m.featureTx, j)
+}
 
 func (h featureHooks) AtQuota(_ *txn.Tx, namespace string) bool {
-	return h.m.features.AtQuota(h.m.api, namespace)
+	return h.m.features.AtQuota(h.m.featureTx, namespace)
 }
 
-func (h featureHooks) JobGranted(_ *txn.Tx, j *job.Job) { h.m.features.JobGranted(h.m.api, j) }
+func (h featureHooks) JobGranted(_ *txn.Tx, j *job.Job) { h.m.features.JobGranted(h.m.featureTx, j) }
 
 func (h featureHooks) TaskDead(_ *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
-	h.m.features.TaskDead(h.m.api, j, ref, tk, e)
+	h.m.features.TaskDead(h.m.featureTx, j, ref, tk, e)
 }
 
 func (h featureHooks) StepWaits(_ *txn.Tx, j *job.Job, i uint32) {
-	h.m.features.StepWaits(h.m.api, j, i)
+	h.m.features.StepWaits(h.m.featureTx, j, i)
 }
 
-func (h featureHooks) WaitOver(_ *txn.Tx, j *job.Job, i uint32) { h.m.features.WaitOver(h.m.api, j, i) }
+func (h featureHooks) WaitOver(_ *txn.Tx, j *job.Job, i uint32) {
+	h.m.features.WaitOver(h.m.featureTx, j, i)
+}
 
 func (h featureHooks) WaitJudged(_ *txn.Tx, j *job.Job, i, race uint32, interrupted bool) {
-	h.m.features.WaitJudged(h.m.api, j, i, race, interrupted)
+	h.m.features.WaitJudged(h.m.featureTx, j, i, race, interrupted)
 }
 
 func (h featureHooks) RunEnded(_ *txn.Tx, j *job.Job) (consumed bool) {
-	return h.m.features.RunEnded(h.m.api, j)
+	return h.m.features.RunEnded(h.m.featureTx, j)
 }
 
-func (h featureHooks) JobEnded(_ *txn.Tx, j *job.Job) { h.m.features.JobEnded(h.m.api, j) }
+func (h featureHooks) JobEnded(_ *txn.Tx, j *job.Job) { h.m.features.JobEnded(h.m.featureTx, j) }
 
-func (h featureHooks) JobSettled(_ *txn.Tx, j *job.Job) { h.m.features.JobSettled(h.m.api, j) }
+func (h featureHooks) JobSettled(_ *txn.Tx, j *job.Job) { h.m.features.JobSettled(h.m.featureTx, j) }
 
-func (h featureHooks) RaceDecided(_ *txn.Tx, j *job.Job) { h.m.features.RaceDecided(h.m.api, j) }
+func (h featureHooks) RaceDecided(_ *txn.Tx, j *job.Job) { h.m.features.RaceDecided(h.m.featureTx, j) }
 
 func (h featureHooks) LosersPending(_ *txn.Tx, j *job.Job) bool {
-	return h.m.features.LosersPending(h.m.api, j)
+	return h.m.features.LosersPending(h.m.featureTx, j)
 }
 
 func (h featureHooks) StepCleared(_ *txn.Tx, j *job.Job, i uint32) {
-	h.m.features.StepCleared(h.m.api, j, i)
+	h.m.features.StepCleared(h.m.featureTx, j, i)
 }
 
 func (h featureHooks) MayReopen(_ *txn.Tx, j *job.Job) *refusal.Refusal {
-	return h.m.features.MayReopen(h.m.api, j)
+	return h.m.features.MayReopen(h.m.featureTx, j)
 }
 
-func (h featureHooks) EndUndone(_ *txn.Tx, j *job.Job) { h.m.features.EndUndone(h.m.api, j) }
+func (h featureHooks) EndUndone(_ *txn.Tx, j *job.Job) { h.m.features.EndUndone(h.m.featureTx, j) }
 
-func (h featureHooks) JobPurged(_ *txn.Tx, j *job.Job) { h.m.features.JobPurged(h.m.api, j) }
+func (h featureHooks) JobPurged(_ *txn.Tx, j *job.Job) { h.m.features.JobPurged(h.m.featureTx, j) }
 
-func (h featureHooks) JobReopened(_ *txn.Tx, j *job.Job) { h.m.features.JobReopened(h.m.api, j) }
+func (h featureHooks) JobReopened(_ *txn.Tx, j *job.Job) { h.m.features.JobReopened(h.m.featureTx, j) }

@@ -14,7 +14,7 @@ func (v *View) LaneKind(j *job.Job, kind uint32) uint32 {
 	}
 	for k, b := range v.Disk.ScanTag(record.TagBound) {
 		id := record.BigEndian.Uint32(k[1:])
-		if o := dispatch.DecodeBound(id, b); o.Namespace == j.Namespace && o.Name == j.Opts.GetVersion() {
+		if o := dispatch.DecodePinnedVersion(id, b); o.Namespace == j.Namespace && o.Name == j.Opts.GetVersion() {
 			kind |= id << dispatch.KindBits
 			break
 		}
@@ -31,18 +31,18 @@ func (m *Machine) load() {
 	}
 	m.Dispatcher.Load(m.Disk)
 	m.PublishDefaults(nil, m.Names.Kinds[1:])
-	m.loadNewest()
+	m.loadNewestJobID()
 	m.features.Load(m)
 	for _, q := range m.Names.Queues[1:] {
 		m.Look(q)
 	}
 }
 
-// loadNewest finds the greatest job id: a greater one is new.
-func (m *Machine) loadNewest() {
+// loadNewestJobID finds the greatest job id: a greater one is new.
+func (m *Machine) loadNewestJobID() {
 	it := m.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
 	defer func() { record.Must(it.Close()) }()
 	if it.Last() {
-		m.Recent.Floor = record.ParseJobKey(it.Key())
+		m.RecentIDs.Floor = record.ParseJobKey(it.Key())
 	}
 }

@@ -61,10 +61,10 @@ func FinishUpgrade(version uint32) *fsmpb.Command {
 // each entry; only the goroutine that calls Apply may.
 func (m *Machine) Check() error {
 	m.Settle()
-	return m.compare()
+	return m.checkInvariants()
 }
 
-func (m *Machine) compare() error {
+func (m *Machine) checkInvariants() error {
 	c := &Checker{M: m}
 	return c.Run(&m.Env, func(j *job.Job) bool { return m.features.CheckJob(c, j) }, func() { m.features.Check(c) })
 }
@@ -76,31 +76,31 @@ type Machine struct {
 	reads   job.Committed // for all but Apply, who are among readers while they read
 	Readers *store.Readers
 
-	kept        atomic.Uint64 // see Usage
-	version     atomic.Uint32 // that of state, for readers
-	tenants     tenants       // commit.go
-	uncommitted atomic.Bool   // tx may have something that Pebble lacks
-	applying    applyLock     // guards what follows: Apply holds it, and Settle
-	broken      error         // the first fault; the process has to stop
+	jobBytes    atomic.Uint64     // see Usage
+	version     atomic.Uint32     // that of state, for readers
+	activity    namespaceActivity // commit.go
+	uncommitted atomic.Bool       // tx may have something that Pebble lacks
+	applying    applyLock         // guards what follows: Apply holds it, and Settle
+	broken      error             // the first fault; the process has to stop
 
 	batchScale int // how many times batchChanges and batchBytes are worth a commit of this transaction
 
-	features features
-	api      *Tx // tx as features see it
+	features  features
+	featureTx *Tx // tx as features see it
 
 	retried atomic.Uint64 // see ActionRetried
 	feed    atomic.Pointer[Feed]
 
 	Graphs txn.GraphCache // for readers
 
-	mu      sync.Mutex // guards what follows
-	applied Witness    // Configuration left out
-	stored  Witness    // the same, of what Pebble has
-	flushed Witness
-	cluster [16]byte
-	conf    []byte
-	confIdx uint64
-	wake    chan struct{} // closed and replaced when applied moves
+	mu        sync.Mutex // guards what follows
+	applied   Witness    // Configuration left out
+	stored    Witness    // the same, of what Pebble has
+	flushed   Witness
+	cluster   [16]byte
+	conf      []byte
+	confIndex uint64
+	wake      chan struct{} // closed and replaced when applied moves
 }
 
 // Open opens the state in dir, or creates it. All memory state is rebuilt from what is stored.
@@ -134,7 +134,7 @@ func newMachine(s *store.Store, o txn.Options, f features) (_ *Machine, err erro
 	}
 	m.Hooks = featureHooks{m}
 	m.Graphs.Init(&o)
-	m.confIdx, m.conf = m.Disk.R.Configuration()
+	m.confIndex, m.conf = m.Disk.R.Configuration()
 	m.ResetMemory()
 	m.load()
 	m.publish()
@@ -153,7 +153,7 @@ func (m *Machine) publish() {
 	}
 	m.cluster = m.State.Cluster
 	m.version.Store(m.State.Version)
-	m.kept.Store(m.keptBytes())
+	m.jobBytes.Store(m.storedJobBytes())
 	close(m.wake)
 	m.wake = make(chan struct{})
 }

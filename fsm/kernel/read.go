@@ -56,11 +56,11 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 	}
 	known = make([]bool, len(all))
 	for i, c := range all {
-		if id, ok := record.JobIDOf(c.Job); ok && !m.Recent.Lacks(id) {
+		if id, ok := record.JobIDOf(c.Job); ok && !m.RecentIDs.IsNew(id) {
 			j := m.Jobs[id]
 			known[i] = j != nil && !j.Purged || j == nil && get(record.KeyJob(id)) != nil
 		}
-		known[i] = known[i] || c.Key != "" && get(record.KeyUserKey(submit.UserKeyHash(c.Namespace, c.Key))) != nil
+		known[i] = known[i] || c.Key != "" && get(record.KeyUserKey(submit.KeyHash(c.Namespace, c.Key))) != nil
 	}
 	return known, nil
 }
@@ -148,8 +148,8 @@ func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
 
 // sourceOf reads the values of a stored job, whose record is b.
 func (m *Machine) sourceOf(d job.Committed, id record.JobID, b []byte) job.Source {
-	s := job.Source{R: d, Id: id, Graph: m.Graphs.Get(d, job.GraphOf(b)), Did: d.Did}
-	if job.Single(s.Graph) {
+	s := job.Source{R: d, ID: id, Graph: m.Graphs.Get(d, job.GraphOf(b)), Work: d.Work}
+	if job.IsSingleTask(s.Graph) {
 		s.InlineValues = job.DecodeJob(id, b).InlineValues
 	}
 	return s
@@ -163,11 +163,11 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 	defer record.Catch(&err)
 	missing := 0
 	for i := range grants {
-		if grants[i].Input == nil && grants[i].Stored != nil {
+		if grants[i].Input == nil && grants[i].InputKey != nil {
 			missing++
 		}
 	}
-	if missing < job.LoadFrom {
+	if missing < job.MinInputsForIterator {
 		return nil
 	}
 	if err := m.Readers.Enter(); err != nil {
@@ -178,14 +178,14 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 	defer func() { err = errors.Join(err, it.Close()) }()
 	for i := range grants {
 		g := &grants[i]
-		if g.Input != nil || g.Stored == nil || !it.SeekGE(g.Stored) || !bytes.Equal(it.Key(), g.Stored) {
+		if g.Input != nil || g.InputKey == nil || !it.SeekGE(g.InputKey) || !bytes.Equal(it.Key(), g.InputKey) {
 			continue
 		}
 		b, err := it.ValueAndErr()
 		if err != nil {
 			return fmt.Errorf("fsm: read inputs: %w", err)
 		}
-		if doc := job.StoredValue(g.Stored, b).Inline; len(doc) <= max {
+		if doc := job.StoredValue(g.InputKey, b).Inline; len(doc) <= max {
 			g.Input = bytes.Clone(doc)
 		}
 	}
@@ -195,7 +195,7 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 // GrantInput returns the input of a lease that was just given, or large when it has more than max
 // bytes. It reads the last committed state, and is cheaper than TaskInputBytes.
 func (m *Machine) GrantInput(g *txn.Grant, max int) (doc []byte, large bool, err error) {
-	if g.Large && max <= job.InlineMax {
+	if g.Large && max <= job.MaxInline {
 		return nil, true, nil // to find that out would be to read it
 	}
 	if doc, err = m.storedInput(g); err != nil {
@@ -212,15 +212,15 @@ func (m *Machine) GrantInput(g *txn.Grant, max int) (doc []byte, large bool, err
 
 func (m *Machine) storedInput(g *txn.Grant) (doc []byte, err error) {
 	defer record.Catch(&err)
-	if g.Input != nil || g.Stored == nil {
+	if g.Input != nil || g.InputKey == nil {
 		return g.Input, nil
 	}
 	if err := m.Readers.Enter(); err != nil {
 		return nil, err
 	}
 	defer m.Readers.Leave()
-	if b := m.reads.Get(g.Stored); b != nil {
-		doc = job.StoredValue(g.Stored, b).Inline
+	if b := m.reads.Get(g.InputKey); b != nil {
+		doc = job.StoredValue(g.InputKey, b).Inline
 	}
 	return doc, nil
 }

@@ -70,12 +70,12 @@ func (m *Machine) recoverEntry(e txn.LogEntry, first *txn.Failure) *txn.Result {
 	for {
 		m.reload()
 		m.Names.RestoreGrantCounts(grants)
-		m.Progress.Apply(e.Index)
+		m.Progress.BeginEntry(e.Index)
 		m.Tx.Recovery = r
 		res, f := m.tryApply(e)
 		if f == nil {
 			m.Tx.Recovery = nil
-			if len(r.Remedies) == 0 {
+			if len(r.Actions) == 0 {
 				m.noteTransient(first)
 			}
 			return res
@@ -97,7 +97,7 @@ func (m *Machine) rollBack() {
 	for _, e := range journal {
 		if _, f := m.tryApply(e); f != nil {
 			// Clients have its results, so it must not end differently now.
-			m.Progress.Write()
+			m.Progress.BeginWrite()
 			panic(fmt.Sprintf("fsm: entry %d was applied, and panics when it is replayed: %v\n%s", e.Index, f.Value, f.Stack))
 		}
 	}

@@ -16,7 +16,7 @@ func (m *Machine) Demand() []Line {
 }
 
 // Doing may be called at any time.
-func (m *Machine) Doing() txn.Doing { return m.Progress.Snapshot() }
+func (m *Machine) Doing() txn.ApplyStatus { return m.Progress.Status() }
 
 // Line is a queue as this replica has it in memory. Who looks every few seconds reads nothing from the store.
 type Line struct {
@@ -46,13 +46,13 @@ func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
 			Namespace: q.Namespace, Name: q.Name, Waiting: q.Pending, Running: q.Started, Slots: q.SlotCount(),
 			Runnable: runnable(q), Paused: q.Paused, Begun: q.GrantCount(),
 		}
-		if first := q.First(); first != 0 {
-			l.OldestMS = meta.SinceMS(first)
+		if first := q.OldestSeq(); first != 0 {
+			l.OldestMS = meta.SeqTimeMS(first)
 		}
-		l.ThrottledMS = meta.SinceMS(m.FirstThrottled(q))
-		l.OldestMS = meta.Sooner(l.OldestMS, l.ThrottledMS)
+		l.ThrottledMS = meta.SeqTimeMS(m.OldestThrottledSeq(q))
+		l.OldestMS = meta.Earliest(l.OldestMS, l.ThrottledMS)
 		if q.Control != nil {
-			l.Full = q.Control.Budget.Full(q.Live)
+			l.Full = q.Control.Budget.UsedFraction(q.Live)
 		}
 		all = append(all, l)
 	}
@@ -64,10 +64,10 @@ func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
 func (m *Machine) Full() float64 {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	if m.Names.Budget == nil {
+	if m.Names.ClusterSettings == nil {
 		return 0
 	}
-	return m.Names.Budget.Budget.Full(m.Names.Total)
+	return m.Names.ClusterSettings.Budget.UsedFraction(m.Names.Total)
 }
 
 // StartSampling makes the entries after an index produce samples.
@@ -79,10 +79,10 @@ func (m *Machine) StartSampling(after uint64) {
 
 // TakeReading returns the meters, and the sessions that were opened after the given one. It reads
 // nothing from the store.
-func (m *Machine) TakeReading(afterSession uint64) txn.Reading {
+func (m *Machine) TakeReading(afterSession uint64) txn.MeterReading {
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	r := txn.Reading{Queues: map[meter.Route]int64{}, Routes: m.Meters.Waiting()}
+	r := txn.MeterReading{Queues: map[meter.Route]int64{}, Routes: m.Meters.Waiting()}
 	r.Samples, r.Index = m.Meters.Take(m.State.Index)
 	for _, q := range m.Names.Queues[1:] {
 		if q.Pending > 0 {
@@ -93,7 +93,7 @@ func (m *Machine) TakeReading(afterSession uint64) txn.Reading {
 		if s.Version == "" {
 			continue
 		}
-		a := txn.Arrival{Session: s.ID, Namespace: s.Namespace, Version: s.Version, WallMS: m.State.Shown(s.OpenedMS)}
+		a := txn.VersionedWorker{Session: s.ID, Namespace: s.Namespace, Version: s.Version, WallMS: m.State.Shown(s.OpenedMS)}
 		for _, g := range s.Slots {
 			a.Queues = append(a.Queues, m.Names.Queues[g.Queue].Name)
 		}

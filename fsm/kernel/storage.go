@@ -43,7 +43,7 @@ func (m *Machine) SetConfiguration(index, term uint64, conf []byte) (err error) 
 	defer record.Catch(&err)
 	m.applying.Lock()
 	defer m.applying.Unlock()
-	if index <= m.confIdx {
+	if index <= m.confIndex {
 		return nil
 	}
 	if m.Tx != nil {
@@ -57,7 +57,7 @@ func (m *Machine) SetConfiguration(index, term uint64, conf []byte) (err error) 
 	b.SetLast(record.KeyState(), m.State.Encode())
 	record.Must(m.Store.Commit(&b))
 	m.mu.Lock()
-	m.conf, m.confIdx = bytes.Clone(conf), index
+	m.conf, m.confIndex = bytes.Clone(conf), index
 	m.mu.Unlock()
 	m.publish()
 	return nil
@@ -67,7 +67,7 @@ func (m *Machine) SetConfiguration(index, term uint64, conf []byte) (err error) 
 func (m *Machine) Configuration() (index uint64, conf []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.confIdx, m.conf
+	return m.confIndex, m.conf
 }
 
 // Flush makes everything that was applied durable, and returns its position. The Raft log must keep
@@ -82,7 +82,7 @@ func (m *Machine) Flush() (Witness, error) {
 	}
 	m.mu.Lock()
 	w := m.stored
-	w.Configuration, w.ConfigurationIndex = m.conf, m.confIdx
+	w.Configuration, w.ConfigurationIndex = m.conf, m.confIndex
 	m.mu.Unlock()
 	if err := m.Store.Flush(); err != nil {
 		return Witness{}, fmt.Errorf("fsm: flush: %w", err)
@@ -112,15 +112,15 @@ func (m *Machine) DiskBytes() uint64 { return m.Store.DiskBytes() }
 // jobRecordBytes is what a job's records are taken to need beside its input and results.
 const jobRecordBytes = 256
 
-// keptBytes is the size of the stored jobs. The caller holds m.applying.
-func (m *Machine) keptBytes() uint64 {
+// storedJobBytes is the size of the stored jobs. The caller holds m.applying.
+func (m *Machine) storedJobBytes() uint64 {
 	jobs := m.State.JobsSubmitted - min(m.State.JobsPurged, m.State.JobsSubmitted)
 	return m.Names.Total.Bytes + jobs*jobRecordBytes
 }
 
 // Usage returns the size of the store's tables, and that of the jobs which it keeps: their inputs
 // and results, plus 256 bytes each. It does not wait for the disk or for Apply.
-func (m *Machine) Usage() (stored, kept uint64) { return m.Store.TableBytes(), m.kept.Load() }
+func (m *Machine) Usage() (stored, kept uint64) { return m.Store.TableBytes(), m.jobBytes.Load() }
 
 // Reclaim compacts the key ranges that hold mostly deleted data, if they are worth it. It does not
 // change the state, and runs beside Apply. One goroutine should call it every few seconds, with the
@@ -133,7 +133,7 @@ func (m *Machine) Reclaim(ctx context.Context, free uint64, urgent bool) error {
 		}
 	}
 	index, _ := m.Applied()
-	return m.Store.Reclaim(ctx, store.Pressure{Index: index, LiveBytes: m.kept.Load(), FreeBytes: free, Urgent: urgent}, m.Settle)
+	return m.Store.Reclaim(ctx, store.Pressure{Index: index, LiveBytes: m.jobBytes.Load(), FreeBytes: free, Urgent: urgent}, m.Settle)
 }
 
 // WriteSnapshot streams the committed state and returns its position. It may run beside Apply.

@@ -21,7 +21,7 @@ import (
 // DumpControls prints what is set, after the queues.
 func (v *View) DumpControls(b *strings.Builder, queues map[uint32]*dispatch.Queue) {
 	for k, val := range v.Disk.ScanTag(record.TagControl) {
-		c, name := dispatch.DecodeControl(bytes.Clone(val)), "of the cluster"
+		c, name := dispatch.DecodeQueueSettings(bytes.Clone(val)), "of the cluster"
 		if q := queues[record.BigEndian.Uint32(k[1:])]; q != nil {
 			name = "queue " + q.Name
 			fmt.Fprintf(b, "jobs %s unfinished %v", name, q.Live)
@@ -79,28 +79,28 @@ func (m *Machine) strict() bool { return m.Opts.OnIncident == nil && testing.Tes
 func (v *View) WhySkipped(j *job.Job, i uint32) string {
 	s := j.Plan.Steps[i].Step
 	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
-	if r := j.Plan.Graph.RaceOf(dag.StepID(i)); r != dag.NoStep && (j.Spared(i) || j.LostRace(i)) {
+	if r := j.Plan.Graph.RaceOf(dag.StepID(i)); r != dag.NoStep && (j.FailureTolerated(i) || j.LostRace(i)) {
 		name := j.Plan.Graph.Step(r).Name
-		if j.Spared(i) {
+		if j.FailureTolerated(i) {
 			return "it has failed, and step " + name + " could do without it"
 		}
 		return "step " + name + " had what it needs without it"
 	}
 	for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
-		if !job.Done(j.Steps[d].State) {
+		if !job.IsDone(j.Steps[d].State) {
 			return ""
 		}
 	}
 	for c := range s.When {
 		w := s.When[c]
-		if value := j.Frozen(v.Disk, job.DecisionKey(&w)); value != nil {
+		if value := j.FrozenValue(v.Disk, job.DecisionKey(&w)); value != nil {
 			if holds, err := job.WithValue(&w, value).Holds(job.Source{}); err == nil && !holds {
 				w.Not = !w.Not
 				return w.String() + " (decided before the input was changed)"
 			}
 			continue
 		}
-		if holds, err := w.Holds(job.Source{InlineValues: j.InlineValues, R: v.Disk, Id: j.ID, Graph: j.Plan.Graph}); err == nil && !holds && !w.Of.Lacks(skipped) {
+		if holds, err := w.Holds(job.Source{InlineValues: j.InlineValues, R: v.Disk, ID: j.ID, Graph: j.Plan.Graph}); err == nil && !holds && !w.Of.Lacks(skipped) {
 			w.Not = !w.Not
 			return w.String()
 		}
@@ -112,12 +112,12 @@ func (v *View) WhySkipped(j *job.Job, i uint32) string {
 }
 
 // Shown lists what a job shows.
-func (v *View) Shown(id record.JobID) (all []worker.Shown, err error) {
+func (v *View) Shown(id record.JobID) (all []worker.PublishedView, err error) {
 	defer record.Catch(&err)
 	low := record.KeyData(id, record.PartShown)
 	v.Disk.Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
 		d := record.NewDecoder("view", b)
-		all = append(all, worker.Shown{Name: string(k[len(low):]), AtMS: v.State.Shown(d.Int()), Doc: bytes.Clone(d.Bytes())})
+		all = append(all, worker.PublishedView{Name: string(k[len(low):]), AtMS: v.State.Shown(d.Int()), Doc: bytes.Clone(d.Bytes())})
 		d.End()
 		return true
 	})
@@ -126,8 +126,8 @@ func (v *View) Shown(id record.JobID) (all []worker.Shown, err error) {
 
 // JobOfKey returns the job that was last submitted with an idempotency key. It may be purged.
 func (v *View) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
-	if b := v.Disk.Get(record.KeyUserKey(submit.UserKeyHash(namespace, key))); b != nil {
-		return submit.DecodeUserKey(b).Job, true
+	if b := v.Disk.Get(record.KeyUserKey(submit.KeyHash(namespace, key))); b != nil {
+		return submit.DecodeKey(b).Job, true
 	}
 	return id, false
 }
@@ -189,5 +189,5 @@ func (v *View) NextDueMS() (due int64) {
 		}
 		return due
 	}
-	return meta.Sooner(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))
+	return meta.Earliest(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))
 }

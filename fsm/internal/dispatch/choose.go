@@ -12,7 +12,7 @@ import (
 type pick struct {
 	lane  *Lane
 	head  window.Item
-	taker *SlotGroup
+	slots *SlotGroup
 	rank  int64
 	tag   uint64
 	level int64
@@ -21,7 +21,7 @@ type pick struct {
 // rank is a task's virtual deadline: the start of its wait plus one aging period for each priority
 // level. The order by rank does not change with time, and starves no task.
 func (l *Lane) rank(i window.Item, ageing int64) int64 {
-	return meta.SinceMS(i.B) + int64(l.Prio-1)*ageing
+	return meta.SeqTimeMS(i.Minor) + int64(l.priority-1)*ageing
 }
 
 // before is the order by place.
@@ -29,45 +29,45 @@ func (p *pick) before(o *pick) bool {
 	if p.rank != o.rank {
 		return p.rank < o.rank
 	}
-	if p.head.B != o.head.B {
-		return p.head.B < o.head.B
+	if p.head.Minor != o.head.Minor {
+		return p.head.Minor < o.head.Minor
 	}
 	return p.head.Ref.Compare(o.head.Ref) < 0
 }
 
-// best chooses a task that a free session offers and no limit throttles, and that session. The lane
+// choose chooses a task that a free session offers and no limit throttles, and that session. The lane
 // is nil if there is none.
-func (d *Dispatcher) best(q *Queue, free []*SlotGroup) (*Lane, window.Item, *SlotGroup) {
+func (d *Dispatcher) choose(q *Queue, free []*SlotGroup) (*Lane, window.Item, *SlotGroup) {
 	if q.Paused || len(free) == 0 {
 		return nil, window.Item{}, nil
 	}
-	d.Granter.BeginChoice(q)
+	d.granter.BeginChoice(q)
 	ahead := d.mayPrefetch(q)
 	classes := d.candidates(q, free, ahead)
 	d.work.Visits += len(classes)
 	var p *pick
-	if len(q.Parts) > 0 {
-		p = d.bestFair(q, classes, free, ahead)
+	if len(q.partitions) > 0 {
+		p = d.chooseFair(q, classes, free, ahead)
 	} else {
-		p = d.bestPlain(q, classes, free, ahead)
+		p = d.choosePlain(q, classes, free, ahead)
 	}
-	d.Granter.EndChoice()
+	d.granter.EndChoice()
 	if p == nil {
 		return nil, window.Item{}, nil
 	}
-	return p.lane, p.head, p.taker
+	return p.lane, p.head, p.slots
 }
 
-// bestPlain chooses the first task by place in a queue without fairness keys.
-func (d *Dispatcher) bestPlain(q *Queue, classes []*class, free []*SlotGroup, ahead bool) *pick {
+// choosePlain chooses the first task by place in a queue without fairness keys.
+func (d *Dispatcher) choosePlain(q *Queue, classes []*class, free []*SlotGroup, ahead bool) *pick {
 	var best, p pick
 	var kind uint32
 	var taker *SlotGroup
 	looked := false // at the limits of the kind
 	ageing := q.Ageing()
 	for _, c := range classes {
-		if c.Kind != kind {
-			kind = c.Kind
+		if c.kind != kind {
+			kind = c.kind
 			taker = mostFree(free, kind, ahead)
 			looked = false
 		}
@@ -80,12 +80,12 @@ func (d *Dispatcher) bestPlain(q *Queue, classes []*class, free []*SlotGroup, ah
 		}
 		if !looked {
 			looked = true
-			if !d.open(q, kind) {
+			if !d.limitsAdmit(q, kind) {
 				taker = nil
 				continue
 			}
 		}
-		p = pick{lane: c.plain, head: i, taker: taker, rank: c.plain.rank(i, ageing)}
+		p = pick{lane: c.plain, head: i, slots: taker, rank: c.plain.rank(i, ageing)}
 		if best.lane == nil || p.before(&best) {
 			best = p
 		}
@@ -96,31 +96,31 @@ func (d *Dispatcher) bestPlain(q *Queue, classes []*class, free []*SlotGroup, ah
 	return &best
 }
 
-// open reports whether the limits admit a task without a fairness key. If they will later, it
+// limitsAdmit reports whether the limits admit a task without a fairness key. If they will later, it
 // schedules another look at the queue.
-func (d *Dispatcher) open(q *Queue, kind uint32) bool {
-	k := d.names.KindAt(kind)
-	if len(q.Limits)+len(k.Limits)+len(d.Pauses) == 0 {
+func (d *Dispatcher) limitsAdmit(q *Queue, kind uint32) bool {
+	k := d.names.kindOfLane(kind)
+	if len(q.limits)+len(k.limits)+len(d.pauses) == 0 {
 		return true
 	}
-	return !d.waitFor(q, d.OverallLimits(q, k)) && !d.waitFor(q, d.PartitionLimits(q, k, ""))
+	return !d.blockedBy(q, d.overallLimits(q, k)) && !d.blockedBy(q, d.partitionLimits(q, k, ""))
 }
 
-// waitFor reports whether limits are full, and notes when match has to look at the queue again.
-func (d *Dispatcher) waitFor(q *Queue, f blockage) bool {
-	if f.Yes && f.on == nil && (q.wakeMS == 0 || f.until < q.wakeMS) {
+// blockedBy reports whether limits are full, and notes when match has to look at the queue again.
+func (d *Dispatcher) blockedBy(q *Queue, f blockage) bool {
+	if f.blocked && f.limiter == nil && (q.wakeMS == 0 || f.until < q.wakeMS) {
 		q.wakeMS = f.until
 	}
-	return f.Yes
+	return f.blocked
 }
 
-// bestFair chooses in a queue with fairness keys.
+// chooseFair chooses in a queue with fairness keys.
 //
 // Each priority has a level: its number, less one for every aging period that its oldest eligible
 // task has waited, and at least 0. The lowest level is served first, within it the partition with
 // the lowest tag, and within that the first task by place. A level for each task would let one
 // tenant's old backlog delay another tenant's new task until the backlog is gone.
-func (d *Dispatcher) bestFair(q *Queue, classes []*class, free []*SlotGroup, ahead bool) *pick {
+func (d *Dispatcher) chooseFair(q *Queue, classes []*class, free []*SlotGroup, ahead bool) *pick {
 	picks := d.picks[:0]
 	var oldest [11]pick
 	var k *Kind
@@ -128,31 +128,31 @@ func (d *Dispatcher) bestFair(q *Queue, classes []*class, free []*SlotGroup, ahe
 	var taker *SlotGroup
 	ageing := q.Ageing()
 	for _, c := range classes {
-		if k == nil || c.Kind != kind {
-			kind, k = c.Kind, d.names.KindAt(c.Kind)
-			taker = mostFree(free, c.Kind, ahead)
-			if taker != nil && d.waitFor(q, d.OverallLimits(q, k)) {
+		if k == nil || c.kind != kind {
+			kind, k = c.kind, d.names.kindOfLane(c.kind)
+			taker = mostFree(free, c.kind, ahead)
+			if taker != nil && d.blockedBy(q, d.overallLimits(q, k)) {
 				taker = nil
 			}
 		}
 		if taker == nil {
 			continue
 		}
-		first, served := d.heads(q, k, c, ageing)
+		first, served := d.classHeads(q, k, c, ageing)
 		if first.lane == nil {
 			continue
 		}
-		if o := &oldest[c.Prio]; o.lane == nil || first.before(o) {
+		if o := &oldest[c.priority]; o.lane == nil || first.before(o) {
 			*o = first
 		}
-		served.taker = taker
+		served.slots = taker
 		picks = append(picks, served)
 	}
 	d.picks = picks
 	var best *pick
 	for i := range picks {
 		p := &picks[i]
-		p.level = level(oldest[p.lane.Prio].rank, d.state.NowMS, ageing, p.lane.Prio)
+		p.level = agedLevel(oldest[p.lane.priority].rank, d.state.NowMS, ageing, p.lane.priority)
 		if best == nil || p.fairBefore(best) {
 			best = p
 		}
@@ -170,8 +170,8 @@ func (p *pick) fairBefore(o *pick) bool {
 	return p.before(o)
 }
 
-// level is a priority's number, lowered by the age of its oldest task.
-func level(rank, now, ageing int64, prio uint8) int64 {
+// agedLevel is a priority's number, lowered by the age of its oldest task.
+func agedLevel(rank, now, ageing int64, prio uint8) int64 {
 	l := rank - now
 	if l <= 0 {
 		return 0
@@ -179,23 +179,23 @@ func level(rank, now, ageing int64, prio uint8) int64 {
 	return min((l+ageing-1)/ageing, int64(prio-1))
 }
 
-// heads returns the oldest task of a class that can be granted, and the one to serve: of the partition
+// classHeads returns the oldest task of a class that can be granted, and the one to serve: of the partition
 // with the lowest tag. Lanes that a limit holds back are parked on the way.
-func (d *Dispatcher) heads(q *Queue, k *Kind, c *class, ageing int64) (first, served pick) {
-	if i, ok := c.plain.first(d); ok && !d.waitFor(q, d.PartitionLimits(q, k, "")) {
+func (d *Dispatcher) classHeads(q *Queue, k *Kind, c *class, ageing int64) (first, served pick) {
+	if i, ok := c.plain.first(d); ok && !d.blockedBy(q, d.partitionLimits(q, k, "")) {
 		first = pick{lane: c.plain, head: i, rank: c.plain.rank(i, ageing), tag: q.Tag}
 		served = first
 	}
-	if c.parts == nil {
+	if c.keyed == nil {
 		return first, served
 	}
-	if l := d.minOpen(q, k, c.byPlace.Min); l != nil {
+	if l := d.firstUnthrottled(q, k, c.byPlace.Min); l != nil {
 		p := pick{lane: l, head: l.head, rank: l.rank(l.head, ageing), tag: l.tag}
 		if first.lane == nil || p.before(&first) {
 			first = p
 		}
 	}
-	if l := d.minOpen(q, k, c.byTag.Min); l != nil {
+	if l := d.firstUnthrottled(q, k, c.byTag.Min); l != nil {
 		p := pick{lane: l, head: l.head, rank: l.rank(l.head, ageing), tag: l.tag}
 		if served.lane == nil || p.tag < served.tag || p.tag == served.tag && p.before(&served) {
 			served = p
@@ -204,15 +204,15 @@ func (d *Dispatcher) heads(q *Queue, k *Kind, c *class, ageing int64) (first, se
 	return first, served
 }
 
-// minOpen is the first lane of a tree that no limit holds back.
-func (d *Dispatcher) minOpen(q *Queue, k *Kind, first func() (*Lane, bool)) *Lane {
+// firstUnthrottled is the first lane of a tree that no limit holds back.
+func (d *Dispatcher) firstUnthrottled(q *Queue, k *Kind, first func() (*Lane, bool)) *Lane {
 	for {
 		l, ok := first()
 		if !ok {
 			return nil
 		}
-		f := d.PartitionLimits(q, k, l.Part.Name)
-		if !f.Yes {
+		f := d.partitionLimits(q, k, l.part.Name)
+		if !f.blocked {
 			return l
 		}
 		d.park(l, f)
@@ -222,10 +222,10 @@ func (d *Dispatcher) minOpen(q *Queue, k *Kind, first func() (*Lane, bool)) *Lan
 // mayPrefetch reports whether a queue's tasks may be prefetched (ahead.go). Tasks under a limit may not:
 // they would use its capacity while they wait in a worker.
 func (d *Dispatcher) mayPrefetch(q *Queue) bool {
-	if q.NoPrefetchTasks > 0 || len(q.Limits) > 0 {
+	if q.noPrefetchTasks > 0 || len(q.limits) > 0 {
 		return false
 	}
-	if d.TaskLimits == 0 {
+	if d.crossQueueLimits == 0 {
 		return true
 	}
 	classes := q.classes
@@ -234,10 +234,10 @@ func (d *Dispatcher) mayPrefetch(q *Queue) bool {
 	}
 	d.work.Visits += len(classes)
 	for _, c := range classes {
-		if len(d.names.KindAt(c.Kind).Limits) == 0 {
+		if len(d.names.kindOfLane(c.kind).limits) == 0 {
 			continue
 		}
-		if _, waits := c.plain.first(d); waits || len(c.parts) > 0 {
+		if _, waits := c.plain.first(d); waits || len(c.keyed) > 0 {
 			return false
 		}
 	}

@@ -14,14 +14,14 @@ import (
 var IndexThreshold = new(16) // a variable for tests
 
 // classIndex sorts the classes of a queue by their first tasks, so that a dispatch among thousands
-// of task types visits a few. It only nominates candidates: bestPlain and bestFair choose among
+// of task types visits a few. It only nominates candidates: choosePlain and chooseFair choose among
 // them by the same rule as among all classes.
 //
 // A dispatch still passes over the classes ahead of its choice whose workers are all busy, or whose
 // own limit is full. Classes that no worker offers are set aside until a worker connects.
 type classIndex struct {
-	trees   [dag.MaxPriority + 1][orders]ordered.Set[classEntry] // nil until needed
-	changed []*class                                             // whose entries are out of date
+	trees   [dag.MaxPriority + 1][orderCount]ordered.Set[classEntry] // nil until needed
+	changed []*class                                                 // whose entries are out of date
 	aside   []*class
 	plain   int      // classes with a task in their plain lane
 	limited []*class // whose kind has a limit
@@ -30,12 +30,12 @@ type classIndex struct {
 	candidates []*class
 }
 
-// The orders in which bestPlain and bestFair look for the minimum within one priority.
+// The orders in which choosePlain and chooseFair look for the minimum within one priority.
 const (
 	plainByPlace = iota
-	namedByPlace
-	namedByTag
-	orders
+	keyedByPlace
+	keyedByTag
+	orderCount
 )
 
 // classEntry is the first lane of a class in one order.
@@ -47,20 +47,20 @@ type classEntry struct {
 
 func (x classEntry) less(y classEntry) bool {
 	// A task that moves to another class is in both until the index is brought up to date.
-	return cmp.Or(cmp.Compare(x.tag, y.tag), window.CompareItems(x.head, y.head), cmp.Compare(x.c.Kind, y.c.Kind)) < 0
+	return cmp.Or(cmp.Compare(x.tag, y.tag), window.Compare(x.head, y.head), cmp.Compare(x.c.kind, y.c.kind)) < 0
 }
 
 // indexedClass is what the index knows about a class.
 type indexedClass struct {
 	index   *classIndex
-	entries [orders]classEntry
+	entries [orderCount]classEntry
 	changed bool
 	aside   bool   // its entries are not in the trees
 	offered uint64 // 1 + the epoch in which a worker was last found to offer it
 }
 
-// Touch notes that the first lanes of a class may have changed.
-func (c *class) Touch() {
+// touch notes that the first lanes of a class may have changed.
+func (c *class) touch() {
 	if x := c.indexed; x != nil && !x.changed {
 		x.changed = true
 		x.index.changed = append(x.index.changed, c)
@@ -69,8 +69,8 @@ func (c *class) Touch() {
 
 func (x *classIndex) add(d *Dispatcher, c *class) {
 	c.indexed = &indexedClass{index: x}
-	c.Touch()
-	if len(d.names.KindAt(c.Kind).Limits) > 0 {
+	c.touch()
+	if len(d.names.kindOfLane(c.kind).limits) > 0 {
 		x.limited = append(x.limited, c)
 	}
 }
@@ -82,13 +82,13 @@ func (d *Dispatcher) indexOf(q *Queue) *classIndex {
 	}
 	x := q.index
 	if x == nil {
-		x = &classIndex{epoch: d.Epoch}
+		x = &classIndex{epoch: d.epoch}
 		q.index = x
 		for _, c := range q.classes {
 			x.add(d, c)
 		}
 	}
-	if x.epoch != d.Epoch {
+	if x.epoch != d.epoch {
 		x.reconsider(d, q)
 	}
 	d.work.Visits += len(x.changed)
@@ -103,15 +103,15 @@ func (d *Dispatcher) indexOf(q *Queue) *classIndex {
 func (x *classIndex) reconsider(d *Dispatcher, q *Queue) {
 	for _, c := range x.aside {
 		c.indexed.aside = false
-		c.Touch()
+		c.touch()
 	}
-	x.epoch, x.aside, x.limited = d.Epoch, x.aside[:0], x.limited[:0]
-	if d.TaskLimits == 0 {
+	x.epoch, x.aside, x.limited = d.epoch, x.aside[:0], x.limited[:0]
+	if d.crossQueueLimits == 0 {
 		return
 	}
 	d.work.Visits += len(q.classes)
 	for _, c := range q.classes {
-		if len(d.names.KindAt(c.Kind).Limits) > 0 {
+		if len(d.names.kindOfLane(c.kind).limits) > 0 {
 			x.limited = append(x.limited, c)
 		}
 	}
@@ -119,7 +119,7 @@ func (x *classIndex) reconsider(d *Dispatcher, q *Queue) {
 
 // update replaces the entries of a class.
 func (x *classIndex) update(d *Dispatcher, c *class) {
-	var entries [orders]classEntry
+	var entries [orderCount]classEntry
 	if head, ok := c.plain.first(d); ok {
 		entries[plainByPlace] = classEntry{head: head, c: c}
 		x.plain++
@@ -127,13 +127,13 @@ func (x *classIndex) update(d *Dispatcher, c *class) {
 	if c.indexed.entries[plainByPlace].c != nil {
 		x.plain--
 	}
-	if c.parts != nil && c.byPlace.Len() > 0 {
+	if c.keyed != nil && c.byPlace.Len() > 0 {
 		oldest, _ := c.byPlace.Min()
 		next, _ := c.byTag.Min()
-		entries[namedByPlace], entries[namedByTag] = classEntry{head: oldest.head, c: c}, classEntry{next.tag, next.head, c}
+		entries[keyedByPlace], entries[keyedByTag] = classEntry{head: oldest.head, c: c}, classEntry{next.tag, next.head, c}
 	}
 	for order, e := range entries {
-		tree := &x.trees[c.Prio][order]
+		tree := &x.trees[c.priority][order]
 		if old := c.indexed.entries[order]; old.c != nil && *tree != nil {
 			(*tree).Delete(old)
 		}
@@ -157,14 +157,14 @@ func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, ahead bool) []*clas
 		return q.classes
 	}
 	x.candidates = x.candidates[:0]
-	if !slices.ContainsFunc(free, func(g *SlotGroup) bool { return g.takes(ahead) }) {
+	if !slices.ContainsFunc(free, func(g *SlotGroup) bool { return g.accepts(ahead) }) {
 		return nil
 	}
 	for prio := range x.trees {
 		for order, tree := range x.trees[prio] {
 			// A full limit of the queue holds back every class, so none has to be visited.
-			if tree == nil || tree.Len() == 0 || d.waitFor(q, d.OverallLimits(q, &noKind)) ||
-				order == plainByPlace && d.waitFor(q, d.PartitionLimits(q, &noKind, "")) {
+			if tree == nil || tree.Len() == 0 || d.blockedBy(q, d.overallLimits(q, &noKind)) ||
+				order == plainByPlace && d.blockedBy(q, d.partitionLimits(q, &noKind, "")) {
 				continue
 			}
 			var best classEntry
@@ -173,9 +173,9 @@ func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, ahead bool) []*clas
 					return false
 				}
 				d.work.Visits++
-				if mostFree(free, e.c.Kind, ahead) == nil {
+				if mostFree(free, e.c.kind, ahead) == nil {
 					x.setAsideUnlessOffered(q, e.c)
-				} else if e, ok := d.firstOpen(q, e, order); ok && (best.c == nil || e.less(best)) {
+				} else if e, ok := d.firstUnthrottledEntry(q, e, order); ok && (best.c == nil || e.less(best)) {
 					best = e
 				}
 				return best != e
@@ -188,21 +188,21 @@ func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, ahead bool) []*clas
 	return x.candidates
 }
 
-// firstOpen returns the first lane of an entry's class that no limit holds back. It is never
+// firstUnthrottledEntry returns the first lane of an entry's class that no limit holds back. It is never
 // before the entry, which is therefore a lower bound.
-func (d *Dispatcher) firstOpen(q *Queue, e classEntry, order int) (classEntry, bool) {
+func (d *Dispatcher) firstUnthrottledEntry(q *Queue, e classEntry, order int) (classEntry, bool) {
 	c := e.c
-	k := d.names.KindAt(c.Kind)
+	k := d.names.kindOfLane(c.kind)
 	switch {
 	case order == plainByPlace:
-		return e, d.open(q, c.Kind)
-	case d.waitFor(q, d.OverallLimits(q, k)):
-	case order == namedByPlace:
-		if l := d.minOpen(q, k, c.byPlace.Min); l != nil {
+		return e, d.limitsAdmit(q, c.kind)
+	case d.blockedBy(q, d.overallLimits(q, k)):
+	case order == keyedByPlace:
+		if l := d.firstUnthrottled(q, k, c.byPlace.Min); l != nil {
 			return classEntry{head: l.head, c: c}, true
 		}
 	default:
-		if l := d.minOpen(q, k, c.byTag.Min); l != nil {
+		if l := d.firstUnthrottled(q, k, c.byTag.Min); l != nil {
 			return classEntry{l.tag, l.head, c}, true
 		}
 	}
@@ -212,11 +212,11 @@ func (d *Dispatcher) firstOpen(q *Queue, e classEntry, order int) (classEntry, b
 func (x *classIndex) setAsideUnlessOffered(q *Queue, c *class) {
 	switch in := c.indexed; {
 	case in.aside || in.offered == x.epoch+1:
-	case slices.ContainsFunc(q.Slots, func(g *SlotGroup) bool { return g.S.Offers(c.Kind) }):
+	case slices.ContainsFunc(q.slotGroups, func(g *SlotGroup) bool { return g.Session.offersLane(c.kind) }):
 		in.offered = x.epoch + 1
 	default:
 		in.aside = true
 		x.aside = append(x.aside, c)
-		c.Touch()
+		c.touch()
 	}
 }

@@ -8,24 +8,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
-// demandLanes is how many lanes one call of Demand inspects. It holds up Apply meanwhile, and there
+// maxDemandLanes is how many lanes one call of Demand inspects. It holds up Apply meanwhile, and there
 // may be a million partitions.
-const demandLanes = 20_000
+const maxDemandLanes = 20_000
 
 // EstimateDemand returns a function that estimates the runnable tasks of one queue after another.
 func (d *Dispatcher) EstimateDemand() func(*Queue) uint64 {
-	return (&demand{m: d, lanes: demandLanes, room: map[limiterKey]uint64{}}).runnable
+	return (&demand{dispatcher: d, lanes: maxDemandLanes, room: map[limiterKey]uint64{}}).runnable
 }
 
 // demand estimates how many waiting tasks would start if there were enough workers. It uses only
 // what is in memory, and errs upward where that does not give the length of a lane.
 type demand struct {
-	m     *Dispatcher
-	lanes int // that may still be inspected
+	dispatcher *Dispatcher
+	lanes      int // that may still be inspected
 
-	q         *Queue
-	room      map[limiterKey]uint64 // what each limiter still allows the queue
-	rateBound bool                  // tasks wait for a time to pass
+	q           *Queue
+	room        map[limiterKey]uint64 // what each limiter still allows the queue
+	rateLimited bool                  // tasks wait for a time to pass
 }
 
 type limiterKey struct {
@@ -37,26 +37,26 @@ func (d *demand) runnable(q *Queue) uint64 {
 	switch {
 	case q.Paused || q.Pending == 0:
 		return 0
-	case len(q.Limits)+d.m.TaskLimits+len(d.m.Pauses) == 0:
+	case len(q.limits)+d.dispatcher.crossQueueLimits+len(d.dispatcher.pauses) == 0:
 		return q.Pending
 	}
 	clear(d.room)
-	d.q, d.rateBound = q, false
+	d.q, d.rateLimited = q, false
 	var n uint64
 	for _, c := range q.classes {
-		kind := d.m.names.KindAt(c.Kind)
-		limits := slices.Concat(q.Limits, kind.Limits)
+		kind := d.dispatcher.names.kindOfLane(c.kind)
+		limits := slices.Concat(q.limits, kind.limits)
 		n += d.admit(kind, limits, "", d.length(c.plain))
-		if d.lanes < len(c.parts) {
+		if d.lanes < len(c.keyed) {
 			n += d.take(slices.DeleteFunc(limits, func(l *Limit) bool { return l.Per }), "", q.Pending)
 			continue
 		}
-		d.lanes -= len(c.parts)
-		for _, l := range c.parts { // Order-independent: only metrics use the estimate.
-			n += d.admit(kind, limits, l.Part.Name, d.length(l))
+		d.lanes -= len(c.keyed)
+		for _, l := range c.keyed { // Order-independent: only metrics use the estimate.
+			n += d.admit(kind, limits, l.part.Name, d.length(l))
 		}
 	}
-	if n == 0 && d.rateBound {
+	if n == 0 && d.rateLimited {
 		return 1 // keeps one worker, which would otherwise be stopped between any two starts
 	}
 	return min(n, q.Pending)
@@ -64,21 +64,21 @@ func (d *demand) runnable(q *Queue) uint64 {
 
 // length is an upper bound of the tasks in a lane.
 func (d *demand) length(l *Lane) uint64 {
-	exact := !l.W.More
-	l.W.Tree.Ascend(func(i window.Item) bool {
+	exact := !l.window.HasMore
+	l.window.Tree.Ascend(func(i window.Item) bool {
 		exact = exact && i.Ref.Shard != meta.GroupShard
 		return exact
 	})
 	if !exact {
 		return d.q.Pending
 	}
-	return uint64(l.W.Tree.Len())
+	return uint64(l.window.Tree.Len())
 }
 
 // admit is take, unless a handler has paused the partition's tasks.
 func (d *demand) admit(kind *Kind, limits []*Limit, partition string, n uint64) uint64 {
-	if n > 0 && d.m.Pauses[PauseKey{kind.ID, partition}] > d.m.state.NowMS {
-		d.rateBound = true
+	if n > 0 && d.dispatcher.pauses[pauseKey{kind.ID, partition}] > d.dispatcher.state.NowMS {
+		d.rateLimited = true
 		return 0
 	}
 	return d.take(limits, partition, n)
@@ -101,7 +101,7 @@ func (d *demand) take(limits []*Limit, partition string, n uint64) uint64 {
 			d.room[k] = d.allowed(l, l.States[k.partition])
 		}
 		n = min(n, d.room[k])
-		d.rateBound = d.rateBound || d.room[k] == 0 && l.Kind != fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY
+		d.rateLimited = d.rateLimited || d.room[k] == 0 && l.Kind != fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY
 	}
 	for _, l := range limits {
 		d.room[key(l)] -= n
@@ -112,9 +112,9 @@ func (d *demand) take(limits []*Limit, partition string, n uint64) uint64 {
 // allowed is how many attempts a limit would let start now. s is nil if it has counted none.
 func (d *demand) allowed(l *Limit, s *Limiter) uint64 {
 	if s == nil {
-		s = &Limiter{L: l}
+		s = &Limiter{limit: l}
 	}
-	now := d.m.state.NowMS
+	now := d.dispatcher.state.NowMS
 	var used uint64
 	switch l.Kind {
 	case fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY:
@@ -129,7 +129,7 @@ func (d *demand) allowed(l *Limit, s *Limiter) uint64 {
 			used -= b.N
 		}
 	case fsmpb.LimitKind_LIMIT_KIND_RATE:
-		return l.Burst - min(l.Burst, ceilDiv(s.arrival(now)-clock(now)*l.N, uint64(l.Period)))
+		return l.Burst - min(l.Burst, ceilDiv(s.arrival(now)-cappedTime(now)*l.N, uint64(l.Period)))
 	}
 	return l.N - min(l.N, used)
 }

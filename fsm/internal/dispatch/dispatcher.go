@@ -18,35 +18,35 @@ import (
 // It is not a package because Queue, Kind, Session and Limit are released names whose unexported
 // fields it shares with the life cycle of jobs. TestDispatch_DoesNotReferToJobs keeps the boundary.
 type Dispatcher struct {
-	Granter Granter // nil before the first Apply
-	Records recordWriter
+	granter Granter // nil before the first Apply
+	records recordWriter
 	state   *meta.State
-	names   *Names
+	names   *Registry
 	work    *meter.Work
 
-	Limits     []*Limit // by ID, ascending
-	Expiries   ordered.Set[Expiry]
-	TaskLimits int // limits that span queues
-	Pauses     map[PauseKey]int64
-	wakes      ordered.Set[*wake]
+	Limits           []*Limit // by ID, ascending
+	Expiries         ordered.Set[Expiry]
+	crossQueueLimits int // limits that span queues
+	pauses           map[pauseKey]int64
+	wakeups          ordered.Set[*wakeup]
 
-	Parts      map[uint64]*Partition
-	dirtyParts []*Partition // changed in this entry
+	partitions      map[uint64]*Partition
+	dirtyPartitions []*Partition // changed in this entry
 
-	Sessions      map[uint64]*Session
-	Nonces        map[string]uint64 // to session IDs
-	Sharing       []*Session        // with shared slots, by ID
-	dirtySessions []*Session        // changed in this entry
-	Leases        int               // of all sessions
+	sessions       map[uint64]*Session
+	nonces         map[string]uint64 // to session IDs
+	sharedSessions []*Session        // with shared slots, by ID
+	dirtySessions  []*Session        // changed in this entry
+	leaseCount     int               // of all sessions
 
-	hosts       []*Session // reserved for trials, by ID
+	trialHosts  []*Session // reserved for trials, by ID
 	trialQueues []uint32   // in which suspects may wait for a trial, ascending
 	trialWakeMS int64      // when matchTrials has to run again; 0: never
 
-	Checks []uint32 // queues that match examines, ascending
-	again  []uint32 // queues that were marked since match began its round
-	more   bool     // this entry had to leave grants for the next
-	Epoch  uint64   // changes when a class may have gained or lost a worker or a limit
+	marked      []uint32 // queues that match examines, ascending
+	newlyMarked []uint32 // queues that were marked since match began its round
+	grantsLeft  bool     // this entry had to leave grants for the next
+	epoch       uint64   // changes when a class may have gained or lost a worker or a limit
 
 	// Scratch space.
 	free, groups []*SlotGroup
@@ -85,19 +85,19 @@ type recordWriter interface {
 	Del(key []byte)
 }
 
-func NewDispatcher(state *meta.State, names *Names, work *meter.Work) Dispatcher {
+func New(state *meta.State, names *Registry, work *meter.Work) Dispatcher {
 	return Dispatcher{
-		state: state, names: names, work: work, Expiries: newExpiries(), wakes: newWakes(),
-		Pauses: make(map[PauseKey]int64), Parts: make(map[uint64]*Partition),
-		Sessions: make(map[uint64]*Session), Nonces: make(map[string]uint64),
+		state: state, names: names, work: work, Expiries: newExpiries(), wakeups: newWakeups(),
+		pauses: make(map[pauseKey]int64), partitions: make(map[uint64]*Partition),
+		sessions: make(map[uint64]*Session), nonces: make(map[string]uint64),
 	}
 }
 
 // Dispatch gives runnable tasks to free slots, and reports whether it had to leave some.
 func (d *Dispatcher) Dispatch() (more bool) {
-	d.more = false
+	d.grantsLeft = false
 	d.match()
-	return d.more
+	return d.grantsLeft
 }
 
 // EndEntry writes the sessions and partitions that the entry has changed.
@@ -108,11 +108,11 @@ func (d *Dispatcher) EndEntry() {
 
 // NextWakeMS returns when dispatch has to run again even if nothing else happens, or 0.
 func (d *Dispatcher) NextWakeMS() int64 {
-	if w, ok := d.wakes.Min(); ok {
-		return meta.Sooner(w.at, d.trialWakeMS)
+	if w, ok := d.wakeups.Min(); ok {
+		return meta.Earliest(w.at, d.trialWakeMS)
 	}
 	return d.trialWakeMS
 }
 
 // SetTx connects the dispatcher to a new transaction.
-func (d *Dispatcher) SetTx(g Granter, w recordWriter) { d.Granter, d.Records = g, w }
+func (d *Dispatcher) SetTx(g Granter, w recordWriter) { d.granter, d.records = g, w }

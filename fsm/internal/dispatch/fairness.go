@@ -14,7 +14,7 @@ var MaxPartitions = new(1_000_000) // a variable for tests
 // virtual time as its tag. The lowest tag is served next. A grant advances the virtual time to that
 // tag, and the tag by an amount inversely proportional to the partition's weight.
 type Partition struct {
-	Id      uint64
+	ID      uint64
 	Queue   uint32
 	Name    string
 	Waiting uint64 // runnable keys
@@ -25,8 +25,8 @@ type Partition struct {
 	lanes []*Lane // those that have tasks; derived
 }
 
-// share is how far a grant moves the tag of a partition of weight 1.
-const share = 1 << 20
+// strideUnit is how far a grant moves the tag of a partition of weight 1.
+const strideUnit = 1 << 20
 
 func (p *Partition) Encode() []byte {
 	e := record.NewEncoder(40 + len(p.Name))
@@ -40,73 +40,73 @@ func (p *Partition) Encode() []byte {
 
 func DecodePartition(id uint64, b []byte) *Partition {
 	d := record.NewDecoder("partition", b)
-	p := &Partition{Id: id, Queue: d.U32(), Name: d.Str(), Waiting: d.Uint(), Leased: d.Uint(), Tag: d.Uint()}
+	p := &Partition{ID: id, Queue: d.U32(), Name: d.Str(), Waiting: d.Uint(), Leased: d.Uint(), Tag: d.Uint()}
 	d.End()
 	return p
 }
 
 func (d *Dispatcher) addPartition(p *Partition) {
 	q := d.names.Queues[p.Queue]
-	if q.Parts == nil {
-		q.Parts = make(map[string]*Partition)
+	if q.partitions == nil {
+		q.partitions = make(map[string]*Partition)
 	}
-	q.Parts[p.Name] = p
-	d.Parts[p.Id] = p
+	q.partitions[p.Name] = p
+	d.partitions[p.ID] = p
 }
 
-// Partition returns a queue's partition, which it creates if necessary. The empty key has none.
-func (d *Dispatcher) Partition(q *Queue, name string) *Partition {
+// EnsurePartition returns a queue's partition, which it creates if necessary. The empty key has none.
+func (d *Dispatcher) EnsurePartition(q *Queue, name string) *Partition {
 	if name == "" {
 		return nil
 	}
-	if p := q.Parts[name]; p != nil {
+	if p := q.partitions[name]; p != nil {
 		return p
 	}
-	p := &Partition{Id: d.state.AdvanceSeq(), Queue: q.ID, Name: name}
+	p := &Partition{ID: d.state.AdvanceSeq(), Queue: q.ID, Name: name}
 	d.addPartition(p)
 	d.touchPartition(p)
 	return p
 }
 
-// Number is the ID in records, which is 0 for the empty key.
-func (p *Partition) Number() uint64 {
+// StoredID is the ID in records, which is 0 for the empty key.
+func (p *Partition) StoredID() uint64 {
 	if p == nil {
 		return 0
 	}
-	return p.Id
+	return p.ID
 }
 
 // touchPartition marks a partition for the end of the entry: it is written then, or forgotten.
 func (d *Dispatcher) touchPartition(p *Partition) {
 	if !p.dirty {
 		p.dirty = true
-		d.dirtyParts = append(d.dirtyParts, p)
+		d.dirtyPartitions = append(d.dirtyPartitions, p)
 	}
 }
 
-// Waits counts one more waiting task. A partition gets no credit for the time in which it was idle.
-func (d *Dispatcher) Waits(q *Queue, p *Partition) {
+// addWaiting counts one more waiting task. A partition gets no credit for the time in which it was idle.
+func (d *Dispatcher) addWaiting(q *Queue, p *Partition) {
 	if p == nil {
-		if len(q.Parts) > 0 && q.Tag < q.Vtime && !d.plainWaits(q) {
-			q.Tag = q.Vtime
+		if len(q.partitions) > 0 && q.Tag < q.VirtualTime && !d.hasPlainTask(q) {
+			q.Tag = q.VirtualTime
 			d.names.TouchQueue(q)
 		}
 		return
 	}
 	if p.Waiting == 0 {
-		p.Tag = max(p.Tag, q.Vtime)
+		p.Tag = max(p.Tag, q.VirtualTime)
 	}
 	p.Waiting++
 	d.touchPartition(p)
 }
 
-func (d *Dispatcher) WaitsNoMore(p *Partition) {
+func (d *Dispatcher) removeWaiting(p *Partition) {
 	p.Waiting--
 	d.touchPartition(p)
 }
 
-// plainWaits reports whether a task of the partition "" waits in a queue.
-func (d *Dispatcher) plainWaits(q *Queue) bool {
+// hasPlainTask reports whether a task of the partition "" waits in a queue.
+func (d *Dispatcher) hasPlainTask(q *Queue) bool {
 	if x := d.indexOf(q); x != nil {
 		return x.plain > 0
 	}
@@ -118,22 +118,22 @@ func (d *Dispatcher) plainWaits(q *Queue) bool {
 	return false
 }
 
-// served advances the tags after a grant. In a queue without fairness keys no tag moves.
-func (d *Dispatcher) served(q *Queue, p *Partition) {
+// advanceTags advances the tags after a grant. In a queue without fairness keys no tag moves.
+func (d *Dispatcher) advanceTags(q *Queue, p *Partition) {
 	switch {
 	case p != nil:
-		q.Vtime = max(q.Vtime, p.Tag)
-		p.Tag += share / q.weight(p.Name)
+		q.VirtualTime = max(q.VirtualTime, p.Tag)
+		p.Tag += strideUnit / q.weight(p.Name)
 		d.touchPartition(p)
 		for _, l := range p.lanes {
-			if l.ready {
-				l.out()
-				l.in(l.head)
+			if l.inTrees {
+				l.removeFromTrees()
+				l.addToTrees(l.head)
 			}
 		}
-	case len(q.Parts) > 0:
-		q.Vtime = max(q.Vtime, q.Tag)
-		q.Tag += share / q.weight("")
+	case len(q.partitions) > 0:
+		q.VirtualTime = max(q.VirtualTime, q.Tag)
+		q.Tag += strideUnit / q.weight("")
 	}
 }
 
@@ -147,27 +147,27 @@ func (q *Queue) weight(partition string) uint64 {
 // flushPartitions writes the changed partitions and deletes the idle ones. A queue without
 // partitions restarts its virtual time at zero.
 func (d *Dispatcher) flushPartitions() {
-	for _, p := range d.dirtyParts {
+	for _, p := range d.dirtyPartitions {
 		p.dirty = false
 		if p.Waiting+p.Leased > 0 {
-			d.Records.Set(record.KeyPartition(p.Id), p.Encode())
+			d.records.Set(record.KeyPartition(p.ID), p.Encode())
 			continue
 		}
-		d.Records.Del(record.KeyPartition(p.Id))
+		d.records.Del(record.KeyPartition(p.ID))
 		q := d.names.Queues[p.Queue]
-		delete(q.Parts, p.Name)
-		delete(d.Parts, p.Id)
-		if len(q.Parts) == 0 && q.Vtime+q.Tag > 0 {
-			q.Vtime, q.Tag = 0, 0
+		delete(q.partitions, p.Name)
+		delete(d.partitions, p.ID)
+		if len(q.partitions) == 0 && q.VirtualTime+q.Tag > 0 {
+			q.VirtualTime, q.Tag = 0, 0
 			d.names.TouchQueue(q)
 		}
 	}
-	d.dirtyParts = d.dirtyParts[:0]
+	d.dirtyPartitions = d.dirtyPartitions[:0]
 }
 
 // PartitionByID returns a partition that has tasks, or nil. ID 0, the empty key, has none.
-func (d *Dispatcher) PartitionByID(id uint64) *Partition { return d.Parts[id] }
+func (d *Dispatcher) PartitionByID(id uint64) *Partition { return d.partitions[id] }
 
 // TrackedPartitions returns what counts toward MaxPartitions: the partitions that have tasks, and the
 // limiters and pauses that have yet to expire.
-func (d *Dispatcher) TrackedPartitions() int { return len(d.Parts) + d.Expiries.Len() }
+func (d *Dispatcher) TrackedPartitions() int { return len(d.partitions) + d.Expiries.Len() }

@@ -8,7 +8,7 @@ import (
 // CheckLanes checks that partitions count their tasks, and that a lane with a task is in its class's trees, or
 // parked because a limit holds it back.
 func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uint64, bad func(string, ...any)) {
-	for id, p := range d.Parts { // Order-independent: only checks.
+	for id, p := range d.partitions { // Order-independent: only checks.
 		if p.Waiting != waiting[id] || p.Leased != leased[id] || p.Waiting+p.Leased == 0 {
 			bad("partition %q has %d waiting and %d leased tasks and says %d and %d", p.Name, waiting[id], leased[id], p.Waiting, p.Leased)
 		}
@@ -22,13 +22,13 @@ func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uin
 			bad("partition %q waits in no lane", p.Name)
 		}
 		for _, l := range p.lanes {
-			q, k := d.names.Queues[l.Queue], d.names.KindAt(l.Kind)
+			q, k := d.names.Queues[l.queue], d.names.kindOfLane(l.kind)
 			switch {
-			case l.ready == (l.parked != nil):
-				bad("a lane of partition %q: ready %v, parked %v", p.Name, l.ready, l.parked != nil)
-			case l.ready && (l.tag != p.Tag || !l.byTag.Has(l) || !l.byPlace.Has(l)):
+			case l.inTrees == (l.parked != nil):
+				bad("a lane of partition %q: ready %v, parked %v", p.Name, l.inTrees, l.parked != nil)
+			case l.inTrees && (l.tag != p.Tag || !l.byTag.Has(l) || !l.byPlace.Has(l)):
 				bad("a lane of partition %q is not in its trees", p.Name)
-			case l.parked != nil && !d.PartitionLimits(q, k, p.Name).Yes:
+			case l.parked != nil && !d.partitionLimits(q, k, p.Name).blocked:
 				bad("a lane of partition %q is parked and no limit holds it back", p.Name)
 			}
 		}
@@ -37,8 +37,8 @@ func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uin
 	for range from.ScanTag(record.TagPartition) {
 		stored++
 	}
-	if stored != len(d.Parts) {
-		bad("%d partitions are stored and %d in memory", stored, len(d.Parts))
+	if stored != len(d.partitions) {
+		bad("%d partitions are stored and %d in memory", stored, len(d.partitions))
 	}
 }
 
@@ -46,8 +46,8 @@ func (d *Dispatcher) CheckLanes(from storedState, waiting, leased map[uint64]uin
 func (d *Dispatcher) CheckLimits(bad func(string, ...any)) {
 	for _, l := range d.Limits {
 		held := make(map[string]uint64)
-		for _, s := range d.Sessions { // Order-independent: only checks.
-			for _, x := range s.Leases { // Order-independent: only checks.
+		for _, s := range d.sessions { // Order-independent: only checks.
+			for _, x := range s.leases { // Order-independent: only checks.
 				q, k := d.names.Queues[x.Queue], d.names.Kinds[x.Kind]
 				on := q.Name
 				if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK {
@@ -59,7 +59,7 @@ func (d *Dispatcher) CheckLimits(bad func(string, ...any)) {
 				if q.Namespace == l.Namespace && on == l.Name {
 					name := ""
 					if l.Per {
-						name = d.PartName(x.Part)
+						name = d.partitionName(x.Part)
 					}
 					held[name]++
 				}
@@ -91,9 +91,9 @@ func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 			if in == nil || in.changed {
 				continue
 			}
-			head, waits := class.plain.W.Tree.Min()
-			if e := in.entries[plainByPlace]; e.head != head || waits && !in.aside && !q.index.trees[class.Prio][plainByPlace].Has(e) {
-				bad("queue %s has kind %d in its index under %v, and the first task is %v", q.Name, class.Kind, e.head, head)
+			head, waits := class.plain.window.Tree.Min()
+			if e := in.entries[plainByPlace]; e.head != head || waits && !in.aside && !q.index.trees[class.priority][plainByPlace].Has(e) {
+				bad("queue %s has kind %d in its index under %v, and the first task is %v", q.Name, class.kind, e.head, head)
 			}
 		}
 	}
@@ -102,19 +102,19 @@ func (d *Dispatcher) CheckClassIndexes(bad func(string, ...any)) {
 // CheckSessions checks that every session is stored and counts its slots correctly, and returns the
 // number of leases in memory. inRanges returns a new map of a session's leases in ranges, by queue.
 func (d *Dispatcher) CheckSessions(from storedState, inRanges func(*Session) map[uint32]uint32, bad func(string, ...any)) (leases int) {
-	for _, s := range d.Sessions { // Order-independent: only checks.
+	for _, s := range d.sessions { // Order-independent: only checks.
 		used := inRanges(s)
-		for _, l := range s.Leases { // Order-independent: only counts.
+		for _, l := range s.leases { // Order-independent: only counts.
 			used[l.Queue]++
 		}
 		for _, n := range used { // Order-independent: only counts.
 			leases += int(n)
 		}
 		for _, g := range s.Slots {
-			badOwn := s.Shared == 0 && g.Used > SlotsMax
-			badShared := s.Shared > 0 && (g.Prefetch > 0 || int(s.Used) != len(s.Leases) || s.Used > s.Shared)
-			if used[g.Queue] != g.Used || badOwn || badShared {
-				bad("session %d uses %d slots of queue %d, has %d, and says %d", s.ID, used[g.Queue], g.Queue, g.Slots, g.Used)
+			badOwn := s.Shared == 0 && g.used > MaxSlots
+			badShared := s.Shared > 0 && (g.Prefetch > 0 || int(s.used) != len(s.leases) || s.used > s.Shared)
+			if used[g.Queue] != g.used || badOwn || badShared {
+				bad("session %d uses %d slots of queue %d, has %d, and says %d", s.ID, used[g.Queue], g.Queue, g.Slots, g.used)
 			}
 		}
 		if from.Get(record.KeySession(s.ID)) == nil {
@@ -134,9 +134,9 @@ func (d *Dispatcher) CheckFreeSlots(from storedState, mayPrefetch func(queue uin
 			continue
 		}
 		prefetch := mayPrefetch(q.ID)
-		for _, g := range q.Slots {
-			if (g.S.Shared == 0 && g.Free() > 0 && (prefetch || g.Idle() > 0) || g.S.FreeShared() > 0) && g.S.Offers(p.Kind) {
-				bad("session %d has a free slot and %x waits", g.S.ID, k)
+		for _, g := range q.slotGroups {
+			if (g.Session.Shared == 0 && g.Free() > 0 && (prefetch || g.idle() > 0) || g.Session.freeShared() > 0) && g.Session.offersLane(p.Kind) {
+				bad("session %d has a free slot and %x waits", g.Session.ID, k)
 			}
 		}
 	}
@@ -146,9 +146,9 @@ func (d *Dispatcher) CheckFreeSlots(from storedState, mayPrefetch func(queue uin
 // unfinished jobs by the ID of their version. It consumes jobs.
 func (d *Dispatcher) CheckPins(from storedState, jobs map[uint32]uint64, bad func(string, ...any)) {
 	delete(jobs, 0)
-	pins := d.names.Bounds
+	pins := d.names.pins
 	for k, v := range from.ScanTag(record.TagBound) {
-		b := DecodeBound(record.BigEndian.Uint32(k[1:]), v)
+		b := DecodePinnedVersion(record.BigEndian.Uint32(k[1:]), v)
 		if b.Jobs != jobs[b.ID] || int(b.ID) >= len(pins) || pins[b.ID] == nil || pins[b.ID].Jobs != b.Jobs {
 			bad("%d jobs are bound to version %s, and it says %d", jobs[b.ID], b.Name, b.Jobs)
 		}

@@ -14,57 +14,57 @@ import (
 // that a task that crashes within that time would have done so. It is over when the suspect ends or
 // has run for that long; the host then takes the next suspect, or returns to ordinary work.
 
-// hostShare limits trials to one in so many of a queue's workers, but allows at least one.
-const hostShare = 4
+// workersPerTrial limits trials to one in so many of a queue's workers, but allows at least one.
+const workersPerTrial = 4
 
-// hosting is the stored state of a session that is reserved for trials.
-type hosting struct {
+// trialHost is the stored state of a session that is reserved for trials.
+type trialHost struct {
 	reserved bool
 	sinceMS  int64        // it has been granted nothing after this
-	Trial    record.Fence // zero: no trial is under way
+	trial    record.Fence // zero: no trial is under way
 	untilMS  int64        // the end of the trial
 }
 
 // Hosting reports whether the session is reserved for trials.
-func (s *Session) Hosting() bool { return s.Host.reserved }
+func (s *Session) Hosting() bool { return s.host.reserved }
 
-func (s *Session) onTrial() bool { return s.Host.Trial != record.Fence{} }
+func (s *Session) onTrial() bool { return s.host.trial != record.Fence{} }
 
-// load is how many leases the session has.
-func (s *Session) load() (n uint32) {
+// usedSlots is how many leases the session has.
+func (s *Session) usedSlots() (n uint32) {
 	for _, g := range s.Slots {
-		n += g.Used
+		n += g.used
 	}
 	return n
 }
 
-// solitary reports whether the session runs one task at a time, so that a trial costs it nothing.
-func (s *Session) solitary() bool {
+// hasOneSlot reports whether the session runs one task at a time, so that a trial costs it nothing.
+func (s *Session) hasOneSlot() bool {
 	return s.Shared == 1 || s.Shared == 0 && len(s.Slots) == 1 && s.Slots[0].Slots == 1
 }
 
-// noteTrials makes matchTrials look at a queue.
-func (d *Dispatcher) noteTrials(queue uint32) {
+// markForTrials makes matchTrials look at a queue.
+func (d *Dispatcher) markForTrials(queue uint32) {
 	if i, ok := slices.BinarySearch(d.trialQueues, queue); !ok {
 		d.trialQueues = slices.Insert(d.trialQueues, i, queue)
 	}
 }
 
 func (d *Dispatcher) addHost(s *Session) {
-	if i, ok := slices.BinarySearchFunc(d.hosts, s.ID, func(o *Session, id uint64) int { return cmp.Compare(o.ID, id) }); !ok {
-		d.hosts = slices.Insert(d.hosts, i, s)
+	if i, ok := slices.BinarySearchFunc(d.trialHosts, s.ID, func(o *Session, id uint64) int { return cmp.Compare(o.ID, id) }); !ok {
+		d.trialHosts = slices.Insert(d.trialHosts, i, s)
 	}
 }
 
 // matchTrials ends and starts trials. It runs before the ordinary dispatch of every entry while
 // there are hosts or suspects, and depends on the stored state alone.
 func (d *Dispatcher) matchTrials() {
-	for _, s := range d.hosts {
+	for _, s := range d.trialHosts {
 		// A host that is away has probably crashed, and its trial is the evidence.
-		if l := s.Leases[s.Host.Trial]; !s.onTrial() || s.Away && l != nil {
+		if l := s.leases[s.host.trial]; !s.onTrial() || s.Away && l != nil {
 			continue
-		} else if l == nil || l.Revoked || d.state.NowMS >= s.Host.untilMS {
-			s.Host.Trial, s.Host.untilMS = record.Fence{}, 0
+		} else if l == nil || l.Revoked || d.state.NowMS >= s.host.untilMS {
+			s.host.trial, s.host.untilMS = record.Fence{}, 0
 			d.touchSession(s)
 		}
 	}
@@ -72,7 +72,7 @@ func (d *Dispatcher) matchTrials() {
 	for _, id := range slices.Clone(d.trialQueues) {
 		q, waits := d.names.Queues[id], false
 		for _, c := range slices.Clone(q.classes) {
-			if c.Kind&laneTrial == 0 {
+			if c.kind&laneTrial == 0 {
 				continue
 			}
 			if !q.Paused {
@@ -85,14 +85,14 @@ func (d *Dispatcher) matchTrials() {
 			d.trialQueues = slices.DeleteFunc(d.trialQueues, func(other uint32) bool { return other == id })
 		}
 	}
-	d.hosts = slices.DeleteFunc(d.hosts, func(s *Session) bool {
+	d.trialHosts = slices.DeleteFunc(d.trialHosts, func(s *Session) bool {
 		if s.onTrial() && !s.Away {
-			d.wakeForTrials(s.Host.untilMS)
+			d.wakeForTrials(s.host.untilMS)
 		}
 		if s.onTrial() || slices.Contains(needed, s) {
 			return false
 		}
-		s.Host = hosting{}
+		s.host = trialHost{}
 		d.touchSession(s)
 		for _, g := range s.Slots {
 			d.Look(d.names.Queues[g.Queue])
@@ -101,15 +101,15 @@ func (d *Dispatcher) matchTrials() {
 	})
 }
 
-func (d *Dispatcher) wakeForTrials(at int64) { d.trialWakeMS = meta.Sooner(d.trialWakeMS, at) }
+func (d *Dispatcher) wakeForTrials(at int64) { d.trialWakeMS = meta.Earliest(d.trialWakeMS, at) }
 
 // firstSuspect returns the task of a class that has waited longest; the lane is nil if none does.
 func (d *Dispatcher) firstSuspect(c *class) (from *Lane, head window.Item) {
 	if i, ok := c.plain.first(d); ok {
 		from, head = c.plain, i
 	}
-	if c.parts != nil {
-		if l, ok := c.byPlace.Min(); ok && (from == nil || window.LessItem(l.head, head)) {
+	if c.keyed != nil {
+		if l, ok := c.byPlace.Min(); ok && (from == nil || window.Less(l.head, head)) {
 			from, head = l, l.head
 		}
 	}
@@ -124,65 +124,65 @@ func (d *Dispatcher) startTrials(q *Queue, c *class, needed []*Session) []*Sessi
 		if l == nil {
 			return needed
 		}
-		if d.Granter.GrantedEnough() {
-			d.more = true
-			return append(needed, d.hosts...)
+		if d.granter.GrantedEnough() {
+			d.grantsLeft = true
+			return append(needed, d.trialHosts...)
 		}
-		length := d.Granter.TrialLengthMS(l, head)
-		k := d.names.KindAt(c.Kind)
-		whole, narrow := d.OverallLimits(q, k), d.PartitionLimits(q, k, d.PartName(l.Part.Number()))
+		length := d.granter.TrialLengthMS(l, head)
+		k := d.names.kindOfLane(c.kind)
+		whole, narrow := d.overallLimits(q, k), d.partitionLimits(q, k, d.partitionName(l.part.StoredID()))
 		roomAt := max(whole.until, narrow.until)
 		if roomAt > d.state.NowMS+length { // no worker has to stand idle for a rate limit yet
 			d.wakeForTrials(roomAt - length)
 			return needed
 		}
-		g, ready := d.chooseHost(q, c.Kind&^laneTrial, length)
+		g, ready := d.chooseHost(q, c.kind&^laneTrial, length)
 		if g == nil {
 			return needed
 		}
-		s := g.S
-		if !s.Host.reserved {
-			s.Host = hosting{reserved: true, sinceMS: d.state.NowMS}
+		s := g.Session
+		if !s.host.reserved {
+			s.host = trialHost{reserved: true, sinceMS: d.state.NowMS}
 			d.addHost(s)
 			d.touchSession(s)
 		}
-		if !ready || whole.Yes || narrow.Yes {
-			if at := max(s.Host.sinceMS+length, roomAt); !ready && at > d.state.NowMS {
+		if !ready || whole.blocked || narrow.blocked {
+			if at := max(s.host.sinceMS+length, roomAt); !ready && at > d.state.NowMS {
 				d.wakeForTrials(at)
 			} else if roomAt > d.state.NowMS {
 				d.wakeForTrials(roomAt)
 			}
 			return append(needed, s)
 		}
-		s.Host = hosting{reserved: true, sinceMS: d.state.NowMS, Trial: d.Granter.UpcomingFence(), untilMS: d.state.NowMS + length}
+		s.host = trialHost{reserved: true, sinceMS: d.state.NowMS, trial: d.granter.UpcomingFence(), untilMS: d.state.NowMS + length}
 		d.touchSession(s)
-		d.Granter.Grant(l, head, g)
+		d.granter.Grant(l, head, g)
 	}
 }
 
 // chooseHost picks the session for the next trial of a kind: one that is ready for it, or else one
 // that is reserved already, or else the least loaded. It returns nil if no more may host a trial.
 func (d *Dispatcher) chooseHost(q *Queue, kind uint32, lengthMS int64) (host *SlotGroup, ready bool) {
-	d.work.Visits += len(q.Slots)
+	d.work.Visits += len(q.slotGroups)
 	workers, trials := 0, 0
-	for _, g := range q.Slots {
-		if s := g.S; !s.Away && !s.Draining && !s.solitary() && s.Offers(kind) {
+	for _, g := range q.slotGroups {
+		if s := g.Session; !s.Away && !s.Draining && !s.hasOneSlot() && s.offersLane(kind) {
 			if workers++; s.onTrial() {
 				trials++
 			}
 		}
 	}
-	full := trials >= max(1, workers/hostShare)
-	for _, g := range q.Slots {
-		s := g.S
-		if s.Away || s.Draining || s.onTrial() || !s.Offers(kind) || full && !s.solitary() {
+	full := trials >= max(1, workers/workersPerTrial)
+	for _, g := range q.slotGroups {
+		s := g.Session
+		if s.Away || s.Draining || s.onTrial() || !s.offersLane(kind) || full && !s.hasOneSlot() {
 			continue
 		}
-		hasSlot := s.Shared == 0 && g.Idle() > 0 || s.Shared > 0 && s.Used < s.Shared
-		if s.load() == 0 || s.Host.reserved && hasSlot && d.state.NowMS >= s.Host.sinceMS+lengthMS {
+		hasSlot := s.Shared == 0 && g.idle() > 0 || s.Shared > 0 && s.used < s.Shared
+		if s.usedSlots() == 0 || s.host.reserved && hasSlot && d.state.NowMS >= s.host.sinceMS+lengthMS {
 			return g, true
 		}
-		if host == nil || !host.S.Host.reserved && (s.Host.reserved || s.load() < host.S.load()) {
+		if host == nil || !host.Session.host.reserved && (s.host.reserved || s.usedSlots() < host.Session.usedSlots()) {
 			host = g
 		}
 	}
@@ -196,4 +196,4 @@ const (
 )
 
 // Trial returns the fencing token of the attempt that the session runs in isolation, or zero.
-func (s *Session) Trial() record.Fence { return s.Host.Trial }
+func (s *Session) Trial() record.Fence { return s.host.trial }

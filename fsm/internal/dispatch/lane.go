@@ -26,10 +26,10 @@ const (
 // trees: by their partition's tag, which is the order of service, and by place, because the oldest
 // task sets the urgency of the class. A throttled lane is in neither (park).
 type class struct {
-	Queue, Kind uint32
-	Prio        uint8
+	queue, kind uint32
+	priority    uint8
 	plain       *Lane
-	parts       map[uint64]*Lane // by partition; nil until there is one
+	keyed       map[uint64]*Lane // by partition; nil until there is one
 	byTag       ordered.Set[*Lane]
 	byPlace     ordered.Set[*Lane]
 	indexed     *indexedClass // nil unless its queue has a classIndex
@@ -39,50 +39,50 @@ type class struct {
 // so that a task which no worker offers never blocks others.
 type Lane struct {
 	*class
-	Part *Partition // nil: ""
-	W    *window.Window
+	part   *Partition // nil: ""
+	window *window.Window
 
 	// A keyed lane is in the trees, under head and tag, while it has a task and is not parked.
 
-	ready  bool
-	head   window.Item
-	tag    uint64
-	parked *wake
+	inTrees bool
+	head    window.Item
+	tag     uint64
+	parked  *wakeup
 }
 
 // Partition returns the lane's partition, which is nil for tasks without a fairness key.
-func (l *Lane) Partition() *Partition { return l.Part }
+func (l *Lane) Partition() *Partition { return l.part }
 
 // Place returns the place in the lane that has a sequence number.
 func (l *Lane) Place(seq uint64) LanePlace {
-	return LanePlace{Queue: l.Queue, Kind: l.Kind, Part: l.Part.Number(), Prio: l.Prio, Seq: seq}
+	return LanePlace{Queue: l.queue, Kind: l.kind, Part: l.part.StoredID(), Priority: l.priority, Seq: seq}
 }
 
-// Class returns the class of a kind and a priority, which it creates if necessary.
-func (d *Dispatcher) Class(q *Queue, kind uint32, prio uint8) *class {
-	i, ok := slices.BinarySearchFunc(q.classes, prioKind{kind, prio}, func(c *class, k prioKind) int {
-		if c.Kind != k.kind {
-			return cmp.Compare(c.Kind, k.kind)
+// ensureClass returns the class of a kind and a priority, which it creates if necessary.
+func (d *Dispatcher) ensureClass(q *Queue, kind uint32, prio uint8) *class {
+	i, ok := slices.BinarySearchFunc(q.classes, classKey{kind, prio}, func(c *class, k classKey) int {
+		if c.kind != k.kind {
+			return cmp.Compare(c.kind, k.kind)
 		}
-		return int(c.Prio) - int(k.prio)
+		return int(c.priority) - int(k.prio)
 	})
 	if ok {
 		return q.classes[i]
 	}
-	c := &class{Queue: q.ID, Kind: kind, Prio: prio}
-	c.plain = &Lane{class: c, W: window.NewWindow(laneWindow)}
+	c := &class{queue: q.ID, kind: kind, priority: prio}
+	c.plain = &Lane{class: c, window: window.New(laneWindow)}
 	q.classes = slices.Insert(q.classes, i, c)
 	if q.index != nil {
 		q.index.add(d, c)
 	}
-	k := d.names.KindAt(kind)
+	k := d.names.kindOfLane(kind)
 	if j, ok := slices.BinarySearch(k.queues, q.ID); !ok {
 		k.queues = slices.Insert(k.queues, j, q.ID)
 	}
 	return c
 }
 
-type prioKind struct {
+type classKey struct {
 	kind uint32
 	prio uint8
 }
@@ -90,74 +90,74 @@ type prioKind struct {
 // freeNodes is shared by the small trees: each would keep a list of its own.
 var freeNodes = btree.NewFreeListG[window.Item](1024)
 
-// Lane returns the lane of a partition, which it creates if necessary.
-func (c *class) Lane(p *Partition) *Lane {
+// ensureLane returns the lane of a partition, which it creates if necessary.
+func (c *class) ensureLane(p *Partition) *Lane {
 	if p == nil {
 		return c.plain
 	}
-	l := c.parts[p.Id]
+	l := c.keyed[p.ID]
 	if l != nil {
 		return l
 	}
-	if c.parts == nil {
-		c.parts = make(map[uint64]*Lane)
+	if c.keyed == nil {
+		c.keyed = make(map[uint64]*Lane)
 		c.byTag = ordered.New(16, func(x, y *Lane) bool {
 			if x.tag != y.tag {
 				return x.tag < y.tag
 			}
-			return window.CompareItems(x.head, y.head) < 0
+			return window.Compare(x.head, y.head) < 0
 		})
-		c.byPlace = ordered.New(16, func(x, y *Lane) bool { return window.CompareItems(x.head, y.head) < 0 })
+		c.byPlace = ordered.New(16, func(x, y *Lane) bool { return window.Compare(x.head, y.head) < 0 })
 	}
-	w := &window.Window{Tree: btree.NewWithFreeListG(4, window.LessItem, freeNodes), Max: laneWindowSmall}
-	l = &Lane{class: c, Part: p, W: w}
-	c.parts[p.Id] = l
+	w := &window.Window{Tree: btree.NewWithFreeListG(4, window.Less, freeNodes), Max: laneWindowSmall}
+	l = &Lane{class: c, part: p, window: w}
+	c.keyed[p.ID] = l
 	p.lanes = append(p.lanes, l)
 	return l
 }
 
 // first returns the head of the lane.
 func (l *Lane) first(d *Dispatcher) (window.Item, bool) {
-	return l.W.First(func(after window.Item, n int) []window.Item { return d.Granter.ReadLane(l, after, n) })
+	return l.window.First(func(after window.Item, n int) []window.Item { return d.granter.ReadLane(l, after, n) })
 }
 
 // PrepareEnqueue returns the lane for a task that becomes runnable, and counts the task for fairness.
 // The caller then stores the task's key, and calls Enqueue. The key must not be stored earlier,
 // because this may read lanes.
 func (d *Dispatcher) PrepareEnqueue(q *Queue, kind uint32, prio uint8, p *Partition) *Lane {
-	l := d.Class(q, kind, prio).Lane(p)
-	d.Waits(q, p)
+	l := d.ensureClass(q, kind, prio).ensureLane(p)
+	d.addWaiting(q, p)
 	return l
 }
 
 // Enqueue adds a task whose key was stored to its lane.
 func (d *Dispatcher) Enqueue(l *Lane, seq uint64, ref record.TaskRef) {
-	l.W.Push(window.Item{A: uint64(l.Prio), B: seq, Ref: ref})
-	l.Touch()
-	if l.Part != nil {
-		d.Settle(l)
+	l.window.Push(window.Item{Major: uint64(l.priority), Minor: seq, Ref: ref})
+	l.touch()
+	if l.part != nil {
+		d.reposition(l)
 	}
-	if l.Kind&laneTrial != 0 {
-		d.noteTrials(l.Queue)
+	if l.kind&laneTrial != 0 {
+		d.markForTrials(l.queue)
 	}
 }
 
 // Dequeue takes a task whose key was deleted out of its lane.
 func (d *Dispatcher) Dequeue(at LanePlace, ref record.TaskRef) {
-	if l := d.removeFromWindow(at, ref); l.Part != nil {
-		d.WaitsNoMore(l.Part)
-		d.Settle(l)
+	if l := d.removeFromWindow(at, ref); l.part != nil {
+		d.removeWaiting(l.part)
+		d.reposition(l)
 	}
 }
 
 // DequeueDamaged is Dequeue for a task of a damaged job. It also counts the task out of its queue,
 // and lets no counter wrap.
 func (d *Dispatcher) DequeueDamaged(at LanePlace, ref record.TaskRef) {
-	if l := d.removeFromWindow(at, ref); l.Part != nil {
-		if l.Part.Waiting > 0 {
-			d.WaitsNoMore(l.Part)
+	if l := d.removeFromWindow(at, ref); l.part != nil {
+		if l.part.Waiting > 0 {
+			d.removeWaiting(l.part)
 		}
-		d.Settle(l)
+		d.reposition(l)
 	}
 	q := d.names.Queues[at.Queue]
 	if ref.Shard != meta.GroupShard && q.Pending > 0 {
@@ -167,9 +167,9 @@ func (d *Dispatcher) DequeueDamaged(at LanePlace, ref record.TaskRef) {
 }
 
 func (d *Dispatcher) removeFromWindow(at LanePlace, ref record.TaskRef) *Lane {
-	l := d.Class(d.names.Queues[at.Queue], at.Kind, at.Prio).Lane(d.Parts[at.Part])
-	l.W.Remove(window.Item{A: uint64(at.Prio), B: at.Seq, Ref: ref})
-	l.Touch()
+	l := d.ensureClass(d.names.Queues[at.Queue], at.Kind, at.Priority).ensureLane(d.partitions[at.Part])
+	l.window.Remove(window.Item{Major: uint64(at.Priority), Minor: at.Seq, Ref: ref})
+	l.touch()
 	return l
 }
 
@@ -178,49 +178,49 @@ func (d *Dispatcher) removeFromWindow(at LanePlace, ref record.TaskRef) *Lane {
 // prefetching leaves, the others may be prefetched again.
 func (d *Dispatcher) CountForPrefetch(q *Queue, kind uint32, noPrefetch bool, delta int64) {
 	if noPrefetch {
-		q.NoPrefetchTasks = uint64(int64(q.NoPrefetchTasks) + delta)
+		q.noPrefetchTasks = uint64(int64(q.noPrefetchTasks) + delta)
 		d.names.TouchQueue(q)
 	}
-	if delta < 0 && (noPrefetch && q.NoPrefetchTasks == 0 || len(d.names.KindAt(kind).Limits) > 0) {
+	if delta < 0 && (noPrefetch && q.noPrefetchTasks == 0 || len(d.names.kindOfLane(kind).limits) > 0) {
 		d.Look(q)
 	}
 }
 
 // NoPrefetchCount returns the number of runnable tasks and groups that must not be prefetched.
-func (q *Queue) NoPrefetchCount() uint64 { return q.NoPrefetchTasks }
+func (q *Queue) NoPrefetchCount() uint64 { return q.noPrefetchTasks }
 
-// Settle repositions a keyed lane after its head or its tag has changed, or drops it if it is
+// reposition repositions a keyed lane after its head or its tag has changed, or drops it if it is
 // empty.
-func (d *Dispatcher) Settle(l *Lane) {
+func (d *Dispatcher) reposition(l *Lane) {
 	head, ok := l.first(d)
 	if !ok {
-		l.out()
+		l.removeFromTrees()
 		d.unpark(l)
-		delete(l.parts, l.Part.Id)
-		l.Part.lanes = slices.DeleteFunc(l.Part.lanes, func(x *Lane) bool { return x == l })
+		delete(l.keyed, l.part.ID)
+		l.part.lanes = slices.DeleteFunc(l.part.lanes, func(x *Lane) bool { return x == l })
 		return
 	}
-	if l.parked == nil && !(l.ready && l.head == head && l.tag == l.Part.Tag) {
-		l.out()
-		l.in(head)
+	if l.parked == nil && !(l.inTrees && l.head == head && l.tag == l.part.Tag) {
+		l.removeFromTrees()
+		l.addToTrees(head)
 	}
 }
 
-// in puts a lane into the trees of its class.
-func (l *Lane) in(head window.Item) {
-	l.ready, l.head, l.tag = true, head, l.Part.Tag
+// addToTrees puts a lane into the trees of its class.
+func (l *Lane) addToTrees(head window.Item) {
+	l.inTrees, l.head, l.tag = true, head, l.part.Tag
 	l.byTag.ReplaceOrInsert(l)
 	l.byPlace.ReplaceOrInsert(l)
-	l.Touch()
+	l.touch()
 }
 
-// out removes a lane from the trees of its class.
-func (l *Lane) out() {
-	if l.ready {
+// removeFromTrees removes a lane from the trees of its class.
+func (l *Lane) removeFromTrees() {
+	if l.inTrees {
 		l.byTag.Delete(l)
 		l.byPlace.Delete(l)
-		l.ready = false
-		l.Touch()
+		l.inTrees = false
+		l.touch()
 	}
 }
 
@@ -228,10 +228,10 @@ func (l *Lane) out() {
 type LanePlace struct {
 	Queue, Kind uint32
 	Part        uint64
-	Prio        uint8
+	Priority    uint8
 	Seq         uint64
 }
 
 func (p LanePlace) Key(shard uint64) []byte {
-	return record.KeyRunnable(p.Queue, p.Kind, p.Part, p.Prio, p.Seq, shard)
+	return record.KeyRunnable(p.Queue, p.Kind, p.Part, p.Priority, p.Seq, shard)
 }

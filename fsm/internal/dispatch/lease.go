@@ -56,34 +56,34 @@ func DecodeLease(b []byte) *Lease {
 	return l
 }
 
-// Leased takes a slot for a new lease, and counts it for fairness and in the limits.
-func (d *Dispatcher) Leased(g *SlotGroup, f record.Fence, l *Lease, part *Partition) {
+// AddLease takes a slot for a new lease, and counts it for fairness and in the limits.
+func (d *Dispatcher) AddLease(g *SlotGroup, f record.Fence, l *Lease, part *Partition) {
 	q := d.names.Queues[l.Queue]
-	g.S.Leases[f] = l
-	d.Leases++
+	g.Session.leases[f] = l
+	d.leaseCount++
 	d.useSlot(g)
 	q.Started++
-	q.Begun++
+	q.grants++
 	d.names.TouchQueue(q)
 	name := ""
 	if part != nil {
 		part.Leased++
 		name = part.Name
 	}
-	d.served(q, part)
+	d.advanceTags(q, part)
 	d.acquireLimits(q, l.Kind, name)
 }
 
-// Released is the inverse of leased.
-func (d *Dispatcher) Released(s *Session, f record.Fence, l *Lease) {
+// RemoveLease is the inverse of leased.
+func (d *Dispatcher) RemoveLease(s *Session, f record.Fence, l *Lease) {
 	l.ended = true
-	delete(s.Leases, f)
-	d.Leases--
+	delete(s.leases, f)
+	d.leaseCount--
 	d.FreeSlot(s.Group(l.Queue))
 	q := d.names.Queues[l.Queue]
 	q.Started--
 	d.names.TouchQueue(q)
-	if p := d.Parts[l.Part]; p != nil {
+	if p := d.partitions[l.Part]; p != nil {
 		p.Leased--
 		d.touchPartition(p)
 	}
@@ -92,7 +92,7 @@ func (d *Dispatcher) Released(s *Session, f record.Fence, l *Lease) {
 
 // Fences lists a session's leases in the order of their fences.
 func (s *Session) Fences() []record.Fence {
-	return slices.SortedFunc(maps.Keys(s.Leases), record.Fence.Compare)
+	return slices.SortedFunc(maps.Keys(s.leases), record.Fence.Compare)
 }
 
 // MarkDirty notes that the next commit has to write the lease, and reports whether that is new.
@@ -113,39 +113,39 @@ func (l *Lease) Ended() bool { return l.ended }
 
 // Lease returns the session's lease with a fencing token, or nil. It does not find the leases of a
 // range that has not been split.
-func (s *Session) Lease(f record.Fence) *Lease { return s.Leases[f] }
+func (s *Session) Lease(f record.Fence) *Lease { return s.leases[f] }
 
 // LeaseCount returns the number of leases of all sessions, including revoked ones and those in ranges.
-func (d *Dispatcher) LeaseCount() int { return d.Leases }
+func (d *Dispatcher) LeaseCount() int { return d.leaseCount }
 
 // MayGrantRange reports whether a slot group may be granted several items at once. That requires
 // that they are all prefetched, and that no fairness key or limit has to count them one by one.
 func (d *Dispatcher) MayGrantRange(q *Queue, g *SlotGroup) bool {
-	return g.S.Shared == 0 && g.Idle() == 0 && len(q.Parts) == 0 && d.TaskLimits == 0
+	return g.Session.Shared == 0 && g.idle() == 0 && len(q.partitions) == 0 && d.crossQueueLimits == 0
 }
 
 // AddRangeLeases counts the n leases of a new range. Precondition: MayGrantRange.
 func (d *Dispatcher) AddRangeLeases(g *SlotGroup, n uint32) {
 	q := d.names.Queues[g.Queue]
-	d.Leases += int(n)
-	g.Used += n
+	d.leaseCount += int(n)
+	g.used += n
 	q.Started += uint64(n)
-	q.Begun += uint64(n)
+	q.grants += uint64(n)
 	d.names.TouchQueue(q)
 }
 
 // RemoveRangeLeases is the inverse of AddRangeLeases, for a range that ends as a whole.
 func (d *Dispatcher) RemoveRangeLeases(s *Session, queue, n uint32) {
 	q := d.names.Queues[queue]
-	d.Leases -= int(n)
-	s.Group(queue).Used -= n
+	d.leaseCount -= int(n)
+	s.Group(queue).used -= n
 	q.Started -= uint64(n)
 	d.names.TouchQueue(q)
 	d.Look(q)
 }
 
 // AdoptLease gives the session a lease of a range that is being split. AddRangeLeases has counted it.
-func (s *Session) AdoptLease(f record.Fence, l *Lease) { s.Leases[f] = l }
+func (s *Session) AdoptLease(f record.Fence, l *Lease) { s.leases[f] = l }
 
 // HeldLease is a lease with its session and its fencing token.
 type HeldLease struct {
@@ -157,8 +157,8 @@ type HeldLease struct {
 // ActiveLeases returns the leases of a job that are not revoked, in the order of their fencing
 // tokens. The caller has split the job's lease ranges.
 func (d *Dispatcher) ActiveLeases(job record.JobID) (all []HeldLease) {
-	for _, s := range d.Sessions { // Order-independent: sorted below.
-		for f, l := range s.Leases { // Order-independent: sorted below.
+	for _, s := range d.sessions { // Order-independent: sorted below.
+		for f, l := range s.leases { // Order-independent: sorted below.
 			if l.Ref.Job == job && !l.Revoked {
 				all = append(all, HeldLease{l, s, f})
 			}
@@ -171,9 +171,9 @@ func (d *Dispatcher) ActiveLeases(job record.JobID) (all []HeldLease) {
 // HasLeases reports whether a job has any lease, revoked or not. The caller has split the job's
 // lease ranges.
 func (d *Dispatcher) HasLeases(job record.JobID) bool {
-	d.work.Visits += len(d.Sessions)
-	for _, s := range d.Sessions { // Order-independent: tests whether any lease matches.
-		for _, l := range s.Leases { // Order-independent: as above.
+	d.work.Visits += len(d.sessions)
+	for _, s := range d.sessions { // Order-independent: tests whether any lease matches.
+		for _, l := range s.leases { // Order-independent: as above.
 			if l.Ref.Job == job {
 				return true
 			}
@@ -184,9 +184,9 @@ func (d *Dispatcher) HasLeases(job record.JobID) bool {
 
 // JobsWithRevokedLeases returns the IDs of the jobs that have a revoked lease, in ascending order.
 func (d *Dispatcher) JobsWithRevokedLeases() (jobs []record.JobID) {
-	d.work.Visits += len(d.Sessions)
-	for _, s := range d.Sessions { // Order-independent: sorted below.
-		for _, l := range s.Leases { // Order-independent: sorted below.
+	d.work.Visits += len(d.sessions)
+	for _, s := range d.sessions { // Order-independent: sorted below.
+		for _, l := range s.leases { // Order-independent: sorted below.
 			if l.Revoked {
 				jobs = append(jobs, l.Ref.Job)
 			}

@@ -51,8 +51,8 @@ func (l *Limit) Same(c *fsmpb.Limit) bool {
 	return l.Namespace == c.Namespace && l.Scope == c.Scope && l.Name == c.Name && l.Per == c.PerPartition && l.Kind == c.Kind
 }
 
-// limit finds a limit by its number.
-func (d *Dispatcher) limit(id uint32) *Limit {
+// limitByID finds a limit by its number.
+func (d *Dispatcher) limitByID(id uint32) *Limit {
 	i, ok := slices.BinarySearchFunc(d.Limits, id, func(l *Limit, id uint32) int { return cmp.Compare(l.ID, id) })
 	if !ok {
 		return nil
@@ -69,42 +69,42 @@ func (d *Dispatcher) AddLimit(l *Limit) {
 	}
 	d.Limits = put(d.Limits)
 	if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_QUEUE {
-		q := d.names.Queue(l.Namespace, l.Name)
-		q.Limits = put(q.Limits)
+		q := d.names.EnsureQueue(l.Namespace, l.Name)
+		q.limits = put(q.limits)
 		return
 	}
-	d.TaskLimits++
+	d.crossQueueLimits++
 	if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
-		d.names.Space(l.Namespace).leases = l
+		d.names.ensureNamespace(l.Namespace).leaseLimit = l
 		for _, id := range d.queuesOf(l) {
-			d.names.Queues[id].Limits = put(d.names.Queues[id].Limits)
+			d.names.Queues[id].limits = put(d.names.Queues[id].limits)
 		}
 		return
 	}
-	k := d.names.Kind(l.Namespace, l.Name)
-	k.Limits = put(k.Limits)
-	d.Epoch++
+	k := d.names.EnsureKind(l.Namespace, l.Name)
+	k.limits = put(k.limits)
+	d.epoch++
 }
 
 func (d *Dispatcher) RemoveLimit(l *Limit) {
 	cut := func(all []*Limit) []*Limit { return slices.DeleteFunc(all, func(x *Limit) bool { return x == l }) }
 	d.Limits = cut(d.Limits)
 	if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_QUEUE {
-		q := d.names.Queue(l.Namespace, l.Name)
-		q.Limits = cut(q.Limits)
+		q := d.names.EnsureQueue(l.Namespace, l.Name)
+		q.limits = cut(q.limits)
 		return
 	}
-	d.TaskLimits--
+	d.crossQueueLimits--
 	if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE {
-		d.names.Space(l.Namespace).leases = nil
+		d.names.ensureNamespace(l.Namespace).leaseLimit = nil
 		for _, id := range d.queuesOf(l) {
-			d.names.Queues[id].Limits = cut(d.names.Queues[id].Limits)
+			d.names.Queues[id].limits = cut(d.names.Queues[id].limits)
 		}
 		return
 	}
-	k := d.names.Kind(l.Namespace, l.Name)
-	k.Limits = cut(k.Limits)
-	d.Epoch++
+	k := d.names.EnsureKind(l.Namespace, l.Name)
+	k.limits = cut(k.limits)
+	d.epoch++
 }
 
 // LimitChanged reconsiders the queues that a limit applies to.
@@ -136,9 +136,9 @@ func (l *Limit) Proto() *fsmpb.Limit {
 func (d *Dispatcher) queuesOf(l *Limit) []uint32 {
 	switch l.Scope {
 	case fsmpb.LimitScope_LIMIT_SCOPE_QUEUE:
-		return []uint32{d.names.Queue(l.Namespace, l.Name).ID}
+		return []uint32{d.names.EnsureQueue(l.Namespace, l.Name).ID}
 	case fsmpb.LimitScope_LIMIT_SCOPE_NAMESPACE:
-		return d.names.Space(l.Namespace).Queues
+		return d.names.ensureNamespace(l.Namespace).Queues
 	}
-	return d.names.Kind(l.Namespace, l.Name).queues
+	return d.names.EnsureKind(l.Namespace, l.Name).queues
 }

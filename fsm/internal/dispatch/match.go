@@ -11,11 +11,11 @@ import (
 // search: a restarted replica marks all queues and makes the same grants.
 func (d *Dispatcher) Look(q *Queue) {
 	d.work.Visits++
-	d.again = append(d.again, q.ID)
-	if !q.check {
-		q.check = true
-		i, _ := slices.BinarySearch(d.Checks, q.ID)
-		d.Checks = slices.Insert(d.Checks, i, q.ID)
+	d.newlyMarked = append(d.newlyMarked, q.ID)
+	if !q.marked {
+		q.marked = true
+		i, _ := slices.BinarySearch(d.marked, q.ID)
+		d.marked = slices.Insert(d.marked, i, q.ID)
 	}
 }
 
@@ -24,42 +24,42 @@ func (d *Dispatcher) Look(q *Queue) {
 // first, because shared slots can take what they cannot.
 func (d *Dispatcher) match() {
 	d.wakeDue()
-	if d.trialWakeMS = 0; len(d.hosts)+len(d.trialQueues) > 0 {
+	if d.trialWakeMS = 0; len(d.trialHosts)+len(d.trialQueues) > 0 {
 		d.matchTrials()
 	}
-	if len(d.Checks) == 0 {
+	if len(d.marked) == 0 {
 		return
 	}
-	for d.again = d.again[:0]; ; d.again = d.again[:0] {
-		own := d.matchOwn
-		if d.TaskLimits > 0 {
-			own = d.matchJoint
+	for d.newlyMarked = d.newlyMarked[:0]; ; d.newlyMarked = d.newlyMarked[:0] {
+		own := d.matchDedicated
+		if d.crossQueueLimits > 0 {
+			own = d.matchAcrossQueues
 		}
 		if !own() || !d.matchShared() {
-			d.more = true
+			d.grantsLeft = true
 			return
 		}
-		if len(d.again) == 0 {
+		if len(d.newlyMarked) == 0 {
 			break // a grant made no other task runnable
 		}
 	}
-	for _, id := range d.Checks {
+	for _, id := range d.marked {
 		q := d.names.Queues[id]
-		q.check = false
+		q.marked = false
 		d.setWake(q, q.wakeMS)
 		q.wakeMS = 0
 	}
-	d.Checks = d.Checks[:0]
+	d.marked = d.marked[:0]
 }
 
-// matchOwn fills the dedicated slots of each queue. It returns false at the entry's grant limit.
-func (d *Dispatcher) matchOwn() bool {
+// matchDedicated fills the dedicated slots of each queue. It returns false at the entry's grant limit.
+func (d *Dispatcher) matchDedicated() bool {
 	for last := uint32(0); ; {
-		i, found := slices.BinarySearch(d.Checks, last+1)
-		if !found && i == len(d.Checks) {
+		i, found := slices.BinarySearch(d.marked, last+1)
+		if !found && i == len(d.marked) {
 			return true
 		}
-		last = d.Checks[i]
+		last = d.marked[i]
 		if !d.matchQueue(d.names.Queues[last]) {
 			return false
 		}
@@ -71,14 +71,14 @@ func (d *Dispatcher) matchOwn() bool {
 func (d *Dispatcher) matchQueue(q *Queue) bool {
 	free := d.freeSlots(q)
 	for len(free) > 0 {
-		l, i, g := d.best(q, free)
+		l, i, g := d.choose(q, free)
 		if l == nil {
 			return true
 		}
-		if d.Granter.GrantedEnough() {
+		if d.granter.GrantedEnough() {
 			return false
 		}
-		d.Granter.GrantSome(q, l, i, g)
+		d.granter.GrantSome(q, l, i, g)
 		if g.Free() == 0 {
 			free = slices.DeleteFunc(free, func(x *SlotGroup) bool { return x == g })
 		}
@@ -86,14 +86,14 @@ func (d *Dispatcher) matchQueue(q *Queue) bool {
 	return true
 }
 
-// matchJoint replaces matchOwn when limits span queues. It serves the oldest task of all queues
+// matchAcrossQueues replaces matchDedicated when limits span queues. It serves the oldest task of all queues
 // first: otherwise the first queue would always use up such a limit.
-func (d *Dispatcher) matchJoint() bool {
+func (d *Dispatcher) matchAcrossQueues() bool {
 	picks := make(map[uint32]pick)
 	var ids []uint32 // that have, or had, a pick
 	look := func(id uint32) {
 		q := d.names.Queues[id]
-		l, i, g := d.best(q, d.freeSlots(q))
+		l, i, g := d.choose(q, d.freeSlots(q))
 		if l == nil {
 			delete(picks, id)
 			return
@@ -101,9 +101,9 @@ func (d *Dispatcher) matchJoint() bool {
 		if i, ok := slices.BinarySearch(ids, id); !ok {
 			ids = slices.Insert(ids, i, id)
 		}
-		picks[id] = pick{lane: l, head: i, taker: g, rank: l.rank(i, q.Ageing())}
+		picks[id] = pick{lane: l, head: i, slots: g, rank: l.rank(i, q.Ageing())}
 	}
-	for _, id := range d.Checks {
+	for _, id := range d.marked {
 		look(id)
 	}
 	for {
@@ -120,22 +120,22 @@ func (d *Dispatcher) matchJoint() bool {
 		if d.state.Version >= meta.VersionQueueRules {
 			best = d.oldestWithShared(best)
 		}
-		if d.Granter.GrantedEnough() {
+		if d.granter.GrantedEnough() {
 			return false
 		}
 		l := best.lane
-		kind, queue := d.names.KindAt(l.Kind), l.Queue
-		d.again = d.again[:0]
-		d.Granter.Grant(l, best.head, best.taker)
+		kind, queue := d.names.kindOfLane(l.kind), l.queue
+		d.newlyMarked = d.newlyMarked[:0]
+		d.granter.Grant(l, best.head, best.slots)
 		look(queue)
-		if space := d.names.Queues[queue].Space; len(kind.Limits) > 0 || space.full() { // what it allows may be taken now
+		if space := d.names.Queues[queue].Space; len(kind.limits) > 0 || space.atLeaseLimit() { // what it allows may be taken now
 			for _, id := range ids {
 				if _, ok := picks[id]; ok && id != queue && (kind.waitsIn(id) || d.names.Queues[id].Space == space) {
 					look(id)
 				}
 			}
 		}
-		for _, id := range slices.Clone(d.again) {
+		for _, id := range slices.Clone(d.newlyMarked) {
 			look(id)
 		}
 	}
@@ -150,9 +150,9 @@ func (k *Kind) waitsIn(queue uint32) bool {
 // freeSlots lists the sessions with a free slot of the queue's own, by id. The slice is reused.
 func (d *Dispatcher) freeSlots(q *Queue) []*SlotGroup {
 	d.free = d.free[:0]
-	d.work.Visits += len(q.Slots)
-	for _, g := range q.Slots {
-		if g.S.Shared == 0 && g.Free() > 0 {
+	d.work.Visits += len(q.slotGroups)
+	for _, g := range q.slotGroups {
+		if g.Session.Shared == 0 && g.Free() > 0 {
 			d.free = append(d.free, g)
 		}
 	}
@@ -164,32 +164,32 @@ func (d *Dispatcher) freeSlots(q *Queue) []*SlotGroup {
 func mostFree(free []*SlotGroup, kind uint32, ahead bool) *SlotGroup {
 	var best *SlotGroup
 	for _, g := range free {
-		if g.takes(ahead) && g.S.Offers(kind) && (best == nil || cmp.Or(cmp.Compare(g.Idle(), best.Idle()), cmp.Compare(g.Free(), best.Free())) > 0) {
+		if g.accepts(ahead) && g.Session.offersLane(kind) && (best == nil || cmp.Or(cmp.Compare(g.idle(), best.idle()), cmp.Compare(g.Free(), best.Free())) > 0) {
 			best = g
 		}
 	}
 	return best
 }
 
-// takes reports whether a group with room may get a task, given whether its queue allows prefetch.
-func (g *SlotGroup) takes(ahead bool) bool { return ahead || g.S.Shared > 0 || g.Idle() > 0 }
+// accepts reports whether a group with room may get a task, given whether its queue allows prefetch.
+func (g *SlotGroup) accepts(ahead bool) bool { return ahead || g.Session.Shared > 0 || g.idle() > 0 }
 
 // ChooseForSpeculation chooses the session with the most idle slots, then the oldest. What makes an item slow is often its worker: that one gets the
 // copy only if there is no other.
 func (d *Dispatcher) ChooseForSpeculation(q *Queue, kind uint32, holder uint64) *SlotGroup {
 	var best, same *SlotGroup
 	others, most := false, uint32(0)
-	d.work.Visits += len(q.Slots)
+	d.work.Visits += len(q.slotGroups)
 	idle := func(g *SlotGroup) uint32 {
-		if g.S.Shared > 0 || g.Free() == 0 {
-			return g.S.FreeShared()
+		if g.Session.Shared > 0 || g.Free() == 0 {
+			return g.Session.freeShared()
 		}
-		return g.Idle()
+		return g.idle()
 	}
-	for _, g := range q.Slots {
+	for _, g := range q.slotGroups {
 		switch {
-		case !g.S.Offers(kind):
-		case g.S.ID == holder:
+		case !g.Session.offersLane(kind):
+		case g.Session.ID == holder:
 			same = g
 		default:
 			others = true
@@ -205,4 +205,4 @@ func (d *Dispatcher) ChooseForSpeculation(q *Queue, kind uint32, holder uint64) 
 }
 
 // MarkedQueues returns the number of queues that the next dispatch examines.
-func (d *Dispatcher) MarkedQueues() int { return len(d.Checks) }
+func (d *Dispatcher) MarkedQueues() int { return len(d.marked) }

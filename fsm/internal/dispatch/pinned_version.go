@@ -16,8 +16,8 @@ const (
 	KindBits = 17 // of a lane's number: more than NamesMax
 	kindMask = 1<<KindBits - 1
 
-	// BoundsMax is how many versions jobs may be bound to at a time.
-	BoundsMax = 10_000
+	// MaxPinnedVersions is how many versions jobs may be bound to at a time.
+	MaxPinnedVersions = 10_000
 )
 
 // PinnedVersion is a version of tasks that unfinished jobs are bound to.
@@ -37,76 +37,76 @@ func (b *PinnedVersion) encode() []byte {
 	return e
 }
 
-func DecodeBound(id uint32, v []byte) *PinnedVersion {
+func DecodePinnedVersion(id uint32, v []byte) *PinnedVersion {
 	d := record.NewDecoder("version of tasks", v)
 	b := &PinnedVersion{ID: id, Namespace: d.Str(), Name: d.Str(), Jobs: d.Uint()}
 	d.End()
 	return b
 }
 
-func keyBound(id uint32) []byte {
+func keyPinnedVersion(id uint32) []byte {
 	return record.BigEndian.AppendUint32(record.NewKey(record.TagBound), id)
 }
 
-// KindAt is the kind of the tasks of a lane.
-func (n *Names) KindAt(lane uint32) *Kind { return n.Kinds[lane&kindMask] }
+// kindOfLane is the kind of the tasks of a lane.
+func (n *Registry) kindOfLane(lane uint32) *Kind { return n.Kinds[lane&kindMask] }
 
-// Offers reports whether a session may get tasks of a lane.
-func (s *Session) Offers(lane uint32) bool {
+// offersLane reports whether a session may get tasks of a lane.
+func (s *Session) offersLane(lane uint32) bool {
 	v := lane >> KindBits
-	return (v == 0 || v == s.Bound) && s.KindID[lane&kindMask]
+	return (v == 0 || v == s.pinID) && s.kindIDs[lane&kindMask]
 }
 
-func (n *Names) AddBound(b *PinnedVersion) {
-	if grow := int(b.ID) + 1 - len(n.Bounds); grow > 0 {
-		n.Bounds = append(n.Bounds, make([]*PinnedVersion, grow)...)
+func (n *Registry) addPin(b *PinnedVersion) {
+	if grow := int(b.ID) + 1 - len(n.pins); grow > 0 {
+		n.pins = append(n.pins, make([]*PinnedVersion, grow)...)
 	}
-	n.Bounds[b.ID] = b
-	n.BoundIDs[[2]string{b.Namespace, b.Name}] = b.ID
+	n.pins[b.ID] = b
+	n.pinIDs[[2]string{b.Namespace, b.Name}] = b.ID
 }
 
-func (n *Names) TouchBound(b *PinnedVersion) {
+func (n *Registry) touchPin(b *PinnedVersion) {
 	if !b.dirty {
 		b.dirty = true
-		n.dirtyBound = append(n.dirtyBound, b)
+		n.dirtyPins = append(n.dirtyPins, b)
 	}
 }
 
-// flushBounds writes the changed ones. A number may have gone and been given again meanwhile.
-func (n *Names) flushBounds(t recordWriter) {
-	for _, b := range n.dirtyBound {
+// flushPins writes the changed ones. A number may have gone and been given again meanwhile.
+func (n *Registry) flushPins(t recordWriter) {
+	for _, b := range n.dirtyPins {
 		b.dirty = false
-		if now := n.Bounds[b.ID]; now != nil {
-			t.Set(keyBound(b.ID), now.encode())
+		if now := n.pins[b.ID]; now != nil {
+			t.Set(keyPinnedVersion(b.ID), now.encode())
 		} else {
-			t.Del(keyBound(b.ID))
+			t.Del(keyPinnedVersion(b.ID))
 		}
 	}
-	n.dirtyBound = n.dirtyBound[:0]
+	n.dirtyPins = n.dirtyPins[:0]
 }
 
 // PinID returns the ID of a version that unfinished jobs are pinned to, or 0 if none are.
-func (n *Names) PinID(namespace, version string) uint32 {
-	return n.BoundIDs[[2]string{namespace, version}]
+func (n *Registry) PinID(namespace, version string) uint32 {
+	return n.pinIDs[[2]string{namespace, version}]
 }
 
 // PinCount returns the number of versions that unfinished jobs are pinned to.
-func (n *Names) PinCount() int { return len(n.BoundIDs) }
+func (n *Registry) PinCount() int { return len(n.pinIDs) }
 
 // AddPin gives a version that has no ID the lowest free one, and returns it. The caller counts the
 // first job with Pin.
 func (d *Dispatcher) AddPin(namespace, version string) uint32 {
 	n := d.names
-	b := &PinnedVersion{ID: uint32(len(n.Bounds)), Namespace: namespace, Name: version}
-	if free := slices.Index(n.Bounds[1:], nil); free >= 0 {
+	b := &PinnedVersion{ID: uint32(len(n.pins)), Namespace: namespace, Name: version}
+	if free := slices.Index(n.pins[1:], nil); free >= 0 {
 		b.ID = uint32(free) + 1
 	}
-	n.AddBound(b)
-	d.Epoch++
-	d.work.Visits += len(d.Sessions)
-	for _, s := range d.Sessions { // Order-independent: updates each session alone.
+	n.addPin(b)
+	d.epoch++
+	d.work.Visits += len(d.sessions)
+	for _, s := range d.sessions { // Order-independent: updates each session alone.
 		if s.Namespace == namespace && s.Version == version {
-			s.Bound = b.ID
+			s.pinID = b.ID
 		}
 	}
 	return b.ID
@@ -114,26 +114,26 @@ func (d *Dispatcher) AddPin(namespace, version string) uint32 {
 
 // Pin counts one more job that is pinned to the version with an ID.
 func (d *Dispatcher) Pin(id uint32) {
-	b := d.names.Bounds[id]
+	b := d.names.pins[id]
 	b.Jobs++
-	d.names.TouchBound(b)
+	d.names.touchPin(b)
 }
 
 // Unpin counts one job less. The last one frees the ID.
 func (d *Dispatcher) Unpin(id uint32) {
 	n := d.names
-	b := n.Bounds[id]
-	n.TouchBound(b)
+	b := n.pins[id]
+	n.touchPin(b)
 	b.Jobs--
 	if b.Jobs > 0 {
 		return
 	}
-	n.Bounds[id] = nil
-	delete(n.BoundIDs, [2]string{b.Namespace, b.Name})
-	d.work.Visits += len(d.Sessions)
-	for _, s := range d.Sessions { // Order-independent: updates each session alone.
-		if s.Bound == id {
-			s.Bound = 0
+	n.pins[id] = nil
+	delete(n.pinIDs, [2]string{b.Namespace, b.Name})
+	d.work.Visits += len(d.sessions)
+	for _, s := range d.sessions { // Order-independent: updates each session alone.
+		if s.pinID == id {
+			s.pinID = 0
 		}
 	}
 }

@@ -27,12 +27,12 @@ type Quota struct{ Jobs, Bytes uint64 }
 // Bounded says that there is a bound for which the jobs must be listed.
 func (k *Retention) Bounded() bool { return k.Count > 0 || k.Bytes > 0 }
 
-func (k *Retention) Exceeded(n *Tally) bool {
+func (k *Retention) Exceeded(n *Usage) bool {
 	return k.over(n, 0, 0)
 }
 
 // over reports whether the jobs that are not set aside exceed a limit by more than a margin.
-func (k *Retention) over(n *Tally, jobs, bytes uint64) bool {
+func (k *Retention) over(n *Usage, jobs, bytes uint64) bool {
 	return k.Count > 0 && n.Jobs > k.Count+k.Aside.Jobs+jobs || k.Bytes > 0 && n.Bytes > k.Bytes+k.Aside.Bytes+bytes
 }
 
@@ -63,7 +63,7 @@ func (c *QueueSettings) Encode() []byte {
 	return e
 }
 
-func DecodeControl(b []byte) *QueueSettings {
+func DecodeQueueSettings(b []byte) *QueueSettings {
 	d := record.NewDecoder("queue control", b)
 	c := &QueueSettings{Draining: d.Bool(), Budget: Quota{d.Uint(), d.Uint()}}
 	for i := range c.Keep {
@@ -81,7 +81,7 @@ func DecodeControl(b []byte) *QueueSettings {
 	c.Purged = d.Uint()
 	if len(d.B) > 0 {
 		for i := range c.Keep {
-			c.Keep[i].Aside = Tally{Jobs: d.Uint(), Bytes: d.Uint()}
+			c.Keep[i].Aside = Usage{Jobs: d.Uint(), Bytes: d.Uint()}
 		}
 	}
 	d.End()
@@ -90,15 +90,15 @@ func DecodeControl(b []byte) *QueueSettings {
 
 const (
 	// GraceMS is longer than a client needs to find the next leader and ask again.
-	GraceMS     = 30_000
-	sparedBytes = 256 << 20
+	GraceMS    = 30_000
+	graceBytes = 256 << 20
 )
 
 var GraceJobs = new(uint64(100_000)) // a variable for tests
 
 // Overfull reports whether there is so much above a bound that not even the grace keeps it.
-func (k *Retention) Overfull(n *Tally) bool {
-	return k.over(n, *GraceJobs, sparedBytes)
+func (k *Retention) Overfull(n *Usage) bool {
+	return k.over(n, *GraceJobs, graceBytes)
 }
 
 // Retention bounds the ended jobs of one state.
@@ -109,26 +109,26 @@ type Retention struct {
 	Due    int64 // when the timer fires that lists or purges, unix ms; 0: nothing to do
 	Listed bool  // all ended jobs are in the index; until then the walk is at cursor
 	Cursor record.JobID
-	Aside  Tally // jobs that do not count toward the limits because they are still needed
+	Aside  Usage // jobs that do not count toward the limits because they are still needed
 
 	From int64 // derived: the oldest job in the index ended no earlier
 }
 
-var keepDefault Retention
+var defaultRetention Retention
 
 // Keep is the bounds for a state's ended jobs. Read only.
 func (q *Queue) Keep(s record.JobState) *Retention {
 	if q.Control == nil {
-		return &keepDefault
+		return &defaultRetention
 	}
 	return &q.Control.Keep[s-record.JobSuccess]
 }
 
-// AgeMS is how long an ended job of the queue is kept unless it says so itself; 0: the state's default.
-func (q *Queue) AgeMS(s record.JobState) int64 { return q.Keep(s).AgeMS }
+// RetentionMS is how long an ended job of the queue is kept unless it says so itself; 0: the state's default.
+func (q *Queue) RetentionMS(s record.JobState) int64 { return q.Keep(s).AgeMS }
 
-// Full is the larger part of what is bounded.
-func (b *Quota) Full(used Tally) (part float64) {
+// UsedFraction is the larger part of what is bounded.
+func (b *Quota) UsedFraction(used Usage) (part float64) {
 	if b.Jobs > 0 {
 		part = float64(used.Jobs) / float64(b.Jobs)
 	}
@@ -138,15 +138,15 @@ func (b *Quota) Full(used Tally) (part float64) {
 	return part
 }
 
-// First is the smallest place of the tasks that wait, as far as memory has them; 0: there is none.
-func (q *Queue) First() (seq uint64) {
+// OldestSeq is the smallest place of the tasks that wait, as far as memory has them; 0: there is none.
+func (q *Queue) OldestSeq() (seq uint64) {
 	older := func(i window.Item, ok bool) {
-		if ok && (seq == 0 || i.B < seq) {
-			seq = i.B
+		if ok && (seq == 0 || i.Minor < seq) {
+			seq = i.Minor
 		}
 	}
 	for _, c := range q.classes {
-		older(c.plain.W.Tree.Min())
+		older(c.plain.window.Tree.Min())
 		if c.byPlace != nil {
 			if l, ok := c.byPlace.Min(); ok {
 				older(l.head, true)
@@ -160,17 +160,17 @@ func (q *Queue) First() (seq uint64) {
 // never have to look. A job belongs to the queue of its first step. Its bytes are those of its input and of
 // its results; a graph is shared, and errors are small and bounded.
 
-// Tally counts jobs and their bytes.
-type Tally struct{ Jobs, Bytes uint64 }
+// Usage counts jobs and their bytes.
+type Usage struct{ Jobs, Bytes uint64 }
 
-func (a *Tally) Add(bytes uint64) { a.Jobs++; a.Bytes += bytes }
+func (a *Usage) Add(bytes uint64) { a.Jobs++; a.Bytes += bytes }
 
-func (a *Tally) Sub(bytes uint64) { a.Jobs--; a.Bytes -= bytes }
+func (a *Usage) Sub(bytes uint64) { a.Jobs--; a.Bytes -= bytes }
 
 // EndedStates are the states that a queue counts ended jobs by, in the stored order.
 var EndedStates = [...]record.JobState{record.JobSuccess, record.JobFailure, record.JobCanceled}
 
-func (q *Queue) EndedTally(s record.JobState) *Tally { return &q.Ended[s-record.JobSuccess] }
+func (q *Queue) EndedTally(s record.JobState) *Usage { return &q.Ended[s-record.JobSuccess] }
 
 // Stored is the bytes of all jobs of a queue.
 func (q *Queue) Stored() uint64 {
@@ -182,20 +182,20 @@ func (q *Queue) Stored() uint64 {
 }
 
 // EnsureSettings returns the settings of a queue, which it creates if necessary.
-func (n *Names) EnsureSettings(q *Queue) *QueueSettings {
+func (n *Registry) EnsureSettings(q *Queue) *QueueSettings {
 	if q.Control == nil {
 		q.Control = new(QueueSettings)
-		n.Controlled++
+		n.withSettings++
 	}
 	return q.Control
 }
 
 // QueuesWithSettings returns the number of queues that have settings.
-func (n *Names) QueuesWithSettings() int { return n.Controlled }
+func (n *Registry) QueuesWithSettings() int { return n.withSettings }
 
 // AddUsage changes the jobs and bytes that a queue counts under a state, and the totals of its
 // namespace and of the cluster. Those count the bytes of all jobs, but only unfinished jobs.
-func (n *Names) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
+func (n *Registry) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
 	if s.Ended() {
 		q.EndedTally(s).change(jobs, bytes)
 		jobs = 0
@@ -207,21 +207,21 @@ func (n *Names) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
 	n.TouchQueue(q)
 }
 
-func (a *Tally) change(jobs, bytes int64) {
+func (a *Usage) change(jobs, bytes int64) {
 	a.Jobs += uint64(jobs)
 	a.Bytes += uint64(bytes)
 }
 
 // ResetUsage sets all counts of jobs, bytes and unfinished steps to zero, for a recount.
-func (n *Names) ResetUsage() {
-	n.Total = Tally{}
+func (n *Registry) ResetUsage() {
+	n.Total = Usage{}
 	for _, q := range n.Queues[1:] {
-		q.Live, q.Space.Total = Tally{}, Tally{}
+		q.Live, q.Space.Total = Usage{}, Usage{}
 		clear(q.Ended[:])
 		n.TouchQueue(q)
 	}
 	for _, k := range n.Kinds[1:] {
-		k.Live = 0
+		k.LiveSteps = 0
 		n.TouchKind(k)
 	}
 }

@@ -22,30 +22,30 @@ type Queue struct {
 	Name            string
 	Pending         uint64            // runnable tasks, the waiting shards of groups included
 	Started         uint64            // leases
-	NoPrefetchTasks uint64            // of the runnable tasks and groups, those that have to begin when they are granted (ahead.go)
+	noPrefetchTasks uint64            // of the runnable tasks and groups, those that have to begin when they are granted (ahead.go)
 	Paused          bool              // grants nothing
 	AgeingMS        int64             // 0 = default, -1 = off
 	Weights         map[string]uint32 // of partitions; absent = 1
-	Vtime           uint64            // the virtual time of its partitions' fairness (dispatch_fairness.go)
+	VirtualTime     uint64            // the virtual time of its partitions' fairness (dispatch_fairness.go)
 	Tag             uint64            // the tag of the partition ""
-	Live            Tally             // unfinished jobs
-	Ended           [len(EndedStates)]Tally
+	Live            Usage             // unfinished jobs
+	Ended           [len(EndedStates)]Usage
 	dirty           bool
 
 	Control *QueueSettings // a record of its own; nil: nothing is set
 
 	// What follows is derived.
 
-	Limits  []*Limit              // of scope QUEUE, by id
-	classes []*class              // by kind and priority, ascending
-	index   *classIndex           // nil while there are few classes
-	Parts   map[string]*Partition // named ones that have tasks
-	Slots   []*SlotGroup          // of live sessions, by session id, ascending
-	check   bool                  // something may be granted
-	parked  []*wake               // lanes that limits hold back
-	wakeMS  int64                 // when limits that hold back whole classes have room, as far as match has seen; 0 = none does
-	wake    *wake                 // that, once match is done with the queue
-	Begun   uint64                // leases since the machine was opened
+	limits     []*Limit              // of scope QUEUE, by id
+	classes    []*class              // by kind and priority, ascending
+	index      *classIndex           // nil while there are few classes
+	partitions map[string]*Partition // named ones that have tasks
+	slotGroups []*SlotGroup          // of live sessions, by session id, ascending
+	marked     bool                  // something may be granted
+	parked     []*wakeup             // lanes that limits hold back
+	wakeMS     int64                 // when limits that hold back whole classes have room, as far as match has seen; 0 = none does
+	wake       *wakeup               // that, once match is done with the queue
+	grants     uint64                // leases since the machine was opened
 }
 
 // Kind is a task's name, with the types that it is used with.
@@ -54,14 +54,14 @@ type Kind struct {
 	Namespace string
 	Name      string
 	Types     string // fingerprint, up to version 1; "" = not known
-	Live      uint64 // steps of unfinished jobs
+	LiveSteps uint64 // steps of unfinished jobs
 	Defaults  []byte // dag.EncodeDefaults of what workers have declared; nil: nothing
 	dirty     bool
 
 	// What follows is derived.
 
-	Sessions uint64   // live sessions that offer it
-	Limits   []*Limit // of scope TASK, by id
+	sessions uint64   // live sessions that offer it
+	limits   []*Limit // of scope TASK, by id
 	queues   []uint32 // that have a class of it, ascending
 }
 
@@ -73,7 +73,7 @@ func (q *Queue) Encode() []byte {
 	e.Uint(q.Started)
 	e.Bool(q.Paused)
 	e.Int(q.AgeingMS)
-	e.Uint(q.Vtime)
+	e.Uint(q.VirtualTime)
 	e.Uint(q.Tag)
 	e.Uint(uint64(len(q.Weights)))
 	for _, name := range slices.Sorted(maps.Keys(q.Weights)) {
@@ -86,8 +86,8 @@ func (q *Queue) Encode() []byte {
 		e.Uint(n.Jobs)
 		e.Uint(n.Bytes)
 	}
-	if q.NoPrefetchTasks > 0 { // rare, and later than the rest
-		e.Uint(q.NoPrefetchTasks)
+	if q.noPrefetchTasks > 0 { // rare, and later than the rest
+		e.Uint(q.noPrefetchTasks)
 	}
 	return e
 }
@@ -95,7 +95,7 @@ func (q *Queue) Encode() []byte {
 func DecodeQueue(id uint32, b []byte) *Queue {
 	d := record.NewDecoder("queue", b)
 	q := &Queue{ID: id, Namespace: d.Str(), Name: d.Str(), Pending: d.Uint(), Started: d.Uint()}
-	q.Paused, q.AgeingMS, q.Vtime, q.Tag = d.Bool(), d.Int(), d.Uint(), d.Uint()
+	q.Paused, q.AgeingMS, q.VirtualTime, q.Tag = d.Bool(), d.Int(), d.Uint(), d.Uint()
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		if q.Weights == nil {
 			q.Weights = make(map[string]uint32)
@@ -103,12 +103,12 @@ func DecodeQueue(id uint32, b []byte) *Queue {
 		name := d.Str()
 		q.Weights[name] = d.U32()
 	}
-	q.Live = Tally{d.Uint(), d.Uint()}
+	q.Live = Usage{d.Uint(), d.Uint()}
 	for i := range q.Ended {
-		q.Ended[i] = Tally{d.Uint(), d.Uint()}
+		q.Ended[i] = Usage{d.Uint(), d.Uint()}
 	}
 	if len(d.B) > 0 {
-		q.NoPrefetchTasks = d.Uint()
+		q.noPrefetchTasks = d.Uint()
 	}
 	d.End()
 	return q
@@ -119,7 +119,7 @@ func (k *Kind) Encode() []byte {
 	e.Str(k.Namespace)
 	e.Str(k.Name)
 	e.Str(k.Types)
-	e.Uint(k.Live)
+	e.Uint(k.LiveSteps)
 	if k.Defaults != nil {
 		e.Bytes(k.Defaults)
 	}
@@ -128,7 +128,7 @@ func (k *Kind) Encode() []byte {
 
 func DecodeKind(id uint32, b []byte) *Kind {
 	d := record.NewDecoder("kind", b)
-	k := &Kind{ID: id, Namespace: d.Str(), Name: d.Str(), Types: d.Str(), Live: d.Uint()}
+	k := &Kind{ID: id, Namespace: d.Str(), Name: d.Str(), Types: d.Str(), LiveSteps: d.Uint()}
 	if len(d.B) > 0 {
 		k.Defaults = slices.Clone(d.Bytes())
 	}
@@ -136,85 +136,85 @@ func DecodeKind(id uint32, b []byte) *Kind {
 	return k
 }
 
-// Names finds queues and kinds by name and by number.
-type Names struct {
-	Queues     []*Queue // by id; id 0 is not used
-	Kinds      []*Kind
-	QueueIDs   map[[2]string]uint32
-	KindIDs    map[[2]string]uint32
-	Spaces     map[string]*NamespaceUsage
-	dirtyQueue []*Queue
-	dirtyKind  []*Kind
-	dirtyBound []*PinnedVersion
+// Registry finds queues and kinds by name and by number.
+type Registry struct {
+	Queues      []*Queue // by id; id 0 is not used
+	Kinds       []*Kind
+	QueueIDs    map[[2]string]uint32
+	KindIDs     map[[2]string]uint32
+	namespaces  map[string]*NamespaceUsage
+	dirtyQueues []*Queue
+	dirtyKinds  []*Kind
+	dirtyPins   []*PinnedVersion
 
-	Bounds   []*PinnedVersion // by id; id 0 is not used, nil: free
-	BoundIDs map[[2]string]uint32
+	pins   []*PinnedVersion // by id; id 0 is not used, nil: free
+	pinIDs map[[2]string]uint32
 
-	Total      Tally          // unfinished jobs, and the bytes of all jobs: the sum over the queues
-	Budget     *QueueSettings // of the cluster; nil: none
-	Controlled int            // queues with a control
+	Total           Usage          // unfinished jobs, and the bytes of all jobs: the sum over the queues
+	ClusterSettings *QueueSettings // of the cluster; nil: none
+	withSettings    int            // queues with a control
 }
 
-func NewNames() Names {
-	return Names{
+func NewRegistry() Registry {
+	return Registry{
 		Queues: make([]*Queue, 1), Kinds: make([]*Kind, 1),
 		QueueIDs: make(map[[2]string]uint32), KindIDs: make(map[[2]string]uint32),
-		Spaces: make(map[string]*NamespaceUsage), Bounds: make([]*PinnedVersion, 1), BoundIDs: make(map[[2]string]uint32),
+		namespaces: make(map[string]*NamespaceUsage), pins: make([]*PinnedVersion, 1), pinIDs: make(map[[2]string]uint32),
 	}
 }
 
-// Queue finds a queue or makes it.
-func (n *Names) Queue(namespace, name string) *Queue {
+// EnsureQueue finds a queue or makes it.
+func (n *Registry) EnsureQueue(namespace, name string) *Queue {
 	if id, ok := n.QueueIDs[[2]string{namespace, name}]; ok {
 		return n.Queues[id]
 	}
 	q := &Queue{ID: uint32(len(n.Queues)), Namespace: namespace, Name: name}
-	n.AddQueue(q)
+	n.addQueue(q)
 	n.TouchQueue(q)
 	return q
 }
 
-// Kind finds a kind or makes it.
-func (n *Names) Kind(namespace, name string) *Kind {
+// EnsureKind finds a kind or makes it.
+func (n *Registry) EnsureKind(namespace, name string) *Kind {
 	if id, ok := n.KindIDs[[2]string{namespace, name}]; ok {
 		return n.Kinds[id]
 	}
 	k := &Kind{ID: uint32(len(n.Kinds)), Namespace: namespace, Name: name}
-	n.AddKind(k)
+	n.addKind(k)
 	n.TouchKind(k)
 	return k
 }
 
-func (n *Names) AddQueue(q *Queue) {
+func (n *Registry) addQueue(q *Queue) {
 	n.Queues = append(n.Queues, q)
 	n.QueueIDs[[2]string{q.Namespace, q.Name}] = q.ID
 	n.Total.Jobs += q.Live.Jobs
 	n.Total.Bytes += q.Stored()
-	q.Space = n.Space(q.Namespace)
+	q.Space = n.ensureNamespace(q.Namespace)
 	q.Space.Queues = append(q.Space.Queues, q.ID)
 	q.Space.Total.Jobs += q.Live.Jobs
 	q.Space.Total.Bytes += q.Stored()
-	if l := q.Space.leases; l != nil {
-		q.Limits = []*Limit{l}
+	if l := q.Space.leaseLimit; l != nil {
+		q.limits = []*Limit{l}
 	}
 }
 
-func (n *Names) AddKind(k *Kind) {
+func (n *Registry) addKind(k *Kind) {
 	n.Kinds = append(n.Kinds, k)
 	n.KindIDs[[2]string{k.Namespace, k.Name}] = k.ID
 }
 
-func (n *Names) TouchQueue(q *Queue) {
+func (n *Registry) TouchQueue(q *Queue) {
 	if !q.dirty {
 		q.dirty = true
-		n.dirtyQueue = append(n.dirtyQueue, q)
+		n.dirtyQueues = append(n.dirtyQueues, q)
 	}
 }
 
-func (n *Names) TouchKind(k *Kind) {
+func (n *Registry) TouchKind(k *Kind) {
 	if !k.dirty {
 		k.dirty = true
-		n.dirtyKind = append(n.dirtyKind, k)
+		n.dirtyKinds = append(n.dirtyKinds, k)
 	}
 }
 
@@ -224,8 +224,8 @@ const (
 	// AgeingOff stands for no ageing: a level takes 34 years.
 	AgeingOff = 1 << 40
 
-	WeightMax  = 1_000 // of a partition
-	WeightsMax = 1_000 // partitions of a queue that have a weight
+	MaxWeight  = 1_000 // of a partition
+	MaxWeights = 1_000 // partitions of a queue that have a weight
 )
 
 // Ageing is how long a task waits for one level of priority, in milliseconds.
@@ -239,42 +239,42 @@ func (q *Queue) Ageing() int64 {
 	return q.AgeingMS
 }
 
-// FlushNames writes the changed queues and kinds.
-func (n *Names) FlushNames(t recordWriter) {
-	for _, q := range n.dirtyQueue {
+// Flush writes the changed queues and kinds.
+func (n *Registry) Flush(t recordWriter) {
+	for _, q := range n.dirtyQueues {
 		q.dirty = false
 		t.Set(record.KeyQueue(q.ID), q.Encode())
 	}
-	for _, k := range n.dirtyKind {
+	for _, k := range n.dirtyKinds {
 		k.dirty = false
 		t.Set(record.KeyKind(k.ID), k.Encode())
 	}
-	n.flushBounds(t)
-	n.dirtyQueue = n.dirtyQueue[:0]
-	n.dirtyKind = n.dirtyKind[:0]
+	n.flushPins(t)
+	n.dirtyQueues = n.dirtyQueues[:0]
+	n.dirtyKinds = n.dirtyKinds[:0]
 }
 
 // NamespaceUsage is a namespace: what its queues have together. There is one for each that a queue was ever in.
 type NamespaceUsage struct {
-	Queues []uint32 // by id, ascending
-	Total  Tally    // unfinished jobs, and the bytes of all: the sum over the queues
-	leases *Limit   // bounds them all together; nil: nothing does
+	Queues     []uint32 // by id, ascending
+	Total      Usage    // unfinished jobs, and the bytes of all: the sum over the queues
+	leaseLimit *Limit   // bounds them all together; nil: nothing does
 }
 
-// Space finds a namespace or makes it.
-func (n *Names) Space(name string) *NamespaceUsage {
-	s := n.Spaces[name]
+// ensureNamespace finds a namespace or makes it.
+func (n *Registry) ensureNamespace(name string) *NamespaceUsage {
+	s := n.namespaces[name]
 	if s == nil {
 		s = new(NamespaceUsage)
-		n.Spaces[name] = s
+		n.namespaces[name] = s
 	}
 	return s
 }
 
-// full reports whether no task of the namespace may begin.
-func (s *NamespaceUsage) full() bool {
-	return s.leases != nil && s.leases.States[""] != nil && s.leases.States[""].Held >= s.leases.N
+// atLeaseLimit reports whether no task of the namespace may begin.
+func (s *NamespaceUsage) atLeaseLimit() bool {
+	return s.leaseLimit != nil && s.leaseLimit.States[""] != nil && s.leaseLimit.States[""].Held >= s.leaseLimit.N
 }
 
-// FindSpace returns the usage of a namespace, or nil if it never had a queue.
-func (n *Names) FindSpace(name string) *NamespaceUsage { return n.Spaces[name] }
+// FindNamespace returns the usage of a namespace, or nil if it never had a queue.
+func (n *Registry) FindNamespace(name string) *NamespaceUsage { return n.namespaces[name] }

@@ -24,49 +24,49 @@ type Session struct {
 	Nonce     []byte
 	Version   string // of its tasks; "": it has not said
 
-	Announced bool  // see Announce
-	Isolate   bool  // if it is lost, its tasks become suspects
-	AwayMS    int64 // with isolate: when its connection ended
-	Host      hosting
+	Announced      bool  // see Announce
+	isolate        bool  // if it is lost, its tasks become suspects
+	disconnectedMS int64 // with isolate: when its connection ended
+	host           trialHost
 
 	Shared uint32 // slots that all its queues share; 0 = each queue has its own
 	Strict bool   // shared: the queue of the greatest weight first, always
 	Pass   uint64 // shared, not strict: the virtual time of its queues' turns
 
-	Slots  []*SlotGroup // in the order of the worker's list
-	Used   uint32       // leases, revoked ones included
-	dirty  bool
-	open   bool // in the list that openSessions makes
-	KindID map[uint32]bool
-	Bound  uint32 // the number of its version, while jobs are pinned to it
-	Leases map[record.Fence]*Lease
+	Slots   []*SlotGroup // in the order of the worker's list
+	used    uint32       // leases, revoked ones included
+	dirty   bool
+	listed  bool // in the list that freeSharedSessions makes
+	kindIDs map[uint32]bool
+	pinID   uint32 // the number of its version, while jobs are pinned to it
+	leases  map[record.Fence]*Lease
 }
 
 // SlotGroup is the slots that a session has in one queue.
 type SlotGroup struct {
-	S     *Session
-	Queue uint32
-	Slots uint32 // shared: the weight
+	Session *Session
+	Queue   uint32
+	Slots   uint32 // shared: the weight
 	// Prefetch is how many leases the session may hold beyond its slots, for tasks that are shorter
 	// than a round trip to the leader. It is 0 with shared slots.
 	Prefetch uint32
 	Pass     uint64 // shared, not strict: when it is its turn
-	Used     uint32 // leases, revoked ones included: the worker is still busy with them
+	used     uint32 // leases, revoked ones included: the worker is still busy with them
 }
 
 // Free is how many more leases the session may get.
 func (g *SlotGroup) Free() uint32 {
-	if g.S.Resting() || g.Used >= g.Slots+g.Prefetch {
+	if g.Session.Resting() || g.used >= g.Slots+g.Prefetch {
 		return 0
 	}
-	return g.Slots + g.Prefetch - g.Used
+	return g.Slots + g.Prefetch - g.used
 }
 
 // Resting reports whether a session is granted nothing, except in trials.
-func (s *Session) Resting() bool { return s.Draining || s.Away || s.Host.reserved }
+func (s *Session) Resting() bool { return s.Draining || s.Away || s.host.reserved }
 
-// Idle is how many of those would start at once.
-func (g *SlotGroup) Idle() uint32 { return g.Slots - min(g.Slots, g.Used) }
+// idle is how many of those would start at once.
+func (g *SlotGroup) idle() uint32 { return g.Slots - min(g.Slots, g.used) }
 
 func (s *Session) Encode() []byte {
 	e := record.NewEncoder(128)
@@ -95,7 +95,7 @@ func (s *Session) Encode() []byte {
 		e.Str(k)
 		e.Str(s.Labels[k])
 	}
-	extended := s.Announced || s.Host.reserved
+	extended := s.Announced || s.host.reserved
 	if extended || s.Away || s.Version != "" || slices.ContainsFunc(s.Slots, func(g *SlotGroup) bool { return g.Prefetch > 0 }) { // optional fields, in the order of their introduction
 		for _, g := range s.Slots {
 			e.Uint(uint64(g.Prefetch))
@@ -109,12 +109,12 @@ func (s *Session) Encode() []byte {
 	}
 	if extended {
 		e.Bool(s.Announced)
-		e.Bool(s.Isolate)
-		e.Int(s.AwayMS)
-		e.Bool(s.Host.reserved)
-		e.Int(s.Host.sinceMS)
-		e.Fence(s.Host.Trial)
-		e.Int(s.Host.untilMS)
+		e.Bool(s.isolate)
+		e.Int(s.disconnectedMS)
+		e.Bool(s.host.reserved)
+		e.Int(s.host.sinceMS)
+		e.Fence(s.host.trial)
+		e.Int(s.host.untilMS)
 	}
 	return e
 }
@@ -123,7 +123,7 @@ func DecodeSession(id uint64, b []byte) *Session {
 	d := record.NewDecoder("session", b)
 	s := &Session{ID: id, Namespace: d.Str(), Worker: d.Str(), OpenedMS: d.Int(), TtlMS: d.Int(), Draining: d.Bool(), Nonce: d.Bytes()}
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
-		s.Slots = append(s.Slots, &SlotGroup{S: s, Queue: d.U32(), Slots: d.U32(), Pass: d.Uint()})
+		s.Slots = append(s.Slots, &SlotGroup{Session: s, Queue: d.U32(), Slots: d.U32(), Pass: d.Uint()})
 	}
 	s.Shared, s.Strict, s.Pass = d.U32(), d.Bool(), d.Uint()
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
@@ -146,54 +146,54 @@ func DecodeSession(id uint64, b []byte) *Session {
 		s.Version = d.Str()
 	}
 	if len(d.B) > 0 && !d.Bad {
-		s.Announced, s.Isolate, s.AwayMS = d.Bool(), d.Bool(), d.Int()
-		s.Host = hosting{reserved: d.Bool(), sinceMS: d.Int(), Trial: d.Fence(), untilMS: d.Int()}
+		s.Announced, s.isolate, s.disconnectedMS = d.Bool(), d.Bool(), d.Int()
+		s.host = trialHost{reserved: d.Bool(), sinceMS: d.Int(), trial: d.Fence(), untilMS: d.Int()}
 	}
 	d.End()
 	return s
 }
 
-// Attach puts a session into memory: its kinds, its slots.
-func (d *Dispatcher) Attach(s *Session) {
-	s.KindID = make(map[uint32]bool, len(s.Kinds))
-	s.Leases = make(map[record.Fence]*Lease)
-	s.Bound = d.names.BoundIDs[[2]string{s.Namespace, s.Version}]
+// attach puts a session into memory: its kinds, its slots.
+func (d *Dispatcher) attach(s *Session) {
+	s.kindIDs = make(map[uint32]bool, len(s.Kinds))
+	s.leases = make(map[record.Fence]*Lease)
+	s.pinID = d.names.pinIDs[[2]string{s.Namespace, s.Version}]
 	for _, k := range s.Kinds {
-		kd := d.names.Kind(s.Namespace, k.Name)
-		kd.Sessions++
-		s.KindID[kd.ID] = true
+		kd := d.names.EnsureKind(s.Namespace, k.Name)
+		kd.sessions++
+		s.kindIDs[kd.ID] = true
 	}
 	for _, g := range s.Slots {
 		q := d.names.Queues[g.Queue]
-		q.Slots = append(q.Slots, g) // ids only grow
+		q.slotGroups = append(q.slotGroups, g) // ids only grow
 		d.Look(q)
 	}
 	if s.Shared > 0 {
-		d.Sharing = append(d.Sharing, s) // ids only grow
+		d.sharedSessions = append(d.sharedSessions, s) // ids only grow
 	}
-	if s.Host.reserved {
+	if s.host.reserved {
 		d.addHost(s)
 	}
-	d.Epoch++
-	d.Sessions[s.ID] = s
-	d.Nonces[string(s.Nonce)] = s.ID
+	d.epoch++
+	d.sessions[s.ID] = s
+	d.nonces[string(s.Nonce)] = s.ID
 }
 
 // RemoveSession deletes a session and its record. Precondition: it holds no leases.
 func (d *Dispatcher) RemoveSession(s *Session) {
-	d.Records.Del(record.KeySession(s.ID))
+	d.records.Del(record.KeySession(s.ID))
 	for _, k := range s.Kinds {
-		d.names.Kind(s.Namespace, k.Name).Sessions--
+		d.names.EnsureKind(s.Namespace, k.Name).sessions--
 	}
 	for _, g := range s.Slots {
 		q := d.names.Queues[g.Queue]
-		q.Slots = slices.DeleteFunc(q.Slots, func(x *SlotGroup) bool { return x == g })
+		q.slotGroups = slices.DeleteFunc(q.slotGroups, func(x *SlotGroup) bool { return x == g })
 	}
-	d.Sharing = slices.DeleteFunc(d.Sharing, func(x *Session) bool { return x == s })
-	d.hosts = slices.DeleteFunc(d.hosts, func(x *Session) bool { return x == s })
-	d.Epoch++
-	delete(d.Sessions, s.ID)
-	delete(d.Nonces, string(s.Nonce))
+	d.sharedSessions = slices.DeleteFunc(d.sharedSessions, func(x *Session) bool { return x == s })
+	d.trialHosts = slices.DeleteFunc(d.trialHosts, func(x *Session) bool { return x == s })
+	d.epoch++
+	delete(d.sessions, s.ID)
+	delete(d.nonces, string(s.Nonce))
 }
 
 func (s *Session) Group(queue uint32) *SlotGroup {
@@ -206,20 +206,20 @@ func (s *Session) Group(queue uint32) *SlotGroup {
 }
 
 const (
-	SlotsMax = 10_000 // of a session, in all its queues
+	MaxSlots = 10_000 // of a session, in all its queues
 )
 
 // Session returns a live session, or nil.
-func (d *Dispatcher) Session(id uint64) *Session { return d.Sessions[id] }
+func (d *Dispatcher) Session(id uint64) *Session { return d.sessions[id] }
 
 // SessionByNonce returns the live session that was opened with a nonce, or nil.
 func (d *Dispatcher) SessionByNonce(nonce []byte) *Session {
-	return d.Sessions[d.Nonces[string(nonce)]]
+	return d.sessions[d.nonces[string(nonce)]]
 }
 
 // SessionsAfter returns the live sessions with an ID above id, in ascending order.
 func (d *Dispatcher) SessionsAfter(id uint64) (all []*Session) {
-	for _, s := range d.Sessions { // Order-independent: sorted below.
+	for _, s := range d.sessions { // Order-independent: sorted below.
 		if s.ID > id {
 			all = append(all, s)
 		}
@@ -238,14 +238,14 @@ func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
 		Version: c.Version,
 	}
 	for _, q := range c.Queues {
-		s.Slots = append(s.Slots, &SlotGroup{S: s, Queue: d.names.Queue(c.Namespace, q.Queue).ID, Slots: q.Slots})
+		s.Slots = append(s.Slots, &SlotGroup{Session: s, Queue: d.names.EnsureQueue(c.Namespace, q.Queue).ID, Slots: q.Slots})
 	}
-	d.Attach(s)
+	d.attach(s)
 	return s
 }
 
 // SaveSession writes the record of a session.
-func (d *Dispatcher) SaveSession(s *Session) { d.Records.Set(record.KeySession(s.ID), s.Encode()) }
+func (d *Dispatcher) SaveSession(s *Session) { d.records.Set(record.KeySession(s.ID), s.Encode()) }
 
 // DrainSession stops all further grants to a session.
 func (d *Dispatcher) DrainSession(s *Session) {
@@ -258,9 +258,9 @@ func (d *Dispatcher) SetConnected(s *Session, connected bool) {
 	if s.Away != connected {
 		return
 	}
-	s.Away, s.AwayMS = !connected, 0
-	if s.Away && s.Isolate {
-		s.AwayMS = d.state.NowMS
+	s.Away, s.disconnectedMS = !connected, 0
+	if s.Away && s.isolate {
+		s.disconnectedMS = d.state.NowMS
 	}
 	d.SaveSession(s)
 	d.work.Visits += len(s.Slots)
@@ -276,26 +276,26 @@ func (d *Dispatcher) SetPrefetch(g *SlotGroup, tasks uint32) {
 	if g.Prefetch != tasks {
 		g.Prefetch = tasks
 		d.Look(d.names.Queues[g.Queue])
-		d.SaveSession(g.S)
+		d.SaveSession(g.Session)
 	}
 }
 
 // SetAnnounced records that the worker has announced itself, and whether it wants crash isolation.
-func (s *Session) SetAnnounced(isolate bool) { s.Announced, s.Isolate = true, isolate }
+func (s *Session) SetAnnounced(isolate bool) { s.Announced, s.isolate = true, isolate }
 
 // Isolates reports whether the tasks of the session become suspects if it is lost.
-func (s *Session) Isolates() bool { return s.Isolate }
+func (s *Session) Isolates() bool { return s.isolate }
 
 // LostAtMS estimates when the worker of a lost session died: when its connection ended, or else now.
 func (s *Session) LostAtMS(now int64) int64 {
-	if s.Away && s.AwayMS > 0 {
-		return s.AwayMS
+	if s.Away && s.disconnectedMS > 0 {
+		return s.disconnectedMS
 	}
 	return now
 }
 
 // OffersKind reports whether the worker has registered a kind of task, at whatever version.
-func (s *Session) OffersKind(kind uint32) bool { return s.KindID[kind] }
+func (s *Session) OffersKind(kind uint32) bool { return s.kindIDs[kind] }
 
 // Serves reports whether a session takes tasks from a queue.
 func (d *Dispatcher) Serves(s *Session, queue string) bool {
@@ -306,5 +306,5 @@ func (d *Dispatcher) Serves(s *Session, queue string) bool {
 // Offered reports whether a live session takes a kind of task from a queue.
 func (d *Dispatcher) Offered(k *Kind, queue string) bool {
 	id, ok := d.names.QueueIDs[[2]string{k.Namespace, queue}]
-	return ok && slices.ContainsFunc(d.names.Queues[id].Slots, func(g *SlotGroup) bool { return g.S.KindID[k.ID] })
+	return ok && slices.ContainsFunc(d.names.Queues[id].slotGroups, func(g *SlotGroup) bool { return g.Session.kindIDs[k.ID] })
 }

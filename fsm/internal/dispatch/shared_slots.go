@@ -14,22 +14,22 @@ import (
 // matchShared fills shared slots, starting with the session that has the most free, then the
 // oldest. It returns false at the entry's grant limit.
 func (d *Dispatcher) matchShared() bool {
-	open := d.openSessions()
+	open := d.freeSharedSessions()
 	for len(open) > 0 {
 		s := open[0]
 		for _, o := range open[1:] {
-			if o.FreeShared() > s.FreeShared() {
+			if o.freeShared() > s.freeShared() {
 				s = o
 			}
 		}
-		g, l, i := d.nextOf(s)
+		g, l, i := d.nextForShared(s)
 		switch {
 		case g == nil:
-		case d.Granter.GrantedEnough():
+		case d.granter.GrantedEnough():
 			return false
 		default:
-			d.Granter.Grant(l, i, g)
-			if s.FreeShared() > 0 {
+			d.granter.Grant(l, i, g)
+			if s.freeShared() > 0 {
 				continue
 			}
 		}
@@ -42,9 +42,9 @@ func (d *Dispatcher) matchShared() bool {
 // line, and best otherwise. Without it, the queues' own slots would use up a limit that queues
 // share before any shared slot is considered.
 func (d *Dispatcher) oldestWithShared(best *pick) *pick {
-	for _, s := range d.openSessions() {
-		if g, l, i := d.nextOf(s); g != nil {
-			if p := (&pick{lane: l, head: i, taker: g, rank: l.rank(i, d.names.Queues[l.Queue].Ageing())}); p.before(best) {
+	for _, s := range d.freeSharedSessions() {
+		if g, l, i := d.nextForShared(s); g != nil {
+			if p := (&pick{lane: l, head: i, slots: g, rank: l.rank(i, d.names.Queues[l.queue].Ageing())}); p.before(best) {
 				best = p
 			}
 		}
@@ -52,35 +52,35 @@ func (d *Dispatcher) oldestWithShared(best *pick) *pick {
 	return best
 }
 
-// openSessions returns the sessions with a free shared slot that serve a marked queue, by ID. Going
+// freeSharedSessions returns the sessions with a free shared slot that serve a marked queue, by ID. Going
 // through all sessions instead would cost 10,000 visits per entry with 40 workers of 250 queues.
-func (d *Dispatcher) openSessions() []*Session {
-	if len(d.Sharing) == 0 {
+func (d *Dispatcher) freeSharedSessions() []*Session {
+	if len(d.sharedSessions) == 0 {
 		return nil
 	}
 	var open []*Session
-	for _, id := range d.Checks {
-		d.work.Visits += 1 + len(d.names.Queues[id].Slots)
-		for _, g := range d.names.Queues[id].Slots {
-			if g.S.FreeShared() > 0 && !g.S.open {
-				g.S.open = true
-				open = append(open, g.S)
+	for _, id := range d.marked {
+		d.work.Visits += 1 + len(d.names.Queues[id].slotGroups)
+		for _, g := range d.names.Queues[id].slotGroups {
+			if g.Session.freeShared() > 0 && !g.Session.listed {
+				g.Session.listed = true
+				open = append(open, g.Session)
 			}
 		}
 	}
 	for _, s := range open {
-		s.open = false
+		s.listed = false
 	}
 	slices.SortFunc(open, func(x, y *Session) int { return cmp.Compare(x.ID, y.ID) })
 	return open
 }
 
-// nextOf chooses what a session with shared slots takes next.
-func (d *Dispatcher) nextOf(s *Session) (*SlotGroup, *Lane, window.Item) {
+// nextForShared chooses what a session with shared slots takes next.
+func (d *Dispatcher) nextForShared(s *Session) (*SlotGroup, *Lane, window.Item) {
 	d.work.Visits += len(s.Slots)
 	groups := d.groups[:0]
 	for _, g := range s.Slots {
-		if q := d.names.Queues[g.Queue]; q.check && q.Pending > 0 {
+		if q := d.names.Queues[g.Queue]; q.marked && q.Pending > 0 {
 			groups = append(groups, g)
 		}
 	}
@@ -92,7 +92,7 @@ func (d *Dispatcher) nextOf(s *Session) (*SlotGroup, *Lane, window.Item) {
 		return cmp.Compare(max(x.Pass, s.Pass), max(y.Pass, s.Pass))
 	})
 	for _, g := range groups {
-		if l, i, _ := d.best(d.names.Queues[g.Queue], []*SlotGroup{g}); l != nil {
+		if l, i, _ := d.choose(d.names.Queues[g.Queue], []*SlotGroup{g}); l != nil {
 			return g, l, i
 		}
 	}
@@ -101,28 +101,28 @@ func (d *Dispatcher) nextOf(s *Session) (*SlotGroup, *Lane, window.Item) {
 
 // useSlot takes a slot for a lease.
 func (d *Dispatcher) useSlot(g *SlotGroup) {
-	g.Used++
-	s := g.S
+	g.used++
+	s := g.Session
 	if s.Shared == 0 {
 		return
 	}
-	s.Used++
+	s.used++
 	if !s.Strict {
 		s.Pass = max(g.Pass, s.Pass)
-		g.Pass = s.Pass + share/uint64(g.Slots)
+		g.Pass = s.Pass + strideUnit/uint64(g.Slots)
 		d.touchSession(s)
 	}
 }
 
 // FreeSlot releases a slot. A shared slot may go to any of the session's queues that has a task.
 func (d *Dispatcher) FreeSlot(g *SlotGroup) {
-	g.Used--
-	s := g.S
+	g.used--
+	s := g.Session
 	if s.Shared == 0 {
 		d.Look(d.names.Queues[g.Queue])
 		return
 	}
-	s.Used--
+	s.used--
 	d.work.Visits += len(s.Slots)
 	for _, g := range s.Slots {
 		if q := d.names.Queues[g.Queue]; q.Pending > 0 {
@@ -131,11 +131,11 @@ func (d *Dispatcher) FreeSlot(g *SlotGroup) {
 	}
 }
 
-func (s *Session) FreeShared() uint32 {
-	if s.Resting() || s.Used >= s.Shared {
+func (s *Session) freeShared() uint32 {
+	if s.Resting() || s.used >= s.Shared {
 		return 0
 	}
-	return s.Shared - s.Used
+	return s.Shared - s.used
 }
 
 // touchSession marks a session's record for the end of the entry.
@@ -150,8 +150,8 @@ func (d *Dispatcher) touchSession(s *Session) {
 func (d *Dispatcher) flushSessions() {
 	for _, s := range d.dirtySessions {
 		s.dirty = false
-		if d.Sessions[s.ID] == s {
-			d.Records.Set(record.KeySession(s.ID), s.Encode())
+		if d.sessions[s.ID] == s {
+			d.records.Set(record.KeySession(s.ID), s.Encode())
 		}
 	}
 	d.dirtySessions = d.dirtySessions[:0]

@@ -25,11 +25,11 @@ func (d *Dispatcher) ThrottleOf(r meter.Route, partition string) (t Throttle) {
 		return t
 	}
 	q, now := d.names.Queues[queue], d.state.NowMS
-	t.QueuePaused, t.PerPartition = q.Paused, len(d.Pauses) > 0
-	if until := d.Pauses[PauseKey{kind, partition}]; until > now {
+	t.QueuePaused, t.PerPartition = q.Paused, len(d.pauses) > 0
+	if until := d.pauses[pauseKey{kind, partition}]; until > now {
 		t.Held, t.UntilMS = true, until
 	}
-	for _, l := range slices.Concat(q.Limits, d.names.Kinds[kind].Limits) {
+	for _, l := range slices.Concat(q.limits, d.names.Kinds[kind].limits) {
 		s := l.States[""]
 		if l.Per {
 			s, t.PerPartition = l.States[partition], true
@@ -48,31 +48,31 @@ func (d *Dispatcher) ThrottleOf(r meter.Route, partition string) (t Throttle) {
 // SlotCount returns the slots of the workers that serve the queue. Shared slots count for each of
 // their queues.
 func (q *Queue) SlotCount() (n uint64) {
-	for _, g := range q.Slots {
-		n += uint64(cmp.Or(g.S.Shared, g.Slots))
+	for _, g := range q.slotGroups {
+		n += uint64(cmp.Or(g.Session.Shared, g.Slots))
 	}
 	return n
 }
 
 // GrantCount returns how many leases the queue has granted since the machine was opened.
-func (q *Queue) GrantCount() uint64 { return q.Begun }
+func (q *Queue) GrantCount() uint64 { return q.grants }
 
 // GrantCounts returns the GrantCount of each queue, by ID. It is not stored, so RestoreGrantCounts
 // carries it across a reload.
-func (n *Names) GrantCounts() []uint64 {
+func (n *Registry) GrantCounts() []uint64 {
 	counts := make([]uint64, len(n.Queues))
 	for _, q := range n.Queues[1:] {
-		counts[q.ID] = q.Begun
+		counts[q.ID] = q.grants
 	}
 	return counts
 }
 
 // RestoreGrantCounts sets the counts that GrantCounts has returned.
-func (n *Names) RestoreGrantCounts(counts []uint64) {
+func (n *Registry) RestoreGrantCounts(counts []uint64) {
 	for _, q := range n.Queues[1:min(len(counts), len(n.Queues))] {
-		q.Begun = counts[q.ID]
+		q.grants = counts[q.ID]
 	}
 }
 
 // SessionCount returns the number of live sessions that offer the kind.
-func (k *Kind) SessionCount() uint64 { return k.Sessions }
+func (k *Kind) SessionCount() uint64 { return k.sessions }

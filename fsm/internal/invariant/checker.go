@@ -12,32 +12,32 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Run checks everything. checkJob and checkFeatures add the invariants of features.
+// Run checks everything. checkFeaturesOf and checkFeatures add the invariants of features.
 func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeatures func()) (err error) {
 	defer record.Catch(&err)
 	*c = Checker{
-		M: m, checkJob: checkJob, runnable: make(map[string]bool), Timers: make(map[string]bool), leases: make(map[string]bool),
+		M: m, checkFeaturesOf: checkJob, runnable: make(map[string]bool), Timers: make(map[string]bool), leases: make(map[string]bool),
 		Tallies: make(map[uint32]*dispatch.Queue), ended: make(map[string]bool),
-		maybe: make(map[string]bool), putOff: make(map[record.JobID]bool),
-		pending: make(map[uint32]uint64), started: make(map[uint32]uint64), live: make(map[uint32]uint64), Refs: make(map[record.GraphHash]uint64),
-		saved:   make(map[record.TaskRef]savedCount),
-		waiting: make(map[uint64]uint64), leased: make(map[uint64]uint64), exact: make(map[uint32]uint64), bound: make(map[uint32]uint64), limited: make(map[uint32]bool),
+		optionalTimers: make(map[string]bool), deferred: make(map[record.JobID]bool),
+		pending: make(map[uint32]uint64), started: make(map[uint32]uint64), liveSteps: make(map[uint32]uint64), Refs: make(map[record.GraphHash]uint64),
+		checkpoints: make(map[record.TaskRef]checkpointCount),
+		waiting:     make(map[uint64]uint64), leased: make(map[uint64]uint64), noPrefetch: make(map[uint32]uint64), pinned: make(map[uint32]uint64), limited: make(map[uint32]bool),
 	}
-	c.putOffs()
+	c.findDeferred()
 	for k := range m.Disk.ScanTag(record.TagJob) {
-		c.job(job.ReadJob(m.Disk, record.ParseJobKey(k)))
+		c.checkJobRecords(job.ReadJob(m.Disk, record.ParseJobKey(k)))
 	}
-	c.userKeys()
-	c.sessions()
+	c.checkIdempotencyKeys()
+	c.checkLeases()
 	checkFeatures()
 	c.Index("runnable key", record.TagRunnable, c.runnable)
 	c.Index("timer", record.TagTimer, byTag(c.Timers, record.TagTimer))
 	c.Index("wall timer", record.TagWall, byTag(c.Timers, record.TagWall))
 	c.Index("ended key", record.TagEnded, c.ended)
-	c.names()
-	m.CheckPins(m.Disk, c.bound, c.Bad)
-	c.graphs()
-	c.workConserving()
+	c.checkRegistry()
+	m.CheckPins(m.Disk, c.pinned, c.Bad)
+	c.checkGraphRefs()
+	c.checkWorkConserving()
 	m.CheckLanes(m.Disk, c.waiting, c.leased, c.Bad)
 	m.CheckClassIndexes(c.Bad)
 	m.CheckLimits(c.Bad)
@@ -45,31 +45,31 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 }
 
 type Checker struct {
-	M        *txn.Env
-	checkJob func(*job.Job) (held bool)
-	errs     []error
+	M               *txn.Env
+	checkFeaturesOf func(*job.Job) (held bool)
+	errs            []error
 
-	Memory [txn.Memories]any // what features have noted
+	Memory [txn.MemorySlots]any // what features have noted
 
 	// What the records imply.
 
-	runnable map[string]bool
-	Timers   map[string]bool
-	leases   map[string]bool       // by task ref and fence: attempts of STARTED tasks
-	maybe    map[string]bool       // timers that may be there
-	putOff   map[record.JobID]bool // jobs with steps that are put off
-	pending  map[uint32]uint64
-	started  map[uint32]uint64
-	live     map[uint32]uint64
-	waiting  map[uint64]uint64 // by partition: runnable keys
-	leased   map[uint64]uint64
-	exact    map[uint32]uint64 // by queue: runnable keys of tasks that begin when they are granted
-	limited  map[uint32]bool   // queues with a runnable task under a limit
-	bound    map[uint32]uint64 // unfinished jobs by the version that they are bound to
-	Refs     map[record.GraphHash]uint64
-	saved    map[record.TaskRef]savedCount // of one job
-	Tallies  map[uint32]*dispatch.Queue    // counts of jobs, by their queue
-	ended    map[string]bool
+	runnable       map[string]bool
+	Timers         map[string]bool
+	leases         map[string]bool       // by task ref and fence: attempts of STARTED tasks
+	optionalTimers map[string]bool       // timers that may be there
+	deferred       map[record.JobID]bool // jobs with steps that are put off
+	pending        map[uint32]uint64
+	started        map[uint32]uint64
+	liveSteps      map[uint32]uint64
+	waiting        map[uint64]uint64 // by partition: runnable keys
+	leased         map[uint64]uint64
+	noPrefetch     map[uint32]uint64 // by queue: runnable keys of tasks that begin when they are granted
+	limited        map[uint32]bool   // queues with a runnable task under a limit
+	pinned         map[uint32]uint64 // unfinished jobs by the version that they are bound to
+	Refs           map[record.GraphHash]uint64
+	checkpoints    map[record.TaskRef]checkpointCount // of one job
+	Tallies        map[uint32]*dispatch.Queue         // counts of jobs, by their queue
+	ended          map[string]bool
 }
 
 func (c *Checker) Bad(format string, args ...any) {
@@ -78,42 +78,42 @@ func (c *Checker) Bad(format string, args ...any) {
 	}
 }
 
-func (c *Checker) job(j *job.Job) {
+func (c *Checker) checkJobRecords(j *job.Job) {
 	m := c.M
 	p := m.PlanOf(m.Disk, j.Graph, j.Namespace)
 	g := p.Graph
-	j.Plan, j.Bound = p, txn.BoundID(&m.Names, j)
-	c.bound[j.Bound]++
+	j.Plan, j.PinID = p, txn.PinIDOf(&m.Names, j)
+	c.pinned[j.PinID]++
 	c.Refs[j.Graph]++
-	c.tally(j, p.Steps[0].Queue)
-	c.times(j)
+	c.checkUsage(j, p.Steps[0].Queue)
+	c.checkTimeouts(j)
 	starts := false // its time has come, and the entry's budget has left its start to the next
 	if j.State.Ended() {
 		c.Timers[string(record.KeyTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID}))] = true
 	} else {
-		job.Kinds(g, func(name, _ string) { c.live[m.Names.KindIDs[[2]string{j.Namespace, name}]]++ })
+		job.EachKind(g, func(name, _ string) { c.liveSteps[m.Names.KindIDs[[2]string{j.Namespace, name}]]++ })
 		if at := (record.TaskRef{Job: j.ID}); j.ByWall {
 			c.Timers[string(c.WallKey(j.NotBefore, record.DutyStart, at))] = true
 		} else if j.NotBefore > m.State.NowMS {
 			c.Timers[string(record.KeyTimer(j.NotBefore, record.DutyStart, at))] = true
 		} else if k := record.KeyTimer(j.NotBefore, record.DutyStart, at); m.Disk.Get(k) != nil {
-			c.maybe[string(k)], starts = true, true
+			c.optionalTimers[string(k)], starts = true, true
 		}
 	}
 	left, moving := uint32(0), j.ByWall || j.NotBefore > m.State.NowMS
-	held := c.checkJob(j)
-	moving = held || c.putOff[j.ID] || starts || moving || j.State == record.JobPaused
+	held := c.checkFeaturesOf(j)
+	moving = held || c.deferred[j.ID] || starts || moving || j.State == record.JobPaused
 	if has := m.Disk.Get(record.KeyData(j.ID, record.PartHalt)) != nil; has != j.HasPauseRecord || !has && j.State == record.JobPaused {
 		c.Bad("job %s is %s, has a halt: %v, and says %v", j.ID, j.State, has, j.HasPauseRecord)
 	}
 	for i := range j.Steps {
 		s, sp, ref := &j.Steps[i], &p.Steps[i], j.Ref(uint32(i))
-		if !job.Done(s.State) {
+		if !job.IsDone(s.State) {
 			left++
 		}
 		var waits uint32
 		for _, d := range g.Dependencies(dag.StepID(i)) {
-			if !job.Done(j.Steps[d].State) {
+			if !job.IsDone(j.Steps[d].State) {
 				waits++
 			}
 		}
@@ -127,16 +127,16 @@ func (c *Checker) job(j *job.Job) {
 			c.Timers[string(k)], moving = true, true
 		}
 		if sp.Plain() {
-			moving = c.task(j, sp, ref, &s.Task, s.Seq) || moving
+			moving = c.checkTask(j, sp, ref, &s.Task, s.Seq) || moving
 		} else {
-			moving = c.group(j, sp, ref, s) || moving
+			moving = c.checkGroup(j, sp, ref, s) || moving
 		}
 	}
-	c.savedOf(j)
+	c.checkCheckpoints(j)
 	if left != j.Left && (!j.State.Ended() || j.State == record.JobSuccess) { // what has not run is SKIPPED when a job ends early
 		c.Bad("job %s has %d steps left and says %d", j.ID, left, j.Left)
 	}
-	if !j.State.Ended() && (!moving || left == 0 && !held && !c.putOff[j.ID] && j.State != record.JobPaused) {
+	if !j.State.Ended() && (!moving || left == 0 && !held && !c.deferred[j.ID] && j.State != record.JobPaused) {
 		c.Bad("job %s is %s with nothing runnable, leased or due (law 7)", j.ID, j.State)
 	}
 }
@@ -159,20 +159,20 @@ func byTag(keys map[string]bool, tag byte) map[string]bool {
 	return of
 }
 
-// task checks one task and reports whether it moves its job.
-func (c *Checker) task(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, seq uint64) (moving bool) {
-	c.attempts(ref, tk)
+// checkTask checks one task and reports whether it moves its job.
+func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, seq uint64) (moving bool) {
+	c.checkAttempts(ref, tk)
 	if tk.Saves > 0 {
-		c.saved[ref] = savedCount{tk.Saves, tk.SavedBytes}
+		c.checkpoints[ref] = checkpointCount{tk.Saves, tk.SavedBytes}
 	}
 	switch tk.State {
 	case record.TaskPending:
 		if j.State == record.JobPaused {
 			break
 		}
-		c.waits(j, sp, txn.LaneKind(j, sp.KindOf(ref))|tk.Suspicion.Lane(), ref, seq, tk.Part)
+		c.expectRunnable(j, sp, txn.LaneKind(j, sp.KindOf(ref))|tk.Suspicion.LaneBit(), ref, seq, tk.Part)
 		c.pending[sp.Queue]++
-		c.firstWait(sp, ref, tk)
+		c.checkQueueTimeout(sp, ref, tk)
 	case record.TaskRetry:
 		c.Timers[string(record.KeyTimer(tk.Due, record.DutyTask, ref))] = true
 		if tk.Attempts >= sp.Retry.MaxAttempts {
@@ -202,14 +202,14 @@ func (c *Checker) task(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk *job
 	return true
 }
 
-func (c *Checker) group(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job.Step) (moving bool) {
+func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job.Step) (moving bool) {
 	b := c.M.Disk.Get(record.KeyGroup(j.ID, ref.Step))
 	if b == nil {
 		return false
 	}
 	g := job.DecodeGroup(b)
-	if g.LookMS > 0 {
-		c.Timers[string(record.KeyTimer(g.LookMS, record.DutyCopies, ref))] = true
+	if g.SpeculateAtMS > 0 {
+		c.Timers[string(record.KeyTimer(g.SpeculateAtMS, record.DutyCopies, ref))] = true
 	}
 	var live, held, retry uint32
 	var dead uint64
@@ -230,7 +230,7 @@ func (c *Checker) group(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job
 		if !tk.State.Ended() {
 			live++
 		}
-		moving = c.task(j, sp, r, tk, g.Seq) || moving
+		moving = c.checkTask(j, sp, r, tk, g.Seq) || moving
 		return true
 	})
 	if live != g.Live || held != g.Held || retry != g.Retry {
@@ -242,7 +242,7 @@ func (c *Checker) group(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job
 			moving = true
 			r := ref
 			r.Shard = meta.GroupShard
-			c.waits(j, sp, txn.LaneKind(j, sp.Kind), r, g.Seq, g.Part)
+			c.expectRunnable(j, sp, txn.LaneKind(j, sp.Kind), r, g.Seq, g.Part)
 		}
 		if want := g.Waiting() > 0 && g.Live < g.MaxParallel(sp); want != g.Queued {
 			c.Bad("group %s queued: %v, should be %v", ref, g.Queued, want)
@@ -256,7 +256,7 @@ func (c *Checker) group(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job
 	return moving
 }
 
-func (c *Checker) sessions() {
+func (c *Checker) checkLeases() {
 	m := c.M
 	count := 0
 	for k, b := range m.Disk.ScanTag(record.TagLease) {
@@ -294,7 +294,7 @@ func (c *Checker) Index(what string, tag byte, want map[string]bool) {
 		}
 	}
 	for k := range c.M.Disk.ScanTag(tag) {
-		if !want[string(k)] && !c.maybe[string(k)] && !record.OfNoRecord(k) {
+		if !want[string(k)] && !c.optionalTimers[string(k)] && !record.OfNoRecord(k) {
 			c.Bad("%s %x has no record", what, k)
 		}
 		delete(want, string(k))
@@ -304,23 +304,23 @@ func (c *Checker) Index(what string, tag byte, want map[string]bool) {
 	}
 }
 
-func (c *Checker) names() {
+func (c *Checker) checkRegistry() {
 	for _, q := range c.M.Names.Queues[1:] {
 		if q.Pending != c.pending[q.ID] || q.Started != c.started[q.ID] {
 			c.Bad("queue %s has %d pending and %d leased tasks and says %d and %d", q.Name, c.pending[q.ID], c.started[q.ID], q.Pending, q.Started)
 		}
-		if q.NoPrefetchCount() != c.exact[q.ID] {
-			c.Bad("in queue %s wait %d tasks that begin when they are granted, and it says %d", q.Name, c.exact[q.ID], q.NoPrefetchCount())
+		if q.NoPrefetchCount() != c.noPrefetch[q.ID] {
+			c.Bad("in queue %s wait %d tasks that begin when they are granted, and it says %d", q.Name, c.noPrefetch[q.ID], q.NoPrefetchCount())
 		}
 	}
 	for _, k := range c.M.Names.Kinds[1:] {
-		if k.Live != c.live[k.ID] {
-			c.Bad("task %s is in %d unfinished steps and says %d", k.Name, c.live[k.ID], k.Live)
+		if k.LiveSteps != c.liveSteps[k.ID] {
+			c.Bad("task %s is in %d unfinished steps and says %d", k.Name, c.liveSteps[k.ID], k.LiveSteps)
 		}
 	}
 }
 
-func (c *Checker) graphs() {
+func (c *Checker) checkGraphRefs() {
 	for k, b := range c.M.Disk.ScanTag(record.TagRefs) {
 		d := record.NewDecoder("graph references", b)
 		h := record.GraphHash(k[1:])
@@ -334,10 +334,10 @@ func (c *Checker) graphs() {
 	}
 }
 
-// workConserving: no task waits that a free slot could run, but for what grantMax left to the next entry. Room beyond the slots
+// checkWorkConserving: no task waits that a free slot could run, but for what grantMax left to the next entry. Room beyond the slots
 // stands empty while a task waits that needs a slot.
-func (c *Checker) workConserving() {
+func (c *Checker) checkWorkConserving() {
 	if c.M.MarkedQueues() == 0 {
-		c.M.CheckFreeSlots(c.M.Disk, func(queue uint32) bool { return c.exact[queue] == 0 && !c.limited[queue] }, c.Bad)
+		c.M.CheckFreeSlots(c.M.Disk, func(queue uint32) bool { return c.noPrefetch[queue] == 0 && !c.limited[queue] }, c.Bad)
 	}
 }

@@ -11,12 +11,12 @@ import (
 
 // ScalarOfInput recomputes Tx.ScalarOfInput.
 func (c *Checker) ScalarOfInput(j *job.Job, i uint32, pointer string) string {
-	text, _ := job.ScalarOf(job.Source{InlineValues: j.InlineValues, R: c.M.Disk, Id: j.ID, Graph: j.Plan.Graph}, j.Ref(i), pointer, job.PartitionInputMax)
+	text, _ := job.ScalarOf(job.Source{InlineValues: j.InlineValues, R: c.M.Disk, ID: j.ID, Graph: j.Plan.Graph}, j.Ref(i), pointer, job.MaxPartitionInput)
 	return text
 }
 
 // attempts: of each task the first attempt and the last 31 that did not succeed are kept, and no other.
-func (c *Checker) attempts(ref record.TaskRef, tk *job.Task) {
+func (c *Checker) checkAttempts(ref record.TaskRef, tk *job.Task) {
 	want := uint32(0)
 	for n := uint32(1); n <= tk.Tries; n++ {
 		if job.AttemptKept(n, tk.Tries) {
@@ -38,16 +38,16 @@ func (c *Checker) attempts(ref record.TaskRef, tk *job.Task) {
 }
 
 // times: the timers of a job's limits.
-func (c *Checker) times(j *job.Job) {
+func (c *Checker) checkTimeouts(j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	if j.State.Ended() {
-		if j.LimitMS != 0 {
-			c.Bad("job %s has ended and is still limited to %d", j.ID, j.LimitMS)
+		if j.DeadlineMS != 0 {
+			c.Bad("job %s has ended and is still limited to %d", j.ID, j.DeadlineMS)
 		}
 		return
 	}
-	if j.LimitMS > 0 {
-		c.Timers[string(record.KeyTimer(j.LimitMS, record.DutyJobLimit, at))] = true
+	if j.DeadlineMS > 0 {
+		c.Timers[string(record.KeyTimer(j.DeadlineMS, record.DutyJobLimit, at))] = true
 	}
 	by, byWall := j.StartBy()
 	now, key := c.M.State.NowMS, record.KeyTimer(by, record.DutyStartBy, at)
@@ -58,12 +58,12 @@ func (c *Checker) times(j *job.Job) {
 	case by > now && (!byWall || c.M.State.Version < meta.VersionTwoClocks):
 		c.Timers[string(key)] = true
 	case by > 0: // left over by FireMax, or it has fired, and then the clock was set back
-		c.maybe[string(key)] = true
+		c.optionalTimers[string(key)] = true
 	}
 }
 
-// firstWait: the timer of a task that waits for its first attempt.
-func (c *Checker) firstWait(sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
+// checkQueueTimeout: the timer of a task that waits for its first attempt.
+func (c *Checker) checkQueueTimeout(sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	limited := sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{}) || tk.Suspicion.Level() == job.AwaitsTrial
 	if limited != (tk.Due > 0) && (limited || sp.RetryExpiry(tk) == 0) { // a retry queued before VersionQueueRules has no timer
 		c.Bad("task %s is PENDING, its wait limited: %v, until %d", ref, limited, tk.Due)
@@ -73,12 +73,12 @@ func (c *Checker) firstWait(sp *job.StepPlan, ref record.TaskRef, tk *job.Task) 
 	}
 }
 
-// waits notes a runnable key that the records imply.
-func (c *Checker) waits(j *job.Job, sp *job.StepPlan, kind uint32, ref record.TaskRef, seq, part uint64) {
+// expectRunnable notes a runnable key that the records imply.
+func (c *Checker) expectRunnable(j *job.Job, sp *job.StepPlan, kind uint32, ref record.TaskRef, seq, part uint64) {
 	c.runnable[string(record.KeyRunnable(sp.Queue, kind, part, j.Priority(sp), seq, ref.Shard))] = true
 	c.waiting[part]++
-	if j.BeginsAtGrant(sp) {
-		c.exact[sp.Queue]++
+	if j.MustStartAtGrant(sp) {
+		c.noPrefetch[sp.Queue]++
 	}
 	if c.M.HasLimits(sp.Queue, kind) {
 		c.limited[sp.Queue] = true
@@ -88,54 +88,54 @@ func (c *Checker) waits(j *job.Job, sp *job.StepPlan, kind uint32, ref record.Ta
 	}
 }
 
-// savedCount is what a task's record says of its checkpoints.
-type savedCount struct {
+// checkpointCount is what a task's record says of its checkpoints.
+type checkpointCount struct {
 	slots uint32
 	bytes uint64
 }
 
-// savedOf compares a job's checkpoints with what the records of its tasks say, which c.saved has, and
+// checkCheckpoints compares a job's checkpoints with what the records of its tasks say, which c.saved has, and
 // empties that.
-func (c *Checker) savedOf(j *job.Job) {
+func (c *Checker) checkCheckpoints(j *job.Job) {
 	prefix := record.KeyData(j.ID, record.PartSaved)
 	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
 		ref := record.ParseTaskPart(k)
-		said, ok := c.saved[ref]
+		said, ok := c.checkpoints[ref]
 		slot := record.BigEndian.Uint32(k[30:])
-		size := job.DecodeSaved(bytes.Clone(b)).Size()
+		size := job.DecodeCheckpoint(bytes.Clone(b)).Size()
 		if !ok || slot >= said.slots || size > said.bytes {
 			c.Bad("task %s has something in slot %d and says %d slots with %d bytes left", ref, slot, said.slots, said.bytes)
 		}
 		if said.bytes -= size; slot == said.slots-1 {
 			said.slots = 0 // the last one is there
 		}
-		c.saved[ref] = said
+		c.checkpoints[ref] = said
 		return true
 	})
-	for ref, said := range c.saved {
+	for ref, said := range c.checkpoints {
 		if said.bytes != 0 || said.slots != 0 {
 			c.Bad("task %s has saved %d bytes less than it says (last slot %d)", ref, said.bytes, said.slots)
 		}
 	}
-	clear(c.saved)
+	clear(c.checkpoints)
 }
 
-// putOffs notes the jobs of which something is left over.
-func (c *Checker) putOffs() {
+// findDeferred notes the jobs of which something is left over.
+func (c *Checker) findDeferred() {
 	for k := range c.M.Disk.ScanTag(record.TagTimer) {
 		if _, d, ref := record.ParseTimer(k); d == record.DutyBegin {
-			c.maybe[string(k)] = true
-			c.putOff[ref.Job] = true
+			c.optionalTimers[string(k)] = true
+			c.deferred[ref.Job] = true
 		}
 	}
 }
 
-// userKeys holds idempotency keys against their jobs.
-func (c *Checker) userKeys() {
+// checkIdempotencyKeys holds idempotency keys against their jobs.
+func (c *Checker) checkIdempotencyKeys() {
 	for key, b := range c.M.Disk.ScanTag(record.TagUserKey) {
-		k := submit.DecodeUserKey(b)
-		if k.Until != 0 {
-			c.Timers[string(record.KeyTimer(k.Until, record.DutyUserKey, record.TaskRef{Job: record.JobID(key[1:])}))] = true
+		k := submit.DecodeKey(b)
+		if k.UntilMS != 0 {
+			c.Timers[string(record.KeyTimer(k.UntilMS, record.DutyUserKey, record.TaskRef{Job: record.JobID(key[1:])}))] = true
 		} else if _, s, err := c.M.Disk.JobHead(k.Job); err != nil || s.Ended() {
 			c.Bad("idempotency key %x is over and its job %s does not run", key[1:], k.Job)
 		}

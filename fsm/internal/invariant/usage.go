@@ -8,8 +8,8 @@ import (
 
 // The invariants of tallies, admission and retention (Check).
 
-// tally counts a job as the state should have counted it.
-func (c *Checker) tally(j *job.Job, home uint32) {
+// checkUsage counts a job as the state should have counted it.
+func (c *Checker) checkUsage(j *job.Job, home uint32) {
 	n := j.InputOf(c.M.Disk, j.ID).Size()
 	prefix := record.KeyData(j.ID, record.PartResult)
 	j.EachResult(c.M.Disk, prefix, record.PrefixEnd(prefix), func(_, b []byte) bool {

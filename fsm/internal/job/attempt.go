@@ -5,27 +5,27 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// End says why an attempt is over. The numbers are on disk: append only.
-type End uint8
+// AttemptEnd says why an attempt is over. The numbers are on disk: append only.
+type AttemptEnd uint8
 
 const (
-	EndSuccess    End = 1
-	EndError      End = 2 // the function returned an error, or panicked
-	EndTimeout    End = 3 // it ran longer than its limit
-	EndSilent     End = 4 // it gave no sign of life for its heartbeat limit, while its worker lived
-	EndWorkerLost End = 5 // its worker fell silent
-	EndReleased   End = 6 // its worker handed it back unfinished: nothing was charged
-	EndCanceled   End = 7 // its job ended meanwhile
-	EndDiscarded  End = 8 // the function said that the task is not wanted any more
+	EndSuccess     AttemptEnd = 1
+	EndError       AttemptEnd = 2 // the function returned an error, or panicked
+	EndTimeout     AttemptEnd = 3 // it ran longer than its limit
+	EndNoHeartbeat AttemptEnd = 4 // it gave no sign of life for its heartbeat limit, while its worker lived
+	EndWorkerLost  AttemptEnd = 5 // its worker fell silent
+	EndReleased    AttemptEnd = 6 // its worker handed it back unfinished: nothing was charged
+	EndCanceled    AttemptEnd = 7 // its job ended meanwhile
+	EndDiscarded   AttemptEnd = 8 // the function said that the task is not wanted any more
 )
 
-var endNames = map[End]string{
-	EndSuccess: "SUCCESS", EndError: "ERROR", EndTimeout: "TIMEOUT", EndSilent: "SILENT", EndWorkerLost: "WORKER_LOST",
+var endNames = map[AttemptEnd]string{
+	EndSuccess: "SUCCESS", EndError: "ERROR", EndTimeout: "TIMEOUT", EndNoHeartbeat: "SILENT", EndWorkerLost: "WORKER_LOST",
 	EndReleased: "RELEASED", EndCanceled: "CANCELED", EndDiscarded: "DISCARDED",
 }
 
 // String returns the name that users see; "" for an attempt that runs.
-func (e End) String() string { return endNames[e] }
+func (e AttemptEnd) String() string { return endNames[e] }
 
 // Run is what is known of an attempt beside its fence and its outcome.
 type Run struct {
@@ -37,7 +37,7 @@ type Run struct {
 	Ended   int64
 }
 
-func putRun(e *record.Encoder, r Run) {
+func encodeRun(e *record.Encoder, r Run) {
 	e.Uint(uint64(r.Number) | uint64(r.Round)<<32) // the round came later: records without one are of round 0
 	e.Uint(r.Session)
 	e.Str(r.Worker)
@@ -45,7 +45,7 @@ func putRun(e *record.Encoder, r Run) {
 	e.Uint(uint64(r.Ended - r.Began))
 }
 
-func getRun(d *record.Decoder) Run {
+func decodeRun(d *record.Decoder) Run {
 	n := d.Uint()
 	r := Run{Number: uint32(n), Round: uint32(n >> 32), Session: d.Uint(), Worker: d.Str(), Began: d.Int()}
 	r.Ended = r.Began + int64(d.Uint())
@@ -57,7 +57,7 @@ func getRun(d *record.Decoder) Run {
 type Attempt struct {
 	Run
 	Fence record.Fence
-	Why   End
+	Why   AttemptEnd
 	Err   *fsmpb.Error // nil: there is nothing to say beyond why
 }
 
@@ -65,7 +65,7 @@ func (a *Attempt) Encode() []byte {
 	e := record.NewEncoder(64 + len(a.Worker) + len(a.Err.GetMessage()) + len(a.Err.GetStack()))
 	e.Byte(byte(a.Why))
 	e.Fence(a.Fence)
-	putRun(&e, a.Run)
+	encodeRun(&e, a.Run)
 	e.Bool(a.Err != nil)
 	if a.Err != nil {
 		e.Str(a.Err.GetType())
@@ -77,7 +77,7 @@ func (a *Attempt) Encode() []byte {
 
 func DecodeAttempt(b []byte) *Attempt {
 	d := record.NewDecoder("attempt", b)
-	a := &Attempt{Why: End(d.Byte()), Fence: d.Fence(), Run: getRun(d)}
+	a := &Attempt{Why: AttemptEnd(d.Byte()), Fence: d.Fence(), Run: decodeRun(d)}
 	if d.Bool() {
 		a.Err = &fsmpb.Error{Type: d.Str(), Message: d.Str(), Stack: d.Str()}
 	}

@@ -18,36 +18,36 @@ func MayRunAgain(r Reader, j *Job) bool {
 
 // AwaitsCompensation reports whether the compensation of a job is running or stuck.
 func AwaitsCompensation(r Reader, id record.JobID) bool {
-	u := UndoingOf(r, id)
-	return u != nil && (u.State == UndoRuns || u.State == UndoStuck)
+	u := ReadCompensation(r, id)
+	return u != nil && (u.State == CompensationRunning || u.State == CompensationStuck)
 }
 
 // What a job has done is undone by another job, which the feature of that name makes. The kernel knows what the next run of the steps needs:
 // that they were undone, and how often.
 
-// UndoState is how far the undoing of a job is. The numbers are on disk: append only.
-type UndoState uint8
+// CompensationState is how far the undoing of a job is. The numbers are on disk: append only.
+type CompensationState uint8
 
 const (
-	UndoRuns  UndoState = 1
-	UndoDone  UndoState = 2
-	UndoStuck UndoState = 3 // the job that undoes has failed, or was canceled: a person has to see to it
+	CompensationRunning CompensationState = 1
+	CompensationDone    CompensationState = 2
+	CompensationStuck   CompensationState = 3 // the job that undoes has failed, or was canceled: a person has to see to it
 )
 
-// UndoSuffix ends the name of each workflow that undoes another; a user's may end so too.
-const UndoSuffix = ".undo"
+// CompensationSuffix ends the name of each workflow that undoes another; a user's may end so too.
+const CompensationSuffix = ".undo"
 
-var undoStateNames = [...]string{"", "UNDOING", "UNDONE", "STUCK"}
+var compensationStateNames = [...]string{"", "UNDOING", "UNDONE", "STUCK"}
 
 // String is the name that users see; "" for a job that was not undone since it last ran.
-func (s UndoState) String() string { return undoStateNames[s] }
+func (s CompensationState) String() string { return compensationStateNames[s] }
 
 // Compensation is the record of a job's compensation.
 type Compensation struct {
-	By    record.JobID // the compensation job; zero: it could not be created
-	State UndoState    // 0: nothing is compensated that the job would miss
-	Why   string       // STUCK
-	Times []Undone     // by step, ascending; only counted below VersionRerun, see stepHistory.epoch
+	By    record.JobID        // the compensation job; zero: it could not be created
+	State CompensationState   // 0: nothing is compensated that the job would miss
+	Why   string              // STUCK
+	Times []CompensationCount // by step, ascending; only counted below VersionRerun, see stepHistory.epoch
 
 	// The rest is stored from VersionNestedSagas, when Marked is set.
 
@@ -60,8 +60,8 @@ type Compensation struct {
 	Waiter    record.TaskRef // the step of the parent's compensation job that waits for this one
 }
 
-// Undone is how often a step was undone.
-type Undone struct{ Step, Times uint32 }
+// CompensationCount is how often a step was undone.
+type CompensationCount struct{ Step, Times uint32 }
 
 func (u *Compensation) flags() []*bool {
 	return []*bool{&u.Partial, &u.Requested, &u.Reverted, &u.Unsettled}
@@ -88,14 +88,14 @@ func (u *Compensation) Encode() []byte {
 	return e
 }
 
-func DecodeUndoing(b []byte) *Compensation {
+func DecodeCompensation(b []byte) *Compensation {
 	d := record.NewDecoder("undoing", b)
 	u := new(Compensation)
 	copy(u.By[:], d.Raw(len(u.By)))
-	u.State = UndoState(d.Byte())
+	u.State = CompensationState(d.Byte())
 	u.Why = d.Str()
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
-		u.Times = append(u.Times, Undone{Step: d.U32(), Times: d.U32()})
+		u.Times = append(u.Times, CompensationCount{Step: d.U32(), Times: d.U32()})
 	}
 	if u.Marked = len(d.B) > 0 && !d.Bad; u.Marked {
 		for _, flag := range u.flags() {
@@ -109,16 +109,16 @@ func DecodeUndoing(b []byte) *Compensation {
 	return u
 }
 
-// UndoingOf reads how a job was undone; nil: it never was.
-func UndoingOf(r Reader, id record.JobID) *Compensation {
+// ReadCompensation reads how a job was undone; nil: it never was.
+func ReadCompensation(r Reader, id record.JobID) *Compensation {
 	if b := r.Get(record.KeyData(id, record.PartUndo)); b != nil {
-		return DecodeUndoing(bytes.Clone(b))
+		return DecodeCompensation(bytes.Clone(b))
 	}
 	return nil
 }
 
 func (u *Compensation) Find(step uint32) (i int, ok bool) {
-	return slices.BinarySearchFunc(u.Times, step, func(n Undone, s uint32) int { return cmp.Compare(n.Step, s) })
+	return slices.BinarySearchFunc(u.Times, step, func(n CompensationCount, s uint32) int { return cmp.Compare(n.Step, s) })
 }
 
 // TimesUndone is how often a step was undone: its effect of then is gone, so that it has to have another name in the world. It goes on counting
@@ -132,7 +132,7 @@ func (j *Job) TimesUndone(r Reader, step uint32, s *dag.Step) uint32 {
 	if s.Undo == nil {
 		return before
 	}
-	if u := UndoingOf(r, j.ID); u != nil {
+	if u := ReadCompensation(r, j.ID); u != nil {
 		if i, ok := u.Find(step); ok {
 			return before + u.Times[i].Times
 		}
@@ -143,7 +143,7 @@ func (j *Job) TimesUndone(r Reader, step uint32, s *dag.Step) uint32 {
 // compensatedUnmarked reports whether a compensation that finished below VersionRerun covered a
 // step. It errs towards true for a step that had no effect this time, which is harmless.
 func (u *Compensation) compensatedUnmarked(j *Job, step uint32) bool {
-	if u == nil || u.Marked || u.State != UndoDone || j.Steps[step].State == record.TaskSuccess {
+	if u == nil || u.Marked || u.State != CompensationDone || j.Steps[step].State == record.TaskSuccess {
 		return false
 	}
 	_, ok := u.Find(step)
@@ -152,7 +152,7 @@ func (u *Compensation) compensatedUnmarked(j *Job, step uint32) bool {
 
 // Unsettled reports whether a job has ended and JobSettled still waits for its compensation.
 func Unsettled(r Reader, id record.JobID) bool {
-	u := UndoingOf(r, id)
+	u := ReadCompensation(r, id)
 	return u != nil && u.Unsettled
 }
 
@@ -160,15 +160,15 @@ func Unsettled(r Reader, id record.JobID) bool {
 // reach the state when a parent retries a child job, so they cannot change without a version.
 func (u *Compensation) MayRetry(id record.JobID) *refusal.Refusal {
 	switch {
-	case u == nil || u.State == 0 || u.State == UndoDone:
+	case u == nil || u.State == 0 || u.State == CompensationDone:
 		return nil
-	case u.Marked && u.State == UndoRuns:
+	case u.Marked && u.State == CompensationRunning:
 		return refusal.New(refusal.CodeConflict, "job %s is being compensated by job %s: retry it when that has finished", id, u.By)
 	case u.Marked && u.By.IsZero():
 		return refusal.New(refusal.CodeConflict, "job %s could not be compensated: %s. Submit a new job in its place", id, u.Why)
 	case u.Marked:
 		return refusal.New(refusal.CodeConflict, "the compensation of job %s is stuck: retry its compensation job %s first. If that was deleted, `fanfold job fork %[1]s` starts a new job", id, u.By)
-	case u.State == UndoRuns:
+	case u.State == CompensationRunning:
 		return refusal.New(refusal.CodeConflict, "job %s is being undone by job %s: retry it when that has ended", id, u.By)
 	case u.By.IsZero():
 		return refusal.New(refusal.CodeConflict, "job %s could not be undone: %s. Submit a new job in its place", id, u.Why)

@@ -33,7 +33,7 @@ func KeyFrozen(id record.JobID, decision record.KeyHash) []byte {
 
 // Decisions returns the decisions of a job whose graph is g, in the order of their first steps.
 func (j *Job) Decisions(r Reader, g *dag.Graph, history []dag.StepHistory) (all []*Decision) {
-	src := Source{InlineValues: j.InlineValues, R: r, Id: j.ID, Graph: g}
+	src := Source{InlineValues: j.InlineValues, R: r, ID: j.ID, Graph: g}
 	byKey := make(map[record.KeyHash]*Decision)
 	lacks := func(d dag.StepID) bool { return !history[d].Succeeded }
 	for i := range j.Steps {
@@ -45,7 +45,7 @@ func (j *Job) Decisions(r Reader, g *dag.Graph, history []dag.StepHistory) (all 
 			c, key := &when[n], DecisionKey(&when[n])
 			d := byKey[key]
 			if d == nil {
-				d = &Decision{Of: &c.Of, Value: j.Frozen(r, key)}
+				d = &Decision{Of: &c.Of, Value: j.FrozenValue(r, key)}
 				byKey[key], all = d, append(all, d)
 			}
 			d.Steps = append(d.Steps, dag.StepID(i))
@@ -73,7 +73,7 @@ func WithValue(c *dag.Condition, value []byte) *dag.Condition {
 	return &dag.Condition{Of: dag.Const(value), Is: c.Is, Not: c.Not}
 }
 
-func (j *Job) Frozen(r Reader, decision record.KeyHash) []byte {
+func (j *Job) FrozenValue(r Reader, decision record.KeyHash) []byte {
 	if !j.InputChanged {
 		return nil
 	}
@@ -90,14 +90,14 @@ func (d *Decision) Reopened(actions []dag.RerunAction) bool {
 	return true
 }
 
-// Decides reports whether a step has a condition, or a date, to be read. That costs, so it may be left to the next entry (goOnLater).
-func (j *Job) Decides(i uint32) bool {
+// HasConditionOrDate reports whether a step has a condition, or a date, to be read. That costs, so it may be left to the next entry (goOnLater).
+func (j *Job) HasConditionOrDate(i uint32) bool {
 	s := j.Plan.Steps[i].Step
 	return len(s.When) > 0 || s.Until != nil
 }
 
-// Done reports whether a step of a job that runs holds nothing up any more. In such a job
+// IsDone reports whether a step of a job that runs holds nothing up any more. In such a job
 // only the loser of a race can be UNDONE.
-func Done(s record.TaskState) bool {
+func IsDone(s record.TaskState) bool {
 	return s == record.TaskSuccess || s == record.TaskSkipped || s == record.TaskUndone
 }

@@ -14,7 +14,7 @@ import (
 // its stack. Never 0, which in filters means any.
 func Fingerprint(e *fsmpb.Error) uint64 {
 	h := uint64(14695981039346656037)
-	for _, part := range []string{e.GetType(), stripped(e.GetMessage()), firstFrame(e.GetStack())} {
+	for _, part := range []string{e.GetType(), normalizeMessage(e.GetMessage()), firstFrame(e.GetStack())} {
 		for i := range len(part) {
 			h = (h ^ uint64(part[i])) * 1099511628211
 		}
@@ -23,9 +23,9 @@ func Fingerprint(e *fsmpb.Error) uint64 {
 	return max(h, 1)
 }
 
-// stripped is a message with # for each quoted text and for each word that has a digit in it: numbers, hex,
+// normalizeMessage is a message with # for each quoted text and for each word that has a digit in it: numbers, hex,
 // ULIDs, UUIDs, addresses.
-func stripped(s string) string {
+func normalizeMessage(s string) string {
 	var b strings.Builder
 	for len(s) > 0 {
 		c := s[0]
@@ -76,7 +76,7 @@ func firstFrame(stack string) string {
 	}
 	lines := strings.Split(stack, "\n")
 	if !strings.HasPrefix(lines[0], "goroutine ") {
-		return stripped(lines[0])
+		return normalizeMessage(lines[0])
 	}
 	past := false
 	for _, line := range lines[1:] {

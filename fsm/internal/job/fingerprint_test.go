@@ -21,7 +21,7 @@ func TestFingerprint_WhatChangesFromCaseToCaseDoesNotCount(t *testing.T) {
 		{"dial 10.0.0.1:80: refused", "dial 192.168.7.12:8443: refused"},
 	} {
 		if of(same[0]) != of(same[1]) {
-			t.Errorf("%q and %q are two groups: %q, %q", same[0], same[1], stripped(same[0]), stripped(same[1]))
+			t.Errorf("%q and %q are two groups: %q, %q", same[0], same[1], normalizeMessage(same[0]), normalizeMessage(same[1]))
 		}
 	}
 	for _, other := range [][2]string{
@@ -57,7 +57,7 @@ func TestFingerprint_FirstFrameIsWhatPanicked(t *testing.T) {
 		"":                                                                                                                             "",
 	} {
 		if want == "  at charge (shop.js:#)" {
-			want = stripped("  at charge (shop.js:99)")
+			want = normalizeMessage("  at charge (shop.js:99)")
 		}
 		if got := firstFrame(stack); got != want {
 			t.Errorf("first frame %q, want %q, of\n%s", got, want, stack)

@@ -16,8 +16,8 @@ func (sp *StepPlan) HasEnough(g *Group) bool {
 	return sp.Step.Kind == dag.StepMap && sp.Opts.Partial() && g.Ok >= sp.Opts.EnoughOf(g.Total)
 }
 
-// Spares reports whether a map can do without one more item.
-func (sp *StepPlan) Spares(g *Group) bool {
+// ToleratesDeadItem reports whether a map can do without one more item.
+func (sp *StepPlan) ToleratesDeadItem(g *Group) bool {
 	if sp.Opts.Partial() {
 		return g.Dead+sp.Opts.EnoughOf(g.Total) < g.Total
 	}
@@ -50,21 +50,21 @@ type Group struct {
 	Discarded uint64 // of the dead
 
 	ItemRetries // of a map that runs all (run_all.go)
-	watch       // of a map that has slow items copied
-	Tuned       // of a map that was changed since it began
-	Stopped
+	speculation // of a map that has slow items copied
+	Overrides   // of a map that was changed since it began
+	EarlyEnd
 }
 
-// Stopped says why a group ended early, from VersionRerun.
-type Stopped struct {
+// EarlyEnd says why a group ended early, from VersionRerun.
+type EarlyEnd struct {
 	Fatal   uint64 // 1 + the shard whose death failed the step; 0: none did
 	Skipped bool   // the job continued without the step
 }
 
-// watch is what is known of how long items take (copies.go).
-type watch struct {
-	LookMS  int64  // when slow ones are looked for, unix ms; 0: not yet, or no more
-	SpentMS uint64 // by the attempts that succeeded
+// speculation is what is known of how long items take (copies.go).
+type speculation struct {
+	SpeculateAtMS int64  // when slow ones are looked for, unix ms; 0: not yet, or no more
+	SuccessMS     uint64 // by the attempts that succeeded
 }
 
 func (g *Group) Encode() []byte {
@@ -83,17 +83,17 @@ func (g *Group) Encode() []byte {
 	e.Uint(g.Seq)
 	e.Uint(g.Part)
 	e.Uint(g.Discarded)
-	early := g.Stopped != Stopped{}
-	changed := early || g.Tuned != Tuned{}
-	later := changed || g.watch != watch{}
+	early := g.EarlyEnd != EarlyEnd{}
+	changed := early || g.Overrides != Overrides{}
+	later := changed || g.speculation != speculation{}
 	g.ItemRetries.encode(&e, later)
 	if later {
-		e.Int(g.LookMS)
-		e.Uint(g.SpentMS)
+		e.Int(g.SpeculateAtMS)
+		e.Uint(g.SuccessMS)
 	}
 	if changed {
 		e.Uint(uint64(g.Parallel))
-		e.Uint(g.Budget)
+		e.Uint(g.ToleratePlusOne)
 	}
 	if early {
 		e.Uint(g.Fatal)
@@ -121,10 +121,10 @@ func DecodeGroup(b []byte) *Group {
 	g.Discarded = d.Uint()
 	g.ItemRetries.decode(d)
 	if len(d.B) > 0 && !d.Bad {
-		g.LookMS, g.SpentMS = d.Int(), d.Uint()
+		g.SpeculateAtMS, g.SuccessMS = d.Int(), d.Uint()
 	}
 	if len(d.B) > 0 && !d.Bad {
-		g.Parallel, g.Budget = d.U32(), d.Uint()
+		g.Parallel, g.ToleratePlusOne = d.U32(), d.Uint()
 	}
 	if len(d.B) > 0 && !d.Bad {
 		g.Fatal, g.Skipped = d.Uint(), d.Bool()
@@ -152,9 +152,9 @@ type ItemRetries struct {
 
 // ItemError counts the items that died of one error.
 type ItemError struct {
-	Print uint64 // fingerprint
-	Shard uint64 // the first
-	N     uint64
+	Fingerprint uint64 // fingerprint
+	Shard       uint64 // the first
+	N           uint64
 }
 
 // encode writes nothing for all other groups, whose records stay as they have always been, unless something follows.
@@ -166,7 +166,7 @@ func (a *ItemRetries) encode(e *record.Encoder, follows bool) {
 	e.Uint(a.From)
 	e.Uint(uint64(len(a.Failures)))
 	for _, f := range a.Failures {
-		e.Uint(f.Print)
+		e.Uint(f.Fingerprint)
 		e.Uint(f.Shard)
 		e.Uint(f.N)
 	}
@@ -178,14 +178,14 @@ func (a *ItemRetries) decode(d *record.Decoder) {
 	}
 	a.Left, a.From = d.Uint(), d.Uint()
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
-		a.Failures = append(a.Failures, ItemError{Print: d.Uint(), Shard: d.Uint(), N: d.Uint()})
+		a.Failures = append(a.Failures, ItemError{Fingerprint: d.Uint(), Shard: d.Uint(), N: d.Uint()})
 	}
 }
 
-// Tuned is what was changed of a map since it began.
-type Tuned struct {
-	Parallel uint32 // in place of its MaxParallel; 0: that counts
-	Budget   uint64 // in place of its Tolerate, plus one; 0: that counts
+// Overrides is what was changed of a map since it began.
+type Overrides struct {
+	Parallel        uint32 // in place of its MaxParallel; 0: that counts
+	ToleratePlusOne uint64 // in place of its Tolerate, plus one; 0: that counts
 }
 
 // MaxParallel is how many tasks of the group may be live.
@@ -193,8 +193,8 @@ func (g *Group) MaxParallel(sp *StepPlan) uint32 { return cmp.Or(g.Parallel, sp.
 
 // Tolerate is how many items may die without failing the job.
 func (g *Group) Tolerate(sp *StepPlan) uint64 {
-	if g.Budget > 0 {
-		return g.Budget - 1
+	if g.ToleratePlusOne > 0 {
+		return g.ToleratePlusOne - 1
 	}
 	return sp.Opts.TolerateOf(g.Total)
 }

@@ -16,11 +16,11 @@ import (
 // (docs/decisions/0038-what-the-state-writes.md). They bound the machine's cache of jobs, too: 5 MiB more at most.
 
 const (
-	// CarryInputMax is the largest input that a job carries, in bytes. It is written three times: when the job comes, when
+	// MaxInlineInput is the largest input that a job carries, in bytes. It is written three times: when the job comes, when
 	// its task is leased, and when that ends.
-	CarryInputMax = 256
-	// CarryResultMax is the largest result. It is written once: what has succeeded changes no more.
-	CarryResultMax = 1 << 10
+	MaxInlineInput = 256
+	// MaxInlineResult is the largest result. It is written once: what has succeeded changes no more.
+	MaxInlineResult = 1 << 10
 )
 
 // InlineValues is what lies in a job's own record: the records of its input and of its result, as they would be
@@ -72,10 +72,10 @@ func (j *Job) EachResult(d Committed, low, high []byte, f func(key, record []byt
 	}
 }
 
-// Single reports whether a graph is one plain step.
-func Single(g *dag.Graph) bool { return g.Len() == 1 && g.Step(0).Kind == dag.StepTask }
+// IsSingleTask reports whether a graph is one plain step.
+func IsSingleTask(g *dag.Graph) bool { return g.Len() == 1 && g.Step(0).Kind == dag.StepTask }
 
-// Carries reports whether a job carries such a value of at most max bytes.
-func (j *Job) Carries(v Value, max int) bool {
-	return v.Blob == nil && len(v.Inline) <= max && Single(j.Plan.Graph)
+// CanInline reports whether a job carries such a value of at most max bytes.
+func (j *Job) CanInline(v Value, max int) bool {
+	return v.Blob == nil && len(v.Inline) <= max && IsSingleTask(j.Plan.Graph)
 }

@@ -49,8 +49,8 @@ func DerivedID(wallMS int64, cause ...string) (id record.JobID) {
 	return id
 }
 
-// Place returns the step or item of its parent that a child job was created for.
-func (j *Job) Place() (at record.TaskRef, ok bool) {
+// PlaceInParent returns the step or item of its parent that a child job was created for.
+func (j *Job) PlaceInParent() (at record.TaskRef, ok bool) {
 	at.Job, ok = record.JobIDOf(j.Opts.Parent)
 	at.Step, at.Shard = j.Opts.ParentStep, j.Opts.ParentItem
 	return at, ok
@@ -88,7 +88,7 @@ type Job struct {
 	Blobs uint32 // uploads that it owns
 	Bytes uint64 // of its input and results
 
-	LimitMS int64 // when it is out of time, unix ms; 0 = never
+	DeadlineMS int64 // when it is out of time, unix ms; 0 = never
 
 	Raw  []byte            // opts as they were submitted; nil = none
 	Opts *fsmpb.JobOptions // never nil
@@ -98,17 +98,17 @@ type Job struct {
 
 	// What follows is not stored.
 
-	Bound  uint32 // number of the version that it is bound to; 0: any worker runs its tasks
-	Dirty  bool   // the header or the first block has to be written
-	Listed bool   // in Tx.Jobs
-	Begun  bool   // its unique key knows that it has started
-	Purged bool
-	Plan   *Plan           // derived from graph and namespace
-	Groups []*Group        // by step; nil until read
-	Far    map[uint32]bool // further blocks that have to be written
-	Seen   uint64          // the last entry whose result says that the job has changed
-	Known  *EntryMemo
-	Links  jobLinks
+	PinID        uint32 // number of the version that it is bound to; 0: any worker runs its tasks
+	Dirty        bool   // the header or the first block has to be written
+	Listed       bool   // in Tx.Jobs
+	Begun        bool   // its unique key knows that it has started
+	Purged       bool
+	Plan         *Plan           // derived from graph and namespace
+	Groups       []*Group        // by step; nil until read
+	DirtyBlocks  map[uint32]bool // further blocks that have to be written
+	ChangedIndex uint64          // the last entry whose result says that the job has changed
+	Memo         *EntryMemo
+	LRU          lruLinks
 }
 
 // Step is a step of a job. For a map or fold step the task's state is the step's, and its group
@@ -127,10 +127,10 @@ func (j *Job) Touch(step uint32) {
 		j.Dirty = true
 		return
 	}
-	if j.Far == nil {
-		j.Far = make(map[uint32]bool)
+	if j.DirtyBlocks == nil {
+		j.DirtyBlocks = make(map[uint32]bool)
 	}
-	j.Far[step/blockSteps] = true
+	j.DirtyBlocks[step/blockSteps] = true
 }
 
 func (j *Job) Encode() []byte {
@@ -154,7 +154,7 @@ func (j *Job) Encode() []byte {
 	}
 	e.Uint(uint64(j.Round))
 	e.Uint(uint64(j.Blobs))
-	e.Int(j.LimitMS)
+	e.Int(j.DeadlineMS)
 	e.Byte(j.flags())
 	e.Uint(j.Bytes)
 	e.Bytes(j.Raw)
@@ -183,7 +183,7 @@ func DecodeJob(id record.JobID, b []byte) *Job {
 	}
 	j.Round = d.U32()
 	j.Blobs = d.U32()
-	j.LimitMS = d.Int()
+	j.DeadlineMS = d.Int()
 	j.setFlags(d.Byte())
 	j.Bytes = d.Uint()
 	j.Raw = d.Some()
@@ -226,10 +226,10 @@ func GraphOf(b []byte) (h record.GraphHash) {
 const (
 	jobLogged = 1 << iota
 	jobByWall
-	jobHalts  = 1 << 4
-	jobShows  = 1 << 5
-	jobAlters = 1 << 6
-	jobOnce   = 1 << 7
+	jobHasPauseRecord = 1 << 4
+	jobHasViews       = 1 << 5
+	jobInputChanged   = 1 << 6
+	jobNoPrefetch     = 1 << 7
 )
 
 func (j *Job) flags() (f byte) {
@@ -240,23 +240,23 @@ func (j *Job) flags() (f byte) {
 		f |= jobByWall
 	}
 	if j.HasPauseRecord {
-		f |= jobHalts
+		f |= jobHasPauseRecord
 	}
 	if j.HasViews {
-		f |= jobShows
+		f |= jobHasViews
 	}
 	if j.InputChanged {
-		f |= jobAlters
+		f |= jobInputChanged
 	}
 	if j.NoPrefetch {
-		f |= jobOnce
+		f |= jobNoPrefetch
 	}
 	return f
 }
 
 func (j *Job) setFlags(f byte) {
-	j.Logged, j.ByWall, j.HasPauseRecord, j.HasViews = f&jobLogged != 0, f&jobByWall != 0, f&jobHalts != 0, f&jobShows != 0
-	j.InputChanged, j.NoPrefetch = f&jobAlters != 0, f&jobOnce != 0
+	j.Logged, j.ByWall, j.HasPauseRecord, j.HasViews = f&jobLogged != 0, f&jobByWall != 0, f&jobHasPauseRecord != 0, f&jobHasViews != 0
+	j.InputChanged, j.NoPrefetch = f&jobInputChanged != 0, f&jobNoPrefetch != 0
 }
 
 func (j *Job) Block(n uint32) []Step {
@@ -390,8 +390,8 @@ const CausePurged = "QUEUE_PURGED"
 // 10 s after the soft limit, and has then as long again to say so.
 const hardGraceMS = 20_000
 
-// AttemptLimit is how long an attempt's lease lasts, in milliseconds; 0 = without bound.
-func AttemptLimit(o *dag.Options) int64 {
+// AttemptTimeoutMS is how long an attempt's lease lasts, in milliseconds; 0 = without bound.
+func AttemptTimeoutMS(o *dag.Options) int64 {
 	switch {
 	case o.HardTimeoutMS > 0:
 		return o.HardTimeoutMS

@@ -4,48 +4,48 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// JobOrder lists the large cached jobs by their last use. The links are in the jobs, so caching a job
+// LRU lists the large cached jobs by their last use. The links are in the jobs, so caching a job
 // allocates nothing.
-type JobOrder struct {
+type LRU struct {
 	Oldest, newest *Job
 	Steps          int
 }
 
-// jobLinks is a job's place in jobOrder.
-type jobLinks struct {
+// lruLinks is a job's place in jobOrder.
+type lruLinks struct {
 	older, Newer *Job
 	Steps        int // 0: not listed
 }
 
-func (o *JobOrder) Remove(j *Job) {
-	l := j.Links
+func (o *LRU) Remove(j *Job) {
+	l := j.LRU
 	if l.Steps == 0 {
 		return
 	}
 	if l.older != nil {
-		l.older.Links.Newer = l.Newer
+		l.older.LRU.Newer = l.Newer
 	} else {
 		o.Oldest = l.Newer
 	}
 	if l.Newer != nil {
-		l.Newer.Links.older = l.older
+		l.Newer.LRU.older = l.older
 	} else {
 		o.newest = l.older
 	}
 	o.Steps -= l.Steps
-	j.Links = jobLinks{}
+	j.LRU = lruLinks{}
 }
 
-func (o *JobOrder) Use(j *Job) {
+func (o *LRU) MarkUsed(j *Job) {
 	o.Remove(j)
-	j.Links = jobLinks{older: o.newest, Steps: len(j.Steps)}
+	j.LRU = lruLinks{older: o.newest, Steps: len(j.Steps)}
 	if o.newest != nil {
-		o.newest.Links.Newer = j
+		o.newest.LRU.Newer = j
 	} else {
 		o.Oldest = j
 	}
 	o.newest = j
-	o.Steps += j.Links.Steps
+	o.Steps += j.LRU.Steps
 }
 
 // SizedSource estimates the memory of a list from the document that it has opened last. A list

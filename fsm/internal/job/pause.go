@@ -33,7 +33,7 @@ func (h *PauseState) Encode() []byte {
 	return e
 }
 
-func decodeHalt(b []byte) *PauseState {
+func decodePauseState(b []byte) *PauseState {
 	d := record.NewDecoder("halt", b)
 	h := &PauseState{SinceMS: d.Int(), Reason: d.Str(), At: d.Str()}
 	for _, steps := range []*[]uint32{&h.Before, &h.Begin, &h.Late} {
@@ -50,5 +50,5 @@ func (j *Job) HaltOf(r Reader) *PauseState {
 	if !j.HasPauseRecord {
 		return nil
 	}
-	return decodeHalt(slices.Clone(r.MustGet(record.KeyData(j.ID, record.PartHalt))))
+	return decodePauseState(slices.Clone(r.MustGet(record.KeyData(j.ID, record.PartHalt))))
 }

@@ -21,10 +21,10 @@ import (
 // shortAttemptMS: of an attempt that may last less, what it waits in a worker is too much.
 const shortAttemptMS = 1000
 
-// BeginsAtGrant reports whether a step's tasks have to begin when they are granted, because their start is of consequence. It does not change
+// MustStartAtGrant reports whether a step's tasks have to begin when they are granted, because their start is of consequence. It does not change
 // while the job lives.
-func (j *Job) BeginsAtGrant(sp *StepPlan) bool {
-	if ms := AttemptLimit(&sp.Opts); ms > 0 && ms < shortAttemptMS || sp.Opts.QueueWaitMS > 0 {
+func (j *Job) MustStartAtGrant(sp *StepPlan) bool {
+	if ms := AttemptTimeoutMS(&sp.Opts); ms > 0 && ms < shortAttemptMS || sp.Opts.QueueWaitMS > 0 {
 		return true
 	}
 	if j.NoPrefetch && sp.Retry.CrashLimit == 1 { // the cluster cannot tell whether a prefetched task has run
@@ -42,21 +42,21 @@ func endsAtStart(u *fsmpb.Unique) bool {
 // Plan is a graph made ready for one namespace: numbers instead of names, defaults filled in. It is
 // derived from the graph alone and cached.
 type Plan struct {
-	Namespace string
-	Graph     *dag.Graph
-	Steps     []StepPlan
-	Once      bool // some step has a crash limit of 1
+	Namespace        string
+	Graph            *dag.Graph
+	Steps            []StepPlan
+	HasCrashLimitOne bool // some step has a crash limit of 1
 }
 
 type StepPlan struct {
-	Step     *dag.Step
-	Queue    uint32
-	Kind     uint32
-	Merge    uint32 // kind of a fold's inner nodes
-	Priority uint8
-	Opts     dag.Options
-	Retry    dag.Retry
-	Open     bool // a condition looks at the result
+	Step      *dag.Step
+	Queue     uint32
+	Kind      uint32
+	MergeKind uint32 // kind of a fold's inner nodes
+	Priority  uint8
+	Opts      dag.Options
+	Retry     dag.Retry
+	Open      bool // a condition looks at the result
 
 	Meter, MergeMeter *meter.Meter
 }
@@ -66,7 +66,7 @@ func (s *StepPlan) Plain() bool { return s.Step.Single() }
 // KindOf is the kind of a task of the step.
 func (s *StepPlan) KindOf(ref record.TaskRef) uint32 {
 	if s.Step.Kind == dag.StepFold && ref.Shard != meta.GroupShard && dag.NodeOf(ref.Shard).Level > 1 {
-		return s.Merge
+		return s.MergeKind
 	}
 	return s.Kind
 }
@@ -85,12 +85,12 @@ func QueuesOf(g *dag.Graph) []string {
 }
 
 func KindsOf(g *dag.Graph) (names []string) {
-	Kinds(g, func(name, _ string) { names = append(names, name) })
+	EachKind(g, func(name, _ string) { names = append(names, name) })
 	return names
 }
 
-// Kinds calls f for every task name that a graph uses, with its types.
-func Kinds(g *dag.Graph, f func(name, types string)) {
+// EachKind calls f for every task name that a graph uses, with its types.
+func EachKind(g *dag.Graph, f func(name, types string)) {
 	for i := range g.Steps {
 		s := &g.Steps[i]
 		if s.Waits() { // its name is no task's
@@ -118,10 +118,10 @@ func (sp *StepPlan) RetryExpiry(tk *Task) int64 {
 	return tk.FirstLeaseMS + sp.Retry.DeadlineMS + 1
 }
 
-// InStretches reports whether a step's items may go in stretches: no time limit is kept for each, and nothing asks how long one took.
-func (sp *StepPlan) InStretches() bool {
+// AllowsRanges reports whether a step's items may go in stretches: no time limit is kept for each, and nothing asks how long one took.
+func (sp *StepPlan) AllowsRanges() bool {
 	o := &sp.Opts
-	return sp.Step.Kind == dag.StepMap && AttemptLimit(o) == 0 && o.HeartbeatMS == 0 && sp.Retry.DeadlineMS == 0 && !o.CopySlow && !o.Partial()
+	return sp.Step.Kind == dag.StepMap && AttemptTimeoutMS(o) == 0 && o.HeartbeatMS == 0 && sp.Retry.DeadlineMS == 0 && !o.CopySlow && !o.Partial()
 }
 
 func GraphHashOf(graph []byte) record.GraphHash {

@@ -16,11 +16,11 @@ func (j *Job) Progress(i dag.StepID) dag.StepProgress {
 	s := &j.Steps[i]
 	succeeded := s.State == record.TaskSuccess
 	return dag.StepProgress{
-		Ended: s.State.Ended(), Done: Done(s.State), Succeeded: succeeded, Skipped: s.State == record.TaskSkipped,
+		Ended: s.State.Ended(), Done: IsDone(s.State), Succeeded: succeeded, Skipped: s.State == record.TaskSkipped,
 		// A wait keeps its Seq on success from VersionSignalBuffers on, so a guard that succeeded
 		// before the upgrade closes nothing.
 		Chosen:      succeeded && s.Seq != 0,
-		LeftRunning: s.Marked(MarkLeftRunning), Spared: j.Spared(uint32(i)),
+		LeftRunning: s.Marked(MarkLeftRunning), Spared: j.FailureTolerated(uint32(i)),
 	}
 }
 
@@ -36,8 +36,8 @@ func (j *Job) ToleratesFailure(i uint32) bool {
 	return g.Races() && !j.State.Ended() && g.CanSpare(dag.StepID(i), j.Progress)
 }
 
-// Spared reports whether a step that was passed over had begun, and failed.
-func (j *Job) Spared(i uint32) bool {
+// FailureTolerated reports whether a step that was passed over had begun, and failed.
+func (j *Job) FailureTolerated(i uint32) bool {
 	s := &j.Steps[i]
 	return s.State == record.TaskSkipped && (s.Attempts+s.Crashes > 0 || s.Marked(MarkPassedOver))
 }

@@ -16,7 +16,7 @@ type Committed struct {
 	R store.Reader
 
 	Values *ValueCache // nil: Get copies every record
-	Did    *meter.Work // nil: nothing is counted
+	Work   *meter.Work // nil: nothing is counted
 }
 
 func (d Committed) Get(key []byte) []byte {
@@ -30,19 +30,19 @@ func (d Committed) Get(key []byte) []byte {
 	} else {
 		v = append(make([]byte, 0, len(v)), v...)
 	}
-	if d.Did != nil {
-		d.Did.KeysRead++
+	if d.Work != nil {
+		d.Work.KeysRead++
 		if copied {
-			d.Did.BytesRead += len(v)
+			d.Work.BytesRead += len(v)
 		}
 	}
 	record.Must(closer.Close())
 	return v
 }
 
-func (d Committed) MustGet(key []byte) []byte { return Present(d.Get(key), key) }
+func (d Committed) MustGet(key []byte) []byte { return MustExist(d.Get(key), key) }
 
-func Present(v, key []byte) []byte {
+func MustExist(v, key []byte) []byte {
 	if v == nil {
 		panic(record.Fault{Err: fmt.Errorf("fsm: key %x is missing: the state is damaged", key)})
 	}
@@ -52,8 +52,8 @@ func Present(v, key []byte) []byte {
 // Scan calls f for every key in [low, high), in order, until f returns false. Key and value are
 // valid only during the call.
 func (d Committed) Scan(low, high []byte, f func(key, val []byte) bool) {
-	if skipped := d.R.Scan(low, high, f); d.Did != nil {
-		d.Did.Skipped += skipped
+	if skipped := d.R.Scan(low, high, f); d.Work != nil {
+		d.Work.Skipped += skipped
 	}
 }
 
@@ -75,14 +75,14 @@ func (k Committed) JobHead(id record.JobID) (namespace string, s record.JobState
 
 // CappedBuffer collects at most max bytes.
 type CappedBuffer struct {
-	Buf  []byte
-	Max  int
-	Over bool
+	Buf        []byte
+	Max        int
+	Overflowed bool
 }
 
 func (l *CappedBuffer) Write(p []byte) (int, error) {
 	if len(l.Buf)+len(p) > l.Max {
-		l.Over = true
+		l.Overflowed = true
 		return 0, io.ErrShortBuffer
 	}
 	l.Buf = append(l.Buf, p...)
@@ -90,7 +90,7 @@ func (l *CappedBuffer) Write(p []byte) (int, error) {
 }
 
 func (l *CappedBuffer) Result(err error) ([]byte, bool, error) {
-	if l.Over {
+	if l.Overflowed {
 		return nil, true, nil
 	}
 	return l.Buf, false, err

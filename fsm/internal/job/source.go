@@ -10,9 +10,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// PartitionInputMax limits the input that is read for a signal's subject, and before
+// MaxPartitionInput limits the input that is read for a signal's subject, and before
 // VersionQueueRules for a task's partition. A larger input yields "".
-const PartitionInputMax = 1 << 20
+const MaxPartitionInput = 1 << 20
 
 // PartitionKey is a place in a value that steps have as their input.
 type PartitionKey struct {
@@ -33,9 +33,9 @@ func ScalarOf(s Source, ref record.TaskRef, pointer string, most int) (text stri
 type Source struct {
 	InlineValues // by the job's record
 	R            Reader
-	Id           record.JobID
+	ID           record.JobID
 	Graph        *dag.Graph
-	Did          *meter.Work // nil: nothing is counted
+	Work         *meter.Work // nil: nothing is counted
 	Values       *ValueCache // nil: nothing is cached
 }
 
@@ -56,9 +56,9 @@ func (s Source) Skipped(d dag.StepID) bool {
 		return false
 	}
 	if s.Graph.Step(d).Single() {
-		return s.ResultOf(s.R, record.TaskRef{Job: s.Id, Step: uint32(d)}) == nil
+		return s.ResultOf(s.R, record.TaskRef{Job: s.ID, Step: uint32(d)}) == nil
 	}
-	b := s.R.Get(record.KeyGroup(s.Id, uint32(d)))
+	b := s.R.Get(record.KeyGroup(s.ID, uint32(d)))
 	return b == nil || DecodeGroup(b).Skipped
 }
 
@@ -68,9 +68,9 @@ func (s Source) Document(e *dag.Expr) (dag.Document, error) {
 	case dag.OpConst:
 		return s.Value(Value{Inline: e.Value}), nil
 	case dag.OpInput:
-		return s.Value(s.InputOf(s.R, s.Id)), nil
+		return s.Value(s.InputOf(s.R, s.ID)), nil
 	}
-	ref := record.TaskRef{Job: s.Id, Step: uint32(e.StepID())}
+	ref := record.TaskRef{Job: s.ID, Step: uint32(e.StepID())}
 	if st := s.Graph.Step(e.StepID()); st.Kind == dag.StepFold {
 		ref.Shard = s.group(ref.Step).Tree(&st.Options).Root().Shard()
 	}
@@ -92,10 +92,10 @@ func (s Source) Document(e *dag.Expr) (dag.Document, error) {
 func (s Source) Stored(e *dag.Expr) (doc []byte, ok bool) {
 	switch {
 	case e.Op == dag.OpInput:
-		v := s.InputOf(s.R, s.Id)
+		v := s.InputOf(s.R, s.ID)
 		return v.Inline, v.Blob == nil
 	case e.Op == dag.OpStep && s.Graph.Step(e.StepID()).Single() && !s.Graph.Step(e.StepID()).Options.Settled:
-		if b := s.ResultOf(s.R, record.TaskRef{Job: s.Id, Step: uint32(e.StepID())}); b != nil {
+		if b := s.ResultOf(s.R, record.TaskRef{Job: s.ID, Step: uint32(e.StepID())}); b != nil {
 			v := DecodeResult(b).Value
 			return v.Inline, v.Blob == nil
 		}
@@ -104,7 +104,7 @@ func (s Source) Stored(e *dag.Expr) (doc []byte, ok bool) {
 }
 
 func (s Source) group(step uint32) *Group {
-	if b := s.R.Get(record.KeyGroup(s.Id, step)); b != nil {
+	if b := s.R.Get(record.KeyGroup(s.ID, step)); b != nil {
 		return DecodeGroup(b)
 	}
 	return &Group{}
@@ -119,21 +119,21 @@ func (s Source) Elements(e *dag.Expr) (dag.Elements, error) {
 	if all.settled {
 		all.present += g.Dead
 	}
-	return counted{all}, nil
+	return mapResults{all}, nil
 }
 
-// counted are the results of a whole map that is done: how many are there is known.
-type counted struct{ elements }
+// mapResults are the results of a whole map that is done: how many are there is known.
+type mapResults struct{ elements }
 
 // Present is the number of results that are there.
-func (c counted) Present() (uint64, error) { return c.present, nil }
+func (c mapResults) Present() (uint64, error) { return c.present, nil }
 
 // Results opens count results of a step from the given shard on.
 func (s Source) Results(step uint32, first, count uint64) elements {
-	e := elements{s: s, first: record.TaskRef{Job: s.Id, Step: step, Shard: first}, count: count,
+	e := elements{s: s, first: record.TaskRef{Job: s.ID, Step: step, Shard: first}, count: count,
 		settled: s.Graph.Step(dag.StepID(step)).Options.Settled}
 	if d, ok := s.R.(Committed); ok { // Apply counts what it reads
-		e.ahead = &nextResults{Committed: d}
+		e.ahead = &readAhead{Committed: d}
 	}
 	return e
 }
@@ -145,7 +145,7 @@ type elements struct {
 	count   uint64
 	settled bool
 	present uint64
-	ahead   *nextResults // nil: each is looked up
+	ahead   *readAhead // nil: each is looked up
 }
 
 func (e elements) Len() uint64 { return e.count }
@@ -188,7 +188,7 @@ func (e elements) Document(i uint64) (doc dag.Document, present bool, err error)
 	return e.s.Value(DecodeResult(b).Value), true, nil
 }
 
-// ReadAll reads a document whole: a value has at most BlobMax bytes.
+// ReadAll reads a document whole: a value has at most MaxBlob bytes.
 func ReadAll(d dag.Document) ([]byte, error) {
 	if b, ok := d.(*inlineDoc); ok {
 		return b.doc, nil
@@ -204,20 +204,20 @@ func ReadAll(d dag.Document) ([]byte, error) {
 // inlineDoc is a value that is there as a whole.
 type inlineDoc struct {
 	*bytes.Reader
-	doc []byte
-	did *meter.Work
+	doc  []byte
+	work *meter.Work
 }
 
 func (d *inlineDoc) ReadAt(p []byte, off int64) (int, error) {
-	d.did.Scanned(len(p))
+	d.work.Scanned(len(p))
 	return d.Reader.ReadAt(p, off)
 }
 
 func (s Source) Value(v Value) dag.Document {
 	if v.Blob == nil {
-		return &inlineDoc{Reader: bytes.NewReader(v.Inline), doc: v.Inline, did: s.Did}
+		return &inlineDoc{Reader: bytes.NewReader(v.Inline), doc: v.Inline, work: s.Work}
 	}
-	return &blobDoc{r: s.R, ref: *v.Blob, last: -1, did: s.Did, cache: s.Values}
+	return &blobDoc{r: s.R, ref: *v.Blob, last: -1, work: s.Work, cache: s.Values}
 }
 
 // blobDoc reads a blob chunk by chunk; it keeps the last one.
@@ -227,13 +227,13 @@ type blobDoc struct {
 	last  int64
 	chunk []byte
 	cache *ValueCache
-	did   *meter.Work
+	work  *meter.Work
 }
 
 func (d *blobDoc) Size() int64 { return int64(d.ref.Size) }
 
 func (d *blobDoc) ReadAt(p []byte, off int64) (n int, err error) {
-	d.did.Scanned(len(p))
+	d.work.Scanned(len(p))
 	for n < len(p) && off < d.Size() {
 		if c := off / ChunkBytes; c != d.last {
 			d.chunk, d.last = d.cache.chunk(d.r, &d.ref, c), c
@@ -276,14 +276,14 @@ func StoredValue(key, b []byte) Value {
 	return DecodeResult(b).Value
 }
 
-// LoadFrom is from how many inputs on LoadInputs opens an iterator.
-const LoadFrom = 4
+// MinInputsForIterator is from how many inputs on LoadInputs opens an iterator.
+const MinInputsForIterator = 4
 
 // WriteTaskInput renders the input of a task. tk is its record (map and fold tasks).
 func (src Source) WriteTaskInput(w io.Writer, ref record.TaskRef, tk *Task) error {
 	s := src.Graph.Step(dag.StepID(ref.Step))
 	if s.Single() {
-		if b := src.R.Get(KeyInputOverride(src.Id, ref.Step)); b != nil { // a person has changed it
+		if b := src.R.Get(KeyInputOverride(src.ID, ref.Step)); b != nil { // a person has changed it
 			_, err := w.Write(DecodeValue(b).Inline)
 			return err
 		}

@@ -81,10 +81,10 @@ func (s *Step) Decided() (taken, decided bool) {
 
 // History reads what dag.Graph.Rerun needs to know about a job, whose graph is g.
 func (j *Job) History(r Reader, g *dag.Graph) []dag.StepHistory {
-	src := Source{InlineValues: j.InlineValues, R: r, Id: j.ID, Graph: g}
+	src := Source{InlineValues: j.InlineValues, R: r, ID: j.ID, Graph: g}
 	var u *Compensation
 	if g.Undoable() {
-		u = UndoingOf(r, j.ID)
+		u = ReadCompensation(r, j.ID)
 	}
 	history := make([]dag.StepHistory, len(j.Steps))
 	for i := range history {

@@ -37,7 +37,7 @@ func (s Checkpoint) Encode() []byte {
 	return e
 }
 
-func DecodeSaved(b []byte) Checkpoint {
+func DecodeCheckpoint(b []byte) Checkpoint {
 	d := record.NewDecoder("checkpoint", b)
 	s := Checkpoint{Fence: d.Fence(), Seq: d.Uint(), Name: d.Str(), Data: d.Bytes()}
 	d.End()
@@ -60,14 +60,14 @@ func (s Suspicion) TrialMS() int64 { return int64(s >> 2) }
 
 func (s Suspicion) WithTrial(ms int64) Suspicion { return s | Suspicion(min(ms, 1<<30-1))<<2 }
 
-// Lane is the part of a lane's number that the suspicion adds.
-func (s Suspicion) Lane() uint32 { return uint32(s&2) << 30 }
+// LaneBit is the part of a lane's number that the suspicion adds.
+func (s Suspicion) LaneBit() uint32 { return uint32(s&2) << 30 }
 
 // Suspect reports whether the task is waiting to run again after its worker was lost.
 func (t *Task) Suspect() bool { return t.Suspicion != 0 }
 
 // AwaitsTrial reports whether the task's next run is to be isolated from other tasks.
-func (t *Task) AwaitsTrial() bool { return t.Suspicion.Lane() != 0 }
+func (t *Task) AwaitsTrial() bool { return t.Suspicion.LaneBit() != 0 }
 
 func (j *Job) CrashLimit(ref record.TaskRef) uint32 { return j.Plan.Steps[ref.Step].Retry.CrashLimit }
 

@@ -17,12 +17,12 @@ func (v Value) Size() uint64 {
 }
 
 const (
-	// InlineMax is the largest payload, in bytes, that a command carries itself.
-	InlineMax = 256 << 10
+	// MaxInline is the largest payload, in bytes, that a command carries itself.
+	MaxInline = 256 << 10
 	// ChunkBytes is the size of every chunk of a blob but the last.
 	ChunkBytes = 256 << 10
-	// BlobMax is the largest payload in bytes.
-	BlobMax = 64 << 20
+	// MaxBlob is the largest payload in bytes.
+	MaxBlob = 64 << 20
 	// BlobUnclaimedMS is how long an upload may stay unused: 1 h.
 	BlobUnclaimedMS = 3_600_000
 )
@@ -39,7 +39,7 @@ type BlobRef struct {
 	Sum  [32]byte
 }
 
-func putValue(e *record.Encoder, v Value) {
+func encodeValue(e *record.Encoder, v Value) {
 	if v.Blob == nil {
 		e.Byte(0)
 		e.Bytes(v.Inline)
@@ -51,7 +51,7 @@ func putValue(e *record.Encoder, v Value) {
 	e.Raw(v.Blob.Sum[:])
 }
 
-func getValue(d *record.Decoder) Value {
+func decodeValue(d *record.Decoder) Value {
 	if d.Byte() == 0 {
 		return Value{Inline: d.Bytes()}
 	}
@@ -69,8 +69,8 @@ func (v Value) Equal(w Value) bool {
 	return v.Blob.Size == w.Blob.Size && v.Blob.Sum == w.Blob.Sum
 }
 
-// IsThat reports whether a message names this value. A blob need not be uploaded again for that.
-func (v Value) IsThat(p *fsmpb.Value) bool {
+// Matches reports whether a message names this value. A blob need not be uploaded again for that.
+func (v Value) Matches(p *fsmpb.Value) bool {
 	if b := p.GetBlob(); b != nil {
 		return v.Blob != nil && v.Blob.Size == b.Size && bytes.Equal(v.Blob.Sum[:], b.Sha256)
 	}
@@ -79,13 +79,13 @@ func (v Value) IsThat(p *fsmpb.Value) bool {
 
 func EncodeValue(v Value) []byte {
 	e := record.NewEncoder(max(len(v.Inline)+8, 64)) // a job may keep it: no room to spare
-	putValue(&e, v)
+	encodeValue(&e, v)
 	return e
 }
 
 func DecodeValue(b []byte) Value {
 	d := record.NewDecoder("value", b)
-	v := getValue(d)
+	v := decodeValue(d)
 	d.End()
 	return v
 }
@@ -102,14 +102,14 @@ func EncodeResult(r TaskResult) []byte {
 	e := record.NewEncoder(len(r.Value.Inline) + len(r.By.Worker) + 100)
 	e.Fence(r.Fence)
 	e.Bool(r.Dead)
-	putValue(&e, r.Value)
-	putRun(&e, r.By)
+	encodeValue(&e, r.Value)
+	encodeRun(&e, r.By)
 	return e
 }
 
 func DecodeResult(b []byte) TaskResult {
 	d := record.NewDecoder("result", b)
-	r := TaskResult{Fence: d.Fence(), Dead: d.Bool(), Value: getValue(d), By: getRun(d)}
+	r := TaskResult{Fence: d.Fence(), Dead: d.Bool(), Value: decodeValue(d), By: decodeRun(d)}
 	d.End()
 	return r
 }

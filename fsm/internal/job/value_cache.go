@@ -25,7 +25,7 @@ const (
 type ValueCache struct {
 	mu      sync.Mutex // guards what follows
 	values  *lru.Cache[valueKey, []byte]
-	indexes *lru.Cache[valueKey, *indexed]
+	indexes *lru.Cache[valueKey, *cachedIndex]
 }
 
 // valueKey names a blob, a chunk of one, or a record.
@@ -35,13 +35,13 @@ type valueKey struct {
 	record string
 }
 
-type indexed struct {
+type cachedIndex struct {
 	dag.Index
 	inline []byte // the document, unless it is a blob
 }
 
 func NewValueCache(bytes int) *ValueCache {
-	return &ValueCache{values: lru.New[valueKey, []byte](bytes), indexes: lru.New[valueKey, *indexed](bytes)}
+	return &ValueCache{values: lru.New[valueKey, []byte](bytes), indexes: lru.New[valueKey, *cachedIndex](bytes)}
 }
 
 func (c *ValueCache) get(key valueKey) []byte {
@@ -90,7 +90,7 @@ func (s Source) Indexed(e *dag.Expr, doc dag.Document, use func(*dag.Index)) {
 	if c == nil || doc.Size() < largeValue {
 		return
 	}
-	key := valueKey{record: string(s.Id[:]) + e.Step}
+	key := valueKey{record: string(s.ID[:]) + e.Step}
 	var inline []byte
 	switch doc := doc.(type) {
 	case *blobDoc:
@@ -106,7 +106,7 @@ func (s Source) Indexed(e *dag.Expr, doc dag.Document, use func(*dag.Index)) {
 	x := c.indexes.Get(key)
 	c.mu.Unlock()
 	if x == nil || !bytes.Equal(x.inline, inline) {
-		x = &indexed{inline: bytes.Clone(inline)} // the original may be part of a log entry
+		x = &cachedIndex{inline: bytes.Clone(inline)} // the original may be part of a log entry
 	}
 	before := x.Size()
 	use(&x.Index)

@@ -13,9 +13,9 @@ func RunOf(t *txn.Tx, tk *job.Task, s *dispatch.Session, l *dispatch.Lease) job.
 	return job.Run{Number: tk.Attempts + 1, Round: t.Job(l.Ref.Job).Round, Session: s.ID, Worker: s.Worker, Began: l.GrantedMS, Ended: t.Now}
 }
 
-// KeepAttempt records how the attempt under a lease ended. Precondition: the attempt is not charged yet.
+// RecordAttempt records how the attempt under a lease ended. Precondition: the attempt is not charged yet.
 // A snooze, and an answer that it is too early, are not recorded: they are no failures, may repeat without end, and would push the failures out.
-func KeepAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.End, e *fsmpb.Error) {
+func RecordAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, e *fsmpb.Error) {
 	StoreAttempt(t, ref, tk, job.Attempt{Run: RunOf(t, tk, s, l), Fence: f, Why: why, Err: e})
 	t.MeterEnd(t.M.Jobs[l.Ref.Job], ref, why, l.GrantedMS, 1) // runOf has loaded the job
 }
@@ -29,8 +29,8 @@ func StoreAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, a job.Attempt) {
 	}
 }
 
-// StepError records an error that no attempt has.
-func StepError(t *txn.Tx, ref record.TaskRef, e *fsmpb.Error) {
+// RecordStepError records an error that no attempt has.
+func RecordStepError(t *txn.Tx, ref record.TaskRef, e *fsmpb.Error) {
 	a := job.Attempt{Run: job.Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e}
 	t.Set(record.KeyAttempt(ref, job.StepErrorNumber), a.Encode())
 }
@@ -68,8 +68,8 @@ func NoteRelease(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 }
 
 const (
-	// DeadPerCost are records: so many are passed over for those that live.
-	DeadPerCost = 4
+	// DeadTasksPerCost are records: so many are passed over for those that live.
+	DeadTasksPerCost = 4
 )
 
 // LastError is that of a dead item's last attempt.

@@ -14,7 +14,7 @@ func watchRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job
 	if due == 0 || !t.Since(meta.VersionQueueRules) || tk.Due > 0 && tk.Due <= due {
 		return
 	}
-	waitOver(t, ref, tk)
+	clearQueueTimeout(t, ref, tk)
 	if tk.Due = due; due > t.Now {
 		t.SetTimer(due, record.DutyQueueWait, ref)
 		return
@@ -32,14 +32,14 @@ func RestartRetryClock(t *txn.Tx, tk *job.Task, l *dispatch.Lease) {
 }
 
 const (
-	// TrialPatienceMS is how long a suspect waits for its first trial before it runs without one.
-	TrialPatienceMS = 60_000
+	// TrialWaitMS is how long a suspect waits for its first trial before it runs without one.
+	TrialWaitMS = 60_000
 )
 
-// leaseBegan sets what depends on the beginning of an attempt.
-func leaseBegan(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, l *dispatch.Lease) {
+// startAttemptTimeout sets what depends on the beginning of an attempt.
+func startAttemptTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, l *dispatch.Lease) {
 	l.GrantedMS, l.PulseMS = t.Now, sp.Opts.HeartbeatMS
-	if ms := job.AttemptLimit(&sp.Opts); ms > 0 {
+	if ms := job.AttemptTimeoutMS(&sp.Opts); ms > 0 {
 		l.LimitMS = t.Now + ms
 		t.SetTimer(l.LimitMS, record.DutyAttempt, ref)
 	}
@@ -48,8 +48,8 @@ func leaseBegan(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, l
 	}
 }
 
-// leaseOver removes the timer of a lease that ends, or is withdrawn.
-func leaseOver(t *txn.Tx, l *dispatch.Lease) {
+// clearAttemptTimeout removes the timer of a lease that ends, or is withdrawn.
+func clearAttemptTimeout(t *txn.Tx, l *dispatch.Lease) {
 	if l.LimitMS > 0 && !l.Revoked {
 		t.ClearTimer(l.LimitMS, record.DutyAttempt, l.Ref)
 	}
@@ -57,18 +57,18 @@ func leaseOver(t *txn.Tx, l *dispatch.Lease) {
 
 // Revoke ends a lease but for its slot, and tells the worker.
 func Revoke(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, cause, reason string) {
-	leaseOver(t, l)
+	clearAttemptTimeout(t, l)
 	l.Revoked = true
 	l.Cause = cause
-	t.KeepLease(s.ID, f, l)
+	t.SaveLease(s.ID, f, l)
 	t.Result.Revokes = append(t.Result.Revokes, txn.Revoke{Session: s.ID, Fence: f, Task: ref, Cause: cause, Reason: reason})
 }
 
-// waitBegan limits the wait of a plain task for its first attempt, of a suspect for its trial, and
+// startQueueTimeout limits the wait of a plain task for its first attempt, of a suspect for its trial, and
 // of a retry by its deadline.
-func waitBegan(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
+func startQueueTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	if tk.Suspicion.Level() == job.AwaitsTrial {
-		tk.Due = t.Now + TrialPatienceMS
+		tk.Due = t.Now + TrialWaitMS
 		t.SetTimer(tk.Due, record.DutyQueueWait, ref)
 	}
 	if sp.Opts.QueueWaitMS > 0 && sp.Plain() && tk.Fence == (record.Fence{}) {
@@ -78,8 +78,8 @@ func waitBegan(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
 	watchRetryDeadline(t, sp, ref, tk)
 }
 
-// waitOver undoes waitBegan. tk is PENDING.
-func waitOver(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
+// clearQueueTimeout undoes startQueueTimeout. tk is PENDING.
+func clearQueueTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	if tk.Due > 0 {
 		t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
 		tk.Due = 0
@@ -106,7 +106,7 @@ func QueueDeadlines(t *txn.Tx, j *job.Job) (all []queueDeadline) {
 func RestoreQueueDeadlines(t *txn.Tx, j *job.Job, deadlines []queueDeadline) {
 	for _, d := range deadlines {
 		ref, tk := j.Ref(d.step), &j.Steps[d.step].Task
-		waitOver(t, ref, tk)
+		clearQueueTimeout(t, ref, tk)
 		tk.Due = d.due
 		t.SetTimer(d.due, record.DutyQueueWait, ref)
 	}

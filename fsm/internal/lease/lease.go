@@ -19,20 +19,20 @@ func DecrementLeased(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holder, g *dispatch.SlotGroup, part *dispatch.Partition) {
 	sp := &j.Plan.Steps[ref.Step]
 	l := &dispatch.Lease{Ref: ref, Queue: sp.Queue, Kind: sp.KindOf(ref), Part: tk.Part}
-	leaseBegan(t, sp, ref, tk, l)
-	t.M.Leased(g, h.Fence, l, part)
-	t.KeepLease(h.Session, h.Fence, l)
+	startAttemptTimeout(t, sp, ref, tk, l)
+	t.M.AddLease(g, h.Fence, l, part)
+	t.SaveLease(h.Session, h.Fence, l)
 	t.MeterStart(j, ref, 1)
 	t.M.State.Grants++
 }
 
 func NextFence(t *txn.Tx) record.Fence {
-	t.Pos++
-	return record.Fence{Index: t.Index, Pos: t.Pos - 1}
+	t.NextFencePos++
+	return record.Fence{Index: t.Index, Pos: t.NextFencePos - 1}
 }
 
-// StepStarted moves a map or fold step to STARTED with its first lease.
-func StepStarted(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+// CountGroupLease moves a map or fold step to STARTED with its first lease.
+func CountGroupLease(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	g := t.GroupOf(j, ref)
 	if g == nil {
 		return
@@ -59,9 +59,9 @@ func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant 
 
 // Drop ends a lease and frees its slot.
 func Drop(t *txn.Tx, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
-	leaseOver(t, l)
+	clearAttemptTimeout(t, l)
 	if l.Stored() {
 		t.Del(record.KeyLease(s.ID, f))
 	}
-	t.M.Released(s, f, l)
+	t.M.RemoveLease(s, f, l)
 }

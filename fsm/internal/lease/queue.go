@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// QueueGroup puts the group's cursor into its lane when it has shards to make and room for them.
-func QueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+// EnqueueGroup puts the group's cursor into its lane when it has shards to make and room for them.
+func EnqueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	sp := &j.Plan.Steps[step]
 	if g.Queued || j.State == record.JobPaused || g.Waiting() == 0 || g.Live >= g.MaxParallel(sp) {
 		return
@@ -22,11 +22,11 @@ func QueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	g.Queued, g.Dirty = true, true
 	ref := record.TaskRef{Job: j.ID, Step: step, Shard: meta.GroupShard}
 	p := partitionOf(t, j, ref)
-	g.Part = p.Number()
+	g.Part = p.StoredID()
 	enqueue(t, j, ref, g.Seq, p, 0)
 }
 
-func UnqueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+func DequeueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	if g.Queued {
 		g.Queued, g.Dirty = false, true
 		dequeue(t, j, record.TaskRef{Job: j.ID, Step: step, Shard: meta.GroupShard}, g.Seq, g.Part, 0)
@@ -44,32 +44,32 @@ func partitionOf(t *txn.Tx, j *job.Job, ref record.TaskRef) *dispatch.Partition 
 			name = read
 		}
 	}
-	return t.M.Partition(t.M.Names.Queues[sp.Queue], name)
+	return t.M.EnsurePartition(t.M.Names.Queues[sp.Queue], name)
 }
 
-// OffLanes takes what of a job waits for a worker out of its lanes.
-func OffLanes(t *txn.Tx, j *job.Job) {
+// DequeueJob takes what of a job waits for a worker out of its lanes.
+func DequeueJob(t *txn.Tx, j *job.Job) {
 	t.SpendSteps(j)
-	eachGroup(t, j, func(i uint32, g *job.Group) {
-		UnqueueGroup(t, j, i, g)
+	eachQueued(t, j, func(i uint32, g *job.Group) {
+		DequeueGroup(t, j, i, g)
 		AddPending(t, j, &j.Plan.Steps[i], -int64(g.Waiting()))
 	}, func(j *job.Job, ref record.TaskRef, tk *job.Task) { DequeueTask(t, j, ref, tk) })
 }
 
-// OntoLanes puts it back, in the places that it had.
-func OntoLanes(t *txn.Tx, j *job.Job) {
+// EnqueueJob puts it back, in the places that it had.
+func EnqueueJob(t *txn.Tx, j *job.Job) {
 	t.SpendSteps(j)
-	eachGroup(t, j, func(i uint32, g *job.Group) {
+	eachQueued(t, j, func(i uint32, g *job.Group) {
 		AddPending(t, j, &j.Plan.Steps[i], int64(g.Waiting()))
-		QueueGroup(t, j, i, g)
+		EnqueueGroup(t, j, i, g)
 	}, func(j *job.Job, ref record.TaskRef, tk *job.Task) {
-		t.Mark(j, ref, tk)
+		t.MarkTask(j, ref, tk)
 		EnqueueTask(t, j, ref, tk)
 	})
 }
 
-// eachGroup calls group for the maps and folds of a job that are under way, and task for each task that waits for a worker.
-func eachGroup(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task func(j *job.Job, ref record.TaskRef, tk *job.Task)) {
+// eachQueued calls group for the maps and folds of a job that are under way, and task for each task that waits for a worker.
+func eachQueued(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task func(j *job.Job, ref record.TaskRef, tk *job.Task)) {
 	for i := range j.Steps {
 		i := uint32(i)
 		s := &j.Steps[i]
@@ -82,7 +82,7 @@ func eachGroup(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task f
 		case s.State == record.TaskPending || s.State == record.TaskStarted:
 			g := t.Group(j, i)
 			group(i, g)
-			t.Spend(int(g.Dead+g.Left) / DeadPerCost)
+			t.Spend(int(g.Dead+g.Left) / DeadTasksPerCost)
 			t.EachLive(j.ID, i, func(ref record.TaskRef, tk *job.Task) {
 				t.Spend(txn.StepCost)
 				if tk.State == record.TaskPending {
@@ -96,11 +96,11 @@ func eachGroup(t *txn.Tx, j *job.Job, group func(i uint32, g *job.Group), task f
 // enqueue makes a task (or a group) runnable at a place of its lane.
 func enqueue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq uint64, p *dispatch.Partition, sus job.Suspicion) {
 	sp := &j.Plan.Steps[ref.Step]
-	q, kind, prio := t.M.Names.Queues[sp.Queue], txn.LaneKind(j, sp.KindOf(ref))|sus.Lane(), j.Priority(sp)
+	q, kind, prio := t.M.Names.Queues[sp.Queue], txn.LaneKind(j, sp.KindOf(ref))|sus.LaneBit(), j.Priority(sp)
 	l := t.M.PrepareEnqueue(q, kind, prio, p)
-	t.SetNew(record.KeyRunnable(sp.Queue, kind, p.Number(), prio, seq, ref.Shard), record.AppendRef(make([]byte, 0, record.RefBytes), ref))
+	t.SetNew(record.KeyRunnable(sp.Queue, kind, p.StoredID(), prio, seq, ref.Shard), record.AppendRef(make([]byte, 0, record.RefBytes), ref))
 	t.M.Enqueue(l, seq, ref)
-	t.M.CountForPrefetch(q, kind, j.BeginsAtGrant(sp), 1)
+	t.M.CountForPrefetch(q, kind, j.MustStartAtGrant(sp), 1)
 	t.M.Look(q)
 }
 
@@ -110,7 +110,7 @@ func dequeue(t *txn.Tx, j *job.Job, ref record.TaskRef, seq, part uint64, sus jo
 	at := txn.PlaceOf(j, ref, seq, part, sus)
 	t.Del(at.Key(ref.Shard))
 	t.M.Dequeue(at, ref)
-	t.M.CountForPrefetch(t.M.Names.Queues[sp.Queue], at.Kind, j.BeginsAtGrant(sp), -1)
+	t.M.CountForPrefetch(t.M.Names.Queues[sp.Queue], at.Kind, j.MustStartAtGrant(sp), -1)
 }
 
 // AddPending counts the runnable tasks of a queue, except those of paused jobs.

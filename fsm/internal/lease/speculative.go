@@ -7,29 +7,29 @@ import (
 )
 
 const (
-	// SlowLeastMS is how long it has to run at least, and how often is looked.
-	SlowLeastMS = 1_000
+	// MinSlowMS is how long it has to run at least, and how often is looked.
+	MinSlowMS = 1_000
 )
 
-// WatchSlow has a map looked at for slow items once all of its items were begun.
-func WatchSlow(t *txn.Tx, j *job.Job, step uint32) {
+// WatchForSlowItems has a map looked at for slow items once all of its items were begun.
+func WatchForSlowItems(t *txn.Tx, j *job.Job, step uint32) {
 	if !j.Plan.Steps[step].Opts.CopySlow {
 		return
 	}
-	if g := t.Group(j, step); g.LookMS == 0 && g.Waiting() == 0 {
-		LookAgain(t, j, step, g, t.Now+SlowLeastMS)
+	if g := t.Group(j, step); g.SpeculateAtMS == 0 && g.Waiting() == 0 {
+		SetSpeculationTimer(t, j, step, g, t.Now+MinSlowMS)
 	}
 }
 
-func LookAgain(t *txn.Tx, j *job.Job, step uint32, g *job.Group, due int64) {
-	g.LookMS, g.Dirty = due, true
+func SetSpeculationTimer(t *txn.Tx, j *job.Job, step uint32, g *job.Group, due int64) {
+	g.SpeculateAtMS, g.Dirty = due, true
 	t.SetTimer(due, record.DutyCopies, j.Ref(step))
 }
 
-func LookNoMore(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
-	if g.LookMS > 0 {
-		t.ClearTimer(g.LookMS, record.DutyCopies, j.Ref(step))
-		g.LookMS, g.Dirty = 0, true
+func ClearSpeculationTimer(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+	if g.SpeculateAtMS > 0 {
+		t.ClearTimer(g.SpeculateAtMS, record.DutyCopies, j.Ref(step))
+		g.SpeculateAtMS, g.Dirty = 0, true
 	}
 }
 
@@ -40,11 +40,11 @@ func HasOtherAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f 
 	}
 	if f == tk.Fence {
 		tk.Session, tk.Fence, tk.Speculative = tk.Speculative.Session, tk.Speculative.Fence, job.Holder{}
-		WatchSlow(t, j, ref.Step)
+		WatchForSlowItems(t, j, ref.Step)
 	} else {
 		tk.Speculative.Session = 0
 	}
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 	return true
 }
 
@@ -61,6 +61,6 @@ func CancelOtherAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, f record.Fe
 	tk.Speculative.Session, tk.Dirty = 0, true
 	s := t.M.Session(other.Session)
 	l := s.Lease(other.Fence)
-	KeepAttempt(t, ref, tk, s, other.Fence, l, job.EndCanceled, nil)
+	RecordAttempt(t, ref, tk, s, other.Fence, l, job.EndCanceled, nil)
 	Revoke(t, ref, other.Fence, s, l, job.CauseCanceled, "another attempt of the same item was first")
 }

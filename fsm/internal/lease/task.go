@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-func DropLate(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
+func ClearWaitTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	if tk.Due > 0 {
 		t.ClearTimer(tk.Due, record.DutyLate, ref)
 		tk.Due = 0
@@ -16,7 +16,7 @@ func DropLate(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 
 // StopWaiting takes a step out of its wait, which is over without a result.
 func StopWaiting(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
-	DropLate(t, ref, tk)
+	ClearWaitTimeout(t, ref, tk)
 	t.M.Hooks.WaitOver(t, j, ref.Step)
 	tk.Seq = 0
 }
@@ -25,7 +25,7 @@ func StopWaiting(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 func MakePending(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	tk.SetState(ref, record.TaskPending)
 	tk.Session, tk.Due = 0, 0
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 	EnqueueTask(t, j, ref, tk)
 }
 
@@ -46,10 +46,10 @@ func EnqueueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	if p == nil {
 		p = partitionOf(t, j, ref)
 	}
-	tk.Part = p.Number()
+	tk.Part = p.StoredID()
 	enqueue(t, j, ref, seq, p, tk.Suspicion)
 	AddPending(t, j, sp, +1)
-	waitBegan(t, sp, ref, tk)
+	startQueueTimeout(t, sp, ref, tk)
 }
 
 // DequeueTask takes a PENDING task out of its lane.
@@ -64,7 +64,7 @@ func DequeueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	}
 	dequeue(t, j, ref, seq, tk.Part, tk.Suspicion)
 	AddPending(t, j, sp, -1)
-	waitOver(t, ref, tk)
+	clearQueueTimeout(t, ref, tk)
 }
 
 // EnterRetry puts a task to wait until due.
@@ -77,7 +77,7 @@ func EnterRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, due int
 		g.Retry++
 		g.Dirty = true
 	}
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 }
 
 // leaveRetry undoes enterRetry's counts; the timer is the caller's.
@@ -107,7 +107,7 @@ func CancelTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, cause s
 	}
 	tk.SetState(ref, job.StateAfterJobEnd(tk.State, cause))
 	tk.Session, tk.Due = 0, 0
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 }
 
 func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holder, cause string) {
@@ -117,7 +117,7 @@ func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h jo
 	if j.Failed && j.Reason != "" { // the job was out of time: nobody has canceled it
 		e = &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason}
 	}
-	KeepAttempt(t, ref, tk, s, h.Fence, l, job.EndCanceled, e)
+	RecordAttempt(t, ref, tk, s, h.Fence, l, job.EndCanceled, e)
 	reason := j.EndReason(j.Plan.Graph)
 	if cause == job.CauseNotNeeded {
 		cause, reason = job.CauseCanceled, "other steps were enough" // a cause that all workers know
@@ -135,15 +135,15 @@ func CancelGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group, cause string)
 	if s := j.Steps[step].State; s != record.TaskPending && s != record.TaskStarted {
 		return
 	}
-	UnqueueGroup(t, j, step, g)
-	LookNoMore(t, j, step, g)
+	DequeueGroup(t, j, step, g)
+	ClearSpeculationTimer(t, j, step, g)
 	if w := g.Waiting(); w > 0 {
 		AddPending(t, j, sp, -int64(w))
 	}
 	each := t.EachTask
 	if sp.Opts.RunAll {
 		each = t.EachLive
-		t.Spend(int(g.Dead+g.Left) / DeadPerCost)
+		t.Spend(int(g.Dead+g.Left) / DeadTasksPerCost)
 	}
 	each(j.ID, step, func(ref record.TaskRef, tk *job.Task) {
 		t.Spend(txn.StepCost)
@@ -155,8 +155,8 @@ func CancelGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group, cause string)
 	g.Dirty = true
 }
 
-// FireTask ends a task's backoff. Invariant: the timer exists only while the task is in RETRY.
-func FireTask(t *txn.Tx, ref record.TaskRef) {
+// FireRetry ends a task's backoff. Invariant: the timer exists only while the task is in RETRY.
+func FireRetry(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
 	leaveRetry(t, j, ref, tk)

@@ -29,23 +29,23 @@ func forkInput(t *txn.Tx, j *job.Job, input job.Value) (job.Value, *refusal.Refu
 	if json.Unmarshal(stored, &old) != nil || old.Steps == nil {
 		return job.Value{}, refusal.New(refusal.CodeConflict, "job %s has lost the results that it took over: fork the original job again", j.ID)
 	}
-	if size := input.Size() + uint64(len(old.Steps)); size > ForkMax {
-		return job.Value{}, refusal.New(refusal.CodeTooLarge, "the input and the results that job %s took over would have %d bytes; the limit is %d MiB", j.ID, size, ForkMax>>20)
+	if size := input.Size() + uint64(len(old.Steps)); size > MaxForkBytes {
+		return job.Value{}, refusal.New(refusal.CodeTooLarge, "the input and the results that job %s took over would have %d bytes; the limit is %d MiB", j.ID, size, MaxForkBytes>>20)
 	}
 	given, err := job.ReadAll(src.Value(input))
 	if err != nil {
 		return job.Value{}, refusal.New(refusal.CodeInvalid, "the new input cannot be read: %v", err)
 	}
 	doc := fmt.Appendf(nil, `{%q:%s,%q:%s}`, dag.ForkInput, given, dag.ForkSteps, old.Steps)
-	t.Spend(len(doc) / txn.WritePerCost)
+	t.Spend(len(doc) / txn.WriteBytesPerCost)
 	return payload.NewValue(t, j, doc, func() record.JobID {
 		return job.DerivedID(t.Wall, "fork input", string(j.ID[:]), strconv.FormatUint(t.NextSeq(), 10))
 	})
 }
 
-// ForkMax is the maximum size in bytes of the input and results that a fork takes over. Each of
+// MaxForkBytes is the maximum size in bytes of the input and results that a fork takes over. Each of
 // its steps reads them.
-const ForkMax = 4 << 20
+const MaxForkBytes = 4 << 20
 
 // ChangeInput gives a job that has not ended another input, or one of its tasks that waits. Attempts that begin later get it; what is done stays as
 // it is. Proposed for Client.ChangeInput.
@@ -59,27 +59,27 @@ func ChangeInput(t *txn.Tx, c *fsmpb.ChangeInput) txn.Answer {
 	case r != nil:
 		return txn.Answer{Refusal: r}
 	case j.State.Ended():
-		return txn.No(refusal.CodeConflict, "job %s has ended as %s: use `fanfold job fork` to start a new job with another input", j.ID, j.State)
+		return txn.Reject(refusal.CodeConflict, "job %s has ended as %s: use `fanfold job fork` to start a new job with another input", j.ID, j.State)
 	}
 	input, r := payload.CheckValue(t, c.Input, j.ID)
 	switch {
 	case r != nil:
 	case c.Step != "":
-		r = changeTask(t, j, c.Step, input)
+		r = changeTaskInput(t, j, c.Step, input)
 	default:
-		r = changeJob(t, j, input)
+		r = changeJobInput(t, j, input)
 	}
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	j.InputChanged, j.Dirty = true, true
-	followInput(t, j, c.Step)
+	updateDerivedFromInput(t, j, c.Step)
 	t.MarkChanged(j)
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// changeTask gives a task an input in place of what its graph says.
-func changeTask(t *txn.Tx, j *job.Job, name string, input job.Value) *refusal.Refusal {
+// changeTaskInput gives a task an input in place of what its graph says.
+func changeTaskInput(t *txn.Tx, j *job.Job, name string, input job.Value) *refusal.Refusal {
 	i, r := findStep(j, name)
 	if r != nil {
 		return r
@@ -88,7 +88,7 @@ func changeTask(t *txn.Tx, j *job.Job, name string, input job.Value) *refusal.Re
 	case s.Kind != dag.StepTask:
 		return refusal.New(refusal.CodeInvalid, "step %s is a %s, and only a single task can have its own input: change the job's input instead", name, s.Kind)
 	case input.Blob != nil:
-		return refusal.New(refusal.CodeTooLarge, "a changed task input is limited to %d bytes: pass a reference to large values", job.InlineMax)
+		return refusal.New(refusal.CodeTooLarge, "a changed task input is limited to %d bytes: pass a reference to large values", job.MaxInline)
 	case j.Steps[i].State.Ended():
 		return refusal.New(refusal.CodeConflict, "step %s of job %s is %s: `fanfold job fork --from %s` runs it again in a new job", name, j.ID, j.Steps[i].State, name)
 	}
@@ -147,8 +147,8 @@ func emptyFoldRan(t *txn.Tx, j *job.Job, i uint32) bool {
 	return tk != nil && tk.Fence != (record.Fence{})
 }
 
-// changeJob replaces the input of a job. Lists of which no item has begun are counted anew, and dates are looked at again.
-func changeJob(t *txn.Tx, j *job.Job, input job.Value) *refusal.Refusal {
+// changeJobInput replaces the input of a job. Lists of which no item has begun are counted anew, and dates are looked at again.
+func changeJobInput(t *txn.Tx, j *job.Job, input job.Value) *refusal.Refusal {
 	t.SpendSteps(j)
 	var lists, dates []uint32
 	for i := range j.Steps {
@@ -178,14 +178,14 @@ func changeJob(t *txn.Tx, j *job.Job, input job.Value) *refusal.Refusal {
 	}
 	for _, i := range lists {
 		for _, d := range j.Plan.Graph.Dependents(dag.StepID(i)) {
-			if workflow.Streams(t, j, uint32(d)) && j.Steps[d].State == record.TaskPending {
-				leaveList(t, j, uint32(d))
+			if workflow.IsStreamingFold(t, j, uint32(d)) && j.Steps[d].State == record.TaskPending {
+				resetGroup(t, j, uint32(d))
 			}
 		}
-		leaveList(t, j, i)
+		resetGroup(t, j, i)
 	}
 	payload.ReplaceInput(t, j, input)
-	j.Known = nil
+	j.Memo = nil
 	payload.CloseLists(t, j)
 	for _, i := range dates {
 		workflow.DropDelay(t, j, i)
@@ -211,14 +211,14 @@ func readsInput(t *txn.Tx, j *job.Job, i uint32) bool {
 	return s.Reads(dag.OpInput)
 }
 
-// leaveList takes a map or fold of which nothing has begun back to before it was looked at.
-func leaveList(t *txn.Tx, j *job.Job, i uint32) {
+// resetGroup takes a map or fold of which nothing has begun back to before it was looked at.
+func resetGroup(t *txn.Tx, j *job.Job, i uint32) {
 	g := t.Group(j, i)
 	if t.Since(meta.VersionRerun) {
 		lease.CancelGroup(t, j, i, g, job.CauseNotNeeded) // a fold over an empty list has queued its one node
 		clearGroup(t, j, i)
 	} else {
-		lease.UnqueueGroup(t, j, i, g)
+		lease.DequeueGroup(t, j, i, g)
 		lease.AddPending(t, j, &j.Plan.Steps[i], -int64(g.Waiting()))
 		clearStep(t, j, i)
 	}
@@ -226,9 +226,9 @@ func leaveList(t *txn.Tx, j *job.Job, i uint32) {
 	j.Touch(i)
 }
 
-// followInput updates what tasks have derived from an input that has just changed: checkpoints and
+// updateDerivedFromInput updates what tasks have derived from an input that has just changed: checkpoints and
 // fairness keys. step names the task whose own input changed; "" stands for the job's input.
-func followInput(t *txn.Tx, j *job.Job, step string) {
+func updateDerivedFromInput(t *txn.Tx, j *job.Job, step string) {
 	if !t.Since(meta.VersionQueueRules) || j.State.Ended() {
 		return
 	}
@@ -240,8 +240,8 @@ func followInput(t *txn.Tx, j *job.Job, step string) {
 			continue
 		}
 		ref := j.Ref(i)
-		payload.DropSaved(t, ref, tk)
-		t.Mark(j, ref, tk)
+		payload.DropCheckpoints(t, ref, tk)
+		t.MarkTask(j, ref, tk)
 		if tk.State == record.TaskPending && sp.Opts.PartitionBy != "" {
 			lease.DequeueTask(t, j, ref, tk)
 			tk.Part = 0

@@ -12,9 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// LiftVersion raises the version of the cluster. One that it has, or had, changes nothing. A program that does not know the
+// FinishUpgrade raises the version of the cluster. One that it has, or had, changes nothing. A program that does not know the
 // version stops: from here on it would do something else than the others.
-func LiftVersion(t *txn.Tx, c *fsmpb.FinishUpgrade) txn.Answer {
+func FinishUpgrade(t *txn.Tx, c *fsmpb.FinishUpgrade) txn.Answer {
 	meta.CheckVersion(c.Version)
 	before := t.M.State.Version
 	t.M.State.Version = max(before, c.Version)
@@ -33,11 +33,11 @@ func LiftVersion(t *txn.Tx, c *fsmpb.FinishUpgrade) txn.Answer {
 // Refusals: INVALID, CONFLICT (it has another name).
 func InitCluster(t *txn.Tx, c *fsmpb.InitCluster) txn.Answer {
 	if len(c.Id) != 16 {
-		return txn.No(refusal.CodeInvalid, "a cluster id has 16 bytes")
+		return txn.Reject(refusal.CodeInvalid, "a cluster id has 16 bytes")
 	}
 	id := [16]byte(c.Id)
 	if t.M.State.Cluster != [16]byte{} && t.M.State.Cluster != id {
-		return txn.No(refusal.CodeConflict, "the cluster has the id %x already", t.M.State.Cluster)
+		return txn.Reject(refusal.CodeConflict, "the cluster has the id %x already", t.M.State.Cluster)
 	}
 	t.M.State.Cluster = id
 	return txn.Answer{}
@@ -79,7 +79,7 @@ func recount(t *txn.Tx) {
 // Repair recomputes job counters that are known to be wrong. Up to version 4 a schedule could end a
 // job twice. It reads every job, and must not be called while a job changes its state.
 func Repair(t *txn.Tx) {
-	t.Miscounted = false
+	t.NeedsRepair = false
 	recount(t)
 	t.M.Hooks.Recount(t)
 	t.NoteIncident(txn.ActionRecounted, "job counters", "", nil)

@@ -21,17 +21,17 @@ func PauseJob(t *txn.Tx, c *fsmpb.PauseJob) txn.Answer {
 	case r != nil:
 		return txn.Answer{Refusal: r}
 	case j.State.Ended():
-		return txn.No(refusal.CodeConflict, "job %s has ended as %s: there is nothing to pause or resume", j.ID, j.State)
+		return txn.Reject(refusal.CodeConflict, "job %s has ended as %s: there is nothing to pause or resume", j.ID, j.State)
 	case c.Resume && c.Before != "":
-		return txn.No(refusal.CodeInvalid, "a job can only be resumed as a whole: omit the step")
+		return txn.Reject(refusal.CodeInvalid, "a job can only be resumed as a whole: omit the step")
 	}
 	switch {
 	case c.Resume && j.State == record.JobPaused:
 		resume(t, j)
 	case c.Resume:
-		workflow.DropHalt(t, j)
+		workflow.DropPauseState(t, j)
 	case c.Before != "":
-		if r := holdBefore(t, j, c); r != nil {
+		if r := pauseBefore(t, j, c); r != nil {
 			return txn.Answer{Refusal: r}
 		}
 	case j.State != record.JobPaused:
@@ -41,7 +41,7 @@ func PauseJob(t *txn.Tx, c *fsmpb.PauseJob) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-func holdBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {
+func pauseBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {
 	i, r := findStep(j, c.Before)
 	if r != nil {
 		return r
@@ -56,7 +56,7 @@ func holdBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {
 		if j.State != record.JobPaused {
 			h.Reason = refusal.Truncate(c.Reason, 1024)
 		}
-		workflow.SetHalt(t, j, h)
+		workflow.SetPauseState(t, j, h)
 		return nil
 	case record.TaskPending:
 		if s.Fence == (record.Fence{}) && txn.GroupIsNew(j, t, i) {
@@ -73,16 +73,16 @@ func holdBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {
 func resume(t *txn.Tx, j *job.Job) {
 	h := j.HaltOf(t)
 	j.State, j.Dirty = record.JobRunning, true
-	if j.LimitMS < 0 {
-		j.LimitMS = workflow.ClockStart(t, j) - j.LimitMS
-		t.SetTimer(j.LimitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+	if j.DeadlineMS < 0 {
+		j.DeadlineMS = workflow.ClockStart(t, j) - j.DeadlineMS
+		t.SetTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
 	}
 	if len(h.Before) > 0 {
-		workflow.SetHalt(t, j, &job.PauseState{Before: h.Before, Reason: h.Reason})
+		workflow.SetPauseState(t, j, &job.PauseState{Before: h.Before, Reason: h.Reason})
 	} else {
-		workflow.DropHalt(t, j)
+		workflow.DropPauseState(t, j)
 	}
-	lease.OntoLanes(t, j)
+	lease.EnqueueJob(t, j)
 	if j.Left == 0 { // it was about to start itself anew
 		t.DeferToNextEntry(j)
 	}
@@ -103,7 +103,7 @@ func resume(t *txn.Tx, j *job.Job) {
 	for _, i := range h.Begin {
 		if s := j.Steps[i].State; !j.State.Ended() && (s == record.TaskBlocked || s == record.TaskScheduled) {
 			if t.Since(meta.VersionFamily) && j.LostRace(i) { // it has lost a race meanwhile
-				workflow.Skip(t, j, i)
+				workflow.SkipIfNotNeeded(t, j, i)
 				continue
 			}
 			workflow.Activate(t, j, i)

@@ -11,18 +11,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// bindFamily pins the compensation job and the children of j, from a place on, to j's version, and
+// pinDescendants pins the compensation job and the children of j, from a place on, to j's version, and
 // so on downward. Ended jobs are included because they may be retried or compensated later. What
 // exceeds the entry's budget continues by a timer.
-func bindFamily(t *txn.Tx, j *job.Job, from record.TaskRef) {
+func pinDescendants(t *txn.Tx, j *job.Job, from record.TaskRef) {
 	version := j.Opts.GetVersion()
 	follow := func(c *job.Job) {
-		if c == nil || lease.MayBind(t, c.Namespace, version) != nil {
+		if c == nil || lease.MayPin(t, c.Namespace, version) != nil {
 			return
 		}
 		t.SpendJob(c)
-		rebind(t, c, version)
-		bindFamily(t, c, c.Ref(0))
+		repin(t, c, version)
+		pinDescendants(t, c, c.Ref(0))
 	}
 	if from == j.Ref(0) {
 		follow(workflow.CompensationOf(t, j))
@@ -42,10 +42,10 @@ func bindFamily(t *txn.Tx, j *job.Job, from record.TaskRef) {
 	})
 }
 
-// FireBind continues to pin the children of a job.
-func FireBind(t *txn.Tx, from record.TaskRef) {
+// FirePin continues to pin the children of a job.
+func FirePin(t *txn.Tx, from record.TaskRef) {
 	if j := t.Job(from.Job); j != nil {
-		bindFamily(t, j, from)
+		pinDescendants(t, j, from)
 	}
 }
 
@@ -61,20 +61,20 @@ func BindJob(t *txn.Tx, c *fsmpb.BindJob) txn.Answer {
 	case r != nil:
 		return txn.Answer{Refusal: r}
 	case j.State.Ended() && !(t.Since(meta.VersionFamily) && job.MayRunAgain(t, j)):
-		return txn.No(refusal.CodeConflict, "job %s has ended as %s, so it cannot be pinned to a version", j.ID, j.State)
+		return txn.Reject(refusal.CodeConflict, "job %s has ended as %s, so it cannot be pinned to a version", j.ID, j.State)
 	}
-	if r := lease.MayBind(t, j.Namespace, c.Version); r != nil {
+	if r := lease.MayPin(t, j.Namespace, c.Version); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	rebind(t, j, c.Version)
+	repin(t, j, c.Version)
 	if t.Since(meta.VersionFamily) {
-		bindFamily(t, j, j.Ref(0))
+		pinDescendants(t, j, j.Ref(0))
 	}
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// rebind changes the version of one job. Precondition: mayBind allows it.
-func rebind(t *txn.Tx, j *job.Job, version string) {
+// repin changes the version of one job. Precondition: mayBind allows it.
+func repin(t *txn.Tx, j *job.Job, version string) {
 	if j.Opts.GetVersion() == version {
 		return
 	}
@@ -86,13 +86,13 @@ func rebind(t *txn.Tx, j *job.Job, version string) {
 	waits := j.State != record.JobPaused // else it is in no lane
 	deadlines := lease.QueueDeadlines(t, j)
 	if waits {
-		lease.OffLanes(t, j)
+		lease.DequeueJob(t, j)
 	}
-	lease.Unbind(t, j)
+	lease.Unpin(t, j)
 	j.SetOption(job.OptionVersion, version)
-	lease.Bind(t, j)
+	lease.Pin(t, j)
 	if waits {
-		lease.OntoLanes(t, j)
+		lease.EnqueueJob(t, j)
 	}
 	lease.RestoreQueueDeadlines(t, j, deadlines)
 }

@@ -26,9 +26,9 @@ func RecheckAt(t *txn.Tx, j *job.Job) int64 {
 	return t.Now + min(max(t.Now-j.FinishedMS, minRecheckMS), maxRecheckMS)
 }
 
-// Needed reports whether retention must keep an ended job: it is being compensated, it is the
+// StillNeeded reports whether retention must keep an ended job: it is being compensated, it is the
 // failed compensation of a job that still exists, or its parent may still use it.
-func Needed(t *txn.Tx, j *job.Job) bool {
+func StillNeeded(t *txn.Tx, j *job.Job) bool {
 	if !t.Since(meta.VersionFamily) {
 		return false
 	}
@@ -60,7 +60,7 @@ func FirePurge(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	switch {
 	case j == nil || t.Since(meta.VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now):
-	case Needed(t, j):
+	case StillNeeded(t, j):
 		t.SpendJob(j)
 		j.PurgeMS, j.Dirty = RecheckAt(t, j), true
 		t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: id})
@@ -91,7 +91,7 @@ func PurgeJob(t *txn.Tx, c *fsmpb.PurgeJob) txn.Answer {
 	case j == nil:
 		return txn.UnknownJob(c.Job)
 	case !j.State.Ended():
-		return txn.No(refusal.CodeNotEnded, "job %s is running: cancel it before it can be purged", j.ID)
+		return txn.Reject(refusal.CodeNotEnded, "job %s is running: cancel it before it can be purged", j.ID)
 	}
 	if r := mayPurge(t, j); r != nil {
 		return txn.Answer{Refusal: r}
@@ -115,7 +115,7 @@ func Purge(t *txn.Tx, j *job.Job) {
 			t.Del(record.KeyData(j.ID, record.PartRun))
 		}
 	} else {
-		t.DropRange(j.ID)
+		t.DropJobData(j.ID)
 	}
 	t.M.Hooks.EndUndone(t, j)
 	t.Del(record.KeyJob(j.ID))

@@ -27,13 +27,13 @@ func MayRetryAlone(t ancestry, j *job.Job) *refusal.Refusal {
 			}
 			return refusal.New(refusal.CodeConflict, "job %s is no longer part of job %s: a retry has restarted step %s with a new child job", j.ID, p.ID, name)
 		}
-		if (p.LostRace(i) || p.Spared(i)) && (!p.State.Ended() || p.State == record.JobSuccess) {
+		if (p.LostRace(i) || p.FailureTolerated(i)) && (!p.State.Ended() || p.State == record.JobSuccess) {
 			return refusal.New(refusal.CodeConflict, "job %s is part of step %s of job %s, which lost a race: its result is no longer needed", j.ID, name, p.ID)
 		}
 		if !p.State.Ended() || !p.Plan.Graph.Compensable() && !p.Plan.Graph.Races() {
 			continue
 		}
-		if u := job.UndoingOf(t, p.ID); u != nil && (u.State == job.UndoRuns || u.State == job.UndoStuck) {
+		if u := job.ReadCompensation(t, p.ID); u != nil && (u.State == job.CompensationRunning || u.State == job.CompensationStuck) {
 			return refusal.New(refusal.CodeConflict, "job %s is part of job %s, whose compensation has not finished: retry job %[2]s when it has", j.ID, p.ID)
 		}
 		switch p.Plan.Graph.Rerun(t.History(p))[i] {
@@ -74,7 +74,7 @@ func (s StoredAncestry) AttachedParent(child *job.Job) *job.Job {
 	for i := range g.Steps {
 		p.Plan.Steps[i] = job.StepPlan{Step: &g.Steps[i], Opts: g.Steps[i].Options}
 	}
-	return workflow.IfAttached(workflow.IfParent(p, child), child)
+	return workflow.UnlessDetached(workflow.VerifyParent(p, child), child)
 }
 
 func (s StoredAncestry) History(j *job.Job) []dag.StepHistory { return j.History(s, j.Plan.Graph) }

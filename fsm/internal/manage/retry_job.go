@@ -42,7 +42,7 @@ func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	if r := submit.CheckKinds(t, j.Plan.Graph, j.Namespace); r != nil {
 		return r
 	}
-	if r := lease.MayBind(t, j.Namespace, j.Opts.GetVersion()); r != nil {
+	if r := lease.MayPin(t, j.Namespace, j.Opts.GetVersion()); r != nil {
 		return r
 	}
 	if r := t.M.Hooks.MayReopen(t, j); r != nil {
@@ -51,7 +51,7 @@ func Reopen(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
 	t.M.Hooks.EndUndone(t, j)
 	j.State, j.FinishedMS, j.PurgeMS, j.Reason = record.JobRunning, 0, 0, ""
-	lease.Bind(t, j)
+	lease.Pin(t, j)
 	j.Round++
 	j.Dirty = true
 	if t.Since(meta.VersionRerun) {
@@ -85,7 +85,7 @@ func retryNow(t *txn.Tx, j *job.Job) txn.Answer {
 		if tk := t.Task(j, ref); tk != nil && tk.State == record.TaskRetry {
 			t.Spend(2 * txn.KeyCost)
 			t.ClearTimer(tk.Due, record.DutyTask, ref)
-			lease.FireTask(t, ref)
+			lease.FireRetry(t, ref)
 			a.Count++
 		}
 	}

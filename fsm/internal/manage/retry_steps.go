@@ -15,7 +15,7 @@ func rerun(t *txn.Tx, j *job.Job) {
 	adoptCompensation(t, j, history)
 	forgetFailure(t, j)
 	g := j.Plan.Graph
-	j.Left, j.Known = 0, nil
+	j.Left, j.Memo = 0, nil
 	actions := g.Rerun(history)
 	payload.ThawDecisions(t, j, history, actions)
 	for n, action := range actions {
@@ -31,7 +31,7 @@ func rerun(t *txn.Tx, j *job.Job) {
 		}
 		s.Waiting = 0
 		for _, d := range g.Dependencies(dag.StepID(i)) {
-			if !job.Done(j.Steps[d].State) {
+			if !job.IsDone(j.Steps[d].State) {
 				s.Waiting++
 			}
 		}
@@ -74,7 +74,7 @@ func rerunStep(t *txn.Tx, j *job.Job, i uint32, action dag.RerunAction, h dag.St
 	case h.Succeeded: // compensated child jobs run again in place and deliver a new result
 		j.Bytes -= job.DecodeResult(j.ResultOf(t, ref)).Value.Size()
 		payload.DropResult(t, j, ref)
-	case h.Began && workflow.Streams(t, j, i) && (s.Marked(job.MarkMissedItems) || s.State == record.TaskSkipped):
+	case h.Began && workflow.IsStreamingFold(t, j, i) && (s.Marked(job.MarkMissedItems) || s.State == record.TaskSkipped):
 		clearGroup(t, j, i)
 	}
 	workflow.SkipGroup(t, j, i, false)
@@ -95,7 +95,7 @@ func startClean(t *txn.Tx, j *job.Job, i uint32, h dag.StepHistory) {
 		clearGroup(t, j, i)
 	case h.Began || sp.Step.Waits():
 		clearStep(t, j, i)
-		payload.DropSaved(t, j.Ref(i), &s.Task)
+		payload.DropCheckpoints(t, j.Ref(i), &s.Task)
 	}
 	if h.Began || h.Compensated {
 		s.Epoch = min(s.Epoch+1, job.MaxEpoch)
@@ -111,8 +111,8 @@ func clearGroup(t *txn.Tx, j *job.Job, i uint32) {
 	if g == nil {
 		return
 	}
-	if g.Tuned != (job.Tuned{}) {
-		t.Set(workflow.KeyTuning(j.Ref(i)), (&job.Group{Tuned: g.Tuned}).Encode())
+	if g.Overrides != (job.Overrides{}) {
+		t.Set(workflow.KeyOverrides(j.Ref(i)), (&job.Group{Overrides: g.Overrides}).Encode())
 	}
 	clearStep(t, j, i)
 	dropStepPart(t, j, i, record.PartAttempt)
@@ -153,8 +153,8 @@ func dropStepPart(t *txn.Tx, j *job.Job, i uint32, part byte) {
 // adoptCompensation moves such a compensation into the marks of its steps. It has already counted
 // their new idempotency keys, which starting clean is about to do again.
 func adoptCompensation(t *txn.Tx, j *job.Job, history []dag.StepHistory) {
-	u := job.UndoingOf(t, j.ID)
-	if u == nil || u.Marked || u.State != job.UndoDone {
+	u := job.ReadCompensation(t, j.ID)
+	if u == nil || u.Marked || u.State != job.CompensationDone {
 		return
 	}
 	for n := range u.Times {

@@ -23,7 +23,7 @@ func SetMap(t *txn.Tx, c *fsmpb.SetMap) txn.Answer {
 	case r != nil:
 		return txn.Answer{Refusal: r}
 	case c.MaxParallel != nil && (*c.MaxParallel == 0 || *c.MaxParallel > dag.MaxParallel):
-		return txn.No(refusal.CodeInvalid, "a parallelism of %d is not between 1 and %d; use `fanfold job pause` to stop all items", *c.MaxParallel, dag.MaxParallel)
+		return txn.Reject(refusal.CodeInvalid, "a parallelism of %d is not between 1 and %d; use `fanfold job pause` to stop all items", *c.MaxParallel, dag.MaxParallel)
 	}
 	i, r := findStep(j, c.Step)
 	if r != nil {
@@ -31,28 +31,28 @@ func SetMap(t *txn.Tx, c *fsmpb.SetMap) txn.Answer {
 	}
 	sp, state := &j.Plan.Steps[i], j.Steps[i].State
 	if sp.Step.Kind != dag.StepMap {
-		return txn.No(refusal.CodeInvalid, "step %s is not a map", c.Step)
+		return txn.Reject(refusal.CodeInvalid, "step %s is not a map", c.Step)
 	}
 	if c.Tolerate != nil && (sp.Opts.RunAll || sp.Opts.Settled || sp.Opts.Partial()) {
-		return txn.No(refusal.CodeInvalid, "the tolerance of map %s cannot be changed, because it uses RunAll, Settled or Need", c.Step)
+		return txn.Reject(refusal.CodeInvalid, "the tolerance of map %s cannot be changed, because it uses RunAll, Settled or Need", c.Step)
 	}
 	g := t.Group(j, i)
-	if g == nil || job.Done(state) || j.State == record.JobSuccess {
-		return txn.No(refusal.CodeConflict, "map %s is %s: only a map that has started and not finished can be changed", c.Step, state)
+	if g == nil || job.IsDone(state) || j.State == record.JobSuccess {
+		return txn.Reject(refusal.CodeConflict, "map %s is %s: only a map that has started and not finished can be changed", c.Step, state)
 	}
 	if c.MaxParallel != nil {
 		g.Parallel = *c.MaxParallel
 	}
 	if c.Tolerate != nil {
-		g.Budget = min(*c.Tolerate, math.MaxInt64) + 1
+		g.ToleratePlusOne = min(*c.Tolerate, math.MaxInt64) + 1
 	}
 	g.Dirty = true
 	switch {
 	case state.Ended() || state == record.TaskBlocked: // its retry looks at it
 	case g.Live >= g.MaxParallel(sp):
-		lease.UnqueueGroup(t, j, i, g)
+		lease.DequeueGroup(t, j, i, g)
 	default:
-		lease.QueueGroup(t, j, i, g)
+		lease.EnqueueGroup(t, j, i, g)
 	}
 	t.MarkChanged(j)
 	return txn.Answer{Job: j.ID, State: j.State}

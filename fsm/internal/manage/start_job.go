@@ -25,7 +25,7 @@ func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 	case c.Retries && t.Since(meta.VersionRetryNow):
 		return retryNow(t, j)
 	case c.NotBeforeMs < 0 || c.StartInMs < 0 || c.StartInMs > dag.MaxDurationMS || c.NotBeforeMs > 0 && c.StartInMs > 0:
-		return txn.No(refusal.CodeInvalid, "give either a start time or a delay from 0 to %d ms", int64(dag.MaxDurationMS))
+		return txn.Reject(refusal.CodeInvalid, "give either a start time or a delay from 0 to %d ms", int64(dag.MaxDurationMS))
 	}
 	at := cmp.Or(c.NotBeforeMs, t.Wall+c.StartInMs) // by the wall clock
 	now := at <= t.Wall
@@ -33,23 +33,23 @@ func StartJob(t *txn.Tx, c *fsmpb.StartJob) txn.Answer {
 		if now {
 			return txn.Answer{Job: j.ID, State: j.State}
 		}
-		return txn.No(refusal.CodeConflict, "job %s is not waiting for a start time: it has already started or ended", j.ID)
+		return txn.Reject(refusal.CodeConflict, "job %s is not waiting for a start time: it has already started or ended", j.ID)
 	}
 	if !now && j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE {
-		return txn.No(refusal.CodeConflict, "job %s is debounced, so its next submission sets its start time: start it now, or submit it again", j.ID)
+		return txn.Reject(refusal.CodeConflict, "job %s is debounced, so its next submission sets its start time: start it now, or submit it again", j.ID)
 	}
 	if by := j.Opts.StartByMs; by > 0 && at >= by {
-		return txn.No(refusal.CodeConflict, "job %s must have started by %s: give an earlier time", j.ID, time.UnixMilli(by).UTC().Format(time.RFC3339))
+		return txn.Reject(refusal.CodeConflict, "job %s must have started by %s: give an earlier time", j.ID, time.UnixMilli(by).UTC().Format(time.RFC3339))
 	}
-	workflow.UnwatchTime(t, j)
-	workflow.DropStart(t, j)
+	workflow.ClearJobTimeouts(t, j)
+	workflow.ClearStartTimer(t, j)
 	j.ByWall = c.NotBeforeMs > 0 && !now
 	if j.ByWall {
 		workflow.Postpone(t, j, at)
 	} else {
 		workflow.Postpone(t, j, t.Now+c.StartInMs)
 	}
-	workflow.WatchTime(t, j)
+	workflow.SetJobTimeouts(t, j)
 	t.MarkChanged(j)
 	workflow.Start(t, j)
 	return txn.Answer{Job: j.ID, State: j.State}

@@ -112,8 +112,8 @@ func (s *State) AdvanceSeq() uint64 {
 	return s.NextSeq
 }
 
-// SinceMS returns when a place was assigned. Beyond 4,096 in a millisecond it is slightly late.
-func SinceMS(seq uint64) int64 { return int64(seq >> seqBits) }
+// SeqTimeMS returns when a place was assigned. Beyond 4,096 in a millisecond it is slightly late.
+func SeqTimeMS(seq uint64) int64 { return int64(seq >> seqBits) }
 
 // Wall is the wall time, in unix milliseconds.
 func (s *State) Wall() int64 { return s.NowMS + s.AheadMS }
@@ -143,8 +143,8 @@ func (s *State) Filter(f *fsmpb.DeadFilter) *fsmpb.DeadFilter {
 		SinceMs: max(0, s.Elapsed(f.SinceMs)), UntilMs: s.Elapsed(f.UntilMs)}
 }
 
-// Sooner is the earlier of two times, of which 0 is none.
-func Sooner(a, b int64) int64 {
+// Earliest is the earlier of two times, of which 0 is none.
+func Earliest(a, b int64) int64 {
 	if a == 0 || b != 0 && b < a {
 		return b
 	}

@@ -11,7 +11,7 @@ const (
 	SampleMS = 5000
 	// maxMeters and maxSamples limit memory. Beyond them, attempts count under the zero Route.
 	maxMeters  = 100_000
-	MaxSamples = 16_384
+	maxSamples = 16_384
 )
 
 // Route names a task in a queue.
@@ -57,83 +57,83 @@ type Sample struct {
 }
 
 type Meter struct {
-	Route   Route
+	route   Route
 	Waiting int64 // change in runnable tasks since the machine was opened
-	Sample  *Sample
-	Round   uint64 // of sample
+	sample  *Sample
+	round   uint64 // of sample
 }
 
 type Meters struct {
-	byRoute map[Route]*Meter
-	All     []*Meter
-	Spill   Meter
-	On      bool
-	After   uint64 // entries up to this index have been counted before
-	Samples []*Sample
-	Round   uint64 // ends with each interval, and when the samples are taken
-	EndMS   int64
+	byRoute       map[Route]*Meter
+	all           []*Meter
+	overflow      Meter
+	enabled       bool
+	countedIndex  uint64 // entries up to this index have been counted before
+	samples       []*Sample
+	round         uint64 // ends with each interval, and when the samples are taken
+	intervalEndMS int64
 }
 
 func (ms *Meters) Of(r Route) *Meter {
 	m := ms.byRoute[r]
 	if m == nil {
-		if len(ms.All) == maxMeters {
-			return &ms.Spill
+		if len(ms.all) == maxMeters {
+			return &ms.overflow
 		}
 		if ms.byRoute == nil {
 			ms.byRoute = make(map[Route]*Meter)
 		}
-		m = &Meter{Route: r}
-		ms.byRoute[r], ms.All = m, append(ms.All, m)
+		m = &Meter{route: r}
+		ms.byRoute[r], ms.all = m, append(ms.all, m)
 	}
 	return m
 }
 
 func (ms *Meters) Waiting() map[Route]int64 {
 	all := map[Route]int64{}
-	for _, m := range ms.All {
+	for _, m := range ms.all {
 		if m.Waiting != 0 {
-			all[m.Route] = m.Waiting
+			all[m.route] = m.Waiting
 		}
 	}
 	return all
 }
 
 // Start makes the entries after an index produce samples.
-func (ms *Meters) Start(after uint64) { ms.On, ms.After = true, after }
+func (ms *Meters) Start(after uint64) { ms.enabled, ms.countedIndex = true, after }
 
 // SkipThrough keeps the entries up to an index from being counted again when they are replayed.
-func (ms *Meters) SkipThrough(index uint64) { ms.After = max(ms.After, index) }
+func (ms *Meters) SkipThrough(index uint64) { ms.countedIndex = max(ms.countedIndex, index) }
 
 // Counts reports whether the entry at an index produces samples.
-func (ms *Meters) Counts(index uint64) bool { return ms.On && index > ms.After }
+func (ms *Meters) Counts(index uint64) bool { return ms.enabled && index > ms.countedIndex }
 
 // SampleAt returns the sample in which a meter counts at a wall time.
 func (ms *Meters) SampleAt(m *Meter, wallMS int64) *Sample {
-	if wallMS >= ms.EndMS || wallMS < ms.EndMS-SampleMS {
-		ms.Round, ms.EndMS = ms.Round+1, wallMS-wallMS%SampleMS+SampleMS
+	if wallMS >= ms.intervalEndMS || wallMS < ms.intervalEndMS-SampleMS {
+		ms.round, ms.intervalEndMS = ms.round+1, wallMS-wallMS%SampleMS+SampleMS
 	}
-	if m.Round == ms.Round {
-		return m.Sample
+	if m.round == ms.round {
+		return m.sample
 	}
-	if len(ms.Samples) >= MaxSamples {
-		m = &ms.Spill
-		if len(ms.Samples) > MaxSamples {
-			return m.Sample
+	if len(ms.samples) >= maxSamples {
+		m = &ms.overflow
+		if len(ms.samples) > maxSamples {
+			return m.sample
 		}
 	}
-	m.Sample, m.Round = &Sample{Route: m.Route, WallMS: ms.EndMS - SampleMS}, ms.Round
-	ms.Samples = append(ms.Samples, m.Sample)
-	return m.Sample
+	m.sample, m.round = &Sample{Route: m.route, WallMS: ms.intervalEndMS - SampleMS}, ms.round
+	ms.samples = append(ms.samples, m.sample)
+	return m.sample
 }
 
 // Take returns the samples since its previous call, oldest first, and the last entry that they
 // include, given the last one that was applied.
 func (ms *Meters) Take(applied uint64) (samples []*Sample, index uint64) {
-	samples = ms.Samples
-	ms.Samples, ms.Round = nil, ms.Round+1
-	for _, m := range ms.All {
-		m.Sample = nil
+	samples = ms.samples
+	ms.samples, ms.round = nil, ms.round+1
+	for _, m := range ms.all {
+		m.sample = nil
 	}
-	return samples, max(applied, ms.After)
+	return samples, max(applied, ms.countedIndex)
 }

@@ -21,7 +21,7 @@ func Upload(t *txn.Tx, id record.JobID, doc []byte) (*fsmpb.Value, *refusal.Refu
 		}
 		sum := sha256.Sum256(chunk)
 		sums.Write(sum[:])
-		t.Spend(len(chunk) / txn.WritePerCost)
+		t.Spend(len(chunk) / txn.WriteBytesPerCost)
 	}
 	return &fsmpb.Value{Blob: &fsmpb.Blob{Id: id[:], Size: uint64(len(doc)), Sha256: sums.Sum(nil)}}, nil
 }
@@ -33,10 +33,10 @@ func Upload(t *txn.Tx, id record.JobID, doc []byte) (*fsmpb.Value, *refusal.Refu
 // Again: the same chunk is accepted and changes nothing.
 func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
 	if len(c.Blob) != 16 {
-		return txn.No(refusal.CodeInvalid, "a blob is named by 16 random bytes")
+		return txn.Reject(refusal.CodeInvalid, "a blob is named by 16 random bytes")
 	}
 	if len(c.Data) == 0 || len(c.Data) > job.ChunkBytes {
-		return txn.No(refusal.CodeInvalid, "a chunk has 1 to %d bytes, this one %d", job.ChunkBytes, len(c.Data))
+		return txn.Reject(refusal.CodeInvalid, "a chunk has 1 to %d bytes, this one %d", job.ChunkBytes, len(c.Data))
 	}
 	id := record.BlobID(c.Blob)
 	b := new(job.Blob)
@@ -49,11 +49,11 @@ func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
 	}
 	switch {
 	case !b.Owner.IsZero():
-		return txn.No(refusal.CodeConflict, "blob %x is in use: upload under a new id", c.Blob)
+		return txn.Reject(refusal.CodeConflict, "blob %x is in use: upload under a new id", c.Blob)
 	case c.Index != b.Chunks || b.Size != uint64(b.Chunks)*job.ChunkBytes:
-		return txn.No(refusal.CodeInvalid, "blob %x has %d chunks and %d bytes: send chunk %d next, and only the last one shorter than %d bytes", c.Blob, b.Chunks, b.Size, b.Chunks, job.ChunkBytes)
-	case b.Size+uint64(len(c.Data)) > job.BlobMax:
-		return txn.No(refusal.CodeTooLarge, "a payload has at most %d bytes: store it elsewhere and pass a reference, or split it", job.BlobMax)
+		return txn.Reject(refusal.CodeInvalid, "blob %x has %d chunks and %d bytes: send chunk %d next, and only the last one shorter than %d bytes", c.Blob, b.Chunks, b.Size, b.Chunks, job.ChunkBytes)
+	case b.Size+uint64(len(c.Data)) > job.MaxBlob:
+		return txn.Reject(refusal.CodeTooLarge, "a payload has at most %d bytes: store it elsewhere and pass a reference, or split it", job.MaxBlob)
 	}
 	if b.Expires != 0 {
 		t.ClearTimer(b.Expires, record.DutyBlob, job.BlobTimer(id))
@@ -72,8 +72,8 @@ func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
 func CheckValue(t *txn.Tx, p *fsmpb.Value, claim record.JobID) (job.Value, *refusal.Refusal) {
 	ref := p.GetBlob()
 	if ref == nil {
-		if len(p.GetInline()) > job.InlineMax {
-			return job.Value{}, refusal.New(refusal.CodeTooLarge, "the payload has %d bytes: above %d it has to be uploaded in chunks first (PutChunk)", len(p.GetInline()), job.InlineMax)
+		if len(p.GetInline()) > job.MaxInline {
+			return job.Value{}, refusal.New(refusal.CodeTooLarge, "the payload has %d bytes: above %d it has to be uploaded in chunks first (PutChunk)", len(p.GetInline()), job.MaxInline)
 		}
 		if len(p.GetInline()) == 0 {
 			return job.Value{}, refusal.New(refusal.CodeInvalid, "the payload is empty: send a JSON document, null for nothing")
@@ -143,7 +143,7 @@ func DropBlobs(t *txn.Tx, j *job.Job) {
 // NewValue turns a document that the state machine has made into a value for a job, which still has
 // to claim it. A document above InlineMax is uploaded as a blob, and only then is blobID called.
 func NewValue(t *txn.Tx, j *job.Job, doc []byte, blobID func() record.JobID) (job.Value, *refusal.Refusal) {
-	if len(doc) <= job.InlineMax {
+	if len(doc) <= job.MaxInline {
 		return job.Value{Inline: doc}, nil
 	}
 	blob, r := Upload(t, blobID(), doc)

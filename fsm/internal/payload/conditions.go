@@ -6,12 +6,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// Holds evaluates a condition, by its frozen value if there is one.
-func Holds(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
+// ConditionHolds evaluates a condition, by its frozen value if there is one.
+func ConditionHolds(t *txn.Tx, j *job.Job, c *dag.Condition) (bool, error) {
 	t.FlushGroups(j)
 	t.Spend(txn.KeyCost)
 	if j.InputChanged {
-		if value := j.Frozen(t, job.DecisionKey(c)); value != nil {
+		if value := j.FrozenValue(t, job.DecisionKey(c)); value != nil {
 			c = job.WithValue(c, value)
 		}
 	}

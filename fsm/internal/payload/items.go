@@ -25,15 +25,15 @@ func ItemAt(t *txn.Tx, j *job.Job, i uint32, at dag.Cursor) (item []byte, next d
 		return nil, nil, false, err
 	}
 	item, next, ok, err = l.Next(at)
-	t.Spend(txn.KeyCost + len(item)/txn.ReadPerCost)
+	t.Spend(txn.KeyCost + len(item)/txn.ReadBytesPerCost)
 	return item, next, ok, err
 }
 
 // HasItem reports whether an item has its result.
 func HasItem(t *txn.Tx, ref record.TaskRef) bool { return t.Get(record.KeyResult(ref)) != nil }
 
-// KeepItem stores it.
-func KeepItem(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) *refusal.Refusal {
+// StoreItem stores it.
+func StoreItem(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) *refusal.Refusal {
 	v, r := StoreDocument(t, j, ref, doc)
 	if r != nil {
 		return r
@@ -52,7 +52,7 @@ func StoreDocument(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) (job.V
 		return v, r
 	}
 	Claim(t, v, j)
-	t.Spend(len(doc) / txn.WritePerCost)
+	t.Spend(len(doc) / txn.WriteBytesPerCost)
 	return v, nil
 }
 
@@ -61,11 +61,11 @@ var ErrItemMissing = errors.New("an item has no result")
 
 // TakeItems joins the results of all items into one list, and removes them.
 func TakeItems(t *txn.Tx, j *job.Job, i uint32, total uint64) ([]byte, error) {
-	w := &job.CappedBuffer{Max: job.BlobMax}
+	w := &job.CappedBuffer{Max: job.MaxBlob}
 	if err := job.WriteList(w, t.SourceFor(j, t).Results(i, 1, total)); err != nil {
 		return nil, err
 	}
-	t.Spend(len(w.Buf) / txn.ReadPerCost)
+	t.Spend(len(w.Buf) / txn.ReadBytesPerCost)
 	var keys [][]byte
 	freed := uint64(0)
 	for n := range total {

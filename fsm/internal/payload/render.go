@@ -32,23 +32,23 @@ func InputDoc(t *txn.Tx, j *job.Job, step uint32, max int) ([]byte, error) {
 	t.FlushGroups(j)
 	w := &job.CappedBuffer{Max: max}
 	err := t.SourceFor(j, t).WriteTaskInput(w, j.Ref(step), nil)
-	t.Spend(len(w.Buf) / txn.ReadPerCost)
+	t.Spend(len(w.Buf) / txn.ReadBytesPerCost)
 	return w.Buf, err
 }
 
 // OutputDoc renders the result of a job that has succeeded.
 func OutputDoc(t *txn.Tx, j *job.Job) ([]byte, error) {
 	t.FlushGroups(j)
-	w := &job.CappedBuffer{Max: job.BlobMax}
+	w := &job.CappedBuffer{Max: job.MaxBlob}
 	err := dag.Render(w, &j.Plan.Graph.Output, t.SourceFor(j, t))
-	t.Spend(len(w.Buf) / txn.ReadPerCost)
+	t.Spend(len(w.Buf) / txn.ReadBytesPerCost)
 	return w.Buf, err
 }
 
 // ResultDoc reads the result of a task that has one.
 func ResultDoc(t *txn.Tx, j *job.Job, ref record.TaskRef) ([]byte, error) {
 	doc, err := job.ReadAll(t.SourceFor(j, t).Value(job.DecodeResult(j.ResultOf(t, ref)).Value))
-	t.Spend(len(doc) / txn.ReadPerCost)
+	t.Spend(len(doc) / txn.ReadBytesPerCost)
 	return doc, err
 }
 
@@ -56,9 +56,9 @@ func ResultDoc(t *txn.Tx, j *job.Job, ref record.TaskRef) ([]byte, error) {
 func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (name string) {
 	e := &sp.Step.Input
 	whole := len(j.Steps) > 1 && (e.Op == dag.OpInput || e.Op == dag.OpStep)
-	most := job.PartitionInputMax
+	most := job.MaxPartitionInput
 	if t.Since(meta.VersionQueueRules) {
-		most, whole = job.BlobMax, whole && !j.InputChanged // a step may have an input of its own
+		most, whole = job.MaxBlob, whole && !j.InputChanged // a step may have an input of its own
 	}
 	key := job.PartitionKey{Op: e.Op, Step: e.StepID(), Pointer: sp.Opts.PartitionBy}
 	if whole {
@@ -68,7 +68,7 @@ func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (n
 	}
 	name, read := job.ScalarOf(t.SourceFor(j, t), ref, sp.Opts.PartitionBy, most)
 	t.M.Did.Scanned(read)
-	t.Spend(txn.KeyCost + read/txn.PickPerCost)
+	t.Spend(txn.KeyCost + read/txn.PickBytesPerCost)
 	if whole {
 		t.Memo(j).Partitions[key] = name
 	}
@@ -78,8 +78,8 @@ func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (n
 // ScalarOfInput reads a scalar from the input of a step, as partitionBy does: "" where none is.
 func ScalarOfInput(t *txn.Tx, j *job.Job, i uint32, pointer string) string {
 	t.FlushGroups(j)
-	text, read := job.ScalarOf(t.SourceFor(j, t), j.Ref(i), pointer, job.PartitionInputMax)
-	t.Spend(txn.KeyCost + read/txn.PickPerCost)
+	text, read := job.ScalarOf(t.SourceFor(j, t), j.Ref(i), pointer, job.MaxPartitionInput)
+	t.Spend(txn.KeyCost + read/txn.PickBytesPerCost)
 	return text
 }
 
@@ -94,8 +94,8 @@ func SubmittedInput(t *txn.Tx, c *fsmpb.SubmitJob) (doc []byte, ok bool) {
 	if v.Blob == nil {
 		return v.Inline, true
 	}
-	doc, err := job.ReadAll(job.Source{R: t, Did: &t.M.Did}.Value(v))
-	t.Spend(len(doc) / txn.ReadPerCost)
+	doc, err := job.ReadAll(job.Source{R: t, Work: &t.M.Did}.Value(v))
+	t.Spend(len(doc) / txn.ReadBytesPerCost)
 	return doc, err == nil
 }
 
@@ -103,7 +103,7 @@ func SubmittedInput(t *txn.Tx, c *fsmpb.SubmitJob) (doc []byte, ok bool) {
 func Count(t *txn.Tx, j *job.Job, e *dag.Expr) (uint64, error) {
 	t.FlushGroups(j)
 	n, read, err := t.Memo(j).Lists.Count(e, t.SourceFor(j, t))
-	t.Spend(int(read / txn.ReadPerCost))
+	t.Spend(int(read / txn.ReadBytesPerCost))
 	return n, err
 }
 

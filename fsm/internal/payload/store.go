@@ -12,8 +12,8 @@ import (
 // SetInput stores the input of a job that has none.
 func SetInput(t *txn.Tx, j *job.Job, v job.Value) {
 	b := job.EncodeValue(v) // a copy: v is a part of the log's entry
-	t.Spend(len(b) / txn.WritePerCost)
-	if !j.Carries(v, job.CarryInputMax) {
+	t.Spend(len(b) / txn.WriteBytesPerCost)
+	if !j.CanInline(v, job.MaxInlineInput) {
 		t.Set(record.KeyInput(j.ID), b)
 		return
 	}
@@ -23,7 +23,7 @@ func SetInput(t *txn.Tx, j *job.Job, v job.Value) {
 // SetResult stores the result of a task.
 func SetResult(t *txn.Tx, j *job.Job, ref record.TaskRef, r job.TaskResult) {
 	b := job.EncodeResult(r)
-	if !j.Carries(r.Value, job.CarryResultMax) {
+	if !j.CanInline(r.Value, job.MaxInlineResult) {
 		t.Set(record.KeyResult(ref), b)
 		return
 	}
@@ -59,9 +59,9 @@ func ReplaceInput(t *txn.Tx, j *job.Job, input job.Value) {
 	Claim(t, input, j)
 }
 
-// KeepError stores the error of a settled step or item as its result. fence is that of the failed
+// StoreError stores the error of a settled step or item as its result. fence is that of the failed
 // attempt, or has only the entry's index if a child job has failed.
-func KeepError(t *txn.Tx, j *job.Job, ref record.TaskRef, fence record.Fence, e *fsmpb.Error) {
+func StoreError(t *txn.Tx, j *job.Job, ref record.TaskRef, fence record.Fence, e *fsmpb.Error) {
 	v := settledError(e)
 	SetResult(t, j, ref, job.TaskResult{Fence: fence, Dead: true, Value: v})
 	t.Charge(j, v.Size())
@@ -90,11 +90,11 @@ func ReadCheckpoint(t *txn.Tx, ref record.TaskRef, tk *job.Task, slot uint32) (s
 	if b == nil {
 		return s, false // only slot 0 may be empty
 	}
-	return job.DecodeSaved(b), true
+	return job.DecodeCheckpoint(b), true
 }
 
-// DropSaved forgets what a task has saved: it is done.
-func DropSaved(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
+// DropCheckpoints forgets what a task has saved: it is done.
+func DropCheckpoints(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	for n := range tk.Saves {
 		t.Del(record.KeySaved(ref, n))
 	}

@@ -41,14 +41,14 @@ func quarantine(t *txn.Tx, id record.JobID, r *txn.RecoveryAction) bool {
 	t.Enter(r.Site)
 	j := t.Job(id)
 	if j == nil || j.State.Ended() {
-		if t.Runs(id, partLeases) {
+		if t.BeginQuarantinePart(id, partLeases) {
 			revokeAll(t, id, nil)
 		}
 		return false
 	}
 	t.Op.Quarantining = j
-	intact := t.Runs(id, partCancel) && intact(t, j)
-	blame(t, j, r, intact)
+	intact := t.BeginQuarantinePart(id, partCancel) && recordsIntact(t, j)
+	recordCause(t, j, r, intact)
 	if intact {
 		workflow.CancelLive(t, j, job.CauseFailed)
 	} else {
@@ -56,7 +56,7 @@ func quarantine(t *txn.Tx, id record.JobID, r *txn.RecoveryAction) bool {
 	}
 	switch {
 	case j.State.Ended(): // by the end of one of its child jobs
-	case t.Runs(id, partEnd):
+	case t.BeginQuarantinePart(id, partEnd):
 		workflow.End(t, j, record.JobFailure)
 	default:
 		forceEnd(t, j)
@@ -64,9 +64,9 @@ func quarantine(t *txn.Tx, id record.JobID, r *txn.RecoveryAction) bool {
 	return true
 }
 
-// blame stores why the job fails. A job that was about to fail anyway keeps its own error, because
+// recordCause stores why the job fails. A job that was about to fail anyway keeps its own error, because
 // a retry goes by the task that has it.
-func blame(t *txn.Tx, j *job.Job, r *txn.RecoveryAction, intact bool) {
+func recordCause(t *txn.Tx, j *job.Job, r *txn.RecoveryAction, intact bool) {
 	j.Reason, j.Dirty = job.ReasonQuarantined, true
 	if !intact || len(r.Omit) > 0 {
 		j.Reason = job.ReasonDamaged
@@ -82,7 +82,7 @@ func blame(t *txn.Tx, j *job.Job, r *txn.RecoveryAction, intact bool) {
 		step = slices.IndexFunc(j.Steps, func(s job.Step) bool { return !s.State.Ended() })
 	}
 	j.Failed, j.FailedAt = true, j.Ref(uint32(max(step, 0)))
-	lease.StepError(t, j.FailedAt, &fsmpb.Error{Type: ErrorInternal, Message: j.Reason})
+	lease.RecordStepError(t, j.FailedAt, &fsmpb.Error{Type: ErrorInternal, Message: j.Reason})
 }
 
 // forceEnd is End without the counters of task kinds and versions.
@@ -90,12 +90,12 @@ func forceEnd(t *txn.Tx, j *job.Job) {
 	j.State, j.FinishedMS, j.PurgeMS = record.JobFailure, t.Now, t.Now+workflow.RetainFailureMS
 	t.M.State.JobsFailed++
 	t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-	workflow.AnnounceEnd(t, j)
+	workflow.NotifyEnded(t, j)
 }
 
-// OutlivesQuarantine reports whether a timer is one that the records of a quarantined job did not
+// IsStaleTimer reports whether a timer is one that the records of a quarantined job did not
 // account for. It must not bring a step back to life.
-func OutlivesQuarantine(t *txn.Tx, d record.Duty, ref record.TaskRef) bool {
+func IsStaleTimer(t *txn.Tx, d record.Duty, ref record.TaskRef) bool {
 	if _, owner := t.M.Hooks.DescribeTimer(d); owner != txn.OwnerStep {
 		return false
 	}

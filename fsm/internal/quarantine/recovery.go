@@ -32,9 +32,9 @@ const (
 	// session that holds tasks of many broken jobs. suspectsAlone of them are first tried alone.
 	maxSuspects   = 256
 	suspectsAlone = 3
-	// remediesPerEntry is after how many faulty operations an entry leaves its remaining timers,
+	// maxActionsPerEntry is after how many faulty operations an entry leaves its remaining timers,
 	// grants and deferrable commands to the next entry, so that other jobs get their turn.
-	remediesPerEntry = 8
+	maxActionsPerEntry = 8
 )
 
 // Escalate decides what the next run does about f. It returns false if nothing is left to try.
@@ -44,18 +44,18 @@ func Escalate(m *txn.Env, r *txn.Recovery, f *txn.Failure, e *fsmpb.Entry) bool 
 	case f.Op.Phase == txn.PhaseEntry:
 		return false
 	case one != nil:
-	case f.Op.Phase == txn.PhaseGrant && !r.Limited && count(r, txn.PhaseGrant) >= remediesPerEntry:
-		r.MaxGrants, r.Limited = f.Op.Granted, true
+	case f.Op.Phase == txn.PhaseGrant && !r.Limited && countActions(r, txn.PhaseGrant) >= maxActionsPerEntry:
+		r.MaxGrants, r.Limited = f.Op.GrantsBefore, true
 		return true
 	default:
-		one = newRemedy(m, f, e)
-		r.Remedies = append(r.Remedies, one)
+		one = newAction(m, f, e)
+		r.Actions = append(r.Actions, one)
 	}
 	return escalate(one, f)
 }
 
-func count(r *txn.Recovery, p txn.Phase) (n int) {
-	for _, one := range r.Remedies {
+func countActions(r *txn.Recovery, p txn.Phase) (n int) {
+	for _, one := range r.Actions {
 		if one.Phase == p {
 			n++
 		}
@@ -63,28 +63,28 @@ func count(r *txn.Recovery, p txn.Phase) (n int) {
 	return n
 }
 
-func newRemedy(m *txn.Env, f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
-	r := &txn.RecoveryAction{Site: f.Op.Site, Cause: f, What: "dispatch"}
+func newAction(m *txn.Env, f *txn.Failure, e *fsmpb.Entry) *txn.RecoveryAction {
+	r := &txn.RecoveryAction{Site: f.Op.Site, Cause: f, Operation: "dispatch"}
 	switch r.Phase {
 	case txn.PhaseCommand:
 		c := e.Commands[r.N]
-		r.What, r.Subject = txn.DescribeCommand(c)
+		r.Operation, r.Subject = txn.DescribeCommand(c)
 		switch c.Kind.(type) {
 		case *fsmpb.Command_SubmitJob: // a job that has this ID already is not at fault
 			r.Subject = record.JobID{}
 		case *fsmpb.Command_CloseSession, *fsmpb.Command_SendSignal, *fsmpb.Command_UseLink:
-			r.Hunts = true
+			r.FindsSuspects = true
 		}
 	case txn.PhaseTimer:
-		name, owner := m.Hooks.DescribeTimer(f.Op.Duty)
-		r.What = name
+		name, owner := m.Hooks.DescribeTimer(f.Op.TimerKind)
+		r.Operation = name
 		if owner != txn.OwnerOther {
 			r.Subject = r.Ref.Job
 		}
-		r.Hunts = true
+		r.FindsSuspects = true
 	case txn.PhaseGrant:
 		r.Subject, r.Place = r.Ref.Job, f.Op.Lane.Place(r.N)
-	case txn.PhaseCopy:
+	case txn.PhaseSpeculate:
 		r.Subject = r.Ref.Job
 	case txn.PhaseChoose:
 		r.Place.Queue, r.Exhausted = uint32(r.N), true
@@ -103,7 +103,7 @@ func escalate(r *txn.RecoveryAction, f *txn.Failure) bool {
 	if f.Op.Part != "" {
 		r.BadPart = f.Op.Part
 	}
-	switch id := suspect(r, f); {
+	switch id := suspectJob(r, f); {
 	case !id.IsZero() && !slices.Contains(r.Suspects, id) && len(r.Suspects) < maxSuspects:
 		r.Suspects = slices.Insert(r.Suspects, 0, id)
 		r.Together = r.Together || len(r.Suspects) > suspectsAlone
@@ -123,24 +123,24 @@ func escalate(r *txn.RecoveryAction, f *txn.Failure) bool {
 	return true
 }
 
-// suspect returns the job that a panic points to; zero if there is none.
-func suspect(r *txn.RecoveryAction, f *txn.Failure) record.JobID {
+// suspectJob returns the job that a panic points to; zero if there is none.
+func suspectJob(r *txn.RecoveryAction, f *txn.Failure) record.JobID {
 	switch {
 	case f.Op.Part != "":
-		return f.Op.Last
-	case !r.Subject.IsZero() || !r.Hunts:
+		return f.Op.LastJob
+	case !r.Subject.IsZero() || !r.FindsSuspects:
 		return r.Subject
 	case !f.Op.Focus.IsZero():
 		return f.Op.Focus
 	}
-	return f.Op.Last
+	return f.Op.LastJob
 }
 
 // quarantineFor quarantines the jobs of a remedy, and reports whether its subject was among them.
 func quarantineFor(t *txn.Tx, r *txn.RecoveryAction) (subject bool) {
 	for _, id := range r.Jobs {
 		if quarantine(t, id, r) {
-			t.NoteIncident(txn.ActionQuarantined, r.What, "job "+id.String(), r.Cause)
+			t.NoteIncident(txn.ActionQuarantined, r.Operation, "job "+id.String(), r.Cause)
 			subject = subject || id == r.Subject
 		}
 	}
@@ -148,21 +148,21 @@ func quarantineFor(t *txn.Tx, r *txn.RecoveryAction) (subject bool) {
 	return subject
 }
 
-// RemedyCommand applies the remedy of a command. If done is false, the command still runs.
-func RemedyCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.Answer, done bool) {
+// RecoverCommand applies the remedy of a command. If done is false, the command still runs.
+func RecoverCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.Answer, done bool) {
 	quarantined := quarantineFor(t, r)
-	t.Cost += *txn.EntryBudget / remediesPerEntry
+	t.Cost += *txn.EntryBudget / maxActionsPerEntry
 	if !r.Skip {
 		return a, false
 	}
-	a = txn.No(refusal.CodeInternal, "internal error: %s was not applied; the log of any node has the details", r.What)
+	a = txn.Reject(refusal.CodeInternal, "internal error: %s was not applied; the log of any node has the details", r.Operation)
 	switch {
 	case quarantined:
-		a = txn.No(refusal.CodeInternal, "internal error: %s was not applied and job %s was quarantined; the log of any node has the details", r.What, r.Subject)
+		a = txn.Reject(refusal.CodeInternal, "internal error: %s was not applied and job %s was quarantined; the log of any node has the details", r.Operation, r.Subject)
 	case r.Subject.IsZero():
-		t.NoteIncident(txn.ActionRejected, r.What, "", r.Cause)
+		t.NoteIncident(txn.ActionRejected, r.Operation, "", r.Cause)
 	default:
-		t.NoteIncident(txn.ActionRejected, r.What, "job "+r.Subject.String(), r.Cause)
+		t.NoteIncident(txn.ActionRejected, r.Operation, "job "+r.Subject.String(), r.Cause)
 	}
 	if r.Exhausted {
 		return a, true
@@ -177,26 +177,26 @@ func RemedyCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.An
 		a = rejectReport(t, k.ReleaseTask.Session, k.ReleaseTask.Fence, k.ReleaseTask.Task)
 	case *fsmpb.Command_CompleteItems:
 		ref, _ := record.TaskRefOf(k.CompleteItems.Task)
-		a = worker.RefuseRange(ref)
+		a = worker.RejectRange(ref)
 	}
 	return a, true
 }
 
 // rejectReport answers a report as for any job that has ended.
 func rejectReport(t *txn.Tx, session uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) txn.Answer {
-	ref, fence, s, l, _ := worker.Reported(t, session, f, task)
+	ref, fence, s, l, _ := worker.FindReported(t, session, f, task)
 	if l == nil {
-		return worker.Stale(t, ref, fence)
+		return worker.RejectStale(t, ref, fence)
 	}
 	lease.Drop(t, s, fence, l)
-	return worker.Withdrawn(t, ref, fence, l)
+	return worker.RejectRevoked(t, ref, fence, l)
 }
 
-// RemedyTimer applies the remedy of a timer, and reports whether the timer
+// RecoverTimer applies the remedy of a timer, and reports whether the timer
 // still fires.
-func RemedyTimer(t *txn.Tx, r *txn.RecoveryAction, timer txn.Timer) (fires bool) {
+func RecoverTimer(t *txn.Tx, r *txn.RecoveryAction, timer txn.Timer) (fires bool) {
 	quarantined := quarantineFor(t, r)
-	t.Cost += *txn.EntryBudget / remediesPerEntry
+	t.Cost += *txn.EntryBudget / maxActionsPerEntry
 	if !r.Skip {
 		return t.Get(timer.Key()) != nil // a quarantine may have removed it
 	}
@@ -204,19 +204,19 @@ func RemedyTimer(t *txn.Tx, r *txn.RecoveryAction, timer txn.Timer) (fires bool)
 	switch {
 	case quarantined:
 	case r.Subject.IsZero():
-		t.NoteIncident(txn.ActionDisabled, r.What, t.M.Hooks.TimerSubject(t, r.Cause.Op.Duty, r.Ref), r.Cause)
+		t.NoteIncident(txn.ActionDisabled, r.Operation, t.M.Hooks.TimerSubject(t, r.Cause.Op.TimerKind, r.Ref), r.Cause)
 	default:
-		t.NoteIncident(txn.ActionDropped, r.What, "job "+r.Subject.String(), r.Cause)
+		t.NoteIncident(txn.ActionDropped, r.Operation, "job "+r.Subject.String(), r.Cause)
 	}
 	return false
 }
 
-// RemedyDispatch applies the remedies of the entry's grants, before any task is granted.
-func RemedyDispatch(t *txn.Tx) {
+// RecoverDispatch applies the remedies of the entry's grants, before any task is granted.
+func RecoverDispatch(t *txn.Tx) {
 	if t.Recovery == nil {
 		return
 	}
-	for _, r := range t.Recovery.Remedies {
+	for _, r := range t.Recovery.Actions {
 		if r.Phase == txn.PhaseTimer || r.Phase == txn.PhaseCommand {
 			continue
 		}
@@ -227,17 +227,17 @@ func RemedyDispatch(t *txn.Tx) {
 			q := t.M.Names.Queues[r.Place.Queue]
 			q.Paused = true
 			t.M.Names.TouchQueue(q)
-			t.NoteIncident(txn.ActionPaused, r.What, q.Describe(), r.Cause)
+			t.NoteIncident(txn.ActionPaused, r.Operation, q.Describe(), r.Cause)
 			continue
 		case !r.Skip:
 			continue
 		case r.Phase == txn.PhaseGrant:
 			dropRunnable(t, r.Place, r.Ref)
-		case r.Phase == txn.PhaseCopy:
-			t.Slow = slices.DeleteFunc(t.Slow, func(ref record.TaskRef) bool { return ref == r.Ref })
+		case r.Phase == txn.PhaseSpeculate:
+			t.SpeculativeMaps = slices.DeleteFunc(t.SpeculativeMaps, func(ref record.TaskRef) bool { return ref == r.Ref })
 		}
 		if !quarantined {
-			t.NoteIncident(txn.ActionDropped, r.What, "job "+r.Subject.String(), r.Cause)
+			t.NoteIncident(txn.ActionDropped, r.Operation, "job "+r.Subject.String(), r.Cause)
 		}
 	}
 	t.Enter(txn.Site{})

@@ -33,9 +33,9 @@ func eachUnfinished(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRe
 	}
 }
 
-// intact reports whether the records of an unfinished job agree with each other, and with its
+// recordsIntact reports whether the records of an unfinished job agree with each other, and with its
 // leases, lane entries and retry timers.
-func intact(t *txn.Tx, j *job.Job) bool {
+func recordsIntact(t *txn.Tx, j *job.Job) bool {
 	leases := leasesOf(t, j.ID)
 	ok, started, left := true, 0, uint32(0)
 	for i := range uint32(len(j.Steps)) {
@@ -62,11 +62,11 @@ func intact(t *txn.Tx, j *job.Job) bool {
 			ok = ok && g.Live == live && g.Next <= g.Limit && g.Queued == (t.Get(txn.PlaceOf(j, ref, g.Seq, g.Part, 0).Key(meta.GroupShard)) != nil)
 		}
 		for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
-			if !job.Done(j.Steps[d].State) {
+			if !job.IsDone(j.Steps[d].State) {
 				waiting++
 			}
 		}
-		if !job.Done(s.State) {
+		if !job.IsDone(s.State) {
 			left++
 		}
 		ok = ok && waiting == s.Waiting
@@ -87,8 +87,8 @@ func revokeAll(t *txn.Tx, id record.JobID, j *job.Job) {
 		s, l := h.Session, h.Lease
 		if j != nil {
 			if tk := t.Task(j, l.Ref); tk != nil {
-				lease.KeepAttempt(t, l.Ref, tk, s, h.Fence, l, job.EndCanceled, nil)
-				t.Mark(j, l.Ref, tk)
+				lease.RecordAttempt(t, l.Ref, tk, s, h.Fence, l, job.EndCanceled, nil)
+				t.MarkTask(j, l.Ref, tk)
 			}
 		}
 		lease.Revoke(t, l.Ref, h.Fence, s, l, job.CauseFailed, job.ReasonQuarantined)
@@ -97,21 +97,21 @@ func revokeAll(t *txn.Tx, id record.JobID, j *job.Job) {
 
 // tearDown takes every task of a damaged job out of work.
 func tearDown(t *txn.Tx, j *job.Job) {
-	if t.Runs(j.ID, partLeases) {
+	if t.BeginQuarantinePart(j.ID, partLeases) {
 		revokeAll(t, j.ID, j)
 	}
-	if t.Runs(j.ID, partWaits) {
+	if t.BeginQuarantinePart(j.ID, partWaits) {
 		for i := range j.Steps {
 			if s := &j.Steps[i]; s.State == record.TaskWaiting {
 				lease.StopWaiting(t, j, j.Ref(uint32(i)), &s.Task)
 			}
 		}
 	}
-	if t.Runs(j.ID, partTeardown) {
+	if t.BeginQuarantinePart(j.ID, partTeardown) {
 		for i := range j.Steps {
 			tearDownStep(t, j, uint32(i))
 		}
-		workflow.DropStart(t, j)
+		workflow.ClearStartTimer(t, j)
 	}
 	for i := range j.Steps {
 		j.Steps[i].Abandon()
@@ -129,14 +129,14 @@ func tearDownStep(t *txn.Tx, j *job.Job, step uint32) {
 			t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
 		}
 		tk.Abandon()
-		t.Mark(j, ref, tk)
+		t.MarkTask(j, ref, tk)
 	})
 	if g == nil {
 		return
 	}
 	ref := record.TaskRef{Job: j.ID, Step: step, Shard: meta.GroupShard}
 	dropRunnable(t, txn.PlaceOf(j, ref, g.Seq, g.Part, 0), ref)
-	lease.LookNoMore(t, j, step, g)
+	lease.ClearSpeculationTimer(t, j, step, g)
 	if sp := &j.Plan.Steps[step]; g.Next <= g.Limit {
 		lease.AddPending(t, j, sp, -int64(min(g.Waiting(), t.M.Names.Queues[sp.Queue].Pending)))
 	}
@@ -153,7 +153,7 @@ func dropRunnable(t *txn.Tx, at dispatch.LanePlace, ref record.TaskRef) {
 	t.M.DequeueDamaged(at, ref)
 	if q := t.M.Names.Queues[at.Queue]; q.NoPrefetchCount() > 0 {
 		if j := t.Job(ref.Job); j != nil && int(ref.Step) < len(j.Steps) {
-			t.M.CountForPrefetch(q, at.Kind, j.BeginsAtGrant(&j.Plan.Steps[ref.Step]), -1)
+			t.M.CountForPrefetch(q, at.Kind, j.MustStartAtGrant(&j.Plan.Steps[ref.Step]), -1)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func Truncate(s string, n int) string {
 	return s[:n]
 }
 
-func Because(reason string) string {
+func ReasonSuffix(reason string) string {
 	if reason == "" {
 		return ""
 	}

@@ -23,7 +23,7 @@ func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal
 		return refusal.New(refusal.CodeInvalid, "a partition is at most 255 bytes without control characters")
 	case o.Priority > dag.MaxPriority:
 		return refusal.New(refusal.CodeInvalid, "a priority in a job's options is from 1 (first) to %d (last)", dag.MaxPriority)
-	case known >= *dispatch.MaxPartitions && (o.Partition != "" || partitions(t, c)):
+	case known >= *dispatch.MaxPartitions && (o.Partition != "" || usesPartitionBy(t, c)):
 		return refusal.New(refusal.CodeOverloaded, t.StoredText(
 			"%d partitions have waiting or running tasks or are counted by limits, and the limit is %d: try again later, or use a coarser key",
 			"%d partitions have tasks that wait or run, or are counted by limits, and at most %d can: try again later, or partition by something coarser"), known, *dispatch.MaxPartitions)
@@ -31,8 +31,8 @@ func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal
 	return nil
 }
 
-// partitions reports whether tasks of a submission name their partitions themselves.
-func partitions(t *txn.Tx, c *fsmpb.SubmitJob) bool {
+// usesPartitionBy reports whether tasks of a submission name their partitions themselves.
+func usesPartitionBy(t *txn.Tx, c *fsmpb.SubmitJob) bool {
 	sum := sha256.Sum256(c.Graph)
 	g, err := t.Graph(record.GraphHash(sum[:16]), c.Graph)
 	return err == nil && slices.ContainsFunc(g.Steps, func(s dag.Step) bool { return s.Options.PartitionBy != "" })
@@ -40,7 +40,7 @@ func partitions(t *txn.Tx, c *fsmpb.SubmitJob) bool {
 
 // CheckTimes refuses limits that make no sense.
 func CheckTimes(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Refusal {
-	in := workflow.StartIn(t, o)
+	in := workflow.StartDelayMS(t, o)
 	switch {
 	case o.StartByMs < 0 || o.StartWithinMs < 0 || o.TimeoutMs < 0 || o.StartWithinMs > dag.MaxDurationMS || o.TimeoutMs > dag.MaxDurationMS:
 		return refusal.New(refusal.CodeInvalid, "start_by, start_within and timeout are times from 0 to %d ms", int64(dag.MaxDurationMS))

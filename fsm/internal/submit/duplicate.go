@@ -18,10 +18,10 @@ func workflowOf(t *txn.Tx, hash record.GraphHash, c *fsmpb.SubmitJob) string {
 	return g.Name
 }
 
-// repeatsJob answers a submission that has the ID of j.
-func repeatsJob(t *txn.Tx, j *job.Job, hash record.GraphHash, c *fsmpb.SubmitJob) txn.Answer {
+// answerDuplicateID answers a submission that has the ID of j.
+func answerDuplicateID(t *txn.Tx, j *job.Job, hash record.GraphHash, c *fsmpb.SubmitJob) txn.Answer {
 	if j.Namespace != c.Namespace || j.Graph != hash && j.Plan.Graph.Name != workflowOf(t, hash, c) || !wasSubmittedWith(t, j, c.Input) {
-		return txn.No(refusal.CodeConflict, "job %s already exists with another workflow or input; use a new ID only if this is different work", j.ID)
+		return txn.Reject(refusal.CodeConflict, "job %s already exists with another workflow or input; use a new ID only if this is different work", j.ID)
 	}
 	return txn.Answer{Job: j.ID, Existing: true, State: j.State}
 }
@@ -37,12 +37,12 @@ func wasSubmittedWith(t *txn.Tx, j *job.Job, input *fsmpb.Value) bool {
 			return run.FirstInput == [16]byte{} || run.FirstInput == workflow.WorkflowSum("", input)
 		}
 	}
-	return j.InputOf(t, j.ID).IsThat(input)
+	return j.InputOf(t, j.ID).Matches(input)
 }
 
 // repeatsKey reports whether a submission repeats the one that stored an idempotency key. Keys from
 // before VersionRepeats have a sum over the whole graph, which the job still knows unless it was purged.
-func repeatsKey(t *txn.Tx, k *UserKey, hash record.GraphHash, c *fsmpb.SubmitJob) bool {
+func repeatsKey(t *txn.Tx, k *IdempotencyKey, hash record.GraphHash, c *fsmpb.SubmitJob) bool {
 	name := workflowOf(t, hash, c)
 	if k.Sum == workflow.WorkflowSum(name, c.Input) || k.Sum == submissionSum(hash, c.Input) {
 		return true

@@ -20,28 +20,28 @@ import (
 // forgets its key in that minute, and one that is kept for a year blocks it for a year. So the key has a
 // record and a timer of its own, and a sum of what was submitted, for the job may be gone before it.
 
-// UserKeyMS is how long an idempotency key is remembered, from its submission on: 24 h.
-const UserKeyMS = 24 * 3_600_000
+// KeyTTLMS is how long an idempotency key is remembered, from its submission on: 24 h.
+const KeyTTLMS = 24 * 3_600_000
 
-// UserKey is the record of an idempotency key.
+// IdempotencyKey is the record of an idempotency key.
 //
 // Invariant: until is not 0 while the key has its timer; when that has fired, the record stays only
 // while the job runs.
-type UserKey struct {
-	Job   record.JobID
-	Sum   [16]byte // workflowSum, or submissionSum before VersionRepeats
-	Until int64    // unix ms
+type IdempotencyKey struct {
+	Job     record.JobID
+	Sum     [16]byte // workflowSum, or submissionSum before VersionRepeats
+	UntilMS int64    // unix ms
 
 	// From VersionQueueRules on:
 	namespace string
 	ended     record.JobState // how the job ended, once it is purged; 0 stands for success
 }
 
-func (k *UserKey) Encode() []byte {
+func (k *IdempotencyKey) Encode() []byte {
 	e := record.NewEncoder(48)
 	e.Raw(k.Job[:])
 	e.Raw(k.Sum[:])
-	e.Int(k.Until)
+	e.Int(k.UntilMS)
 	if k.namespace != "" {
 		e.Str(k.namespace)
 		e.Byte(byte(k.ended))
@@ -49,12 +49,12 @@ func (k *UserKey) Encode() []byte {
 	return e
 }
 
-func DecodeUserKey(b []byte) *UserKey {
+func DecodeKey(b []byte) *IdempotencyKey {
 	d := record.NewDecoder("idempotency key", b)
-	k := new(UserKey)
+	k := new(IdempotencyKey)
 	copy(k.Job[:], d.Raw(16))
 	copy(k.Sum[:], d.Raw(16))
-	k.Until = d.Int()
+	k.UntilMS = d.Int()
 	if len(d.B) > 0 {
 		k.namespace, k.ended = d.Str(), record.JobState(d.Byte())
 	}
@@ -62,7 +62,7 @@ func DecodeUserKey(b []byte) *UserKey {
 	return k
 }
 
-func UserKeyHash(namespace, key string) record.KeyHash { return record.KeyHashOf(namespace, key) }
+func KeyHash(namespace, key string) record.KeyHash { return record.KeyHashOf(namespace, key) }
 
 // submissionSum tells two submissions apart that use the same key.
 func submissionSum(graph record.GraphHash, input *fsmpb.Value) [16]byte {
@@ -71,46 +71,46 @@ func submissionSum(graph record.GraphHash, input *fsmpb.Value) [16]byte {
 	return workflow.SumWithInput(e, input)
 }
 
-func readUserKey(t *txn.Tx, h record.KeyHash) *UserKey {
+func readKey(t *txn.Tx, h record.KeyHash) *IdempotencyKey {
 	if b := t.Get(record.KeyUserKey(h)); b != nil {
-		return DecodeUserKey(b)
+		return DecodeKey(b)
 	}
 	return nil
 }
 
-// submittedByKey answers a submission whose idempotency key is known.
-func submittedByKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
+// answerDuplicateKey answers a submission whose idempotency key is known.
+func answerDuplicateKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
 	if c.Key == "" {
 		return txn.Answer{}, false
 	}
-	k := readUserKey(t, UserKeyHash(c.Namespace, c.Key))
+	k := readKey(t, KeyHash(c.Namespace, c.Key))
 	if k == nil {
 		return txn.Answer{}, false
 	}
 	if t.Since(meta.VersionRepeats) {
 		if !repeatsKey(t, k, graph, c) {
-			return txn.No(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work", c.Key, k.Job), true
+			return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work", c.Key, k.Job), true
 		}
 	} else if k.Sum != submissionSum(graph, c.Input) {
-		return txn.No(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.Job), true
+		return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.Job), true
 	}
-	if lostItsJob(t, k) {
-		return txn.No(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, which was purged; another job has its ID now", c.Key, k.Job), true
+	if jobIDReused(t, k) {
+		return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, which was purged; another job has its ID now", c.Key, k.Job), true
 	}
-	return Existing(t, k.Job), true
+	return AnswerExisting(t, k.Job), true
 }
 
-// lostItsJob reports whether the ID in a key now belongs to a job that was created after the key.
-func lostItsJob(t *txn.Tx, k *UserKey) bool {
-	if k.Until == 0 || !t.Since(meta.VersionReusedIDs) { // without a timer the key lasts as long as its job
+// jobIDReused reports whether the ID in a key now belongs to a job that was created after the key.
+func jobIDReused(t *txn.Tx, k *IdempotencyKey) bool {
+	if k.UntilMS == 0 || !t.Since(meta.VersionReusedIDs) { // without a timer the key lasts as long as its job
 		return false
 	}
 	j := t.Job(k.Job)
-	return j != nil && j.CreatedMS > k.Until-UserKeyMS
+	return j != nil && j.CreatedMS > k.UntilMS-KeyTTLMS
 }
 
-// Existing answers a submission with a job that was there before. The job may have been purged since.
-func Existing(t *txn.Tx, id record.JobID) txn.Answer {
+// AnswerExisting answers a submission with a job that was there before. The job may have been purged since.
+func AnswerExisting(t *txn.Tx, id record.JobID) txn.Answer {
 	a := txn.Answer{Job: id, Existing: true}
 	if j := t.Job(id); j != nil {
 		a.State = j.State
@@ -130,8 +130,8 @@ func storeKey(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, name string
 	if c.Key == "" {
 		return
 	}
-	h := UserKeyHash(c.Namespace, c.Key)
-	k := &UserKey{Job: id, Until: t.Now + UserKeyMS}
+	h := KeyHash(c.Namespace, c.Key)
+	k := &IdempotencyKey{Job: id, UntilMS: t.Now + KeyTTLMS}
 	if t.Since(meta.VersionQueueRules) {
 		k.namespace = c.Namespace
 	}
@@ -141,81 +141,81 @@ func storeKey(t *txn.Tx, c *fsmpb.SubmitJob, graph record.GraphHash, name string
 		k.Sum = submissionSum(graph, c.Input)
 	}
 	t.Set(record.KeyUserKey(h), k.Encode())
-	t.SetTimer(k.Until, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
+	t.SetTimer(k.UntilMS, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
 }
 
 // JobOfKey finds the job that was submitted with an idempotency key.
 func JobOfKey(t *txn.Tx, namespace, key string) (id record.JobID, ok bool) {
-	k := readUserKey(t, UserKeyHash(namespace, key))
-	if k == nil || lostItsJob(t, k) {
+	k := readKey(t, KeyHash(namespace, key))
+	if k == nil || jobIDReused(t, k) {
 		return id, false
 	}
 	return k.Job, true
 }
 
-// FireUserKey ends a key's 24 h.
-func FireUserKey(t *txn.Tx, h record.KeyHash) {
-	k := readUserKey(t, h)
+// FireKeyExpiry ends a key's 24 h.
+func FireKeyExpiry(t *txn.Tx, h record.KeyHash) {
+	k := readKey(t, h)
 	j := t.Job(k.Job)
-	if j == nil || j.State.Ended() || UserKeyHash(j.Namespace, j.Key) != h {
+	if j == nil || j.State.Ended() || KeyHash(j.Namespace, j.Key) != h {
 		t.Del(record.KeyUserKey(h))
 		return
 	}
-	k.Until = 0
+	k.UntilMS = 0
 	t.Set(record.KeyUserKey(h), k.Encode())
 }
 
-// UserKeyEnded frees the key of a job that ran for longer than the key's 24 h.
-func UserKeyEnded(t *txn.Tx, j *job.Job) {
+// FreeExpiredKey frees the key of a job that ran for longer than the key's 24 h.
+func FreeExpiredKey(t *txn.Tx, j *job.Job) {
 	if j.Key == "" {
 		return
 	}
-	h := UserKeyHash(j.Namespace, j.Key)
-	if k := readUserKey(t, h); k != nil && k.Job == j.ID && k.Until == 0 {
+	h := KeyHash(j.Namespace, j.Key)
+	if k := readKey(t, h); k != nil && k.Job == j.ID && k.UntilMS == 0 {
 		t.Del(record.KeyUserKey(h))
 	}
 }
 
-// KeepEndInKey stores a job's outcome in its idempotency key, which may outlive the job. It is
+// StoreOutcomeInKey stores a job's outcome in its idempotency key, which may outlive the job. It is
 // called when an ended job is purged or retried. A first run that succeeded costs no write.
-func KeepEndInKey(t *txn.Tx, j *job.Job) {
+func StoreOutcomeInKey(t *txn.Tx, j *job.Job) {
 	if j.Key == "" || j.State == record.JobSuccess && j.Round == 0 || !t.Since(meta.VersionQueueRules) {
 		return
 	}
-	h := UserKeyHash(j.Namespace, j.Key)
-	if k := readUserKey(t, h); k != nil && k.Job == j.ID {
+	h := KeyHash(j.Namespace, j.Key)
+	if k := readKey(t, h); k != nil && k.Job == j.ID {
 		k.namespace, k.ended = j.Namespace, j.State
 		t.Set(record.KeyUserKey(h), k.Encode())
 	}
 }
 
-// EndOfKey returns how the purged job of an idempotency key ended.
-func EndOfKey(t *txn.Tx, namespace, key string) record.JobState {
-	if k := readUserKey(t, UserKeyHash(namespace, key)); k != nil {
+// OutcomeOfKey returns how the purged job of an idempotency key ended.
+func OutcomeOfKey(t *txn.Tx, namespace, key string) record.JobState {
+	if k := readKey(t, KeyHash(namespace, key)); k != nil {
 		return cmp.Or(k.ended, record.JobSuccess)
 	}
 	return record.JobSuccess
 }
 
-// DropUserKeyOf removes a job's idempotency key. Keys from before VersionQueueRules can be traced
+// DropKeyOf removes a job's idempotency key. Keys from before VersionQueueRules can be traced
 // to their namespace only through their job.
-func DropUserKeyOf(t *txn.Tx, j *job.Job) {
-	h := UserKeyHash(j.Namespace, j.Key)
-	if k := readUserKey(t, h); k != nil && k.Job == j.ID {
-		dropUserKey(t, h, k)
+func DropKeyOf(t *txn.Tx, j *job.Job) {
+	h := KeyHash(j.Namespace, j.Key)
+	if k := readKey(t, h); k != nil && k.Job == j.ID {
+		dropKey(t, h, k)
 	}
 }
 
-// DropUserKeyIn removes the stored idempotency key with hash h if it belongs to the namespace.
-func DropUserKeyIn(t *txn.Tx, namespace string, h record.KeyHash, stored []byte) {
-	if k := DecodeUserKey(stored); k.namespace == namespace {
-		dropUserKey(t, h, k)
+// DropKeyIn removes the stored idempotency key with hash h if it belongs to the namespace.
+func DropKeyIn(t *txn.Tx, namespace string, h record.KeyHash, stored []byte) {
+	if k := DecodeKey(stored); k.namespace == namespace {
+		dropKey(t, h, k)
 	}
 }
 
-func dropUserKey(t *txn.Tx, h record.KeyHash, k *UserKey) {
-	if k.Until != 0 {
-		t.ClearTimer(k.Until, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
+func dropKey(t *txn.Tx, h record.KeyHash, k *IdempotencyKey) {
+	if k.UntilMS != 0 {
+		t.ClearTimer(k.UntilMS, record.DutyUserKey, record.TaskRef{Job: record.JobID(h)})
 	}
 	t.Del(record.KeyUserKey(h))
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Derive submits a child or compensation job of another job. The new job has the options o, and
+// SubmitDerived submits a child or compensation job of another job. The new job has the options o, and
 // inherits version, partition, priority, headers and, unless it is detached, retention.
-func Derive(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
+func SubmitDerived(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
 	o.Version = of.Opts.GetVersion()
 	o.Partition, o.Priority, o.Headers = of.Opts.GetPartition(), of.Opts.GetPriority(), of.Opts.GetHeaders()
 	if t.Since(meta.VersionAnnounce) {
@@ -41,13 +41,13 @@ func Derive(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsm
 
 // Resubmit submits a job for the cluster itself. c's input is inline, and may exceed InlineMax.
 func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
-	if doc := c.Input.GetInline(); len(doc) > job.InlineMax {
+	if doc := c.Input.GetInline(); len(doc) > job.MaxInline {
 		var r *refusal.Refusal
 		if c.Input, r = payload.Upload(t, record.JobID(c.Job), doc); r != nil {
 			return txn.Answer{Refusal: r}
 		}
 	}
-	return SubmitJob(t, c, txn.OfCluster)
+	return SubmitJob(t, c, txn.FromCluster)
 }
 
 // SubmitJob creates a job and makes its first steps runnable. Proposed for Client.Submit.
@@ -59,43 +59,43 @@ func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
 func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	id, ok := record.JobIDOf(c.Job)
 	if !ok {
-		return txn.No(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
+		return txn.Reject(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
 	}
 	if !refusal.ValidName(c.Namespace) {
-		return txn.No(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
+		return txn.Reject(refusal.CodeInvalid, "the namespace is 1 to 255 bytes without control characters")
 	}
 	if c.Key != "" && !refusal.ValidName(c.Key) {
-		return txn.No(refusal.CodeInvalid, "the idempotency key is at most 255 bytes without control characters")
+		return txn.Reject(refusal.CodeInvalid, "the idempotency key is at most 255 bytes without control characters")
 	}
 	hash := t.M.GraphHash(c.Graph)
-	if a, done := submitted(t, id, hash, c); done {
+	if a, done := answerDuplicate(t, id, hash, c); done {
 		return a
 	}
 	graph, err := t.Graph(hash, c.Graph)
 	if err != nil {
-		if from == txn.OfCluster && !t.Since(meta.VersionWording) { // the text of a rejected plan is stored
+		if from == txn.FromCluster && !t.Since(meta.VersionWording) { // the text of a rejected plan is stored
 			err = cmp.Or(dag.Version4Error(c.Graph), err)
 		}
-		return txn.No(refusal.CodeInvalid, "the graph cannot be used: %v", err)
+		return txn.Reject(refusal.CodeInvalid, "the graph cannot be used: %v", err)
 	}
 	opts, err := job.ParseOptions(c.Options)
 	if err != nil {
-		return txn.No(refusal.CodeInvalid, "the options cannot be read: %v", err)
+		return txn.Reject(refusal.CodeInvalid, "the options cannot be read: %v", err)
 	}
 	if graph.Internal() && len(opts.UndoOf) == 0 {
-		return txn.No(refusal.CodeInvalid, "the graph cannot be used: the step kind %s is reserved for compensation jobs", dag.StepCompensate)
+		return txn.Reject(refusal.CodeInvalid, "the graph cannot be used: the step kind %s is reserved for compensation jobs", dag.StepCompensate)
 	}
 	input, r := payload.CheckValue(t, c.Input, id)
 	if r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if r := lease.MayBind(t, c.Namespace, opts.GetVersion()); r != nil {
+	if r := lease.MayPin(t, c.Namespace, opts.GetVersion()); r != nil {
 		return txn.Answer{Refusal: r}
 	}
 	if r := CheckKinds(t, graph, c.Namespace); r != nil {
 		return txn.Answer{Refusal: r}
 	}
-	if r := resolve(t, c.Namespace, hash, graph, opts); r != nil {
+	if r := resolveDefaults(t, c.Namespace, hash, graph, opts); r != nil {
 		// Callers may keep c to submit it again later, under the defaults of that time.
 		submittedGraph, submittedOptions := c.Graph, c.Options
 		defer func() { c.Graph, c.Options = submittedGraph, submittedOptions }()
@@ -123,7 +123,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		ID: id, Namespace: plan.Namespace, Graph: hash, State: record.JobRunning, CreatedMS: t.Now,
 		NotBefore: c.NotBeforeMs, RetainMS: c.RetainMs, Key: strings.Clone(c.Key), Raw: bytes.Clone(c.Options), Opts: opts,
 		Bytes: input.Size(), Left: uint32(graph.Len()), Steps: make([]job.Step, graph.Len()), Dirty: true, Listed: true, Plan: plan,
-		NoPrefetch: plan.Once && t.Since(meta.VersionAnnounce),
+		NoPrefetch: plan.HasCrashLimitOne && t.Since(meta.VersionAnnounce),
 	}
 	t.SpendSteps(j)
 	workflow.SetStart(t, j)
@@ -133,9 +133,9 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		j.Touch(uint32(i))
 	}
 	t.CountKinds(j, 1)
-	lease.Bind(t, j)
+	lease.Pin(t, j)
 	t.M.Jobs[id] = j
-	t.M.Recent.Add(id)
+	t.M.RecentIDs.Add(id)
 	t.Jobs = append(t.Jobs, j)
 	t.Loaded = append(t.Loaded, j)
 	payload.SetInput(t, j, input)
@@ -148,30 +148,30 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	return txn.Answer{Job: id, State: j.State}
 }
 
-// submitted answers a submission whose id or key is known.
-func submitted(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
+// answerDuplicate answers a submission whose id or key is known.
+func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
 	var j *job.Job
-	if !t.M.Recent.Lacks(id) {
+	if !t.M.RecentIDs.IsNew(id) {
 		j = t.Job(id)
 	}
 	if j == nil {
-		return submittedByKey(t, hash, c)
+		return answerDuplicateKey(t, hash, c)
 	}
 	if t.Since(meta.VersionRepeats) {
-		return repeatsJob(t, j, hash, c), true
+		return answerDuplicateID(t, j, hash, c), true
 	}
 	same := j.Graph == hash && j.Namespace == c.Namespace
 	// The input of a debounced job is that of its last submission, and a person may have changed it.
 	changed := j.InputChanged || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE
-	if !same || !changed && !j.InputOf(t, j.ID).IsThat(c.Input) {
-		return txn.No(refusal.CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
+	if !same || !changed && !j.InputOf(t, j.ID).Matches(c.Input) {
+		return txn.Reject(refusal.CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
 	}
 	return txn.Answer{Job: j.ID, Existing: true, State: j.State}, true
 }
 
 // CheckKinds refuses a graph whose tasks are in use with other types.
 func CheckKinds(t *txn.Tx, g *dag.Graph, namespace string) (r *refusal.Refusal) {
-	job.Kinds(g, func(name, types string) {
+	job.EachKind(g, func(name, types string) {
 		if r == nil {
 			r = t.M.CheckTypes(namespace, name, types)
 		}

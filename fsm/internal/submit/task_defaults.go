@@ -20,42 +20,42 @@ import (
 // optionTimeout is the field number of JobOptions.timeout_ms.
 const optionTimeout protowire.Number = 12
 
-// resolve returns what the defaults change in a submission, or nil if they change nothing.
-func resolve(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.Graph, opts *fsmpb.JobOptions) *txn.Resolution {
+// resolveDefaults returns what the defaults change in a submission, or nil if they change nothing.
+func resolveDefaults(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.Graph, opts *fsmpb.JobOptions) *txn.ResolvedDefaults {
 	m := t.M
 	d := m.Declarations()
 	if !d.Any() {
 		return nil
 	}
-	key := txn.ResolutionKey{PlanKey: job.PlanKey{Graph: hash, Namespace: namespace}, Unset: strings.Join(opts.NoDefaults, " ")}
-	r := m.LastResolution
+	key := txn.DefaultsKey{PlanKey: job.PlanKey{Graph: hash, Namespace: namespace}, Unset: strings.Join(opts.NoDefaults, " ")}
+	r := m.LastDefaults
 	if r == nil || r.Key != key {
-		r = m.Resolutions.Get(key)
+		r = m.Defaults.Get(key)
 	}
 	if r == nil || r.Declarations != d {
 		key.Namespace = strings.Clone(namespace) // it may be a part of a log entry
-		r = newResolution(key, d, g, opts.NoDefaults)
+		r = newResolvedDefaults(key, d, g, opts.NoDefaults)
 		size := 256
 		if r.Graph != nil {
 			size += txn.GraphBytes(r.Graph, r.Encoded)
 		}
-		m.Resolutions.Put(key, r, size)
+		m.Defaults.Put(key, r, size)
 	}
-	if m.LastResolution = r; r.Graph == nil && r.JobTimeoutMS == 0 {
+	if m.LastDefaults = r; r.Graph == nil && r.JobTimeoutMS == 0 {
 		return nil
 	}
 	return r
 }
 
-func newResolution(key txn.ResolutionKey, d *txn.Declarations, g *dag.Graph, unset []string) *txn.Resolution {
-	r, declared := &txn.Resolution{Key: key, Declarations: d}, d.In(key.Namespace)
+func newResolvedDefaults(key txn.DefaultsKey, d *txn.Declarations, g *dag.Graph, unset []string) *txn.ResolvedDefaults {
+	r, declared := &txn.ResolvedDefaults{Key: key, Declarations: d}, d.In(key.Namespace)
 	if encoded := g.WithTaskDefaults(declared, unset); encoded != nil {
 		// Decode fails only if the defaults push the graph over its size limit. It then runs as submitted.
 		if filled, err := dag.Decode(encoded); err == nil {
 			r.Graph, r.Encoded, r.Hash = filled, encoded, job.GraphHashOf(encoded)
 		}
 	}
-	if job.Single(g) && g.Name == g.Step(0).Task {
+	if job.IsSingleTask(g) && g.Name == g.Step(0).Task {
 		o, _ := declared(g.Name)
 		r.JobTimeoutMS = o.JobTimeoutMS
 	}
@@ -63,7 +63,7 @@ func newResolution(key txn.ResolutionKey, d *txn.Declarations, g *dag.Graph, uns
 }
 
 // withJobTimeout adds the task's declared job timeout to options that have none.
-func withJobTimeout(r *txn.Resolution, raw []byte, opts *fsmpb.JobOptions) ([]byte, *fsmpb.JobOptions) {
+func withJobTimeout(r *txn.ResolvedDefaults, raw []byte, opts *fsmpb.JobOptions) ([]byte, *fsmpb.JobOptions) {
 	if r.JobTimeoutMS == 0 || opts.TimeoutMs != 0 {
 		return raw, opts
 	}

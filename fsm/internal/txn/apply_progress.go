@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// Doing is where Apply is, for whoever finds that it does not come back.
-type Doing struct {
+// ApplyStatus is where Apply is, for whoever finds that it does not come back.
+type ApplyStatus struct {
 	Index uint64 // the entry that it applies, or has applied last
 	// Timer is the one that the entry has fired last, "" for none.
 	Timer string
@@ -16,51 +16,51 @@ type Doing struct {
 	Progress uint64
 }
 
-type applyProgress struct {
-	Mu              sync.Mutex
-	Index           uint64
+type progressTracker struct {
+	mu              sync.Mutex
+	index           uint64
 	timer           Timer
-	Fired           bool
-	Firing, Writing bool
-	Progress        uint64
+	fired           bool
+	firing, writing bool
+	progress        uint64
 }
 
-func (d *applyProgress) Apply(index uint64) {
-	d.Mu.Lock()
-	d.Index, d.Fired, d.Firing, d.Writing = index, false, false, false
-	d.Mu.Unlock()
+func (d *progressTracker) BeginEntry(index uint64) {
+	d.mu.Lock()
+	d.index, d.fired, d.firing, d.writing = index, false, false, false
+	d.mu.Unlock()
 }
 
-func (d *applyProgress) Fire(timer Timer) {
-	d.Mu.Lock()
-	d.timer, d.Fired, d.Firing = timer, true, true
-	d.Mu.Unlock()
+func (d *progressTracker) BeginTimer(timer Timer) {
+	d.mu.Lock()
+	d.timer, d.fired, d.firing = timer, true, true
+	d.mu.Unlock()
 }
 
-func (d *applyProgress) FireNoMore() {
-	d.Mu.Lock()
-	d.Firing = false
-	d.Mu.Unlock()
+func (d *progressTracker) EndTimers() {
+	d.mu.Lock()
+	d.firing = false
+	d.mu.Unlock()
 }
 
-func (d *applyProgress) Advance() {
-	d.Mu.Lock()
-	d.Progress++
-	d.Mu.Unlock()
+func (d *progressTracker) Advance() {
+	d.mu.Lock()
+	d.progress++
+	d.mu.Unlock()
 }
 
-func (d *applyProgress) Write() {
-	d.Mu.Lock()
-	d.Writing = true
-	d.Mu.Unlock()
+func (d *progressTracker) BeginWrite() {
+	d.mu.Lock()
+	d.writing = true
+	d.mu.Unlock()
 }
 
-// Snapshot reports where Apply is. It is safe for concurrent use.
-func (d *applyProgress) Snapshot() Doing {
-	d.Mu.Lock()
-	defer d.Mu.Unlock()
-	at := Doing{Index: d.Index, Firing: d.Firing, Writing: d.Writing, Progress: d.Progress}
-	if d.Fired {
+// Status reports where Apply is. It is safe for concurrent use.
+func (d *progressTracker) Status() ApplyStatus {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	at := ApplyStatus{Index: d.index, Firing: d.firing, Writing: d.writing, Progress: d.progress}
+	if d.fired {
 		at.Timer = hex.EncodeToString(d.timer.Key())
 	}
 	return at

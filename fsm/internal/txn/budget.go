@@ -21,10 +21,10 @@ const (
 	StepCost = 4
 	// KeyCost is what a key takes.
 	KeyCost = 2
-	// ReadPerCost and pickPerCost are bytes: so many of a document are gone through for its items, or for one member.
-	ReadPerCost, PickPerCost = 500, 200
-	// WritePerCost is bytes that are written and were not in the entry itself: the input of a schedule's job.
-	WritePerCost = 1000
+	// ReadBytesPerCost and pickPerCost are bytes: so many of a document are gone through for its items, or for one member.
+	ReadBytesPerCost, PickBytesPerCost = 500, 200
+	// WriteBytesPerCost is bytes that are written and were not in the entry itself: the input of a schedule's job.
+	WriteBytesPerCost = 1000
 	// GrantCost is what a lease takes: its own record, its task's, its queue's.
 	GrantCost = 3 * KeyCost
 )
@@ -47,6 +47,6 @@ func (t *Tx) SpendSteps(j *job.Job) {
 
 // Spent reports whether the rest has to wait for the next entry.
 func (t *Tx) Spent() bool {
-	t.Op.look(scanWeight)
+	t.Op.countLookup(scanWeight)
 	return t.Cost >= *EntryBudget && t.Since(meta.VersionEntryCost)
 }

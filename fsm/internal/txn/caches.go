@@ -13,15 +13,15 @@ import (
 // cache must change neither an entry's effect nor what it spends of its budget.
 
 const (
-	// GraphCacheBytes limits each of the caches of graphs: submitted graphs, graphs with task
+	// graphCacheBytes limits each of the caches of graphs: submitted graphs, graphs with task
 	// defaults, plans, and the graphs of readers.
-	GraphCacheBytes = 64 << 20
+	graphCacheBytes = 64 << 20
 	// listCacheBytes limits the open lists of maps, folds and child steps.
 	listCacheBytes = 64 << 20
-	// jobCacheMax and jobCacheSteps limit the jobs that stay decoded after a commit. A step takes
+	// maxCachedJobs and maxCachedSteps limit the jobs that stay decoded after a commit. A step takes
 	// about 100 bytes.
-	jobCacheMax   = 4096
-	jobCacheSteps = 200_000
+	maxCachedJobs  = 4096
+	maxCachedSteps = 200_000
 	// largeJobSteps is the size from which a job is evicted in order of use. Large jobs fill less
 	// than half of the cache.
 	largeJobSteps = 100
@@ -34,18 +34,18 @@ type Caches struct {
 	Lists   *lru.Cache[record.TaskRef, *dag.List]
 	floors  floors
 
-	Resolutions    *lru.Cache[ResolutionKey, *Resolution]
-	LastResolution *Resolution
+	Defaults     *lru.Cache[DefaultsKey, *ResolvedDefaults]
+	LastDefaults *ResolvedDefaults
 }
 
 func NewCaches(o *Options) Caches {
-	graphs := o.Scaled(GraphCacheBytes)
+	graphs := o.Scaled(graphCacheBytes)
 	return Caches{
 		Plans:   lru.New[job.PlanKey, *job.Plan](graphs),
 		decoded: lru.New[record.GraphHash, *dag.Graph](graphs),
 		Lists:   lru.New[record.TaskRef, *dag.List](o.Scaled(listCacheBytes)),
 
-		Resolutions: lru.New[ResolutionKey, *Resolution](graphs),
+		Defaults: lru.New[DefaultsKey, *ResolvedDefaults](graphs),
 	}
 }
 
@@ -55,18 +55,18 @@ func GraphBytes(g *dag.Graph, encoded []byte) int { return 2*len(encoded) + 1024
 // GraphCache holds decoded graphs for readers outside of Apply.
 type GraphCache struct {
 	mu     sync.Mutex // guards what follows
-	Graphs *lru.Cache[record.GraphHash, *dag.Graph]
+	graphs *lru.Cache[record.GraphHash, *dag.Graph]
 }
 
 // Init sizes the cache. It must be called before Get.
 func (c *GraphCache) Init(o *Options) {
-	c.Graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(GraphCacheBytes))
+	c.graphs = lru.New[record.GraphHash, *dag.Graph](o.Scaled(graphCacheBytes))
 }
 
 // Get returns a stored graph.
 func (c *GraphCache) Get(r job.Reader, h record.GraphHash) *dag.Graph {
 	c.mu.Lock()
-	g := c.Graphs.Get(h)
+	g := c.graphs.Get(h)
 	c.mu.Unlock()
 	if g != nil {
 		return g
@@ -74,12 +74,12 @@ func (c *GraphCache) Get(r job.Reader, h record.GraphHash) *dag.Graph {
 	encoded := r.MustGet(record.KeyGraph(h))
 	g, err := dag.Decode(encoded)
 	record.Must(err)
-	if d, ok := r.(job.Committed); ok && d.Did != nil {
-		d.Did.Steps += g.Len()
+	if d, ok := r.(job.Committed); ok && d.Work != nil {
+		d.Work.Steps += g.Len()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.Graphs.Put(h, g, GraphBytes(g, encoded))
+	c.graphs.Put(h, g, GraphBytes(g, encoded))
 	return g
 }
 
@@ -90,30 +90,30 @@ func (c *GraphCache) Get(r job.Reader, h record.GraphHash) *dag.Graph {
 // again adds only a constant factor.
 func (m *Env) TrimJobs(t *Tx) {
 	for _, j := range t.Loaded {
-		if len(j.Steps) >= largeJobSteps && j.Links.Steps == 0 {
-			m.JobOrder.Use(j)
+		if len(j.Steps) >= largeJobSteps && j.LRU.Steps == 0 {
+			m.LargeJobs.MarkUsed(j)
 		}
 	}
 	for _, j := range t.Jobs {
 		if j.Purged {
 			m.evictJob(j)
 		} else if len(j.Steps) >= largeJobSteps {
-			m.JobOrder.Use(j)
+			m.LargeJobs.MarkUsed(j)
 		}
 	}
-	for m.JobOrder.Steps > jobCacheSteps {
-		m.evictJob(m.JobOrder.Oldest)
+	for m.LargeJobs.Steps > maxCachedSteps {
+		m.evictJob(m.LargeJobs.Oldest)
 	}
-	if len(m.Jobs) > jobCacheMax {
+	if len(m.Jobs) > maxCachedJobs {
 		clear(m.Jobs)
-		for j := m.JobOrder.Oldest; j != nil; j = j.Links.Newer {
+		for j := m.LargeJobs.Oldest; j != nil; j = j.LRU.Newer {
 			m.Jobs[j.ID] = j
 		}
 	}
 }
 
 func (m *Env) evictJob(j *job.Job) {
-	m.JobOrder.Remove(j)
+	m.LargeJobs.Remove(j)
 	if m.Jobs[j.ID] == j { // a new job may have taken the ID of a purged one
 		delete(m.Jobs, j.ID)
 	}

@@ -32,7 +32,7 @@ func (t *Tx) CachedJob(id record.JobID) *job.Job { return t.M.Jobs[id] }
 
 // EnsureQueue returns a queue, which it creates if necessary.
 func (t *Tx) EnsureQueue(namespace, name string) *dispatch.Queue {
-	return t.M.Names.Queue(namespace, name)
+	return t.M.Names.EnsureQueue(namespace, name)
 }
 
 // TouchQueue marks a queue's record as changed.
@@ -40,8 +40,8 @@ func (t *Tx) TouchQueue(q *dispatch.Queue) { t.M.Names.TouchQueue(q) }
 
 // SetClusterQuota stores the limits on ClusterUsage.
 func (t *Tx) SetClusterQuota(b dispatch.Quota) {
-	t.M.Names.Budget = &dispatch.QueueSettings{Budget: b}
-	t.Set(record.KeyControl(0), t.M.Names.Budget.Encode())
+	t.M.Names.ClusterSettings = &dispatch.QueueSettings{Budget: b}
+	t.Set(record.KeyControl(0), t.M.Names.ClusterSettings.Encode())
 }
 
 // AllLimits returns the limits by ascending ID. AddLimit and RemoveLimit change the slice.
@@ -65,21 +65,21 @@ func (t *Tx) CountHeld(l *dispatch.Limit) {
 func (t *Tx) LimitChanged(l *dispatch.Limit) { t.M.LimitChanged(l) }
 
 // BringForward applies a raised rate to the tasks that already wait for it.
-func (t *Tx) BringForward(s *dispatch.Limiter) { t.M.BringForward(s) }
+func (t *Tx) BringForward(s *dispatch.Limiter) { t.M.ApplyRaisedRate(s) }
 
 // Env is what a transaction works on.
 type Env struct {
 	Store    *store.Store
 	Disk     job.Committed // for Apply
 	Opts     Options
-	Progress applyProgress
+	Progress progressTracker
 
 	memory
 	dispatch.Dispatcher // replaced together with memory
 	Hooks               hooks
-	Memory              [Memories]any // what features keep in memory; their Load replaces it
+	Memory              [MemorySlots]any // what features keep in memory; their Load replaces it
 
-	Releases     releases
+	Releases     releaseLog
 	Meters       meter.Meters
 	declarations atomic.Pointer[Declarations]
 	Values       *job.ValueCache
@@ -88,46 +88,46 @@ type Env struct {
 // memory is everything that the kernel derives from the store or has not written to it yet. After a
 // panic it is replaced as a whole (rollback.go).
 type memory struct {
-	State     meta.State
-	Names     dispatch.Names
-	Stretches map[record.TaskRef][]*LeaseRange // by step, in the order of their items
-	timers    timerQueues
-	Tx        *Tx
-	Writes    store.Buffer                 // of tx, empty without one
-	Did       meter.Work                   // since the present entry began
-	Tasks     map[record.TaskRef]*HeldTask // of tx, and without one held
-	HeldTasks []*HeldTask                  // records of tasks that run: most are needed again
+	State        meta.State
+	Names        dispatch.Registry
+	ranges       map[record.TaskRef][]*LeaseRange // by step, in the order of their items
+	timers       timerQueues
+	Tx           *Tx
+	Writes       store.Buffer                   // of tx, empty without one
+	Did          meter.Work                     // since the present entry began
+	tasks        map[record.TaskRef]*taskRecord // of tx, and without one held
+	runningTasks []*taskRecord                  // records of tasks that run: most are needed again
 
 	// Caches of what the state says.
 
-	Jobs     map[record.JobID]*job.Job
-	JobOrder job.JobOrder
+	Jobs      map[record.JobID]*job.Job
+	LargeJobs job.LRU
 	Caches
 
-	Recent    recentJobIDs
+	RecentIDs recentJobIDs
 	lastGraph []byte           // of the last submission
 	lastHash  record.GraphHash // its hash
 }
 
 func (m *Env) ResetMemory() {
 	m.memory = memory{
-		State: meta.State{Version: meta.Version1}, Names: dispatch.NewNames(),
-		Stretches: make(map[record.TaskRef][]*LeaseRange), timers: newTimerQueues(),
+		State: meta.State{Version: meta.Version1}, Names: dispatch.NewRegistry(),
+		ranges: make(map[record.TaskRef][]*LeaseRange), timers: newTimerQueues(),
 		Jobs: make(map[record.JobID]*job.Job), Caches: NewCaches(&m.Opts),
 	}
-	m.Dispatcher = dispatch.NewDispatcher(&m.State, &m.Names, &m.Did)
+	m.Dispatcher = dispatch.New(&m.State, &m.Names, &m.Did)
 }
 
 // RepairSoon has Repair called at the end of the entry.
-func (t *Tx) RepairSoon() { t.Miscounted = true }
+func (t *Tx) RepairSoon() { t.NeedsRepair = true }
 
 // BeginTx makes the zero Tx that t points to the current transaction.
 func (m *Env) BeginTx(t *Tx) {
-	if m.Tasks == nil {
-		m.Tasks = make(map[record.TaskRef]*HeldTask)
+	if m.tasks == nil {
+		m.tasks = make(map[record.TaskRef]*taskRecord)
 	}
-	t.M, t.Began = m, m.State.Index
-	t.Tasks, t.Held, t.Kept = m.Tasks, m.HeldTasks, len(m.HeldTasks)
+	t.M, t.BaseIndex = m, m.State.Index
+	t.tasks, t.taskList, t.inheritedTasks = m.tasks, m.runningTasks, len(m.runningTasks)
 	m.Tx = t
 }
 
@@ -140,24 +140,24 @@ const maxHeldTasks = 1 << 12
 func (m *Env) EndTx(maxBuffer int) {
 	t := m.Tx
 	m.Writes.Reset(maxBuffer)
-	running := t.Held[:0]
-	for _, h := range t.Held {
-		if h.Gone || h.State != record.TaskStarted || len(running) == maxHeldTasks {
-			delete(t.Tasks, h.Ref)
+	running := t.taskList[:0]
+	for _, h := range t.taskList {
+		if h.deleted || h.State != record.TaskStarted || len(running) == maxHeldTasks {
+			delete(t.tasks, h.ref)
 			continue
 		}
-		h.Dirty, h.Fresh = false, false
+		h.Dirty, h.fresh = false, false
 		running = append(running, h)
 	}
-	clear(t.Held[len(running):])
-	m.HeldTasks = running
-	if len(t.Held) > maxBuffer {
-		m.HeldTasks, m.Tasks = slices.Clone(running), make(map[record.TaskRef]*HeldTask, len(running))
+	clear(t.taskList[len(running):])
+	m.runningTasks = running
+	if len(t.taskList) > maxBuffer {
+		m.runningTasks, m.tasks = slices.Clone(running), make(map[record.TaskRef]*taskRecord, len(running))
 		for _, h := range running {
-			m.Tasks[h.Ref] = h
+			m.tasks[h.ref] = h
 		}
 	}
-	for _, l := range t.Leases {
+	for _, l := range t.dirtyLeases {
 		l.MarkStored()
 	}
 	m.Tx = nil

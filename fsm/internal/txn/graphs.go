@@ -25,13 +25,13 @@ func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
 		return nil
 	}
 	k := m.Names.Kinds[id]
-	if k.Types == "" || k.Types == types || k.Live == 0 && k.SessionCount() == 0 {
+	if k.Types == "" || k.Types == types || k.LiveSteps == 0 && k.SessionCount() == 0 {
 		return nil
 	}
 	return refusal.New(refusal.CodeTypeMismatch, m.Tx.StoredText(
 		"task %q is in use with other types: %s here, %s elsewhere (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those finish first",
 		"task %q is in use with other types: here %s, there %s (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those end first"),
-		name, types, k.Types, k.Live, k.SessionCount(), name)
+		name, types, k.Types, k.LiveSteps, k.SessionCount(), name)
 }
 
 // CheckNames refuses queues and kinds that would be more than maxNames of either: all names are in memory,
@@ -58,8 +58,8 @@ func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refu
 	return nil
 }
 
-// UseTypes records the types of a task for checkTypes, which accepted them.
-func (m *Env) UseTypes(k *dispatch.Kind, types string) {
+// RecordTypes records the types of a task for checkTypes, which accepted them.
+func (m *Env) RecordTypes(k *dispatch.Kind, types string) {
 	if types != "" && k.Types != types && m.State.Version < meta.VersionEvolvingTypes {
 		k.Types = types
 		m.Names.TouchKind(k)
@@ -86,21 +86,21 @@ func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
 		s := g.Step(dag.StepID(i))
 		o := s.Options.WithDefaults()
 		sp := job.StepPlan{Step: s, Opts: o, Retry: o.Retry.WithDefaults(), Priority: o.Priority, Open: g.Decides(dag.StepID(i))}
-		sp.Queue = m.Names.Queue(key.Namespace, o.Queue).ID
+		sp.Queue = m.Names.EnsureQueue(key.Namespace, o.Queue).ID
 		if !s.Waits() {
-			sp.Kind = m.Names.Kind(key.Namespace, s.Task).ID
+			sp.Kind = m.Names.EnsureKind(key.Namespace, s.Task).ID
 		}
-		sp.Merge = sp.Kind
+		sp.MergeKind = sp.Kind
 		if s.Merge != "" {
-			sp.Merge = m.Names.Kind(key.Namespace, s.Merge).ID
+			sp.MergeKind = m.Names.EnsureKind(key.Namespace, s.Merge).ID
 		}
 		if !s.Waits() {
 			queue := m.Names.Queues[sp.Queue]
 			sp.Meter = m.Meters.Of(meter.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.Kind].Name})
-			sp.MergeMeter = m.Meters.Of(meter.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.Merge].Name})
+			sp.MergeMeter = m.Meters.Of(meter.Route{Namespace: queue.Namespace, Queue: queue.Name, Task: m.Names.Kinds[sp.MergeKind].Name})
 		}
 		p.Steps[i] = sp
-		p.Once = p.Once || sp.Retry.CrashLimit == 1
+		p.HasCrashLimitOne = p.HasCrashLimitOne || sp.Retry.CrashLimit == 1
 	}
 	m.Plans.Put(key, p, GraphBytes(g, encoded))
 	return p
@@ -110,7 +110,7 @@ func (m *Env) NewPlan(key job.PlanKey, g *dag.Graph, encoded []byte) *job.Plan {
 // price of the sum.
 func (m *Env) GraphHash(graph []byte) record.GraphHash {
 	if len(graph) == 0 || !bytes.Equal(graph, m.lastGraph) {
-		if r := m.LastResolution; r != nil && r.Graph != nil && bytes.Equal(graph, r.Encoded) {
+		if r := m.LastDefaults; r != nil && r.Graph != nil && bytes.Equal(graph, r.Encoded) {
 			return r.Hash // features see the graph with its defaults
 		}
 		m.lastGraph, m.lastHash = bytes.Clone(graph), job.GraphHashOf(graph)
@@ -172,12 +172,12 @@ func (t *Tx) refsOf(h record.GraphHash) *graphRefs {
 	}
 	r.was = r.n
 	t.refs[h] = r
-	t.heldRefs = append(t.heldRefs, r)
+	t.refList = append(t.refList, r)
 	return r
 }
 
 func (t *Tx) flushRefs() {
-	for _, r := range t.heldRefs {
+	for _, r := range t.refList {
 		switch {
 		case r.n > 0 && r.n != r.was:
 			t.Set(record.KeyRefs(r.graph), record.EncodeCount(r.n))

@@ -86,14 +86,14 @@ const (
 	MemoryAudit
 	MemoryNamespaces
 	MemorySignals
-	Memories
+	MemorySlots
 )
 
 // Origin is who asks for a job. The bounds of queues and of the cluster are for those outside.
 type Origin uint8
 
 const (
-	OfCluster Origin = iota // a promise that was given before, such as the callback of a batch
-	OfCaller
-	OfMessage // a webhook's, which may never come again: there is room for it beyond the bounds
+	FromCluster Origin = iota // a promise that was given before, such as the callback of a batch
+	FromCaller
+	FromWebhook // a webhook's, which may never come again: there is room for it beyond the bounds
 )

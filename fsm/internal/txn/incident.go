@@ -20,10 +20,10 @@ const (
 	// ActionRetried means that the panic did not recur after a reload. It changes no state, so
 	// only the node that saw it counts it.
 	ActionRetried
-	actions
+	actionCount
 )
 
-var actionNames = [actions]string{"quarantined", "rejected", "dropped", "disabled", "paused", "recounted", "retried"}
+var actionNames = [actionCount]string{"quarantined", "rejected", "dropped", "disabled", "paused", "recounted", "retried"}
 
 // String returns the name that logs and metrics use.
 func (a Action) String() string { return actionNames[a] }
@@ -54,8 +54,8 @@ func (i Incident) String() string {
 
 // Incidents are the internal errors of a cluster.
 type Incidents struct {
-	Total  [actions]uint64 // by Action
-	Recent []Incident      // oldest first, at most maxRecentIncidents
+	Total  [actionCount]uint64 // by Action
+	Recent []Incident          // oldest first, at most maxRecentIncidents
 }
 
 const maxRecentIncidents = 20

@@ -10,19 +10,19 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// heldLease is a lease whose record is to be written.
-type heldLease struct {
+// dirtyLease is a lease whose record is to be written.
+type dirtyLease struct {
 	*dispatch.Lease
 	session uint64
 	fence   record.Fence
 }
 
-// KeepLease writes a new or changed lease at the next commit, unless it has ended by then, as most
+// SaveLease writes a new or changed lease at the next commit, unless it has ended by then, as most
 // have.
-func (t *Tx) KeepLease(session uint64, f record.Fence, l *dispatch.Lease) {
+func (t *Tx) SaveLease(session uint64, f record.Fence, l *dispatch.Lease) {
 	t.M.Did.KeysWritten++
 	if l.MarkDirty() {
-		t.Leases = append(t.Leases, heldLease{l, session, f})
+		t.dirtyLeases = append(t.dirtyLeases, dirtyLease{l, session, f})
 	}
 }
 
@@ -35,22 +35,22 @@ func (t *Tx) KeepLease(session uint64, f record.Fence, l *dispatch.Lease) {
 // What an entry does is the same whether a replica has a stretch or, after a restart, only its items. So whoever looks for a task or a
 // lease and does not find it takes the stretch apart first (loosen), and the end of a stretch does what the ends of its items would.
 type LeaseRange struct {
-	Ref     record.TaskRef // of the first item
-	Fence   record.Fence   // of the first; those of the others follow
-	Cursors []dag.Cursor   // where each item is in the map's list
-	S       *dispatch.Session
-	Queue   uint32
-	Kind    uint32
-	Granted int64 // unix ms
-	Stored  bool  // Pebble has the records of its items
-	over    bool  // it has ended, or was taken apart
+	Ref       record.TaskRef // of the first item
+	Fence     record.Fence   // of the first; those of the others follow
+	Cursors   []dag.Cursor   // where each item is in the map's list
+	Session   *dispatch.Session
+	Queue     uint32
+	Kind      uint32
+	GrantedMS int64 // unix ms
+	Stored    bool  // Pebble has the records of its items
+	ended     bool  // it has ended, or was taken apart
 }
 
 const (
-	// StretchMost bounds the items of a stretch.
-	StretchMost = 128
-	// StretchBytes ends a stretch whose inputs are larger together.
-	StretchBytes = 64 << 10
+	// MaxRangeItems bounds the items of a stretch.
+	MaxRangeItems = 128
+	// MaxRangeBytes ends a stretch whose inputs are larger together.
+	MaxRangeBytes = 64 << 10
 )
 
 func (x *LeaseRange) Len() int { return len(x.Cursors) }
@@ -68,7 +68,7 @@ func (x *LeaseRange) FenceOf(i int) record.Fence {
 }
 
 func (x *LeaseRange) lease(i int) *dispatch.Lease {
-	l := &dispatch.Lease{Ref: x.RefOf(i), Queue: x.Queue, Kind: x.Kind, GrantedMS: x.Granted}
+	l := &dispatch.Lease{Ref: x.RefOf(i), Queue: x.Queue, Kind: x.Kind, GrantedMS: x.GrantedMS}
 	if x.Stored {
 		l.MarkStored()
 	}
@@ -76,20 +76,20 @@ func (x *LeaseRange) lease(i int) *dispatch.Lease {
 }
 
 func (x *LeaseRange) Task(i int) *job.Task {
-	return &job.Task{State: record.TaskStarted, Session: x.S.ID, Fence: x.FenceOf(i), ListCursor: x.Cursors[i]}
+	return &job.Task{State: record.TaskStarted, Session: x.Session.ID, Fence: x.FenceOf(i), ListCursor: x.Cursors[i]}
 }
 
-// Granted is how many leases this entry has given.
-func (t *Tx) Granted() int { return len(t.Result.Grants) + t.Extra }
+// GrantCount is how many leases this entry has given.
+func (t *Tx) GrantCount() int { return len(t.Result.Grants) + t.ExtraGrants }
 
-func (m *Env) KeepStretch(x *LeaseRange) {
+func (m *Env) AddRange(x *LeaseRange) {
 	step := record.TaskRef{Job: x.Ref.Job, Step: x.Ref.Step}
-	all := m.Stretches[step]
-	i, _ := findStretch(all, x.Ref.Shard)
-	m.Stretches[step] = slices.Insert(all, i, x)
+	all := m.ranges[step]
+	i, _ := findRange(all, x.Ref.Shard)
+	m.ranges[step] = slices.Insert(all, i, x)
 }
 
-func findStretch(all []*LeaseRange, shard uint64) (int, bool) {
+func findRange(all []*LeaseRange, shard uint64) (int, bool) {
 	return slices.BinarySearchFunc(all, shard, func(x *LeaseRange, shard uint64) int {
 		if x.Ref.Shard <= shard && shard < x.Ref.Shard+uint64(x.Len()) {
 			return 0
@@ -100,11 +100,11 @@ func findStretch(all []*LeaseRange, shard uint64) (int, bool) {
 
 // RangeOf finds the stretch that an item is in; nil: it is in none.
 func (m *Env) RangeOf(ref record.TaskRef) *LeaseRange {
-	if len(m.Stretches) == 0 {
+	if len(m.ranges) == 0 {
 		return nil
 	}
-	all := m.Stretches[record.TaskRef{Job: ref.Job, Step: ref.Step}]
-	if i, ok := findStretch(all, ref.Shard); ok {
+	all := m.ranges[record.TaskRef{Job: ref.Job, Step: ref.Step}]
+	if i, ok := findRange(all, ref.Shard); ok {
 		return all[i]
 	}
 	return nil
@@ -113,7 +113,7 @@ func (m *Env) RangeOf(ref record.TaskRef) *LeaseRange {
 // LeaseAt finds a lease, one in a stretch too, or nil.
 func (m *Env) LeaseAt(session uint64, f record.Fence, ref record.TaskRef) *dispatch.Lease {
 	if x := m.RangeOf(ref); x != nil {
-		if i := int(ref.Shard - x.Ref.Shard); x.S.ID == session && x.FenceOf(i) == f {
+		if i := int(ref.Shard - x.Ref.Shard); x.Session.ID == session && x.FenceOf(i) == f {
 			return x.lease(i)
 		}
 		return nil
@@ -124,37 +124,37 @@ func (m *Env) LeaseAt(session uint64, f record.Fence, ref record.TaskRef) *dispa
 	return nil
 }
 
-// ForgetStretch takes a stretch out of memory.
-func (m *Env) ForgetStretch(x *LeaseRange) {
-	x.over = true
+// RemoveRange takes a stretch out of memory.
+func (m *Env) RemoveRange(x *LeaseRange) {
+	x.ended = true
 	step := record.TaskRef{Job: x.Ref.Job, Step: x.Ref.Step}
-	all := m.Stretches[step]
+	all := m.ranges[step]
 	if len(all) == 1 {
-		delete(m.Stretches, step)
+		delete(m.ranges, step)
 		return
 	}
-	i, _ := findStretch(all, x.Ref.Shard)
-	m.Stretches[step] = slices.Delete(all, i, i+1)
+	i, _ := findRange(all, x.Ref.Shard)
+	m.ranges[step] = slices.Delete(all, i, i+1)
 }
 
 // SplitRange makes of a stretch what its items would be if they had been granted one by one.
 func (t *Tx) SplitRange(x *LeaseRange) {
-	t.M.ForgetStretch(x)
+	t.M.RemoveRange(x)
 	t.M.Did.Visits += x.Len()
 	for i := range x.Cursors {
 		l := x.lease(i)
-		x.S.AdoptLease(x.FenceOf(i), l)
+		x.Session.AdoptLease(x.FenceOf(i), l)
 		if x.Stored {
 			continue
 		}
-		t.KeepLease(x.S.ID, x.FenceOf(i), l)
+		t.SaveLease(x.Session.ID, x.FenceOf(i), l)
 		t.NewTask(x.RefOf(i), x.Task(i)).Dirty = true
 	}
 }
 
-// SplitStepRanges does it for all stretches of a map.
-func (t *Tx) SplitStepRanges(id record.JobID, step uint32) {
-	for _, x := range slices.Clone(t.M.Stretches[record.TaskRef{Job: id, Step: step}]) {
+// splitStepRanges does it for all stretches of a map.
+func (t *Tx) splitStepRanges(id record.JobID, step uint32) {
+	for _, x := range slices.Clone(t.M.ranges[record.TaskRef{Job: id, Step: step}]) {
 		t.SplitRange(x)
 	}
 }
@@ -164,7 +164,7 @@ func (t *Tx) SplitRanges(f func(*LeaseRange) bool) {
 	var all []*LeaseRange
 	// Order-independent: each range becomes its own leases and task records, at no cost to the
 	// budget.
-	for _, of := range t.M.Stretches {
+	for _, of := range t.M.ranges {
 		for _, x := range of {
 			if f(x) {
 				all = append(all, x)
@@ -176,21 +176,21 @@ func (t *Tx) SplitRanges(f func(*LeaseRange) bool) {
 	}
 }
 
-// flushStretches writes the items of those that came with this batch and still run.
-func (t *Tx) flushStretches() {
-	for _, x := range t.Stretches {
-		if x.over {
+// flushRanges writes the items of those that came with this batch and still run.
+func (t *Tx) flushRanges() {
+	for _, x := range t.NewRanges {
+		if x.ended {
 			continue
 		}
 		for i := range x.Cursors {
 			t.setFinal(record.KeyTask(x.RefOf(i)), job.EncodeTask(x.Task(i)))
 		}
 		for i := range x.Cursors {
-			t.setFinal(record.KeyLease(x.S.ID, x.FenceOf(i)), dispatch.EncodeLease(x.lease(i)))
+			t.setFinal(record.KeyLease(x.Session.ID, x.FenceOf(i)), dispatch.EncodeLease(x.lease(i)))
 		}
 		x.Stored = true
 	}
-	t.Stretches = t.Stretches[:0]
+	t.NewRanges = t.NewRanges[:0]
 }
 
 // EachGrant gives every lease a grant of its own.
@@ -216,9 +216,9 @@ func EachGrant(grants []Grant) []Grant {
 // RangeLeases counts the leases that a session has in ranges, by queue. It is for checks.
 func (m *Env) RangeLeases(s *dispatch.Session) map[uint32]uint32 {
 	byQueue := make(map[uint32]uint32)
-	for _, all := range m.Stretches { // Order-independent: only counts.
+	for _, all := range m.ranges { // Order-independent: only counts.
 		for _, x := range all {
-			if x.S == s {
+			if x.Session == s {
 				byQueue[x.Queue] += uint32(x.Len())
 			}
 		}

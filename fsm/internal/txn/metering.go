@@ -29,12 +29,12 @@ func (t *Tx) MeterStart(j *job.Job, ref record.TaskRef, n uint32) {
 			seq = j.Groups[ref.Step].Seq
 		}
 		s.Started += uint64(n)
-		s.Wait.Add(t.Now-meta.SinceMS(seq), n)
+		s.Wait.Add(t.Now-meta.SeqTimeMS(seq), n)
 	}
 }
 
 // MeterEnd counts n attempts that end now. Released, canceled and discarded attempts do not count.
-func (t *Tx) MeterEnd(j *job.Job, ref record.TaskRef, why job.End, grantedMS int64, n uint32) {
+func (t *Tx) MeterEnd(j *job.Job, ref record.TaskRef, why job.AttemptEnd, grantedMS int64, n uint32) {
 	if why > job.EndWorkerLost {
 		return
 	}
@@ -48,8 +48,8 @@ func (t *Tx) MeterEnd(j *job.Job, ref record.TaskRef, why job.End, grantedMS int
 	}
 }
 
-// Reading is what TakeReading returns.
-type Reading struct {
+// MeterReading is what TakeReading returns.
+type MeterReading struct {
 	Index   uint64          // of the last entry that the samples include
 	Samples []*meter.Sample // since the previous reading, oldest first
 	// Queues has the waiting tasks of each queue that has any, under a Route without a task.
@@ -57,11 +57,11 @@ type Reading struct {
 	// Routes has the change in waiting tasks since the machine was opened, where there is one. The
 	// state counts by queue only, so BacklogView is needed to learn what waited before.
 	Routes  map[meter.Route]int64
-	Workers []Arrival
+	Workers []VersionedWorker
 }
 
-// Arrival is a live session that has declared a version.
-type Arrival struct {
+// VersionedWorker is a live session that has declared a version.
+type VersionedWorker struct {
 	Session            uint64
 	Namespace, Version string
 	WallMS             int64
@@ -74,7 +74,7 @@ type Arrival struct {
 const (
 	// RepeatedReleases is from how many releases in a row a task is noted.
 	RepeatedReleases = 10
-	MaxReleasedJobs  = 5
+	maxReleasedJobs  = 5
 )
 
 // ReleasedTask is a task whose latest RepeatedReleases attempts were all released.
@@ -84,22 +84,22 @@ type ReleasedTask struct {
 	AtMS int64 // wall time of the latest release, unix ms
 }
 
-type releases struct {
-	Mu    sync.Mutex
-	Tasks []ReleasedTask // one for each job, oldest first
+type releaseLog struct {
+	mu    sync.Mutex
+	tasks []ReleasedTask // one for each job, oldest first
 }
 
-// Note records a task in place of any other of its job, and forgets the oldest beyond MaxReleasedJobs.
-func (r *releases) Note(task ReleasedTask) {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	r.Tasks = slices.DeleteFunc(r.Tasks, func(one ReleasedTask) bool { return one.Job == task.Job })
-	r.Tasks = append(r.Tasks[max(0, len(r.Tasks)+1-MaxReleasedJobs):], task)
+// Note records a task in place of any other of its job, and forgets the oldest beyond maxReleasedJobs.
+func (r *releaseLog) Note(task ReleasedTask) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.tasks = slices.DeleteFunc(r.tasks, func(one ReleasedTask) bool { return one.Job == task.Job })
+	r.tasks = append(r.tasks[max(0, len(r.tasks)+1-maxReleasedJobs):], task)
 }
 
 // List returns the noted tasks, oldest first. It is safe for concurrent use.
-func (r *releases) List() []ReleasedTask {
-	r.Mu.Lock()
-	defer r.Mu.Unlock()
-	return slices.Clone(r.Tasks)
+func (r *releaseLog) List() []ReleasedTask {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.tasks)
 }

@@ -15,12 +15,12 @@ import (
 type Phase uint8
 
 const (
-	PhaseEntry   Phase = iota // bookkeeping between operations
-	PhaseTimer                // n counts the entry's timers
-	PhaseCommand              // n is the command's position in the entry
-	PhaseChoose               // choosing the next task of queue n
-	PhaseGrant                // granting ref, which has sequence number n in its lane
-	PhaseCopy                 // speculative execution for the map ref
+	PhaseEntry     Phase = iota // bookkeeping between operations
+	PhaseTimer                  // n counts the entry's timers
+	PhaseCommand                // n is the command's position in the entry
+	PhaseChoose                 // choosing the next task of queue n
+	PhaseGrant                  // granting ref, which has sequence number n in its lane
+	PhaseSpeculate              // speculative execution for the map ref
 )
 
 // Site identifies an operation within an entry. It is the same in every run of that entry.
@@ -33,11 +33,11 @@ type Site struct {
 // operation is the operation in progress.
 type operation struct {
 	Site
-	Duty    record.Duty    // phaseTimer
-	Lane    *dispatch.Lane // phaseGrant
-	Granted int            // phaseGrant: the leases that the entry had given before
-	Focus   record.JobID   // set by an operation that goes through several jobs
-	Last    record.JobID   // the job that Tx.Job returned last
+	TimerKind    record.Duty    // phaseTimer
+	Lane         *dispatch.Lane // phaseGrant
+	GrantsBefore int            // phaseGrant: the leases that the entry had given before
+	Focus        record.JobID   // set by an operation that goes through several jobs
+	LastJob      record.JobID   // the job that Tx.Job returned last
 
 	Quarantining *job.Job // nil outside a quarantine
 	Part         string   // of that quarantine; "" outside one
@@ -72,7 +72,7 @@ func (o *operation) spend(cost int) {
 	}
 }
 
-func (o *operation) look(weight int) {
+func (o *operation) countLookup(weight int) {
 	if o.idle += weight; o.idle > maxIdle {
 		panic(errEndless)
 	}

@@ -6,8 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// recentMax bounds the ids that recent remembers: 0.4 MB, and half a second of submissions at the highest rate.
-const recentMax = 1 << 14
+// maxRecentIDs bounds the ids that recent remembers: 0.4 MB, and half a second of submissions at the highest rate.
+const maxRecentIDs = 1 << 14
 
 // recentJobIDs answers most questions whether a job is new without a look-up: it knows all jobs above a floor.
 //
@@ -27,10 +27,10 @@ func (r *recentJobIDs) Add(id record.JobID) {
 		return
 	}
 	if r.ids == nil {
-		r.ids = make(map[record.JobID]struct{}, recentMax)
+		r.ids = make(map[record.JobID]struct{}, maxRecentIDs)
 	}
 	r.ids[id] = struct{}{}
-	if len(r.ids) >= recentMax {
+	if len(r.ids) >= maxRecentIDs {
 		for known := range r.ids { // Order-independent: finds the maximum.
 			if bytes.Compare(known[:], r.Floor[:]) > 0 {
 				r.Floor = known
@@ -40,8 +40,8 @@ func (r *recentJobIDs) Add(id record.JobID) {
 	}
 }
 
-// Lacks reports that there is no such job for certain. (A job that was purged may still be known.)
-func (r *recentJobIDs) Lacks(id record.JobID) bool {
+// IsNew reports that there is no such job for certain. (A job that was purged may still be known.)
+func (r *recentJobIDs) IsNew(id record.JobID) bool {
 	if bytes.Compare(id[:], r.Floor[:]) <= 0 {
 		return false
 	}

@@ -12,12 +12,12 @@ import (
 // Notifies reports whether a feature is told that j has ended. It always is, unless j is being
 // quarantined and the feature has panicked in an earlier run. Users see the name.
 func (t *Tx) Notifies(j *job.Job, feature string) bool {
-	return t.Op.Quarantining != j || t.Runs(j.ID, feature)
+	return t.Op.Quarantining != j || t.BeginQuarantinePart(j.ID, feature)
 }
 
-// Runs begins a part of the quarantine of a job, and reports whether it is not omitted.
-func (t *Tx) Runs(id record.JobID, part string) bool {
-	t.Op.Part, t.Op.Last = part, id
+// BeginQuarantinePart begins a part of the quarantine of a job, and reports whether it is not omitted.
+func (t *Tx) BeginQuarantinePart(id record.JobID, part string) bool {
+	t.Op.Part, t.Op.LastJob = part, id
 	if slices.Contains(t.Recovery.Find(t.Op.Site).Omit, part) {
 		return false
 	}
@@ -29,8 +29,8 @@ func (t *Tx) Runs(id record.JobID, part string) bool {
 
 // EnterGrant begins the grant of the head of a lane, and returns its job.
 func (t *Tx) EnterGrant(l *dispatch.Lane, head window.Item) *job.Job {
-	t.Enter(Site{PhaseGrant, head.B, head.Ref})
-	t.Op.Lane, t.Op.Granted = l, t.Granted()
+	t.Enter(Site{PhaseGrant, head.Minor, head.Ref})
+	t.Op.Lane, t.Op.GrantsBefore = l, t.GrantCount()
 	j := t.Job(head.Ref.Job)
 	if j.Quarantined() {
 		panic("fsm: task " + head.Ref.String() + " of a quarantined job is in a queue")
@@ -48,18 +48,18 @@ func (t *Tx) LeaveGrant() {
 
 // Recovery holds the remedies of one entry, in the order in which they were found.
 type Recovery struct {
-	Remedies  []*RecoveryAction
+	Actions   []*RecoveryAction
 	MaxGrants int // valid if limited
 	Limited   bool
 }
 
 type RecoveryAction struct {
 	Site
-	Cause   *Failure
-	What    string             // the operation, as incidents name it
-	Subject record.JobID       // the job that it is about; zero if there is none
-	Hunts   bool               // it must not be lost, so the jobs that it touches are suspects
-	Place   dispatch.LanePlace // phaseGrant
+	Cause         *Failure
+	Operation     string             // the operation, as incidents name it
+	Subject       record.JobID       // the job that it is about; zero if there is none
+	FindsSuspects bool               // it must not be lost, so the jobs that it touches are suspects
+	Place         dispatch.LanePlace // phaseGrant
 
 	// What the next run does.
 
@@ -81,7 +81,7 @@ func (r *Recovery) Find(s Site) *RecoveryAction {
 	if r == nil {
 		return nil
 	}
-	for _, one := range r.Remedies {
+	for _, one := range r.Actions {
 		if one.Site == s {
 			return one
 		}

@@ -92,8 +92,8 @@ type Grant struct {
 	// Items are the inputs of the items after this one, which were granted with it: Each. Only from version 4 of the cluster on.
 	Items [][]byte
 
-	Stored []byte // the key of the input, when that is a stored value as it is
-	Large  bool   // the input has more than InlineMax bytes
+	InputKey []byte // the key of the input, when that is a stored value as it is
+	Large    bool   // the input has more than InlineMax bytes
 }
 
 // Revoke tells a session that an attempt is pointless: its job has ended.

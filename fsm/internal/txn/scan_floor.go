@@ -10,8 +10,8 @@ import (
 const (
 	// floorPrefixBytes is the longest prefix that can have a floor.
 	floorPrefixBytes = 18
-	// floorsKept is how many prefixes have a floor at a time.
-	floorsKept = 1 << 16
+	// maxFloors is how many prefixes have a floor at a time.
+	maxFloors = 1 << 16
 )
 
 // floors remember, for prefixes whose keys are consumed in order, a key below which the prefix has
@@ -47,7 +47,7 @@ func (t *Tx) Head(prefix []byte, limit int, f func(key, val []byte)) {
 		panic("fsm: Head of a prefix with an unsuitable length")
 	}
 	if floors.byPrefix == nil {
-		floors.byPrefix = lru.New[[floorPrefixBytes]byte, *floor](floorsKept)
+		floors.byPrefix = lru.New[[floorPrefixBytes]byte, *floor](maxFloors)
 	}
 	floors.length[tag] = uint8(len(prefix))
 	at := floors.byPrefix.Get(floorKey(prefix))

@@ -12,10 +12,10 @@ import (
 )
 
 // LaneKind is the number under which tasks of a kind wait that are the job's.
-func LaneKind(j *job.Job, kind uint32) uint32 { return kind | j.Bound<<dispatch.KindBits }
+func LaneKind(j *job.Job, kind uint32) uint32 { return kind | j.PinID<<dispatch.KindBits }
 
-// BoundID is the number of the version that an unfinished job is bound to.
-func BoundID(n *dispatch.Names, j *job.Job) uint32 {
+// PinIDOf is the number of the version that an unfinished job is bound to.
+func PinIDOf(n *dispatch.Registry, j *job.Job) uint32 {
 	if v := j.Opts.GetVersion(); v != "" && !j.State.Ended() {
 		return n.PinID(j.Namespace, v)
 	}
@@ -42,7 +42,7 @@ func (t *Tx) GroupOf(j *job.Job, ref record.TaskRef) *job.Group {
 // EachTask calls f for every task record of a step, in shard order.
 func (t *Tx) EachTask(id record.JobID, step uint32, f func(ref record.TaskRef, tk *job.Task)) {
 	for _, ref := range t.TaskRefs(id, step) {
-		if h := t.taskRecord(ref); h != nil {
+		if h := t.loadTask(ref); h != nil {
 			f(ref, h.Task)
 		}
 	}
@@ -50,15 +50,15 @@ func (t *Tx) EachTask(id record.JobID, step uint32, f func(ref record.TaskRef, t
 
 // EachLive calls f for the task records of a step that have not ended: the dead ones are not even decoded, for there may be many.
 func (t *Tx) EachLive(id record.JobID, step uint32, f func(ref record.TaskRef, tk *job.Task)) {
-	t.SplitStepRanges(id, step)
+	t.splitStepRanges(id, step)
 	for _, ref := range t.listTasks(record.TaskRef{Job: id, Step: step}, math.MaxInt, true) {
-		f(ref, t.taskRecord(ref).Task)
+		f(ref, t.loadTask(ref).Task)
 	}
 }
 
 // TaskRefs lists the task records of a step, in shard order. It splits the step's lease ranges.
 func (t *Tx) TaskRefs(id record.JobID, step uint32) []record.TaskRef {
-	t.SplitStepRanges(id, step)
+	t.splitStepRanges(id, step)
 	return t.listTasks(record.TaskRef{Job: id, Step: step}, math.MaxInt, false)
 }
 
@@ -70,16 +70,16 @@ func (t *Tx) TaskPage(from record.TaskRef, limit int) []record.TaskRef {
 // listTasks merges the stored task records of a step with those in memory, which take precedence.
 func (t *Tx) listTasks(from record.TaskRef, limit int, liveOnly bool) (refs []record.TaskRef) {
 	end := record.PrefixEnd(job.KeyStepPart(from.Job, record.PartTask, from.Step))
-	t.ScanDisk(record.KeyTask(from), end, func(k, v []byte) bool {
-		if ref := record.ParseTaskPart(k); t.Tasks[ref] == nil && !(liveOnly && job.StateOf(v).Ended()) {
+	t.scanStored(record.KeyTask(from), end, func(k, v []byte) bool {
+		if ref := record.ParseTaskPart(k); t.tasks[ref] == nil && !(liveOnly && job.StateOf(v).Ended()) {
 			refs = append(refs, ref)
 		}
 		return len(refs) < limit
 	})
-	for _, h := range t.Held {
-		inRange := h.Ref.Job == from.Job && h.Ref.Step == from.Step && h.Ref.Shard >= from.Shard
-		if inRange && !h.Gone && !(liveOnly && h.State.Ended()) {
-			refs = append(refs, h.Ref)
+	for _, h := range t.taskList {
+		inRange := h.ref.Job == from.Job && h.ref.Step == from.Step && h.ref.Shard >= from.Shard
+		if inRange && !h.deleted && !(liveOnly && h.State.Ended()) {
+			refs = append(refs, h.ref)
 		}
 	}
 	slices.SortFunc(refs, record.TaskRef.Compare)
@@ -88,7 +88,7 @@ func (t *Tx) listTasks(from record.TaskRef, limit int, liveOnly bool) (refs []re
 
 // SourceFor reads the values of a job through r. Precondition: the job has its plan.
 func (t *Tx) SourceFor(j *job.Job, r job.Reader) job.Source {
-	return job.Source{InlineValues: j.InlineValues, R: r, Id: j.ID, Graph: j.Plan.Graph, Did: &t.M.Did, Values: t.M.Values}
+	return job.Source{InlineValues: j.InlineValues, R: r, ID: j.ID, Graph: j.Plan.Graph, Work: &t.M.Did, Values: t.M.Values}
 }
 
 // LiveReader reads through whatever apply is under way.
@@ -99,10 +99,10 @@ func (r LiveReader) Get(key []byte) []byte { return r.M.Tx.Get(key) }
 func (r LiveReader) MustGet(key []byte) []byte { return r.M.Tx.MustGet(key) }
 
 func (t *Tx) Memo(j *job.Job) *job.EntryMemo {
-	if j.Known == nil || j.Known.Index != t.Index {
-		j.Known = &job.EntryMemo{Index: t.Index, Lists: make(dag.Counts), Partitions: make(map[job.PartitionKey]string)}
+	if j.Memo == nil || j.Memo.Index != t.Index {
+		j.Memo = &job.EntryMemo{Index: t.Index, Lists: make(dag.Counts), Partitions: make(map[job.PartitionKey]string)}
 	}
-	return j.Known
+	return j.Memo
 }
 
 // FlushGroups puts a job's changed groups where a source reads them.
@@ -132,7 +132,7 @@ func (t *Tx) History(j *job.Job) []dag.StepHistory {
 
 func PlaceOf(j *job.Job, ref record.TaskRef, seq, part uint64, sus job.Suspicion) dispatch.LanePlace {
 	sp := &j.Plan.Steps[ref.Step]
-	return dispatch.LanePlace{Queue: sp.Queue, Kind: LaneKind(j, sp.KindOf(ref)) | sus.Lane(), Part: part, Prio: j.Priority(sp), Seq: seq}
+	return dispatch.LanePlace{Queue: sp.Queue, Kind: LaneKind(j, sp.KindOf(ref)) | sus.LaneBit(), Part: part, Priority: j.Priority(sp), Seq: seq}
 }
 
 // SetUndoing writes it.

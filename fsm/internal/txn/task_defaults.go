@@ -55,14 +55,14 @@ func (m *Env) PublishDefaults(base map[[2]string]dag.Options, kinds []*dispatch.
 	m.declarations.Store(&Declarations{next})
 }
 
-type ResolutionKey struct {
+type DefaultsKey struct {
 	job.PlanKey
 	Unset string // JobOptions.no_defaults
 }
 
-// Resolution is the cached effect of the declarations on one submitted graph.
-type Resolution struct {
-	Key          ResolutionKey
+// ResolvedDefaults is the cached effect of the declarations on one submitted graph.
+type ResolvedDefaults struct {
+	Key          DefaultsKey
 	Declarations *Declarations
 	Graph        *dag.Graph // nil: the submitted graph stays as it is
 	Encoded      []byte

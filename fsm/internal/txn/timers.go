@@ -75,11 +75,11 @@ func (t *Tx) DropTimer(x Timer) {
 
 const (
 	timerWindow = 4096
-	// FireMax bounds the timers that one entry fires; what is left fires in the next.
-	FireMax = 1000
-	// FireWork bounds their work: the ticks that schedules step over, and the steps of the jobs that they make. After an
+	// MaxTimersPerEntry bounds the timers that one entry fires; what is left fires in the next.
+	MaxTimersPerEntry = 1000
+	// MaxTimerWork bounds their work: the ticks that schedules step over, and the steps of the jobs that they make. After an
 	// outage a thousand schedules have hundreds of ticks each to look at. The duty that passes it is the last.
-	FireWork = 50_000
+	MaxTimerWork = 50_000
 )
 
 // SetTimer arranges for duty d. Times not after the machine's clock fire with the next entry.
@@ -153,7 +153,7 @@ func (t *Tx) NextDue() (due int64) {
 		due = x.Due
 	}
 	if w, ok := t.firstTimer(true); ok {
-		due = meta.Sooner(due, max(1, t.M.State.Elapsed(w.Due)))
+		due = meta.Earliest(due, max(1, t.M.State.Elapsed(w.Due)))
 	}
 	return due
 }
@@ -191,11 +191,11 @@ func (x Timer) Key() []byte {
 }
 
 func (x Timer) item() window.Item {
-	return window.Item{A: uint64(x.Due), B: uint64(x.Kind), Ref: x.Ref}
+	return window.Item{Major: uint64(x.Due), Minor: uint64(x.Kind), Ref: x.Ref}
 }
 
 func timerOf(i window.Item, byWall bool) Timer {
-	return Timer{int64(i.A), record.Duty(i.B), i.Ref, byWall}
+	return Timer{int64(i.Major), record.Duty(i.Minor), i.Ref, byWall}
 }
 
 // timerQueues holds the earliest timers of each clock in memory.

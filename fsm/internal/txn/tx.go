@@ -19,7 +19,7 @@ type LogEntry struct {
 // EndBatch has the current entry committed at once, so that it is never rolled back and replayed.
 func (t *Tx) EndBatch() { t.EndsBatch = true }
 
-func No(code refusal.Code, format string, args ...any) Answer {
+func Reject(code refusal.Code, format string, args ...any) Answer {
 	return Answer{Refusal: refusal.New(code, format, args...)}
 }
 
@@ -33,27 +33,27 @@ func (t *Tx) Lookup(id []byte) *job.Job {
 
 func UnknownJob(id []byte) Answer {
 	if j, ok := record.JobIDOf(id); ok {
-		return No(refusal.CodeNotFound, "there is no job %s: it was never submitted, or was purged when its retention ended", j)
+		return Reject(refusal.CodeNotFound, "there is no job %s: it was never submitted, or was purged when its retention ended", j)
 	}
-	return No(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
+	return Reject(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
 }
 
-// DropRange removes all data of a job by one range tombstone, and what this call has written of it.
+// DropJobData removes all data of a job by one range tombstone, and what this call has written of it.
 // The entry ends the batch (Apply), so that nothing reads below the tombstone.
-func (t *Tx) DropRange(id record.JobID) {
+func (t *Tx) DropJobData(id record.JobID) {
 	t.DropPrefix(record.KeyData(id, 0)[:17])
-	t.DropData(id, true)
+	t.NoteDropped(id, true)
 }
 
-// DropData notes that the data of a job was removed by a range: the whole of it, or that of a run.
-func (t *Tx) DropData(id record.JobID, whole bool) {
+// NoteDropped notes that the data of a job was removed by a range: the whole of it, or that of a run.
+func (t *Tx) NoteDropped(id record.JobID, whole bool) {
 	if t.dropped == nil {
 		t.dropped = make(map[record.JobID]bool)
 	}
 	t.dropped[id] = t.dropped[id] || whole
-	for _, h := range t.Held {
-		if h.Ref.Job == id {
-			h.Gone, h.Fresh = true, true
+	for _, h := range t.taskList {
+		if h.ref.Job == id {
+			h.deleted, h.fresh = true, true
 		}
 	}
 }
@@ -65,50 +65,50 @@ func (t *Tx) NextSeq() uint64 { return t.M.State.AdvanceSeq() }
 // Tx is the state between two commits: the store, overlaid by the write buffer and by the records
 // that are held in memory.
 type Tx struct {
-	M         *Env
-	Returned  bool                            // Apply has given Result away: others read it
-	Began     uint64                          // the index of the state before it
-	refs      map[record.GraphHash]*graphRefs // counts that this call has read; nil: none yet
-	heldRefs  []*graphRefs                    // the same, in the order of reading
-	Work      int                             // of the timers that this entry has fired, see fireWork
-	Cost      int                             // of this entry, see EntryCost
-	Jobs      []*job.Job                      // touched
-	Loaded    []*job.Job                      // of these, new in the machine's cache
-	Tasks     map[record.TaskRef]*HeldTask
-	Held      []*HeldTask
-	Kept      int // of these, from before
-	Leases    []heldLease
-	Stretches []*LeaseRange         // granted since the last batch
-	Extra     int                   // leases of this entry beyond its Grants
-	dropped   map[record.JobID]bool // whose data is, or, false, that of a run; nil: none
-	prompt    promptTimers
+	M              *Env
+	ResultReturned bool                            // Apply has given Result away: others read it
+	BaseIndex      uint64                          // the index of the state before it
+	refs           map[record.GraphHash]*graphRefs // counts that this call has read; nil: none yet
+	refList        []*graphRefs                    // the same, in the order of reading
+	Work           int                             // of the timers that this entry has fired, see fireWork
+	Cost           int                             // of this entry, see EntryCost
+	Jobs           []*job.Job                      // touched
+	Loaded         []*job.Job                      // of these, new in the machine's cache
+	tasks          map[record.TaskRef]*taskRecord
+	taskList       []*taskRecord
+	inheritedTasks int // of these, from before
+	dirtyLeases    []dirtyLease
+	NewRanges      []*LeaseRange         // granted since the last batch
+	ExtraGrants    int                   // leases of this entry beyond its Grants
+	dropped        map[record.JobID]bool // whose data is, or, false, that of a run; nil: none
+	prompt         promptTimers
 
-	Index  uint64
-	Now    int64  // elapsed time, unix ms: see wall.go
-	Wall   int64  // wall time, unix ms
-	Pos    uint32 // of the next fence in this entry
-	Result *Result
+	Index        uint64
+	Now          int64  // elapsed time, unix ms: see wall.go
+	Wall         int64  // wall time, unix ms
+	NextFencePos uint32 // of the next fence in this entry
+	Result       *Result
 
-	Retired int              // jobs that retention has purged or listed in this entry
-	Slow    []record.TaskRef // maps that may have slow items
+	Retired         int              // jobs that retention has purged or listed in this entry
+	SpeculativeMaps []record.TaskRef // maps that may have slow items
 
 	HashRequest *fsmpb.HashState // of this entry, or nil
 	EndsBatch   bool             // see EndBatch
-	Miscounted  bool             // see RepairSoon
+	NeedsRepair bool             // see RepairSoon
 
-	Op        operation
-	Journal   []LogEntry // applied since the last commit
-	Journaled int        // their bytes
-	Recovery  *Recovery  // nil unless this entry has panicked before
-	Incidents []Incident // of this entry
+	Op           operation
+	Journal      []LogEntry // applied since the last commit
+	JournalBytes int        // their bytes
+	Recovery     *Recovery  // nil unless this entry has panicked before
+	Incidents    []Incident // of this entry
 }
 
-// HeldTask is a task record that this call has read or made.
-type HeldTask struct {
+// taskRecord is a task record that this call has read or made.
+type taskRecord struct {
 	*job.Task
-	Ref   record.TaskRef
-	Fresh bool // there is no record in Pebble
-	Gone  bool // the record is to be removed
+	ref     record.TaskRef
+	fresh   bool // there is no record in Pebble
+	deleted bool // the record is to be removed
 }
 
 func (t *Tx) Get(key []byte) []byte {
@@ -134,7 +134,7 @@ func (t *Tx) isDropped(key []byte) bool {
 	return whole || some && len(key) > 17 && bytes.IndexByte(record.PartsOfRun, key[17]) >= 0
 }
 
-func (t *Tx) MustGet(key []byte) []byte { return job.Present(t.Get(key), key) }
+func (t *Tx) MustGet(key []byte) []byte { return job.MustExist(t.Get(key), key) }
 
 func (t *Tx) Set(key, val []byte) { t.put(key, val, false) }
 
@@ -184,7 +184,7 @@ func (t *Tx) Scan(prefix []byte, f func(key, val []byte) bool) {
 // Ascend calls f for the keys in [low, high) in order, at most limit of them (0 = all), this call's
 // changes included; it looks at all of them. Key and value are valid only during the call.
 func (t *Tx) Ascend(low, high []byte, limit int, f func(key, val []byte)) {
-	t.Op.look(scanWeight)
+	t.Op.countLookup(scanWeight)
 	t.AscendUncharged(low, high, limit, f)
 }
 
@@ -199,7 +199,7 @@ func (t *Tx) AscendUncharged(low, high []byte, limit int, f func(key, val []byte
 		return limit == 0 || n < limit
 	}
 	more := true
-	t.ScanDisk(low, high, func(k, v []byte) bool {
+	t.scanStored(low, high, func(k, v []byte) bool {
 		for more && len(own) > 0 && own[0].Key < string(k) {
 			more = emit([]byte(own[0].Key), own[0].Value)
 			own = own[1:]
@@ -217,14 +217,14 @@ func (t *Tx) AscendUncharged(low, high []byte, limit int, f func(key, val []byte
 	}
 }
 
-// ScanDisk calls f for the keys in [low, high) that Pebble has, but for those that this call removes. Data of jobs is
+// scanStored calls f for the keys in [low, high) that Pebble has, but for those that this call removes. Data of jobs is
 // scanned job by job.
-func (t *Tx) ScanDisk(low, high []byte, f func(key, val []byte) bool) {
+func (t *Tx) scanStored(low, high []byte, f func(key, val []byte) bool) {
 	if t.isDropped(low) {
 		return
 	}
 	d := t.M.Disk
-	d.Did = &t.M.Did
+	d.Work = &t.M.Did
 	skipped := t.M.Did.Skipped
 	d.Scan(low, high, func(k, v []byte) bool {
 		t.M.Did.KeysRead++
@@ -242,23 +242,23 @@ func (t *Tx) Flush() {
 	for _, j := range t.Jobs {
 		t.flushJob(j)
 	}
-	for _, h := range t.Held {
+	for _, h := range t.taskList {
 		switch {
-		case !h.Gone && h.Dirty:
-			t.setFinal(record.KeyTask(h.Ref), job.EncodeTask(h.Task))
-		case h.Gone && !h.Fresh:
-			t.Del(record.KeyTask(h.Ref))
+		case !h.deleted && h.Dirty:
+			t.setFinal(record.KeyTask(h.ref), job.EncodeTask(h.Task))
+		case h.deleted && !h.fresh:
+			t.Del(record.KeyTask(h.ref))
 		}
 	}
-	for _, l := range t.Leases {
+	for _, l := range t.dirtyLeases {
 		if !l.Ended() {
 			t.setFinal(record.KeyLease(l.session, l.fence), dispatch.EncodeLease(l.Lease))
 		}
 	}
-	t.flushStretches()
+	t.flushRanges()
 	t.flushRefs()
 	t.M.Hooks.Flush(t)
-	t.M.Names.FlushNames(t)
+	t.M.Names.Flush(t)
 }
 
 func (t *Tx) flushJob(j *job.Job) {
@@ -271,11 +271,11 @@ func (t *Tx) flushJob(j *job.Job) {
 		j.Dirty = false
 	}
 	for n := uint32(1); n < j.Blocks(); n++ {
-		if j.Far[n] {
+		if j.DirtyBlocks[n] {
 			t.setFinal(record.KeyBlock(j.ID, n), job.EncodeBlock(j.Block(n)))
 		}
 	}
-	j.Far = nil
+	j.DirtyBlocks = nil
 	for i := range j.Groups {
 		if g := j.Groups[i]; g != nil && g.Dirty {
 			t.setFinal(record.KeyGroup(j.ID, uint32(i)), g.Encode())
@@ -286,7 +286,7 @@ func (t *Tx) flushJob(j *job.Job) {
 
 // Job loads a job for reading and writing, or returns nil.
 func (t *Tx) Job(id record.JobID) *job.Job {
-	t.Op.look(1)
+	t.Op.countLookup(1)
 	j := t.M.Jobs[id]
 	if j == nil {
 		if j = job.ReadJob(t, id); j == nil {
@@ -299,10 +299,10 @@ func (t *Tx) Job(id record.JobID) *job.Job {
 	if j.Purged {
 		return nil
 	}
-	t.Op.Last = id
+	t.Op.LastJob = id
 	if j.Plan == nil {
 		j.Plan = t.M.PlanOf(t, j.Graph, j.Namespace)
-		j.Bound = BoundID(&t.M.Names, j)
+		j.PinID = PinIDOf(&t.M.Names, j)
 	}
 	if !j.Listed {
 		j.Listed = true
@@ -336,27 +336,27 @@ func (t *Tx) Task(j *job.Job, ref record.TaskRef) *job.Task {
 		}
 		return &j.Steps[ref.Step].Task
 	}
-	if h := t.taskRecord(ref); h != nil {
+	if h := t.loadTask(ref); h != nil {
 		return h.Task
 	}
 	return nil
 }
 
-func (t *Tx) taskRecord(ref record.TaskRef) *HeldTask {
+func (t *Tx) loadTask(ref record.TaskRef) *taskRecord {
 	if x := t.M.RangeOf(ref); x != nil {
 		t.SplitRange(x)
 	}
-	h, ok := t.Tasks[ref]
+	h, ok := t.tasks[ref]
 	if !ok {
 		b := t.Get(record.KeyTask(ref))
 		if b == nil {
 			return nil
 		}
-		h = &HeldTask{Task: job.DecodeTask(b), Ref: ref}
-		t.Tasks[ref] = h
-		t.Held = append(t.Held, h)
+		h = &taskRecord{Task: job.DecodeTask(b), ref: ref}
+		t.tasks[ref] = h
+		t.taskList = append(t.taskList, h)
 	}
-	if h.Gone {
+	if h.deleted {
 		return nil
 	}
 	return h
@@ -364,33 +364,33 @@ func (t *Tx) taskRecord(ref record.TaskRef) *HeldTask {
 
 // NewTask makes a task record. Precondition: there is none.
 func (t *Tx) NewTask(ref record.TaskRef, tk *job.Task) *job.Task {
-	if h, ok := t.Tasks[ref]; ok {
-		h.Task, h.Gone = tk, false
+	if h, ok := t.tasks[ref]; ok {
+		h.Task, h.deleted = tk, false
 		return tk
 	}
-	h := &HeldTask{Task: tk, Ref: ref, Fresh: true}
-	t.Tasks[ref] = h
-	t.Held = append(t.Held, h)
+	h := &taskRecord{Task: tk, ref: ref, fresh: true}
+	t.tasks[ref] = h
+	t.taskList = append(t.taskList, h)
 	return tk
 }
 
 // DropTask removes a task's record: the task is done.
 func (t *Tx) DropTask(ref record.TaskRef) {
-	if h := t.taskRecord(ref); h != nil {
-		h.Gone = true
+	if h := t.loadTask(ref); h != nil {
+		h.deleted = true
 	}
 }
 
 // MarkChanged marks a job's status as changed.
 func (t *Tx) MarkChanged(j *job.Job) {
-	if j.Seen != t.Index {
-		j.Seen = t.Index
+	if j.ChangedIndex != t.Index {
+		j.ChangedIndex = t.Index
 		t.Result.Touched = append(t.Result.Touched, j.ID)
 	}
 }
 
-// Mark says that a task, and so its step's record, has changed.
-func (t *Tx) Mark(j *job.Job, ref record.TaskRef, tk *job.Task) {
+// MarkTask says that a task, and so its step's record, has changed.
+func (t *Tx) MarkTask(j *job.Job, ref record.TaskRef, tk *job.Task) {
 	tk.Dirty = true
 	if j.Plan.Steps[ref.Step].Plain() {
 		j.Touch(ref.Step)
@@ -409,7 +409,7 @@ func (t *Tx) Since(v uint32) bool { return t.M.State.Version >= v }
 
 // PendingKeys estimates how many keys a commit would write.
 func (t *Tx) PendingKeys() int {
-	return len(t.M.Writes.Changes()) + len(t.Jobs) + len(t.Held) - t.Kept + len(t.Leases)
+	return len(t.M.Writes.Changes()) + len(t.Jobs) + len(t.taskList) - t.inheritedTasks + len(t.dirtyLeases)
 }
 
 // RequireVersion rejects a command before a version gate. subject starts the message and ends with

@@ -31,11 +31,11 @@ func (t *Tx) Resize(j *job.Job, delta int64) {
 // CountKinds counts the steps of a job in the kinds of their tasks: delta is 1 for a job that starts
 // or is retried, and -1 for one that ends.
 func (t *Tx) CountKinds(j *job.Job, delta int64) {
-	job.Kinds(j.Plan.Graph, func(name, types string) {
-		k := t.M.Names.Kind(j.Namespace, name)
-		k.Live += uint64(delta)
+	job.EachKind(j.Plan.Graph, func(name, types string) {
+		k := t.M.Names.EnsureKind(j.Namespace, name)
+		k.LiveSteps += uint64(delta)
 		if delta > 0 {
-			t.M.UseTypes(k, types)
+			t.M.RecordTypes(k, types)
 		}
 		t.M.Names.TouchKind(k)
 	})

@@ -21,36 +21,36 @@ import (
 // Invariant: every stored item at or before last is in the tree, and when more is false, every
 // stored item is.
 type Window struct {
-	Tree ordered.Set[Item]
-	More bool
-	Last Item
-	Max  int
+	Tree    ordered.Set[Item]
+	HasMore bool
+	Last    Item
+	Max     int
 }
 
 // Item is a key of the range, and the task it stands for. For a lane a is the priority and b the
 // sequence number; for the timers a is the due time and b the duty.
 type Item struct {
-	A, B uint64
-	Ref  record.TaskRef
+	Major, Minor uint64
+	Ref          record.TaskRef
 }
 
-// CompareItems orders items as their keys are ordered.
-func CompareItems(x, y Item) int {
-	if c := cmp.Or(cmp.Compare(x.A, y.A), cmp.Compare(x.B, y.B)); c != 0 {
+// Compare orders items as their keys are ordered.
+func Compare(x, y Item) int {
+	if c := cmp.Or(cmp.Compare(x.Major, y.Major), cmp.Compare(x.Minor, y.Minor)); c != 0 {
 		return c
 	}
 	return x.Ref.Compare(y.Ref)
 }
 
-func LessItem(x, y Item) bool { return CompareItems(x, y) < 0 }
+func Less(x, y Item) bool { return Compare(x, y) < 0 }
 
-func NewWindow(size int) *Window {
-	return &Window{Tree: ordered.New(16, LessItem), Max: size}
+func New(size int) *Window {
+	return &Window{Tree: ordered.New(16, Less), Max: size}
 }
 
 // Push adds an item that has been stored.
 func (w *Window) Push(i Item) {
-	if w.More && CompareItems(i, w.Last) > 0 {
+	if w.HasMore && Compare(i, w.Last) > 0 {
 		return
 	}
 	w.Tree.ReplaceOrInsert(i)
@@ -60,7 +60,7 @@ func (w *Window) Push(i Item) {
 	for w.Tree.Len() > w.Max {
 		w.Tree.DeleteMax()
 	}
-	w.More = true
+	w.HasMore = true
 	w.Last, _ = w.Tree.Max()
 }
 
@@ -69,7 +69,7 @@ func (w *Window) Remove(i Item) { w.Tree.Delete(i) }
 
 // First returns the first item. load reads up to n stored items after the given one, in order.
 func (w *Window) First(load func(after Item, n int) []Item) (Item, bool) {
-	if w.Tree.Len() == 0 && w.More {
+	if w.Tree.Len() == 0 && w.HasMore {
 		w.fill(load(w.Last, w.Max))
 	}
 	return w.Tree.Min()
@@ -80,15 +80,15 @@ func (w *Window) fill(items []Item) {
 	for _, i := range items {
 		w.Tree.ReplaceOrInsert(i)
 	}
-	w.More = len(items) >= w.Max
-	if w.More {
+	w.HasMore = len(items) >= w.Max
+	if w.HasMore {
 		w.Last = items[len(items)-1]
 	}
 }
 
 // NewUnread returns a window over a key range that may have stored items already.
 func NewUnread(size int) *Window {
-	w := NewWindow(size)
-	w.More = true
+	w := New(size)
+	w.HasMore = true
 	return w
 }

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// SaveMax is the largest checkpoint or sub-step, in bytes.
-	SaveMax = 256 << 10
-	// SavedMax bounds all that one task has saved, names included, in bytes.
-	SavedMax = 1 << 20
-	// SavedSlots bounds the sub-steps that one task records.
-	SavedSlots = 1000
+	// MaxCheckpointBytes is the largest checkpoint or sub-step, in bytes.
+	MaxCheckpointBytes = 256 << 10
+	// MaxSavedBytes bounds all that one task has saved, names included, in bytes.
+	MaxSavedBytes = 1 << 20
+	// MaxSubSteps bounds the sub-steps that one task records.
+	MaxSubSteps = 1000
 )
 
 // SaveTask keeps a checkpoint of a running task, so that its next attempt can go on from it, on whatever
@@ -35,33 +35,33 @@ const (
 // Again: the same sub-step, and a checkpoint that is not newer than the one stored under the same fence,
 // are acknowledged as Duplicate.
 func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
-	ref, fence, _, l, refused := Reported(t, c.Session, c.Fence, c.Task)
+	ref, fence, _, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	switch {
 	case refused != nil:
 		return txn.Answer{Refusal: refused}
 	case l == nil:
 		t.M.State.Stale++
-		return txn.No(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
+		return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
 	case l.Revoked && l.Cause == job.CauseTimeout:
 		t.M.State.Stale++
-		return txn.No(refusal.CodeStale, "the attempt of task %s timed out and its lease %s has expired: it can no longer save checkpoints", ref, fence)
+		return txn.Reject(refusal.CodeStale, "the attempt of task %s timed out and its lease %s has expired: it can no longer save checkpoints", ref, fence)
 	case l.Revoked:
-		return txn.No(refusal.CodeCanceled, "job %s has ended%s: it can no longer save checkpoints", ref.Job, refusal.Because(workflow.EndReason(t, ref.Job)))
+		return txn.Reject(refusal.CodeCanceled, "job %s has ended%s: it can no longer save checkpoints", ref.Job, refusal.ReasonSuffix(workflow.EndReason(t, ref.Job)))
 	case len(c.Data) == 0:
-		return txn.No(refusal.CodeInvalid, "the checkpoint is empty: send a JSON document, or null")
-	case len(c.Data) > SaveMax:
-		return txn.No(refusal.CodeTooLarge, "the checkpoint has %d bytes, the limit is %d: store the data elsewhere and save a reference", len(c.Data), SaveMax)
+		return txn.Reject(refusal.CodeInvalid, "the checkpoint is empty: send a JSON document, or null")
+	case len(c.Data) > MaxCheckpointBytes:
+		return txn.Reject(refusal.CodeTooLarge, "the checkpoint has %d bytes, the limit is %d: store the data elsewhere and save a reference", len(c.Data), MaxCheckpointBytes)
 	case c.Slot == 0 != (c.Name == "") || c.Name != "" && !refusal.ValidName(c.Name):
-		return txn.No(refusal.CodeInvalid, "a sub-step needs a slot of at least 1 and a name of 1 to 255 bytes without control characters; a checkpoint has neither")
+		return txn.Reject(refusal.CodeInvalid, "a sub-step needs a slot of at least 1 and a name of 1 to 255 bytes without control characters; a checkpoint has neither")
 	}
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
 	next := max(tk.Saves, 1) // the first sub-step comes after slot 0, even when that is empty
 	switch {
 	case c.Slot > next:
-		return txn.No(refusal.CodeConflict, "sub-step %q is given slot %d and the next one is %d: read what is recorded first", c.Name, c.Slot, next)
-	case c.Slot > SavedSlots:
-		return txn.No(refusal.CodeTooLarge, "a task can record at most %d sub-steps: use Each for more", SavedSlots)
+		return txn.Reject(refusal.CodeConflict, "sub-step %q is given slot %d and the next one is %d: read what is recorded first", c.Name, c.Slot, next)
+	case c.Slot > MaxSubSteps:
+		return txn.Reject(refusal.CodeTooLarge, "a task can record at most %d sub-steps: use Each for more", MaxSubSteps)
 	}
 	s := job.Checkpoint{Fence: fence, Seq: c.Seq, Name: c.Name, Data: c.Data}
 	old, has := payload.ReadCheckpoint(t, ref, tk, c.Slot)
@@ -69,18 +69,18 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	case has && c.Slot > 0 && old.Name == s.Name && bytes.Equal(old.Data, s.Data):
 		return txn.Answer{Job: j.ID, Duplicate: true}
 	case has && c.Slot > 0:
-		return txn.No(refusal.CodeConflict, "slot %d of task %s holds sub-step %q: read what is recorded first", c.Slot, ref, old.Name)
+		return txn.Reject(refusal.CodeConflict, "slot %d of task %s holds sub-step %q: read what is recorded first", c.Slot, ref, old.Name)
 	case has && old.Fence == fence && old.Seq >= s.Seq:
 		return txn.Answer{Job: j.ID, Duplicate: true}
 	}
 	size := tk.SavedBytes - old.Size() + s.Size()
-	if size > SavedMax {
-		return txn.No(refusal.CodeTooLarge, "task %s would have saved %d bytes, the limit is %d: store the data elsewhere and save a reference", ref, size, SavedMax)
+	if size > MaxSavedBytes {
+		return txn.Reject(refusal.CodeTooLarge, "task %s would have saved %d bytes, the limit is %d: store the data elsewhere and save a reference", ref, size, MaxSavedBytes)
 	}
 	lease.CancelOtherAttempt(t, ref, tk, fence) // the next attempt goes on from here: two of them cannot save in turn
 	tk.Saves, tk.SavedBytes = max(tk.Saves, c.Slot+1), size
 	t.Set(record.KeySaved(ref, c.Slot), s.Encode())
 	t.M.State.Saves++
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 	return txn.Answer{Job: j.ID, State: j.State}
 }

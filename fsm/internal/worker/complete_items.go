@@ -20,37 +20,37 @@ import (
 func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
 	ref, ok := record.TaskRefOf(c.Task)
 	if !ok || len(c.Results) == 0 {
-		return txn.No(refusal.CodeInvalid, "a report must identify the job (16 bytes), the step and the shard, and have one result for each item")
+		return txn.Reject(refusal.CodeInvalid, "a report must identify the job (16 bytes), the step and the shard, and have one result for each item")
 	}
 	size := 0
 	for _, doc := range c.Results {
-		if size += len(doc); len(doc) == 0 || size > job.InlineMax || len(c.Results) > txn.StretchMost {
-			return RefuseRange(ref)
+		if size += len(doc); len(doc) == 0 || size > job.MaxInline || len(c.Results) > txn.MaxRangeItems {
+			return RejectRange(ref)
 		}
 	}
 	fence := record.FenceOf(c.Fence)
-	if x := t.M.RangeOf(ref); x != nil && x.Ref == ref && x.Fence == fence && x.S.ID == c.Session && x.Len() == len(c.Results) {
+	if x := t.M.RangeOf(ref); x != nil && x.Ref == ref && x.Fence == fence && x.Session.ID == c.Session && x.Len() == len(c.Results) {
 		return completeRange(t, x, c.Results)
 	}
 	claimed := txn.LeaseRange{Ref: ref, Fence: fence}
 	for i := range c.Results {
 		if _, l := leaseOf(t, c.Session, claimed.FenceOf(i), claimed.RefOf(i)); l == nil || l.Revoked {
-			return RefuseRange(ref)
+			return RejectRange(ref)
 		}
 	}
 	var last txn.Answer
-	for _, one := range eachItem(c) {
+	for _, one := range expandItems(c) {
 		last = CompleteTask(t, one.GetCompleteTask())
 	}
 	return last
 }
 
-func RefuseRange(ref record.TaskRef) txn.Answer {
-	return txn.No(refusal.CodeConflict, "the items from %s on cannot be completed together: report them one by one", ref)
+func RejectRange(ref record.TaskRef) txn.Answer {
+	return txn.Reject(refusal.CodeConflict, "the items from %s on cannot be completed together: report them one by one", ref)
 }
 
-// eachItem is the commands that a CompleteItems stands for.
-func eachItem(c *fsmpb.CompleteItems) []*fsmpb.Command {
+// expandItems is the commands that a CompleteItems stands for.
+func expandItems(c *fsmpb.CompleteItems) []*fsmpb.Command {
 	all := make([]*fsmpb.Command, len(c.Results))
 	for i, doc := range c.Results {
 		all[i] = &fsmpb.Command{Kind: &fsmpb.Command_CompleteTask{CompleteTask: &fsmpb.CompleteTask{
@@ -63,8 +63,8 @@ func eachItem(c *fsmpb.CompleteItems) []*fsmpb.Command {
 	return all
 }
 
-// EachReport has one command for each task in place of those that report several.
-func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command {
+// ExpandReports has one command for each task in place of those that report several.
+func ExpandReports(cmds []*fsmpb.Command) []*fsmpb.Command {
 	var all []*fsmpb.Command
 	for i, c := range cmds {
 		items := c.GetCompleteItems()
@@ -72,7 +72,7 @@ func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command {
 			all = slices.Clone(cmds[:i])
 		}
 		if items != nil {
-			all = append(all, eachItem(items)...)
+			all = append(all, expandItems(items)...)
 		} else if all != nil {
 			all = append(all, c)
 		}
@@ -86,8 +86,8 @@ func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command {
 // completeRange ends all items of a stretch with success.
 func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	j, n := t.Job(x.Ref.Job), uint32(x.Len())
-	t.M.ForgetStretch(x)
-	s := x.S
+	t.M.RemoveRange(x)
+	s := x.Session
 	t.M.RemoveRangeLeases(s, x.Queue, n)
 	if x.Stored {
 		for i := range x.Cursors {
@@ -97,7 +97,7 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 			t.Del(record.KeyLease(s.ID, x.FenceOf(i)))
 		}
 	}
-	by := job.Run{Number: 1, Round: j.Round, Session: s.ID, Worker: s.Worker, Began: x.Granted, Ended: t.Now}
+	by := job.Run{Number: 1, Round: j.Round, Session: s.ID, Worker: s.Worker, Began: x.GrantedMS, Ended: t.Now}
 	size := 0
 	for i, doc := range results {
 		t.Set(record.KeyResult(x.RefOf(i)), job.EncodeResult(job.TaskResult{Fence: x.FenceOf(i), Value: job.Value{Inline: doc}, By: by}))
@@ -105,7 +105,7 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	}
 	t.Charge(j, uint64(size))
 	t.M.State.Completions += uint64(n)
-	t.MeterEnd(j, x.Ref, job.EndSuccess, x.Granted, n)
+	t.MeterEnd(j, x.Ref, job.EndSuccess, x.GrantedMS, n)
 	t.MarkChanged(j)
 
 	g := t.Group(j, x.Ref.Step)
@@ -113,13 +113,13 @@ func completeRange(t *txn.Tx, x *txn.LeaseRange, results [][]byte) txn.Answer {
 	g.Ok += uint64(n)
 	g.Live -= n
 	g.Dirty = true
-	lease.QueueGroup(t, j, x.Ref.Step, g)
+	lease.EnqueueGroup(t, j, x.Ref.Step, g)
 	for _, d := range j.Plan.Graph.Dependents(dag.StepID(x.Ref.Step)) {
-		if j.Steps[d].State != record.TaskBlocked && workflow.Streams(t, j, uint32(d)) {
+		if j.Steps[d].State != record.TaskBlocked && workflow.IsStreamingFold(t, j, uint32(d)) {
 			leavesDone(t, j, uint32(d), x.Ref.Shard, uint64(n))
 		}
 	}
-	workflow.GroupDone(t, j, x.Ref.Step, g)
+	workflow.FinishGroupIfDone(t, j, x.Ref.Step, g)
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
@@ -128,7 +128,7 @@ func leavesDone(t *txn.Tx, j *job.Job, step uint32, first, n uint64) {
 	fanIn := uint64(j.Plan.Steps[step].Opts.FanIn)
 	for end := first + n; first < end; {
 		next := min(end, (first/fanIn+1)*fanIn)
-		workflow.ChildrenDone(t, j, step, dag.Node{Index: first}, uint32(next-first))
+		workflow.FoldInputsDone(t, j, step, dag.Node{Index: first}, uint32(next-first))
 		first = next
 	}
 }

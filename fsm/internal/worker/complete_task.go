@@ -20,16 +20,16 @@ import (
 // Again: the same fence with the same result is acknowledged as Duplicate, for the first reply may
 // have been lost.
 func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
-	ref, fence, s, l, refusal := Reported(t, c.Session, c.Fence, c.Task)
+	ref, fence, s, l, refusal := FindReported(t, c.Session, c.Fence, c.Task)
 	if refusal != nil {
 		return txn.Answer{Refusal: refusal}
 	}
 	if l == nil {
-		return lateResult(t, ref, fence, c.Result)
+		return answerLateResult(t, ref, fence, c.Result)
 	}
 	if l.Revoked {
 		lease.Drop(t, s, fence, l)
-		return Withdrawn(t, ref, fence, l)
+		return RejectRevoked(t, ref, fence, l)
 	}
 	j := t.Job(ref.Job)
 	v, r := payload.CheckValue(t, c.Result, ref.Job)
@@ -43,7 +43,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	payload.SetResult(t, j, ref, job.TaskResult{Fence: fence, Value: v, By: lease.RunOf(t, tk, s, l)})
 	tk.Attempts++
 	tk.Session = 0
-	payload.DropSaved(t, ref, tk)
+	payload.DropCheckpoints(t, ref, tk)
 	payload.Claim(t, v, j)
 	t.Charge(j, v.Size())
 	t.M.State.Completions++
@@ -54,7 +54,7 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	} else {
 		lease.DecrementLeased(t, j, ref)
 		if j.Plan.Steps[ref.Step].Opts.CopySlow {
-			t.Group(j, ref.Step).SpentMS += uint64(t.Now - l.GrantedMS)
+			t.Group(j, ref.Step).SuccessMS += uint64(t.Now - l.GrantedMS)
 		}
 		tk.SetState(ref, record.TaskSuccess)
 		workflow.ShardDone(t, j, ref)
@@ -62,9 +62,9 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// Reported reads what every report names: the task, the fence, and the lease that it is under; l is nil
+// FindReported reads what every report names: the task, the fence, and the lease that it is under; l is nil
 // when that is over.
-func Reported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef, fence record.Fence, s *dispatch.Session, l *dispatch.Lease, r *refusal.Refusal) {
+func FindReported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef, fence record.Fence, s *dispatch.Session, l *dispatch.Lease, r *refusal.Refusal) {
 	ref, ok := record.TaskRefOf(task)
 	if !ok {
 		return ref, fence, nil, nil, refusal.New(refusal.CodeInvalid, "a report must identify the job (16 bytes), the step and the shard")
@@ -89,11 +89,11 @@ func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatc
 	return nil, nil
 }
 
-// lateResult answers a result whose lease is over. It changes nothing but the counters.
-func lateResult(t *txn.Tx, ref record.TaskRef, f record.Fence, p *fsmpb.Value) txn.Answer {
+// answerLateResult answers a result whose lease is over. It changes nothing but the counters.
+func answerLateResult(t *txn.Tx, ref record.TaskRef, f record.Fence, p *fsmpb.Value) txn.Answer {
 	j := t.Job(ref.Job)
 	if j == nil {
-		return Stale(t, ref, f)
+		return RejectStale(t, ref, f)
 	}
 	if b := j.ResultOf(t, ref); b != nil {
 		if r := job.DecodeResult(b); r.Fence == f {
@@ -103,18 +103,18 @@ func lateResult(t *txn.Tx, ref record.TaskRef, f record.Fence, p *fsmpb.Value) t
 			}
 		}
 	}
-	return Stale(t, ref, f)
+	return RejectStale(t, ref, f)
 }
 
-func Stale(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
+func RejectStale(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
 	t.M.State.Stale++
-	return txn.No(refusal.CodeStale, "the lease %s of task %s is no longer valid: discard the result", f, ref)
+	return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: discard the result", f, ref)
 }
 
-// Withdrawn answers a report under a lease of which only the slot was left.
-func Withdrawn(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Lease) txn.Answer {
+// RejectRevoked answers a report under a lease of which only the slot was left.
+func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Lease) txn.Answer {
 	if l.Cause == job.CauseTimeout {
-		return Stale(t, ref, f)
+		return RejectStale(t, ref, f)
 	}
-	return txn.No(refusal.CodeCanceled, "job %s has ended: the result is not needed", ref.Job)
+	return txn.Reject(refusal.CodeCanceled, "job %s has ended: the result is not needed", ref.Job)
 }

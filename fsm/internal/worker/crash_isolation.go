@@ -32,16 +32,16 @@ const (
 // supervisor restart the worker.
 var crashBackoff = dag.Retry{FirstMS: 500, CapMS: 2_000, JitterPercent: 80}
 
-// loss is what the leases of a lost session say about its cause.
-type loss struct {
+// sessionLoss is what the leases of a lost session say about its cause.
+type sessionLoss struct {
 	atMS    int64
 	culprit record.Fence // the one attempt that can have caused it; zero: there is none
 	trial   record.Fence
 }
 
-// judge examines a lost session before its leases are dropped.
-func judge(t *txn.Tx, s *dispatch.Session, fences []record.Fence) loss {
-	v := loss{atMS: s.LostAtMS(t.Now), trial: s.Trial()}
+// analyzeLoss examines a lost session before its leases are dropped.
+func analyzeLoss(t *txn.Tx, s *dispatch.Session, fences []record.Fence) sessionLoss {
+	v := sessionLoss{atMS: s.LostAtMS(t.Now), trial: s.Trial()}
 	if len(fences) != 1 && s.Lease(v.trial) == nil {
 		return v
 	}
@@ -62,9 +62,9 @@ func judge(t *txn.Tx, s *dispatch.Session, fences []record.Fence) loss {
 	return v
 }
 
-// suspect decides what becomes of a task whose worker was lost. Precondition: its crash limit is
+// retrySuspect decides what becomes of a task whose worker was lost. Precondition: its crash limit is
 // above 1.
-func suspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, v loss) {
+func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, v sessionLoss) {
 	t.M.State.Crashes++
 	limit, convicted := j.CrashLimit(ref), v.culprit != record.Fence{}
 	trialMS := max(2*(v.atMS-l.GrantedMS), minTrialMS)
@@ -80,7 +80,7 @@ func suspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatc
 		e.Message += "; another task crashed it, so this does not count"
 	case tk.Crashes+1 < limit:
 		counts = true
-		if tk.Crashes+2 == limit && 2*trialMS <= lease.TrialPatienceMS {
+		if tk.Crashes+2 == limit && 2*trialMS <= lease.TrialWaitMS {
 			next = job.AwaitsTrial.WithTrial(trialMS)
 		}
 	default:
@@ -89,7 +89,7 @@ func suspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatc
 			next = job.RequiresTrial.WithTrial(trialMS)
 		}
 	}
-	lease.KeepAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
+	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
 	if counts {
 		tk.Crashes++
 		if g := t.GroupOf(j, ref); g != nil {
@@ -116,6 +116,6 @@ func suspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatc
 func skipTrial(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	lease.DequeueTask(t, j, ref, tk)
 	tk.Suspicion = job.Suspected
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 	lease.EnqueueTask(t, j, ref, tk)
 }

@@ -22,19 +22,19 @@ import (
 // Refusals: STALE, CANCELED, INVALID, as for CompleteTask.
 // Again: the fence of the attempt that failed last is acknowledged as Duplicate.
 func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
-	ref, fence, s, l, refusal := Reported(t, c.Session, c.Fence, c.Task)
+	ref, fence, s, l, refusal := FindReported(t, c.Session, c.Fence, c.Task)
 	if refusal != nil {
 		return txn.Answer{Refusal: refusal}
 	}
 	if l == nil {
-		return lateFailure(t, ref, fence)
+		return answerLateFailure(t, ref, fence)
 	}
 	if c.Stuck && t.Since(meta.VersionAnnounce) {
-		return stuck(t, ref, fence, s, l, c)
+		return failStuck(t, ref, fence, s, l, c)
 	}
 	lease.Drop(t, s, fence, l)
 	if l.Revoked {
-		return Withdrawn(t, ref, fence, l)
+		return RejectRevoked(t, ref, fence, l)
 	}
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
@@ -56,10 +56,10 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
 	if c.RateLimitedMs > 0 {
-		rateLimited(t, j, ref, tk, fence, l, c.RateLimitedMs)
+		requeueRateLimited(t, j, ref, tk, fence, l, c.RateLimitedMs)
 		return txn.Answer{Job: j.ID, State: j.State}
 	}
-	a := failedAttempt{why: job.EndError, err: bounded(c.Error), permanent: c.Permanent, discard: c.Discard, after: after}
+	a := failedAttempt{why: job.EndError, err: truncateError(c.Error), permanent: c.Permanent, discard: c.Discard, after: after}
 	if c.Timeout {
 		a.why = job.EndTimeout
 	}
@@ -68,22 +68,22 @@ func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 }
 
-// stuck fails an attempt whose handler ignores its timeout. The lease keeps its slot, and its share
+// failStuck fails an attempt whose handler ignores its timeout. The lease keeps its slot, and its share
 // of concurrency limits, until the worker reports it again.
-func stuck(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, c *fsmpb.FailTask) txn.Answer {
+func failStuck(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, c *fsmpb.FailTask) txn.Answer {
 	if l.Revoked {
 		return txn.Answer{Job: ref.Job, Duplicate: true}
 	}
 	j, dead := t.Job(ref.Job), t.M.State.Dead
 	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, "the handler ignored its timeout")
-	failAttempt(t, j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: job.EndTimeout, err: bounded(c.Error)})
+	failAttempt(t, j, ref, t.Task(j, ref), s, f, l, failedAttempt{why: job.EndTimeout, err: truncateError(c.Error)})
 	return txn.Answer{Job: j.ID, State: j.State, Dead: t.M.State.Dead > dead}
 }
 
 // waitsPastDeadline reports whether a snooze or a rate limit would delay a task's next attempt
 // beyond its retry deadline. It does not apply while another copy of the attempt runs.
 func waitsPastDeadline(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, c *fsmpb.FailTask) bool {
-	deadline, wait := j.Plan.Steps[ref.Step].Retry.DeadlineMS, min(c.RateLimitedMs, pauseMaxMS)
+	deadline, wait := j.Plan.Steps[ref.Step].Retry.DeadlineMS, min(c.RateLimitedMs, maxPauseMS)
 	if c.Snooze {
 		wait = max(min(c.RetryAfterMs, dag.MaxDurationMS), 1)
 	}
@@ -92,7 +92,7 @@ func waitsPastDeadline(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, 
 
 // failedAttempt says how an attempt failed, and what its function asked for.
 type failedAttempt struct {
-	why       job.End
+	why       job.AttemptEnd
 	err       *fsmpb.Error
 	permanent bool  // no further attempt
 	discard   bool  // the task is not wanted any more
@@ -104,8 +104,8 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	retry := &j.Plan.Steps[ref.Step].Retry
 	if a.discard || slices.Contains(retry.DiscardOn, a.err.Type) {
 		lease.CancelOtherAttempt(t, ref, tk, f)
-		lease.KeepAttempt(t, ref, tk, s, f, l, job.EndDiscarded, a.err)
-		discarded(t, j, ref, tk, a.err)
+		lease.RecordAttempt(t, ref, tk, s, f, l, job.EndDiscarded, a.err)
+		discardTask(t, j, ref, tk, a.err)
 		return
 	}
 	permanent := a.permanent || slices.Contains(retry.PermanentOn, a.err.Type)
@@ -113,7 +113,7 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 		lease.CancelOtherAttempt(t, ref, tk, f)
 	}
 	t.M.State.Failures++
-	lease.KeepAttempt(t, ref, tk, s, f, l, a.why, a.err)
+	lease.RecordAttempt(t, ref, tk, s, f, l, a.why, a.err)
 	tk.Attempts++
 	if lease.HasOtherAttempt(t, j, ref, tk, f) {
 		return
@@ -132,14 +132,14 @@ func failAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dis
 	lease.EnterRetry(t, j, ref, tk, t.Now+delay)
 }
 
-func lateFailure(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
+func answerLateFailure(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
 	if j := t.Job(ref.Job); j != nil {
 		if tk := t.Task(j, ref); tk != nil && tk.Fence == f && (tk.State == record.TaskRetry || tk.State == record.TaskDead) {
 			t.M.State.Duplicates++
 			return txn.Answer{Job: j.ID, Duplicate: true, State: j.State}
 		}
 	}
-	return Stale(t, ref, f)
+	return RejectStale(t, ref, f)
 }
 
 // jitterSeed spreads the retries of tasks that failed together; it depends on ids alone.
@@ -150,7 +150,7 @@ func jitterSeed(j *job.Job, ref record.TaskRef) uint64 {
 // markDead ends a task for good; e was its last attempt's error. A plain step fails its job; an item of a map
 // does so when the map's tolerance is used up, and is a value when the map is settled.
 func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
-	if workflow.GoesWithJob(t, j, ref, tk) {
+	if workflow.CancelIfJobFailing(t, j, ref, tk) {
 		return
 	}
 	t.M.State.Dead++
@@ -158,14 +158,14 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 	if sp.Plain() && sp.Opts.Settled {
 		tk.Session = 0
 		t.M.Hooks.TaskDead(t, j, ref, tk, e)
-		payload.KeepError(t, j, ref, tk.Fence, e)
-		payload.DropSaved(t, ref, tk)
+		payload.StoreError(t, j, ref, tk.Fence, e)
+		payload.DropCheckpoints(t, ref, tk)
 		workflow.StepDone(t, j, ref.Step)
 		return
 	}
 	tk.SetState(ref, record.TaskDead)
 	tk.Session = 0
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 	t.M.Hooks.TaskDead(t, j, ref, tk, e)
 	if sp.Plain() {
 		workflow.FailStepOrDefer(t, j, ref)
@@ -177,7 +177,7 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 		workflow.ItemFailed(t, j, ref, g, e)
 		return
 	}
-	if sp.Step.Kind == dag.StepFold || !sp.Opts.Settled && !sp.Spares(g) {
+	if sp.Step.Kind == dag.StepFold || !sp.Opts.Settled && !sp.ToleratesDeadItem(g) {
 		g.Live--
 		g.Dirty = true
 		if t.Since(meta.VersionRerun) {
@@ -187,42 +187,42 @@ func markDead(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.
 		return
 	}
 	if sp.Opts.Settled {
-		payload.KeepError(t, j, ref, tk.Fence, e)
-		payload.DropSaved(t, ref, tk)
+		payload.StoreError(t, j, ref, tk.Fence, e)
+		payload.DropCheckpoints(t, ref, tk)
 		t.DropTask(ref)
 	}
-	itemLost(t, j, ref, g)
+	continueWithoutItem(t, j, ref, g)
 }
 
-// itemLost goes on without an item of a map.
-func itemLost(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group) {
+// continueWithoutItem goes on without an item of a map.
+func continueWithoutItem(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group) {
 	g.Dead++
-	workflow.ShardLeft(t, j, ref, g)
+	workflow.RemoveLiveTask(t, j, ref, g)
 	workflow.NotifyFolds(t, j, ref)
-	workflow.GroupDone(t, j, ref.Step, g)
+	workflow.FinishGroupIfDone(t, j, ref.Step, g)
 }
 
-// discarded ends a task that is not wanted any more: its job is CANCELED and not among the dead. An item of a
+// discardTask ends a task that is not wanted any more: its job is CANCELED and not among the dead. An item of a
 // map is missing in the results (a settled map has its error), without a charge to the map's tolerance.
-func discarded(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
-	if workflow.GoesWithJob(t, j, ref, tk) {
+func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb.Error) {
+	if workflow.CancelIfJobFailing(t, j, ref, tk) {
 		return
 	}
 	t.M.State.Discards++
 	tk.SetState(ref, record.TaskCanceled)
 	tk.Session = 0
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 	lease.DecrementLeased(t, j, ref)
 	sp := &j.Plan.Steps[ref.Step]
 	if sp.Step.Kind == dag.StepMap {
 		if sp.Opts.Settled {
-			payload.KeepError(t, j, ref, tk.Fence, e)
+			payload.StoreError(t, j, ref, tk.Fence, e)
 		}
-		payload.DropSaved(t, ref, tk)
+		payload.DropCheckpoints(t, ref, tk)
 		t.DropTask(ref) // a canceled item would run again when its job is retried
 		g := t.Group(j, ref.Step)
 		g.Discarded++
-		itemLost(t, j, ref, g)
+		continueWithoutItem(t, j, ref, g)
 		return
 	}
 	if g := t.GroupOf(j, ref); g != nil {
@@ -247,20 +247,20 @@ func discarded(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsmpb
 	workflow.Abort(t, j, job.CauseFailed, record.JobCanceled)
 }
 
-// bounded cuts an error to what is stored of it.
-func bounded(e *fsmpb.Error) *fsmpb.Error {
+// truncateError cuts an error to what is stored of it.
+func truncateError(e *fsmpb.Error) *fsmpb.Error {
 	return &fsmpb.Error{Type: refusal.Truncate(e.GetType(), 255), Message: refusal.Truncate(e.GetMessage(), 4<<10), Stack: refusal.Truncate(e.GetStack(), 16<<10)}
 }
 
-// pauseMaxMS bounds how long a handler can hold back its kind.
-const pauseMaxMS = 24 * 3_600_000
+// maxPauseMS bounds how long a handler can hold back its kind.
+const maxPauseMS = 24 * 3_600_000
 
-// rateLimited hands an attempt back because something that it needs is at its own limit (an answer 429):
+// requeueRateLimited hands an attempt back because something that it needs is at its own limit (an answer 429):
 // the task keeps its place, nothing is charged, and its kind grants nothing in its partition for a while.
 // Of several such answers the latest end counts.
-func rateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence, l *dispatch.Lease, ms int64) {
+func requeueRateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f record.Fence, l *dispatch.Lease, ms int64) {
 	t.M.State.RateLimited++
-	t.M.PauseKind(l.Kind, l.Part, t.Now+min(ms, pauseMaxMS, dag.MaxDurationMS))
+	t.M.PauseKind(l.Kind, l.Part, t.Now+min(ms, maxPauseMS, dag.MaxDurationMS))
 	if lease.HasOtherAttempt(t, j, ref, tk, f) {
 		return
 	}
@@ -273,18 +273,18 @@ func rateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, f reco
 //
 // Refusals: STALE, CANCELED, INVALID, as for CompleteTask.
 func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
-	ref, fence, s, l, refusal := Reported(t, c.Session, c.Fence, c.Task)
+	ref, fence, s, l, refusal := FindReported(t, c.Session, c.Fence, c.Task)
 	if refusal != nil {
 		return txn.Answer{Refusal: refusal}
 	}
 	if l == nil {
-		return Stale(t, ref, fence)
+		return RejectStale(t, ref, fence)
 	}
 	lease.Drop(t, s, fence, l)
 	if l.Revoked {
-		return Withdrawn(t, ref, fence, l)
+		return RejectRevoked(t, ref, fence, l)
 	}
 	j := t.Job(ref.Job)
-	handBack(t, j, ref, t.Task(j, ref), s, fence, l)
+	requeueReleased(t, j, ref, t.Task(j, ref), s, fence, l)
 	return txn.Answer{Job: j.ID, State: j.State}
 }

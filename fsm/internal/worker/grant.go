@@ -16,11 +16,11 @@ import (
 // Granter leases the tasks that the dispatcher chooses.
 type Granter struct{ *txn.Tx }
 
-// grantMax limits the grants of one entry. The rest follow in the next.
-const grantMax = 2000
+// maxGrants limits the grants of one entry. The rest follow in the next.
+const maxGrants = 2000
 
 func (t Granter) GrantedEnough() bool {
-	return t.Granted() >= grantMax || t.Spent() || t.Recovery.StopsGrants(t.Granted())
+	return t.GrantCount() >= maxGrants || t.Spent() || t.Recovery.StopsGrants(t.GrantCount())
 }
 
 func (t Granter) Grant(from *dispatch.Lane, head window.Item, g *dispatch.SlotGroup) {
@@ -41,7 +41,9 @@ func (t Granter) BeginChoice(q *dispatch.Queue) {
 
 func (t Granter) EndChoice() { t.Op.Site = txn.Site{} }
 
-func (t Granter) UpcomingFence() record.Fence { return record.Fence{Index: t.Index, Pos: t.Pos} }
+func (t Granter) UpcomingFence() record.Fence {
+	return record.Fence{Index: t.Index, Pos: t.NextFencePos}
+}
 
 func (t Granter) TrialLengthMS(from *dispatch.Lane, head window.Item) int64 {
 	ms := t.Task(t.EnterGrant(from, head), head.Ref).Suspicion.TrialMS()
@@ -58,7 +60,7 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	made := false
 	if ref.Shard == meta.GroupShard {
 		if g := t.Group(j, ref.Step); g.Left > 0 {
-			ref, tk = workflow.NextAgain(t, j, ref.Step, g)
+			ref, tk = workflow.NextRetriedItem(t, j, ref.Step, g)
 		} else if ref, tk, input, made = workflow.NextShard(t, j, ref.Step, g); !made {
 			return
 		}
@@ -68,27 +70,27 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		lease.DequeueTask(t, j, ref, tk)
 	}
 	tk.SetState(ref, record.TaskStarted)
-	tk.Session, tk.Fence, tk.Speculative = g.S.ID, lease.NextFence(t), job.Holder{}
-	t.Mark(j, ref, tk)
-	lease.StepStarted(t, j, ref)
+	tk.Session, tk.Fence, tk.Speculative = g.Session.ID, lease.NextFence(t), job.Holder{}
+	t.MarkTask(j, ref, tk)
+	lease.CountGroupLease(t, j, ref)
 	t.M.Hooks.JobGranted(t, j)
 	lease.Create(t, j, ref, tk, job.Holder{Session: tk.Session, Fence: tk.Fence}, g, from.Partition())
-	lease.WatchSlow(t, j, ref.Step)
+	lease.WatchForSlowItems(t, j, ref.Step)
 	gr := lease.GrantOf(t, j, ref, tk)
 	gr.Input = input
 	gr.Large = input == nil && made
 	if input == nil {
-		gr.Input, gr.Stored = payload.GrantInput(t, j, ref)
+		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)
 	}
 	t.Result.Grants = append(t.Result.Grants, gr)
 }
 
 func (t Granter) ReadLane(l *dispatch.Lane, after window.Item, n int) (items []window.Item) {
-	at := l.Place(after.B)
+	at := l.Place(after.Minor)
 	low := append(at.Key(after.Ref.Shard), 0)
-	t.AscendUncharged(low, record.PrefixEnd(record.KeyLane(at.Queue, at.Kind, at.Part, at.Prio)), n, func(k, v []byte) {
+	t.AscendUncharged(low, record.PrefixEnd(record.KeyLane(at.Queue, at.Kind, at.Part, at.Priority)), n, func(k, v []byte) {
 		ref, _ := record.ParseRef(v)
-		items = append(items, window.Item{A: uint64(at.Prio), B: record.ParseRunnable(k).Seq, Ref: ref})
+		items = append(items, window.Item{Major: uint64(at.Priority), Minor: record.ParseRunnable(k).Seq, Ref: ref})
 	})
 	lease.Preload(t.Tx, items)
 	return items
@@ -105,20 +107,20 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 	}
 	step := head.Ref.Step
 	sp, of := &j.Plan.Steps[step], t.Group(j, step)
-	most := min(uint64(max(g.Prefetch / *RangesPerPrefetch, 1)), txn.StretchMost, uint64(g.Free()), of.Limit-of.Next, uint64(of.MaxParallel(sp)-of.Live), uint64(grantMax-t.Granted()))
-	if most < 2 || of.Left > 0 || !sp.InStretches() {
+	most := min(uint64(max(g.Prefetch / *RangesPerPrefetch, 1)), txn.MaxRangeItems, uint64(g.Free()), of.Limit-of.Next, uint64(of.MaxParallel(sp)-of.Live), uint64(maxGrants-t.GrantCount()))
+	if most < 2 || of.Left > 0 || !sp.AllowsRanges() {
 		return false
 	}
 	l, err := payload.OpenList(t, j, step)
 	if err != nil {
 		return false // the next grant says what is wrong with it
 	}
-	x := &txn.LeaseRange{Ref: record.TaskRef{Job: j.ID, Step: step, Shard: of.Next}, Fence: record.Fence{Index: t.Index, Pos: t.Pos}, S: g.S, Queue: q.ID, Kind: sp.Kind, Granted: t.Now,
+	x := &txn.LeaseRange{Ref: record.TaskRef{Job: j.ID, Step: step, Shard: of.Next}, Fence: record.Fence{Index: t.Index, Pos: t.NextFencePos}, Session: g.Session, Queue: q.ID, Kind: sp.Kind, GrantedMS: t.Now,
 		Cursors: make([]dag.Cursor, 0, most)}
 	inputs := make([][]byte, 0, most)
-	for size := 0; len(inputs) < int(most) && size < txn.StretchBytes; {
-		input, next, more, err := l.Pass(of.Cursor, job.InlineMax, workflow.ChunkMax)
-		t.Spend(int(l.Taken() / txn.ReadPerCost))
+	for size := 0; len(inputs) < int(most) && size < txn.MaxRangeBytes; {
+		input, next, more, err := l.Pass(of.Cursor, job.MaxInline, workflow.MaxChunkBytes)
+		t.Spend(int(l.Taken() / txn.ReadBytesPerCost))
 		if err != nil || !more || input == nil {
 			break // as above; a large one goes alone
 		}
@@ -131,14 +133,14 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 		return false
 	}
 	t.Spend(txn.GrantCost * int(n))
-	t.Pos += n
+	t.NextFencePos += n
 	of.Next += uint64(n)
 	of.Live += n
 	if of.Waiting() == 0 || of.Live >= of.MaxParallel(sp) {
-		lease.UnqueueGroup(t, j, step, of)
+		lease.DequeueGroup(t, j, step, of)
 	}
 	lease.AddPending(t, j, sp, -int64(n))
-	lease.StepStarted(t, j, x.Ref)
+	lease.CountGroupLease(t, j, x.Ref)
 	of.Held += n - 1
 	t.MarkChanged(j)
 	t.M.Hooks.JobGranted(t, j)
@@ -146,12 +148,12 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 	t.M.AddRangeLeases(g, n)
 	t.MeterStart(j, x.Ref, n)
 	t.M.State.Grants += uint64(n)
-	t.M.KeepStretch(x)
-	t.Stretches = append(t.Stretches, x)
+	t.M.AddRange(x)
+	t.NewRanges = append(t.NewRanges, x)
 
 	gr := lease.GrantOf(t, j, x.Ref, x.Task(0))
 	gr.Input, gr.Items = inputs[0], inputs[1:]
 	t.Result.Grants = append(t.Result.Grants, gr)
-	t.Extra += len(gr.Items)
+	t.ExtraGrants += len(gr.Items)
 	return true
 }

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// AttributesMax is how many attributes a job may have, and AttributesBytes what they may have together: each change of a job writes them.
-	AttributesMax   = 32
-	AttributesBytes = 4 << 10
-	// ShownMax bounds what a job may show under one name, in bytes, and ShownNames under how many.
-	ShownMax   = 64 << 10
-	ShownNames = 16
+	// MaxAttributes is how many attributes a job may have, and MaxAttributeBytes what they may have together: each change of a job writes them.
+	MaxAttributes     = 32
+	MaxAttributeBytes = 4 << 10
+	// MaxViewBytes bounds what a job may show under one name, in bytes, and MaxViews under how many.
+	MaxViewBytes = 64 << 10
+	MaxViews     = 16
 )
 
 // TellJob keeps what a task says of its job: attributes that it is found by, which are a part of its options, and what it shows to those who
@@ -31,7 +31,7 @@ const (
 // Refusals: STALE, CANCELED, INVALID, as for SaveTask; TOO_LARGE.
 // Again: the same is there already, and changes nothing.
 func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
-	ref, fence, _, l, refused := Reported(t, c.Session, c.Fence, c.Task)
+	ref, fence, _, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if r := txn.RequireVersion(t, meta.VersionSteer, "job attributes and views need"); r != nil {
 		return txn.Answer{Refusal: r}
 	}
@@ -40,9 +40,9 @@ func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 		return txn.Answer{Refusal: refused}
 	case l == nil || l.Revoked && l.Cause == job.CauseTimeout:
 		t.M.State.Stale++
-		return txn.No(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
+		return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
 	case l.Revoked:
-		return txn.No(refusal.CodeCanceled, "job %s has ended%s: it can no longer publish attributes or views", ref.Job, refusal.Because(workflow.EndReason(t, ref.Job)))
+		return txn.Reject(refusal.CodeCanceled, "job %s has ended%s: it can no longer publish attributes or views", ref.Job, refusal.ReasonSuffix(workflow.EndReason(t, ref.Job)))
 	}
 	j := t.Job(ref.Job)
 	all := maps.Clone(j.Opts.GetAttributes())
@@ -60,7 +60,7 @@ func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 		return txn.Answer{Refusal: r}
 	}
 	if c.Show != "" {
-		if r := show(t, j, c.Show, c.Value); r != nil {
+		if r := publishView(t, j, c.Show, c.Value); r != nil {
 			return txn.Answer{Refusal: r}
 		}
 	}
@@ -78,8 +78,8 @@ func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 
 // CheckAttributes refuses attributes that a job may not have.
 func CheckAttributes(all map[string]string) *refusal.Refusal {
-	if len(all) > AttributesMax {
-		return refusal.New(refusal.CodeTooLarge, "the job would have %d attributes, the limit is %d: attributes are for searching; publish other data as a view", len(all), AttributesMax)
+	if len(all) > MaxAttributes {
+		return refusal.New(refusal.CodeTooLarge, "the job would have %d attributes, the limit is %d: attributes are for searching; publish other data as a view", len(all), MaxAttributes)
 	}
 	size := 0
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -88,28 +88,28 @@ func CheckAttributes(all map[string]string) *refusal.Refusal {
 		}
 		size += len(name) + len(all[name])
 	}
-	if size > AttributesBytes {
-		return refusal.New(refusal.CodeTooLarge, "the job's attributes would have %d bytes, the limit is %d: attributes are for searching; publish other data as a view", size, AttributesBytes)
+	if size > MaxAttributeBytes {
+		return refusal.New(refusal.CodeTooLarge, "the job's attributes would have %d bytes, the limit is %d: attributes are for searching; publish other data as a view", size, MaxAttributeBytes)
 	}
 	return nil
 }
 
-func keyShown(id record.JobID, name string) []byte {
+func keyView(id record.JobID, name string) []byte {
 	return append(record.KeyData(id, record.PartShown), name...)
 }
 
-// show keeps a document that the job shows under a name.
-func show(t *txn.Tx, j *job.Job, name string, doc []byte) *refusal.Refusal {
-	k := keyShown(j.ID, name)
+// publishView keeps a document that the job shows under a name.
+func publishView(t *txn.Tx, j *job.Job, name string, doc []byte) *refusal.Refusal {
+	k := keyView(j.ID, name)
 	switch {
 	case !dag.ValidName(name):
 		return refusal.New(refusal.CodeInvalid, "view %.64q: a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -", name)
-	case len(doc) == 0 || len(doc) > ShownMax:
-		return refusal.New(refusal.CodeTooLarge, "view %s has %d bytes, but must have 1 to %d: publish a summary and a reference to the rest", name, len(doc), ShownMax)
+	case len(doc) == 0 || len(doc) > MaxViewBytes:
+		return refusal.New(refusal.CodeTooLarge, "view %s has %d bytes, but must have 1 to %d: publish a summary and a reference to the rest", name, len(doc), MaxViewBytes)
 	case t.Get(k) == nil:
 		n := 0
 		t.Scan(record.KeyData(j.ID, record.PartShown), func([]byte, []byte) bool { n++; return true })
-		if n >= ShownNames {
+		if n >= MaxViews {
 			return refusal.New(refusal.CodeTooLarge, "job %s already has %d views, the maximum: combine some of them", j.ID, n)
 		}
 	}
@@ -117,13 +117,13 @@ func show(t *txn.Tx, j *job.Job, name string, doc []byte) *refusal.Refusal {
 	e.Int(t.Now)
 	e.Bytes(doc)
 	t.Set(k, e)
-	t.Spend(len(doc) / txn.WritePerCost)
+	t.Spend(len(doc) / txn.WriteBytesPerCost)
 	j.HasViews, j.Dirty = true, true
 	return nil
 }
 
-// Shown is what a job shows under a name.
-type Shown struct {
+// PublishedView is what a job shows under a name.
+type PublishedView struct {
 	Name string
 	AtMS int64
 	Doc  []byte

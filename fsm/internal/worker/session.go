@@ -25,12 +25,12 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 	if s == nil {
 		return txn.Answer{Session: c.Session}
 	}
-	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.S == s })
+	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Session == s })
 	held := make(map[uint32]uint32) // by queue: looked up only
 	fences, suspects := s.Fences(), c.Lost && s.Isolates()
-	var verdict loss
+	var verdict sessionLoss
 	if suspects {
-		verdict = judge(t, s, fences)
+		verdict = analyzeLoss(t, s, fences)
 	}
 	for _, f := range fences {
 		l := s.Lease(f)
@@ -45,14 +45,14 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 		begun := s.Shared > 0 || held[l.Queue] <= s.Group(l.Queue).Slots
 		switch {
 		case suspects && j.CrashLimit(l.Ref) > 1:
-			suspect(t, j, l.Ref, tk, s, f, l, verdict)
+			retrySuspect(t, j, l.Ref, tk, s, f, l, verdict)
 		case c.Lost && begun:
-			crashed(t, j, l.Ref, tk, s, f, l)
+			countCrash(t, j, l.Ref, tk, s, f, l)
 		default:
-			handBack(t, j, l.Ref, tk, s, f, l)
+			requeueReleased(t, j, l.Ref, tk, s, f, l)
 		}
 	}
-	t.Op.Focus, t.Op.Last = record.JobID{}, record.JobID{}
+	t.Op.Focus, t.Op.LastJob = record.JobID{}, record.JobID{}
 	t.M.RemoveSession(s)
 	if c.Lost {
 		t.M.State.SessionsLost++
@@ -61,9 +61,9 @@ func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
 	return txn.Answer{Session: s.ID}
 }
 
-// crashed returns a task whose worker was lost to its place in the queue, or declares it dead: a task
+// countCrash returns a task whose worker was lost to its place in the queue, or declares it dead: a task
 // that kills its workers must not wander through the fleet.
-func crashed(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+func countCrash(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
 	t.M.State.Crashes++
 	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}
 	if tk.Crashes+1 >= j.Plan.Steps[ref.Step].Retry.CrashLimit {
@@ -72,7 +72,7 @@ func crashed(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatc
 			"the worker crashed %d times while running this task, which is its crash limit (the last worker was %q); see that worker's log",
 			"the task lost its worker %d times, its crash limit (the last one was %q); see that worker's log"), tk.Crashes+1, s.Worker)
 	}
-	lease.KeepAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
+	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
 	tk.Crashes++
 	if g := t.GroupOf(j, ref); g != nil {
 		g.Crash, g.Dirty = g.Crash+1, true
@@ -88,10 +88,10 @@ func crashed(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatc
 	lease.MakePending(t, j, ref, tk)
 }
 
-// handBack returns an unfinished task to its place; no attempt is charged.
-func handBack(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+// requeueReleased returns an unfinished task to its place; no attempt is charged.
+func requeueReleased(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
 	t.M.State.Releases++
-	lease.KeepAttempt(t, ref, tk, s, f, l, job.EndReleased, nil)
+	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, nil)
 	lease.NoteRelease(t, j, ref, tk)
 	if lease.HasOtherAttempt(t, j, ref, tk, f) {
 		return
@@ -112,11 +112,11 @@ func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
 }
 
 const (
-	queuesMax     = 1_000  // of a session
-	kindsMax      = 10_000 // of a session
-	labelsMax     = 64
-	sessionMinTTL = 1_000     // ms
-	sessionMaxTTL = 3_600_000 // ms
+	maxQueues = 1_000  // of a session
+	maxKinds  = 10_000 // of a session
+	maxLabels = 64
+	minTTLMS  = 1_000     // ms
+	maxTTLMS  = 3_600_000 // ms
 )
 
 // OpenSession registers a worker and leases waiting tasks to it in the same entry. Proposed when a
@@ -148,7 +148,7 @@ func OpenSession(t *txn.Tx, c *fsmpb.OpenSession) txn.Answer {
 	}
 	s := t.M.AddSession(c)
 	for _, k := range c.Kinds {
-		t.M.UseTypes(t.M.Names.Kind(c.Namespace, k.Name), k.Types)
+		t.M.RecordTypes(t.M.Names.EnsureKind(c.Namespace, k.Name), k.Types)
 	}
 	if announces {
 		announce(t, s, c.Announce, defaults)
@@ -168,14 +168,14 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 		return refusal.New(refusal.CodeInvalid, "a worker version must be at most 255 bytes, without control characters")
 	case len(c.Nonce) != 16:
 		return refusal.New(refusal.CodeInvalid, "a session's nonce has 16 bytes")
-	case len(c.Queues) == 0 || len(c.Queues) > queuesMax:
-		return refusal.New(refusal.CodeInvalid, "a worker must serve 1 to %d queues", queuesMax)
-	case len(c.Kinds) == 0 || len(c.Kinds) > kindsMax:
-		return refusal.New(refusal.CodeInvalid, "a worker must offer 1 to %d tasks: register them before Run", kindsMax)
-	case len(c.Labels) > labelsMax:
-		return refusal.New(refusal.CodeInvalid, "a worker can have at most %d labels", labelsMax)
-	case c.TtlMs < sessionMinTTL || c.TtlMs > sessionMaxTTL:
-		return refusal.New(refusal.CodeInvalid, "the lease TTL must be from %d to %d ms", sessionMinTTL, sessionMaxTTL)
+	case len(c.Queues) == 0 || len(c.Queues) > maxQueues:
+		return refusal.New(refusal.CodeInvalid, "a worker must serve 1 to %d queues", maxQueues)
+	case len(c.Kinds) == 0 || len(c.Kinds) > maxKinds:
+		return refusal.New(refusal.CodeInvalid, "a worker must offer 1 to %d tasks: register them before Run", maxKinds)
+	case len(c.Labels) > maxLabels:
+		return refusal.New(refusal.CodeInvalid, "a worker can have at most %d labels", maxLabels)
+	case c.TtlMs < minTTLMS || c.TtlMs > maxTTLMS:
+		return refusal.New(refusal.CodeInvalid, "the lease TTL must be from %d to %d ms", minTTLMS, maxTTLMS)
 	}
 	var slots uint64
 	seen := make(map[string]bool)
@@ -183,8 +183,8 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 		if !refusal.ValidName(q.Queue) || q.Slots == 0 || seen["q"+q.Queue] {
 			return refusal.New(refusal.CodeInvalid, "queue %q must be listed once, with at least one slot", q.Queue)
 		}
-		if c.Slots > 0 && q.Slots > dispatch.WeightMax {
-			return refusal.New(refusal.CodeInvalid, "queue %q: with shared slots, each queue needs a weight from 1 to %d", q.Queue, dispatch.WeightMax)
+		if c.Slots > 0 && q.Slots > dispatch.MaxWeight {
+			return refusal.New(refusal.CodeInvalid, "queue %q: with shared slots, each queue needs a weight from 1 to %d", q.Queue, dispatch.MaxWeight)
 		}
 		seen["q"+q.Queue] = true
 		slots += uint64(q.Slots)
@@ -192,8 +192,8 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 	if c.Slots > 0 {
 		slots = uint64(c.Slots)
 	}
-	if slots > dispatch.SlotsMax {
-		return refusal.New(refusal.CodeInvalid, "a worker can have at most %d slots: start more workers", dispatch.SlotsMax)
+	if slots > dispatch.MaxSlots {
+		return refusal.New(refusal.CodeInvalid, "a worker can have at most %d slots: start more workers", dispatch.MaxSlots)
 	}
 	for _, k := range c.Kinds {
 		if !refusal.ValidName(k.Name) || seen["k"+k.Name] {
@@ -247,16 +247,16 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 	}
 	switch {
 	case of == nil:
-		return txn.No(refusal.CodeNotFound, "session %d does not take tasks from queue %q", c.Session, c.Queue)
+		return txn.Reject(refusal.CodeNotFound, "session %d does not take tasks from queue %q", c.Session, c.Queue)
 	case s.Shared > 0:
-		return txn.No(refusal.CodeInvalid, "the queues of session %d share its slots, so it cannot prefetch", c.Session)
-	case all > dispatch.SlotsMax && c.Tasks > of.Prefetch:
-		return txn.No(refusal.CodeInvalid, "%d slots and prefetched tasks exceed the limit of %d", all, dispatch.SlotsMax)
+		return txn.Reject(refusal.CodeInvalid, "the queues of session %d share its slots, so it cannot prefetch", c.Session)
+	case all > dispatch.MaxSlots && c.Tasks > of.Prefetch:
+		return txn.Reject(refusal.CodeInvalid, "%d slots and prefetched tasks exceed the limit of %d", all, dispatch.MaxSlots)
 	}
 	t.M.SetPrefetch(of, c.Tasks)
 	return txn.Answer{Session: s.ID}
 }
 
 func unknownSession(id uint64) txn.Answer {
-	return txn.No(refusal.CodeNotFound, "session %d has ended: open a new one", id)
+	return txn.Reject(refusal.CodeNotFound, "session %d has ended: open a new one", id)
 }

@@ -38,8 +38,8 @@ func Announce(t *txn.Tx, c *fsmpb.Announce) txn.Answer {
 }
 
 func parseDefaults(c *fsmpb.Announce) (all []dag.Options, r *refusal.Refusal) {
-	if len(c.GetDefaults()) > kindsMax {
-		return nil, refusal.New(refusal.CodeInvalid, "a worker can announce the defaults of at most %d tasks", kindsMax)
+	if len(c.GetDefaults()) > maxKinds {
+		return nil, refusal.New(refusal.CodeInvalid, "a worker can announce the defaults of at most %d tasks", maxKinds)
 	}
 	for _, d := range c.GetDefaults() {
 		var o dag.Options

@@ -22,26 +22,26 @@ func expireRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	}
 	lease.DequeueTask(t, j, ref, tk)
 	tk.SetState(ref, record.TaskStarted) // only a running task can die
-	lease.StepStarted(t, j, ref)
+	lease.CountGroupLease(t, j, ref)
 	e := &fsmpb.Error{Type: "fanfold.Timeout", Message: "the retry deadline passed while the task waited in its queue"}
 	lease.StoreAttempt(t, ref, tk, job.Attempt{Run: job.Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e})
 	markDead(t, j, ref, tk, e)
 	return true
 }
 
-// FireAttempt ends an attempt that has run for too long. Invariant: the timer exists only while the lease does. Of two attempts of an item the
+// FireAttemptTimeout ends an attempt that has run for too long. Invariant: the timer exists only while the lease does. Of two attempts of an item the
 // first is out of time first.
-func FireAttempt(t *txn.Tx, ref record.TaskRef) {
+func FireAttemptTimeout(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
 	s := t.M.Session(tk.Session)
 	l := s.Lease(tk.Fence)
-	timedOut(t, j, ref, tk, s, tk.Fence, l, job.EndTimeout, fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.MsText(t.Now-l.GrantedMS)))
+	timeOutAttempt(t, j, ref, tk, s, tk.Fence, l, job.EndTimeout, fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.Millis(t.Now-l.GrantedMS)))
 }
 
-// timedOut withdraws the lease of an attempt and charges it as a failure. The slot stays taken until the
+// timeOutAttempt withdraws the lease of an attempt and charges it as a failure. The slot stays taken until the
 // worker lets go of the attempt; what it reports then is stale.
-func timedOut(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.End, message string) {
+func timeOutAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, message string) {
 	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, message)
 	failAttempt(t, j, ref, tk, s, f, l, failedAttempt{why: why, err: &fsmpb.Error{Type: "fanfold.Timeout", Message: message}})
 }
@@ -52,19 +52,19 @@ func timedOut(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispat
 //
 // Refusals: STALE (the attempt is over), INVALID.
 func TimeOutTask(t *txn.Tx, c *fsmpb.TimeOutTask) txn.Answer {
-	ref, fence, s, l, refused := Reported(t, c.Session, c.Fence, c.Task)
+	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
 	if refused != nil {
 		return txn.Answer{Refusal: refused}
 	}
 	if l == nil || l.Revoked {
-		return Stale(t, ref, fence)
+		return RejectStale(t, ref, fence)
 	}
 	j := t.Job(ref.Job)
 	limit := j.Plan.Steps[ref.Step].Opts.HeartbeatMS
 	if limit == 0 {
-		return txn.No(refusal.CodeInvalid, "task %s has no heartbeat limit: set heartbeat_ms on its step", ref)
+		return txn.Reject(refusal.CodeInvalid, "task %s has no heartbeat limit: set heartbeat_ms on its step", ref)
 	}
-	timedOut(t, j, ref, t.Task(j, ref), s, fence, l, job.EndSilent, fmt.Sprintf(t.StoredText("the attempt sent no heartbeat for %v, its heartbeat timeout; its lease ended", "the attempt gave no sign of life for its heartbeat limit of %v; its lease ended"), workflow.MsText(limit)))
+	timeOutAttempt(t, j, ref, t.Task(j, ref), s, fence, l, job.EndNoHeartbeat, fmt.Sprintf(t.StoredText("the attempt sent no heartbeat for %v, its heartbeat timeout; its lease ended", "the attempt gave no sign of life for its heartbeat limit of %v; its lease ended"), workflow.Millis(limit)))
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
@@ -83,6 +83,6 @@ func FireQueueWait(t *txn.Tx, ref record.TaskRef) {
 	sp := &j.Plan.Steps[ref.Step]
 	lease.DequeueTask(t, j, ref, tk)
 	tk.SetState(ref, record.TaskExpired)
-	t.Mark(j, ref, tk)
-	workflow.ExpireJob(t, j, fmt.Sprintf("EXPIRED: step %s waited in its queue for %v, its limit", sp.Step.Name, workflow.MsText(sp.Opts.QueueWaitMS)))
+	t.MarkTask(j, ref, tk)
+	workflow.ExpireJob(t, j, fmt.Sprintf("EXPIRED: step %s waited in its queue for %v, its limit", sp.Step.Name, workflow.Millis(sp.Opts.QueueWaitMS)))
 }

@@ -25,7 +25,7 @@ func Child(t *txn.Tx, at record.TaskRef) *job.Job {
 	if c == nil {
 		return nil
 	}
-	if place, _ := c.Place(); place != at && t.Since(meta.VersionFamily) {
+	if place, _ := c.PlaceInParent(); place != at && t.Since(meta.VersionFamily) {
 		return nil
 	}
 	return c
@@ -34,7 +34,7 @@ func Child(t *txn.Tx, at record.TaskRef) *job.Job {
 // Parent returns the parent of c and c's place in it. It returns nil if c has no parent, or if the
 // parent was purged, has continued as new or has replaced c.
 func Parent(t *txn.Tx, c *job.Job) (parent *job.Job, at record.TaskRef) {
-	at, ok := c.Place()
+	at, ok := c.PlaceInParent()
 	if !ok || !bytes.HasPrefix(t.Get(record.KeyChild(at)), c.ID[:]) {
 		return nil, at
 	}
@@ -63,7 +63,7 @@ func EachChild(t *txn.Tx, from record.TaskRef, f func(at record.TaskRef) bool) {
 
 // CompensationOf returns the latest compensation job of j, or nil if there is none.
 func CompensationOf(t *txn.Tx, j *job.Job) *job.Job {
-	if u := job.UndoingOf(t, j.ID); u != nil && !u.By.IsZero() {
+	if u := job.ReadCompensation(t, j.ID); u != nil && !u.By.IsZero() {
 		if by := t.Job(u.By); by != nil && bytes.Equal(by.Opts.UndoOf, j.ID[:]) {
 			return by
 		}
@@ -77,11 +77,11 @@ func AdvanceChildren(t *txn.Tx, step record.TaskRef) { t.SetTimerSoon(record.Dut
 // ParentOf returns the job that submitted a child job, or nil if there is none any more. Job ids
 // can be reused after a purge; a job that is younger than the child is not its parent.
 func ParentOf(t *txn.Tx, child *job.Job) *job.Job {
-	return IfParent(t.Lookup(child.Opts.Parent), child)
+	return VerifyParent(t.Lookup(child.Opts.Parent), child)
 }
 
-// IfParent returns p, which has the id of the child's parent, if it is that parent.
-func IfParent(p, child *job.Job) *job.Job {
+// VerifyParent returns p, which has the id of the child's parent, if it is that parent.
+func VerifyParent(p, child *job.Job) *job.Job {
 	if i := child.Opts.ParentStep; p == nil || p.CreatedMS > child.CreatedMS || int(i) >= len(p.Steps) || !p.Plan.Steps[i].Step.Child() {
 		return nil
 	}
@@ -89,9 +89,11 @@ func IfParent(p, child *job.Job) *job.Job {
 }
 
 // AttachedParent is ParentOf for a child job that is not detached.
-func AttachedParent(t *txn.Tx, child *job.Job) *job.Job { return IfAttached(ParentOf(t, child), child) }
+func AttachedParent(t *txn.Tx, child *job.Job) *job.Job {
+	return UnlessDetached(ParentOf(t, child), child)
+}
 
-func IfAttached(p, child *job.Job) *job.Job {
+func UnlessDetached(p, child *job.Job) *job.Job {
 	if p != nil && !p.Plan.Steps[child.Opts.ParentStep].Opts.Detached {
 		return p
 	}

@@ -18,7 +18,7 @@ func MarkCompensated(t *txn.Tx, j *job.Job, u *job.Compensation, step uint32) {
 	} else {
 		i, ok := u.Find(step)
 		if !ok {
-			u.Times = slices.Insert(u.Times, i, job.Undone{Step: step})
+			u.Times = slices.Insert(u.Times, i, job.CompensationCount{Step: step})
 		}
 		u.Times[i].Times++
 	}
@@ -35,8 +35,8 @@ func Compensating(t *txn.Tx, j *job.Job) bool {
 	if !j.Plan.Graph.Compensable() {
 		return false
 	}
-	u := job.UndoingOf(t, j.ID)
-	return u != nil && u.State == job.UndoRuns
+	u := job.ReadCompensation(t, j.ID)
+	return u != nil && u.State == job.CompensationRunning
 }
 
 // Compensated reports whether an ended job's steps were compensated, so that its result, if it
@@ -45,8 +45,8 @@ func Compensated(t *txn.Tx, j *job.Job) bool {
 	if !j.Plan.Graph.Compensable() {
 		return false
 	}
-	u := job.UndoingOf(t, j.ID)
-	return u != nil && u.State == job.UndoDone && (u.Reverted || !u.Marked)
+	u := job.ReadCompensation(t, j.ID)
+	return u != nil && u.State == job.CompensationDone && (u.Reverted || !u.Marked)
 }
 
 // Settle tells the features that an ended job's compensation has finished or is stuck.
@@ -59,7 +59,7 @@ func TakeLosers(t *txn.Tx, j *job.Job) (lost []bool) {
 	t.CountSteps(len(j.Steps))
 	for i := range j.Steps {
 		s, step := &j.Steps[i], j.Plan.Steps[i].Step
-		if step.Kind != dag.StepSome || !job.Done(s.State) || s.Marked(job.MarkLosersHandled) {
+		if step.Kind != dag.StepSome || !job.IsDone(s.State) || s.Marked(job.MarkLosersHandled) {
 			continue
 		}
 		if history == nil {
@@ -118,7 +118,7 @@ func HadEffect(t *txn.Tx, j *job.Job, ref record.TaskRef) (effect, known bool) {
 		}
 		switch a := job.DecodeAttempt(bytes.Clone(v)); {
 		case a.Round != j.Round:
-		case a.Why == job.EndTimeout, a.Why == job.EndSilent, a.Why == job.EndWorkerLost, a.Why == job.EndReleased, a.Why == job.EndCanceled:
+		case a.Why == job.EndTimeout, a.Why == job.EndNoHeartbeat, a.Why == job.EndWorkerLost, a.Why == job.EndReleased, a.Why == job.EndCanceled:
 			effect = true
 		}
 	})
@@ -143,7 +143,7 @@ func EachBegun(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRef, it
 			return err
 		}
 		at = next
-		t.Spend(txn.KeyCost + len(item)/txn.ReadPerCost)
+		t.Spend(txn.KeyCost + len(item)/txn.ReadBytesPerCost)
 		if !f(record.TaskRef{Job: j.ID, Step: step, Shard: n}, item) {
 			return nil
 		}

@@ -9,10 +9,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Skip passes over a step of which all dependencies are done, when one of its conditions does not hold, or its input needs the result of
+// SkipIfNotNeeded passes over a step of which all dependencies are done, when one of its conditions does not hold, or its input needs the result of
 // a step that was passed over itself. It reports whether it did, or the job has failed by it. In a job that runs, SKIPPED is as good as
 // done: what waits for the step goes on.
-func Skip(t *txn.Tx, j *job.Job, i uint32) bool {
+func SkipIfNotNeeded(t *txn.Tx, j *job.Job, i uint32) bool {
 	if !j.Plan.Graph.Chooses() {
 		return false
 	}
@@ -21,13 +21,13 @@ func Skip(t *txn.Tx, j *job.Job, i uint32) bool {
 	needless := j.LostRace(i)
 	over := needless || s.Input.Lacks(skipped) || s.Until != nil && s.Until.Lacks(skipped)
 	if over && !needless && j.Plan.Graph.HasSpared(dag.StepID(i), j.Progress) {
-		FailStep(t, j, j.Ref(i), tooFew(s, 0))
+		failStep(t, j, j.Ref(i), tooFew(s, 0))
 		return true
 	}
 	if !over && len(s.When) > 0 {
-		taken, err := decide(t, j, i)
+		taken, err := evaluateConditions(t, j, i)
 		if err != nil {
-			FailStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadCondition", Message: "step " + s.Name + " has a condition: " + err.Error()})
+			failStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadCondition", Message: "step " + s.Name + " has a condition: " + err.Error()})
 			return true
 		}
 		over = !taken
@@ -38,9 +38,9 @@ func Skip(t *txn.Tx, j *job.Job, i uint32) bool {
 	return over
 }
 
-// decide evaluates the conditions of a step. The decision is remembered, so that a changed input
+// evaluateConditions evaluates the conditions of a step. The decision is remembered, so that a changed input
 // cannot make a retry take the other branch as well.
-func decide(t *txn.Tx, j *job.Job, i uint32) (taken bool, err error) {
+func evaluateConditions(t *txn.Tx, j *job.Job, i uint32) (taken bool, err error) {
 	when := j.Plan.Steps[i].Step.When
 	taken, decided := j.Steps[i].Decided()
 	for c := range when {
@@ -50,7 +50,7 @@ func decide(t *txn.Tx, j *job.Job, i uint32) (taken bool, err error) {
 		if decided {
 			continue
 		}
-		if holds, err := payload.Holds(t, j, &when[c]); err != nil {
+		if holds, err := payload.ConditionHolds(t, j, &when[c]); err != nil {
 			return false, err
 		} else if !holds {
 			t.MarkStep(j, i, job.MarkNotTaken)

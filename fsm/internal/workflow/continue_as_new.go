@@ -17,9 +17,9 @@ import (
 // A job may start itself anew when its steps are done. The naive way, a job that submits the next one, loses the signals that come between the
 // two, and whoever knows its id. So it stays the same job: with another input, and without anything of before but signals and links.
 
-// againMS is the minimum interval between the starts of two runs, unless the first consumed a signal.
+// minRunIntervalMS is the minimum interval between the starts of two runs, unless the first consumed a signal.
 // It keeps a loop that waits for nothing from filling the log; senders pace a loop over signals.
-const againMS = 100
+const minRunIntervalMS = 100
 
 // succeed ends a job whose steps are all done. One that may continue as new does so by a timer,
 // because the callers may still be looking at the steps of this run.
@@ -39,11 +39,11 @@ func continueOrSucceed(t *txn.Tx, j *job.Job) {
 	input, yes, err := nextRunInput(t, j)
 	switch {
 	case err != nil:
-		FailStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.BadAgain", Message: t.StoredText("the job cannot continue as new: ", "the job cannot start itself anew: ") + err.Error()})
+		failStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.BadAgain", Message: t.StoredText("the job cannot continue as new: ", "the job cannot start itself anew: ") + err.Error()})
 	case yes && j.Plan.Graph.Races() && t.Since(meta.VersionNestedSagas) && job.AwaitsCompensation(t, j.ID):
 		// The next run would delete the record of what is still to be compensated.
-		FailStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.CompensationStuck",
-			Message: "the job cannot continue as new, because the compensation of a losing branch is stuck: " + job.UndoingOf(t, j.ID).Why})
+		failStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.CompensationStuck",
+			Message: "the job cannot continue as new, because the compensation of a losing branch is stuck: " + job.ReadCompensation(t, j.ID).Why})
 	case yes:
 		continueAsNew(t, j, input)
 	default:
@@ -68,14 +68,14 @@ func nextRunInput(t *txn.Tx, j *job.Job) (input job.Value, yes bool, err error) 
 	if a.Input.Lacks(skipped) {
 		return input, false, nil
 	}
-	w := &job.CappedBuffer{Max: job.BlobMax}
+	w := &job.CappedBuffer{Max: job.MaxBlob}
 	if err := dag.Render(w, &a.Input, t.SourceFor(j, t)); err != nil {
-		if w.Over {
-			err = fmt.Errorf("its next input has more than %d MiB", job.BlobMax>>20)
+		if w.Overflowed {
+			err = fmt.Errorf("its next input has more than %d MiB", job.MaxBlob>>20)
 		}
 		return input, false, err
 	}
-	t.Spend(len(w.Buf) / txn.ReadPerCost)
+	t.Spend(len(w.Buf) / txn.ReadBytesPerCost)
 	input, r := payload.NewValue(t, j, w.Buf, func() record.JobID {
 		return job.DerivedID(t.Wall, "again", string(j.ID[:]), fmt.Sprint(j.Round))
 	})
@@ -94,10 +94,10 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	t.SpendSteps(j)
 	t.TallyOut(j)
 	consumed := t.Since(meta.VersionPromptAgain) && t.M.Hooks.RunEnded(t, j)
-	byRange := leaveRun(t, j)
-	if j.LimitMS > 0 {
-		t.ClearTimer(j.LimitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
-		j.LimitMS = 0
+	byRange := deleteRun(t, j)
+	if j.DeadlineMS > 0 {
+		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+		j.DeadlineMS = 0
 	}
 	if t.Since(meta.VersionPromptAgain) {
 		clearStartBy(t, j) // it is for the first run only
@@ -109,7 +109,7 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	}
 	switch j.ByWall = false; {
 	case !consumed:
-		j.NotBefore = max(last+againMS, t.Now+1)
+		j.NotBefore = max(last+minRunIntervalMS, t.Now+1)
 	case byRange: // what a range tombstone covers can still be read in this entry
 		j.NotBefore = t.Now + 1
 	default:
@@ -130,14 +130,14 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 		s.SetState(j.Ref(uint32(i)), record.TaskBlocked)
 		j.Touch(uint32(i))
 	}
-	LimitTime(t, j)
+	SetRunTimeout(t, j)
 	t.MarkChanged(j)
 	Start(t, j)
 }
 
-// leaveRun deletes the data of a run, and reports whether that took range tombstones. Buffered
+// deleteRun deletes the data of a run, and reports whether that took range tombstones. Buffered
 // signals and links stay.
-func leaveRun(t *txn.Tx, j *job.Job) (byRange bool) {
+func deleteRun(t *txn.Tx, j *job.Job) (byRange bool) {
 	payload.DropBlobs(t, j)
 	if DeletableByKey(t, j) {
 		DeleteByKey(t, j)
@@ -146,10 +146,10 @@ func leaveRun(t *txn.Tx, j *job.Job) (byRange bool) {
 		for _, part := range record.PartsOfRun {
 			t.DropPrefix(record.KeyData(j.ID, part))
 		}
-		t.DropData(j.ID, false)
+		t.NoteDropped(j.ID, false)
 	}
 	payload.CloseLists(t, j)
-	j.InlineValues, j.Groups, j.Known = job.InlineValues{}, nil, nil
+	j.InlineValues, j.Groups, j.Memo = job.InlineValues{}, nil, nil
 	j.Blobs, j.Logged, j.Dirty = 0, false, true
 	j.Failed, j.FailedAt = false, record.TaskRef{}
 	return byRange
@@ -188,7 +188,7 @@ func dropRunKeys(t *txn.Tx, j *job.Job) bool {
 		before := len(keys)
 		t.Ascend(prefix, record.PrefixEnd(prefix), maxRunKeys+1, func(k, v []byte) {
 			keys = append(keys, bytes.Clone(k))
-			t.Spend(txn.KeyCost + len(v)/txn.ReadPerCost)
+			t.Spend(txn.KeyCost + len(v)/txn.ReadBytesPerCost)
 		})
 		t.Spend(txn.KeyCost)
 		if len(keys)-before > maxRunKeys {
@@ -219,14 +219,14 @@ func dropRunKeys(t *txn.Tx, j *job.Job) bool {
 	return true
 }
 
-// purgeSmall is up to how many plain steps a job's data is removed key by key; above, by one range.
-const purgeSmall = 8
+// maxStepsDeletedByKey is up to how many plain steps a job's data is removed key by key; above, by one range.
+const maxStepsDeletedByKey = 8
 
 func DeletableByKey(t *txn.Tx, j *job.Job) bool {
 	if j.Quarantined() { // its record may not account for all of its keys
 		return false
 	}
-	if len(j.Steps) > purgeSmall || j.Blobs > 0 || j.Logged || j.HasViews || j.InputChanged || j.Plan.Graph.Compensable() || j.Plan.Graph.Internal() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
+	if len(j.Steps) > maxStepsDeletedByKey || j.Blobs > 0 || j.Logged || j.HasViews || j.InputChanged || j.Plan.Graph.Compensable() || j.Plan.Graph.Internal() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
 		return false
 	}
 	for i := range j.Plan.Steps {

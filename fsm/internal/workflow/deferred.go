@@ -33,15 +33,15 @@ func DeferJobEnd(t *txn.Tx, j *job.Job, at record.TaskRef, s record.TaskState) b
 	return true
 }
 
-// GoesWithJob cancels a task that dies while the end of its job is left over: one task has ended the job, and a retry goes by that one.
-func GoesWithJob(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
+// CancelIfJobFailing cancels a task that dies while the end of its job is left over: one task has ended the job, and a retry goes by that one.
+func CancelIfJobFailing(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
 	if !j.Failed || j.State.Ended() {
 		return false
 	}
 	lease.DecrementLeased(t, j, ref)
 	tk.SetState(ref, record.TaskCanceled)
 	tk.Session = 0
-	t.Mark(j, ref, tk)
+	t.MarkTask(j, ref, tk)
 	return true
 }
 
@@ -55,7 +55,7 @@ func ContinueDeferred(t *txn.Tx, id record.JobID) {
 		endAsFailed(t, j)
 		return
 	case j.Failed:
-		FailStep(t, j, j.FailedAt, nil)
+		failStep(t, j, j.FailedAt, nil)
 		return
 	case t.Since(meta.VersionRerun) && j.Waits(&t.M.State): // the timer is from before a retry
 		return
@@ -86,7 +86,7 @@ func ContinueDeferred(t *txn.Tx, id record.JobID) {
 			return
 		}
 		t.Spend(txn.StepCost)
-		if !Skip(t, j, uint32(i)) && !(j.Decides(uint32(i)) && Delay(t, j, uint32(i))) {
+		if !SkipIfNotNeeded(t, j, uint32(i)) && !(j.HasConditionOrDate(uint32(i)) && Delay(t, j, uint32(i))) {
 			Activate(t, j, uint32(i))
 		}
 	}

@@ -28,7 +28,7 @@ func Delay(t *txn.Tx, j *job.Job, i uint32) bool {
 			err = fmt.Errorf("%s is in more than ten years", time.UnixMilli(at).UTC().Format(time.RFC3339))
 		}
 		if err != nil {
-			FailStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadDate", Message: "step " + sp.Step.Name + " waits until a date: " + err.Error()})
+			failStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadDate", Message: "step " + sp.Step.Name + " waits until a date: " + err.Error()})
 			return true
 		}
 		due = at
@@ -59,9 +59,9 @@ func Delay(t *txn.Tx, j *job.Job, i uint32) bool {
 	return true
 }
 
-// delayAgain is delay for a step that starts with its job. Below VersionRerun a retry waits only
+// delayAtStart is delay for a step that starts with its job. Below VersionRerun a retry waits only
 // for dates.
-func delayAgain(t *txn.Tx, j *job.Job, i uint32) bool {
+func delayAtStart(t *txn.Tx, j *job.Job, i uint32) bool {
 	if t.Since(meta.VersionRerun) {
 		// A step that was skipped a moment ago may have started this one's delay already.
 		return j.Delayed(i) && t.Get(j.DelayKey(i)) != nil || Delay(t, j, i)
@@ -79,12 +79,12 @@ func DropDelay(t *txn.Tx, j *job.Job, i uint32) {
 	}
 }
 
-// FireStep starts a step whose delay is over.
+// FireDelay starts a step whose delay is over.
 //
 // Below VersionRerun a retry could leave the timer of a step that had already started. Such a timer
 // does nothing. In an old log that holds only where the step could not be started again, which
 // stopped the node; the other cases have to keep their effect.
-func FireStep(t *txn.Tx, ref record.TaskRef) {
+func FireDelay(t *txn.Tx, ref record.TaskRef) {
 	j := t.Job(ref.Job)
 	if j == nil || int(ref.Step) >= len(j.Steps) {
 		return

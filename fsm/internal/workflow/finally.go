@@ -22,7 +22,7 @@ func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 	}
 	left := uint32(0)
 	for _, i := range finally {
-		if !job.Done(j.Steps[i].State) {
+		if !job.IsDone(j.Steps[i].State) {
 			left++
 		}
 	}
@@ -30,7 +30,7 @@ func finishRun(t *txn.Tx, j *job.Job) (done bool) {
 		return false
 	}
 	for _, i := range finally {
-		if !j.State.Ended() && j.Steps[i].State == record.TaskBlocked && !Skip(t, j, uint32(i)) {
+		if !j.State.Ended() && j.Steps[i].State == record.TaskBlocked && !SkipIfNotNeeded(t, j, uint32(i)) {
 			Activate(t, j, uint32(i))
 		}
 	}
@@ -50,13 +50,13 @@ func FinallyDue(t *txn.Tx, j *job.Job, i uint32) bool {
 	if step.Lacks(func(d dag.StepID) bool { return j.Steps[d].State != record.TaskSuccess }) {
 		return false
 	}
-	holds, err := decide(t, j, i)
+	holds, err := evaluateConditions(t, j, i)
 	return holds && err == nil
 }
 
-// Reached reports whether a job has failed or any of its steps has begun. A job that is canceled
+// HasBegunOrFailed reports whether a job has failed or any of its steps has begun. A job that is canceled
 // before that has nothing to clean up.
-func Reached(t *txn.Tx, j *job.Job) bool {
+func HasBegunOrFailed(t *txn.Tx, j *job.Job) bool {
 	if j.State == record.JobFailure {
 		return true
 	}

@@ -23,33 +23,33 @@ func activateMap(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
 	}
 	total, err := payload.Count(t, j, &sp.Step.Input)
 	if err != nil {
-		badInput(t, j, ref, err)
+		failBadInput(t, j, ref, err)
 		return
 	}
 	g = newGroup(t, j, ref.Step, &job.Group{Total: total, Limit: total})
-	restoreTuning(t, j, ref.Step, g)
+	restoreOverrides(t, j, ref.Step, g)
 	activateStreams(t, j, ref.Step)
 	if total == 0 {
 		StepDone(t, j, ref.Step)
 		return
 	}
 	j.Steps[ref.Step].SetState(ref, record.TaskPending)
-	lease.QueueGroup(t, j, ref.Step, g)
+	lease.EnqueueGroup(t, j, ref.Step, g)
 	lease.AddPending(t, j, sp, int64(total))
 }
 
-// streamsMax bounds the folds that take a map's results as they land: each of them costs something with every item. Where there are
+// maxStreams bounds the folds that take a map's results as they land: each of them costs something with every item. Where there are
 // more, those above it begin when the map is done, as other steps do.
-const streamsMax = 16
+const maxStreams = 16
 
 // activateStreams begins the folds that take a map's results as they land.
 func activateStreams(t *txn.Tx, j *job.Job, step uint32) {
 	n := 0
 	for _, d := range j.Plan.Graph.Dependents(dag.StepID(step)) {
-		if !Streams(t, j, uint32(d)) || j.Steps[d].State != record.TaskBlocked {
+		if !IsStreamingFold(t, j, uint32(d)) || j.Steps[d].State != record.TaskBlocked {
 			continue
 		}
-		if n++; n > streamsMax && t.Since(meta.VersionEntryCost) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
+		if n++; n > maxStreams && t.Since(meta.VersionEntryCost) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
 			continue
 		}
 		if t.Since(meta.VersionRerun) && !mayStream(t, j, step, uint32(d)) {
@@ -71,33 +71,33 @@ func mayStream(t *txn.Tx, j *job.Job, mapStep, fold uint32) bool {
 func skipStreams(t *txn.Tx, j *job.Job, step uint32) {
 	for _, d := range j.Plan.Graph.Dependents(dag.StepID(step)) {
 		s := j.Steps[d].State
-		if !j.State.Ended() && Streams(t, j, uint32(d)) && (s == record.TaskPending || s == record.TaskStarted) {
+		if !j.State.Ended() && IsStreamingFold(t, j, uint32(d)) && (s == record.TaskPending || s == record.TaskStarted) {
 			CancelAndSkipStep(t, j, uint32(d))
 		}
 	}
 }
 
-// Streams reports whether a step is a fold that takes a map's results as they land.
-func Streams(t *txn.Tx, j *job.Job, step uint32) bool {
+// IsStreamingFold reports whether a step is a fold that takes a map's results as they land.
+func IsStreamingFold(t *txn.Tx, j *job.Job, step uint32) bool {
 	return j.Plan.Graph.Streams(dag.StepID(step)) && len(j.Plan.Graph.Dependencies(dag.StepID(step))) == 1
 }
 
 // activateFold begins a fold step. Over a map its leaves come one by one (arrived); over a stored list
 // a cursor makes the leaf nodes, as in a map.
 func activateFold(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
-	stopBefore(t, j, ref.Step) // activateStreams comes here by itself
+	pauseIfRequested(t, j, ref.Step) // activateStreams comes here by itself
 	s := &j.Steps[ref.Step]
 	if g := t.Group(j, ref.Step); g != nil {
 		resumeGroup(t, j, sp, ref, g)
 		return
 	}
 	g := &job.Group{}
-	if Streams(t, j, ref.Step) && j.Steps[sp.Step.Input.StepID()].State != record.TaskSuccess {
+	if IsStreamingFold(t, j, ref.Step) && j.Steps[sp.Step.Input.StepID()].State != record.TaskSuccess {
 		g.Total = t.Group(j, uint32(sp.Step.Input.StepID())).Total
 	} else {
 		n, err := payload.Count(t, j, &sp.Step.Input)
 		if err != nil {
-			badInput(t, j, ref, err)
+			failBadInput(t, j, ref, err)
 			return
 		}
 		g.Total = n
@@ -112,7 +112,7 @@ func activateFold(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef) {
 	case g.Total == 0:
 		makeNode(t, j, sp, ref, g, dag.Node{Level: 1})
 	case g.Limit > 0:
-		lease.QueueGroup(t, j, ref.Step, g)
+		lease.EnqueueGroup(t, j, ref.Step, g)
 		lease.AddPending(t, j, sp, int64(g.Limit))
 	}
 }
@@ -131,7 +131,7 @@ func resumeGroup(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef, g 
 	j.Touch(ref.Step)
 	g.Dirty = true
 	if sp.Opts.RunAll {
-		runAgain(t, j, ref.Step, g)
+		resetFailedItems(t, j, ref.Step, g)
 	}
 	if w := g.Waiting(); w > 0 {
 		lease.AddPending(t, j, sp, int64(w))
@@ -149,12 +149,12 @@ func resumeGroup(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef, g 
 			}
 		})
 	}
-	lease.QueueGroup(t, j, ref.Step, g)
-	GroupDone(t, j, ref.Step, g)
+	lease.EnqueueGroup(t, j, ref.Step, g)
+	FinishGroupIfDone(t, j, ref.Step, g)
 }
 
-// ChunkMax bounds an item that chunk makes of others, in bytes: four of the largest values.
-const ChunkMax = 4 * job.BlobMax
+// MaxChunkBytes bounds an item that chunk makes of others, in bytes: four of the largest values.
+const MaxChunkBytes = 4 * job.MaxBlob
 
 // NextShard makes the record of the next shard of a group that is at the head of its lane, and
 // returns its input, nil when it is large. ok is false when the input list turned out to be damaged: the job has failed.
@@ -166,15 +166,15 @@ func NextShard(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.Tas
 		tk = &job.Task{ListCursor: g.Cursor, Part: g.Part}
 		most := uint64(0)
 		if t.Since(meta.VersionEntryCost) {
-			most = ChunkMax
+			most = MaxChunkBytes
 		}
-		if input, g.Cursor, more, err = l.Pass(g.Cursor, job.InlineMax, most); err == nil && !more {
+		if input, g.Cursor, more, err = l.Pass(g.Cursor, job.MaxInline, most); err == nil && !more {
 			err = dag.ErrNotList
 		}
-		t.Spend(int(l.Taken() / txn.ReadPerCost))
+		t.Spend(int(l.Taken() / txn.ReadBytesPerCost))
 	}
 	if err != nil {
-		FailStep(t, j, j.Ref(step), &fsmpb.Error{Type: "fanfold.BadInput", Message: err.Error()})
+		failStep(t, j, j.Ref(step), &fsmpb.Error{Type: "fanfold.BadInput", Message: err.Error()})
 		return ref, nil, nil, false
 	}
 	shard := g.Next
@@ -187,7 +187,7 @@ func NextShard(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.Tas
 	g.Dirty = true
 	t.NewTask(ref, tk).SetState(ref, record.TaskPending)
 	if g.Waiting() == 0 || g.Live >= g.MaxParallel(sp) {
-		lease.UnqueueGroup(t, j, step, g)
+		lease.DequeueGroup(t, j, step, g)
 	}
 	return ref, tk, input, true
 }
@@ -196,21 +196,21 @@ func NextShard(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.Tas
 func ShardDone(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	g := t.Group(j, ref.Step)
 	g.Ok++
-	ShardLeft(t, j, ref, g)
+	RemoveLiveTask(t, j, ref, g)
 	t.DropTask(ref)
 	NotifyFolds(t, j, ref)
-	GroupDone(t, j, ref.Step, g)
+	FinishGroupIfDone(t, j, ref.Step, g)
 }
 
-// ShardLeft counts a task out of its group's live ones.
-func ShardLeft(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group) {
+// RemoveLiveTask counts a task out of its group's live ones.
+func RemoveLiveTask(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group) {
 	g.Live--
 	g.Dirty = true
-	lease.QueueGroup(t, j, ref.Step, g)
+	lease.EnqueueGroup(t, j, ref.Step, g)
 }
 
-// GroupDone ends the step when nothing of its group is left to do.
-func GroupDone(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+// FinishGroupIfDone ends the step when nothing of its group is left to do.
+func FinishGroupIfDone(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	sp := &j.Plan.Steps[step]
 	if j.State.Ended() || j.Steps[step].State.Ended() {
 		return
@@ -229,9 +229,9 @@ func GroupDone(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 			return
 		}
 	}
-	lease.LookNoMore(t, j, step, g)
+	lease.ClearSpeculationTimer(t, j, step, g)
 	if sp.Opts.RunAll && g.Dead > g.Discarded {
-		itemsFailed(t, j, step, g)
+		failMap(t, j, step, g)
 		return
 	}
 	StepDone(t, j, step)
@@ -241,22 +241,22 @@ func GroupDone(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 // never be): the node whose last child it is becomes a task.
 func NotifyFolds(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	if j.Plan.Steps[ref.Step].Step.Kind == dag.StepFold {
-		childDone(t, j, ref.Step, dag.NodeOf(ref.Shard))
+		foldInputDone(t, j, ref.Step, dag.NodeOf(ref.Shard))
 		return
 	}
 	for _, d := range j.Plan.Graph.Dependents(dag.StepID(ref.Step)) {
-		if j.Steps[d].State != record.TaskBlocked && Streams(t, j, uint32(d)) {
-			childDone(t, j, uint32(d), dag.Node{Level: 0, Index: ref.Shard})
+		if j.Steps[d].State != record.TaskBlocked && IsStreamingFold(t, j, uint32(d)) {
+			foldInputDone(t, j, uint32(d), dag.Node{Level: 0, Index: ref.Shard})
 		}
 	}
 }
 
-func childDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node) {
-	ChildrenDone(t, j, step, child, 1)
+func foldInputDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node) {
+	FoldInputsDone(t, j, step, child, 1)
 }
 
-// ChildrenDone counts n children of one node of a fold, from the given one on; level 0 are the leaves.
-func ChildrenDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node, n uint32) {
+// FoldInputsDone counts n children of one node of a fold, from the given one on; level 0 are the leaves.
+func FoldInputsDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node, n uint32) {
 	sp, g := &j.Plan.Steps[step], t.Group(j, step)
 	if g == nil {
 		return
@@ -293,10 +293,10 @@ func makeNode(t *txn.Tx, j *job.Job, sp *job.StepPlan, step record.TaskRef, g *j
 	lease.MakePending(t, j, ref, tk)
 }
 
-// badInput fails a job because a step's input is no list.
-func badInput(t *txn.Tx, j *job.Job, ref record.TaskRef, err error) {
+// failBadInput fails a job because a step's input is no list.
+func failBadInput(t *txn.Tx, j *job.Job, ref record.TaskRef, err error) {
 	t.MarkStep(j, ref.Step, job.MarkBegan)
-	FailStep(t, j, ref, &fsmpb.Error{
+	failStep(t, j, ref, &fsmpb.Error{
 		Type:    "fanfold.BadInput",
 		Message: "step " + j.Plan.Steps[ref.Step].Step.Name + t.StoredText(" needs a list: ", " goes over a list: ") + err.Error(),
 	})

@@ -23,42 +23,42 @@ import (
 var MaxFailedItems = new(uint64(100_000))
 
 const (
-	// failureKinds is how many different errors of items are counted apart.
-	failureKinds = 4
-	// failureText bounds each of them in the error of the step.
-	failureText = 150
+	// maxFailureKinds is how many different errors of items are counted apart.
+	maxFailureKinds = 4
+	// maxFailureText bounds each of them in the error of the step.
+	maxFailureText = 150
 )
 
 // ItemFailed goes on after the death of an item.
 func ItemFailed(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group, e *fsmpb.Error) {
 	g.Dead++
 	print := job.Fingerprint(e)
-	if i := slices.IndexFunc(g.Failures, func(f job.ItemError) bool { return f.Print == print }); i >= 0 {
+	if i := slices.IndexFunc(g.Failures, func(f job.ItemError) bool { return f.Fingerprint == print }); i >= 0 {
 		g.Failures[i].N++
-	} else if len(g.Failures) < failureKinds {
-		g.Failures = append(g.Failures, job.ItemError{Print: print, Shard: ref.Shard, N: 1})
+	} else if len(g.Failures) < maxFailureKinds {
+		g.Failures = append(g.Failures, job.ItemError{Fingerprint: print, Shard: ref.Shard, N: 1})
 	}
-	ShardLeft(t, j, ref, g)
+	RemoveLiveTask(t, j, ref, g)
 	if g.Dead-g.Discarded >= *MaxFailedItems {
-		itemsFailed(t, j, ref.Step, g)
+		failMap(t, j, ref.Step, g)
 		return
 	}
-	GroupDone(t, j, ref.Step, g)
+	FinishGroupIfDone(t, j, ref.Step, g)
 }
 
-// itemsFailed ends a job with a map that has dead items, unless the end of the job is left over already (endLater): a retry goes by the
+// failMap ends a job with a map that has dead items, unless the end of the job is left over already (endLater): a retry goes by the
 // task that was the first.
-func itemsFailed(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+func failMap(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	if j.Failed {
 		return
 	}
 	at := j.Ref(step)
-	lease.StepError(t, at, failuresOf(t, j, step, g))
+	lease.RecordStepError(t, at, summarizeFailures(t, j, step, g))
 	FailStepOrDefer(t, j, at)
 }
 
-// failuresOf sums up why items died. Its type is that of the most frequent error.
-func failuresOf(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.Error {
+// summarizeFailures sums up why items died. Its type is that of the most frequent error.
+func summarizeFailures(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.Error {
 	all := slices.Clone(g.Failures)
 	slices.SortStableFunc(all, func(x, y job.ItemError) int { return cmp.Compare(y.N, x.N) })
 	sum := &fsmpb.Error{}
@@ -70,7 +70,7 @@ func failuresOf(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.Error {
 			sum.Type = e.GetType()
 		}
 		others -= f.N
-		parts = append(parts, refusal.Truncate(cmp.Or(e.GetMessage(), e.GetType()), failureText))
+		parts = append(parts, refusal.Truncate(cmp.Or(e.GetMessage(), e.GetType()), maxFailureText))
 		if len(all) > 1 {
 			parts[i] += fmt.Sprintf(" (%d)", f.N)
 		}
@@ -82,15 +82,15 @@ func failuresOf(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *fsmpb.Error {
 	return sum
 }
 
-// runAgain has the items of a retried job that ended without a result run again.
-func runAgain(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
+// resetFailedItems has the items of a retried job that ended without a result run again.
+func resetFailedItems(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	g.ItemRetries = job.ItemRetries{Left: uint64(len(t.TaskRefs(j.ID, step)))}
 	t.Spend(txn.KeyCost * int(g.Left))
 	g.Dead = g.Discarded
 }
 
-// NextAgain makes the next of these items runnable, which is at the head of its lane.
-func NextAgain(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.TaskRef, tk *job.Task) {
+// NextRetriedItem makes the next of these items runnable, which is at the head of its lane.
+func NextRetriedItem(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.TaskRef, tk *job.Task) {
 	if len(g.Page) == 0 {
 		g.Page = nextPage(t, j, step, g)
 	}
@@ -107,17 +107,17 @@ func NextAgain(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.Tas
 	g.Live++
 	g.Dirty = true
 	if g.Waiting() == 0 || g.Live >= g.MaxParallel(&j.Plan.Steps[step]) {
-		lease.UnqueueGroup(t, j, step, g)
+		lease.DequeueGroup(t, j, step, g)
 	}
 	return ref, tk
 }
 
-// againPage is how many shards nextAgain looks up at once.
-const againPage = 1024
+// retryPage is how many shards nextAgain looks up at once.
+const retryPage = 1024
 
 // nextPage finds the next records from g.from on.
 func nextPage(t *txn.Tx, j *job.Job, step uint32, g *job.Group) []uint64 {
-	refs := t.TaskPage(record.TaskRef{Job: j.ID, Step: step, Shard: g.From}, againPage)
+	refs := t.TaskPage(record.TaskRef{Job: j.ID, Step: step, Shard: g.From}, retryPage)
 	shards := make([]uint64, len(refs))
 	for i, ref := range refs {
 		shards[i] = ref.Shard

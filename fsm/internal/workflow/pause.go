@@ -12,12 +12,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-func SetHalt(t *txn.Tx, j *job.Job, h *job.PauseState) {
+func SetPauseState(t *txn.Tx, j *job.Job, h *job.PauseState) {
 	j.HasPauseRecord, j.Dirty = true, true
 	t.Set(record.KeyData(j.ID, record.PartHalt), h.Encode())
 }
 
-func DropHalt(t *txn.Tx, j *job.Job) {
+func DropPauseState(t *txn.Tx, j *job.Job) {
 	if j.HasPauseRecord {
 		j.HasPauseRecord, j.Dirty = false, true
 		t.Del(record.KeyData(j.ID, record.PartHalt))
@@ -33,18 +33,18 @@ func InsertStep(steps []uint32, i uint32) []uint32 {
 
 // Pause takes the tasks of a job that wait for a worker out of their lanes. at is the step that it was to stop before.
 func Pause(t *txn.Tx, j *job.Job, reason, at string) {
-	lease.OffLanes(t, j)
+	lease.DequeueJob(t, j)
 	h := j.HaltOf(t)
 	if h == nil {
 		h = new(job.PauseState)
 	}
 	h.SinceMS, h.Reason, h.At = t.Now, refusal.Truncate(reason, 1024), at
 	j.State = record.JobPaused
-	if j.LimitMS > 0 { // its time stands still: below zero is what is left of it
-		t.ClearTimer(j.LimitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
-		j.LimitMS = min(ClockStart(t, j)-j.LimitMS, -1)
+	if j.DeadlineMS > 0 { // its time stands still: below zero is what is left of it
+		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+		j.DeadlineMS = min(ClockStart(t, j)-j.DeadlineMS, -1)
 	}
-	SetHalt(t, j, h)
+	SetPauseState(t, j, h)
 	t.MarkChanged(j)
 }
 
@@ -56,8 +56,8 @@ func ClockStart(t *txn.Tx, j *job.Job) int64 {
 	return t.Now
 }
 
-// stopBefore pauses a job that was to stop before a step, which begins now.
-func stopBefore(t *txn.Tx, j *job.Job, i uint32) {
+// pauseIfRequested pauses a job that was to stop before a step, which begins now.
+func pauseIfRequested(t *txn.Tx, j *job.Job, i uint32) {
 	if !j.HasPauseRecord {
 		return
 	}
@@ -67,20 +67,20 @@ func stopBefore(t *txn.Tx, j *job.Job, i uint32) {
 		return
 	}
 	h.Before = slices.Delete(h.Before, n, n+1)
-	SetHalt(t, j, h)
+	SetPauseState(t, j, h)
 	if j.State != record.JobPaused {
 		Pause(t, j, h.Reason, j.Plan.Steps[i].Step.Name)
 	}
 }
 
-// beginsLater has a step that is a job begin when the job around it goes on.
-func beginsLater(t *txn.Tx, j *job.Job, i uint32) bool {
+// deferUntilResume has a step that is a job begin when the job around it goes on.
+func deferUntilResume(t *txn.Tx, j *job.Job, i uint32) bool {
 	if j.State != record.JobPaused || j.Plan.Steps[i].Step.Kind == dag.StepSignal {
 		return false
 	}
 	h := j.HaltOf(t)
 	h.Begin = InsertStep(h.Begin, i)
-	SetHalt(t, j, h)
+	SetPauseState(t, j, h)
 	return true
 }
 
@@ -93,6 +93,6 @@ func DeferWaitTimeout(t *txn.Tx, j *job.Job, i uint32) bool {
 	j.Touch(i)
 	h := j.HaltOf(t)
 	h.Late = InsertStep(h.Late, i)
-	SetHalt(t, j, h)
+	SetPauseState(t, j, h)
 	return true
 }

@@ -19,7 +19,7 @@ func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
 		return s.Waiting == 0 && !step.Finally // windDown starts those
 	}
 	for c := range step.When {
-		if !step.When[c].Of.Ready(func(d dag.StepID) bool { return job.Done(j.Steps[d].State) }) {
+		if !step.When[c].Of.Ready(func(d dag.StepID) bool { return job.IsDone(j.Steps[d].State) }) {
 			return false
 		}
 	}
@@ -33,12 +33,12 @@ func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 	step := j.Plan.Steps[i].Step
 	there, _ := j.RaceValues(i)
 	if len(there) < step.Enough() {
-		FailStep(t, j, j.Ref(i), tooFew(step, len(there)))
+		failStep(t, j, j.Ref(i), tooFew(step, len(there)))
 		return
 	}
 	there = there[:step.Enough()]
 	t.FlushGroups(j)
-	w := &job.CappedBuffer{Max: job.BlobMax}
+	w := &job.CappedBuffer{Max: job.MaxBlob}
 	w.Buf = append(w.Buf, `{"values":[`...)
 	var err error
 	for n, at := range there {
@@ -56,9 +56,9 @@ func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 		}
 		w.Buf = strconv.AppendInt(w.Buf, int64(at), 10)
 	}
-	t.Spend(len(w.Buf) / txn.ReadPerCost)
+	t.Spend(len(w.Buf) / txn.ReadBytesPerCost)
 	if err != nil {
-		FailStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadInput", Message: "step " + step.Name + " takes the first values that are there: " + err.Error()})
+		failStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadInput", Message: "step " + step.Name + " takes the first values that are there: " + err.Error()})
 		return
 	}
 	CompleteWait(t, j, i, append(w.Buf, "]}"...))
@@ -69,8 +69,8 @@ func tooFew(s *dag.Step, n int) *fsmpb.Error {
 		" values, and only " + strconv.Itoa(n) + " can be had"}
 }
 
-// races looks whether steps of the kind some have enough now that a step is over.
-func races(t *txn.Tx, j *job.Job, over uint32) {
+// advanceRaces looks whether steps of the kind some have enough now that a step is over.
+func advanceRaces(t *txn.Tx, j *job.Job, over uint32) {
 	if !j.Plan.Graph.Races() {
 		return
 	}
@@ -85,7 +85,7 @@ func races(t *txn.Tx, j *job.Job, over uint32) {
 		case s.Waiting == 0 || s.State != record.TaskBlocked || !isReady(t, j, i):
 		case t.Spent():
 			t.DeferToNextEntry(j)
-		case !Skip(t, j, i):
+		case !SkipIfNotNeeded(t, j, i):
 			Activate(t, j, i)
 		}
 	}
@@ -154,9 +154,9 @@ func CancelAndSkipStep(t *txn.Tx, j *job.Job, i uint32) {
 	FinishStep(t, j, i, record.TaskSkipped)
 }
 
-// judgeWaits tells the features, for each signal wait that succeeded in the region of a race that
+// notifyRaceWaits tells the features, for each signal wait that succeeded in the region of a race that
 // is being decided, whether the decision interrupts the work that its signal started.
-func judgeWaits(t *txn.Tx, j *job.Job, race uint32) {
+func notifyRaceWaits(t *txn.Tx, j *job.Job, race uint32) {
 	g := j.Plan.Graph
 	step := g.Step(dag.StepID(race))
 	if !g.Listens() || step.Options.LetRun {

@@ -6,18 +6,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-func KeyTuning(step record.TaskRef) []byte {
+func KeyOverrides(step record.TaskRef) []byte {
 	return append(job.KeyInputOverride(step.Job, step.Step), 't')
 }
 
-// restoreTuning gives a new group the settings that clearGroup has kept.
-func restoreTuning(t *txn.Tx, j *job.Job, i uint32, g *job.Group) {
+// restoreOverrides gives a new group the settings that clearGroup has kept.
+func restoreOverrides(t *txn.Tx, j *job.Job, i uint32, g *job.Group) {
 	if j.Steps[i].Epoch == 0 && !j.InputChanged {
 		return
 	}
-	if b := t.Get(KeyTuning(j.Ref(i))); b != nil {
-		g.Tuned = job.DecodeGroup(b).Tuned
-		t.Del(KeyTuning(j.Ref(i)))
+	if b := t.Get(KeyOverrides(j.Ref(i))); b != nil {
+		g.Overrides = job.DecodeGroup(b).Overrides
+		t.Del(KeyOverrides(j.Ref(i)))
 	}
 }
 

@@ -31,7 +31,7 @@ func SetStart(t *txn.Tx, j *job.Job) {
 	if !t.Since(meta.VersionTwoClocks) {
 		return
 	}
-	if ms := StartIn(t, j.Opts); ms > 0 {
+	if ms := StartDelayMS(t, j.Opts); ms > 0 {
 		j.NotBefore = t.Now + ms
 		return
 	}
@@ -47,8 +47,8 @@ func MayStart(t *txn.Tx, j *job.Job) bool {
 	return !j.ByWall && j.NotBefore <= t.Now
 }
 
-// awaitStart sets the timer of a job whose start time has not come.
-func awaitStart(t *txn.Tx, j *job.Job) {
+// setStartTimer sets the timer of a job whose start time has not come.
+func setStartTimer(t *txn.Tx, j *job.Job) {
 	if j.ByWall {
 		t.SetWallTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
 	} else {
@@ -56,8 +56,8 @@ func awaitStart(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// DropStart removes it.
-func DropStart(t *txn.Tx, j *job.Job) {
+// ClearStartTimer removes it.
+func ClearStartTimer(t *txn.Tx, j *job.Job) {
 	switch {
 	case j.ByWall:
 		t.ClearWallTimer(j.NotBefore, record.DutyStart, record.TaskRef{Job: j.ID})
@@ -72,13 +72,13 @@ func FireStart(t *txn.Tx, id record.JobID) {
 		return
 	}
 	if j.ByWall && MayStart(t, j) {
-		WatchTime(t, j) // limits that count from here
+		SetJobTimeouts(t, j) // limits that count from here
 	}
 	Start(t, j)
 }
 
-// StartIn is how long a job is to wait. Programs of before version 2 do not know it, and go by the date beside it.
-func StartIn(t *txn.Tx, o *fsmpb.JobOptions) int64 {
+// StartDelayMS is how long a job is to wait. Programs of before version 2 do not know it, and go by the date beside it.
+func StartDelayMS(t *txn.Tx, o *fsmpb.JobOptions) int64 {
 	if !t.Since(meta.VersionTwoClocks) {
 		return 0
 	}

@@ -17,7 +17,7 @@ import (
 func Start(t *txn.Tx, j *job.Job) {
 	due := MayStart(t, j)
 	if !due {
-		awaitStart(t, j)
+		setStartTimer(t, j)
 	} else if t.M.Hooks.JobDue(t, j) {
 		return // the end of another job starts it
 	}
@@ -28,12 +28,12 @@ func Start(t *txn.Tx, j *job.Job) {
 		case j.State.Ended():
 			return // a bad input ended it
 		case s.State != record.TaskBlocked && s.State != record.TaskScheduled || !isReady(t, j, uint32(i)):
-		case due && j.Decides(uint32(i)) && t.Spent():
+		case due && j.HasConditionOrDate(uint32(i)) && t.Spent():
 			s.Due = 0 // it waits for no time any more
 			j.Touch(uint32(i))
 			t.DeferToNextEntry(j)
 		case due:
-			if !Skip(t, j, uint32(i)) && !delayAgain(t, j, uint32(i)) && !deferStep(t, j, uint32(i)) {
+			if !SkipIfNotNeeded(t, j, uint32(i)) && !delayAtStart(t, j, uint32(i)) && !deferStep(t, j, uint32(i)) {
 				Activate(t, j, uint32(i))
 			}
 		case s.State == record.TaskBlocked:
@@ -53,7 +53,7 @@ func Activate(t *txn.Tx, j *job.Job, i uint32) {
 		FinishStep(t, j, i, record.TaskSkipped)
 		return
 	}
-	stopBefore(t, j, i)
+	pauseIfRequested(t, j, i)
 	s, sp, ref := &j.Steps[i], &j.Plan.Steps[i], j.Ref(i)
 	s.Due = 0
 	j.Touch(i)
@@ -63,9 +63,9 @@ func Activate(t *txn.Tx, j *job.Job, i uint32) {
 	case dag.StepFold:
 		activateFold(t, j, sp, ref)
 	case dag.StepSignal, dag.StepJob, dag.StepJobs, dag.StepExpand, dag.StepCompensate:
-		if !beginsLater(t, j, i) {
+		if !deferUntilResume(t, j, i) {
 			t.MarkStep(j, i, job.MarkBegan)
-			await(t, j, i)
+			beginWait(t, j, i)
 		}
 	case dag.StepSome:
 		decideRace(t, j, i)
@@ -111,8 +111,8 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 		if j.Plan.Steps[d].Step.Finally { // windDown starts it
 			continue
 		}
-		if !j.Decides(uint32(d)) || !later && !t.Spent() {
-			if Skip(t, j, uint32(d)) || Delay(t, j, uint32(d)) {
+		if !j.HasConditionOrDate(uint32(d)) || !later && !t.Spent() {
+			if SkipIfNotNeeded(t, j, uint32(d)) || Delay(t, j, uint32(d)) {
 				continue
 			}
 		}
@@ -130,15 +130,15 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 	if skipped {
 		skipStreams(t, j, i)
 	}
-	races(t, j, i)
+	advanceRaces(t, j, i)
 	if finishRun(t, j) && !j.State.Ended() {
 		succeed(t, j)
 	}
 }
 
-// FailStep ends a job because one of its tasks is dead. e is an error that no attempt has, nil when the last
+// failStep ends a job because one of its tasks is dead. e is an error that no attempt has, nil when the last
 // attempt says what was wrong.
-func FailStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
+func failStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
 	if j.Failed && j.FailedAt != at && t.Since(meta.VersionRerun) {
 		// The job is about to end by an earlier failure (endLater), which a race must not forgive.
 		endAsFailed(t, j)
@@ -146,7 +146,7 @@ func FailStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
 	}
 	j.Failed, j.FailedAt = true, at
 	if e != nil {
-		lease.StepError(t, at, e)
+		lease.RecordStepError(t, at, e)
 	}
 	endFailedStep(t, j, at, record.TaskDead)
 	if j.ToleratesFailure(at.Step) {
@@ -158,11 +158,11 @@ func FailStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
 	Abort(t, j, job.CauseFailed, record.JobFailure)
 }
 
-// FailStepOrDefer is FailStep for a task whose error is stored. It leaves the end of the job to the
+// FailStepOrDefer is failStep for a task whose error is stored. It leaves the end of the job to the
 // next entry if the budget is spent.
 func FailStepOrDefer(t *txn.Tx, j *job.Job, at record.TaskRef) {
 	if !DeferJobEnd(t, j, at, record.TaskDead) {
-		FailStep(t, j, at, nil)
+		failStep(t, j, at, nil)
 	}
 }
 
@@ -196,13 +196,13 @@ func End(t *txn.Tx, j *job.Job, s record.JobState) {
 		panic("fsm: job " + j.ID.String() + " has ended as " + j.State.String() + " and cannot end again as " + s.String())
 	}
 	j.State = s
-	lease.Unbind(t, j)
-	DropHalt(t, j)
+	lease.Unpin(t, j)
+	DropPauseState(t, j)
 	j.FinishedMS = t.Now
 	j.Dirty = true
 	t.CountSteps(len(j.Steps))
 	t.CountKinds(j, -1)
-	retain := cmp.Or(j.RetainMS, t.Home(j).AgeMS(s))
+	retain := cmp.Or(j.RetainMS, t.Home(j).RetentionMS(s))
 	switch s {
 	case record.JobSuccess:
 		t.M.State.JobsSucceeded++
@@ -217,11 +217,11 @@ func End(t *txn.Tx, j *job.Job, s record.JobState) {
 	retain = min(retain, dag.MaxDurationMS) // the sum must not overflow
 	t.SetTimer(j.FinishedMS+retain, record.DutyPurge, record.TaskRef{Job: j.ID})
 	j.PurgeMS = j.FinishedMS + retain
-	AnnounceEnd(t, j)
+	NotifyEnded(t, j)
 }
 
-// AnnounceEnd tells clients and features that a job has ended.
-func AnnounceEnd(t *txn.Tx, j *job.Job) {
+// NotifyEnded tells clients and features that a job has ended.
+func NotifyEnded(t *txn.Tx, j *job.Job) {
 	t.MarkChanged(j)
 	t.Result.Finished = append(t.Result.Finished, txn.FinishedOf(j))
 	t.M.Hooks.JobEnded(t, j)
@@ -251,7 +251,7 @@ func CancelLive(t *txn.Tx, j *job.Job, cause string) {
 			j.Touch(uint32(i))
 		}
 	}
-	DropStart(t, j)
+	ClearStartTimer(t, j)
 }
 
 // EndReason is why a job has ended, "" when it is not known any more.

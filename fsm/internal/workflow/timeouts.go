@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// MsText writes milliseconds as people do.
-func MsText(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
+// Millis writes milliseconds as people do.
+func Millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
 // ExpireJob ends a job that has come too late to be wanted.
 func ExpireJob(t *txn.Tx, j *job.Job, reason string) {
@@ -32,8 +32,8 @@ func clearStartBy(t *txn.Tx, j *job.Job) {
 	}
 }
 
-// WatchTime sets the timers of a job that begins, or begins again.
-func WatchTime(t *txn.Tx, j *job.Job) {
+// SetJobTimeouts sets the timers of a job that begins, or begins again.
+func SetJobTimeouts(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	if by, byWall := j.StartBy(); byWall {
 		t.SetWallTimer(by, record.DutyStartBy, at)
@@ -41,40 +41,40 @@ func WatchTime(t *txn.Tx, j *job.Job) {
 		t.SetTimer(by, record.DutyStartBy, at)
 	}
 	if !t.M.Hooks.JobHeld(t, j) {
-		LimitTime(t, j)
+		SetRunTimeout(t, j)
 	}
 }
 
-// LimitTime bounds the time of a job from now on, or from its start.
-func LimitTime(t *txn.Tx, j *job.Job) {
+// SetRunTimeout bounds the time of a job from now on, or from its start.
+func SetRunTimeout(t *txn.Tx, j *job.Job) {
 	if ms := j.Opts.TimeoutMs; ms > 0 && !j.ByWall {
 		if j.State == record.JobPaused {
-			j.LimitMS, j.Dirty = -ms, true
+			j.DeadlineMS, j.Dirty = -ms, true
 			return
 		}
-		j.LimitMS, j.Dirty = max(t.Now, j.NotBefore)+ms, true
-		t.SetTimer(j.LimitMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
+		j.DeadlineMS, j.Dirty = max(t.Now, j.NotBefore)+ms, true
+		t.SetTimer(j.DeadlineMS, record.DutyJobLimit, record.TaskRef{Job: j.ID})
 	}
 }
 
-// UnwatchTime removes them when the job ends, or is put off.
-func UnwatchTime(t *txn.Tx, j *job.Job) {
+// ClearJobTimeouts removes them when the job ends, or is put off.
+func ClearJobTimeouts(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
 	clearStartBy(t, j)
-	if j.LimitMS > 0 {
-		t.ClearTimer(j.LimitMS, record.DutyJobLimit, at)
+	if j.DeadlineMS > 0 {
+		t.ClearTimer(j.DeadlineMS, record.DutyJobLimit, at)
 	}
-	j.LimitMS = 0
+	j.DeadlineMS = 0
 }
 
 func FireStartBy(t *txn.Tx, id record.JobID) {
-	if j := t.Job(id); j != nil && !j.State.Ended() && !started(t, j) {
+	if j := t.Job(id); j != nil && !j.State.Ended() && !hasStarted(t, j) {
 		ExpireJob(t, j, "EXPIRED: nothing of the job had started by the time given at its submission")
 	}
 }
 
-// started reports whether any task of a job was ever leased, or a step with child jobs has begun.
-func started(t *txn.Tx, j *job.Job) bool {
+// hasStarted reports whether any task of a job was ever leased, or a step with child jobs has begun.
+func hasStarted(t *txn.Tx, j *job.Job) bool {
 	t.CountSteps(len(j.Steps))
 	if j.Plan.Graph.Again != nil && job.ReadRunInfo(t, j.ID).Number > 0 {
 		return true
@@ -96,8 +96,8 @@ func started(t *txn.Tx, j *job.Job) bool {
 	return false
 }
 
-// FireJobLimit ends a job that is out of time. Its error names the first step that was not done.
-func FireJobLimit(t *txn.Tx, id record.JobID) {
+// FireJobTimeout ends a job that is out of time. Its error names the first step that was not done.
+func FireJobTimeout(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
 	if j == nil || j.State.Ended() {
 		return
@@ -109,9 +109,9 @@ func FireJobLimit(t *txn.Tx, id record.JobID) {
 			break
 		}
 	}
-	j.LimitMS = 0 // this very timer
+	j.DeadlineMS = 0 // this very timer
 	j.Failed, j.FailedAt = true, at
-	j.Reason = refusal.Truncate(fmt.Sprintf("the job ran for %v, its limit; step %s was not done", MsText(j.Opts.TimeoutMs), j.Plan.Steps[at.Step].Step.Name), 1024)
-	lease.StepError(t, at, &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason})
+	j.Reason = refusal.Truncate(fmt.Sprintf("the job ran for %v, its limit; step %s was not done", Millis(j.Opts.TimeoutMs), j.Plan.Steps[at.Step].Step.Name), 1024)
+	lease.RecordStepError(t, at, &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason})
 	Abort(t, j, job.CauseFailed, record.JobFailure)
 }
