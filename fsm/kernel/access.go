@@ -3,11 +3,9 @@ package kernel
 import (
 	"log/slog"
 
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // AllQueues returns the queues by ID. The element at 0 is nil.
@@ -55,6 +53,3 @@ func (m *Machine) Logger() *slog.Logger { return m.Opts.Logger }
 
 // Leave ends a read that Enter has begun.
 func (m *Machine) Leave() { m.Readers.Leave() }
-
-// StoredGraph returns the graph with a hash, which must exist.
-func (v *View) StoredGraph(h record.GraphHash) *dag.Graph { return v.M.Graphs.Get(v.Disk, h) }

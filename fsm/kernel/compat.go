@@ -22,143 +22,87 @@ import (
 // This file keeps released names. Nothing is added to it.
 
 type (
-	Turn         = job.RunInfo
+	Code    = refusal.Code
+	Refusal = refusal.Refusal
+
+	State    = meta.State
+	Counters = meta.Counters
+
+	Route     = meter.Route
+	Histogram = meter.Histogram
+	Sample    = meter.Sample
+	Work      = meter.Work
+
+	Bound     = dispatch.PinnedVersion
+	Control   = dispatch.QueueSettings
+	FsmBudget = dispatch.Quota
+	Keep      = dispatch.Retention
+	Limit     = dispatch.Limit
+	Limiter   = dispatch.Limiter
+	Began     = dispatch.WindowBucket
+	Expiry    = dispatch.Expiry
+	Session   = dispatch.Session
+	Throttle  = dispatch.Throttle
+	Lease     = dispatch.Lease
+	Queue     = dispatch.Queue
+	Kind      = dispatch.Kind
+	Space     = dispatch.NamespaceUsage
+	Tally     = dispatch.Usage
+
+	Turn      = job.RunInfo
+	End       = job.AttemptEnd
+	Run       = job.Run
+	Decision  = job.Decision
+	Group     = job.Group
+	Job       = job.Job
+	Step      = job.Step
+	Halt      = job.PauseState
+	Plan      = job.Plan
+	StepPlan  = job.StepPlan
+	Task      = job.Task
+	UndoState = job.CompensationState
+	Undoing   = job.Compensation
+	Undone    = job.CompensationCount
+	Value     = job.Value
+
 	Declarations = txn.Declarations
 	LogEntry     = txn.LogEntry
-	End          = job.AttemptEnd
-	Run          = job.Run
-	Bound        = dispatch.PinnedVersion
-	Control      = dispatch.QueueSettings
-	FsmBudget    = dispatch.Quota
-	Keep         = dispatch.Retention
-	Decision     = job.Decision
-	Limit        = dispatch.Limit
-	Limiter      = dispatch.Limiter
-	Began        = dispatch.WindowBucket
-	Expiry       = dispatch.Expiry
-	Session      = dispatch.Session
-	Throttle     = dispatch.Throttle
-	Lease        = dispatch.Lease
 	Doing        = txn.ApplyStatus
 	Origin       = txn.Origin
-	Group        = job.Group
 	Action       = txn.Action
 	Incident     = txn.Incident
 	Incidents    = txn.Incidents
-	Job          = job.Job
-	Step         = job.Step
-	State        = meta.State
-	Route        = meter.Route
-	Histogram    = meter.Histogram
-	Sample       = meter.Sample
 	Reading      = txn.MeterReading
 	Arrival      = txn.VersionedWorker
-	Queue        = dispatch.Queue
-	Kind         = dispatch.Kind
 	Options      = txn.Options
-	Halt         = job.PauseState
-	Plan         = job.Plan
-	StepPlan     = job.StepPlan
 	ReleasedTask = txn.ReleasedTask
 	Result       = txn.Result
 	Answer       = txn.Answer
-	Code         = refusal.Code
-	Refusal      = refusal.Refusal
 	Grant        = txn.Grant
 	Revoke       = txn.Revoke
 	Finished     = txn.Finished
 	HashResult   = txn.HashResult
-	Counters     = meta.Counters
-	Space        = dispatch.NamespaceUsage
-	Tally        = dispatch.Usage
-	Task         = job.Task
-	Shown        = worker.PublishedView
-	UndoState    = job.CompensationState
-	Undoing      = job.Compensation
-	Undone       = job.CompensationCount
-	Value        = job.Value
-	Work         = meter.Work
+
+	Shown = worker.PublishedView
 )
 
 const (
-	EndSuccess             = job.EndSuccess
-	EndError               = job.EndError
-	EndTimeout             = job.EndTimeout
-	EndSilent              = job.EndNoHeartbeat
-	EndWorkerLost          = job.EndWorkerLost
-	EndReleased            = job.EndReleased
-	EndCanceled            = job.EndCanceled
-	EndDiscarded           = job.EndDiscarded
-	AttemptsKept           = job.AttemptsKept
-	StepErrorNumber        = job.StepErrorNumber
-	BoundsMax              = dispatch.MaxPinnedVersions
-	KeyCost                = txn.KeyCost
-	ReadPerCost            = txn.ReadBytesPerCost
-	WritePerCost           = txn.WriteBytesPerCost
-	CarryInputMax          = job.MaxInlineInput
-	CarryResultMax         = job.MaxInlineResult
-	ForkMax                = manage.MaxForkBytes
-	GraceMS                = dispatch.GraceMS
-	MemoryWebhooks         = txn.MemoryWebhooks
-	MemorySchedules        = txn.MemorySchedules
-	MemoryBatches          = txn.MemoryBatches
-	MemoryUnique           = txn.MemoryUnique
-	MemoryDead             = txn.MemoryDead
-	MemoryTokens           = txn.MemoryTokens
-	MemoryAudit            = txn.MemoryAudit
-	MemoryNamespaces       = txn.MemoryNamespaces
-	MemorySignals          = txn.MemorySignals
-	OfCluster              = txn.FromCluster
-	OfCaller               = txn.FromCaller
-	OfMessage              = txn.FromWebhook
+	CodeExists        = refusal.CodeExists
+	CodeNotFound      = refusal.CodeNotFound
+	CodeInvalid       = refusal.CodeInvalid
+	CodeConflict      = refusal.CodeConflict
+	CodeTooLarge      = refusal.CodeTooLarge
+	CodeTypeMismatch  = refusal.CodeTypeMismatch
+	CodeStale         = refusal.CodeStale
+	CodeNotEnded      = refusal.CodeNotEnded
+	CodeCanceled      = refusal.CodeCanceled
+	CodeOverloaded    = refusal.CodeOverloaded
+	CodeInternal      = refusal.CodeInternal
+	CodeWebhookPaused = refusal.CodeWebhookPaused
+	CodeQueueDraining = refusal.CodeQueueDraining
+	CodeOverBudget    = refusal.CodeOverBudget
+
 	GroupShard             = meta.GroupShard
-	ActionQuarantined      = txn.ActionQuarantined
-	ActionRejected         = txn.ActionRejected
-	ActionDropped          = txn.ActionDropped
-	ActionDisabled         = txn.ActionDisabled
-	ActionPaused           = txn.ActionPaused
-	ActionRecounted        = txn.ActionRecounted
-	ActionRetried          = txn.ActionRetried
-	SampleMS               = meter.SampleMS
-	DefaultAgeingMS        = dispatch.DefaultAgeingMS
-	AgeingOff              = dispatch.AgeingOff
-	WeightMax              = dispatch.MaxWeight
-	WeightsMax             = dispatch.MaxWeights
-	ErrorInternal          = quarantine.ErrorInternal
-	RepeatedReleases       = txn.RepeatedReleases
-	CodeExists             = refusal.CodeExists
-	CodeNotFound           = refusal.CodeNotFound
-	CodeInvalid            = refusal.CodeInvalid
-	CodeConflict           = refusal.CodeConflict
-	CodeTooLarge           = refusal.CodeTooLarge
-	CodeTypeMismatch       = refusal.CodeTypeMismatch
-	CodeStale              = refusal.CodeStale
-	CodeNotEnded           = refusal.CodeNotEnded
-	CodeCanceled           = refusal.CodeCanceled
-	CodeOverloaded         = refusal.CodeOverloaded
-	CodeInternal           = refusal.CodeInternal
-	CodeWebhookPaused      = refusal.CodeWebhookPaused
-	CodeQueueDraining      = refusal.CodeQueueDraining
-	CodeOverBudget         = refusal.CodeOverBudget
-	DeadPerCost            = lease.DeadTasksPerCost
-	SaveMax                = worker.MaxCheckpointBytes
-	SavedMax               = worker.MaxSavedBytes
-	SavedSlots             = worker.MaxSubSteps
-	AttributesMax          = worker.MaxAttributes
-	AttributesBytes        = worker.MaxAttributeBytes
-	ShownMax               = worker.MaxViewBytes
-	ShownNames             = worker.MaxViews
-	CausePurged            = job.CausePurged
-	CauseTimeout           = job.CauseTimeout
-	FireMax                = txn.MaxTimersPerEntry
-	UndoRuns               = job.CompensationRunning
-	UndoDone               = job.CompensationDone
-	UndoStuck              = job.CompensationStuck
-	UndoSuffix             = job.CompensationSuffix
-	UserKeyMS              = submit.KeyTTLMS
-	InlineMax              = job.MaxInline
-	ChunkBytes             = job.ChunkBytes
-	BlobMax                = job.MaxBlob
 	Version1               = meta.Version1
 	Version2               = meta.Version2
 	Version3               = meta.Version3
@@ -203,95 +147,111 @@ const (
 	VersionSignalBuffers   = meta.VersionSignalBuffers
 	VersionWording         = meta.VersionWording
 	Version                = meta.Version
+
+	SampleMS = meter.SampleMS
+
+	BoundsMax       = dispatch.MaxPinnedVersions
+	GraceMS         = dispatch.GraceMS
+	DefaultAgeingMS = dispatch.DefaultAgeingMS
+	AgeingOff       = dispatch.AgeingOff
+	WeightMax       = dispatch.MaxWeight
+	WeightsMax      = dispatch.MaxWeights
+
+	EndSuccess      = job.EndSuccess
+	EndError        = job.EndError
+	EndTimeout      = job.EndTimeout
+	EndSilent       = job.EndNoHeartbeat
+	EndWorkerLost   = job.EndWorkerLost
+	EndReleased     = job.EndReleased
+	EndCanceled     = job.EndCanceled
+	EndDiscarded    = job.EndDiscarded
+	AttemptsKept    = job.AttemptsKept
+	StepErrorNumber = job.StepErrorNumber
+	CarryInputMax   = job.MaxInlineInput
+	CarryResultMax  = job.MaxInlineResult
+	CausePurged     = job.CausePurged
+	CauseTimeout    = job.CauseTimeout
+	UndoRuns        = job.CompensationRunning
+	UndoDone        = job.CompensationDone
+	UndoStuck       = job.CompensationStuck
+	UndoSuffix      = job.CompensationSuffix
+	InlineMax       = job.MaxInline
+	ChunkBytes      = job.ChunkBytes
+	BlobMax         = job.MaxBlob
+
+	KeyCost           = txn.KeyCost
+	ReadPerCost       = txn.ReadBytesPerCost
+	WritePerCost      = txn.WriteBytesPerCost
+	MemoryWebhooks    = txn.MemoryWebhooks
+	MemorySchedules   = txn.MemorySchedules
+	MemoryBatches     = txn.MemoryBatches
+	MemoryUnique      = txn.MemoryUnique
+	MemoryDead        = txn.MemoryDead
+	MemoryTokens      = txn.MemoryTokens
+	MemoryAudit       = txn.MemoryAudit
+	MemoryNamespaces  = txn.MemoryNamespaces
+	MemorySignals     = txn.MemorySignals
+	OfCluster         = txn.FromCluster
+	OfCaller          = txn.FromCaller
+	OfMessage         = txn.FromWebhook
+	ActionQuarantined = txn.ActionQuarantined
+	ActionRejected    = txn.ActionRejected
+	ActionDropped     = txn.ActionDropped
+	ActionDisabled    = txn.ActionDisabled
+	ActionPaused      = txn.ActionPaused
+	ActionRecounted   = txn.ActionRecounted
+	ActionRetried     = txn.ActionRetried
+	RepeatedReleases  = txn.RepeatedReleases
+	FireMax           = txn.MaxTimersPerEntry
+
+	DeadPerCost = lease.DeadTasksPerCost
+
+	SaveMax         = worker.MaxCheckpointBytes
+	SavedMax        = worker.MaxSavedBytes
+	SavedSlots      = worker.MaxSubSteps
+	AttributesMax   = worker.MaxAttributes
+	AttributesBytes = worker.MaxAttributeBytes
+	ShownMax        = worker.MaxViewBytes
+	ShownNames      = worker.MaxViews
+
+	UserKeyMS = submit.KeyTTLMS
+
+	ForkMax = manage.MaxForkBytes
+
+	ErrorInternal = quarantine.ErrorInternal
 )
 
 var (
+	EndedStates = dispatch.EndedStates
+
+	ErrNotFound = job.ErrNotFound
+
 	ErrItemMissing = payload.ErrItemMissing
-	EndedStates    = dispatch.EndedStates
-	ErrNotFound    = job.ErrNotFound
 )
 
-func TurnOf(r job.Reader, id record.JobID) Turn { return job.ReadRunInfo(r, id) }
-
-func Announce(t *Tx, c *fsmpb.Announce) Answer { return worker.Announce(&t.Tx, c) }
-
-func (t *Tx) ForgetDefaults(namespace string) { worker.ForgetDefaults(&t.Tx, namespace) }
+// Forwarders to package refusal.
 
 func Refuse(code Code, format string, args ...any) *Refusal {
 	return refusal.New(code, format, args...)
 }
 
-func No(code Code, format string, args ...any) Answer { return txn.Reject(code, format, args...) }
-
-func DecodeAttempt(b []byte) *job.Attempt { return job.DecodeAttempt(b) }
-
-func (t *Tx) GiveUp(j *Job, i uint32, e *fsmpb.Error) { workflow.FailWait(&t.Tx, j, i, e) }
-
-func (t *Tx) Arrived(j *Job, i uint32, doc []byte) { workflow.CompleteWait(&t.Tx, j, i, doc) }
-
-func (t *Tx) LateFired(j *Job, i uint32) { workflow.WaitTimedOut(&t.Tx, j, i) }
-
-func (t *Tx) FireBind(from record.TaskRef) { manage.FirePin(&t.Tx, from) }
-
-func MayRunAgain(r job.Reader, j *Job) bool { return job.MayRunAgain(r, j) }
-
-func DecodeBound(id uint32, v []byte) *Bound { return dispatch.DecodePinnedVersion(id, v) }
-
-func BindJob(t *Tx, c *fsmpb.BindJob) Answer { return manage.BindJob(&t.Tx, c) }
-
-func CancelJob(t *Tx, c *fsmpb.CancelJob) Answer { return manage.CancelJob(&t.Tx, c) }
-
-func UnknownJob(id []byte) Answer { return txn.UnknownJob(id) }
-
 func Truncate(s string, n int) string { return refusal.Truncate(s, n) }
 
 func Because(reason string) string { return refusal.ReasonSuffix(reason) }
 
-func (t *Tx) SetInput(j *Job, v Value) { payload.SetInput(&t.Tx, j, v) }
+func ValidName(s string) bool { return refusal.ValidName(s) }
 
-func (t *Tx) DropInput(j *Job) { payload.DropInput(&t.Tx, j) }
+func ValidPartition(s string) bool { return refusal.ValidPartition(s) }
 
-func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer { return manage.ChangeInput(&t.Tx, c) }
+// Forwarders to package meta.
 
-func (t *Tx) ReplaceInput(j *Job, input Value) { payload.ReplaceInput(&t.Tx, j, input) }
+func SinceMS(seq uint64) int64 { return meta.SeqTimeMS(seq) }
 
-func (t *Tx) Caught(j *Job, i uint32, e *fsmpb.Error) { workflow.CompleteWaitWithError(&t.Tx, j, i, e) }
+// Forwarders to package dispatch.
 
-func (t *Tx) KeepItemError(j *Job, ref record.TaskRef, e *fsmpb.Error) {
-	payload.StoreError(&t.Tx, j, ref, record.Fence{Index: t.Index}, e)
-}
-
-func (t *Tx) JobError(j *Job) *fsmpb.Error { return lease.JobError(&t.Tx, j) }
-
-func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer { return worker.CloseSession(&t.Tx, c) }
-
-func DrainSession(t *Tx, c *fsmpb.DrainSession) Answer { return worker.DrainSession(&t.Tx, c) }
-
-func CompleteItems(t *Tx, c *fsmpb.CompleteItems) Answer { return worker.CompleteItems(&t.Tx, c) }
-
-func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command { return worker.ExpandReports(cmds) }
-
-func CompleteTask(t *Tx, c *fsmpb.CompleteTask) Answer { return worker.CompleteTask(&t.Tx, c) }
-
-func (t *Tx) Reported(id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (record.TaskRef, record.Fence, *Session, *Lease, *Refusal) {
-	return worker.FindReported(&t.Tx, id, f, task)
-}
+func DecodeBound(id uint32, v []byte) *Bound { return dispatch.DecodePinnedVersion(id, v) }
 
 func DecodeControl(b []byte) *Control { return dispatch.DecodeQueueSettings(b) }
-
-func (t *Tx) FireCopies(ref record.TaskRef) { worker.FireSpeculation(&t.Tx, ref) }
-
-func DecisionKey(c *dag.Condition) record.KeyHash { return job.DecisionKey(c) }
-
-func (t *Tx) FireStep(ref record.TaskRef) { workflow.FireDelay(&t.Tx, ref) }
-
-func DerivedID(wallMS int64, cause ...string) record.JobID { return job.DerivedID(wallMS, cause...) }
-
-func (t *Tx) Derive(of *Job, id record.JobID, graph []byte, input []byte, o *fsmpb.JobOptions) error {
-	return submit.SubmitDerived(&t.Tx, of, id, graph, input, o)
-}
-
-func (t *Tx) DropTaskInputs(j *Job) { manage.DropTaskInputs(&t.Tx, j) }
 
 func DecodePartition(id uint64, b []byte) *dispatch.Partition { return dispatch.DecodePartition(id, b) }
 
@@ -307,6 +267,82 @@ func DecodeSession(id uint64, b []byte) *Session { return dispatch.DecodeSession
 
 func DecodeLease(b []byte) *Lease { return dispatch.DecodeLease(b) }
 
+func DecodeQueue(id uint32, b []byte) *Queue { return dispatch.DecodeQueue(id, b) }
+
+func DecodeKind(id uint32, b []byte) *Kind { return dispatch.DecodeKind(id, b) }
+
+// Forwarders to package job.
+
+func TurnOf(r job.Reader, id record.JobID) Turn { return job.ReadRunInfo(r, id) }
+
+func DecodeAttempt(b []byte) *job.Attempt { return job.DecodeAttempt(b) }
+
+func MayRunAgain(r job.Reader, j *Job) bool { return job.MayRunAgain(r, j) }
+
+func DecisionKey(c *dag.Condition) record.KeyHash { return job.DecisionKey(c) }
+
+func DerivedID(wallMS int64, cause ...string) record.JobID { return job.DerivedID(wallMS, cause...) }
+
+func Fingerprint(e *fsmpb.Error) uint64 { return job.Fingerprint(e) }
+
+func DecodeGroup(b []byte) *Group { return job.DecodeGroup(b) }
+
+func DecodeJob(id record.JobID, b []byte) *Job { return job.DecodeJob(id, b) }
+
+func ParseOptions(raw []byte) (*fsmpb.JobOptions, error) { return job.ParseOptions(raw) }
+
+func GraphOf(b []byte) record.GraphHash { return job.GraphOf(b) }
+
+func ReadJob(r job.Reader, id record.JobID) *Job { return job.ReadJob(r, id) }
+
+func QueuesOf(g *dag.Graph) []string { return job.QueuesOf(g) }
+
+func KindsOf(g *dag.Graph) []string { return job.KindsOf(g) }
+
+func RefuseDamaged(j *Job) *Refusal { return job.RefuseDamaged(j) }
+
+func DecodeSaved(b []byte) job.Checkpoint { return job.DecodeCheckpoint(b) }
+
+func Done(s record.TaskState) bool { return job.IsDone(s) }
+
+func GraphHashOf(graph []byte) record.GraphHash { return job.GraphHashOf(graph) }
+
+func DecodeTask(b []byte) *Task { return job.DecodeTask(b) }
+
+func DecodeUndoing(b []byte) *Undoing { return job.DecodeCompensation(b) }
+
+func UndoingOf(r job.Reader, id record.JobID) *Undoing { return job.ReadCompensation(r, id) }
+
+func Unsettled(r job.Reader, id record.JobID) bool { return job.Unsettled(r, id) }
+
+func DecodeResult(b []byte) job.TaskResult { return job.DecodeResult(b) }
+
+// Forwarders to package txn.
+
+func No(code Code, format string, args ...any) Answer { return txn.Reject(code, format, args...) }
+
+func UnknownJob(id []byte) Answer { return txn.UnknownJob(id) }
+
+func (t *Tx) ResumeLater(j *Job) { t.DeferToNextEntry(j) }
+
+func (t *Tx) DropPauses(namespace string) { t.M.DropPauses(namespace) }
+
+func EachGrant(grants []Grant) []Grant { return txn.EachGrant(grants) }
+
+func (t *Tx) Saw(j *Job) { t.Tx.MarkChanged(j) }
+
+// Forwarders to package payload.
+
+func (t *Tx) SetInput(j *Job, v Value) { payload.SetInput(&t.Tx, j, v) }
+
+func (t *Tx) DropInput(j *Job) { payload.DropInput(&t.Tx, j) }
+
+func (t *Tx) ReplaceInput(j *Job, input Value) { payload.ReplaceInput(&t.Tx, j, input) }
+
+func (t *Tx) KeepItemError(j *Job, ref record.TaskRef, e *fsmpb.Error) {
+	payload.StoreError(&t.Tx, j, ref, record.Fence{Index: t.Index}, e)
+}
+
 func (t *Tx) InputDoc(j *Job, step uint32, max int) ([]byte, error) {
 	return payload.InputDoc(&t.Tx, j, step, max)
 }
@@ -317,41 +353,9 @@ func (t *Tx) ResultDoc(j *Job, ref record.TaskRef) ([]byte, error) {
 	return payload.ResultDoc(&t.Tx, j, ref)
 }
 
-func FailTask(t *Tx, c *fsmpb.FailTask) Answer { return worker.FailTask(&t.Tx, c) }
-
 func (t *Tx) ScalarOfInput(j *Job, i uint32, pointer string) string {
 	return payload.ScalarOfInput(&t.Tx, j, i, pointer)
 }
-
-func (t *Tx) AdmitPartition(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
-	return submit.AdmitPartition(&t.Tx, c, o)
-}
-
-func (t *Tx) Child(at record.TaskRef) *Job { return workflow.Child(&t.Tx, at) }
-
-func (t *Tx) Parent(c *Job) (*Job, record.TaskRef) { return workflow.Parent(&t.Tx, c) }
-
-func (t *Tx) EachChild(from record.TaskRef, f func(at record.TaskRef) bool) {
-	workflow.EachChild(&t.Tx, from, f)
-}
-
-func (t *Tx) AdvanceChildren(step record.TaskRef) { workflow.AdvanceChildren(&t.Tx, step) }
-
-func (t *Tx) ResumeLater(j *Job) { t.DeferToNextEntry(j) }
-
-func (t *Tx) FinallyDue(j *Job, i uint32) bool { return workflow.FinallyDue(&t.Tx, j, i) }
-
-func (t *Tx) Reached(j *Job) bool { return workflow.HasBegunOrFailed(&t.Tx, j) }
-
-func Fingerprint(e *fsmpb.Error) uint64 { return job.Fingerprint(e) }
-
-func LiftVersion(t *Tx, c *fsmpb.FinishUpgrade) Answer { return manage.FinishUpgrade(&t.Tx, c) }
-
-func DecodeGroup(b []byte) *Group { return job.DecodeGroup(b) }
-
-func InitCluster(t *Tx, c *fsmpb.InitCluster) Answer { return manage.InitCluster(&t.Tx, c) }
-
-func HashState(a0 *Tx, a1 *fsmpb.HashState) Answer { return manage.HashState(&a0.Tx, a1) }
 
 func (t *Tx) CountItems(j *Job, i uint32) (uint64, error) { return payload.CountItems(&t.Tx, j, i) }
 
@@ -371,37 +375,53 @@ func (t *Tx) TakeItems(j *Job, i uint32, total uint64) ([]byte, error) {
 
 func (t *Tx) DropItem(j *Job, ref record.TaskRef) { payload.DropItem(&t.Tx, j, ref) }
 
-func DecodeJob(id record.JobID, b []byte) *Job { return job.DecodeJob(id, b) }
+func PutChunk(t *Tx, c *fsmpb.PutChunk) Answer { return payload.PutChunk(&t.Tx, c) }
 
-func ParseOptions(raw []byte) (*fsmpb.JobOptions, error) { return job.ParseOptions(raw) }
+func (t *Tx) SubmittedInput(c *fsmpb.SubmitJob) ([]byte, bool) {
+	return payload.SubmittedInput(&t.Tx, c)
+}
 
-func GraphOf(b []byte) record.GraphHash { return job.GraphOf(b) }
+func (t *Tx) CheckValue(p *fsmpb.Value, claim record.JobID) (Value, *Refusal) {
+	return payload.CheckValue(&t.Tx, p, claim)
+}
 
-func ReadJob(r job.Reader, id record.JobID) *Job { return job.ReadJob(r, id) }
+func (t *Tx) Claim(v Value, j *Job) { payload.Claim(&t.Tx, v, j) }
 
-func DecodeQueue(id uint32, b []byte) *Queue { return dispatch.DecodeQueue(id, b) }
+func (t *Tx) DropBlob(id record.BlobID) { payload.DropBlob(&t.Tx, id) }
 
-func DecodeKind(id uint32, b []byte) *Kind { return dispatch.DecodeKind(id, b) }
+// Forwarders to package lease.
 
-func ValidName(s string) bool { return refusal.ValidName(s) }
+func (t *Tx) JobError(j *Job) *fsmpb.Error { return lease.JobError(&t.Tx, j) }
 
-func ValidPartition(s string) bool { return refusal.ValidPartition(s) }
+func (t *Tx) FireTask(ref record.TaskRef) { lease.FireRetry(&t.Tx, ref) }
 
-func (t *Tx) RecheckAt(j *Job) int64 { return manage.RecheckAt(&t.Tx, j) }
+// Forwarders to package workflow.
 
-func (t *Tx) Needed(j *Job) bool { return manage.StillNeeded(&t.Tx, j) }
+func (t *Tx) GiveUp(j *Job, i uint32, e *fsmpb.Error) { workflow.FailWait(&t.Tx, j, i, e) }
 
-func (t *Tx) FirePurge(id record.JobID) { manage.FirePurge(&t.Tx, id) }
+func (t *Tx) Arrived(j *Job, i uint32, doc []byte) { workflow.CompleteWait(&t.Tx, j, i, doc) }
 
-func OpenSession(t *Tx, c *fsmpb.OpenSession) Answer { return worker.OpenSession(&t.Tx, c) }
+func (t *Tx) LateFired(j *Job, i uint32) { workflow.WaitTimedOut(&t.Tx, j, i) }
 
-func PauseJob(t *Tx, c *fsmpb.PauseJob) Answer { return manage.PauseJob(&t.Tx, c) }
+func (t *Tx) Caught(j *Job, i uint32, e *fsmpb.Error) { workflow.CompleteWaitWithError(&t.Tx, j, i, e) }
+
+func (t *Tx) FireStep(ref record.TaskRef) { workflow.FireDelay(&t.Tx, ref) }
+
+func (t *Tx) Child(at record.TaskRef) *Job { return workflow.Child(&t.Tx, at) }
+
+func (t *Tx) Parent(c *Job) (*Job, record.TaskRef) { return workflow.Parent(&t.Tx, c) }
+
+func (t *Tx) EachChild(from record.TaskRef, f func(at record.TaskRef) bool) {
+	workflow.EachChild(&t.Tx, from, f)
+}
+
+func (t *Tx) AdvanceChildren(step record.TaskRef) { workflow.AdvanceChildren(&t.Tx, step) }
+
+func (t *Tx) FinallyDue(j *Job, i uint32) bool { return workflow.FinallyDue(&t.Tx, j, i) }
+
+func (t *Tx) Reached(j *Job) bool { return workflow.HasBegunOrFailed(&t.Tx, j) }
 
 func (t *Tx) LateLater(j *Job, i uint32) bool { return workflow.DeferWaitTimeout(&t.Tx, j, i) }
-
-func QueuesOf(g *dag.Graph) []string { return job.QueuesOf(g) }
-
-func KindsOf(g *dag.Graph) []string { return job.KindsOf(g) }
 
 func (t *Tx) Start(j *Job) { workflow.Start(&t.Tx, j) }
 
@@ -409,85 +429,15 @@ func (t *Tx) End(j *Job, s record.JobState) { workflow.End(&t.Tx, j, s) }
 
 func (t *Tx) CancelLive(j *Job, cause string) { workflow.CancelLive(&t.Tx, j, cause) }
 
-func PurgeJob(t *Tx, c *fsmpb.PurgeJob) Answer { return manage.PurgeJob(&t.Tx, c) }
-
-func (t *Tx) Purge(j *Job) { manage.Purge(&t.Tx, j) }
-
-func PutChunk(t *Tx, c *fsmpb.PutChunk) Answer { return payload.PutChunk(&t.Tx, c) }
-
 func (t *Tx) FireBegin(id record.JobID) { workflow.ContinueDeferred(&t.Tx, id) }
 
-func RefuseDamaged(j *Job) *Refusal { return job.RefuseDamaged(j) }
-
-func (t *Tx) DropPauses(namespace string) { t.M.DropPauses(namespace) }
-
-func (t *Tx) Repair() { manage.Repair(&t.Tx) }
-
-func (t *Tx) CountersWrapped() bool { return manage.CountersWrapped(&t.Tx) }
-
-func ReleaseTask(t *Tx, c *fsmpb.ReleaseTask) Answer { return worker.ReleaseTask(&t.Tx, c) }
-
-func (t *Tx) SubmittedInput(c *fsmpb.SubmitJob) ([]byte, bool) {
-	return payload.SubmittedInput(&t.Tx, c)
-}
-
-func (t *Tx) Resubmit(c *fsmpb.SubmitJob) Answer { return submit.Resubmit(&t.Tx, c) }
-
 func (t *Tx) ParentOf(child *Job) *Job { return workflow.ParentOf(&t.Tx, child) }
-
-func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer { return manage.RetryJob(&t.Tx, c) }
-
-func (t *Tx) Reopen(j *Job) *Refusal { return manage.Reopen(&t.Tx, j) }
-
-func SinceMS(seq uint64) int64 { return meta.SeqTimeMS(seq) }
-
-func SaveTask(t *Tx, c *fsmpb.SaveTask) Answer { return worker.SaveTask(&t.Tx, c) }
-
-func DecodeSaved(b []byte) job.Checkpoint { return job.DecodeCheckpoint(b) }
-
-func SetConnected(t *Tx, c *fsmpb.SetConnected) Answer { return worker.SetConnected(&t.Tx, c) }
-
-func SetMap(t *Tx, c *fsmpb.SetMap) Answer { return manage.SetMap(&t.Tx, c) }
-
-func SetPrefetch(t *Tx, c *fsmpb.SetPrefetch) Answer { return worker.SetPrefetch(&t.Tx, c) }
-
-func Done(s record.TaskState) bool { return job.IsDone(s) }
-
-func StartJob(t *Tx, c *fsmpb.StartJob) Answer { return manage.StartJob(&t.Tx, c) }
 
 func (t *Tx) Postpone(j *Job, due int64) { workflow.Postpone(&t.Tx, j, due) }
 
 func (t *Tx) MayStart(j *Job) bool { return workflow.MayStart(&t.Tx, j) }
 
 func (t *Tx) FireStart(id record.JobID) { workflow.FireStart(&t.Tx, id) }
-
-func EachGrant(grants []Grant) []Grant { return txn.EachGrant(grants) }
-
-func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
-	return submit.SubmitJob(&t.Tx, c, from)
-}
-
-func GraphHashOf(graph []byte) record.GraphHash { return job.GraphHashOf(graph) }
-
-func (t *Tx) CheckKinds(g *dag.Graph, namespace string) *Refusal {
-	return submit.CheckKinds(&t.Tx, g, namespace)
-}
-
-func DecodeTask(b []byte) *Task { return job.DecodeTask(b) }
-
-func TellJob(t *Tx, c *fsmpb.TellJob) Answer { return worker.TellJob(&t.Tx, c) }
-
-func CheckAttributes(all map[string]string) *Refusal { return worker.CheckAttributes(all) }
-
-func (t *Tx) FireAttempt(ref record.TaskRef) { worker.FireAttemptTimeout(&t.Tx, ref) }
-
-func TimeOutTask(t *Tx, c *fsmpb.TimeOutTask) Answer { return worker.TimeOutTask(&t.Tx, c) }
-
-func (t *Tx) FireQueueWait(ref record.TaskRef) { worker.FireQueueWait(&t.Tx, ref) }
-
-func (t *Tx) CheckTimes(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
-	return submit.CheckTimes(&t.Tx, c, o)
-}
 
 func (t *Tx) WatchTime(j *Job) { workflow.SetJobTimeouts(&t.Tx, j) }
 
@@ -499,21 +449,11 @@ func (t *Tx) FireStartBy(id record.JobID) { workflow.FireStartBy(&t.Tx, id) }
 
 func (t *Tx) FireJobLimit(id record.JobID) { workflow.FireJobTimeout(&t.Tx, id) }
 
-func (t *Tx) FireTask(ref record.TaskRef) { lease.FireRetry(&t.Tx, ref) }
-
-func (t *Tx) Saw(j *Job) { t.Tx.MarkChanged(j) }
-
-func DecodeUndoing(b []byte) *Undoing { return job.DecodeCompensation(b) }
-
-func UndoingOf(r job.Reader, id record.JobID) *Undoing { return job.ReadCompensation(r, id) }
-
 func (t *Tx) Undid(j *Job, u *Undoing, step uint32) { workflow.MarkCompensated(&t.Tx, j, u, step) }
 
 func (t *Tx) Compensating(j *Job) bool { return workflow.Compensating(&t.Tx, j) }
 
 func (t *Tx) Compensated(j *Job) bool { return workflow.Compensated(&t.Tx, j) }
-
-func Unsettled(r job.Reader, id record.JobID) bool { return job.Unsettled(r, id) }
 
 func (t *Tx) Settle(j *Job) { workflow.Settle(&t.Tx, j) }
 
@@ -529,6 +469,74 @@ func (t *Tx) Took(j *Job, ref record.TaskRef) (bool, bool) { return workflow.Had
 
 func (t *Tx) EachBegun(j *Job, step uint32, f func(ref record.TaskRef, item []byte) bool) error {
 	return workflow.EachBegun(&t.Tx, j, step, f)
+}
+
+// Forwarders to package worker.
+
+func Announce(t *Tx, c *fsmpb.Announce) Answer { return worker.Announce(&t.Tx, c) }
+
+func (t *Tx) ForgetDefaults(namespace string) { worker.ForgetDefaults(&t.Tx, namespace) }
+
+func CloseSession(t *Tx, c *fsmpb.CloseSession) Answer { return worker.CloseSession(&t.Tx, c) }
+
+func DrainSession(t *Tx, c *fsmpb.DrainSession) Answer { return worker.DrainSession(&t.Tx, c) }
+
+func CompleteItems(t *Tx, c *fsmpb.CompleteItems) Answer { return worker.CompleteItems(&t.Tx, c) }
+
+func EachReport(cmds []*fsmpb.Command) []*fsmpb.Command { return worker.ExpandReports(cmds) }
+
+func CompleteTask(t *Tx, c *fsmpb.CompleteTask) Answer { return worker.CompleteTask(&t.Tx, c) }
+
+func (t *Tx) Reported(id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (record.TaskRef, record.Fence, *Session, *Lease, *Refusal) {
+	return worker.FindReported(&t.Tx, id, f, task)
+}
+
+func (t *Tx) FireCopies(ref record.TaskRef) { worker.FireSpeculation(&t.Tx, ref) }
+
+func FailTask(t *Tx, c *fsmpb.FailTask) Answer { return worker.FailTask(&t.Tx, c) }
+
+func OpenSession(t *Tx, c *fsmpb.OpenSession) Answer { return worker.OpenSession(&t.Tx, c) }
+
+func ReleaseTask(t *Tx, c *fsmpb.ReleaseTask) Answer { return worker.ReleaseTask(&t.Tx, c) }
+
+func SaveTask(t *Tx, c *fsmpb.SaveTask) Answer { return worker.SaveTask(&t.Tx, c) }
+
+func SetConnected(t *Tx, c *fsmpb.SetConnected) Answer { return worker.SetConnected(&t.Tx, c) }
+
+func SetPrefetch(t *Tx, c *fsmpb.SetPrefetch) Answer { return worker.SetPrefetch(&t.Tx, c) }
+
+func TellJob(t *Tx, c *fsmpb.TellJob) Answer { return worker.TellJob(&t.Tx, c) }
+
+func CheckAttributes(all map[string]string) *Refusal { return worker.CheckAttributes(all) }
+
+func (t *Tx) FireAttempt(ref record.TaskRef) { worker.FireAttemptTimeout(&t.Tx, ref) }
+
+func TimeOutTask(t *Tx, c *fsmpb.TimeOutTask) Answer { return worker.TimeOutTask(&t.Tx, c) }
+
+func (t *Tx) FireQueueWait(ref record.TaskRef) { worker.FireQueueWait(&t.Tx, ref) }
+
+// Forwarders to package submit.
+
+func (t *Tx) Derive(of *Job, id record.JobID, graph []byte, input []byte, o *fsmpb.JobOptions) error {
+	return submit.SubmitDerived(&t.Tx, of, id, graph, input, o)
+}
+
+func (t *Tx) AdmitPartition(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
+	return submit.AdmitPartition(&t.Tx, c, o)
+}
+
+func (t *Tx) Resubmit(c *fsmpb.SubmitJob) Answer { return submit.Resubmit(&t.Tx, c) }
+
+func SubmitJob(t *Tx, c *fsmpb.SubmitJob, from Origin) Answer {
+	return submit.SubmitJob(&t.Tx, c, from)
+}
+
+func (t *Tx) CheckKinds(g *dag.Graph, namespace string) *Refusal {
+	return submit.CheckKinds(&t.Tx, g, namespace)
+}
+
+func (t *Tx) CheckTimes(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *Refusal {
+	return submit.CheckTimes(&t.Tx, c, o)
 }
 
 func (t *Tx) Existing(id record.JobID) Answer { return submit.AnswerExisting(&t.Tx, id) }
@@ -557,12 +565,59 @@ func (t *Tx) DropUserKeyIn(namespace string, h record.KeyHash, stored []byte) {
 	submit.DropKeyIn(&t.Tx, namespace, h, stored)
 }
 
-func DecodeResult(b []byte) job.TaskResult { return job.DecodeResult(b) }
+// Forwarders to package manage.
 
-func (t *Tx) CheckValue(p *fsmpb.Value, claim record.JobID) (Value, *Refusal) {
-	return payload.CheckValue(&t.Tx, p, claim)
+func (t *Tx) FireBind(from record.TaskRef) { manage.FirePin(&t.Tx, from) }
+
+func BindJob(t *Tx, c *fsmpb.BindJob) Answer { return manage.BindJob(&t.Tx, c) }
+
+func CancelJob(t *Tx, c *fsmpb.CancelJob) Answer { return manage.CancelJob(&t.Tx, c) }
+
+func ChangeInput(t *Tx, c *fsmpb.ChangeInput) Answer { return manage.ChangeInput(&t.Tx, c) }
+
+func (t *Tx) DropTaskInputs(j *Job) { manage.DropTaskInputs(&t.Tx, j) }
+
+func LiftVersion(t *Tx, c *fsmpb.FinishUpgrade) Answer { return manage.FinishUpgrade(&t.Tx, c) }
+
+func InitCluster(t *Tx, c *fsmpb.InitCluster) Answer { return manage.InitCluster(&t.Tx, c) }
+
+func HashState(t *Tx, c *fsmpb.HashState) Answer { return manage.HashState(&t.Tx, c) }
+
+func (t *Tx) RecheckAt(j *Job) int64 { return manage.RecheckAt(&t.Tx, j) }
+
+func (t *Tx) Needed(j *Job) bool { return manage.StillNeeded(&t.Tx, j) }
+
+func (t *Tx) FirePurge(id record.JobID) { manage.FirePurge(&t.Tx, id) }
+
+func PauseJob(t *Tx, c *fsmpb.PauseJob) Answer { return manage.PauseJob(&t.Tx, c) }
+
+func PurgeJob(t *Tx, c *fsmpb.PurgeJob) Answer { return manage.PurgeJob(&t.Tx, c) }
+
+func (t *Tx) Purge(j *Job) { manage.Purge(&t.Tx, j) }
+
+func (t *Tx) Repair() { manage.Repair(&t.Tx) }
+
+func (t *Tx) CountersWrapped() bool { return manage.CountersWrapped(&t.Tx) }
+
+func RetryJob(t *Tx, c *fsmpb.RetryJob) Answer { return manage.RetryJob(&t.Tx, c) }
+
+func (t *Tx) Reopen(j *Job) *Refusal { return manage.Reopen(&t.Tx, j) }
+
+func SetMap(t *Tx, c *fsmpb.SetMap) Answer { return manage.SetMap(&t.Tx, c) }
+
+func StartJob(t *Tx, c *fsmpb.StartJob) Answer { return manage.StartJob(&t.Tx, c) }
+
+// JobResultBytes returns the result of a job from the last committed state, or large when it has more
+// than max bytes.
+//
+// Deprecated: Use Render, which streams the result.
+func (m *Machine) JobResultBytes(id record.JobID, max int) (doc []byte, large bool, err error) {
+	defer record.Catch(&err)
+	if err := m.Enter(); err != nil {
+		return nil, false, err
+	}
+	defer m.Readers.Leave()
+	w := &job.CappedBuffer{Max: max}
+	err = m.Render(w, m.reads, id, func(g *dag.Graph) (*dag.Expr, error) { return &g.Output, nil })
+	return w.Result(err)
 }
-
-func (t *Tx) Claim(v Value, j *Job) { payload.Claim(&t.Tx, v, j) }
-
-func (t *Tx) DropBlob(id record.BlobID) { payload.DropBlob(&t.Tx, id) }

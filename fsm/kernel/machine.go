@@ -18,57 +18,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// applyLock is a mutex made of a channel. Apply holds it while a commit waits for a flush or a
-// compaction, which may sleep. In a synctest bubble, a goroutine that waited for a sync.Mutex
-// meanwhile would keep virtual time, and so that work, from advancing.
-type applyLock chan struct{}
-
-func newApplyLock() applyLock { return make(applyLock, 1) }
-
-func (l applyLock) Lock() { l <- struct{}{} }
-
-func (l applyLock) Unlock() { <-l }
-
-// DropCaches writes what is pending and rebuilds all memory from the store, as a restart does. It
-// is for tests, which check that no later entry has another outcome because of it.
-func (m *Machine) DropCaches() (err error) {
-	defer record.Catch(&err)
-	m.applying.Lock()
-	defer m.applying.Unlock()
-	if m.Tx != nil {
-		m.commit()
-	}
-	m.reload()
-	return nil
-}
-
-// FoundCluster is what the first entry of a new cluster has: its name, and the newest version that all founders know.
-func FoundCluster(id [16]byte, version uint32) []*fsmpb.Command {
-	commands := []*fsmpb.Command{{Kind: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{Id: id[:]}}}}
-	if version == meta.Version1 { // whose programs do not know the other command
-		return commands
-	}
-	return append([]*fsmpb.Command{FinishUpgrade(version)}, commands...)
-}
-
-// FinishUpgrade is the command that raises the version of the cluster.
-func FinishUpgrade(version uint32) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_FinishUpgrade{FinishUpgrade: &fsmpb.FinishUpgrade{Version: version}}}
-}
-
-// Check recomputes everything that the state says twice, and compares: indexes with their records,
-// counts with what they count, memory with the store. It returns every difference. Tests run it after
-// each entry; only the goroutine that calls Apply may.
-func (m *Machine) Check() error {
-	m.Settle()
-	return m.checkInvariants()
-}
-
-func (m *Machine) checkInvariants() error {
-	c := &Checker{M: m}
-	return c.Run(&m.Env, func(j *job.Job) bool { return m.features.CheckJob(c, j) }, func() { m.features.Check(c) })
-}
-
 // Machine is the replicated state: Apply is its only way to change. Reads go through View, at any
 // time, from any goroutine.
 type Machine struct {
@@ -102,6 +51,17 @@ type Machine struct {
 	confIndex uint64
 	wake      chan struct{} // closed and replaced when applied moves
 }
+
+// applyLock is a mutex made of a channel. Apply holds it while a commit waits for a flush or a
+// compaction, which may sleep. In a synctest bubble, a goroutine that waited for a sync.Mutex
+// meanwhile would keep virtual time, and so that work, from advancing.
+type applyLock chan struct{}
+
+func newApplyLock() applyLock { return make(applyLock, 1) }
+
+func (l applyLock) Lock() { l <- struct{}{} }
+
+func (l applyLock) Unlock() { <-l }
 
 // Open opens the state in dir, or creates it. All memory state is rebuilt from what is stored.
 func Open(fs vfs.FS, dir string, o txn.Options, f features) (*Machine, error) {
@@ -144,6 +104,39 @@ func newMachine(s *store.Store, o txn.Options, f features) (_ *Machine, err erro
 	return m, nil
 }
 
+// load rebuilds the memory state: the names, the sessions and their leases, the lanes' and the timers'
+// windows. It reads the names and sessions whole, and of each lane only where it begins, so it takes
+// the same time with a backlog of ten tasks and of ten million.
+func (m *Machine) load() {
+	if b := m.Disk.Get(record.KeyState()); b != nil {
+		m.State = meta.DecodeState(b)
+	}
+	m.Dispatcher.Load(m.Disk)
+	m.PublishDefaults(nil, m.Names.Kinds[1:])
+	m.loadNewestJobID()
+	m.features.Load(m)
+	for _, q := range m.Names.Queues[1:] {
+		m.Look(q)
+	}
+}
+
+// loadNewestJobID finds the greatest job id: a greater one is new.
+func (m *Machine) loadNewestJobID() {
+	it := m.Disk.Iter([]byte{record.TagJob}, []byte{record.TagJob + 1})
+	defer func() { record.Must(it.Close()) }()
+	if it.Last() {
+		m.RecentIDs.Floor = record.ParseJobKey(it.Key())
+	}
+}
+
+// Close flushes and closes the store. Apply must not run. Reads end with pebble.ErrClosed, those under way at their next step; Close waits until
+// every View is closed.
+func (m *Machine) Close() error {
+	m.Store.BeginClose()
+	_, err := m.Flush()
+	return errors.Join(err, m.Store.Close())
+}
+
 func (m *Machine) publish() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -165,16 +158,6 @@ func (m *Machine) Applied() (index, term uint64) {
 	return m.applied.Index, m.applied.Term
 }
 
-// ClusterID is the cluster's id in hex, "" before InitCluster.
-func (m *Machine) ClusterID() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.cluster == [16]byte{} {
-		return ""
-	}
-	return hex.EncodeToString(m.cluster[:])
-}
-
 // WaitApplied returns when the applied index has reached index, or ctx is done.
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
@@ -192,12 +175,14 @@ func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// Close flushes and closes the store. Apply must not run. Reads end with pebble.ErrClosed, those under way at their next step; Close waits until
-// every View is closed.
-func (m *Machine) Close() error {
-	m.Store.BeginClose()
-	_, err := m.Flush()
-	return errors.Join(err, m.Store.Close())
+// ClusterID is the cluster's id in hex, "" before InitCluster.
+func (m *Machine) ClusterID() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cluster == [16]byte{} {
+		return ""
+	}
+	return hex.EncodeToString(m.cluster[:])
 }
 
 // Version returns the cluster's version, which decides what may be proposed: a command of a later
@@ -206,3 +191,43 @@ func (m *Machine) Version() uint32 { return m.version.Load() }
 
 // TwoTimes reports whether entries may carry a wall time.
 func (m *Machine) TwoTimes() bool { return m.Version() >= meta.VersionTwoClocks }
+
+// FoundCluster is what the first entry of a new cluster has: its name, and the newest version that all founders know.
+func FoundCluster(id [16]byte, version uint32) []*fsmpb.Command {
+	commands := []*fsmpb.Command{{Kind: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{Id: id[:]}}}}
+	if version == meta.Version1 { // whose programs do not know the other command
+		return commands
+	}
+	return append([]*fsmpb.Command{FinishUpgrade(version)}, commands...)
+}
+
+// FinishUpgrade is the command that raises the version of the cluster.
+func FinishUpgrade(version uint32) *fsmpb.Command {
+	return &fsmpb.Command{Kind: &fsmpb.Command_FinishUpgrade{FinishUpgrade: &fsmpb.FinishUpgrade{Version: version}}}
+}
+
+// Check recomputes everything that the state says twice, and compares: indexes with their records,
+// counts with what they count, memory with the store. It returns every difference. Tests run it after
+// each entry; only the goroutine that calls Apply may.
+func (m *Machine) Check() error {
+	m.Settle()
+	return m.checkInvariants()
+}
+
+func (m *Machine) checkInvariants() error {
+	c := &Checker{M: m}
+	return c.Run(&m.Env, func(j *job.Job) bool { return m.features.CheckJob(c, j) }, func() { m.features.Check(c) })
+}
+
+// DropCaches writes what is pending and rebuilds all memory from the store, as a restart does. It
+// is for tests, which check that no later entry has another outcome because of it.
+func (m *Machine) DropCaches() (err error) {
+	defer record.Catch(&err)
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	if m.Tx != nil {
+		m.commit()
+	}
+	m.reload()
+	return nil
+}

@@ -65,6 +65,12 @@ func (m *Machine) Submitted(all []*fsmpb.SubmitJob) (known []bool, err error) {
 	return known, nil
 }
 
+// MayRetryAlone returns the refusal that RetryJob would give a child job that only its parent may
+// retry. It reads stored state only.
+func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
+	return manage.MayRetryAlone(manage.StoredAncestry{Reader: d, Graphs: &m.Graphs}, j)
+}
+
 // Render writes what an expression of a job's graph stands for.
 func (m *Machine) Render(w io.Writer, d job.Committed, id record.JobID, expr func(*dag.Graph) (*dag.Expr, error)) (err error) {
 	defer record.Catch(&err)
@@ -83,6 +89,19 @@ func (m *Machine) Render(w io.Writer, d job.Committed, id record.JobID, expr fun
 	}
 	return dag.Render(w, e, s)
 }
+
+// sourceOf reads the values of a stored job, whose record is b.
+func (m *Machine) sourceOf(d job.Committed, id record.JobID, b []byte) job.Source {
+	s := job.Source{R: d, ID: id, Graph: m.Graphs.Get(d, job.GraphOf(b)), Work: d.Work}
+	if job.IsSingleTask(s.Graph) {
+		s.InlineValues = job.DecodeJob(id, b).InlineValues
+	}
+	return s
+}
+
+// ErrUnreadableInput means that a job's records do not yield the input of one of its tasks. Unlike
+// a fault of the store, it is the same on every node and in every attempt.
+var ErrUnreadableInput = errors.New("the task's input cannot be read")
 
 func (m *Machine) TaskInput(w io.Writer, d job.Committed, ref record.TaskRef) error {
 	b := d.Get(record.KeyJob(ref.Job))
@@ -123,37 +142,8 @@ func (m *Machine) TaskInputBytes(ref record.TaskRef, max int) (doc []byte, large
 	return doc, large, err
 }
 
-// ErrUnreadableInput means that a job's records do not yield the input of one of its tasks. Unlike
-// a fault of the store, it is the same on every node and in every attempt.
-var ErrUnreadableInput = errors.New("the task's input cannot be read")
-
-// JobResultBytes returns the result of a job from the last committed state, or large when it has more
-// than max bytes.
-func (m *Machine) JobResultBytes(id record.JobID, max int) (doc []byte, large bool, err error) {
-	defer record.Catch(&err)
-	if err := m.Enter(); err != nil {
-		return nil, false, err
-	}
-	defer m.Readers.Leave()
-	w := &job.CappedBuffer{Max: max}
-	err = m.Render(w, m.reads, id, func(g *dag.Graph) (*dag.Expr, error) { return &g.Output, nil })
-	return w.Result(err)
-}
-
-// MayRetryAlone returns the refusal that RetryJob would give a child job that only its parent may
-// retry. It reads stored state only.
-func (m *Machine) MayRetryAlone(d job.Reader, j *job.Job) *refusal.Refusal {
-	return manage.MayRetryAlone(manage.StoredAncestry{Reader: d, Graphs: &m.Graphs}, j)
-}
-
-// sourceOf reads the values of a stored job, whose record is b.
-func (m *Machine) sourceOf(d job.Committed, id record.JobID, b []byte) job.Source {
-	s := job.Source{R: d, ID: id, Graph: m.Graphs.Get(d, job.GraphOf(b)), Work: d.Work}
-	if job.IsSingleTask(s.Graph) {
-		s.InlineValues = job.DecodeJob(id, b).InlineValues
-	}
-	return s
-}
+// minInputsForIterator is from how many inputs on LoadInputs opens an iterator.
+const minInputsForIterator = 4
 
 // LoadInputs reads the inputs of leases that were just given, as far as they are stored values of at
 // most max bytes and not at hand, by one iterator. Tasks leave a backlog in the order in which they came
@@ -167,7 +157,7 @@ func (m *Machine) LoadInputs(grants []txn.Grant, max int) (err error) {
 			missing++
 		}
 	}
-	if missing < job.MinInputsForIterator {
+	if missing < minInputsForIterator {
 		return nil
 	}
 	if err := m.Readers.Enter(); err != nil {

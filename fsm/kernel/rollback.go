@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"testing"
 
 	"github.com/fanfold/fanfold/fsm/internal/quarantine"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
@@ -115,4 +116,31 @@ func (m *Machine) reload() {
 	m.ResetMemory()
 	m.load()
 	m.begin()
+}
+
+// strict reports whether Apply passes a panic on instead of isolating it. That is so in every test
+// binary, a user's included, unless the test asks for incidents: a bug must not get past a test as
+// a failed job, and no harness can forget to check.
+func (m *Machine) strict() bool { return m.Opts.OnIncident == nil && testing.Testing() }
+
+// noteTransient notes a panic that depended on what this node had in memory.
+func (m *Machine) noteTransient(f *txn.Failure) {
+	m.retried.Add(1)
+	m.Tx.Incidents = append(m.Tx.Incidents, txn.Incident{
+		Index: m.Tx.Index, AtMS: m.Tx.Wall, Action: txn.ActionRetried, Operation: "entry", Panic: fmt.Sprint(f.Value), Stack: f.Stack,
+	})
+}
+
+func (m *Machine) reportIncidents() {
+	for _, i := range m.Tx.Incidents {
+		m.Opts.Logger.Error("internal error in the state machine", "action", i.Action.String(), "subject", i.Subject,
+			"operation", i.Operation, "index", i.Index, "panic", i.Panic, "stack", i.Stack)
+		if m.strict() {
+			panic("fsm: unexpected internal error: " + i.String())
+		}
+		if m.Opts.OnIncident != nil {
+			m.Opts.OnIncident(i)
+		}
+	}
+	m.Tx.Incidents = nil
 }

@@ -10,14 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 )
 
-// Demand is Lines with Line.Runnable filled in.
-func (m *Machine) Demand() []Line {
-	return m.lines(m.EstimateDemand())
-}
-
-// Doing may be called at any time.
-func (m *Machine) Doing() txn.ApplyStatus { return m.Progress.Status() }
-
 // Line is a queue as this replica has it in memory. Who looks every few seconds reads nothing from the store.
 type Line struct {
 	Namespace, Name  string
@@ -36,6 +28,11 @@ type Line struct {
 
 // Lines returns the queues by namespace and name.
 func (m *Machine) Lines() []Line { return m.lines(func(*dispatch.Queue) uint64 { return 0 }) }
+
+// Demand is Lines with Line.Runnable filled in.
+func (m *Machine) Demand() []Line {
+	return m.lines(m.EstimateDemand())
+}
 
 func (m *Machine) lines(runnable func(*dispatch.Queue) uint64) []Line {
 	m.applying.Lock()
@@ -69,6 +66,16 @@ func (m *Machine) Full() float64 {
 	}
 	return m.Names.ClusterSettings.Budget.UsedFraction(m.Names.Total)
 }
+
+// ThrottleOf reports which limit holds back a task. Of several, it is the one that lasts longest.
+func (m *Machine) ThrottleOf(r meter.Route, partition string) Throttle {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	return m.Dispatcher.ThrottleOf(r, partition)
+}
+
+// Doing may be called at any time.
+func (m *Machine) Doing() txn.ApplyStatus { return m.Progress.Status() }
 
 // StartSampling makes the entries after an index produce samples.
 func (m *Machine) StartSampling(after uint64) {
@@ -122,10 +129,3 @@ func (m *Machine) BacklogView() (v *View, routes map[meter.Route]int64, err erro
 // ReleasedTasks returns the latest tasks that this node has seen released repeatedly, oldest first.
 // It is safe for concurrent use.
 func (m *Machine) ReleasedTasks() []txn.ReleasedTask { return m.Releases.List() }
-
-// ThrottleOf reports which limit holds back a task. Of several, it is the one that lasts longest.
-func (m *Machine) ThrottleOf(r meter.Route, partition string) Throttle {
-	m.applying.Lock()
-	defer m.applying.Unlock()
-	return m.Dispatcher.ThrottleOf(r, partition)
-}

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"strings"
-	"testing"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
@@ -17,120 +16,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/worker"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// DumpControls prints what is set, after the queues.
-func (v *View) DumpControls(b *strings.Builder, queues map[uint32]*dispatch.Queue) {
-	for k, val := range v.Disk.ScanTag(record.TagControl) {
-		c, name := dispatch.DecodeQueueSettings(bytes.Clone(val)), "of the cluster"
-		if q := queues[record.BigEndian.Uint32(k[1:])]; q != nil {
-			name = "queue " + q.Name
-			fmt.Fprintf(b, "jobs %s unfinished %v", name, q.Live)
-			for i, s := range dispatch.EndedStates {
-				fmt.Fprintf(b, " %s %v", s, q.Ended[i])
-			}
-			b.WriteByte('\n')
-		}
-		fmt.Fprintf(b, "control %s draining %v budget %v", name, c.Draining, c.Budget)
-		for i, s := range dispatch.EndedStates {
-			if k := &c.Keep[i]; k.AgeMS > 0 || k.Bounded() {
-				fmt.Fprintf(b, " %s age %d count %d bytes %d listed %v due %d", s, k.AgeMS, k.Count, k.Bytes, k.Listed, k.Due)
-			}
-		}
-		fmt.Fprintf(b, " purge to %d, %d purged\n", c.PurgeSeq, c.Purged)
-	}
-}
-
-// Incidents returns the internal errors up to the view's index.
-func (v *View) Incidents() (all txn.Incidents, err error) {
-	defer record.Catch(&err)
-	all = txn.DecodeIncidents(v.Disk.Get(txn.KeyIncidents()))
-	all.Total[txn.ActionRetried] = v.M.retried.Load()
-	return all, nil
-}
-
-// noteTransient notes a panic that depended on what this node had in memory.
-func (m *Machine) noteTransient(f *txn.Failure) {
-	m.retried.Add(1)
-	m.Tx.Incidents = append(m.Tx.Incidents, txn.Incident{
-		Index: m.Tx.Index, AtMS: m.Tx.Wall, Action: txn.ActionRetried, Operation: "entry", Panic: fmt.Sprint(f.Value), Stack: f.Stack,
-	})
-}
-
-func (m *Machine) reportIncidents() {
-	for _, i := range m.Tx.Incidents {
-		m.Opts.Logger.Error("internal error in the state machine", "action", i.Action.String(), "subject", i.Subject,
-			"operation", i.Operation, "index", i.Index, "panic", i.Panic, "stack", i.Stack)
-		if m.strict() {
-			panic("fsm: unexpected internal error: " + i.String())
-		}
-		if m.Opts.OnIncident != nil {
-			m.Opts.OnIncident(i)
-		}
-	}
-	m.Tx.Incidents = nil
-}
-
-// strict reports whether Apply passes a panic on instead of isolating it. That is so in every test
-// binary, a user's included, unless the test asks for incidents: a bug must not get past a test as
-// a failed job, and no harness can forget to check.
-func (m *Machine) strict() bool { return m.Opts.OnIncident == nil && testing.Testing() }
-
-// WhySkipped says why a step was passed over; "" if its job ended before it could begin.
-func (v *View) WhySkipped(j *job.Job, i uint32) string {
-	s := j.Plan.Steps[i].Step
-	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
-	if r := j.Plan.Graph.RaceOf(dag.StepID(i)); r != dag.NoStep && (j.FailureTolerated(i) || j.LostRace(i)) {
-		name := j.Plan.Graph.Step(r).Name
-		if j.FailureTolerated(i) {
-			return "it has failed, and step " + name + " could do without it"
-		}
-		return "step " + name + " had what it needs without it"
-	}
-	for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
-		if !job.IsDone(j.Steps[d].State) {
-			return ""
-		}
-	}
-	for c := range s.When {
-		w := s.When[c]
-		if value := j.FrozenValue(v.Disk, job.DecisionKey(&w)); value != nil {
-			if holds, err := job.WithValue(&w, value).Holds(job.Source{}); err == nil && !holds {
-				w.Not = !w.Not
-				return w.String() + " (decided before the input was changed)"
-			}
-			continue
-		}
-		if holds, err := w.Holds(job.Source{InlineValues: j.InlineValues, R: v.Disk, ID: j.ID, Graph: j.Plan.Graph}); err == nil && !holds && !w.Of.Lacks(skipped) {
-			w.Not = !w.Not
-			return w.String()
-		}
-	}
-	if s.Input.Lacks(skipped) {
-		return "its input is of a step that was skipped"
-	}
-	return ""
-}
-
-// Shown lists what a job shows.
-func (v *View) Shown(id record.JobID) (all []worker.PublishedView, err error) {
-	defer record.Catch(&err)
-	low := record.KeyData(id, record.PartShown)
-	v.Disk.Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
-		d := record.NewDecoder("view", b)
-		all = append(all, worker.PublishedView{Name: string(k[len(low):]), AtMS: v.State.Shown(d.Int()), Doc: bytes.Clone(d.Bytes())})
-		d.End()
-		return true
-	})
-	return all, nil
-}
-
-// JobOfKey returns the job that was last submitted with an idempotency key. It may be purged.
-func (v *View) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
-	if b := v.Disk.Get(record.KeyUserKey(submit.KeyHash(namespace, key))); b != nil {
-		return submit.DecodeKey(b).Job, true
-	}
-	return id, false
-}
 
 // View is the state as it was at one index: reads are consistent with each other. Close it soon; it
 // holds back the store's clean-up. It may be used from any goroutine, by one at a time.
@@ -190,4 +75,109 @@ func (v *View) NextDueMS() (due int64) {
 		return due
 	}
 	return meta.Earliest(first(record.TagTimer), v.State.Elapsed(first(record.TagWall)))
+}
+
+// StoredGraph returns the graph with a hash, which must exist.
+func (v *View) StoredGraph(h record.GraphHash) *dag.Graph { return v.M.Graphs.Get(v.Disk, h) }
+
+// Incidents returns the internal errors up to the view's index.
+func (v *View) Incidents() (all txn.Incidents, err error) {
+	defer record.Catch(&err)
+	all = txn.DecodeIncidents(v.Disk.Get(txn.KeyIncidents()))
+	all.Total[txn.ActionRetried] = v.M.retried.Load()
+	return all, nil
+}
+
+// JobOfKey returns the job that was last submitted with an idempotency key. It may be purged.
+func (v *View) JobOfKey(namespace, key string) (id record.JobID, ok bool) {
+	if b := v.Disk.Get(record.KeyUserKey(submit.KeyHash(namespace, key))); b != nil {
+		return submit.DecodeKey(b).Job, true
+	}
+	return id, false
+}
+
+// Shown lists what a job shows.
+func (v *View) Shown(id record.JobID) (all []worker.PublishedView, err error) {
+	defer record.Catch(&err)
+	low := record.KeyData(id, record.PartShown)
+	v.Disk.Scan(low, record.PrefixEnd(low), func(k, b []byte) bool {
+		d := record.NewDecoder("view", b)
+		all = append(all, worker.PublishedView{Name: string(k[len(low):]), AtMS: v.State.Shown(d.Int()), Doc: bytes.Clone(d.Bytes())})
+		d.End()
+		return true
+	})
+	return all, nil
+}
+
+// LaneKind is what the job's own laneKind is, as the view shows it.
+func (v *View) LaneKind(j *job.Job, kind uint32) uint32 {
+	if j.Opts.GetVersion() == "" {
+		return kind
+	}
+	for k, b := range v.Disk.ScanTag(record.TagBound) {
+		id := record.BigEndian.Uint32(k[1:])
+		if o := dispatch.DecodePinnedVersion(id, b); o.Namespace == j.Namespace && o.Name == j.Opts.GetVersion() {
+			kind |= id << dispatch.KindBits
+			break
+		}
+	}
+	return kind
+}
+
+// WhySkipped says why a step was passed over; "" if its job ended before it could begin.
+func (v *View) WhySkipped(j *job.Job, i uint32) string {
+	s := j.Plan.Steps[i].Step
+	skipped := func(d dag.StepID) bool { return j.Steps[d].State == record.TaskSkipped }
+	if r := j.Plan.Graph.RaceOf(dag.StepID(i)); r != dag.NoStep && (j.FailureTolerated(i) || j.LostRace(i)) {
+		name := j.Plan.Graph.Step(r).Name
+		if j.FailureTolerated(i) {
+			return "it has failed, and step " + name + " could do without it"
+		}
+		return "step " + name + " had what it needs without it"
+	}
+	for _, d := range j.Plan.Graph.Dependencies(dag.StepID(i)) {
+		if !job.IsDone(j.Steps[d].State) {
+			return ""
+		}
+	}
+	for c := range s.When {
+		w := s.When[c]
+		if value := j.FrozenValue(v.Disk, job.DecisionKey(&w)); value != nil {
+			if holds, err := job.WithValue(&w, value).Holds(job.Source{}); err == nil && !holds {
+				w.Not = !w.Not
+				return w.String() + " (decided before the input was changed)"
+			}
+			continue
+		}
+		if holds, err := w.Holds(job.Source{InlineValues: j.InlineValues, R: v.Disk, ID: j.ID, Graph: j.Plan.Graph}); err == nil && !holds && !w.Of.Lacks(skipped) {
+			w.Not = !w.Not
+			return w.String()
+		}
+	}
+	if s.Input.Lacks(skipped) {
+		return "its input is of a step that was skipped"
+	}
+	return ""
+}
+
+// DumpControls prints what is set, after the queues.
+func (v *View) DumpControls(b *strings.Builder, queues map[uint32]*dispatch.Queue) {
+	for k, val := range v.Disk.ScanTag(record.TagControl) {
+		c, name := dispatch.DecodeQueueSettings(bytes.Clone(val)), "of the cluster"
+		if q := queues[record.BigEndian.Uint32(k[1:])]; q != nil {
+			name = "queue " + q.Name
+			fmt.Fprintf(b, "jobs %s unfinished %v", name, q.Live)
+			for i, s := range dispatch.EndedStates {
+				fmt.Fprintf(b, " %s %v", s, q.Ended[i])
+			}
+			b.WriteByte('\n')
+		}
+		fmt.Fprintf(b, "control %s draining %v budget %v", name, c.Draining, c.Budget)
+		for i, s := range dispatch.EndedStates {
+			if k := &c.Keep[i]; k.AgeMS > 0 || k.Bounded() {
+				fmt.Fprintf(b, " %s age %d count %d bytes %d listed %v due %d", s, k.AgeMS, k.Count, k.Bytes, k.Listed, k.Due)
+			}
+		}
+		fmt.Fprintf(b, " purge to %d, %d purged\n", c.PurgeSeq, c.Purged)
+	}
 }

@@ -93,6 +93,9 @@ func New(state *meta.State, names *Registry, work *meter.Work) Dispatcher {
 	}
 }
 
+// SetTx connects the dispatcher to a new transaction.
+func (d *Dispatcher) SetTx(g Granter, w recordWriter) { d.granter, d.records = g, w }
+
 // Dispatch gives runnable tasks to free slots, and reports whether it had to leave some.
 func (d *Dispatcher) Dispatch() (more bool) {
 	d.grantsLeft = false
@@ -113,6 +116,3 @@ func (d *Dispatcher) NextWakeMS() int64 {
 	}
 	return d.trialWakeMS
 }
-
-// SetTx connects the dispatcher to a new transaction.
-func (d *Dispatcher) SetTx(g Granter, w recordWriter) { d.granter, d.records = g, w }

@@ -45,14 +45,27 @@ func DecodePartition(id uint64, b []byte) *Partition {
 	return p
 }
 
-func (d *Dispatcher) addPartition(p *Partition) {
-	q := d.names.Queues[p.Queue]
-	if q.partitions == nil {
-		q.partitions = make(map[string]*Partition)
+// StoredID is the ID in records, which is 0 for the empty key.
+func (p *Partition) StoredID() uint64 {
+	if p == nil {
+		return 0
 	}
-	q.partitions[p.Name] = p
-	d.partitions[p.ID] = p
+	return p.ID
 }
+
+// PartitionByID returns a partition that has tasks, or nil. ID 0, the empty key, has none.
+func (d *Dispatcher) PartitionByID(id uint64) *Partition { return d.partitions[id] }
+
+func (d *Dispatcher) partitionName(id uint64) string {
+	if p := d.partitions[id]; p != nil {
+		return p.Name
+	}
+	return ""
+}
+
+// TrackedPartitions returns what counts toward MaxPartitions: the partitions that have tasks, and the
+// limiters and pauses that have yet to expire.
+func (d *Dispatcher) TrackedPartitions() int { return len(d.partitions) + d.Expiries.Len() }
 
 // EnsurePartition returns a queue's partition, which it creates if necessary. The empty key has none.
 func (d *Dispatcher) EnsurePartition(q *Queue, name string) *Partition {
@@ -68,12 +81,13 @@ func (d *Dispatcher) EnsurePartition(q *Queue, name string) *Partition {
 	return p
 }
 
-// StoredID is the ID in records, which is 0 for the empty key.
-func (p *Partition) StoredID() uint64 {
-	if p == nil {
-		return 0
+func (d *Dispatcher) addPartition(p *Partition) {
+	q := d.names.Queues[p.Queue]
+	if q.partitions == nil {
+		q.partitions = make(map[string]*Partition)
 	}
-	return p.ID
+	q.partitions[p.Name] = p
+	d.partitions[p.ID] = p
 }
 
 // touchPartition marks a partition for the end of the entry: it is written then, or forgotten.
@@ -164,10 +178,3 @@ func (d *Dispatcher) flushPartitions() {
 	}
 	d.dirtyPartitions = d.dirtyPartitions[:0]
 }
-
-// PartitionByID returns a partition that has tasks, or nil. ID 0, the empty key, has none.
-func (d *Dispatcher) PartitionByID(id uint64) *Partition { return d.partitions[id] }
-
-// TrackedPartitions returns what counts toward MaxPartitions: the partitions that have tasks, and the
-// limiters and pauses that have yet to expire.
-func (d *Dispatcher) TrackedPartitions() int { return len(d.partitions) + d.Expiries.Len() }

@@ -17,6 +17,12 @@ import (
 // workersPerTrial limits trials to one in so many of a queue's workers, but allows at least one.
 const workersPerTrial = 4
 
+const (
+
+	// laneTrial marks the lane of tasks that wait for a trial. No session offers such a lane.
+	laneTrial = 1 << 31
+)
+
 // trialHost is the stored state of a session that is reserved for trials.
 type trialHost struct {
 	reserved bool
@@ -27,6 +33,9 @@ type trialHost struct {
 
 // Hosting reports whether the session is reserved for trials.
 func (s *Session) Hosting() bool { return s.host.reserved }
+
+// Trial returns the fencing token of the attempt that the session runs in isolation, or zero.
+func (s *Session) Trial() record.Fence { return s.host.trial }
 
 func (s *Session) onTrial() bool { return s.host.trial != record.Fence{} }
 
@@ -188,12 +197,3 @@ func (d *Dispatcher) chooseHost(q *Queue, kind uint32, lengthMS int64) (host *Sl
 	}
 	return host, false
 }
-
-const (
-
-	// laneTrial marks the lane of tasks that wait for a trial. No session offers such a lane.
-	laneTrial = 1 << 31
-)
-
-// Trial returns the fencing token of the attempt that the session runs in isolation, or zero.
-func (s *Session) Trial() record.Fence { return s.host.trial }

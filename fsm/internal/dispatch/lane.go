@@ -35,6 +35,11 @@ type class struct {
 	indexed     *indexedClass // nil unless its queue has a classIndex
 }
 
+type classKey struct {
+	kind uint32
+	prio uint8
+}
+
 // Lane is the runnable tasks of one class and fairness key, oldest first. Queues are split by kind
 // so that a task which no worker offers never blocks others.
 type Lane struct {
@@ -48,6 +53,18 @@ type Lane struct {
 	head    window.Item
 	tag     uint64
 	parked  *wakeup
+}
+
+// LanePlace is where a task or a group is in its lane.
+type LanePlace struct {
+	Queue, Kind uint32
+	Part        uint64
+	Priority    uint8
+	Seq         uint64
+}
+
+func (p LanePlace) Key(shard uint64) []byte {
+	return record.KeyRunnable(p.Queue, p.Kind, p.Part, p.Priority, p.Seq, shard)
 }
 
 // Partition returns the lane's partition, which is nil for tasks without a fairness key.
@@ -80,11 +97,6 @@ func (d *Dispatcher) ensureClass(q *Queue, kind uint32, prio uint8) *class {
 		k.queues = slices.Insert(k.queues, j, q.ID)
 	}
 	return c
-}
-
-type classKey struct {
-	kind uint32
-	prio uint8
 }
 
 // freeNodes is shared by the small trees: each would keep a list of its own.
@@ -222,16 +234,4 @@ func (l *Lane) removeFromTrees() {
 		l.inTrees = false
 		l.touch()
 	}
-}
-
-// LanePlace is where a task or a group is in its lane.
-type LanePlace struct {
-	Queue, Kind uint32
-	Part        uint64
-	Priority    uint8
-	Seq         uint64
-}
-
-func (p LanePlace) Key(shard uint64) []byte {
-	return record.KeyRunnable(p.Queue, p.Kind, p.Part, p.Priority, p.Seq, shard)
 }

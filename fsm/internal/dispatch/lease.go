@@ -56,6 +56,34 @@ func DecodeLease(b []byte) *Lease {
 	return l
 }
 
+// MarkDirty notes that the next commit has to write the lease, and reports whether that is new.
+func (l *Lease) MarkDirty() (first bool) {
+	first = !l.dirty
+	l.dirty = true
+	return first
+}
+
+// MarkStored notes that the store has the lease as it is in memory.
+func (l *Lease) MarkStored() { l.dirty, l.stored = false, true }
+
+// Stored reports whether the store has a record of the lease.
+func (l *Lease) Stored() bool { return l.stored }
+
+// Ended reports whether the lease has been removed from its session.
+func (l *Lease) Ended() bool { return l.ended }
+
+// Lease returns the session's lease with a fencing token, or nil. It does not find the leases of a
+// range that has not been split.
+func (s *Session) Lease(f record.Fence) *Lease { return s.leases[f] }
+
+// Fences lists a session's leases in the order of their fences.
+func (s *Session) Fences() []record.Fence {
+	return slices.SortedFunc(maps.Keys(s.leases), record.Fence.Compare)
+}
+
+// LeaseCount returns the number of leases of all sessions, including revoked ones and those in ranges.
+func (d *Dispatcher) LeaseCount() int { return d.leaseCount }
+
 // AddLease takes a slot for a new lease, and counts it for fairness and in the limits.
 func (d *Dispatcher) AddLease(g *SlotGroup, f record.Fence, l *Lease, part *Partition) {
 	q := d.names.Queues[l.Queue]
@@ -89,34 +117,6 @@ func (d *Dispatcher) RemoveLease(s *Session, f record.Fence, l *Lease) {
 	}
 	d.releaseLimits(q, l)
 }
-
-// Fences lists a session's leases in the order of their fences.
-func (s *Session) Fences() []record.Fence {
-	return slices.SortedFunc(maps.Keys(s.leases), record.Fence.Compare)
-}
-
-// MarkDirty notes that the next commit has to write the lease, and reports whether that is new.
-func (l *Lease) MarkDirty() (first bool) {
-	first = !l.dirty
-	l.dirty = true
-	return first
-}
-
-// MarkStored notes that the store has the lease as it is in memory.
-func (l *Lease) MarkStored() { l.dirty, l.stored = false, true }
-
-// Stored reports whether the store has a record of the lease.
-func (l *Lease) Stored() bool { return l.stored }
-
-// Ended reports whether the lease has been removed from its session.
-func (l *Lease) Ended() bool { return l.ended }
-
-// Lease returns the session's lease with a fencing token, or nil. It does not find the leases of a
-// range that has not been split.
-func (s *Session) Lease(f record.Fence) *Lease { return s.leases[f] }
-
-// LeaseCount returns the number of leases of all sessions, including revoked ones and those in ranges.
-func (d *Dispatcher) LeaseCount() int { return d.leaseCount }
 
 // MayGrantRange reports whether a slot group may be granted several items at once. That requires
 // that they are all prefetched, and that no fairness key or limit has to count them one by one.

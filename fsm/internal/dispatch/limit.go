@@ -142,3 +142,144 @@ func (d *Dispatcher) queuesOf(l *Limit) []uint32 {
 	}
 	return d.names.EnsureKind(l.Namespace, l.Name).queues
 }
+
+// State returns the limiter of a fairness key, which it creates if necessary.
+func (l *Limit) State(partition string) *Limiter {
+	if !l.Per {
+		partition = ""
+	}
+	s := l.States[partition]
+	if s == nil {
+		s = &Limiter{limit: l, Name: partition}
+		l.States[partition] = s
+	}
+	return s
+}
+
+// CountHeld counts the existing leases in a new concurrency limit.
+func (d *Dispatcher) CountHeld(l *Limit) {
+	for _, s := range d.sessions { // Order-independent: only counts.
+		for _, x := range s.leases { // Order-independent: only counts.
+			q, k := d.names.Queues[x.Queue], d.names.Kinds[x.Kind]
+			if slices.Contains(q.limits, l) || slices.Contains(k.limits, l) {
+				l.State(d.partitionName(x.Part)).Held++
+			}
+		}
+	}
+}
+
+// countLoadedLease counts a lease in the concurrency limits that apply to it.
+func (d *Dispatcher) countLoadedLease(l *Lease) {
+	for _, all := range [][]*Limit{d.names.Queues[l.Queue].limits, d.names.Kinds[l.Kind].limits} {
+		for _, x := range all {
+			if x.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
+				x.State(d.partitionName(l.Part)).Held++
+			}
+		}
+	}
+}
+
+// acquireLimits counts a grant in every limit that applies to it.
+func (d *Dispatcher) acquireLimits(q *Queue, kind uint32, partition string) {
+	for _, l := range q.limits {
+		d.countAttempt(l.State(partition))
+	}
+	for _, l := range d.names.Kinds[kind].limits {
+		d.countAttempt(l.State(partition))
+	}
+}
+
+// releaseLimits counts the end of a lease, and wakes what waited for it.
+func (d *Dispatcher) releaseLimits(q *Queue, l *Lease) {
+	k := d.names.Kinds[l.Kind]
+	if len(q.limits)+len(k.limits) == 0 {
+		return
+	}
+	name := d.partitionName(l.Part)
+	for _, all := range [][]*Limit{q.limits, k.limits} {
+		for _, l := range all {
+			if l.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
+				d.releaseConcurrency(l.State(name))
+			}
+		}
+	}
+}
+
+func (d *Dispatcher) releaseConcurrency(s *Limiter) {
+	s.Held--
+	for len(s.parked) > 0 {
+		lane := s.parked[len(s.parked)-1].lane
+		d.unpark(lane)
+		d.reposition(lane)
+		d.Look(d.names.Queues[lane.queue])
+	}
+	if s.Held == 0 {
+		delete(s.limit.States, s.Name)
+	}
+	// Plain lanes are never parked, so their queues are marked here. There may be very many queues:
+	// only a limit that was full has throttled any, and only those with a task and a worker.
+	if s.Name == "" && s.limit.Scope != fsmpb.LimitScope_LIMIT_SCOPE_QUEUE && s.Held+1 == s.limit.N {
+		queues := d.queuesOf(s.limit)
+		d.work.Visits += len(queues)
+		for _, id := range queues {
+			if q := d.names.Queues[id]; q.Pending > 0 && len(q.slotGroups) > 0 {
+				d.Look(q)
+			}
+		}
+	}
+}
+
+// HasLimits reports whether any limit applies to the tasks of a kind in a queue.
+func (d *Dispatcher) HasLimits(queue, kind uint32) bool {
+	return len(d.names.Queues[queue].limits)+len(d.names.kindOfLane(kind).limits) > 0
+}
+
+// Throttled reports whether a limit or a pause holds back the tasks of a kind and a partition.
+func (d *Dispatcher) Throttled(q *Queue, kind uint32, part uint64) bool {
+	k := d.names.kindOfLane(kind)
+	return d.overallLimits(q, k).blocked || d.partitionLimits(q, k, d.partitionName(part)).blocked
+}
+
+// blockage describes limits without room: until a time, or until a lease ends.
+type blockage struct {
+	blocked bool
+	until   int64    // the latest time of those that end by time
+	limiter *Limiter // one that ends with a lease
+}
+
+// overallLimits reports which overall limits of a queue and a kind are full.
+func (d *Dispatcher) overallLimits(q *Queue, k *Kind) (f blockage) {
+	f.add(q.limits, false, "", d.state.NowMS)
+	f.add(k.limits, false, "", d.state.NowMS)
+	return f
+}
+
+// partitionLimits reports which limits of one fairness key are full, including a handler's pause.
+func (d *Dispatcher) partitionLimits(q *Queue, k *Kind, partition string) (f blockage) {
+	f.add(q.limits, true, partition, d.state.NowMS)
+	f.add(k.limits, true, partition, d.state.NowMS)
+	if len(d.pauses) > 0 {
+		if until := d.pauses[pauseKey{k.ID, partition}]; until > d.state.NowMS {
+			f.blocked, f.until = true, max(f.until, until)
+		}
+	}
+	return f
+}
+
+func (f *blockage) add(limits []*Limit, per bool, partition string, now int64) {
+	for _, l := range limits {
+		if l.Per != per {
+			continue
+		}
+		s := l.States[partition]
+		if s == nil {
+			continue
+		}
+		if ok, until := s.Room(now); !ok {
+			f.blocked, f.until = true, max(f.until, until)
+			if until == 0 {
+				f.limiter = s
+			}
+		}
+	}
+}

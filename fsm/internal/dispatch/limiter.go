@@ -35,12 +35,21 @@ type WindowBucket struct {
 	N  uint64
 }
 
-// blockage describes limits without room: until a time, or until a lease ends.
-type blockage struct {
-	blocked bool
-	until   int64    // the latest time of those that end by time
-	limiter *Limiter // one that ends with a lease
+func EncodeRate(tat, n uint64) []byte {
+	e := record.NewEncoder(24)
+	e.Uint(tat)
+	e.Uint(n)
+	return e
 }
+
+func DecodeRate(b []byte) (tat, n uint64) {
+	d := record.NewDecoder("rate", b)
+	tat, n = d.Uint(), d.Uint()
+	d.End()
+	return tat, n
+}
+
+func DecodeWindowCount(b []byte) uint64 { return record.DecodeCount("window", b) }
 
 // Room reports whether one more attempt may begin now; else when, or 0 when a lease has to end.
 func (s *Limiter) Room(now int64) (ok bool, until int64) {
@@ -193,161 +202,7 @@ func (d *Dispatcher) ExpireLimiters() {
 	}
 }
 
-// State returns the limiter of a fairness key, which it creates if necessary.
-func (l *Limit) State(partition string) *Limiter {
-	if !l.Per {
-		partition = ""
-	}
-	s := l.States[partition]
-	if s == nil {
-		s = &Limiter{limit: l, Name: partition}
-		l.States[partition] = s
-	}
-	return s
-}
-
-// acquireLimits counts a grant in every limit that applies to it.
-func (d *Dispatcher) acquireLimits(q *Queue, kind uint32, partition string) {
-	for _, l := range q.limits {
-		d.countAttempt(l.State(partition))
-	}
-	for _, l := range d.names.Kinds[kind].limits {
-		d.countAttempt(l.State(partition))
-	}
-}
-
-// releaseLimits counts the end of a lease, and wakes what waited for it.
-func (d *Dispatcher) releaseLimits(q *Queue, l *Lease) {
-	k := d.names.Kinds[l.Kind]
-	if len(q.limits)+len(k.limits) == 0 {
-		return
-	}
-	name := d.partitionName(l.Part)
-	for _, all := range [][]*Limit{q.limits, k.limits} {
-		for _, l := range all {
-			if l.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
-				d.releaseConcurrency(l.State(name))
-			}
-		}
-	}
-}
-
-func (d *Dispatcher) releaseConcurrency(s *Limiter) {
-	s.Held--
-	for len(s.parked) > 0 {
-		lane := s.parked[len(s.parked)-1].lane
-		d.unpark(lane)
-		d.reposition(lane)
-		d.Look(d.names.Queues[lane.queue])
-	}
-	if s.Held == 0 {
-		delete(s.limit.States, s.Name)
-	}
-	// Plain lanes are never parked, so their queues are marked here. There may be very many queues:
-	// only a limit that was full has throttled any, and only those with a task and a worker.
-	if s.Name == "" && s.limit.Scope != fsmpb.LimitScope_LIMIT_SCOPE_QUEUE && s.Held+1 == s.limit.N {
-		queues := d.queuesOf(s.limit)
-		d.work.Visits += len(queues)
-		for _, id := range queues {
-			if q := d.names.Queues[id]; q.Pending > 0 && len(q.slotGroups) > 0 {
-				d.Look(q)
-			}
-		}
-	}
-}
-
-func (d *Dispatcher) partitionName(id uint64) string {
-	if p := d.partitions[id]; p != nil {
-		return p.Name
-	}
-	return ""
-}
-
-// overallLimits reports which overall limits of a queue and a kind are full.
-func (d *Dispatcher) overallLimits(q *Queue, k *Kind) (f blockage) {
-	f.add(q.limits, false, "", d.state.NowMS)
-	f.add(k.limits, false, "", d.state.NowMS)
-	return f
-}
-
-// partitionLimits reports which limits of one fairness key are full, including a handler's pause.
-func (d *Dispatcher) partitionLimits(q *Queue, k *Kind, partition string) (f blockage) {
-	f.add(q.limits, true, partition, d.state.NowMS)
-	f.add(k.limits, true, partition, d.state.NowMS)
-	if len(d.pauses) > 0 {
-		if until := d.pauses[pauseKey{k.ID, partition}]; until > d.state.NowMS {
-			f.blocked, f.until = true, max(f.until, until)
-		}
-	}
-	return f
-}
-
-func (f *blockage) add(limits []*Limit, per bool, partition string, now int64) {
-	for _, l := range limits {
-		if l.Per != per {
-			continue
-		}
-		s := l.States[partition]
-		if s == nil {
-			continue
-		}
-		if ok, until := s.Room(now); !ok {
-			f.blocked, f.until = true, max(f.until, until)
-			if until == 0 {
-				f.limiter = s
-			}
-		}
-	}
-}
-
-// pauseKey names a kind of task in one partition.
-type pauseKey struct {
-	kind      uint32
-	partition string
-}
-
-// setPause replaces the end of a pause; old is 0 when there is none.
-func (d *Dispatcher) setPause(key pauseKey, old, until int64) {
-	if old > 0 {
-		d.Expiries.Delete(Expiry{At: old, kind: key.kind, Name: key.partition})
-	}
-	d.pauses[key] = until
-	d.Expiries.ReplaceOrInsert(Expiry{At: until, kind: key.kind, Name: key.partition})
-}
-
-// Throttled reports whether a limit or a pause holds back the tasks of a kind and a partition.
-func (d *Dispatcher) Throttled(q *Queue, kind uint32, part uint64) bool {
-	k := d.names.kindOfLane(kind)
-	return d.overallLimits(q, k).blocked || d.partitionLimits(q, k, d.partitionName(part)).blocked
-}
-
-// HasLimits reports whether any limit applies to the tasks of a kind in a queue.
-func (d *Dispatcher) HasLimits(queue, kind uint32) bool {
-	return len(d.names.Queues[queue].limits)+len(d.names.kindOfLane(kind).limits) > 0
-}
-
 // DropExpiry cancels the expiry of a limiter whose limit is removed.
 func (d *Dispatcher) DropExpiry(s *Limiter) {
 	d.Expiries.Delete(Expiry{At: s.Expires, Limit: s.limit.ID, Name: s.Name})
-}
-
-// PauseKind stops the grants of a kind of task in a partition until a time, unless they are paused
-// for longer already.
-func (d *Dispatcher) PauseKind(kind uint32, part uint64, until int64) {
-	key := pauseKey{kind, d.partitionName(part)}
-	if old := d.pauses[key]; until > old {
-		d.setPause(key, old, until)
-		d.records.Set(record.KeyPause(key.kind, key.partition), EncodePause(until))
-	}
-}
-
-// DropPauses ends the pauses that the handlers of a namespace have asked for.
-func (d *Dispatcher) DropPauses(namespace string) {
-	for key, until := range d.pauses { // Order-independent: each pause has its own key and expiry.
-		if d.names.Kinds[key.kind].Namespace == namespace {
-			delete(d.pauses, key)
-			d.Expiries.Delete(Expiry{At: until, kind: key.kind, Name: key.partition})
-			d.records.Del(record.KeyPause(key.kind, key.partition))
-		}
-	}
 }

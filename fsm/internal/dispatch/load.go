@@ -1,9 +1,6 @@
 package dispatch
 
 import (
-	"slices"
-
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -34,16 +31,9 @@ func (d *Dispatcher) loadPins(from storedState) {
 	}
 }
 
-// loadSettings reads all of them; there are at most as many as queues.
-func (d *Dispatcher) loadSettings(from storedState) {
-	for k, v := range from.ScanTag(record.TagControl) {
-		c := DecodeQueueSettings(append([]byte(nil), v...))
-		if id := record.BigEndian.Uint32(k[1:]); id == 0 {
-			d.names.ClusterSettings = c
-		} else {
-			d.names.Queues[id].Control = c
-			d.names.withSettings++
-		}
+func (d *Dispatcher) loadPartitions(from storedState) {
+	for k, v := range from.ScanTag(record.TagPartition) {
+		d.addPartition(DecodePartition(record.BigEndian.Uint64(k[1:]), v))
 	}
 }
 
@@ -72,54 +62,15 @@ func (d *Dispatcher) loadLimits(from storedState) {
 	}
 }
 
-// countLoadedLease counts a lease in the concurrency limits that apply to it.
-func (d *Dispatcher) countLoadedLease(l *Lease) {
-	for _, all := range [][]*Limit{d.names.Queues[l.Queue].limits, d.names.Kinds[l.Kind].limits} {
-		for _, x := range all {
-			if x.Kind == fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY {
-				x.State(d.partitionName(l.Part)).Held++
-			}
-		}
-	}
-}
-
-func EncodeRate(tat, n uint64) []byte {
-	e := record.NewEncoder(24)
-	e.Uint(tat)
-	e.Uint(n)
-	return e
-}
-
-func DecodeRate(b []byte) (tat, n uint64) {
-	d := record.NewDecoder("rate", b)
-	tat, n = d.Uint(), d.Uint()
-	d.End()
-	return tat, n
-}
-
-func DecodeWindowCount(b []byte) uint64 { return record.DecodeCount("window", b) }
-
-func EncodePause(until int64) []byte {
-	e := record.NewEncoder(10)
-	e.Int(until)
-	return e
-}
-
-func DecodePause(b []byte) int64 {
-	d := record.NewDecoder("pause", b)
-	until := d.Int()
-	d.End()
-	return until
-}
-
-// CountHeld counts the existing leases in a new concurrency limit.
-func (d *Dispatcher) CountHeld(l *Limit) {
-	for _, s := range d.sessions { // Order-independent: only counts.
-		for _, x := range s.leases { // Order-independent: only counts.
-			q, k := d.names.Queues[x.Queue], d.names.Kinds[x.Kind]
-			if slices.Contains(q.limits, l) || slices.Contains(k.limits, l) {
-				l.State(d.partitionName(x.Part)).Held++
-			}
+// loadSettings reads all of them; there are at most as many as queues.
+func (d *Dispatcher) loadSettings(from storedState) {
+	for k, v := range from.ScanTag(record.TagControl) {
+		c := DecodeQueueSettings(append([]byte(nil), v...))
+		if id := record.BigEndian.Uint32(k[1:]); id == 0 {
+			d.names.ClusterSettings = c
+		} else {
+			d.names.Queues[id].Control = c
+			d.names.withSettings++
 		}
 	}
 }
@@ -163,10 +114,4 @@ func (d *Dispatcher) loadLanes(from storedState) {
 		ok = it.SeekGE(record.PrefixEnd(record.KeyLane(p.Queue, p.Kind, p.Part, p.Prio)))
 	}
 	record.Must(it.Error())
-}
-
-func (d *Dispatcher) loadPartitions(from storedState) {
-	for k, v := range from.ScanTag(record.TagPartition) {
-		d.addPartition(DecodePartition(record.BigEndian.Uint64(k[1:]), v))
-	}
 }

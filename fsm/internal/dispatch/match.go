@@ -19,6 +19,9 @@ func (d *Dispatcher) Look(q *Queue) {
 	}
 }
 
+// MarkedQueues returns the number of queues that the next dispatch examines.
+func (d *Dispatcher) MarkedQueues() int { return len(d.marked) }
+
 // match gives runnable tasks to free slots. Before an entry, no task waits that a free slot could
 // run, except those beyond grantMax, so only marked queues are examined. Dedicated slots are filled
 // first, because shared slots can take what they cannot.
@@ -203,6 +206,3 @@ func (d *Dispatcher) ChooseForSpeculation(q *Queue, kind uint32, holder uint64) 
 	}
 	return best
 }
-
-// MarkedQueues returns the number of queues that the next dispatch examines.
-func (d *Dispatcher) MarkedQueues() int { return len(d.marked) }

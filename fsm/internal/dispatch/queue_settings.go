@@ -3,7 +3,6 @@ package dispatch
 import (
 	"slices"
 
-	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -20,20 +19,6 @@ type QueueSettings struct {
 	PurgeCursor []byte // the runnable key that it has come to
 	PurgeDue    int64  // when it goes on, unix ms
 	Purged      uint64 // jobs that it has canceled so far
-}
-
-type Quota struct{ Jobs, Bytes uint64 }
-
-// Bounded says that there is a bound for which the jobs must be listed.
-func (k *Retention) Bounded() bool { return k.Count > 0 || k.Bytes > 0 }
-
-func (k *Retention) Exceeded(n *Usage) bool {
-	return k.over(n, 0, 0)
-}
-
-// over reports whether the jobs that are not set aside exceed a limit by more than a margin.
-func (k *Retention) over(n *Usage, jobs, bytes uint64) bool {
-	return k.Count > 0 && n.Jobs > k.Count+k.Aside.Jobs+jobs || k.Bytes > 0 && n.Bytes > k.Bytes+k.Aside.Bytes+bytes
 }
 
 func (c *QueueSettings) Encode() []byte {
@@ -88,17 +73,29 @@ func DecodeQueueSettings(b []byte) *QueueSettings {
 	return c
 }
 
-const (
-	// GraceMS is longer than a client needs to find the next leader and ask again.
-	GraceMS    = 30_000
-	graceBytes = 256 << 20
-)
+// EnsureSettings returns the settings of a queue, which it creates if necessary.
+func (n *Registry) EnsureSettings(q *Queue) *QueueSettings {
+	if q.Control == nil {
+		q.Control = new(QueueSettings)
+		n.withSettings++
+	}
+	return q.Control
+}
 
-var GraceJobs = new(uint64(100_000)) // a variable for tests
+// QueuesWithSettings returns the number of queues that have settings.
+func (n *Registry) QueuesWithSettings() int { return n.withSettings }
 
-// Overfull reports whether there is so much above a bound that not even the grace keeps it.
-func (k *Retention) Overfull(n *Usage) bool {
-	return k.over(n, *GraceJobs, graceBytes)
+type Quota struct{ Jobs, Bytes uint64 }
+
+// UsedFraction is the larger part of what is bounded.
+func (b *Quota) UsedFraction(used Usage) (part float64) {
+	if b.Jobs > 0 {
+		part = float64(used.Jobs) / float64(b.Jobs)
+	}
+	if b.Bytes > 0 {
+		part = max(part, float64(used.Bytes)/float64(b.Bytes))
+	}
+	return part
 }
 
 // Retention bounds the ended jobs of one state.
@@ -127,101 +124,27 @@ func (q *Queue) Keep(s record.JobState) *Retention {
 // RetentionMS is how long an ended job of the queue is kept unless it says so itself; 0: the state's default.
 func (q *Queue) RetentionMS(s record.JobState) int64 { return q.Keep(s).AgeMS }
 
-// UsedFraction is the larger part of what is bounded.
-func (b *Quota) UsedFraction(used Usage) (part float64) {
-	if b.Jobs > 0 {
-		part = float64(used.Jobs) / float64(b.Jobs)
-	}
-	if b.Bytes > 0 {
-		part = max(part, float64(used.Bytes)/float64(b.Bytes))
-	}
-	return part
+// Bounded says that there is a bound for which the jobs must be listed.
+func (k *Retention) Bounded() bool { return k.Count > 0 || k.Bytes > 0 }
+
+func (k *Retention) Exceeded(n *Usage) bool {
+	return k.over(n, 0, 0)
 }
 
-// OldestSeq is the smallest place of the tasks that wait, as far as memory has them; 0: there is none.
-func (q *Queue) OldestSeq() (seq uint64) {
-	older := func(i window.Item, ok bool) {
-		if ok && (seq == 0 || i.Minor < seq) {
-			seq = i.Minor
-		}
-	}
-	for _, c := range q.classes {
-		older(c.plain.window.Tree.Min())
-		if c.byPlace != nil {
-			if l, ok := c.byPlace.Min(); ok {
-				older(l.head, true)
-			}
-		}
-	}
-	return seq
+const (
+	// GraceMS is longer than a client needs to find the next leader and ask again.
+	GraceMS    = 30_000
+	graceBytes = 256 << 20
+)
+
+var GraceJobs = new(uint64(100_000)) // a variable for tests
+
+// Overfull reports whether there is so much above a bound that not even the grace keeps it.
+func (k *Retention) Overfull(n *Usage) bool {
+	return k.over(n, *GraceJobs, graceBytes)
 }
 
-// What jobs there are and what they hold, counted as they come and go, so that admission and retention
-// never have to look. A job belongs to the queue of its first step. Its bytes are those of its input and of
-// its results; a graph is shared, and errors are small and bounded.
-
-// Usage counts jobs and their bytes.
-type Usage struct{ Jobs, Bytes uint64 }
-
-func (a *Usage) Add(bytes uint64) { a.Jobs++; a.Bytes += bytes }
-
-func (a *Usage) Sub(bytes uint64) { a.Jobs--; a.Bytes -= bytes }
-
-// EndedStates are the states that a queue counts ended jobs by, in the stored order.
-var EndedStates = [...]record.JobState{record.JobSuccess, record.JobFailure, record.JobCanceled}
-
-func (q *Queue) EndedTally(s record.JobState) *Usage { return &q.Ended[s-record.JobSuccess] }
-
-// Stored is the bytes of all jobs of a queue.
-func (q *Queue) Stored() uint64 {
-	n := q.Live.Bytes
-	for i := range q.Ended {
-		n += q.Ended[i].Bytes
-	}
-	return n
-}
-
-// EnsureSettings returns the settings of a queue, which it creates if necessary.
-func (n *Registry) EnsureSettings(q *Queue) *QueueSettings {
-	if q.Control == nil {
-		q.Control = new(QueueSettings)
-		n.withSettings++
-	}
-	return q.Control
-}
-
-// QueuesWithSettings returns the number of queues that have settings.
-func (n *Registry) QueuesWithSettings() int { return n.withSettings }
-
-// AddUsage changes the jobs and bytes that a queue counts under a state, and the totals of its
-// namespace and of the cluster. Those count the bytes of all jobs, but only unfinished jobs.
-func (n *Registry) AddUsage(q *Queue, s record.JobState, jobs, bytes int64) {
-	if s.Ended() {
-		q.EndedTally(s).change(jobs, bytes)
-		jobs = 0
-	} else {
-		q.Live.change(jobs, bytes)
-	}
-	q.Space.Total.change(jobs, bytes)
-	n.Total.change(jobs, bytes)
-	n.TouchQueue(q)
-}
-
-func (a *Usage) change(jobs, bytes int64) {
-	a.Jobs += uint64(jobs)
-	a.Bytes += uint64(bytes)
-}
-
-// ResetUsage sets all counts of jobs, bytes and unfinished steps to zero, for a recount.
-func (n *Registry) ResetUsage() {
-	n.Total = Usage{}
-	for _, q := range n.Queues[1:] {
-		q.Live, q.Space.Total = Usage{}, Usage{}
-		clear(q.Ended[:])
-		n.TouchQueue(q)
-	}
-	for _, k := range n.Kinds[1:] {
-		k.LiveSteps = 0
-		n.TouchKind(k)
-	}
+// over reports whether the jobs that are not set aside exceed a limit by more than a margin.
+func (k *Retention) over(n *Usage, jobs, bytes uint64) bool {
+	return k.Count > 0 && n.Jobs > k.Count+k.Aside.Jobs+jobs || k.Bytes > 0 && n.Bytes > k.Bytes+k.Aside.Bytes+bytes
 }

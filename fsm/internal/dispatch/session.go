@@ -9,6 +9,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+const (
+	MaxSlots = 10_000 // of a session, in all its queues
+)
+
 // Session is a worker's registration. All sessions and leases are in memory; slots limit their
 // number.
 type Session struct {
@@ -41,32 +45,6 @@ type Session struct {
 	pinID   uint32 // the number of its version, while jobs are pinned to it
 	leases  map[record.Fence]*Lease
 }
-
-// SlotGroup is the slots that a session has in one queue.
-type SlotGroup struct {
-	Session *Session
-	Queue   uint32
-	Slots   uint32 // shared: the weight
-	// Prefetch is how many leases the session may hold beyond its slots, for tasks that are shorter
-	// than a round trip to the leader. It is 0 with shared slots.
-	Prefetch uint32
-	Pass     uint64 // shared, not strict: when it is its turn
-	used     uint32 // leases, revoked ones included: the worker is still busy with them
-}
-
-// Free is how many more leases the session may get.
-func (g *SlotGroup) Free() uint32 {
-	if g.Session.Resting() || g.used >= g.Slots+g.Prefetch {
-		return 0
-	}
-	return g.Slots + g.Prefetch - g.used
-}
-
-// Resting reports whether a session is granted nothing, except in trials.
-func (s *Session) Resting() bool { return s.Draining || s.Away || s.host.reserved }
-
-// idle is how many of those would start at once.
-func (g *SlotGroup) idle() uint32 { return g.Slots - min(g.Slots, g.used) }
 
 func (s *Session) Encode() []byte {
 	e := record.NewEncoder(128)
@@ -153,6 +131,105 @@ func DecodeSession(id uint64, b []byte) *Session {
 	return s
 }
 
+func (s *Session) Group(queue uint32) *SlotGroup {
+	for _, g := range s.Slots {
+		if g.Queue == queue {
+			return g
+		}
+	}
+	return nil
+}
+
+// Resting reports whether a session is granted nothing, except in trials.
+func (s *Session) Resting() bool { return s.Draining || s.Away || s.host.reserved }
+
+// OffersKind reports whether the worker has registered a kind of task, at whatever version.
+func (s *Session) OffersKind(kind uint32) bool { return s.kindIDs[kind] }
+
+// SetAnnounced records that the worker has announced itself, and whether it wants crash isolation.
+func (s *Session) SetAnnounced(isolate bool) { s.Announced, s.isolate = true, isolate }
+
+// Isolates reports whether the tasks of the session become suspects if it is lost.
+func (s *Session) Isolates() bool { return s.isolate }
+
+// LostAtMS estimates when the worker of a lost session died: when its connection ended, or else now.
+func (s *Session) LostAtMS(now int64) int64 {
+	if s.Away && s.disconnectedMS > 0 {
+		return s.disconnectedMS
+	}
+	return now
+}
+
+// SlotGroup is the slots that a session has in one queue.
+type SlotGroup struct {
+	Session *Session
+	Queue   uint32
+	Slots   uint32 // shared: the weight
+	// Prefetch is how many leases the session may hold beyond its slots, for tasks that are shorter
+	// than a round trip to the leader. It is 0 with shared slots.
+	Prefetch uint32
+	Pass     uint64 // shared, not strict: when it is its turn
+	used     uint32 // leases, revoked ones included: the worker is still busy with them
+}
+
+// Free is how many more leases the session may get.
+func (g *SlotGroup) Free() uint32 {
+	if g.Session.Resting() || g.used >= g.Slots+g.Prefetch {
+		return 0
+	}
+	return g.Slots + g.Prefetch - g.used
+}
+
+// idle is how many of those would start at once.
+func (g *SlotGroup) idle() uint32 { return g.Slots - min(g.Slots, g.used) }
+
+// Session returns a live session, or nil.
+func (d *Dispatcher) Session(id uint64) *Session { return d.sessions[id] }
+
+// SessionByNonce returns the live session that was opened with a nonce, or nil.
+func (d *Dispatcher) SessionByNonce(nonce []byte) *Session {
+	return d.sessions[d.nonces[string(nonce)]]
+}
+
+// SessionsAfter returns the live sessions with an ID above id, in ascending order.
+func (d *Dispatcher) SessionsAfter(id uint64) (all []*Session) {
+	for _, s := range d.sessions { // Order-independent: sorted below.
+		if s.ID > id {
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(x, y *Session) int { return cmp.Compare(x.ID, y.ID) })
+	return all
+}
+
+// Serves reports whether a session takes tasks from a queue.
+func (d *Dispatcher) Serves(s *Session, queue string) bool {
+	id, ok := d.names.QueueIDs[[2]string{s.Namespace, queue}]
+	return ok && s.Group(id) != nil
+}
+
+// Offered reports whether a live session takes a kind of task from a queue.
+func (d *Dispatcher) Offered(k *Kind, queue string) bool {
+	id, ok := d.names.QueueIDs[[2]string{k.Namespace, queue}]
+	return ok && slices.ContainsFunc(d.names.Queues[id].slotGroups, func(g *SlotGroup) bool { return g.Session.kindIDs[k.ID] })
+}
+
+// AddSession creates the session that a valid command describes. The caller stores it with
+// SaveSession.
+func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
+	d.state.NextSession++
+	s := &Session{
+		ID: d.state.NextSession, Namespace: c.Namespace, Worker: c.Worker, Kinds: c.Kinds, Labels: c.Labels,
+		OpenedMS: d.state.NowMS, TtlMS: c.TtlMs, Nonce: c.Nonce, Shared: c.Slots, Strict: c.Strict && c.Slots > 0,
+		Version: c.Version,
+	}
+	for _, q := range c.Queues {
+		s.Slots = append(s.Slots, &SlotGroup{Session: s, Queue: d.names.EnsureQueue(c.Namespace, q.Queue).ID, Slots: q.Slots})
+	}
+	d.attach(s)
+	return s
+}
+
 // attach puts a session into memory: its kinds, its slots.
 func (d *Dispatcher) attach(s *Session) {
 	s.kindIDs = make(map[uint32]bool, len(s.Kinds))
@@ -196,57 +273,6 @@ func (d *Dispatcher) RemoveSession(s *Session) {
 	delete(d.nonces, string(s.Nonce))
 }
 
-func (s *Session) Group(queue uint32) *SlotGroup {
-	for _, g := range s.Slots {
-		if g.Queue == queue {
-			return g
-		}
-	}
-	return nil
-}
-
-const (
-	MaxSlots = 10_000 // of a session, in all its queues
-)
-
-// Session returns a live session, or nil.
-func (d *Dispatcher) Session(id uint64) *Session { return d.sessions[id] }
-
-// SessionByNonce returns the live session that was opened with a nonce, or nil.
-func (d *Dispatcher) SessionByNonce(nonce []byte) *Session {
-	return d.sessions[d.nonces[string(nonce)]]
-}
-
-// SessionsAfter returns the live sessions with an ID above id, in ascending order.
-func (d *Dispatcher) SessionsAfter(id uint64) (all []*Session) {
-	for _, s := range d.sessions { // Order-independent: sorted below.
-		if s.ID > id {
-			all = append(all, s)
-		}
-	}
-	slices.SortFunc(all, func(x, y *Session) int { return cmp.Compare(x.ID, y.ID) })
-	return all
-}
-
-// AddSession creates the session that a valid command describes. The caller stores it with
-// SaveSession.
-func (d *Dispatcher) AddSession(c *fsmpb.OpenSession) *Session {
-	d.state.NextSession++
-	s := &Session{
-		ID: d.state.NextSession, Namespace: c.Namespace, Worker: c.Worker, Kinds: c.Kinds, Labels: c.Labels,
-		OpenedMS: d.state.NowMS, TtlMS: c.TtlMs, Nonce: c.Nonce, Shared: c.Slots, Strict: c.Strict && c.Slots > 0,
-		Version: c.Version,
-	}
-	for _, q := range c.Queues {
-		s.Slots = append(s.Slots, &SlotGroup{Session: s, Queue: d.names.EnsureQueue(c.Namespace, q.Queue).ID, Slots: q.Slots})
-	}
-	d.attach(s)
-	return s
-}
-
-// SaveSession writes the record of a session.
-func (d *Dispatcher) SaveSession(s *Session) { d.records.Set(record.KeySession(s.ID), s.Encode()) }
-
 // DrainSession stops all further grants to a session.
 func (d *Dispatcher) DrainSession(s *Session) {
 	s.Draining = true
@@ -280,31 +306,24 @@ func (d *Dispatcher) SetPrefetch(g *SlotGroup, tasks uint32) {
 	}
 }
 
-// SetAnnounced records that the worker has announced itself, and whether it wants crash isolation.
-func (s *Session) SetAnnounced(isolate bool) { s.Announced, s.isolate = true, isolate }
+// SaveSession writes the record of a session.
+func (d *Dispatcher) SaveSession(s *Session) { d.records.Set(record.KeySession(s.ID), s.Encode()) }
 
-// Isolates reports whether the tasks of the session become suspects if it is lost.
-func (s *Session) Isolates() bool { return s.isolate }
-
-// LostAtMS estimates when the worker of a lost session died: when its connection ended, or else now.
-func (s *Session) LostAtMS(now int64) int64 {
-	if s.Away && s.disconnectedMS > 0 {
-		return s.disconnectedMS
+// touchSession marks a session's record for the end of the entry.
+func (d *Dispatcher) touchSession(s *Session) {
+	if !s.dirty {
+		s.dirty = true
+		d.dirtySessions = append(d.dirtySessions, s)
 	}
-	return now
 }
 
-// OffersKind reports whether the worker has registered a kind of task, at whatever version.
-func (s *Session) OffersKind(kind uint32) bool { return s.kindIDs[kind] }
-
-// Serves reports whether a session takes tasks from a queue.
-func (d *Dispatcher) Serves(s *Session, queue string) bool {
-	id, ok := d.names.QueueIDs[[2]string{s.Namespace, queue}]
-	return ok && s.Group(id) != nil
-}
-
-// Offered reports whether a live session takes a kind of task from a queue.
-func (d *Dispatcher) Offered(k *Kind, queue string) bool {
-	id, ok := d.names.QueueIDs[[2]string{k.Namespace, queue}]
-	return ok && slices.ContainsFunc(d.names.Queues[id].slotGroups, func(g *SlotGroup) bool { return g.Session.kindIDs[k.ID] })
+// flushSessions writes the sessions that were marked in this entry.
+func (d *Dispatcher) flushSessions() {
+	for _, s := range d.dirtySessions {
+		s.dirty = false
+		if d.sessions[s.ID] == s {
+			d.records.Set(record.KeySession(s.ID), s.Encode())
+		}
+	}
+	d.dirtySessions = d.dirtySessions[:0]
 }

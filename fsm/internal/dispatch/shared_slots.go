@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/fanfold/fanfold/fsm/internal/window"
-	"github.com/fanfold/fanfold/fsm/record"
 )
 
 // A session's queues may share its slots. They are then served in proportion to their weights (stride
@@ -136,23 +135,4 @@ func (s *Session) freeShared() uint32 {
 		return 0
 	}
 	return s.Shared - s.used
-}
-
-// touchSession marks a session's record for the end of the entry.
-func (d *Dispatcher) touchSession(s *Session) {
-	if !s.dirty {
-		s.dirty = true
-		d.dirtySessions = append(d.dirtySessions, s)
-	}
-}
-
-// flushSessions writes the sessions that were marked in this entry.
-func (d *Dispatcher) flushSessions() {
-	for _, s := range d.dirtySessions {
-		s.dirty = false
-		if d.sessions[s.ID] == s {
-			d.records.Set(record.KeySession(s.ID), s.Encode())
-		}
-	}
-	d.dirtySessions = d.dirtySessions[:0]
 }

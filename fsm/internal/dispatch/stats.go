@@ -6,6 +6,7 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
+	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
 // Throttle is what holds back the waiting tasks of a route and partition, as memory has it.
@@ -74,5 +75,50 @@ func (n *Registry) RestoreGrantCounts(counts []uint64) {
 	}
 }
 
-// SessionCount returns the number of live sessions that offer the kind.
-func (k *Kind) SessionCount() uint64 { return k.sessions }
+// OldestSeq is the smallest place of the tasks that wait, as far as memory has them; 0: there is none.
+func (q *Queue) OldestSeq() (seq uint64) {
+	older := func(i window.Item, ok bool) {
+		if ok && (seq == 0 || i.Minor < seq) {
+			seq = i.Minor
+		}
+	}
+	for _, c := range q.classes {
+		older(c.plain.window.Tree.Min())
+		if c.byPlace != nil {
+			if l, ok := c.byPlace.Min(); ok {
+				older(l.head, true)
+			}
+		}
+	}
+	return seq
+}
+
+// maxParkedSeen is how many parked lanes of a queue Lines looks at while it holds up Apply.
+const maxParkedSeen = 1 << 15
+
+// OldestThrottledSeq is the smallest place of the tasks that a limit holds back; 0: there is none.
+func (d *Dispatcher) OldestThrottledSeq(q *Queue) (seq uint64) {
+	older := func(i window.Item, ok bool) {
+		if ok && (seq == 0 || i.Minor < seq) {
+			seq = i.Minor
+		}
+	}
+	for _, w := range q.parked[:min(len(q.parked), maxParkedSeen)] {
+		older(w.lane.window.Tree.Min())
+	}
+	for _, c := range q.classes {
+		k := d.names.kindOfLane(c.kind)
+		whole := d.overallLimits(q, k).blocked
+		if whole || d.partitionLimits(q, k, "").blocked {
+			older(c.plain.window.Tree.Min())
+		}
+		if c.byPlace == nil {
+			continue
+		}
+		// A lane is parked only when a free slot has passed it over.
+		if l, ok := c.byPlace.Min(); ok && (whole || d.partitionLimits(q, k, l.part.Name).blocked) {
+			older(l.head, true)
+		}
+	}
+	return seq
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"github.com/fanfold/fanfold/fsm/internal/ordered"
-	"github.com/fanfold/fanfold/fsm/internal/window"
 )
 
 // wakeup says when to reconsider a throttled lane or queue. Wakes are not stored: a restarted machine
@@ -112,34 +111,4 @@ func (d *Dispatcher) setWake(q *Queue, at int64) {
 		q.wake = &wakeup{at: at, queue: q.ID}
 		d.wakeups.ReplaceOrInsert(q.wake)
 	}
-}
-
-// maxParkedSeen is how many parked lanes of a queue Lines looks at while it holds up Apply.
-const maxParkedSeen = 1 << 15
-
-// OldestThrottledSeq is the smallest place of the tasks that a limit holds back; 0: there is none.
-func (d *Dispatcher) OldestThrottledSeq(q *Queue) (seq uint64) {
-	older := func(i window.Item, ok bool) {
-		if ok && (seq == 0 || i.Minor < seq) {
-			seq = i.Minor
-		}
-	}
-	for _, w := range q.parked[:min(len(q.parked), maxParkedSeen)] {
-		older(w.lane.window.Tree.Min())
-	}
-	for _, c := range q.classes {
-		k := d.names.kindOfLane(c.kind)
-		whole := d.overallLimits(q, k).blocked
-		if whole || d.partitionLimits(q, k, "").blocked {
-			older(c.plain.window.Tree.Min())
-		}
-		if c.byPlace == nil {
-			continue
-		}
-		// A lane is parked only when a free slot has passed it over.
-		if l, ok := c.byPlace.Min(); ok && (whole || d.partitionLimits(q, k, l.part.Name).blocked) {
-			older(l.head, true)
-		}
-	}
-	return seq
 }

@@ -4,13 +4,41 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/submit"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+type Checker struct {
+	M               *txn.Env
+	checkFeaturesOf func(*job.Job) (held bool)
+	errs            []error
+
+	Memory [txn.MemorySlots]any // what features have noted
+
+	// What the records imply.
+
+	runnable       map[string]bool
+	Timers         map[string]bool
+	leases         map[string]bool       // by task ref and fence: attempts of STARTED tasks
+	optionalTimers map[string]bool       // timers that may be there
+	deferred       map[record.JobID]bool // jobs with steps that are put off
+	pending        map[uint32]uint64
+	started        map[uint32]uint64
+	liveSteps      map[uint32]uint64
+	waiting        map[uint64]uint64 // by partition: runnable keys
+	leased         map[uint64]uint64
+	noPrefetch     map[uint32]uint64 // by queue: runnable keys of tasks that begin when they are granted
+	limited        map[uint32]bool   // queues with a runnable task under a limit
+	pinned         map[uint32]uint64 // unfinished jobs by the version that they are bound to
+	Refs           map[record.GraphHash]uint64
+	checkpoints    map[record.TaskRef]checkpointCount // of one job
+	Tallies        map[uint32]*dispatch.Queue         // counts of jobs, by their queue
+	ended          map[string]bool
+}
 
 // Run checks everything. checkFeaturesOf and checkFeatures add the invariants of features.
 func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeatures func()) (err error) {
@@ -44,109 +72,30 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 	return errors.Join(c.errs...)
 }
 
-type Checker struct {
-	M               *txn.Env
-	checkFeaturesOf func(*job.Job) (held bool)
-	errs            []error
-
-	Memory [txn.MemorySlots]any // what features have noted
-
-	// What the records imply.
-
-	runnable       map[string]bool
-	Timers         map[string]bool
-	leases         map[string]bool       // by task ref and fence: attempts of STARTED tasks
-	optionalTimers map[string]bool       // timers that may be there
-	deferred       map[record.JobID]bool // jobs with steps that are put off
-	pending        map[uint32]uint64
-	started        map[uint32]uint64
-	liveSteps      map[uint32]uint64
-	waiting        map[uint64]uint64 // by partition: runnable keys
-	leased         map[uint64]uint64
-	noPrefetch     map[uint32]uint64 // by queue: runnable keys of tasks that begin when they are granted
-	limited        map[uint32]bool   // queues with a runnable task under a limit
-	pinned         map[uint32]uint64 // unfinished jobs by the version that they are bound to
-	Refs           map[record.GraphHash]uint64
-	checkpoints    map[record.TaskRef]checkpointCount // of one job
-	Tallies        map[uint32]*dispatch.Queue         // counts of jobs, by their queue
-	ended          map[string]bool
-}
-
 func (c *Checker) Bad(format string, args ...any) {
 	if len(c.errs) < 20 {
 		c.errs = append(c.errs, fmt.Errorf(format, args...))
 	}
 }
 
-func (c *Checker) checkJobRecords(j *job.Job) {
-	m := c.M
-	p := m.PlanOf(m.Disk, j.Graph, j.Namespace)
-	g := p.Graph
-	j.Plan, j.PinID = p, txn.PinIDOf(&m.Names, j)
-	c.pinned[j.PinID]++
-	c.Refs[j.Graph]++
-	c.checkUsage(j, p.Steps[0].Queue)
-	c.checkTimeouts(j)
-	starts := false // its time has come, and the entry's budget has left its start to the next
-	if j.State.Ended() {
-		c.Timers[string(record.KeyTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID}))] = true
-	} else {
-		job.EachKind(g, func(name, _ string) { c.liveSteps[m.Names.KindIDs[[2]string{j.Namespace, name}]]++ })
-		if at := (record.TaskRef{Job: j.ID}); j.ByWall {
-			c.Timers[string(c.WallKey(j.NotBefore, record.DutyStart, at))] = true
-		} else if j.NotBefore > m.State.NowMS {
-			c.Timers[string(record.KeyTimer(j.NotBefore, record.DutyStart, at))] = true
-		} else if k := record.KeyTimer(j.NotBefore, record.DutyStart, at); m.Disk.Get(k) != nil {
-			c.optionalTimers[string(k)], starts = true, true
-		}
-	}
-	left, moving := uint32(0), j.ByWall || j.NotBefore > m.State.NowMS
-	held := c.checkFeaturesOf(j)
-	moving = held || c.deferred[j.ID] || starts || moving || j.State == record.JobPaused
-	if has := m.Disk.Get(record.KeyData(j.ID, record.PartHalt)) != nil; has != j.HasPauseRecord || !has && j.State == record.JobPaused {
-		c.Bad("job %s is %s, has a halt: %v, and says %v", j.ID, j.State, has, j.HasPauseRecord)
-	}
-	for i := range j.Steps {
-		s, sp, ref := &j.Steps[i], &p.Steps[i], j.Ref(uint32(i))
-		if !job.IsDone(s.State) {
-			left++
-		}
-		var waits uint32
-		for _, d := range g.Dependencies(dag.StepID(i)) {
-			if !job.IsDone(j.Steps[d].State) {
-				waits++
+// Index compares an index with what the records imply. The timers of uploads derive from blobs.
+func (c *Checker) Index(what string, tag byte, want map[string]bool) {
+	if tag == record.TagTimer {
+		for k, b := range c.M.Disk.ScanTag(record.TagBlob) {
+			if bl := job.DecodeBlob(b); bl.Owner.IsZero() {
+				want[string(record.KeyTimer(bl.Expires, record.DutyBlob, job.BlobTimer(record.BlobID(k[1:]))))] = true
 			}
 		}
-		if !j.State.Ended() && waits != s.Waiting {
-			c.Bad("step %s waits for %d steps and says %d", ref, waits, s.Waiting)
-		}
-		if j.State.Ended() && !s.State.Ended() {
-			c.Bad("job %s is %s and its step %d %s", j.ID, j.State, i, s.State)
-		}
-		if k := j.DelayKey(uint32(i)); j.Delayed(uint32(i)) && (!moving || m.Disk.Get(k) != nil) {
-			c.Timers[string(k)], moving = true, true
-		}
-		if sp.Plain() {
-			moving = c.checkTask(j, sp, ref, &s.Task, s.Seq) || moving
-		} else {
-			moving = c.checkGroup(j, sp, ref, s) || moving
-		}
 	}
-	c.checkCheckpoints(j)
-	if left != j.Left && (!j.State.Ended() || j.State == record.JobSuccess) { // what has not run is SKIPPED when a job ends early
-		c.Bad("job %s has %d steps left and says %d", j.ID, left, j.Left)
+	for k := range c.M.Disk.ScanTag(tag) {
+		if !want[string(k)] && !c.optionalTimers[string(k)] && !record.OfNoRecord(k) {
+			c.Bad("%s %x has no record", what, k)
+		}
+		delete(want, string(k))
 	}
-	if !j.State.Ended() && (!moving || left == 0 && !held && !c.deferred[j.ID] && j.State != record.JobPaused) {
-		c.Bad("job %s is %s with nothing runnable, leased or due (law 7)", j.ID, j.State)
+	for k := range want {
+		c.Bad("%s %x is missing", what, k)
 	}
-}
-
-// WallKey is the key of a timer by the wall clock: where the versions before had it, if it is still there.
-func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
-	if k := record.KeyTimer(due, d, ref); c.M.State.Version < meta.VersionTwoClocks || c.M.Disk.Get(k) != nil {
-		return k
-	}
-	return record.KeyWallTimer(due, d, ref)
 }
 
 func byTag(keys map[string]bool, tag byte) map[string]bool {
@@ -159,101 +108,28 @@ func byTag(keys map[string]bool, tag byte) map[string]bool {
 	return of
 }
 
-// checkTask checks one task and reports whether it moves its job.
-func (c *Checker) checkTask(j *job.Job, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, seq uint64) (moving bool) {
-	c.checkAttempts(ref, tk)
-	if tk.Saves > 0 {
-		c.checkpoints[ref] = checkpointCount{tk.Saves, tk.SavedBytes}
+// WallKey is the key of a timer by the wall clock: where the versions before had it, if it is still there.
+func (c *Checker) WallKey(due int64, d record.Duty, ref record.TaskRef) []byte {
+	if k := record.KeyTimer(due, d, ref); c.M.State.Version < meta.VersionTwoClocks || c.M.Disk.Get(k) != nil {
+		return k
 	}
-	switch tk.State {
-	case record.TaskPending:
-		if j.State == record.JobPaused {
-			break
-		}
-		c.expectRunnable(j, sp, txn.LaneKind(j, sp.KindOf(ref))|tk.Suspicion.LaneBit(), ref, seq, tk.Part)
-		c.pending[sp.Queue]++
-		c.checkQueueTimeout(sp, ref, tk)
-	case record.TaskRetry:
-		c.Timers[string(record.KeyTimer(tk.Due, record.DutyTask, ref))] = true
-		if tk.Attempts >= sp.Retry.MaxAttempts {
-			c.Bad("task %s is in RETRY with %d of %d attempts (law 6)", ref, tk.Attempts, sp.Retry.MaxAttempts)
-		}
-	case record.TaskWaiting:
-		if tk.Due > 0 {
-			c.Timers[string(record.KeyTimer(tk.Due, record.DutyLate, ref))] = true
-		}
-	case record.TaskStarted:
-		if l := c.M.LeaseAt(tk.Session, tk.Fence, ref); l == nil || l.Revoked {
-			c.Bad("task %s is STARTED without a lease %s of session %d", ref, tk.Fence, tk.Session)
-		}
-		c.leases[ref.String()+tk.Fence.String()] = true
-		if h := tk.Speculative; h.Session > 0 {
-			if l := c.M.LeaseAt(h.Session, h.Fence, ref); l == nil || l.Revoked || h.Fence == tk.Fence {
-				c.Bad("task %s has a copy without a lease %s of session %d", ref, h.Fence, h.Session)
-			}
-			c.leases[ref.String()+h.Fence.String()] = true
-		}
-	default:
-		if tk.Session != 0 || tk.Speculative.Session != 0 {
-			c.Bad("task %s is %s and has session %d, and %d for its copy", ref, tk.State, tk.Session, tk.Speculative.Session)
-		}
-		return false
-	}
-	return true
+	return record.KeyWallTimer(due, d, ref)
 }
 
-func (c *Checker) checkGroup(j *job.Job, sp *job.StepPlan, ref record.TaskRef, s *job.Step) (moving bool) {
-	b := c.M.Disk.Get(record.KeyGroup(j.ID, ref.Step))
-	if b == nil {
-		return false
-	}
-	g := job.DecodeGroup(b)
-	if g.SpeculateAtMS > 0 {
-		c.Timers[string(record.KeyTimer(g.SpeculateAtMS, record.DutyCopies, ref))] = true
-	}
-	var live, held, retry uint32
-	var dead uint64
-	prefix := job.KeyStepPart(j.ID, record.PartTask, ref.Step)
-	c.M.Disk.Scan(prefix, record.PrefixEnd(prefix), func(k, b []byte) bool {
-		r, tk := record.ParseTaskPart(k), job.DecodeTask(append([]byte(nil), b...))
-		if j.ResultOf(c.M.Disk, r) != nil {
-			c.Bad("task %s is done and has a record", r)
+// ScalarOfInput recomputes Tx.ScalarOfInput.
+func (c *Checker) ScalarOfInput(j *job.Job, i uint32, pointer string) string {
+	text, _ := job.ScalarOf(job.Source{InlineValues: j.InlineValues, R: c.M.Disk, ID: j.ID, Graph: j.Plan.Graph}, j.Ref(i), pointer, job.MaxPartitionInput)
+	return text
+}
+
+// findDeferred notes the jobs of which something is left over.
+func (c *Checker) findDeferred() {
+	for k := range c.M.Disk.ScanTag(record.TagTimer) {
+		if _, d, ref := record.ParseTimer(k); d == record.DutyBegin {
+			c.optionalTimers[string(k)] = true
+			c.deferred[ref.Job] = true
 		}
-		switch tk.State {
-		case record.TaskStarted:
-			held++
-		case record.TaskRetry:
-			retry++
-		case record.TaskDead:
-			dead++
-		}
-		if !tk.State.Ended() {
-			live++
-		}
-		moving = c.checkTask(j, sp, r, tk, g.Seq) || moving
-		return true
-	})
-	if live != g.Live || held != g.Held || retry != g.Retry {
-		c.Bad("group %s has %d live, %d leased, %d retrying and says %d, %d, %d", ref, live, held, retry, g.Live, g.Held, g.Retry)
 	}
-	if active := s.State == record.TaskPending || s.State == record.TaskStarted; active && j.State != record.JobPaused {
-		c.pending[sp.Queue] += g.Waiting()
-		if g.Queued {
-			moving = true
-			r := ref
-			r.Shard = meta.GroupShard
-			c.expectRunnable(j, sp, txn.LaneKind(j, sp.Kind), r, g.Seq, g.Part)
-		}
-		if want := g.Waiting() > 0 && g.Live < g.MaxParallel(sp); want != g.Queued {
-			c.Bad("group %s queued: %v, should be %v", ref, g.Queued, want)
-		}
-	} else if g.Queued {
-		c.Bad("group %s is queued and its step %s", ref, s.State)
-	}
-	if s.State == record.TaskSuccess && sp.Step.Kind == dag.StepMap && g.Ok+g.Dead != g.Total && !sp.HasEnough(g) {
-		c.Bad("map %s is done with %d and %d of %d items (law 5)", ref, g.Ok, g.Dead, g.Total)
-	}
-	return moving
 }
 
 func (c *Checker) checkLeases() {
@@ -284,26 +160,6 @@ func (c *Checker) checkLeases() {
 	}
 }
 
-// Index compares an index with what the records imply. The timers of uploads derive from blobs.
-func (c *Checker) Index(what string, tag byte, want map[string]bool) {
-	if tag == record.TagTimer {
-		for k, b := range c.M.Disk.ScanTag(record.TagBlob) {
-			if bl := job.DecodeBlob(b); bl.Owner.IsZero() {
-				want[string(record.KeyTimer(bl.Expires, record.DutyBlob, job.BlobTimer(record.BlobID(k[1:]))))] = true
-			}
-		}
-	}
-	for k := range c.M.Disk.ScanTag(tag) {
-		if !want[string(k)] && !c.optionalTimers[string(k)] && !record.OfNoRecord(k) {
-			c.Bad("%s %x has no record", what, k)
-		}
-		delete(want, string(k))
-	}
-	for k := range want {
-		c.Bad("%s %x is missing", what, k)
-	}
-}
-
 func (c *Checker) checkRegistry() {
 	for _, q := range c.M.Names.Queues[1:] {
 		if q.Pending != c.pending[q.ID] || q.Started != c.started[q.ID] {
@@ -331,6 +187,18 @@ func (c *Checker) checkGraphRefs() {
 	}
 	for h := range c.Refs {
 		c.Bad("graph %x has no count", h)
+	}
+}
+
+// checkIdempotencyKeys holds idempotency keys against their jobs.
+func (c *Checker) checkIdempotencyKeys() {
+	for key, b := range c.M.Disk.ScanTag(record.TagUserKey) {
+		k := submit.DecodeKey(b)
+		if k.UntilMS != 0 {
+			c.Timers[string(record.KeyTimer(k.UntilMS, record.DutyUserKey, record.TaskRef{Job: record.JobID(key[1:])}))] = true
+		} else if _, s, err := c.M.Disk.JobHead(k.Job); err != nil || s.Ended() {
+			c.Bad("idempotency key %x is over and its job %s does not run", key[1:], k.Job)
+		}
 	}
 }
 

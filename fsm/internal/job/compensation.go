@@ -10,18 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// MayRunAgain reports whether tasks of an ended job may still run: it can be retried, or its
-// compensation is running or stuck.
-func MayRunAgain(r Reader, j *Job) bool {
-	return j.State != record.JobSuccess || AwaitsCompensation(r, j.ID)
-}
-
-// AwaitsCompensation reports whether the compensation of a job is running or stuck.
-func AwaitsCompensation(r Reader, id record.JobID) bool {
-	u := ReadCompensation(r, id)
-	return u != nil && (u.State == CompensationRunning || u.State == CompensationStuck)
-}
-
 // What a job has done is undone by another job, which the feature of that name makes. The kernel knows what the next run of the steps needs:
 // that they were undone, and how often.
 
@@ -34,13 +22,13 @@ const (
 	CompensationStuck   CompensationState = 3 // the job that undoes has failed, or was canceled: a person has to see to it
 )
 
-// CompensationSuffix ends the name of each workflow that undoes another; a user's may end so too.
-const CompensationSuffix = ".undo"
-
 var compensationStateNames = [...]string{"", "UNDOING", "UNDONE", "STUCK"}
 
 // String is the name that users see; "" for a job that was not undone since it last ran.
 func (s CompensationState) String() string { return compensationStateNames[s] }
+
+// CompensationSuffix ends the name of each workflow that undoes another; a user's may end so too.
+const CompensationSuffix = ".undo"
 
 // Compensation is the record of a job's compensation.
 type Compensation struct {
@@ -174,4 +162,16 @@ func (u *Compensation) MayRetry(id record.JobID) *refusal.Refusal {
 		return refusal.New(refusal.CodeConflict, "job %s could not be undone: %s. Submit a new job in its place", id, u.Why)
 	}
 	return refusal.New(refusal.CodeConflict, "job %s was not undone: retry job %s first, which does it. If that was deleted, `fanfold job fork %[1]s` begins a new one", id, u.By)
+}
+
+// AwaitsCompensation reports whether the compensation of a job is running or stuck.
+func AwaitsCompensation(r Reader, id record.JobID) bool {
+	u := ReadCompensation(r, id)
+	return u != nil && (u.State == CompensationRunning || u.State == CompensationStuck)
+}
+
+// MayRunAgain reports whether tasks of an ended job may still run: it can be retried, or its
+// compensation is running or stuck.
+func MayRunAgain(r Reader, j *Job) bool {
+	return j.State != record.JobSuccess || AwaitsCompensation(r, j.ID)
 }

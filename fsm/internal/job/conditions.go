@@ -95,9 +95,3 @@ func (j *Job) HasConditionOrDate(i uint32) bool {
 	s := j.Plan.Steps[i].Step
 	return len(s.When) > 0 || s.Until != nil
 }
-
-// IsDone reports whether a step of a job that runs holds nothing up any more. In such a job
-// only the loser of a race can be UNDONE.
-func IsDone(s record.TaskState) bool {
-	return s == record.TaskSuccess || s == record.TaskSkipped || s == record.TaskUndone
-}

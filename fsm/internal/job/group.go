@@ -7,23 +7,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A map may be done before all of its items are (dag.Options.Need, NeedMilli). What runs then is withdrawn, as steps are that nobody needs any
-// more (race.go), and keeps its record, CANCELED, by which it is undone if the job fails later. What has not begun has no record to remove.
-// Folds over such a map begin when it is done: their trees need to know how many leaves there are.
-
-// HasEnough reports whether a map that may end early has the results that end it.
-func (sp *StepPlan) HasEnough(g *Group) bool {
-	return sp.Step.Kind == dag.StepMap && sp.Opts.Partial() && g.Ok >= sp.Opts.EnoughOf(g.Total)
-}
-
-// ToleratesDeadItem reports whether a map can do without one more item.
-func (sp *StepPlan) ToleratesDeadItem(g *Group) bool {
-	if sp.Opts.Partial() {
-		return g.Dead+sp.Opts.EnoughOf(g.Total) < g.Total
-	}
-	return g.Dead-g.Discarded < g.Tolerate(sp)
-}
-
 // Group is a map or fold step as one object. A fan-out to a million items costs one record: shards
 // get records of their own only while they are leased, wait for a retry, or are dead, and never more
 // than MaxParallel at once.
@@ -65,6 +48,28 @@ type EarlyEnd struct {
 type speculation struct {
 	SpeculateAtMS int64  // when slow ones are looked for, unix ms; 0: not yet, or no more
 	SuccessMS     uint64 // by the attempts that succeeded
+}
+
+// Overrides is what was changed of a map since it began.
+type Overrides struct {
+	Parallel        uint32 // in place of its MaxParallel; 0: that counts
+	ToleratePlusOne uint64 // in place of its Tolerate, plus one; 0: that counts
+}
+
+// ItemRetries is what the group of such a map has beside the others'.
+type ItemRetries struct {
+	Left     uint64      // items that ended without a result, and run again
+	From     uint64      // the first shard that may be one, 0 if left is. All records from here on are of these items
+	Failures []ItemError // of the dead ones, in the order of their first
+
+	Page []uint64 // the next of them, not stored
+}
+
+// ItemError counts the items that died of one error.
+type ItemError struct {
+	Fingerprint uint64 // fingerprint
+	Shard       uint64 // the first
+	N           uint64
 }
 
 func (g *Group) Encode() []byte {
@@ -133,30 +138,6 @@ func DecodeGroup(b []byte) *Group {
 	return g
 }
 
-// Tree is the shape of a fold over the group's leaves.
-func (g *Group) Tree(o *dag.Options) dag.Tree {
-	return dag.Tree{Leaves: g.Total, FanIn: o.FanIn} // 0 is the default
-}
-
-// Waiting is how many shards the cursor has still to make, and how many a retry has still to run again.
-func (g *Group) Waiting() uint64 { return g.Limit - g.Next + g.Left }
-
-// ItemRetries is what the group of such a map has beside the others'.
-type ItemRetries struct {
-	Left     uint64      // items that ended without a result, and run again
-	From     uint64      // the first shard that may be one, 0 if left is. All records from here on are of these items
-	Failures []ItemError // of the dead ones, in the order of their first
-
-	Page []uint64 // the next of them, not stored
-}
-
-// ItemError counts the items that died of one error.
-type ItemError struct {
-	Fingerprint uint64 // fingerprint
-	Shard       uint64 // the first
-	N           uint64
-}
-
 // encode writes nothing for all other groups, whose records stay as they have always been, unless something follows.
 func (a *ItemRetries) encode(e *record.Encoder, follows bool) {
 	if a.Left == 0 && len(a.Failures) == 0 && !follows {
@@ -182,11 +163,13 @@ func (a *ItemRetries) decode(d *record.Decoder) {
 	}
 }
 
-// Overrides is what was changed of a map since it began.
-type Overrides struct {
-	Parallel        uint32 // in place of its MaxParallel; 0: that counts
-	ToleratePlusOne uint64 // in place of its Tolerate, plus one; 0: that counts
+// Tree is the shape of a fold over the group's leaves.
+func (g *Group) Tree(o *dag.Options) dag.Tree {
+	return dag.Tree{Leaves: g.Total, FanIn: o.FanIn} // 0 is the default
 }
+
+// Waiting is how many shards the cursor has still to make, and how many a retry has still to run again.
+func (g *Group) Waiting() uint64 { return g.Limit - g.Next + g.Left }
 
 // MaxParallel is how many tasks of the group may be live.
 func (g *Group) MaxParallel(sp *StepPlan) uint32 { return cmp.Or(g.Parallel, sp.Opts.MaxParallel) }
@@ -197,4 +180,21 @@ func (g *Group) Tolerate(sp *StepPlan) uint64 {
 		return g.ToleratePlusOne - 1
 	}
 	return sp.Opts.TolerateOf(g.Total)
+}
+
+// A map may be done before all of its items are (dag.Options.Need, NeedMilli). What runs then is withdrawn, as steps are that nobody needs any
+// more (race.go), and keeps its record, CANCELED, by which it is undone if the job fails later. What has not begun has no record to remove.
+// Folds over such a map begin when it is done: their trees need to know how many leaves there are.
+
+// HasEnough reports whether a map that may end early has the results that end it.
+func (sp *StepPlan) HasEnough(g *Group) bool {
+	return sp.Step.Kind == dag.StepMap && sp.Opts.Partial() && g.Ok >= sp.Opts.EnoughOf(g.Total)
+}
+
+// ToleratesDeadItem reports whether a map can do without one more item.
+func (sp *StepPlan) ToleratesDeadItem(g *Group) bool {
+	if sp.Opts.Partial() {
+		return g.Dead+sp.Opts.EnoughOf(g.Total) < g.Total
+	}
+	return g.Dead-g.Discarded < g.Tolerate(sp)
 }

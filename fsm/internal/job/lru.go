@@ -1,9 +1,5 @@
 package job
 
-import (
-	"github.com/fanfold/fanfold/dag"
-)
-
 // LRU lists the large cached jobs by their last use. The links are in the jobs, so caching a job
 // allocates nothing.
 type LRU struct {
@@ -46,19 +42,4 @@ func (o *LRU) MarkUsed(j *Job) {
 	}
 	o.newest = j
 	o.Steps += j.LRU.Steps
-}
-
-// SizedSource estimates the memory of a list from the document that it has opened last. A list
-// over a blob or over a map's results holds about one chunk and a window.
-type SizedSource struct {
-	Source
-	Bytes int
-}
-
-func (s *SizedSource) Document(e *dag.Expr) (dag.Document, error) {
-	doc, err := s.Source.Document(e)
-	if _, chunked := doc.(*blobDoc); err == nil && !chunked {
-		s.Bytes = 16<<10 + 2*int(doc.Size())
-	}
-	return doc, err
 }

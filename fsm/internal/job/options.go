@@ -2,9 +2,22 @@ package job
 
 import (
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+// NoOptions are those of most jobs. Read only.
+var NoOptions = new(fsmpb.JobOptions)
+
+func ParseOptions(raw []byte) (*fsmpb.JobOptions, error) {
+	if len(raw) == 0 {
+		return NoOptions, nil
+	}
+	o := new(fsmpb.JobOptions)
+	return o, proto.Unmarshal(raw, o)
+}
 
 // Fields of JobOptions that change while a job lives.
 const (

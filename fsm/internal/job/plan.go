@@ -10,35 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A worker of short tasks is granted some beyond its slots (slotGroup.Prefetch), which wait in it. Some tasks must not wait there:
-// they have to begin when they are granted. While one of these is in a queue, runnable, nobody is granted anything of that queue beyond
-// the slots.
-//
-// The naive way, to grant everything else beyond the slots, leaves a slot taken for as long as there is other work, and the task that needs
-// one waits for ever. The next one, to hold the room back only when it is that task's turn, makes what can be granted depend on the order, which
-// changes as time goes by, when nobody looks.
-
-// shortAttemptMS: of an attempt that may last less, what it waits in a worker is too much.
-const shortAttemptMS = 1000
-
-// MustStartAtGrant reports whether a step's tasks have to begin when they are granted, because their start is of consequence. It does not change
-// while the job lives.
-func (j *Job) MustStartAtGrant(sp *StepPlan) bool {
-	if ms := AttemptTimeoutMS(&sp.Opts); ms > 0 && ms < shortAttemptMS || sp.Opts.QueueWaitMS > 0 {
-		return true
-	}
-	if j.NoPrefetch && sp.Retry.CrashLimit == 1 { // the cluster cannot tell whether a prefetched task has run
-		return true
-	}
-	o := j.Opts
-	return o.GetStartByMs() > 0 || o.GetStartWithinMs() > 0 || endsAtStart(o.GetUnique())
-}
-
-// endsAtStart reports whether the start of a job changes what its key does to others.
-func endsAtStart(u *fsmpb.Unique) bool {
-	return u.GetMode() == fsmpb.Unique_UNIQUE && u.GetScope() == fsmpb.Unique_UNTIL_START || u.GetMode() == fsmpb.Unique_KEEP_LATEST
-}
-
 // Plan is a graph made ready for one namespace: numbers instead of names, defaults filled in. It is
 // derived from the graph alone and cached.
 type Plan struct {
@@ -46,6 +17,11 @@ type Plan struct {
 	Graph            *dag.Graph
 	Steps            []StepPlan
 	HasCrashLimitOne bool // some step has a crash limit of 1
+}
+
+type PlanKey struct {
+	Graph     record.GraphHash
+	Namespace string
 }
 
 type StepPlan struct {
@@ -71,9 +47,15 @@ func (s *StepPlan) KindOf(ref record.TaskRef) uint32 {
 	return s.Kind
 }
 
-type PlanKey struct {
-	Graph     record.GraphHash
-	Namespace string
+// AllowsRanges reports whether a step's items may go in stretches: no time limit is kept for each, and nothing asks how long one took.
+func (sp *StepPlan) AllowsRanges() bool {
+	o := &sp.Opts
+	return sp.Step.Kind == dag.StepMap && AttemptTimeoutMS(o) == 0 && o.HeartbeatMS == 0 && sp.Retry.DeadlineMS == 0 && !o.CopySlow && !o.Partial()
+}
+
+func GraphHashOf(graph []byte) record.GraphHash {
+	sum := sha256.Sum256(graph)
+	return record.GraphHash(sum[:16])
 }
 
 func QueuesOf(g *dag.Graph) []string {
@@ -106,25 +88,31 @@ func EachKind(g *dag.Graph, f func(name, types string)) {
 	}
 }
 
-// A failure or a snooze checks the retry deadline against the delay that it asks for. After that
-// delay the task may still wait for a worker, a limit or a paused queue, so its wait in the queue
-// ends at the deadline too.
+// A worker of short tasks is granted some beyond its slots (slotGroup.Prefetch), which wait in it. Some tasks must not wait there:
+// they have to begin when they are granted. While one of these is in a queue, runnable, nobody is granted anything of that queue beyond
+// the slots.
+//
+// The naive way, to grant everything else beyond the slots, leaves a slot taken for as long as there is other work, and the task that needs
+// one waits for ever. The next one, to hold the room back only when it is that task's turn, makes what can be granted depend on the order, which
+// changes as time goes by, when nobody looks.
 
-// RetryExpiry returns the first time at which no attempt of a task may start; 0 means never.
-func (sp *StepPlan) RetryExpiry(tk *Task) int64 {
-	if sp.Retry.DeadlineMS == 0 || tk.FirstLeaseMS == 0 {
-		return 0
+// shortAttemptMS: of an attempt that may last less, what it waits in a worker is too much.
+const shortAttemptMS = 1000
+
+// MustStartAtGrant reports whether a step's tasks have to begin when they are granted, because their start is of consequence. It does not change
+// while the job lives.
+func (j *Job) MustStartAtGrant(sp *StepPlan) bool {
+	if ms := AttemptTimeoutMS(&sp.Opts); ms > 0 && ms < shortAttemptMS || sp.Opts.QueueWaitMS > 0 {
+		return true
 	}
-	return tk.FirstLeaseMS + sp.Retry.DeadlineMS + 1
+	if j.NoPrefetch && sp.Retry.CrashLimit == 1 { // the cluster cannot tell whether a prefetched task has run
+		return true
+	}
+	o := j.Opts
+	return o.GetStartByMs() > 0 || o.GetStartWithinMs() > 0 || endsAtStart(o.GetUnique())
 }
 
-// AllowsRanges reports whether a step's items may go in stretches: no time limit is kept for each, and nothing asks how long one took.
-func (sp *StepPlan) AllowsRanges() bool {
-	o := &sp.Opts
-	return sp.Step.Kind == dag.StepMap && AttemptTimeoutMS(o) == 0 && o.HeartbeatMS == 0 && sp.Retry.DeadlineMS == 0 && !o.CopySlow && !o.Partial()
-}
-
-func GraphHashOf(graph []byte) record.GraphHash {
-	sum := sha256.Sum256(graph)
-	return record.GraphHash(sum[:16])
+// endsAtStart reports whether the start of a job changes what its key does to others.
+func endsAtStart(u *fsmpb.Unique) bool {
+	return u.GetMode() == fsmpb.Unique_UNIQUE && u.GetScope() == fsmpb.Unique_UNTIL_START || u.GetMode() == fsmpb.Unique_KEEP_LATEST
 }

@@ -8,9 +8,6 @@ import (
 // A step of the kind some goes on as soon as enough of its values are there. What nobody needs any more then is canceled, or goes on, and may
 // fail: its job does not. Such steps are SKIPPED in the end.
 
-// CauseNotNeeded is the cause of a revoke: others were enough.
-const CauseNotNeeded = "NOT_NEEDED"
-
 // Progress describes a step to the pure decisions of package dag.
 func (j *Job) Progress(i dag.StepID) dag.StepProgress {
 	s := &j.Steps[i]

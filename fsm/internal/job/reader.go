@@ -3,13 +3,21 @@ package job
 import (
 	"errors"
 	"fmt"
-	"io"
 	"iter"
 
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/store"
 	"github.com/fanfold/fanfold/fsm/record"
 )
+
+// Reader reads single keys. A value must not be modified, and stays valid.
+type Reader interface {
+	Get(key []byte) []byte     // nil: there is none
+	MustGet(key []byte) []byte // missing is a fault
+}
+
+// ErrNotFound is returned by a View for an id that the state does not have.
+var ErrNotFound = errors.New("fsm: not found")
 
 // Committed reads what Pebble has committed, as of now or as of a snapshot.
 type Committed struct {
@@ -57,6 +65,12 @@ func (d Committed) Scan(low, high []byte, f func(key, val []byte) bool) {
 	}
 }
 
+// ScanTag iterates over all keys with a tag, in order. Key and value are valid only until the next
+// iteration.
+func (d Committed) ScanTag(tag byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, val []byte) bool) { d.Scan([]byte{tag}, []byte{tag + 1}, yield) }
+}
+
 // Iter iterates over the keys in [low, high). The caller closes it.
 func (d Committed) Iter(low, high []byte) store.Iterator { return d.R.Iter(low, high) }
 
@@ -71,42 +85,4 @@ func (k Committed) JobHead(id record.JobID) (namespace string, s record.JobState
 	s = record.JobState(d.Byte())
 	d.End()
 	return namespace, s, nil
-}
-
-// CappedBuffer collects at most max bytes.
-type CappedBuffer struct {
-	Buf        []byte
-	Max        int
-	Overflowed bool
-}
-
-func (l *CappedBuffer) Write(p []byte) (int, error) {
-	if len(l.Buf)+len(p) > l.Max {
-		l.Overflowed = true
-		return 0, io.ErrShortBuffer
-	}
-	l.Buf = append(l.Buf, p...)
-	return len(p), nil
-}
-
-func (l *CappedBuffer) Result(err error) ([]byte, bool, error) {
-	if l.Overflowed {
-		return nil, true, nil
-	}
-	return l.Buf, false, err
-}
-
-// Reader reads single keys. A value must not be modified, and stays valid.
-type Reader interface {
-	Get(key []byte) []byte     // nil: there is none
-	MustGet(key []byte) []byte // missing is a fault
-}
-
-// ErrNotFound is returned by a View for an id that the state does not have.
-var ErrNotFound = errors.New("fsm: not found")
-
-// ScanTag iterates over all keys with a tag, in order. Key and value are valid only until the next
-// iteration.
-func (d Committed) ScanTag(tag byte) iter.Seq2[[]byte, []byte] {
-	return func(yield func(key, val []byte) bool) { d.Scan([]byte{tag}, []byte{tag + 1}, yield) }
 }

@@ -8,14 +8,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Size is how many bytes a value has.
-func (v Value) Size() uint64 {
-	if v.Blob != nil {
-		return v.Blob.Size
-	}
-	return uint64(len(v.Inline))
-}
-
 const (
 	// MaxInline is the largest payload, in bytes, that a command carries itself.
 	MaxInline = 256 << 10
@@ -39,27 +31,12 @@ type BlobRef struct {
 	Sum  [32]byte
 }
 
-func encodeValue(e *record.Encoder, v Value) {
-	if v.Blob == nil {
-		e.Byte(0)
-		e.Bytes(v.Inline)
-		return
+// Size is how many bytes a value has.
+func (v Value) Size() uint64 {
+	if v.Blob != nil {
+		return v.Blob.Size
 	}
-	e.Byte(1)
-	e.Raw(v.Blob.ID[:])
-	e.Uint(v.Blob.Size)
-	e.Raw(v.Blob.Sum[:])
-}
-
-func decodeValue(d *record.Decoder) Value {
-	if d.Byte() == 0 {
-		return Value{Inline: d.Bytes()}
-	}
-	r := new(BlobRef)
-	copy(r.ID[:], d.Raw(16))
-	r.Size = d.Uint()
-	copy(r.Sum[:], d.Raw(32))
-	return Value{Blob: r}
+	return uint64(len(v.Inline))
 }
 
 func (v Value) Equal(w Value) bool {
@@ -90,6 +67,29 @@ func DecodeValue(b []byte) Value {
 	return v
 }
 
+func encodeValue(e *record.Encoder, v Value) {
+	if v.Blob == nil {
+		e.Byte(0)
+		e.Bytes(v.Inline)
+		return
+	}
+	e.Byte(1)
+	e.Raw(v.Blob.ID[:])
+	e.Uint(v.Blob.Size)
+	e.Raw(v.Blob.Sum[:])
+}
+
+func decodeValue(d *record.Decoder) Value {
+	if d.Byte() == 0 {
+		return Value{Inline: d.Bytes()}
+	}
+	r := new(BlobRef)
+	copy(r.ID[:], d.Raw(16))
+	r.Size = d.Uint()
+	copy(r.Sum[:], d.Raw(32))
+	return Value{Blob: r}
+}
+
 // TaskResult is what a task left: its value, or, in a settled map, its error.
 type TaskResult struct {
 	Fence record.Fence // of the attempt whose result was accepted
@@ -112,6 +112,14 @@ func DecodeResult(b []byte) TaskResult {
 	r := TaskResult{Fence: d.Fence(), Dead: d.Bool(), Value: decodeValue(d), By: decodeRun(d)}
 	d.End()
 	return r
+}
+
+// StoredValue reads the value at the key of an input or a result.
+func StoredValue(key, b []byte) Value {
+	if key[17] == record.PartInput {
+		return DecodeValue(b)
+	}
+	return DecodeResult(b).Value
 }
 
 // Blob is an upload.

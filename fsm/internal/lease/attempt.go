@@ -46,6 +46,14 @@ func DropAttempts(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	}
 }
 
+// LastError is that of a dead item's last attempt.
+func LastError(t *txn.Tx, j *job.Job, ref record.TaskRef) *fsmpb.Error {
+	if tk := t.Task(j, ref); tk != nil && tk.Tries > 0 {
+		return job.DecodeAttempt(t.MustGet(record.KeyAttempt(ref, tk.Tries))).Err
+	}
+	return nil
+}
+
 // JobError returns the error that failed a job: that of the step, or of the step's last attempt.
 func JobError(t *txn.Tx, j *job.Job) *fsmpb.Error {
 	if b := t.Get(record.KeyAttempt(j.FailedAt, job.StepErrorNumber)); b != nil {
@@ -65,17 +73,4 @@ func NoteRelease(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 		}
 	}
 	t.M.Releases.Note(txn.ReleasedTask{Job: j.ID, Step: j.Plan.Steps[ref.Step].Step.Name, AtMS: t.Wall})
-}
-
-const (
-	// DeadTasksPerCost are records: so many are passed over for those that live.
-	DeadTasksPerCost = 4
-)
-
-// LastError is that of a dead item's last attempt.
-func LastError(t *txn.Tx, j *job.Job, ref record.TaskRef) *fsmpb.Error {
-	if tk := t.Task(j, ref); tk != nil && tk.Tries > 0 {
-		return job.DecodeAttempt(t.MustGet(record.KeyAttempt(ref, tk.Tries))).Err
-	}
-	return nil
 }

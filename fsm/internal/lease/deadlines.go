@@ -8,34 +8,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// watchRetryDeadline ends the wait of a PENDING task at its retry deadline, unless it ends earlier.
-func watchRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
-	due := sp.RetryExpiry(tk)
-	if due == 0 || !t.Since(meta.VersionQueueRules) || tk.Due > 0 && tk.Due <= due {
-		return
-	}
-	clearQueueTimeout(t, ref, tk)
-	if tk.Due = due; due > t.Now {
-		t.SetTimer(due, record.DutyQueueWait, ref)
-		return
-	}
-	tk.Due = t.Now + 1
-	t.SetPromptTimer(record.DutyQueueWait, ref) // before this entry dispatches it
-}
-
-// RestartRetryClock is called when an attempt is released. If it was the first, the deadline counts
-// from the next one: the worker may not even have begun it.
-func RestartRetryClock(t *txn.Tx, tk *job.Task, l *dispatch.Lease) {
-	if tk.FirstLeaseMS == l.GrantedMS && t.Since(meta.VersionQueueRules) {
-		tk.FirstLeaseMS = 0
-	}
-}
-
-const (
-	// TrialWaitMS is how long a suspect waits for its first trial before it runs without one.
-	TrialWaitMS = 60_000
-)
-
 // startAttemptTimeout sets what depends on the beginning of an attempt.
 func startAttemptTimeout(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task, l *dispatch.Lease) {
 	l.GrantedMS, l.PulseMS = t.Now, sp.Opts.HeartbeatMS
@@ -55,14 +27,10 @@ func clearAttemptTimeout(t *txn.Tx, l *dispatch.Lease) {
 	}
 }
 
-// Revoke ends a lease but for its slot, and tells the worker.
-func Revoke(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, cause, reason string) {
-	clearAttemptTimeout(t, l)
-	l.Revoked = true
-	l.Cause = cause
-	t.SaveLease(s.ID, f, l)
-	t.Result.Revokes = append(t.Result.Revokes, txn.Revoke{Session: s.ID, Fence: f, Task: ref, Cause: cause, Reason: reason})
-}
+const (
+	// TrialWaitMS is how long a suspect waits for its first trial before it runs without one.
+	TrialWaitMS = 60_000
+)
 
 // startQueueTimeout limits the wait of a plain task for its first attempt, of a suspect for its trial, and
 // of a retry by its deadline.
@@ -83,6 +51,29 @@ func clearQueueTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
 	if tk.Due > 0 {
 		t.ClearTimer(tk.Due, record.DutyQueueWait, ref)
 		tk.Due = 0
+	}
+}
+
+// watchRetryDeadline ends the wait of a PENDING task at its retry deadline, unless it ends earlier.
+func watchRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job.Task) {
+	due := sp.RetryExpiry(tk)
+	if due == 0 || !t.Since(meta.VersionQueueRules) || tk.Due > 0 && tk.Due <= due {
+		return
+	}
+	clearQueueTimeout(t, ref, tk)
+	if tk.Due = due; due > t.Now {
+		t.SetTimer(due, record.DutyQueueWait, ref)
+		return
+	}
+	tk.Due = t.Now + 1
+	t.SetPromptTimer(record.DutyQueueWait, ref) // before this entry dispatches it
+}
+
+// RestartRetryClock is called when an attempt is released. If it was the first, the deadline counts
+// from the next one: the worker may not even have begun it.
+func RestartRetryClock(t *txn.Tx, tk *job.Task, l *dispatch.Lease) {
+	if tk.FirstLeaseMS == l.GrantedMS && t.Since(meta.VersionQueueRules) {
+		tk.FirstLeaseMS = 0
 	}
 }
 

@@ -7,12 +7,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// DecrementLeased counts a task out of its group's leased ones.
-func DecrementLeased(t *txn.Tx, j *job.Job, ref record.TaskRef) {
-	if g := t.GroupOf(j, ref); g != nil {
-		g.Held--
-		g.Dirty = true
-	}
+func NextFence(t *txn.Tx) record.Fence {
+	t.NextFencePos++
+	return record.Fence{Index: t.Index, Pos: t.NextFencePos - 1}
 }
 
 // Create gives a session an attempt of a task.
@@ -26,9 +23,16 @@ func Create(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h job.Holde
 	t.M.State.Grants++
 }
 
-func NextFence(t *txn.Tx) record.Fence {
-	t.NextFencePos++
-	return record.Fence{Index: t.Index, Pos: t.NextFencePos - 1}
+// GrantOf describes a lease to the engine.
+func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant {
+	sp, m := &j.Plan.Steps[ref.Step], t.M
+	return txn.Grant{
+		Session: tk.Session, Fence: tk.Fence, Task: ref,
+		Kind: m.Names.Kinds[sp.KindOf(ref)].Name, Step: sp.Step.Name, Workflow: j.Plan.Graph.Name,
+		Queue: m.Names.Queues[sp.Queue].Name, Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: sp.Opts.TimeoutMS, HeartbeatMS: sp.Opts.HeartbeatMS,
+		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
+		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: sp.Open, Undone: j.TimesUndone(t, ref.Step, sp.Step),
+	}
 }
 
 // CountGroupLease moves a map or fold step to STARTED with its first lease.
@@ -45,16 +49,21 @@ func CountGroupLease(t *txn.Tx, j *job.Job, ref record.TaskRef) {
 	}
 }
 
-// GrantOf describes a lease to the engine.
-func GrantOf(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) txn.Grant {
-	sp, m := &j.Plan.Steps[ref.Step], t.M
-	return txn.Grant{
-		Session: tk.Session, Fence: tk.Fence, Task: ref,
-		Kind: m.Names.Kinds[sp.KindOf(ref)].Name, Step: sp.Step.Name, Workflow: j.Plan.Graph.Name,
-		Queue: m.Names.Queues[sp.Queue].Name, Attempt: tk.Attempts + 1, Crashes: tk.Crashes, TimeoutMS: sp.Opts.TimeoutMS, HeartbeatMS: sp.Opts.HeartbeatMS,
-		Saved: tk.Saves > 0, Headers: j.Opts.GetHeaders(),
-		Schedule: j.Opts.GetSchedule(), TickMS: j.Opts.GetTickMs(), Open: sp.Open, Undone: j.TimesUndone(t, ref.Step, sp.Step),
+// DecrementLeased counts a task out of its group's leased ones.
+func DecrementLeased(t *txn.Tx, j *job.Job, ref record.TaskRef) {
+	if g := t.GroupOf(j, ref); g != nil {
+		g.Held--
+		g.Dirty = true
 	}
+}
+
+// Revoke ends a lease but for its slot, and tells the worker.
+func Revoke(t *txn.Tx, ref record.TaskRef, f record.Fence, s *dispatch.Session, l *dispatch.Lease, cause, reason string) {
+	clearAttemptTimeout(t, l)
+	l.Revoked = true
+	l.Cause = cause
+	t.SaveLease(s.ID, f, l)
+	t.Result.Revokes = append(t.Result.Revokes, txn.Revoke{Session: s.ID, Fence: f, Task: ref, Cause: cause, Reason: reason})
 }
 
 // Drop ends a lease and frees its slot.

@@ -13,6 +13,52 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// MakePending puts a task into its lane: PENDING.
+func MakePending(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
+	tk.SetState(ref, record.TaskPending)
+	tk.Session, tk.Due = 0, 0
+	t.MarkTask(j, ref, tk)
+	EnqueueTask(t, j, ref, tk)
+}
+
+// EnqueueTask puts a PENDING task into its lane, unless its job is paused.
+func EnqueueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
+	if j.State == record.JobPaused {
+		return
+	}
+	sp := &j.Plan.Steps[ref.Step]
+	seq := tk.Seq
+	if !sp.Plain() {
+		seq = t.Group(j, ref.Step).Seq
+	} else if seq == 0 {
+		seq = t.NextSeq()
+		tk.Seq = seq
+	}
+	p := t.M.PartitionByID(tk.Part) // one that comes back stays where it was
+	if p == nil {
+		p = partitionOf(t, j, ref)
+	}
+	tk.Part = p.StoredID()
+	enqueue(t, j, ref, seq, p, tk.Suspicion)
+	AddPending(t, j, sp, +1)
+	startQueueTimeout(t, sp, ref, tk)
+}
+
+// DequeueTask takes a PENDING task out of its lane.
+func DequeueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
+	if j.State == record.JobPaused { // it is in none
+		return
+	}
+	sp := &j.Plan.Steps[ref.Step]
+	seq := tk.Seq
+	if !sp.Plain() {
+		seq = t.Group(j, ref.Step).Seq
+	}
+	dequeue(t, j, ref, seq, tk.Part, tk.Suspicion)
+	AddPending(t, j, sp, -1)
+	clearQueueTimeout(t, ref, tk)
+}
+
 // EnqueueGroup puts the group's cursor into its lane when it has shards to make and room for them.
 func EnqueueGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	sp := &j.Plan.Steps[step]

@@ -7,66 +7,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-func ClearWaitTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
-	if tk.Due > 0 {
-		t.ClearTimer(tk.Due, record.DutyLate, ref)
-		tk.Due = 0
-	}
-}
-
-// StopWaiting takes a step out of its wait, which is over without a result.
-func StopWaiting(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
-	ClearWaitTimeout(t, ref, tk)
-	t.M.Hooks.WaitOver(t, j, ref.Step)
-	tk.Seq = 0
-}
-
-// MakePending puts a task into its lane: PENDING.
-func MakePending(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
-	tk.SetState(ref, record.TaskPending)
-	tk.Session, tk.Due = 0, 0
-	t.MarkTask(j, ref, tk)
-	EnqueueTask(t, j, ref, tk)
-}
-
-// EnqueueTask puts a PENDING task into its lane, unless its job is paused.
-func EnqueueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
-	if j.State == record.JobPaused {
-		return
-	}
-	sp := &j.Plan.Steps[ref.Step]
-	seq := tk.Seq
-	if !sp.Plain() {
-		seq = t.Group(j, ref.Step).Seq
-	} else if seq == 0 {
-		seq = t.NextSeq()
-		tk.Seq = seq
-	}
-	p := t.M.PartitionByID(tk.Part) // one that comes back stays where it was
-	if p == nil {
-		p = partitionOf(t, j, ref)
-	}
-	tk.Part = p.StoredID()
-	enqueue(t, j, ref, seq, p, tk.Suspicion)
-	AddPending(t, j, sp, +1)
-	startQueueTimeout(t, sp, ref, tk)
-}
-
-// DequeueTask takes a PENDING task out of its lane.
-func DequeueTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
-	if j.State == record.JobPaused { // it is in none
-		return
-	}
-	sp := &j.Plan.Steps[ref.Step]
-	seq := tk.Seq
-	if !sp.Plain() {
-		seq = t.Group(j, ref.Step).Seq
-	}
-	dequeue(t, j, ref, seq, tk.Part, tk.Suspicion)
-	AddPending(t, j, sp, -1)
-	clearQueueTimeout(t, ref, tk)
-}
-
 // EnterRetry puts a task to wait until due.
 func EnterRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, due int64) {
 	tk.SetState(ref, record.TaskRetry)
@@ -86,6 +26,31 @@ func leaveRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	if g := t.GroupOf(j, ref); g != nil {
 		g.Retry--
 		g.Dirty = true
+	}
+}
+
+// FireRetry ends a task's backoff. Invariant: the timer exists only while the task is in RETRY.
+func FireRetry(t *txn.Tx, ref record.TaskRef) {
+	j := t.Job(ref.Job)
+	tk := t.Task(j, ref)
+	leaveRetry(t, j, ref, tk)
+	if !tk.Suspect() {
+		tk.Seq = 0 // a plain task waits behind those that came meanwhile
+	}
+	MakePending(t, j, ref, tk)
+}
+
+// StopWaiting takes a step out of its wait, which is over without a result.
+func StopWaiting(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
+	ClearWaitTimeout(t, ref, tk)
+	t.M.Hooks.WaitOver(t, j, ref.Step)
+	tk.Seq = 0
+}
+
+func ClearWaitTimeout(t *txn.Tx, ref record.TaskRef, tk *job.Task) {
+	if tk.Due > 0 {
+		t.ClearTimer(tk.Due, record.DutyLate, ref)
+		tk.Due = 0
 	}
 }
 
@@ -128,6 +93,11 @@ func cancelAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, h jo
 	Revoke(t, ref, h.Fence, s, l, cause, reason)
 }
 
+const (
+	// DeadTasksPerCost are records: so many are passed over for those that live.
+	DeadTasksPerCost = 4
+)
+
 // CancelGroup cancels the tasks of a map or fold that have records, and parks its cursor. A step that is
 // BLOCKED may have a group: its job is being retried, and the group is not counted yet (resumeGroup).
 func CancelGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group, cause string) {
@@ -153,15 +123,4 @@ func CancelGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group, cause string)
 	})
 	g.Live, g.Held, g.Retry = 0, 0, 0
 	g.Dirty = true
-}
-
-// FireRetry ends a task's backoff. Invariant: the timer exists only while the task is in RETRY.
-func FireRetry(t *txn.Tx, ref record.TaskRef) {
-	j := t.Job(ref.Job)
-	tk := t.Task(j, ref)
-	leaveRetry(t, j, ref, tk)
-	if !tk.Suspect() {
-		tk.Seq = 0 // a plain task waits behind those that came meanwhile
-	}
-	MakePending(t, j, ref, tk)
 }

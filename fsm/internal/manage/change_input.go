@@ -17,36 +17,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// forkInput returns the new input of a forked job, whose stored input also holds the results that
-// it has taken over (dag.Graph.Fork). Only the member with the original input is replaced.
-func forkInput(t *txn.Tx, j *job.Job, input job.Value) (job.Value, *refusal.Refusal) {
-	src := t.SourceFor(j, t)
-	stored, err := job.ReadAll(src.Value(j.InputOf(t, j.ID)))
-	if err != nil {
-		return job.Value{}, refusal.New(refusal.CodeInvalid, "the input of job %s cannot be read: %v", j.ID, err)
-	}
-	var old struct{ Steps json.RawMessage }
-	if json.Unmarshal(stored, &old) != nil || old.Steps == nil {
-		return job.Value{}, refusal.New(refusal.CodeConflict, "job %s has lost the results that it took over: fork the original job again", j.ID)
-	}
-	if size := input.Size() + uint64(len(old.Steps)); size > MaxForkBytes {
-		return job.Value{}, refusal.New(refusal.CodeTooLarge, "the input and the results that job %s took over would have %d bytes; the limit is %d MiB", j.ID, size, MaxForkBytes>>20)
-	}
-	given, err := job.ReadAll(src.Value(input))
-	if err != nil {
-		return job.Value{}, refusal.New(refusal.CodeInvalid, "the new input cannot be read: %v", err)
-	}
-	doc := fmt.Appendf(nil, `{%q:%s,%q:%s}`, dag.ForkInput, given, dag.ForkSteps, old.Steps)
-	t.Spend(len(doc) / txn.WriteBytesPerCost)
-	return payload.NewValue(t, j, doc, func() record.JobID {
-		return job.DerivedID(t.Wall, "fork input", string(j.ID[:]), strconv.FormatUint(t.NextSeq(), 10))
-	})
-}
-
-// MaxForkBytes is the maximum size in bytes of the input and results that a fork takes over. Each of
-// its steps reads them.
-const MaxForkBytes = 4 << 20
-
 // ChangeInput gives a job that has not ended another input, or one of its tasks that waits. Attempts that begin later get it; what is done stays as
 // it is. Proposed for Client.ChangeInput.
 //
@@ -109,7 +79,7 @@ func mayChange(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 	case record.TaskSuccess:
 		begun = true
 	case record.TaskPending:
-		if !txn.GroupIsNew(j, t, i) {
+		if !groupIsNew(t, j, i) {
 			return refusal.New(refusal.CodeConflict, "step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another", sp.Step.Name, j.ID, sp.Step.Name)
 		}
 	case record.TaskWaiting:
@@ -258,4 +228,34 @@ func DropTaskInputs(t *txn.Tx, j *job.Job) {
 			t.Del(key)
 		}
 	}
+}
+
+// MaxForkBytes is the maximum size in bytes of the input and results that a fork takes over. Each of
+// its steps reads them.
+const MaxForkBytes = 4 << 20
+
+// forkInput returns the new input of a forked job, whose stored input also holds the results that
+// it has taken over (dag.Graph.Fork). Only the member with the original input is replaced.
+func forkInput(t *txn.Tx, j *job.Job, input job.Value) (job.Value, *refusal.Refusal) {
+	src := t.SourceFor(j, t)
+	stored, err := job.ReadAll(src.Value(j.InputOf(t, j.ID)))
+	if err != nil {
+		return job.Value{}, refusal.New(refusal.CodeInvalid, "the input of job %s cannot be read: %v", j.ID, err)
+	}
+	var old struct{ Steps json.RawMessage }
+	if json.Unmarshal(stored, &old) != nil || old.Steps == nil {
+		return job.Value{}, refusal.New(refusal.CodeConflict, "job %s has lost the results that it took over: fork the original job again", j.ID)
+	}
+	if size := input.Size() + uint64(len(old.Steps)); size > MaxForkBytes {
+		return job.Value{}, refusal.New(refusal.CodeTooLarge, "the input and the results that job %s took over would have %d bytes; the limit is %d MiB", j.ID, size, MaxForkBytes>>20)
+	}
+	given, err := job.ReadAll(src.Value(input))
+	if err != nil {
+		return job.Value{}, refusal.New(refusal.CodeInvalid, "the new input cannot be read: %v", err)
+	}
+	doc := fmt.Appendf(nil, `{%q:%s,%q:%s}`, dag.ForkInput, given, dag.ForkSteps, old.Steps)
+	t.Spend(len(doc) / txn.WriteBytesPerCost)
+	return payload.NewValue(t, j, doc, func() record.JobID {
+		return job.DerivedID(t.Wall, "fork input", string(j.ID[:]), strconv.FormatUint(t.NextSeq(), 10))
+	})
 }

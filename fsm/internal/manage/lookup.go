@@ -27,3 +27,12 @@ func findStep(j *job.Job, name string) (uint32, *refusal.Refusal) {
 	}
 	return uint32(id), nil
 }
+
+// groupIsNew reports whether nothing of a map or fold has begun.
+func groupIsNew(t *txn.Tx, j *job.Job, i uint32) bool {
+	if j.Plan.Steps[i].Plain() {
+		return true
+	}
+	g := t.Group(j, i)
+	return g.Next == 0 && g.Ok+g.Dead == 0
+}

@@ -59,7 +59,7 @@ func pauseBefore(t *txn.Tx, j *job.Job, c *fsmpb.PauseJob) *refusal.Refusal {
 		workflow.SetPauseState(t, j, h)
 		return nil
 	case record.TaskPending:
-		if s.Fence == (record.Fence{}) && txn.GroupIsNew(j, t, i) {
+		if s.Fence == (record.Fence{}) && groupIsNew(t, j, i) {
 			if j.State != record.JobPaused {
 				workflow.Pause(t, j, c.Reason, c.Before)
 			}

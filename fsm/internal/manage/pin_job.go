@@ -11,44 +11,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// pinDescendants pins the compensation job and the children of j, from a place on, to j's version, and
-// so on downward. Ended jobs are included because they may be retried or compensated later. What
-// exceeds the entry's budget continues by a timer.
-func pinDescendants(t *txn.Tx, j *job.Job, from record.TaskRef) {
-	version := j.Opts.GetVersion()
-	follow := func(c *job.Job) {
-		if c == nil || lease.MayPin(t, c.Namespace, version) != nil {
-			return
-		}
-		t.SpendJob(c)
-		repin(t, c, version)
-		pinDescendants(t, c, c.Ref(0))
-	}
-	if from == j.Ref(0) {
-		follow(workflow.CompensationOf(t, j))
-	}
-	if !j.Plan.Graph.Parental() {
-		return
-	}
-	first := true // always handled, so that every timer makes progress
-	workflow.EachChild(t, from, func(at record.TaskRef) bool {
-		if !first && t.Spent() {
-			t.SetTimerSoon(record.DutyBind, at)
-			return false
-		}
-		first = false
-		follow(workflow.Child(t, at))
-		return true
-	})
-}
-
-// FirePin continues to pin the children of a job.
-func FirePin(t *txn.Tx, from record.TaskRef) {
-	if j := t.Job(from.Job); j != nil {
-		pinDescendants(t, j, from)
-	}
-}
-
 // BindJob pins a job, its children and its compensation to a version of their tasks, or to none.
 // Running tasks finish where they are; all others go to workers of that version. Proposed for
 // Client.Bind and Client.Roll.
@@ -95,4 +57,42 @@ func repin(t *txn.Tx, j *job.Job, version string) {
 		lease.EnqueueJob(t, j)
 	}
 	lease.RestoreQueueDeadlines(t, j, deadlines)
+}
+
+// pinDescendants pins the compensation job and the children of j, from a place on, to j's version, and
+// so on downward. Ended jobs are included because they may be retried or compensated later. What
+// exceeds the entry's budget continues by a timer.
+func pinDescendants(t *txn.Tx, j *job.Job, from record.TaskRef) {
+	version := j.Opts.GetVersion()
+	follow := func(c *job.Job) {
+		if c == nil || lease.MayPin(t, c.Namespace, version) != nil {
+			return
+		}
+		t.SpendJob(c)
+		repin(t, c, version)
+		pinDescendants(t, c, c.Ref(0))
+	}
+	if from == j.Ref(0) {
+		follow(workflow.CompensationOf(t, j))
+	}
+	if !j.Plan.Graph.Parental() {
+		return
+	}
+	first := true // always handled, so that every timer makes progress
+	workflow.EachChild(t, from, func(at record.TaskRef) bool {
+		if !first && t.Spent() {
+			t.SetTimerSoon(record.DutyBind, at)
+			return false
+		}
+		first = false
+		follow(workflow.Child(t, at))
+		return true
+	})
+}
+
+// FirePin continues to pin the children of a job.
+func FirePin(t *txn.Tx, from record.TaskRef) {
+	if j := t.Job(from.Job); j != nil {
+		pinDescendants(t, j, from)
+	}
 }

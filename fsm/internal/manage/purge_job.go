@@ -11,6 +11,78 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// PurgeJob removes an ended job with its results and blobs. Proposed for Client.Purge; a timer does
+// the same when the job's retention is over.
+//
+// Refusals: NOT_FOUND, NOT_ENDED, CONFLICT (it is a child that its parent may still compensate).
+func PurgeJob(t *txn.Tx, c *fsmpb.PurgeJob) txn.Answer {
+	j := t.Lookup(c.Job)
+	switch {
+	case j == nil:
+		return txn.UnknownJob(c.Job)
+	case !j.State.Ended():
+		return txn.Reject(refusal.CodeNotEnded, "job %s is running: cancel it before it can be purged", j.ID)
+	}
+	if r := mayPurge(t, j); r != nil {
+		return txn.Answer{Refusal: r}
+	}
+	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
+	Purge(t, j)
+	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// mayPurge rejects a manual purge that would leave a child's effects without compensation.
+func mayPurge(t *txn.Tx, j *job.Job) *refusal.Refusal {
+	if !t.Since(meta.VersionFamily) || j.State != record.JobSuccess || !j.Plan.Graph.Compensable() {
+		return nil
+	}
+	p, at := workflow.Parent(t, j)
+	if p == nil || p.Plan.Steps[at.Step].Opts.Detached || !neededByParent(t, j) {
+		return nil
+	}
+	return refusal.New(refusal.CodeConflict, "job %s is a child of job %s, which may still compensate it: wait until the parent has succeeded, or purge the parent first", j.ID, p.ID)
+}
+
+// Purge removes an ended job. Precondition: its purge timer is gone.
+func Purge(t *txn.Tx, j *job.Job) {
+	t.SpendSteps(j)
+	t.M.Hooks.JobPurged(t, j)
+	payload.DropBlobs(t, j)
+	if workflow.DeletableByKey(t, j) {
+		workflow.DeleteByKey(t, j)
+		if at := j.FailedAt; j.Failed && at == j.Ref(at.Step) {
+			t.Del(record.KeyAttempt(at, job.StepErrorNumber))
+		}
+		if j.Plan.Graph.Again != nil {
+			t.Del(record.KeyData(j.ID, record.PartRun))
+		}
+	} else {
+		t.DropJobData(j.ID)
+	}
+	t.M.Hooks.EndUndone(t, j)
+	t.Del(record.KeyJob(j.ID))
+	t.Unrefer(j.Graph)
+	payload.CloseLists(t, j) // a job of the same id may come again, with another input
+	j.Purged = true
+	t.M.State.JobsPurged++
+	t.MarkChanged(j)
+}
+
+// FirePurge purges a job whose retention has ended, unless it is still needed. A job that was
+// ended twice has left a second timer, which may meet the job too early, or another job with its ID.
+func FirePurge(t *txn.Tx, id record.JobID) {
+	j := t.Job(id)
+	switch {
+	case j == nil || t.Since(meta.VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now):
+	case StillNeeded(t, j):
+		t.SpendJob(j)
+		j.PurgeMS, j.Dirty = RecheckAt(t, j), true
+		t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: id})
+	default:
+		Purge(t, j)
+	}
+}
+
 // Retention skips an ended job that is still needed. A job stops being needed in many ways: an
 // ancestor succeeds, is purged, continues as new or replaces it. Notifying up to 100,000 children
 // from each of these would be fragile, so a needed job checks again later instead.
@@ -52,76 +124,4 @@ func neededByParent(t *txn.Tx, c *job.Job) bool {
 		return p.Steps[at.Step].State == record.TaskWaiting
 	}
 	return p.State != record.JobSuccess || workflow.Compensating(t, p) || neededByParent(t, p)
-}
-
-// FirePurge purges a job whose retention has ended, unless it is still needed. A job that was
-// ended twice has left a second timer, which may meet the job too early, or another job with its ID.
-func FirePurge(t *txn.Tx, id record.JobID) {
-	j := t.Job(id)
-	switch {
-	case j == nil || t.Since(meta.VersionReusedIDs) && (!j.State.Ended() || j.PurgeMS > t.Now):
-	case StillNeeded(t, j):
-		t.SpendJob(j)
-		j.PurgeMS, j.Dirty = RecheckAt(t, j), true
-		t.SetTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: id})
-	default:
-		Purge(t, j)
-	}
-}
-
-// mayPurge rejects a manual purge that would leave a child's effects without compensation.
-func mayPurge(t *txn.Tx, j *job.Job) *refusal.Refusal {
-	if !t.Since(meta.VersionFamily) || j.State != record.JobSuccess || !j.Plan.Graph.Compensable() {
-		return nil
-	}
-	p, at := workflow.Parent(t, j)
-	if p == nil || p.Plan.Steps[at.Step].Opts.Detached || !neededByParent(t, j) {
-		return nil
-	}
-	return refusal.New(refusal.CodeConflict, "job %s is a child of job %s, which may still compensate it: wait until the parent has succeeded, or purge the parent first", j.ID, p.ID)
-}
-
-// PurgeJob removes an ended job with its results and blobs. Proposed for Client.Purge; a timer does
-// the same when the job's retention is over.
-//
-// Refusals: NOT_FOUND, NOT_ENDED, CONFLICT (it is a child that its parent may still compensate).
-func PurgeJob(t *txn.Tx, c *fsmpb.PurgeJob) txn.Answer {
-	j := t.Lookup(c.Job)
-	switch {
-	case j == nil:
-		return txn.UnknownJob(c.Job)
-	case !j.State.Ended():
-		return txn.Reject(refusal.CodeNotEnded, "job %s is running: cancel it before it can be purged", j.ID)
-	}
-	if r := mayPurge(t, j); r != nil {
-		return txn.Answer{Refusal: r}
-	}
-	t.ClearTimer(j.PurgeMS, record.DutyPurge, record.TaskRef{Job: j.ID})
-	Purge(t, j)
-	return txn.Answer{Job: j.ID, State: j.State}
-}
-
-// Purge removes an ended job. Precondition: its purge timer is gone.
-func Purge(t *txn.Tx, j *job.Job) {
-	t.SpendSteps(j)
-	t.M.Hooks.JobPurged(t, j)
-	payload.DropBlobs(t, j)
-	if workflow.DeletableByKey(t, j) {
-		workflow.DeleteByKey(t, j)
-		if at := j.FailedAt; j.Failed && at == j.Ref(at.Step) {
-			t.Del(record.KeyAttempt(at, job.StepErrorNumber))
-		}
-		if j.Plan.Graph.Again != nil {
-			t.Del(record.KeyData(j.ID, record.PartRun))
-		}
-	} else {
-		t.DropJobData(j.ID)
-	}
-	t.M.Hooks.EndUndone(t, j)
-	t.Del(record.KeyJob(j.ID))
-	t.Unrefer(j.Graph)
-	payload.CloseLists(t, j) // a job of the same id may come again, with another input
-	j.Purged = true
-	t.M.State.JobsPurged++
-	t.MarkChanged(j)
 }

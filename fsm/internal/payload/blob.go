@@ -11,21 +11,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Upload stores a document that the machine itself has made, for a job.
-func Upload(t *txn.Tx, id record.JobID, doc []byte) (*fsmpb.Value, *refusal.Refusal) {
-	sums := sha256.New()
-	for i := 0; i*job.ChunkBytes < len(doc); i++ {
-		chunk := bytes.Clone(doc[i*job.ChunkBytes : min(len(doc), (i+1)*job.ChunkBytes)])
-		if a := PutChunk(t, &fsmpb.PutChunk{Blob: id[:], Index: uint32(i), Data: chunk}); a.Refusal != nil {
-			return nil, a.Refusal
-		}
-		sum := sha256.Sum256(chunk)
-		sums.Write(sum[:])
-		t.Spend(len(chunk) / txn.WriteBytesPerCost)
-	}
-	return &fsmpb.Value{Blob: &fsmpb.Blob{Id: id[:], Size: uint64(len(doc)), Sha256: sums.Sum(nil)}}, nil
-}
-
 // PutChunk stores a part of a payload that is too large for one command. Chunks come in order; every
 // one but the last has 256 KiB. An upload that no job claims within an hour is removed.
 //
@@ -66,6 +51,34 @@ func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
 	b.Sums = append(b.Sums[:len(b.Sums):len(b.Sums)], sum[:]...)
 	t.Set(record.KeyBlob(id), b.Encode())
 	return txn.Answer{}
+}
+
+// Upload stores a document that the machine itself has made, for a job.
+func Upload(t *txn.Tx, id record.JobID, doc []byte) (*fsmpb.Value, *refusal.Refusal) {
+	sums := sha256.New()
+	for i := 0; i*job.ChunkBytes < len(doc); i++ {
+		chunk := bytes.Clone(doc[i*job.ChunkBytes : min(len(doc), (i+1)*job.ChunkBytes)])
+		if a := PutChunk(t, &fsmpb.PutChunk{Blob: id[:], Index: uint32(i), Data: chunk}); a.Refusal != nil {
+			return nil, a.Refusal
+		}
+		sum := sha256.Sum256(chunk)
+		sums.Write(sum[:])
+		t.Spend(len(chunk) / txn.WriteBytesPerCost)
+	}
+	return &fsmpb.Value{Blob: &fsmpb.Blob{Id: id[:], Size: uint64(len(doc)), Sha256: sums.Sum(nil)}}, nil
+}
+
+// NewValue turns a document that the state machine has made into a value for a job, which still has
+// to claim it. A document above InlineMax is uploaded as a blob, and only then is blobID called.
+func NewValue(t *txn.Tx, j *job.Job, doc []byte, blobID func() record.JobID) (job.Value, *refusal.Refusal) {
+	if len(doc) <= job.MaxInline {
+		return job.Value{Inline: doc}, nil
+	}
+	blob, r := Upload(t, blobID(), doc)
+	if r != nil {
+		return job.Value{}, r
+	}
+	return CheckValue(t, blob, j.ID)
 }
 
 // CheckValue reads a message's value and refuses what cannot be stored. It changes nothing.
@@ -138,17 +151,4 @@ func DropBlobs(t *txn.Tx, j *job.Job) {
 			return true
 		})
 	}
-}
-
-// NewValue turns a document that the state machine has made into a value for a job, which still has
-// to claim it. A document above InlineMax is uploaded as a blob, and only then is blobID called.
-func NewValue(t *txn.Tx, j *job.Job, doc []byte, blobID func() record.JobID) (job.Value, *refusal.Refusal) {
-	if len(doc) <= job.MaxInline {
-		return job.Value{Inline: doc}, nil
-	}
-	blob, r := Upload(t, blobID(), doc)
-	if r != nil {
-		return job.Value{}, r
-	}
-	return CheckValue(t, blob, j.ID)
 }

@@ -2,7 +2,6 @@ package payload
 
 import (
 	"errors"
-	"strconv"
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -41,19 +40,6 @@ func StoreItem(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) *refusal.R
 	SetResult(t, j, ref, job.TaskResult{Fence: record.Fence{Index: t.Index}, Value: v, By: job.Run{Began: t.Now, Ended: t.Now}})
 	t.Charge(j, v.Size())
 	return nil
-}
-
-// StoreDocument is a document that the machine itself has made, as the result of a task.
-func StoreDocument(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) (job.Value, *refusal.Refusal) {
-	v, r := NewValue(t, j, doc, func() record.JobID {
-		return job.DerivedID(t.Wall, "arrived", ref.String(), strconv.Itoa(int(j.Round)))
-	})
-	if r != nil {
-		return v, r
-	}
-	Claim(t, v, j)
-	t.Spend(len(doc) / txn.WriteBytesPerCost)
-	return v, nil
 }
 
 // ErrItemMissing is returned by TakeItems if an item has no result and none may be left out.

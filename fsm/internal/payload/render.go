@@ -25,6 +25,21 @@ func OpenList(t *txn.Tx, j *job.Job, step uint32) (*dag.List, error) {
 	return l, err
 }
 
+// CloseLists drops the open lists of all steps of a job from the cache.
+func CloseLists(t *txn.Tx, j *job.Job) {
+	for i := range j.Steps {
+		t.M.Lists.Delete(j.Ref(uint32(i)))
+	}
+}
+
+// Count counts the items of a list expression.
+func Count(t *txn.Tx, j *job.Job, e *dag.Expr) (uint64, error) {
+	t.FlushGroups(j)
+	n, read, err := t.Memo(j).Lists.Count(e, t.SourceFor(j, t))
+	t.Spend(int(read / txn.ReadBytesPerCost))
+	return n, err
+}
+
 // Documents that the machine itself reads, for the jobs that it makes.
 
 // InputDoc renders the input of a plain step, at most max bytes.
@@ -99,14 +114,6 @@ func SubmittedInput(t *txn.Tx, c *fsmpb.SubmitJob) (doc []byte, ok bool) {
 	return doc, err == nil
 }
 
-// Count counts the items of a list expression.
-func Count(t *txn.Tx, j *job.Job, e *dag.Expr) (uint64, error) {
-	t.FlushGroups(j)
-	n, read, err := t.Memo(j).Lists.Count(e, t.SourceFor(j, t))
-	t.Spend(int(read / txn.ReadBytesPerCost))
-	return n, err
-}
-
 // GrantInput finds a plain step's input: the bytes, when this very call has brought them (the next step of
 // a chain, a task submitted a moment ago), or the key under which they are stored. Neither: the input
 // has to be rendered.
@@ -129,11 +136,4 @@ func GrantInput(t *txn.Tx, j *job.Job, ref record.TaskRef) (doc, key []byte) {
 		doc = job.StoredValue(key, c.Value).Inline
 	}
 	return doc, key
-}
-
-// CloseLists drops the open lists of all steps of a job from the cache.
-func CloseLists(t *txn.Tx, j *job.Job) {
-	for i := range j.Steps {
-		t.M.Lists.Delete(j.Ref(uint32(i)))
-	}
 }

@@ -2,9 +2,11 @@ package payload
 
 import (
 	"encoding/json"
+	"strconv"
 
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -28,6 +30,19 @@ func SetResult(t *txn.Tx, j *job.Job, ref record.TaskRef, r job.TaskResult) {
 		return
 	}
 	j.Result, j.Dirty = b, true
+}
+
+// StoreDocument is a document that the machine itself has made, as the result of a task.
+func StoreDocument(t *txn.Tx, j *job.Job, ref record.TaskRef, doc []byte) (job.Value, *refusal.Refusal) {
+	v, r := NewValue(t, j, doc, func() record.JobID {
+		return job.DerivedID(t.Wall, "arrived", ref.String(), strconv.Itoa(int(j.Round)))
+	})
+	if r != nil {
+		return v, r
+	}
+	Claim(t, v, j)
+	t.Spend(len(doc) / txn.WriteBytesPerCost)
+	return v, nil
 }
 
 // DropInput removes the input of a job that is to have another, or none.

@@ -8,6 +8,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
@@ -57,4 +58,14 @@ func CheckTimes(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal.Ref
 			time.UnixMilli(o.StartByMs).UTC().Format(time.RFC3339))
 	}
 	return nil
+}
+
+// CheckKinds refuses a graph whose tasks are in use with other types.
+func CheckKinds(t *txn.Tx, g *dag.Graph, namespace string) (r *refusal.Refusal) {
+	job.EachKind(g, func(name, types string) {
+		if r == nil {
+			r = t.M.CheckTypes(namespace, name, types)
+		}
+	})
+	return r
 }

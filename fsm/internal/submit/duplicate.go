@@ -3,19 +3,32 @@ package submit
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// workflowOf returns the name of a submission's workflow, or "" if its graph is invalid.
-func workflowOf(t *txn.Tx, hash record.GraphHash, c *fsmpb.SubmitJob) string {
-	g, err := t.Graph(hash, c.Graph)
-	if err != nil {
-		return ""
+// answerDuplicate answers a submission whose id or key is known.
+func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
+	var j *job.Job
+	if !t.M.RecentIDs.IsNew(id) {
+		j = t.Job(id)
 	}
-	return g.Name
+	if j == nil {
+		return answerDuplicateKey(t, hash, c)
+	}
+	if t.Since(meta.VersionRepeats) {
+		return answerDuplicateID(t, j, hash, c), true
+	}
+	same := j.Graph == hash && j.Namespace == c.Namespace
+	// The input of a debounced job is that of its last submission, and a person may have changed it.
+	changed := j.InputChanged || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE
+	if !same || !changed && !j.InputOf(t, j.ID).Matches(c.Input) {
+		return txn.Reject(refusal.CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
+	}
+	return txn.Answer{Job: j.ID, Existing: true, State: j.State}, true
 }
 
 // answerDuplicateID answers a submission that has the ID of j.
@@ -40,6 +53,28 @@ func wasSubmittedWith(t *txn.Tx, j *job.Job, input *fsmpb.Value) bool {
 	return j.InputOf(t, j.ID).Matches(input)
 }
 
+// answerDuplicateKey answers a submission whose idempotency key is known.
+func answerDuplicateKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
+	if c.Key == "" {
+		return txn.Answer{}, false
+	}
+	k := readKey(t, KeyHash(c.Namespace, c.Key))
+	if k == nil {
+		return txn.Answer{}, false
+	}
+	if t.Since(meta.VersionRepeats) {
+		if !repeatsKey(t, k, graph, c) {
+			return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work", c.Key, k.Job), true
+		}
+	} else if k.Sum != submissionSum(graph, c.Input) {
+		return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.Job), true
+	}
+	if jobIDReused(t, k) {
+		return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, which was purged; another job has its ID now", c.Key, k.Job), true
+	}
+	return AnswerExisting(t, k.Job), true
+}
+
 // repeatsKey reports whether a submission repeats the one that stored an idempotency key. Keys from
 // before VersionRepeats have a sum over the whole graph, which the job still knows unless it was purged.
 func repeatsKey(t *txn.Tx, k *IdempotencyKey, hash record.GraphHash, c *fsmpb.SubmitJob) bool {
@@ -49,4 +84,22 @@ func repeatsKey(t *txn.Tx, k *IdempotencyKey, hash record.GraphHash, c *fsmpb.Su
 	}
 	j := t.Job(k.Job)
 	return j != nil && j.Plan.Graph.Name == name && k.Sum == submissionSum(j.Graph, c.Input)
+}
+
+// AnswerExisting answers a submission with a job that was there before. The job may have been purged since.
+func AnswerExisting(t *txn.Tx, id record.JobID) txn.Answer {
+	a := txn.Answer{Job: id, Existing: true}
+	if j := t.Job(id); j != nil {
+		a.State = j.State
+	}
+	return a
+}
+
+// workflowOf returns the name of a submission's workflow, or "" if its graph is invalid.
+func workflowOf(t *txn.Tx, hash record.GraphHash, c *fsmpb.SubmitJob) string {
+	g, err := t.Graph(hash, c.Graph)
+	if err != nil {
+		return ""
+	}
+	return g.Name
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meta"
-	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -78,28 +77,6 @@ func readKey(t *txn.Tx, h record.KeyHash) *IdempotencyKey {
 	return nil
 }
 
-// answerDuplicateKey answers a submission whose idempotency key is known.
-func answerDuplicateKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
-	if c.Key == "" {
-		return txn.Answer{}, false
-	}
-	k := readKey(t, KeyHash(c.Namespace, c.Key))
-	if k == nil {
-		return txn.Answer{}, false
-	}
-	if t.Since(meta.VersionRepeats) {
-		if !repeatsKey(t, k, graph, c) {
-			return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work", c.Key, k.Job), true
-		}
-	} else if k.Sum != submissionSum(graph, c.Input) {
-		return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.Job), true
-	}
-	if jobIDReused(t, k) {
-		return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, which was purged; another job has its ID now", c.Key, k.Job), true
-	}
-	return AnswerExisting(t, k.Job), true
-}
-
 // jobIDReused reports whether the ID in a key now belongs to a job that was created after the key.
 func jobIDReused(t *txn.Tx, k *IdempotencyKey) bool {
 	if k.UntilMS == 0 || !t.Since(meta.VersionReusedIDs) { // without a timer the key lasts as long as its job
@@ -107,15 +84,6 @@ func jobIDReused(t *txn.Tx, k *IdempotencyKey) bool {
 	}
 	j := t.Job(k.Job)
 	return j != nil && j.CreatedMS > k.UntilMS-KeyTTLMS
-}
-
-// AnswerExisting answers a submission with a job that was there before. The job may have been purged since.
-func AnswerExisting(t *txn.Tx, id record.JobID) txn.Answer {
-	a := txn.Answer{Job: id, Existing: true}
-	if j := t.Job(id); j != nil {
-		a.State = j.State
-	}
-	return a
 }
 
 // RememberKey ties a submission's idempotency key to the job that answered it. Precondition: the key is

@@ -19,37 +19,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// SubmitDerived submits a child or compensation job of another job. The new job has the options o, and
-// inherits version, partition, priority, headers and, unless it is detached, retention.
-func SubmitDerived(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
-	o.Version = of.Opts.GetVersion()
-	o.Partition, o.Priority, o.Headers = of.Opts.GetPartition(), of.Opts.GetPriority(), of.Opts.GetHeaders()
-	if t.Since(meta.VersionAnnounce) {
-		o.NoDefaults = of.Opts.GetNoDefaults()
-	}
-	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
-	record.Must(err)
-	c := &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: &fsmpb.Value{Inline: input}, Options: options}
-	if detached := len(o.Parent) > 0 && of.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(meta.VersionFamily) {
-		c.RetainMs = of.RetainMS
-	}
-	if a := Resubmit(t, c); a.Refusal != nil {
-		return a.Refusal
-	}
-	return nil
-}
-
-// Resubmit submits a job for the cluster itself. c's input is inline, and may exceed InlineMax.
-func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
-	if doc := c.Input.GetInline(); len(doc) > job.MaxInline {
-		var r *refusal.Refusal
-		if c.Input, r = payload.Upload(t, record.JobID(c.Job), doc); r != nil {
-			return txn.Answer{Refusal: r}
-		}
-	}
-	return SubmitJob(t, c, txn.FromCluster)
-}
-
 // SubmitJob creates a job and makes its first steps runnable. Proposed for Client.Submit.
 //
 // Refusals: INVALID (id, namespace, key, graph, input), TOO_LARGE, NOT_FOUND (blob), TYPE_MISMATCH,
@@ -148,33 +117,33 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	return txn.Answer{Job: id, State: j.State}
 }
 
-// answerDuplicate answers a submission whose id or key is known.
-func answerDuplicate(t *txn.Tx, id record.JobID, hash record.GraphHash, c *fsmpb.SubmitJob) (txn.Answer, bool) {
-	var j *job.Job
-	if !t.M.RecentIDs.IsNew(id) {
-		j = t.Job(id)
+// Resubmit submits a job for the cluster itself. c's input is inline, and may exceed InlineMax.
+func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
+	if doc := c.Input.GetInline(); len(doc) > job.MaxInline {
+		var r *refusal.Refusal
+		if c.Input, r = payload.Upload(t, record.JobID(c.Job), doc); r != nil {
+			return txn.Answer{Refusal: r}
+		}
 	}
-	if j == nil {
-		return answerDuplicateKey(t, hash, c)
-	}
-	if t.Since(meta.VersionRepeats) {
-		return answerDuplicateID(t, j, hash, c), true
-	}
-	same := j.Graph == hash && j.Namespace == c.Namespace
-	// The input of a debounced job is that of its last submission, and a person may have changed it.
-	changed := j.InputChanged || j.Opts.Unique.GetMode() == fsmpb.Unique_DEBOUNCE
-	if !same || !changed && !j.InputOf(t, j.ID).Matches(c.Input) {
-		return txn.Reject(refusal.CodeConflict, "job %s exists with this id and another graph or input: choose a new one", j.ID), true
-	}
-	return txn.Answer{Job: j.ID, Existing: true, State: j.State}, true
+	return SubmitJob(t, c, txn.FromCluster)
 }
 
-// CheckKinds refuses a graph whose tasks are in use with other types.
-func CheckKinds(t *txn.Tx, g *dag.Graph, namespace string) (r *refusal.Refusal) {
-	job.EachKind(g, func(name, types string) {
-		if r == nil {
-			r = t.M.CheckTypes(namespace, name, types)
-		}
-	})
-	return r
+// SubmitDerived submits a child or compensation job of another job. The new job has the options o, and
+// inherits version, partition, priority, headers and, unless it is detached, retention.
+func SubmitDerived(t *txn.Tx, of *job.Job, id record.JobID, graph, input []byte, o *fsmpb.JobOptions) error {
+	o.Version = of.Opts.GetVersion()
+	o.Partition, o.Priority, o.Headers = of.Opts.GetPartition(), of.Opts.GetPriority(), of.Opts.GetHeaders()
+	if t.Since(meta.VersionAnnounce) {
+		o.NoDefaults = of.Opts.GetNoDefaults()
+	}
+	options, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
+	record.Must(err)
+	c := &fsmpb.SubmitJob{Job: id[:], Namespace: of.Namespace, Graph: graph, Input: &fsmpb.Value{Inline: input}, Options: options}
+	if detached := len(o.Parent) > 0 && of.Plan.Steps[o.ParentStep].Opts.Detached; !detached && t.Since(meta.VersionFamily) {
+		c.RetainMs = of.RetainMS
+	}
+	if a := Resubmit(t, c); a.Refusal != nil {
+		return a.Refusal
+	}
+	return nil
 }

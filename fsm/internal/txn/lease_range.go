@@ -10,22 +10,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// dirtyLease is a lease whose record is to be written.
-type dirtyLease struct {
-	*dispatch.Lease
-	session uint64
-	fence   record.Fence
-}
-
-// SaveLease writes a new or changed lease at the next commit, unless it has ended by then, as most
-// have.
-func (t *Tx) SaveLease(session uint64, f record.Fence, l *dispatch.Lease) {
-	t.M.Did.KeysWritten++
-	if l.MarkDirty() {
-		t.dirtyLeases = append(t.dirtyLeases, dirtyLease{l, session, f})
-	}
-}
-
 // A stretch is consecutive items of a map that a session is granted together, to wait in its worker: tasks so short that the way there
 // and back would take longer than they do (slotGroup.Prefetch). Each is a task with a lease of its own, and stored as such. But as long as
 // nobody asks for one of them alone, they are one object in memory, are one message to the worker, and end by one command.
@@ -78,9 +62,6 @@ func (x *LeaseRange) lease(i int) *dispatch.Lease {
 func (x *LeaseRange) Task(i int) *job.Task {
 	return &job.Task{State: record.TaskStarted, Session: x.Session.ID, Fence: x.FenceOf(i), ListCursor: x.Cursors[i]}
 }
-
-// GrantCount is how many leases this entry has given.
-func (t *Tx) GrantCount() int { return len(t.Result.Grants) + t.ExtraGrants }
 
 func (m *Env) AddRange(x *LeaseRange) {
 	step := record.TaskRef{Job: x.Ref.Job, Step: x.Ref.Step}
@@ -191,26 +172,6 @@ func (t *Tx) flushRanges() {
 		x.Stored = true
 	}
 	t.NewRanges = t.NewRanges[:0]
-}
-
-// EachGrant gives every lease a grant of its own.
-func EachGrant(grants []Grant) []Grant {
-	if !slices.ContainsFunc(grants, func(g Grant) bool { return g.Items != nil }) {
-		return grants
-	}
-	var all []Grant
-	for _, g := range grants {
-		items := g.Items
-		g.Items = nil
-		all = append(all, g)
-		for _, in := range items {
-			g.Fence.Pos++
-			g.Task.Shard++
-			g.Input = in
-			all = append(all, g)
-		}
-	}
-	return all
 }
 
 // RangeLeases counts the leases that a session has in ranges, by queue. It is for checks.

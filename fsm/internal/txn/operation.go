@@ -4,6 +4,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
@@ -63,6 +64,25 @@ const errEndless = "fsm: endless loop: the operation exceeded its work limit"
 
 func (t *Tx) Enter(s Site) { t.Op = operation{Site: s} }
 
+// EnterGrant begins the grant of the head of a lane, and returns its job.
+func (t *Tx) EnterGrant(l *dispatch.Lane, head window.Item) *job.Job {
+	t.Enter(Site{PhaseGrant, head.Minor, head.Ref})
+	t.Op.Lane, t.Op.GrantsBefore = l, t.GrantCount()
+	j := t.Job(head.Ref.Job)
+	if j.Quarantined() {
+		panic("fsm: task " + head.Ref.String() + " of a quarantined job is in a queue")
+	}
+	return j
+}
+
+// LeaveGrant ends it.
+func (t *Tx) LeaveGrant() {
+	if t.M.Opts.AfterOperation != nil {
+		t.AfterOperation("dispatch", t.Op.Ref.Job)
+	}
+	t.Op.Site = Site{}
+}
+
 func (o *operation) spend(cost int) {
 	if cost > 0 {
 		o.idle = 0
@@ -103,12 +123,3 @@ func DescribeCommand(c *fsmpb.Command) (name string, id record.JobID) {
 	}
 	return string(field.Message().Name()), id
 }
-
-// TimerOwner says what the reference of a timer names.
-type TimerOwner uint8
-
-const (
-	OwnerOther TimerOwner = iota
-	OwnerJob
-	OwnerStep // the timer exists only while a step of the job is in a certain state
-)

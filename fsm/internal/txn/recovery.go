@@ -5,45 +5,14 @@ import (
 
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/window"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Notifies reports whether a feature is told that j has ended. It always is, unless j is being
-// quarantined and the feature has panicked in an earlier run. Users see the name.
-func (t *Tx) Notifies(j *job.Job, feature string) bool {
-	return t.Op.Quarantining != j || t.BeginQuarantinePart(j.ID, feature)
-}
-
-// BeginQuarantinePart begins a part of the quarantine of a job, and reports whether it is not omitted.
-func (t *Tx) BeginQuarantinePart(id record.JobID, part string) bool {
-	t.Op.Part, t.Op.LastJob = part, id
-	if slices.Contains(t.Recovery.Find(t.Op.Site).Omit, part) {
-		return false
-	}
-	if t.M.Opts.AfterOperation != nil {
-		t.AfterOperation("quarantine: "+part, id)
-	}
-	return true
-}
-
-// EnterGrant begins the grant of the head of a lane, and returns its job.
-func (t *Tx) EnterGrant(l *dispatch.Lane, head window.Item) *job.Job {
-	t.Enter(Site{PhaseGrant, head.Minor, head.Ref})
-	t.Op.Lane, t.Op.GrantsBefore = l, t.GrantCount()
-	j := t.Job(head.Ref.Job)
-	if j.Quarantined() {
-		panic("fsm: task " + head.Ref.String() + " of a quarantined job is in a queue")
-	}
-	return j
-}
-
-// LeaveGrant ends it.
-func (t *Tx) LeaveGrant() {
-	if t.M.Opts.AfterOperation != nil {
-		t.AfterOperation("dispatch", t.Op.Ref.Job)
-	}
-	t.Op.Site = Site{}
+// Failure is a panic that was caught.
+type Failure struct {
+	Op    operation
+	Value any
+	Stack string
 }
 
 // Recovery holds the remedies of one entry, in the order in which they were found.
@@ -94,9 +63,20 @@ func (r *Recovery) StopsGrants(granted int) bool {
 	return r != nil && r.Limited && granted >= r.MaxGrants
 }
 
-// Failure is a panic that was caught.
-type Failure struct {
-	Op    operation
-	Value any
-	Stack string
+// Notifies reports whether a feature is told that j has ended. It always is, unless j is being
+// quarantined and the feature has panicked in an earlier run. Users see the name.
+func (t *Tx) Notifies(j *job.Job, feature string) bool {
+	return t.Op.Quarantining != j || t.BeginQuarantinePart(j.ID, feature)
+}
+
+// BeginQuarantinePart begins a part of the quarantine of a job, and reports whether it is not omitted.
+func (t *Tx) BeginQuarantinePart(id record.JobID, part string) bool {
+	t.Op.Part, t.Op.LastJob = part, id
+	if slices.Contains(t.Recovery.Find(t.Op.Site).Omit, part) {
+		return false
+	}
+	if t.M.Opts.AfterOperation != nil {
+		t.AfterOperation("quarantine: "+part, id)
+	}
+	return true
 }

@@ -1,21 +1,14 @@
 package txn
 
 import (
+	"slices"
+
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/meter"
 	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// FinishedOf is what those who wait for the job are told.
-func FinishedOf(j *job.Job) Finished {
-	f := Finished{Job: j.ID, State: j.State, Namespace: j.Namespace}
-	if out := &j.Plan.Graph.Output; j.State == record.JobSuccess && out.Op == dag.OpStep && out.StepID() == 0 && !j.Plan.Steps[0].Opts.Settled {
-		f.result = j.Result
-	}
-	return f
-}
 
 // Result is what applying one log entry did: an answer to each command, and what the engine has to
 // pass on. It is the same on every replica, but for Work.
@@ -65,6 +58,26 @@ type Answer struct {
 	NextMS   int64              // BackfillSchedule: where to go on, unix ms; 0 = done
 }
 
+func Reject(code refusal.Code, format string, args ...any) Answer {
+	return Answer{Refusal: refusal.New(code, format, args...)}
+}
+
+func UnknownJob(id []byte) Answer {
+	if j, ok := record.JobIDOf(id); ok {
+		return Reject(refusal.CodeNotFound, "there is no job %s: it was never submitted, or was purged when its retention ended", j)
+	}
+	return Reject(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
+}
+
+// RequireVersion rejects a command before a version gate. subject starts the message and ends with
+// its verb, as in "pausing a job needs".
+func RequireVersion(t *Tx, gate uint32, subject string) *refusal.Refusal {
+	if t.Since(gate) {
+		return nil
+	}
+	return refusal.New(refusal.CodeInvalid, "%s cluster version %d: run `fanfold cluster upgrade finish`", subject, gate)
+}
+
 // Grant is a lease that was given: the right of a session to run one attempt of a task.
 type Grant struct {
 	Session   uint64
@@ -96,6 +109,26 @@ type Grant struct {
 	Large    bool   // the input has more than InlineMax bytes
 }
 
+// EachGrant gives every lease a grant of its own.
+func EachGrant(grants []Grant) []Grant {
+	if !slices.ContainsFunc(grants, func(g Grant) bool { return g.Items != nil }) {
+		return grants
+	}
+	var all []Grant
+	for _, g := range grants {
+		items := g.Items
+		g.Items = nil
+		all = append(all, g)
+		for _, in := range items {
+			g.Fence.Pos++
+			g.Task.Shard++
+			g.Input = in
+			all = append(all, g)
+		}
+	}
+	return all
+}
+
 // Revoke tells a session that an attempt is pointless: its job has ended.
 type Revoke struct {
 	Session uint64
@@ -112,6 +145,15 @@ type Finished struct {
 	Namespace string
 
 	result []byte // the record of the job's result, when the job carries it
+}
+
+// FinishedOf is what those who wait for the job are told.
+func FinishedOf(j *job.Job) Finished {
+	f := Finished{Job: j.ID, State: j.State, Namespace: j.Namespace}
+	if out := &j.Plan.Graph.Output; j.State == record.JobSuccess && out.Op == dag.OpStep && out.StepID() == 0 && !j.Plan.Steps[0].Opts.Settled {
+		f.result = j.Result
+	}
+	return f
 }
 
 // Result is what the job has returned, when it is at hand: nobody who waits for it has to read the state then. Nearly every

@@ -6,61 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
-	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/record"
 )
-
-// LogEntry is one committed entry of the replicated log.
-type LogEntry struct {
-	Index, Term uint64
-	Data        []byte // EncodeEntry
-}
-
-// EndBatch has the current entry committed at once, so that it is never rolled back and replayed.
-func (t *Tx) EndBatch() { t.EndsBatch = true }
-
-func Reject(code refusal.Code, format string, args ...any) Answer {
-	return Answer{Refusal: refusal.New(code, format, args...)}
-}
-
-// Lookup finds the job that a command names.
-func (t *Tx) Lookup(id []byte) *job.Job {
-	if j, ok := record.JobIDOf(id); ok {
-		return t.Job(j)
-	}
-	return nil
-}
-
-func UnknownJob(id []byte) Answer {
-	if j, ok := record.JobIDOf(id); ok {
-		return Reject(refusal.CodeNotFound, "there is no job %s: it was never submitted, or was purged when its retention ended", j)
-	}
-	return Reject(refusal.CodeInvalid, "a job id has 16 bytes that are not all zero (a ULID)")
-}
-
-// DropJobData removes all data of a job by one range tombstone, and what this call has written of it.
-// The entry ends the batch (Apply), so that nothing reads below the tombstone.
-func (t *Tx) DropJobData(id record.JobID) {
-	t.DropPrefix(record.KeyData(id, 0)[:17])
-	t.NoteDropped(id, true)
-}
-
-// NoteDropped notes that the data of a job was removed by a range: the whole of it, or that of a run.
-func (t *Tx) NoteDropped(id record.JobID, whole bool) {
-	if t.dropped == nil {
-		t.dropped = make(map[record.JobID]bool)
-	}
-	t.dropped[id] = t.dropped[id] || whole
-	for _, h := range t.taskList {
-		if h.ref.Job == id {
-			h.deleted, h.fresh = true, true
-		}
-	}
-}
-
-// NextSeq returns a new place at the end of every lane. The upper bits are the time in milliseconds
-// (SinceMS), so that a task's age needs no field.
-func (t *Tx) NextSeq() uint64 { return t.M.State.AdvanceSeq() }
 
 // Tx is the state between two commits: the store, overlaid by the write buffer and by the records
 // that are held in memory.
@@ -103,13 +50,27 @@ type Tx struct {
 	Incidents    []Incident // of this entry
 }
 
-// taskRecord is a task record that this call has read or made.
-type taskRecord struct {
-	*job.Task
-	ref     record.TaskRef
-	fresh   bool // there is no record in Pebble
-	deleted bool // the record is to be removed
+// LogEntry is one committed entry of the replicated log.
+type LogEntry struct {
+	Index, Term uint64
+	Data        []byte // EncodeEntry
 }
+
+// Since reports whether the cluster is at version v or later.
+func (t *Tx) Since(v uint32) bool { return t.M.State.Version >= v }
+
+// NextSeq returns a new place at the end of every lane. The upper bits are the time in milliseconds
+// (SinceMS), so that a task's age needs no field.
+func (t *Tx) NextSeq() uint64 { return t.M.State.AdvanceSeq() }
+
+// GrantCount is how many leases this entry has given.
+func (t *Tx) GrantCount() int { return len(t.Result.Grants) + t.ExtraGrants }
+
+// EndBatch has the current entry committed at once, so that it is never rolled back and replayed.
+func (t *Tx) EndBatch() { t.EndsBatch = true }
+
+// RepairSoon has Repair called at the end of the entry.
+func (t *Tx) RepairSoon() { t.NeedsRepair = true }
 
 func (t *Tx) Get(key []byte) []byte {
 	t.M.Did.KeysRead++
@@ -122,16 +83,6 @@ func (t *Tx) Get(key []byte) []byte {
 	b := t.M.Disk.Get(key)
 	t.M.Did.BytesRead += len(b)
 	return b
-}
-
-// isDropped reports whether a key, or all with a prefix, belongs to the data of a job that was removed by a range
-// in this entry. A job of the same id may come in the same entry, and must not find it.
-func (t *Tx) isDropped(key []byte) bool {
-	if t.dropped == nil || key[0] != record.TagData {
-		return false
-	}
-	whole, some := t.dropped[record.JobID(key[1:17])]
-	return whole || some && len(key) > 17 && bytes.IndexByte(record.PartsOfRun, key[17]) >= 0
 }
 
 func (t *Tx) MustGet(key []byte) []byte { return job.MustExist(t.Get(key), key) }
@@ -237,6 +188,47 @@ func (t *Tx) scanStored(low, high []byte, f func(key, val []byte) bool) {
 	t.M.Store.NoteSkipped(t.M.Did.Skipped - skipped)
 }
 
+// DropPrefix removes all keys with a prefix by one range tombstone, and what this call has written of them.
+// The entry ends the batch (Apply), so that nothing reads below the tombstone.
+func (t *Tx) DropPrefix(low []byte) {
+	t.M.Did.Visits += t.M.Writes.DeletePrefix(low)
+}
+
+// DropJobData removes all data of a job by one range tombstone, and what this call has written of it.
+// The entry ends the batch (Apply), so that nothing reads below the tombstone.
+func (t *Tx) DropJobData(id record.JobID) {
+	t.DropPrefix(record.KeyData(id, 0)[:17])
+	t.NoteDropped(id, true)
+}
+
+// NoteDropped notes that the data of a job was removed by a range: the whole of it, or that of a run.
+func (t *Tx) NoteDropped(id record.JobID, whole bool) {
+	if t.dropped == nil {
+		t.dropped = make(map[record.JobID]bool)
+	}
+	t.dropped[id] = t.dropped[id] || whole
+	for _, h := range t.taskList {
+		if h.ref.Job == id {
+			h.deleted, h.fresh = true, true
+		}
+	}
+}
+
+// isDropped reports whether a key, or all with a prefix, belongs to the data of a job that was removed by a range
+// in this entry. A job of the same id may come in the same entry, and must not find it.
+func (t *Tx) isDropped(key []byte) bool {
+	if t.dropped == nil || key[0] != record.TagData {
+		return false
+	}
+	whole, some := t.dropped[record.JobID(key[1:17])]
+	return whole || some && len(key) > 17 && bytes.IndexByte(record.PartsOfRun, key[17]) >= 0
+}
+
+// PendingKeys estimates how many keys a commit would write.
+func (t *Tx) PendingKeys() int {
+	return len(t.M.Writes.Changes()) + len(t.Jobs) + len(t.taskList) - t.inheritedTasks + len(t.dirtyLeases)
+}
+
 // Flush encodes the changed records that are held in memory into the write buffer.
 func (t *Tx) Flush() {
 	for _, j := range t.Jobs {
@@ -282,141 +274,4 @@ func (t *Tx) flushJob(j *job.Job) {
 			g.Dirty = false
 		}
 	}
-}
-
-// Job loads a job for reading and writing, or returns nil.
-func (t *Tx) Job(id record.JobID) *job.Job {
-	t.Op.countLookup(1)
-	j := t.M.Jobs[id]
-	if j == nil {
-		if j = job.ReadJob(t, id); j == nil {
-			return nil
-		}
-		t.M.Jobs[id] = j
-		t.Loaded = append(t.Loaded, j)
-		t.M.Did.Steps += len(j.Steps)
-	}
-	if j.Purged {
-		return nil
-	}
-	t.Op.LastJob = id
-	if j.Plan == nil {
-		j.Plan = t.M.PlanOf(t, j.Graph, j.Namespace)
-		j.PinID = PinIDOf(&t.M.Names, j)
-	}
-	if !j.Listed {
-		j.Listed = true
-		t.Jobs = append(t.Jobs, j)
-	}
-	return j
-}
-
-// Group loads a map or fold step's group, or returns nil before the step has begun.
-func (t *Tx) Group(j *job.Job, step uint32) *job.Group {
-	if j.Groups == nil {
-		j.Groups = make([]*job.Group, len(j.Steps))
-	}
-	if j.Groups[step] == nil {
-		if b := t.Get(record.KeyGroup(j.ID, step)); b != nil {
-			j.Groups[step] = job.DecodeGroup(b)
-		}
-	}
-	return j.Groups[step]
-}
-
-// Task finds a task: in its job's record, or in one of its own. It returns nil when the task has
-// none: it was not made yet, or it is done.
-func (t *Tx) Task(j *job.Job, ref record.TaskRef) *job.Task {
-	if int(ref.Step) >= len(j.Steps) {
-		return nil
-	}
-	if j.Plan.Steps[ref.Step].Plain() {
-		if ref.Shard != 0 {
-			return nil
-		}
-		return &j.Steps[ref.Step].Task
-	}
-	if h := t.loadTask(ref); h != nil {
-		return h.Task
-	}
-	return nil
-}
-
-func (t *Tx) loadTask(ref record.TaskRef) *taskRecord {
-	if x := t.M.RangeOf(ref); x != nil {
-		t.SplitRange(x)
-	}
-	h, ok := t.tasks[ref]
-	if !ok {
-		b := t.Get(record.KeyTask(ref))
-		if b == nil {
-			return nil
-		}
-		h = &taskRecord{Task: job.DecodeTask(b), ref: ref}
-		t.tasks[ref] = h
-		t.taskList = append(t.taskList, h)
-	}
-	if h.deleted {
-		return nil
-	}
-	return h
-}
-
-// NewTask makes a task record. Precondition: there is none.
-func (t *Tx) NewTask(ref record.TaskRef, tk *job.Task) *job.Task {
-	if h, ok := t.tasks[ref]; ok {
-		h.Task, h.deleted = tk, false
-		return tk
-	}
-	h := &taskRecord{Task: tk, ref: ref, fresh: true}
-	t.tasks[ref] = h
-	t.taskList = append(t.taskList, h)
-	return tk
-}
-
-// DropTask removes a task's record: the task is done.
-func (t *Tx) DropTask(ref record.TaskRef) {
-	if h := t.loadTask(ref); h != nil {
-		h.deleted = true
-	}
-}
-
-// MarkChanged marks a job's status as changed.
-func (t *Tx) MarkChanged(j *job.Job) {
-	if j.ChangedIndex != t.Index {
-		j.ChangedIndex = t.Index
-		t.Result.Touched = append(t.Result.Touched, j.ID)
-	}
-}
-
-// MarkTask says that a task, and so its step's record, has changed.
-func (t *Tx) MarkTask(j *job.Job, ref record.TaskRef, tk *job.Task) {
-	tk.Dirty = true
-	if j.Plan.Steps[ref.Step].Plain() {
-		j.Touch(ref.Step)
-	}
-	t.MarkChanged(j)
-}
-
-// DropPrefix removes all keys with a prefix by one range tombstone, and what this call has written of them.
-// The entry ends the batch (Apply), so that nothing reads below the tombstone.
-func (t *Tx) DropPrefix(low []byte) {
-	t.M.Did.Visits += t.M.Writes.DeletePrefix(low)
-}
-
-// Since reports whether the cluster is at version v or later.
-func (t *Tx) Since(v uint32) bool { return t.M.State.Version >= v }
-
-// PendingKeys estimates how many keys a commit would write.
-func (t *Tx) PendingKeys() int {
-	return len(t.M.Writes.Changes()) + len(t.Jobs) + len(t.taskList) - t.inheritedTasks + len(t.dirtyLeases)
-}
-
-// RequireVersion rejects a command before a version gate. subject starts the message and ends with
-// its verb, as in "pausing a job needs".
-func RequireVersion(t *Tx, gate uint32, subject string) *refusal.Refusal {
-	if t.Since(gate) {
-		return nil
-	}
-	return refusal.New(refusal.CodeInvalid, "%s cluster version %d: run `fanfold cluster upgrade finish`", subject, gate)
 }

@@ -2,11 +2,9 @@ package worker
 
 import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/internal/dispatch"
 	"github.com/fanfold/fanfold/fsm/internal/job"
 	"github.com/fanfold/fanfold/fsm/internal/lease"
 	"github.com/fanfold/fanfold/fsm/internal/payload"
-	"github.com/fanfold/fanfold/fsm/internal/refusal"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/internal/workflow"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -62,33 +60,6 @@ func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// FindReported reads what every report names: the task, the fence, and the lease that it is under; l is nil
-// when that is over.
-func FindReported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef, fence record.Fence, s *dispatch.Session, l *dispatch.Lease, r *refusal.Refusal) {
-	ref, ok := record.TaskRefOf(task)
-	if !ok {
-		return ref, fence, nil, nil, refusal.New(refusal.CodeInvalid, "a report must identify the job (16 bytes), the step and the shard")
-	}
-	fence = record.FenceOf(f)
-	s, l = leaseOf(t, id, fence, ref)
-	return ref, fence, s, l, nil
-}
-
-// leaseOf finds the lease that a report names, or nil.
-func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatch.Session, *dispatch.Lease) {
-	s := t.M.Session(id)
-	if s == nil {
-		return nil, nil
-	}
-	if x := t.M.RangeOf(ref); x != nil {
-		t.SplitRange(x)
-	}
-	if l := s.Lease(f); l != nil && l.Ref == ref {
-		return s, l
-	}
-	return nil, nil
-}
-
 // answerLateResult answers a result whose lease is over. It changes nothing but the counters.
 func answerLateResult(t *txn.Tx, ref record.TaskRef, f record.Fence, p *fsmpb.Value) txn.Answer {
 	j := t.Job(ref.Job)
@@ -104,17 +75,4 @@ func answerLateResult(t *txn.Tx, ref record.TaskRef, f record.Fence, p *fsmpb.Va
 		}
 	}
 	return RejectStale(t, ref, f)
-}
-
-func RejectStale(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
-	t.M.State.Stale++
-	return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: discard the result", f, ref)
-}
-
-// RejectRevoked answers a report under a lease of which only the slot was left.
-func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Lease) txn.Answer {
-	if l.Cause == job.CauseTimeout {
-		return RejectStale(t, ref, f)
-	}
-	return txn.Reject(refusal.CodeCanceled, "job %s has ended: the result is not needed", ref.Job)
 }

@@ -267,24 +267,3 @@ func requeueRateLimited(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task,
 	lease.DecrementLeased(t, j, ref)
 	lease.MakePending(t, j, ref, tk)
 }
-
-// ReleaseTask hands an attempt back unfinished: the task returns to its place, nothing is charged.
-// Proposed when a draining worker gives up what it could not finish.
-//
-// Refusals: STALE, CANCELED, INVALID, as for CompleteTask.
-func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
-	ref, fence, s, l, refusal := FindReported(t, c.Session, c.Fence, c.Task)
-	if refusal != nil {
-		return txn.Answer{Refusal: refusal}
-	}
-	if l == nil {
-		return RejectStale(t, ref, fence)
-	}
-	lease.Drop(t, s, fence, l)
-	if l.Revoked {
-		return RejectRevoked(t, ref, fence, l)
-	}
-	j := t.Job(ref.Job)
-	requeueReleased(t, j, ref, t.Task(j, ref), s, fence, l)
-	return txn.Answer{Job: j.ID, State: j.State}
-}

@@ -51,6 +51,17 @@ func (t Granter) TrialLengthMS(from *dispatch.Lane, head window.Item) int64 {
 	return ms
 }
 
+func (t Granter) ReadLane(l *dispatch.Lane, after window.Item, n int) (items []window.Item) {
+	at := l.Place(after.Minor)
+	low := append(at.Key(after.Ref.Shard), 0)
+	t.AscendUncharged(low, record.PrefixEnd(record.KeyLane(at.Queue, at.Kind, at.Part, at.Priority)), n, func(k, v []byte) {
+		ref, _ := record.ParseRef(v)
+		items = append(items, window.Item{Major: uint64(at.Priority), Minor: record.ParseRunnable(k).Seq, Ref: ref})
+	})
+	lease.Preload(t.Tx, items)
+	return items
+}
+
 func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *dispatch.SlotGroup) {
 	t.Spend(txn.GrantCost)
 	ref := head.Ref
@@ -83,17 +94,6 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 		gr.Input, gr.InputKey = payload.GrantInput(t, j, ref)
 	}
 	t.Result.Grants = append(t.Result.Grants, gr)
-}
-
-func (t Granter) ReadLane(l *dispatch.Lane, after window.Item, n int) (items []window.Item) {
-	at := l.Place(after.Minor)
-	low := append(at.Key(after.Ref.Shard), 0)
-	t.AscendUncharged(low, record.PrefixEnd(record.KeyLane(at.Queue, at.Kind, at.Part, at.Priority)), n, func(k, v []byte) {
-		ref, _ := record.ParseRef(v)
-		items = append(items, window.Item{Major: uint64(at.Priority), Minor: record.ParseRunnable(k).Seq, Ref: ref})
-	})
-	lease.Preload(t.Tx, items)
-	return items
 }
 
 // RangesPerPrefetch is how many stretches a session's room beyond its slots is for, at least: one is reported while others are worked on.

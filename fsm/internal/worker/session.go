@@ -13,104 +13,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// CloseSession ends a session: its leases return to PENDING in this entry and are granted elsewhere
-// at once. Proposed by the engine when a worker has fallen silent for its TTL (lost: each lease counts
-// as a crash), or when a worker says goodbye (its leases are handed back). What a lost worker held beyond its slots
-// had not begun there, for it begins tasks in the order of their leases: it is handed back. Else a task that kills its
-// workers would take hundreds with it. A worker that has announced isolation gets the finer rules of suspect.go.
-//
-// Again: a session that is not there has been closed; nothing changes.
-func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
-	s := t.M.Session(c.Session)
-	if s == nil {
-		return txn.Answer{Session: c.Session}
-	}
-	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Session == s })
-	held := make(map[uint32]uint32) // by queue: looked up only
-	fences, suspects := s.Fences(), c.Lost && s.Isolates()
-	var verdict sessionLoss
-	if suspects {
-		verdict = analyzeLoss(t, s, fences)
-	}
-	for _, f := range fences {
-		l := s.Lease(f)
-		t.Op.Focus = l.Ref.Job
-		lease.Drop(t, s, f, l)
-		if l.Revoked {
-			continue
-		}
-		j := t.Job(l.Ref.Job)
-		tk := t.Task(j, l.Ref)
-		held[l.Queue]++
-		begun := s.Shared > 0 || held[l.Queue] <= s.Group(l.Queue).Slots
-		switch {
-		case suspects && j.CrashLimit(l.Ref) > 1:
-			retrySuspect(t, j, l.Ref, tk, s, f, l, verdict)
-		case c.Lost && begun:
-			countCrash(t, j, l.Ref, tk, s, f, l)
-		default:
-			requeueReleased(t, j, l.Ref, tk, s, f, l)
-		}
-	}
-	t.Op.Focus, t.Op.LastJob = record.JobID{}, record.JobID{}
-	t.M.RemoveSession(s)
-	if c.Lost {
-		t.M.State.SessionsLost++
-	}
-	t.Result.ClosedSessions = append(t.Result.ClosedSessions, s.ID)
-	return txn.Answer{Session: s.ID}
-}
-
-// countCrash returns a task whose worker was lost to its place in the queue, or declares it dead: a task
-// that kills its workers must not wander through the fleet.
-func countCrash(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
-	t.M.State.Crashes++
-	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}
-	if tk.Crashes+1 >= j.Plan.Steps[ref.Step].Retry.CrashLimit {
-		lease.CancelOtherAttempt(t, ref, tk, f)
-		e.Message = fmt.Sprintf(t.StoredText(
-			"the worker crashed %d times while running this task, which is its crash limit (the last worker was %q); see that worker's log",
-			"the task lost its worker %d times, its crash limit (the last one was %q); see that worker's log"), tk.Crashes+1, s.Worker)
-	}
-	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
-	tk.Crashes++
-	if g := t.GroupOf(j, ref); g != nil {
-		g.Crash, g.Dirty = g.Crash+1, true
-	}
-	if limit := j.Plan.Steps[ref.Step].Retry.CrashLimit; tk.Crashes >= limit {
-		markDead(t, j, ref, tk, e)
-		return
-	}
-	if lease.HasOtherAttempt(t, j, ref, tk, f) {
-		return
-	}
-	lease.DecrementLeased(t, j, ref)
-	lease.MakePending(t, j, ref, tk)
-}
-
-// requeueReleased returns an unfinished task to its place; no attempt is charged.
-func requeueReleased(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
-	t.M.State.Releases++
-	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, nil)
-	lease.NoteRelease(t, j, ref, tk)
-	if lease.HasOtherAttempt(t, j, ref, tk, f) {
-		return
-	}
-	lease.RestartRetryClock(t, tk, l)
-	lease.DecrementLeased(t, j, ref)
-	lease.MakePending(t, j, ref, tk)
-}
-
-// DrainSession stops grants to a session; what it holds goes on. Proposed when a worker shuts down.
-func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
-	s := t.M.Session(c.Session)
-	if s == nil {
-		return unknownSession(c.Session)
-	}
-	t.M.DrainSession(s)
-	return txn.Answer{Session: s.ID}
-}
-
 const (
 	maxQueues = 1_000  // of a session
 	maxKinds  = 10_000 // of a session
@@ -207,6 +109,16 @@ func checkSession(t *txn.Tx, c *fsmpb.OpenSession) *refusal.Refusal {
 	return nil
 }
 
+// DrainSession stops grants to a session; what it holds goes on. Proposed when a worker shuts down.
+func DrainSession(t *txn.Tx, c *fsmpb.DrainSession) txn.Answer {
+	s := t.M.Session(c.Session)
+	if s == nil {
+		return unknownSession(c.Session)
+	}
+	t.M.DrainSession(s)
+	return txn.Answer{Session: s.ID}
+}
+
 // SetConnected stops grants to a session whose connection has ended, and lets them go on when its worker is back. What it
 // holds goes on meanwhile. Proposed by the engine, from version2 on: granted to a program that has just ended, a task would
 // wait there until the session is closed, while the next program is idle.
@@ -255,6 +167,81 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 	}
 	t.M.SetPrefetch(of, c.Tasks)
 	return txn.Answer{Session: s.ID}
+}
+
+// CloseSession ends a session: its leases return to PENDING in this entry and are granted elsewhere
+// at once. Proposed by the engine when a worker has fallen silent for its TTL (lost: each lease counts
+// as a crash), or when a worker says goodbye (its leases are handed back). What a lost worker held beyond its slots
+// had not begun there, for it begins tasks in the order of their leases: it is handed back. Else a task that kills its
+// workers would take hundreds with it. A worker that has announced isolation gets the finer rules of suspect.go.
+//
+// Again: a session that is not there has been closed; nothing changes.
+func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {
+	s := t.M.Session(c.Session)
+	if s == nil {
+		return txn.Answer{Session: c.Session}
+	}
+	t.SplitRanges(func(x *txn.LeaseRange) bool { return x.Session == s })
+	held := make(map[uint32]uint32) // by queue: looked up only
+	fences, suspects := s.Fences(), c.Lost && s.Isolates()
+	var verdict sessionLoss
+	if suspects {
+		verdict = analyzeLoss(t, s, fences)
+	}
+	for _, f := range fences {
+		l := s.Lease(f)
+		t.Op.Focus = l.Ref.Job
+		lease.Drop(t, s, f, l)
+		if l.Revoked {
+			continue
+		}
+		j := t.Job(l.Ref.Job)
+		tk := t.Task(j, l.Ref)
+		held[l.Queue]++
+		begun := s.Shared > 0 || held[l.Queue] <= s.Group(l.Queue).Slots
+		switch {
+		case suspects && j.CrashLimit(l.Ref) > 1:
+			retrySuspect(t, j, l.Ref, tk, s, f, l, verdict)
+		case c.Lost && begun:
+			countCrash(t, j, l.Ref, tk, s, f, l)
+		default:
+			requeueReleased(t, j, l.Ref, tk, s, f, l)
+		}
+	}
+	t.Op.Focus, t.Op.LastJob = record.JobID{}, record.JobID{}
+	t.M.RemoveSession(s)
+	if c.Lost {
+		t.M.State.SessionsLost++
+	}
+	t.Result.ClosedSessions = append(t.Result.ClosedSessions, s.ID)
+	return txn.Answer{Session: s.ID}
+}
+
+// countCrash returns a task whose worker was lost to its place in the queue, or declares it dead: a task
+// that kills its workers must not wander through the fleet.
+func countCrash(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+	t.M.State.Crashes++
+	e := &fsmpb.Error{Type: "fanfold.WorkerLost", Message: fmt.Sprintf("the worker %q was lost", s.Worker)}
+	if tk.Crashes+1 >= j.Plan.Steps[ref.Step].Retry.CrashLimit {
+		lease.CancelOtherAttempt(t, ref, tk, f)
+		e.Message = fmt.Sprintf(t.StoredText(
+			"the worker crashed %d times while running this task, which is its crash limit (the last worker was %q); see that worker's log",
+			"the task lost its worker %d times, its crash limit (the last one was %q); see that worker's log"), tk.Crashes+1, s.Worker)
+	}
+	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndWorkerLost, e)
+	tk.Crashes++
+	if g := t.GroupOf(j, ref); g != nil {
+		g.Crash, g.Dirty = g.Crash+1, true
+	}
+	if limit := j.Plan.Steps[ref.Step].Retry.CrashLimit; tk.Crashes >= limit {
+		markDead(t, j, ref, tk, e)
+		return
+	}
+	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+		return
+	}
+	lease.DecrementLeased(t, j, ref)
+	lease.MakePending(t, j, ref, tk)
 }
 
 func unknownSession(id uint64) txn.Answer {

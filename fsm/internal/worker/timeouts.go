@@ -14,21 +14,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// expireRetry makes a PENDING task dead if its retry deadline has passed, and reports whether it has.
-func expireRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
-	due := j.Plan.Steps[ref.Step].RetryExpiry(tk)
-	if due == 0 || due > t.Now || !t.Since(meta.VersionQueueRules) {
-		return false
-	}
-	lease.DequeueTask(t, j, ref, tk)
-	tk.SetState(ref, record.TaskStarted) // only a running task can die
-	lease.CountGroupLease(t, j, ref)
-	e := &fsmpb.Error{Type: "fanfold.Timeout", Message: "the retry deadline passed while the task waited in its queue"}
-	lease.StoreAttempt(t, ref, tk, job.Attempt{Run: job.Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e})
-	markDead(t, j, ref, tk, e)
-	return true
-}
-
 // FireAttemptTimeout ends an attempt that has run for too long. Invariant: the timer exists only while the lease does. Of two attempts of an item the
 // first is out of time first.
 func FireAttemptTimeout(t *txn.Tx, ref record.TaskRef) {
@@ -37,13 +22,6 @@ func FireAttemptTimeout(t *txn.Tx, ref record.TaskRef) {
 	s := t.M.Session(tk.Session)
 	l := s.Lease(tk.Fence)
 	timeOutAttempt(t, j, ref, tk, s, tk.Fence, l, job.EndTimeout, fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.Millis(t.Now-l.GrantedMS)))
-}
-
-// timeOutAttempt withdraws the lease of an attempt and charges it as a failure. The slot stays taken until the
-// worker lets go of the attempt; what it reports then is stale.
-func timeOutAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, message string) {
-	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, message)
-	failAttempt(t, j, ref, tk, s, f, l, failedAttempt{why: why, err: &fsmpb.Error{Type: "fanfold.Timeout", Message: message}})
 }
 
 // TimeOutTask ends an attempt whose function has given no sign of life for the step's heartbeat limit.
@@ -68,6 +46,13 @@ func TimeOutTask(t *txn.Tx, c *fsmpb.TimeOutTask) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
+// timeOutAttempt withdraws the lease of an attempt and charges it as a failure. The slot stays taken until the
+// worker lets go of the attempt; what it reports then is stale.
+func timeOutAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, message string) {
+	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, message)
+	failAttempt(t, j, ref, tk, s, f, l, failedAttempt{why: why, err: &fsmpb.Error{Type: "fanfold.Timeout", Message: message}})
+}
+
 // FireQueueWait ends a job of which a task has waited for too long. Invariant: the timer exists only while the
 // task is PENDING.
 func FireQueueWait(t *txn.Tx, ref record.TaskRef) {
@@ -85,4 +70,19 @@ func FireQueueWait(t *txn.Tx, ref record.TaskRef) {
 	tk.SetState(ref, record.TaskExpired)
 	t.MarkTask(j, ref, tk)
 	workflow.ExpireJob(t, j, fmt.Sprintf("EXPIRED: step %s waited in its queue for %v, its limit", sp.Step.Name, workflow.Millis(sp.Opts.QueueWaitMS)))
+}
+
+// expireRetry makes a PENDING task dead if its retry deadline has passed, and reports whether it has.
+func expireRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) bool {
+	due := j.Plan.Steps[ref.Step].RetryExpiry(tk)
+	if due == 0 || due > t.Now || !t.Since(meta.VersionQueueRules) {
+		return false
+	}
+	lease.DequeueTask(t, j, ref, tk)
+	tk.SetState(ref, record.TaskStarted) // only a running task can die
+	lease.CountGroupLease(t, j, ref)
+	e := &fsmpb.Error{Type: "fanfold.Timeout", Message: "the retry deadline passed while the task waited in its queue"}
+	lease.StoreAttempt(t, ref, tk, job.Attempt{Run: job.Run{Began: t.Now, Ended: t.Now}, Fence: record.Fence{Index: t.Index}, Why: job.EndError, Err: e})
+	markDead(t, j, ref, tk, e)
+	return true
 }

@@ -150,3 +150,34 @@ func EachBegun(t *txn.Tx, j *job.Job, step uint32, f func(ref record.TaskRef, it
 	}
 	return nil
 }
+
+// FinallyDue reports whether the compensation job of an ended job has to run one of its finally
+// steps. As with Go's defer, the job must have got as far as the step's inputs.
+func FinallyDue(t *txn.Tx, j *job.Job, i uint32) bool {
+	s, step := &j.Steps[i], j.Plan.Steps[i].Step
+	if s.Waiting > 0 || s.State == record.TaskSuccess || s.State == record.TaskDead || s.Compensated() {
+		return false
+	}
+	if j.Failed && j.Reason != "" && j.FailedAt.Step == i && j.State == record.JobCanceled { // it discarded the job
+		return false
+	}
+	if step.Lacks(func(d dag.StepID) bool { return j.Steps[d].State != record.TaskSuccess }) {
+		return false
+	}
+	holds, err := evaluateConditions(t, j, i)
+	return holds && err == nil
+}
+
+// HasBegunOrFailed reports whether a job has failed or any of its steps has begun. A job that is canceled
+// before that has nothing to clean up.
+func HasBegunOrFailed(t *txn.Tx, j *job.Job) bool {
+	if j.State == record.JobFailure {
+		return true
+	}
+	for _, h := range t.History(j) {
+		if h.Began {
+			return true
+		}
+	}
+	return false
+}

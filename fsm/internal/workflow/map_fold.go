@@ -125,34 +125,6 @@ func newGroup(t *txn.Tx, j *job.Job, step uint32, g *job.Group) *job.Group {
 	return g
 }
 
-// resumeGroup goes on with the group of a retried job: canceled tasks and the one that failed run again.
-func resumeGroup(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef, g *job.Group) {
-	j.Steps[ref.Step].SetState(ref, record.TaskPending)
-	j.Touch(ref.Step)
-	g.Dirty = true
-	if sp.Opts.RunAll {
-		resetFailedItems(t, j, ref.Step, g)
-	}
-	if w := g.Waiting(); w > 0 {
-		lease.AddPending(t, j, sp, int64(w))
-	}
-	if !sp.Opts.RunAll {
-		fatal := j.FailedAt
-		if t.Since(meta.VersionRerun) {
-			fatal = fatalTask(t, j, ref.Step, g)
-		}
-		t.EachTask(j.ID, ref.Step, func(r record.TaskRef, tk *job.Task) {
-			if tk.State == record.TaskCanceled || tk.State == record.TaskExpired || r == fatal {
-				tk.Attempts, tk.Crashes, tk.FirstLeaseMS = 0, 0, 0
-				g.Live++
-				lease.MakePending(t, j, r, tk)
-			}
-		})
-	}
-	lease.EnqueueGroup(t, j, ref.Step, g)
-	FinishGroupIfDone(t, j, ref.Step, g)
-}
-
 // MaxChunkBytes bounds an item that chunk makes of others, in bytes: four of the largest values.
 const MaxChunkBytes = 4 * job.MaxBlob
 

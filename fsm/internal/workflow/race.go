@@ -12,22 +12,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// isReady reports whether a step can begin: what it needs is done, or as much of it as it takes.
-func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
-	s, step := &j.Steps[i], j.Plan.Steps[i].Step
-	if s.Waiting == 0 || step.Kind != dag.StepSome || s.State.Ended() {
-		return s.Waiting == 0 && !step.Finally // windDown starts those
-	}
-	for c := range step.When {
-		if !step.When[c].Of.Ready(func(d dag.StepID) bool { return job.IsDone(j.Steps[d].State) }) {
-			return false
-		}
-	}
-	t.CountSteps(len(step.Input.Any))
-	there, open := j.RaceValues(i)
-	return len(there) >= step.Enough() || len(there)+open < step.Enough()
-}
-
 // decideRace ends a step of the kind some with the values that are there.
 func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 	step := j.Plan.Steps[i].Step

@@ -2,31 +2,38 @@ package workflow
 
 import (
 	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
 	"github.com/fanfold/fanfold/fsm/internal/txn"
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-func KeyOverrides(step record.TaskRef) []byte {
-	return append(job.KeyInputOverride(step.Job, step.Step), 't')
-}
-
-// restoreOverrides gives a new group the settings that clearGroup has kept.
-func restoreOverrides(t *txn.Tx, j *job.Job, i uint32, g *job.Group) {
-	if j.Steps[i].Epoch == 0 && !j.InputChanged {
-		return
+// resumeGroup goes on with the group of a retried job: canceled tasks and the one that failed run again.
+func resumeGroup(t *txn.Tx, j *job.Job, sp *job.StepPlan, ref record.TaskRef, g *job.Group) {
+	j.Steps[ref.Step].SetState(ref, record.TaskPending)
+	j.Touch(ref.Step)
+	g.Dirty = true
+	if sp.Opts.RunAll {
+		resetFailedItems(t, j, ref.Step, g)
 	}
-	if b := t.Get(KeyOverrides(j.Ref(i))); b != nil {
-		g.Overrides = job.DecodeGroup(b).Overrides
-		t.Del(KeyOverrides(j.Ref(i)))
+	if w := g.Waiting(); w > 0 {
+		lease.AddPending(t, j, sp, int64(w))
 	}
-}
-
-// SkipGroup records whether a map or fold that began was skipped, so that expressions do not take
-// its partial results for its result.
-func SkipGroup(t *txn.Tx, j *job.Job, i uint32, skipped bool) {
-	if g := t.GroupOf(j, j.Ref(i)); g != nil && g.Skipped != skipped {
-		g.Skipped, g.Dirty = skipped, true
+	if !sp.Opts.RunAll {
+		fatal := j.FailedAt
+		if t.Since(meta.VersionRerun) {
+			fatal = fatalTask(t, j, ref.Step, g)
+		}
+		t.EachTask(j.ID, ref.Step, func(r record.TaskRef, tk *job.Task) {
+			if tk.State == record.TaskCanceled || tk.State == record.TaskExpired || r == fatal {
+				tk.Attempts, tk.Crashes, tk.FirstLeaseMS = 0, 0, 0
+				g.Live++
+				lease.MakePending(t, j, r, tk)
+			}
+		})
 	}
+	lease.EnqueueGroup(t, j, ref.Step, g)
+	FinishGroupIfDone(t, j, ref.Step, g)
 }
 
 // fatalTask returns the task whose death stopped a group, if there is one. Other dead tasks were
@@ -52,4 +59,27 @@ func fatalTask(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (fatal record.T
 		return record.TaskRef{}
 	}
 	return fatal
+}
+
+func KeyOverrides(step record.TaskRef) []byte {
+	return append(job.KeyInputOverride(step.Job, step.Step), 't')
+}
+
+// restoreOverrides gives a new group the settings that clearGroup has kept.
+func restoreOverrides(t *txn.Tx, j *job.Job, i uint32, g *job.Group) {
+	if j.Steps[i].Epoch == 0 && !j.InputChanged {
+		return
+	}
+	if b := t.Get(KeyOverrides(j.Ref(i))); b != nil {
+		g.Overrides = job.DecodeGroup(b).Overrides
+		t.Del(KeyOverrides(j.Ref(i)))
+	}
+}
+
+// SkipGroup records whether a map or fold that began was skipped, so that expressions do not take
+// its partial results for its result.
+func SkipGroup(t *txn.Tx, j *job.Job, i uint32, skipped bool) {
+	if g := t.GroupOf(j, j.Ref(i)); g != nil && g.Skipped != skipped {
+		g.Skipped, g.Dirty = skipped, true
+	}
 }

@@ -8,19 +8,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Postpone moves the start of a job that waits for its time. The timer is the caller's.
-func Postpone(t *txn.Tx, j *job.Job, due int64) {
-	j.NotBefore = due
-	j.Dirty = true
-	t.CountSteps(len(j.Steps))
-	for i := range j.Steps {
-		if s := &j.Steps[i]; s.State == record.TaskScheduled {
-			s.Due = due
-			j.Touch(uint32(i))
-		}
-	}
-}
-
 // When a job may begin: at a date, by the wall clock, or when some time has elapsed. From when its time has come, its start time
 // is an elapsed time like all others, and stays in the past whatever becomes of the clocks.
 //
@@ -37,6 +24,14 @@ func SetStart(t *txn.Tx, j *job.Job) {
 	}
 	j.ByWall = j.NotBefore > 0
 	MayStart(t, j)
+}
+
+// StartDelayMS is how long a job is to wait. Programs of before version 2 do not know it, and go by the date beside it.
+func StartDelayMS(t *txn.Tx, o *fsmpb.JobOptions) int64 {
+	if !t.Since(meta.VersionTwoClocks) {
+		return 0
+	}
+	return o.StartInMs
 }
 
 // MayStart reports whether the start time of a job has come.
@@ -77,10 +72,15 @@ func FireStart(t *txn.Tx, id record.JobID) {
 	Start(t, j)
 }
 
-// StartDelayMS is how long a job is to wait. Programs of before version 2 do not know it, and go by the date beside it.
-func StartDelayMS(t *txn.Tx, o *fsmpb.JobOptions) int64 {
-	if !t.Since(meta.VersionTwoClocks) {
-		return 0
+// Postpone moves the start of a job that waits for its time. The timer is the caller's.
+func Postpone(t *txn.Tx, j *job.Job, due int64) {
+	j.NotBefore = due
+	j.Dirty = true
+	t.CountSteps(len(j.Steps))
+	for i := range j.Steps {
+		if s := &j.Steps[i]; s.State == record.TaskScheduled {
+			s.Due = due
+			j.Touch(uint32(i))
+		}
 	}
-	return o.StartInMs
 }

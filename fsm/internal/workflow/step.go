@@ -1,8 +1,6 @@
 package workflow
 
 import (
-	"cmp"
-
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/internal/job"
@@ -72,6 +70,22 @@ func Activate(t *txn.Tx, j *job.Job, i uint32) {
 	default:
 		lease.MakePending(t, j, ref, &s.Task)
 	}
+}
+
+// isReady reports whether a step can begin: what it needs is done, or as much of it as it takes.
+func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
+	s, step := &j.Steps[i], j.Plan.Steps[i].Step
+	if s.Waiting == 0 || step.Kind != dag.StepSome || s.State.Ended() {
+		return s.Waiting == 0 && !step.Finally // windDown starts those
+	}
+	for c := range step.When {
+		if !step.When[c].Of.Ready(func(d dag.StepID) bool { return job.IsDone(j.Steps[d].State) }) {
+			return false
+		}
+	}
+	t.CountSteps(len(step.Input.Any))
+	there, open := j.RaceValues(i)
+	return len(there) >= step.Enough() || len(there)+open < step.Enough()
 }
 
 // StepDone ends a step with success.
@@ -177,87 +191,4 @@ func endFailedStep(t *txn.Tx, j *job.Job, at record.TaskRef, state record.TaskSt
 	}
 	s.SetState(j.Ref(at.Step), state)
 	j.Touch(at.Step)
-}
-
-// Abort cancels the unfinished tasks of a job for a cause, and ends the job in a state.
-func Abort(t *txn.Tx, j *job.Job, cause string, state record.JobState) {
-	CancelLive(t, j, cause)
-	End(t, j, state)
-}
-
-const (
-	retainSuccessMS = 24 * 3_600_000
-	RetainFailureMS = 7 * 24 * 3_600_000
-)
-
-// End moves a job into a terminal state. What it was and its results stay until they are purged.
-func End(t *txn.Tx, j *job.Job, s record.JobState) {
-	if j.State.Ended() && t.Since(meta.VersionEndOnce) {
-		panic("fsm: job " + j.ID.String() + " has ended as " + j.State.String() + " and cannot end again as " + s.String())
-	}
-	j.State = s
-	lease.Unpin(t, j)
-	DropPauseState(t, j)
-	j.FinishedMS = t.Now
-	j.Dirty = true
-	t.CountSteps(len(j.Steps))
-	t.CountKinds(j, -1)
-	retain := cmp.Or(j.RetainMS, t.Home(j).RetentionMS(s))
-	switch s {
-	case record.JobSuccess:
-		t.M.State.JobsSucceeded++
-		retain = cmp.Or(retain, retainSuccessMS)
-	case record.JobFailure:
-		t.M.State.JobsFailed++
-		retain = cmp.Or(retain, RetainFailureMS)
-	case record.JobCanceled:
-		t.M.State.JobsCanceled++
-		retain = cmp.Or(retain, RetainFailureMS)
-	}
-	retain = min(retain, dag.MaxDurationMS) // the sum must not overflow
-	t.SetTimer(j.FinishedMS+retain, record.DutyPurge, record.TaskRef{Job: j.ID})
-	j.PurgeMS = j.FinishedMS + retain
-	NotifyEnded(t, j)
-}
-
-// NotifyEnded tells clients and features that a job has ended.
-func NotifyEnded(t *txn.Tx, j *job.Job) {
-	t.MarkChanged(j)
-	t.Result.Finished = append(t.Result.Finished, txn.FinishedOf(j))
-	t.M.Hooks.JobEnded(t, j)
-	if !j.Plan.Graph.Compensable() || !job.Unsettled(t, j.ID) {
-		t.M.Hooks.JobSettled(t, j)
-	}
-}
-
-// CancelLive takes every task of a job out of work: queued tasks leave their lanes, leases are
-// revoked. A revoked lease keeps its slot until the worker says that it is done with it.
-func CancelLive(t *txn.Tx, j *job.Job, cause string) {
-	t.SpendSteps(j)
-	for i := range j.Steps {
-		s, ref := &j.Steps[i], j.Ref(uint32(i))
-		DropDelay(t, j, uint32(i))
-		if !j.Plan.Steps[i].Plain() {
-			if g := t.Group(j, uint32(i)); g != nil {
-				lease.CancelGroup(t, j, uint32(i), g, cause)
-			}
-		} else if !s.State.Ended() {
-			lease.CancelTask(t, j, ref, &s.Task, cause)
-			continue
-		}
-		if !s.State.Ended() {
-			s.SetState(ref, job.StateAfterJobEnd(s.State, cause))
-			s.Due = 0
-			j.Touch(uint32(i))
-		}
-	}
-	ClearStartTimer(t, j)
-}
-
-// EndReason is why a job has ended, "" when it is not known any more.
-func EndReason(t *txn.Tx, id record.JobID) string {
-	if j := t.Job(id); j != nil {
-		return j.EndReason(j.Plan.Graph)
-	}
-	return ""
 }

@@ -12,26 +12,6 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Millis writes milliseconds as people do.
-func Millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
-
-// ExpireJob ends a job that has come too late to be wanted.
-func ExpireJob(t *txn.Tx, j *job.Job, reason string) {
-	t.M.State.JobsExpired++
-	j.Reason = reason
-	Abort(t, j, job.CauseExpired, record.JobCanceled)
-}
-
-// clearStartBy removes the timer that expires a job which has not started.
-func clearStartBy(t *txn.Tx, j *job.Job) {
-	at := record.TaskRef{Job: j.ID}
-	if by, byWall := j.StartBy(); byWall { // one that is due may not have fired yet
-		t.ClearWallTimer(by, record.DutyStartBy, at)
-	} else if by > 0 {
-		t.ClearTimer(by, record.DutyStartBy, at)
-	}
-}
-
 // SetJobTimeouts sets the timers of a job that begins, or begins again.
 func SetJobTimeouts(t *txn.Tx, j *job.Job) {
 	at := record.TaskRef{Job: j.ID}
@@ -67,6 +47,16 @@ func ClearJobTimeouts(t *txn.Tx, j *job.Job) {
 	j.DeadlineMS = 0
 }
 
+// clearStartBy removes the timer that expires a job which has not started.
+func clearStartBy(t *txn.Tx, j *job.Job) {
+	at := record.TaskRef{Job: j.ID}
+	if by, byWall := j.StartBy(); byWall { // one that is due may not have fired yet
+		t.ClearWallTimer(by, record.DutyStartBy, at)
+	} else if by > 0 {
+		t.ClearTimer(by, record.DutyStartBy, at)
+	}
+}
+
 func FireStartBy(t *txn.Tx, id record.JobID) {
 	if j := t.Job(id); j != nil && !j.State.Ended() && !hasStarted(t, j) {
 		ExpireJob(t, j, "EXPIRED: nothing of the job had started by the time given at its submission")
@@ -96,6 +86,13 @@ func hasStarted(t *txn.Tx, j *job.Job) bool {
 	return false
 }
 
+// ExpireJob ends a job that has come too late to be wanted.
+func ExpireJob(t *txn.Tx, j *job.Job, reason string) {
+	t.M.State.JobsExpired++
+	j.Reason = reason
+	Abort(t, j, job.CauseExpired, record.JobCanceled)
+}
+
 // FireJobTimeout ends a job that is out of time. Its error names the first step that was not done.
 func FireJobTimeout(t *txn.Tx, id record.JobID) {
 	j := t.Job(id)
@@ -115,3 +112,6 @@ func FireJobTimeout(t *txn.Tx, id record.JobID) {
 	lease.RecordStepError(t, at, &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason})
 	Abort(t, j, job.CauseFailed, record.JobFailure)
 }
+
+// Millis writes milliseconds as people do.
+func Millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }

@@ -1,0 +1,92 @@
+package job
+
+import (
+	"bytes"
+	"io"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/meter"
+)
+
+func (s Source) Value(v Value) dag.Document {
+	if v.Blob == nil {
+		return &inlineDoc{Reader: bytes.NewReader(v.Inline), doc: v.Inline, work: s.Work}
+	}
+	return &blobDoc{r: s.R, ref: *v.Blob, last: -1, work: s.Work, cache: s.Values}
+}
+
+// inlineDoc is a value that is there as a whole.
+type inlineDoc struct {
+	*bytes.Reader
+	doc  []byte
+	work *meter.Work
+}
+
+func (d *inlineDoc) ReadAt(p []byte, off int64) (int, error) {
+	d.work.Scanned(len(p))
+	return d.Reader.ReadAt(p, off)
+}
+
+// blobDoc reads a blob chunk by chunk; it keeps the last one.
+type blobDoc struct {
+	r     Reader
+	ref   BlobRef
+	last  int64
+	chunk []byte
+	cache *ValueCache
+	work  *meter.Work
+}
+
+func (d *blobDoc) Size() int64 { return int64(d.ref.Size) }
+
+func (d *blobDoc) ReadAt(p []byte, off int64) (n int, err error) {
+	d.work.Scanned(len(p))
+	for n < len(p) && off < d.Size() {
+		if c := off / ChunkBytes; c != d.last {
+			d.chunk, d.last = d.cache.chunk(d.r, &d.ref, c), c
+		}
+		k := copy(p[n:], d.chunk[off%ChunkBytes:])
+		n += k
+		off += int64(k)
+	}
+	if n < len(p) {
+		return n, io.EOF
+	}
+	return n, nil
+}
+
+// ReadAll reads a document whole: a value has at most MaxBlob bytes.
+func ReadAll(d dag.Document) ([]byte, error) {
+	if b, ok := d.(*inlineDoc); ok {
+		return b.doc, nil
+	}
+	b := make([]byte, d.Size())
+	n, err := d.ReadAt(b, 0)
+	if n == len(b) {
+		err = nil
+	}
+	return b, err
+}
+
+// CappedBuffer collects at most max bytes.
+type CappedBuffer struct {
+	Buf        []byte
+	Max        int
+	Overflowed bool
+}
+
+func (l *CappedBuffer) Write(p []byte) (int, error) {
+	if len(l.Buf)+len(p) > l.Max {
+		l.Overflowed = true
+		return 0, io.ErrShortBuffer
+	}
+	l.Buf = append(l.Buf, p...)
+	return len(p), nil
+}
+
+func (l *CappedBuffer) Result(err error) ([]byte, bool, error) {
+	if l.Overflowed {
+		return nil, true, nil
+	}
+	return l.Buf, false, err
+}

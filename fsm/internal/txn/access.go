@@ -1,0 +1,63 @@
+package txn
+
+import (
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// Features use these methods instead of the fields of Machine, which stay exported only because
+// they were released. TestFeatures_DoNotUseMachineFields checks that.
+
+// Counters returns the cluster's counters for reading and incrementing.
+func (t *Tx) Counters() *meta.Counters { return &t.M.State.Counters }
+
+// Clock returns the machine's record, for converting between elapsed time and wall time.
+func (t *Tx) Clock() *meta.State { return &t.M.State }
+
+// LastSeq returns the latest result of NextSeq.
+func (t *Tx) LastSeq() uint64 { return t.M.State.NextSeq }
+
+// CountSteps adds decoded steps to the entry's Work.
+func (t *Tx) CountSteps(n int) { t.M.Did.Steps += n }
+
+// CachedJob returns a job if it is in memory, without marking it as used, or else nil.
+func (t *Tx) CachedJob(id record.JobID) *job.Job { return t.M.Jobs[id] }
+
+// EnsureQueue returns a queue, which it creates if necessary.
+func (t *Tx) EnsureQueue(namespace, name string) *dispatch.Queue {
+	return t.M.Names.EnsureQueue(namespace, name)
+}
+
+// TouchQueue marks a queue's record as changed.
+func (t *Tx) TouchQueue(q *dispatch.Queue) { t.M.Names.TouchQueue(q) }
+
+// SetClusterQuota stores the limits on ClusterUsage.
+func (t *Tx) SetClusterQuota(b dispatch.Quota) {
+	t.M.Names.ClusterSettings = &dispatch.QueueSettings{Budget: b}
+	t.Set(record.KeyControl(0), t.M.Names.ClusterSettings.Encode())
+}
+
+// AllLimits returns the limits by ascending ID. AddLimit and RemoveLimit change the slice.
+func (t *Tx) AllLimits() []*dispatch.Limit { return t.M.Limits }
+
+// DropExpiry cancels the expiry of a limiter whose limit is removed.
+func (t *Tx) DropExpiry(s *dispatch.Limiter) { t.M.DropExpiry(s) }
+
+// Control returns what is set for a queue, for changing it; the caller ends with SaveControl.
+func (t *Tx) Control(q *dispatch.Queue) *dispatch.QueueSettings { return t.M.Names.EnsureSettings(q) }
+
+func (t *Tx) SaveControl(q *dispatch.Queue) { t.Set(record.KeyControl(q.ID), q.Control.Encode()) }
+
+// CountHeld counts the existing leases in a new concurrency limit. Lease ranges are split first.
+func (t *Tx) CountHeld(l *dispatch.Limit) {
+	t.SplitRanges(func(*LeaseRange) bool { return true })
+	t.M.CountHeld(l)
+}
+
+// LimitChanged makes dispatch reconsider everything that a limit applies to.
+func (t *Tx) LimitChanged(l *dispatch.Limit) { t.M.LimitChanged(l) }
+
+// BringForward applies a raised rate to the tasks that already wait for it.
+func (t *Tx) BringForward(s *dispatch.Limiter) { t.M.ApplyRaisedRate(s) }

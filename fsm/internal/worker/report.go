@@ -1,0 +1,85 @@
+package worker
+
+import (
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/dispatch"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/refusal"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// FindReported reads what every report names: the task, the fence, and the lease that it is under; l is nil
+// when that is over.
+func FindReported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef, fence record.Fence, s *dispatch.Session, l *dispatch.Lease, r *refusal.Refusal) {
+	ref, ok := record.TaskRefOf(task)
+	if !ok {
+		return ref, fence, nil, nil, refusal.New(refusal.CodeInvalid, "a report must identify the job (16 bytes), the step and the shard")
+	}
+	fence = record.FenceOf(f)
+	s, l = leaseOf(t, id, fence, ref)
+	return ref, fence, s, l, nil
+}
+
+// leaseOf finds the lease that a report names, or nil.
+func leaseOf(t *txn.Tx, id uint64, f record.Fence, ref record.TaskRef) (*dispatch.Session, *dispatch.Lease) {
+	s := t.M.Session(id)
+	if s == nil {
+		return nil, nil
+	}
+	if x := t.M.RangeOf(ref); x != nil {
+		t.SplitRange(x)
+	}
+	if l := s.Lease(f); l != nil && l.Ref == ref {
+		return s, l
+	}
+	return nil, nil
+}
+
+func RejectStale(t *txn.Tx, ref record.TaskRef, f record.Fence) txn.Answer {
+	t.M.State.Stale++
+	return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: discard the result", f, ref)
+}
+
+// RejectRevoked answers a report under a lease of which only the slot was left.
+func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Lease) txn.Answer {
+	if l.Cause == job.CauseTimeout {
+		return RejectStale(t, ref, f)
+	}
+	return txn.Reject(refusal.CodeCanceled, "job %s has ended: the result is not needed", ref.Job)
+}
+
+// ReleaseTask hands an attempt back unfinished: the task returns to its place, nothing is charged.
+// Proposed when a draining worker gives up what it could not finish.
+//
+// Refusals: STALE, CANCELED, INVALID, as for CompleteTask.
+func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
+	ref, fence, s, l, refusal := FindReported(t, c.Session, c.Fence, c.Task)
+	if refusal != nil {
+		return txn.Answer{Refusal: refusal}
+	}
+	if l == nil {
+		return RejectStale(t, ref, fence)
+	}
+	lease.Drop(t, s, fence, l)
+	if l.Revoked {
+		return RejectRevoked(t, ref, fence, l)
+	}
+	j := t.Job(ref.Job)
+	requeueReleased(t, j, ref, t.Task(j, ref), s, fence, l)
+	return txn.Answer{Job: j.ID, State: j.State}
+}
+
+// requeueReleased returns an unfinished task to its place; no attempt is charged.
+func requeueReleased(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease) {
+	t.M.State.Releases++
+	lease.RecordAttempt(t, ref, tk, s, f, l, job.EndReleased, nil)
+	lease.NoteRelease(t, j, ref, tk)
+	if lease.HasOtherAttempt(t, j, ref, tk, f) {
+		return
+	}
+	lease.RestartRetryClock(t, tk, l)
+	lease.DecrementLeased(t, j, ref)
+	lease.MakePending(t, j, ref, tk)
+}

@@ -1,0 +1,137 @@
+package workflow
+
+import (
+	"cmp"
+
+	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/fsm/internal/job"
+	"github.com/fanfold/fanfold/fsm/internal/lease"
+	"github.com/fanfold/fanfold/fsm/internal/meta"
+	"github.com/fanfold/fanfold/fsm/internal/txn"
+	"github.com/fanfold/fanfold/fsm/record"
+)
+
+// finishRun ends a run whose regular steps are done, in this order: the losers of its races are
+// compensated, its finally steps run, and it succeeds. It reports whether only the last is left.
+// Whatever it waits for calls it again.
+func finishRun(t *txn.Tx, j *job.Job) (done bool) {
+	g := j.Plan.Graph
+	if !g.Compensable() {
+		return j.Left == 0
+	}
+	finally := g.FinallySteps()
+	if int(j.Left) > len(finally) || j.State.Ended() || j.Failed && t.Since(meta.VersionNestedSagas) {
+		return j.Left == 0
+	}
+	left := uint32(0)
+	for _, i := range finally {
+		if !job.IsDone(j.Steps[i].State) {
+			left++
+		}
+	}
+	if j.Left > left || g.Races() && t.M.Hooks.LosersPending(t, j) {
+		return false
+	}
+	for _, i := range finally {
+		if !j.State.Ended() && j.Steps[i].State == record.TaskBlocked && !SkipIfNotNeeded(t, j, uint32(i)) {
+			Activate(t, j, uint32(i))
+		}
+	}
+	return left == 0 // else the last finally step to end comes here again
+}
+
+// succeed ends a job whose steps are all done. One that may continue as new does so by a timer,
+// because the callers may still be looking at the steps of this run.
+func succeed(t *txn.Tx, j *job.Job) {
+	switch {
+	case j.Plan.Graph.Again == nil:
+		End(t, j, record.JobSuccess)
+	case t.Since(meta.VersionPromptAgain):
+		t.SetPromptTimer(record.DutyBegin, record.TaskRef{Job: j.ID})
+	default:
+		t.DeferToNextEntry(j)
+	}
+}
+
+// Abort cancels the unfinished tasks of a job for a cause, and ends the job in a state.
+func Abort(t *txn.Tx, j *job.Job, cause string, state record.JobState) {
+	CancelLive(t, j, cause)
+	End(t, j, state)
+}
+
+const (
+	retainSuccessMS = 24 * 3_600_000
+	RetainFailureMS = 7 * 24 * 3_600_000
+)
+
+// End moves a job into a terminal state. What it was and its results stay until they are purged.
+func End(t *txn.Tx, j *job.Job, s record.JobState) {
+	if j.State.Ended() && t.Since(meta.VersionEndOnce) {
+		panic("fsm: job " + j.ID.String() + " has ended as " + j.State.String() + " and cannot end again as " + s.String())
+	}
+	j.State = s
+	lease.Unpin(t, j)
+	DropPauseState(t, j)
+	j.FinishedMS = t.Now
+	j.Dirty = true
+	t.CountSteps(len(j.Steps))
+	t.CountKinds(j, -1)
+	retain := cmp.Or(j.RetainMS, t.Home(j).RetentionMS(s))
+	switch s {
+	case record.JobSuccess:
+		t.M.State.JobsSucceeded++
+		retain = cmp.Or(retain, retainSuccessMS)
+	case record.JobFailure:
+		t.M.State.JobsFailed++
+		retain = cmp.Or(retain, RetainFailureMS)
+	case record.JobCanceled:
+		t.M.State.JobsCanceled++
+		retain = cmp.Or(retain, RetainFailureMS)
+	}
+	retain = min(retain, dag.MaxDurationMS) // the sum must not overflow
+	t.SetTimer(j.FinishedMS+retain, record.DutyPurge, record.TaskRef{Job: j.ID})
+	j.PurgeMS = j.FinishedMS + retain
+	NotifyEnded(t, j)
+}
+
+// NotifyEnded tells clients and features that a job has ended.
+func NotifyEnded(t *txn.Tx, j *job.Job) {
+	t.MarkChanged(j)
+	t.Result.Finished = append(t.Result.Finished, txn.FinishedOf(j))
+	t.M.Hooks.JobEnded(t, j)
+	if !j.Plan.Graph.Compensable() || !job.Unsettled(t, j.ID) {
+		t.M.Hooks.JobSettled(t, j)
+	}
+}
+
+// CancelLive takes every task of a job out of work: queued tasks leave their lanes, leases are
+// revoked. A revoked lease keeps its slot until the worker says that it is done with it.
+func CancelLive(t *txn.Tx, j *job.Job, cause string) {
+	t.SpendSteps(j)
+	for i := range j.Steps {
+		s, ref := &j.Steps[i], j.Ref(uint32(i))
+		DropDelay(t, j, uint32(i))
+		if !j.Plan.Steps[i].Plain() {
+			if g := t.Group(j, uint32(i)); g != nil {
+				lease.CancelGroup(t, j, uint32(i), g, cause)
+			}
+		} else if !s.State.Ended() {
+			lease.CancelTask(t, j, ref, &s.Task, cause)
+			continue
+		}
+		if !s.State.Ended() {
+			s.SetState(ref, job.StateAfterJobEnd(s.State, cause))
+			s.Due = 0
+			j.Touch(uint32(i))
+		}
+	}
+	ClearStartTimer(t, j)
+}
+
+// EndReason is why a job has ended, "" when it is not known any more.
+func EndReason(t *txn.Tx, id record.JobID) string {
+	if j := t.Job(id); j != nil {
+		return j.EndReason(j.Plan.Graph)
+	}
+	return ""
+}
