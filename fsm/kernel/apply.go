@@ -145,7 +145,7 @@ func runCommand(t *txn.Tx, c *fsmpb.Command) txn.Answer {
 	return a
 }
 
-// fireTimers does what is due by the machine's times, up to FireMax duties, fireWork and the entry's budget, earliest first.
+// fireTimers does what is due by the machine's times, up to MaxTimersPerEntry duties, MaxTimerWork and the entry's budget, earliest first.
 func fireTimers(t *txn.Tx) {
 	t.Work = 0
 	for n := 0; ; n++ {

@@ -136,7 +136,8 @@ func (m *Machine) TaskInputBytes(ref record.TaskRef, max int) (doc []byte, large
 	}
 	defer m.Readers.Leave()
 	w := &job.CappedBuffer{Max: max}
-	if doc, large, err = w.Result(m.TaskInput(w, m.reads, ref)); err != nil && !errors.Is(err, job.ErrNotFound) {
+	doc, large, err = w.Result(m.TaskInput(w, m.reads, ref))
+	if err != nil && !errors.Is(err, job.ErrNotFound) {
 		err = fmt.Errorf("%w: %w", ErrUnreadableInput, err)
 	}
 	return doc, large, err

@@ -18,7 +18,7 @@ import (
 // replays the journal and commits. The store then holds the state just before the faulty entry.
 //
 // From there the entry runs again, each time from a freshly loaded machine, until remedies
-// (remedy.go) get it to its end. Every replica makes these runs from the same state and with empty
+// (quarantine/recovery.go) get it to its end. Every replica makes these runs from the same state and with empty
 // caches, so all choose the same remedies, however they had batched and flushed their entries.
 //
 // The price is a pause of a few loads for each faulty operation.

@@ -109,7 +109,7 @@ func (v *View) Shown(id record.JobID) (all []worker.PublishedView, err error) {
 	return all, nil
 }
 
-// LaneKind is what the job's own laneKind is, as the view shows it.
+// LaneKind is what the job's own txn.LaneKind is, as the view shows it.
 func (v *View) LaneKind(j *job.Job, kind uint32) uint32 {
 	if j.Opts.GetVersion() == "" {
 		return kind
@@ -149,7 +149,8 @@ func (v *View) WhySkipped(j *job.Job, i uint32) string {
 			}
 			continue
 		}
-		if holds, err := w.Holds(job.Source{InlineValues: j.InlineValues, R: v.Disk, ID: j.ID, Graph: j.Plan.Graph}); err == nil && !holds && !w.Of.Lacks(skipped) {
+		if holds, err := w.Holds(job.Source{InlineValues: j.InlineValues, R: v.Disk, ID: j.ID, Graph: j.Plan.Graph}); err == nil &&
+			!holds && !w.Of.Lacks(skipped) {
 			w.Not = !w.Not
 			return w.String()
 		}

@@ -42,14 +42,14 @@ func (d *Dispatcher) choose(q *Queue, free []*SlotGroup) (*Lane, window.Item, *S
 		return nil, window.Item{}, nil
 	}
 	d.granter.BeginChoice(q)
-	ahead := d.mayPrefetch(q)
-	classes := d.candidates(q, free, ahead)
+	prefetch := d.mayPrefetch(q)
+	classes := d.candidates(q, free, prefetch)
 	d.work.Visits += len(classes)
 	var p *pick
 	if len(q.partitions) > 0 {
-		p = d.chooseFair(q, classes, free, ahead)
+		p = d.chooseFair(q, classes, free, prefetch)
 	} else {
-		p = d.choosePlain(q, classes, free, ahead)
+		p = d.choosePlain(q, classes, free, prefetch)
 	}
 	d.granter.EndChoice()
 	if p == nil {
@@ -59,7 +59,7 @@ func (d *Dispatcher) choose(q *Queue, free []*SlotGroup) (*Lane, window.Item, *S
 }
 
 // choosePlain chooses the first task by place in a queue without fairness keys.
-func (d *Dispatcher) choosePlain(q *Queue, classes []*class, free []*SlotGroup, ahead bool) *pick {
+func (d *Dispatcher) choosePlain(q *Queue, classes []*class, free []*SlotGroup, prefetch bool) *pick {
 	var best, p pick
 	var kind uint32
 	var taker *SlotGroup
@@ -68,7 +68,7 @@ func (d *Dispatcher) choosePlain(q *Queue, classes []*class, free []*SlotGroup, 
 	for _, c := range classes {
 		if c.kind != kind {
 			kind = c.kind
-			taker = mostFree(free, kind, ahead)
+			taker = mostFree(free, kind, prefetch)
 			looked = false
 		}
 		if taker == nil {
@@ -120,7 +120,7 @@ func (d *Dispatcher) blockedBy(q *Queue, f blockage) bool {
 // task has waited, and at least 0. The lowest level is served first, within it the partition with
 // the lowest tag, and within that the first task by place. A level for each task would let one
 // tenant's old backlog delay another tenant's new task until the backlog is gone.
-func (d *Dispatcher) chooseFair(q *Queue, classes []*class, free []*SlotGroup, ahead bool) *pick {
+func (d *Dispatcher) chooseFair(q *Queue, classes []*class, free []*SlotGroup, prefetch bool) *pick {
 	picks := d.picks[:0]
 	var oldest [11]pick
 	var k *Kind
@@ -130,7 +130,7 @@ func (d *Dispatcher) chooseFair(q *Queue, classes []*class, free []*SlotGroup, a
 	for _, c := range classes {
 		if k == nil || c.kind != kind {
 			kind, k = c.kind, d.names.kindOfLane(c.kind)
-			taker = mostFree(free, c.kind, ahead)
+			taker = mostFree(free, c.kind, prefetch)
 			if taker != nil && d.blockedBy(q, d.overallLimits(q, k)) {
 				taker = nil
 			}
@@ -219,7 +219,7 @@ func (d *Dispatcher) firstUnthrottled(q *Queue, k *Kind, first func() (*Lane, bo
 	}
 }
 
-// mayPrefetch reports whether a queue's tasks may be prefetched (ahead.go). Tasks under a limit may not:
+// mayPrefetch reports whether a queue's tasks may be prefetched (job/plan.go). Tasks under a limit may not:
 // they would use its capacity while they wait in a worker.
 func (d *Dispatcher) mayPrefetch(q *Queue) bool {
 	if q.noPrefetchTasks > 0 || len(q.limits) > 0 {

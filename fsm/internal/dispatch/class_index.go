@@ -151,13 +151,13 @@ func (x *classIndex) update(d *Dispatcher, c *class) {
 var noKind Kind
 
 // candidates returns classes among which is the one to serve next. The slice is reused.
-func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, ahead bool) []*class {
+func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, prefetch bool) []*class {
 	x := d.indexOf(q)
 	if x == nil {
 		return q.classes
 	}
 	x.candidates = x.candidates[:0]
-	if !slices.ContainsFunc(free, func(g *SlotGroup) bool { return g.accepts(ahead) }) {
+	if !slices.ContainsFunc(free, func(g *SlotGroup) bool { return g.accepts(prefetch) }) {
 		return nil
 	}
 	for prio := range x.trees {
@@ -173,7 +173,7 @@ func (d *Dispatcher) candidates(q *Queue, free []*SlotGroup, ahead bool) []*clas
 					return false
 				}
 				d.work.Visits++
-				if mostFree(free, e.c.kind, ahead) == nil {
+				if mostFree(free, e.c.kind, prefetch) == nil {
 					x.setAsideUnlessOffered(q, e.c)
 				} else if e, ok := d.firstUnthrottledEntry(q, e, order); ok && (best.c == nil || e.less(best)) {
 					best = e

@@ -12,11 +12,8 @@ import (
 )
 
 // Dispatcher decides which worker runs which task next. It owns the lanes, fairness, limits and
-// sessions (dispatch_*.go), and reaches jobs only through jobLifecycle. Its decisions depend on the
+// sessions, and reaches jobs only through Granter. Its decisions depend on the
 // stored state alone, so a restarted replica makes the same ones.
-//
-// It is not a package because Queue, Kind, Session and Limit are released names whose unexported
-// fields it shares with the life cycle of jobs. TestDispatch_DoesNotReferToJobs keeps the boundary.
 type Dispatcher struct {
 	granter Granter // nil before the first Apply
 	records recordWriter
@@ -53,21 +50,21 @@ type Dispatcher struct {
 	picks        []pick
 }
 
-// Granter is everything that dispatch needs from jobs. Tx implements it (grant.go).
+// Granter is everything that dispatch needs from jobs. worker.Granter implements it.
 type Granter interface {
-	// readLane returns up to n stored tasks of a lane that follow an item.
+	// ReadLane returns up to n stored tasks of a lane that follow an item.
 	ReadLane(l *Lane, after window.Item, n int) []window.Item
 	// grant leases the task at the head of a lane to a session.
 	Grant(from *Lane, head window.Item, g *SlotGroup)
-	// grantSome is grant, but may lease several items of a map at once.
+	// GrantSome is grant, but may lease several items of a map at once.
 	GrantSome(q *Queue, from *Lane, head window.Item, g *SlotGroup)
-	// grantedEnough reports whether further grants have to wait for the next entry.
+	// GrantedEnough reports whether further grants have to wait for the next entry.
 	GrantedEnough() bool
-	// upcomingFence returns the fencing token that the next grant will have.
+	// UpcomingFence returns the fencing token that the next grant will have.
 	UpcomingFence() record.Fence
-	// trialLengthMS returns how long the suspect at the head of a lane has to run alone.
+	// TrialLengthMS returns how long the suspect at the head of a lane has to run alone.
 	TrialLengthMS(from *Lane, head window.Item) int64
-	// beginChoice and endChoice enclose a choice, so that a panic in it is blamed on the queue.
+	// BeginChoice and EndChoice enclose a choice, so that a panic in it is blamed on the queue.
 	BeginChoice(q *Queue)
 	EndChoice()
 }

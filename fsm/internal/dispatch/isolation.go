@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A trial is the isolated run of a suspect (suspect.go). Its host is a session that takes no other
+// A trial is the isolated run of a suspect (worker/crash_isolation.go). Its host is a session that takes no other
 // tasks. The trial starts when the host is empty, or has started nothing for the trial's length, so
 // that a task that crashes within that time would have done so. It is over when the suspect ends or
 // has run for that long; the host then takes the next suspect, or returns to ordinary work.
@@ -176,7 +176,8 @@ func (d *Dispatcher) chooseHost(q *Queue, kind uint32, lengthMS int64) (host *Sl
 	workers, trials := 0, 0
 	for _, g := range q.slotGroups {
 		if s := g.Session; !s.Away && !s.Draining && !s.hasOneSlot() && s.offersLane(kind) {
-			if workers++; s.onTrial() {
+			workers++
+			if s.onTrial() {
 				trials++
 			}
 		}

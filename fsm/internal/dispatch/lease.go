@@ -102,7 +102,7 @@ func (d *Dispatcher) AddLease(g *SlotGroup, f record.Fence, l *Lease, part *Part
 	d.acquireLimits(q, l.Kind, name)
 }
 
-// RemoveLease is the inverse of leased.
+// RemoveLease is the inverse of AddLease.
 func (d *Dispatcher) RemoveLease(s *Session, f record.Fence, l *Lease) {
 	l.ended = true
 	delete(s.leases, f)

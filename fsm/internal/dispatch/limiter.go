@@ -80,7 +80,8 @@ func (s *Limiter) arrival(now int64) uint64 {
 			return maxArrival
 		}
 		var rest uint64
-		if tat, rest = bits.Div64(hi, lo, s.N); rest > 0 {
+		tat, rest = bits.Div64(hi, lo, s.N)
+		if rest > 0 {
 			tat++
 		}
 	}

@@ -23,11 +23,12 @@ func (d *Dispatcher) Look(q *Queue) {
 func (d *Dispatcher) MarkedQueues() int { return len(d.marked) }
 
 // match gives runnable tasks to free slots. Before an entry, no task waits that a free slot could
-// run, except those beyond grantMax, so only marked queues are examined. Dedicated slots are filled
+// run, except those beyond maxGrants, so only marked queues are examined. Dedicated slots are filled
 // first, because shared slots can take what they cannot.
 func (d *Dispatcher) match() {
 	d.wakeDue()
-	if d.trialWakeMS = 0; len(d.trialHosts)+len(d.trialQueues) > 0 {
+	d.trialWakeMS = 0
+	if len(d.trialHosts)+len(d.trialQueues) > 0 {
 		d.matchTrials()
 	}
 	if len(d.marked) == 0 {
@@ -164,10 +165,11 @@ func (d *Dispatcher) freeSlots(q *Queue) []*SlotGroup {
 
 // mostFree chooses the session with the most idle slots, then the most prefetch room, then the
 // oldest. So no task waits in one worker while another has an idle slot.
-func mostFree(free []*SlotGroup, kind uint32, ahead bool) *SlotGroup {
+func mostFree(free []*SlotGroup, kind uint32, prefetch bool) *SlotGroup {
 	var best *SlotGroup
 	for _, g := range free {
-		if g.accepts(ahead) && g.Session.offersLane(kind) && (best == nil || cmp.Or(cmp.Compare(g.idle(), best.idle()), cmp.Compare(g.Free(), best.Free())) > 0) {
+		if g.accepts(prefetch) && g.Session.offersLane(kind) &&
+			(best == nil || cmp.Or(cmp.Compare(g.idle(), best.idle()), cmp.Compare(g.Free(), best.Free())) > 0) {
 			best = g
 		}
 	}
@@ -175,7 +177,9 @@ func mostFree(free []*SlotGroup, kind uint32, ahead bool) *SlotGroup {
 }
 
 // accepts reports whether a group with room may get a task, given whether its queue allows prefetch.
-func (g *SlotGroup) accepts(ahead bool) bool { return ahead || g.Session.Shared > 0 || g.idle() > 0 }
+func (g *SlotGroup) accepts(prefetch bool) bool {
+	return prefetch || g.Session.Shared > 0 || g.idle() > 0
+}
 
 // ChooseForSpeculation chooses the session with the most idle slots, then the oldest. What makes an item slow is often its worker: that one gets the
 // copy only if there is no other.

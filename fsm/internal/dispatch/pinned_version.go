@@ -13,7 +13,7 @@ import (
 // version has a number only while unfinished jobs are bound to it.
 
 const (
-	KindBits = 17 // of a lane's number: more than NamesMax
+	KindBits = 17 // of a lane's number: more than MaxNames
 	kindMask = 1<<KindBits - 1
 
 	// MaxPinnedVersions is how many versions jobs may be bound to at a time.

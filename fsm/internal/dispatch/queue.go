@@ -15,11 +15,11 @@ type Queue struct {
 	Name            string
 	Pending         uint64            // runnable tasks, the waiting shards of groups included
 	Started         uint64            // leases
-	noPrefetchTasks uint64            // of the runnable tasks and groups, those that have to begin when they are granted (ahead.go)
+	noPrefetchTasks uint64            // of the runnable tasks and groups, those that have to begin when they are granted (job/plan.go)
 	Paused          bool              // grants nothing
 	AgeingMS        int64             // 0 = default, -1 = off
 	Weights         map[string]uint32 // of partitions; absent = 1
-	VirtualTime     uint64            // the virtual time of its partitions' fairness (dispatch_fairness.go)
+	VirtualTime     uint64            // the virtual time of its partitions' fairness (fairness.go)
 	Tag             uint64            // the tag of the partition ""
 	Live            Usage             // unfinished jobs
 	Ended           [len(EndedStates)]Usage

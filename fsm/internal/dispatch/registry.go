@@ -3,7 +3,7 @@ package dispatch
 import "github.com/fanfold/fanfold/fsm/record"
 
 // Queues and kinds of tasks are named by users and numbered here: keys and records hold the number.
-// All of them are in memory; there are at most maxNames of each.
+// All of them are in memory; there are at most MaxNames of each.
 var MaxNames = new(100_000) // a variable for tests
 
 // Registry finds queues and kinds by name and by number.

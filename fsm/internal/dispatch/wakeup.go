@@ -25,7 +25,8 @@ func newWakeups() ordered.Set[*wakeup] {
 		if x.lane == nil || y.lane == nil {
 			return x.lane == nil && y.lane != nil
 		}
-		return cmp.Or(cmp.Compare(x.lane.kind, y.lane.kind), cmp.Compare(x.lane.priority, y.lane.priority), cmp.Compare(x.lane.part.StoredID(), y.lane.part.StoredID())) < 0
+		return cmp.Or(cmp.Compare(x.lane.kind, y.lane.kind), cmp.Compare(x.lane.priority, y.lane.priority),
+			cmp.Compare(x.lane.part.StoredID(), y.lane.part.StoredID())) < 0
 	})
 }
 

@@ -49,7 +49,8 @@ func (c *Checker) Run(m *txn.Env, checkJob func(*job.Job) (held bool), checkFeat
 		optionalTimers: make(map[string]bool), deferred: make(map[record.JobID]bool),
 		pending: make(map[uint32]uint64), started: make(map[uint32]uint64), liveSteps: make(map[uint32]uint64), Refs: make(map[record.GraphHash]uint64),
 		checkpoints: make(map[record.TaskRef]checkpointCount),
-		waiting:     make(map[uint64]uint64), leased: make(map[uint64]uint64), noPrefetch: make(map[uint32]uint64), pinned: make(map[uint32]uint64), limited: make(map[uint32]bool),
+		waiting:     make(map[uint64]uint64), leased: make(map[uint64]uint64),
+		noPrefetch: make(map[uint32]uint64), pinned: make(map[uint32]uint64), limited: make(map[uint32]bool),
 	}
 	c.findDeferred()
 	for k := range m.Disk.ScanTag(record.TagJob) {
@@ -202,7 +203,7 @@ func (c *Checker) checkIdempotencyKeys() {
 	}
 }
 
-// checkWorkConserving: no task waits that a free slot could run, but for what grantMax left to the next entry. Room beyond the slots
+// checkWorkConserving: no task waits that a free slot could run, but for what maxGrants left to the next entry. Room beyond the slots
 // stands empty while a task waits that needs a slot.
 func (c *Checker) checkWorkConserving() {
 	if c.M.MarkedQueues() == 0 {

@@ -93,7 +93,7 @@ func (c *Checker) checkTimeouts(j *job.Job) {
 	switch {
 	case by > now && (!byWall || c.M.State.Version < meta.VersionTwoClocks):
 		c.Timers[string(key)] = true
-	case by > 0: // left over by FireMax, or it has fired, and then the clock was set back
+	case by > 0: // left over by MaxTimersPerEntry, or it has fired, and then the clock was set back
 		c.optionalTimers[string(key)] = true
 	}
 }
@@ -261,7 +261,8 @@ func (c *Checker) checkCheckpoints(j *job.Job) {
 		if !ok || slot >= said.slots || size > said.bytes {
 			c.Bad("task %s has something in slot %d and says %d slots with %d bytes left", ref, slot, said.slots, said.bytes)
 		}
-		if said.bytes -= size; slot == said.slots-1 {
+		said.bytes -= size
+		if slot == said.slots-1 {
 			said.slots = 0 // the last one is there
 		}
 		c.checkpoints[ref] = said

@@ -35,7 +35,7 @@ type Compensation struct {
 	By    record.JobID        // the compensation job; zero: it could not be created
 	State CompensationState   // 0: nothing is compensated that the job would miss
 	Why   string              // STUCK
-	Times []CompensationCount // by step, ascending; only counted below VersionRerun, see stepHistory.epoch
+	Times []CompensationCount // by step, ascending; only counted below VersionRerun, see StepHistory.Epoch
 
 	// The rest is stored from VersionNestedSagas, when Marked is set.
 
@@ -85,7 +85,8 @@ func DecodeCompensation(b []byte) *Compensation {
 	for n := d.Uint(); n > 0 && !d.Bad; n-- {
 		u.Times = append(u.Times, CompensationCount{Step: d.U32(), Times: d.U32()})
 	}
-	if u.Marked = len(d.B) > 0 && !d.Bad; u.Marked {
+	u.Marked = len(d.B) > 0 && !d.Bad
+	if u.Marked {
 		for _, flag := range u.flags() {
 			*flag = d.Bool()
 		}
@@ -155,13 +156,16 @@ func (u *Compensation) MayRetry(id record.JobID) *refusal.Refusal {
 	case u.Marked && u.By.IsZero():
 		return refusal.New(refusal.CodeConflict, "job %s could not be compensated: %s. Submit a new job in its place", id, u.Why)
 	case u.Marked:
-		return refusal.New(refusal.CodeConflict, "the compensation of job %s is stuck: retry its compensation job %s first. If that was deleted, `fanfold job fork %[1]s` starts a new job", id, u.By)
+		return refusal.New(refusal.CodeConflict,
+			"the compensation of job %s is stuck: retry its compensation job %s first. If that was deleted, `fanfold job fork %[1]s` starts a new job",
+			id, u.By)
 	case u.State == CompensationRunning:
 		return refusal.New(refusal.CodeConflict, "job %s is being undone by job %s: retry it when that has ended", id, u.By)
 	case u.By.IsZero():
 		return refusal.New(refusal.CodeConflict, "job %s could not be undone: %s. Submit a new job in its place", id, u.Why)
 	}
-	return refusal.New(refusal.CodeConflict, "job %s was not undone: retry job %s first, which does it. If that was deleted, `fanfold job fork %[1]s` begins a new one", id, u.By)
+	return refusal.New(refusal.CodeConflict,
+		"job %s was not undone: retry job %s first, which does it. If that was deleted, `fanfold job fork %[1]s` begins a new one", id, u.By)
 }
 
 // AwaitsCompensation reports whether the compensation of a job is running or stuck.

@@ -49,7 +49,8 @@ func (j *Job) Decisions(r Reader, g *dag.Graph, history []dag.StepHistory) (all 
 				byKey[key], all = d, append(all, d)
 			}
 			d.Steps = append(d.Steps, dag.StepID(i))
-			if evaluated = evaluated && !c.Of.Lacks(lacks); evaluated && d.Value == nil {
+			evaluated = evaluated && !c.Of.Lacks(lacks)
+			if evaluated && d.Value == nil {
 				d.Value = decidingValue(c, src)
 			}
 			if evaluated && d.Value != nil { // conditions after one that does not hold are not evaluated
@@ -90,7 +91,7 @@ func (d *Decision) Reopened(actions []dag.RerunAction) bool {
 	return true
 }
 
-// HasConditionOrDate reports whether a step has a condition, or a date, to be read. That costs, so it may be left to the next entry (goOnLater).
+// HasConditionOrDate reports whether a step has a condition, or a date, to be read. That costs, so it may be left to the next entry (Tx.DeferToNextEntry).
 func (j *Job) HasConditionOrDate(i uint32) bool {
 	s := j.Plan.Steps[i].Step
 	return len(s.When) > 0 || s.Until != nil

@@ -32,7 +32,7 @@ type Group struct {
 
 	Discarded uint64 // of the dead
 
-	ItemRetries // of a map that runs all (run_all.go)
+	ItemRetries // of a map that runs all (workflow/map_run_all.go)
 	speculation // of a map that has slow items copied
 	Overrides   // of a map that was changed since it began
 	EarlyEnd
@@ -44,7 +44,7 @@ type EarlyEnd struct {
 	Skipped bool   // the job continued without the step
 }
 
-// speculation is what is known of how long items take (copies.go).
+// speculation is what is known of how long items take (worker/speculative.go).
 type speculation struct {
 	SpeculateAtMS int64  // when slow ones are looked for, unix ms; 0: not yet, or no more
 	SuccessMS     uint64 // by the attempts that succeeded

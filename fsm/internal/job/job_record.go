@@ -65,7 +65,8 @@ func DecodeJob(id record.JobID, b []byte) *Job {
 	j.Key = d.Str()
 	j.Reason = d.Str()
 	j.Left = d.U32()
-	if j.Failed = d.Bool(); j.Failed {
+	j.Failed = d.Bool()
+	if j.Failed {
 		j.FailedAt = record.TaskRef{Job: id, Step: d.U32(), Shard: d.Uint()}
 	}
 	j.Round = d.U32()

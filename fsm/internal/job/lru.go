@@ -7,7 +7,7 @@ type LRU struct {
 	Steps          int
 }
 
-// lruLinks is a job's place in jobOrder.
+// lruLinks is a job's place in LRU.
 type lruLinks struct {
 	older, Newer *Job
 	Steps        int // 0: not listed

@@ -88,7 +88,7 @@ func EachKind(g *dag.Graph, f func(name, types string)) {
 	}
 }
 
-// A worker of short tasks is granted some beyond its slots (slotGroup.Prefetch), which wait in it. Some tasks must not wait there:
+// A worker of short tasks is granted some beyond its slots (SlotGroup.Prefetch), which wait in it. Some tasks must not wait there:
 // they have to begin when they are granted. While one of these is in a queue, runnable, nobody is granted anything of that queue beyond
 // the slots.
 //

@@ -29,14 +29,14 @@ const (
 	MarkCompensated                         // see dag.StepHistory
 	MarkLosersHandled                       // of a race, and of each of its losers: handed to compensation
 	MarkMissedItems                         // of a streaming fold: its map continued without it
-	markDelay                               // only in the record: delayDue follows
+	markDelay                               // only in the record: DelayDue follows
 	MarkPassedOver                          // it failed, and a race went on without it
 	MarkLeftRunning                         // see dag.Graph.LeftRunning
 )
 
 // The history shares a varint with Step.Waiting, which has the low 31 bits.
 const (
-	leftRunningBit = 1 << 31 // markLeftRunning, which does not fit into the byte of the other marks
+	leftRunningBit = 1 << 31 // MarkLeftRunning, which does not fit into the byte of the other marks
 	marksShift     = 32
 	epochShift     = 40
 	MaxEpoch       = 1<<(64-epochShift) - 1

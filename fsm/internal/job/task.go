@@ -14,7 +14,7 @@ type Task struct {
 	Dirty        bool
 	Attempts     uint32       // attempts charged: they ended in success or failure
 	Crashes      uint32       // attempts that lost their worker
-	Tries        uint32       // attempts recorded (keepAttempt)
+	Tries        uint32       // attempts recorded (lease.RecordAttempt)
 	Saves        uint32       // slots that it has saved in; only the first may be empty
 	Suspicion    Suspicion    // RETRY, PENDING: how it runs after a lost worker
 	SavedBytes   uint64       // in them, names included
@@ -119,7 +119,8 @@ func (t *Task) decode(d *record.Decoder) {
 	t.Part = d.Uint()
 	t.Tries = d.U32()
 	t.FirstLeaseMS = d.Int()
-	if t.Saves = d.U32(); t.Saves > 0 {
+	t.Saves = d.U32()
+	if t.Saves > 0 {
 		t.SavedBytes = d.Uint()
 	}
 }
@@ -168,7 +169,7 @@ type Suspicion uint32
 
 const (
 	Suspected     Suspicion = 1 // it runs as usual, and keeps its place in the queue
-	AwaitsTrial   Suspicion = 2 // it waits for a trial, up to trialPatienceMS
+	AwaitsTrial   Suspicion = 2 // it waits for a trial, up to lease.TrialWaitMS
 	RequiresTrial Suspicion = 3 // it runs only in a trial
 )
 

@@ -76,7 +76,8 @@ func (c *ValueCache) chunk(r Reader, blob *BlobRef, n int64) []byte {
 // share returns a copy of a record that Pebble has lent, and reports whether it had to make one.
 func (c *ValueCache) share(key, stored []byte) (value []byte, copied bool) {
 	k := valueKey{record: string(key)}
-	if value = c.get(k); bytes.Equal(value, stored) {
+	value = c.get(k)
+	if bytes.Equal(value, stored) {
 		return value, false
 	}
 	value = bytes.Clone(stored)

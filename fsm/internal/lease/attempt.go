@@ -17,7 +17,7 @@ func RunOf(t *txn.Tx, tk *job.Task, s *dispatch.Session, l *dispatch.Lease) job.
 // A snooze, and an answer that it is too early, are not recorded: they are no failures, may repeat without end, and would push the failures out.
 func RecordAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, e *fsmpb.Error) {
 	StoreAttempt(t, ref, tk, job.Attempt{Run: RunOf(t, tk, s, l), Fence: f, Why: why, Err: e})
-	t.MeterEnd(t.M.Jobs[l.Ref.Job], ref, why, l.GrantedMS, 1) // runOf has loaded the job
+	t.MeterEnd(t.M.Jobs[l.Ref.Job], ref, why, l.GrantedMS, 1) // RunOf has loaded the job
 }
 
 func StoreAttempt(t *txn.Tx, ref record.TaskRef, tk *job.Task, a job.Attempt) {

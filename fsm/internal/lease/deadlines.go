@@ -61,7 +61,8 @@ func watchRetryDeadline(t *txn.Tx, sp *job.StepPlan, ref record.TaskRef, tk *job
 		return
 	}
 	clearQueueTimeout(t, ref, tk)
-	if tk.Due = due; due > t.Now {
+	tk.Due = due
+	if due > t.Now {
 		t.SetTimer(due, record.DutyQueueWait, ref)
 		return
 	}

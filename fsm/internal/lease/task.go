@@ -20,7 +20,7 @@ func EnterRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, due int
 	t.MarkTask(j, ref, tk)
 }
 
-// leaveRetry undoes enterRetry's counts; the timer is the caller's.
+// leaveRetry undoes EnterRetry's counts; the timer is the caller's.
 func leaveRetry(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	tk.Due = 0
 	if g := t.GroupOf(j, ref); g != nil {

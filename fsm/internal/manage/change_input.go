@@ -56,11 +56,13 @@ func changeTaskInput(t *txn.Tx, j *job.Job, name string, input job.Value) *refus
 	}
 	switch s := j.Plan.Steps[i].Step; {
 	case s.Kind != dag.StepTask:
-		return refusal.New(refusal.CodeInvalid, "step %s is a %s, and only a single task can have its own input: change the job's input instead", name, s.Kind)
+		return refusal.New(refusal.CodeInvalid,
+			"step %s is a %s, and only a single task can have its own input: change the job's input instead", name, s.Kind)
 	case input.Blob != nil:
 		return refusal.New(refusal.CodeTooLarge, "a changed task input is limited to %d bytes: pass a reference to large values", job.MaxInline)
 	case j.Steps[i].State.Ended():
-		return refusal.New(refusal.CodeConflict, "step %s of job %s is %s: `fanfold job fork --from %s` runs it again in a new job", name, j.ID, j.Steps[i].State, name)
+		return refusal.New(refusal.CodeConflict,
+			"step %s of job %s is %s: `fanfold job fork --from %s` runs it again in a new job", name, j.ID, j.Steps[i].State, name)
 	}
 	if r := mayChange(t, j, i); r != nil {
 		return r
@@ -75,34 +77,48 @@ func mayChange(t *txn.Tx, j *job.Job, i uint32) *refusal.Refusal {
 	begun := s.Attempts+s.Crashes > 0
 	switch s.State {
 	case record.TaskStarted:
-		return refusal.New(refusal.CodeConflict, "step %s of job %s is running with its current input: `fanfold job pause` lets it finish and starts nothing else", sp.Step.Name, j.ID)
+		return refusal.New(refusal.CodeConflict,
+			"step %s of job %s is running with its current input: `fanfold job pause` lets it finish and starts nothing else", sp.Step.Name, j.ID)
 	case record.TaskSuccess:
 		begun = true
 	case record.TaskPending:
 		if !groupIsNew(t, j, i) {
-			return refusal.New(refusal.CodeConflict, "step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another", sp.Step.Name, j.ID, sp.Step.Name)
+			return refusal.New(refusal.CodeConflict,
+				"step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another",
+				sp.Step.Name, j.ID, sp.Step.Name)
 		}
 	case record.TaskWaiting:
 		if sp.Opts.Subject != "" {
-			return refusal.New(refusal.CodeConflict, "step %s of job %s is waiting for a signal whose subject comes from its input: `fanfold job fork` starts a new job with another input", sp.Step.Name, j.ID)
+			return refusal.New(refusal.CodeConflict,
+				"step %s of job %s is waiting for a signal whose subject comes from its input: `fanfold job fork` starts a new job with another input",
+				sp.Step.Name, j.ID)
 		}
 		if sp.Step.Kind == dag.StepJobs {
-			return refusal.New(refusal.CodeConflict, "step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another", sp.Step.Name, j.ID, sp.Step.Name)
+			return refusal.New(refusal.CodeConflict,
+				"step %s of job %s is processing its list, which cannot change: `fanfold job fork --from %s` starts it over with another",
+				sp.Step.Name, j.ID, sp.Step.Name)
 		}
 	}
 	if t.Since(meta.VersionRerun) && !s.Compensated() {
 		t.FlushGroups(j)
 		began := j.Began(t.SourceFor(j, t), i)
-		if over := !sp.Plain() || sp.Step.Kind == dag.StepJobs; over && began && (s.State != record.TaskPending || emptyFoldRan(t, j, i)) && s.State != record.TaskSuccess {
+		if over := !sp.Plain() || sp.Step.Kind == dag.StepJobs; over && began &&
+			(s.State != record.TaskPending || emptyFoldRan(t, j, i)) && s.State != record.TaskSuccess {
 			// It lost a race, or waits for its turn after a retry; it may still resume.
-			return refusal.New(refusal.CodeConflict, "step %s of job %s has processed a part of its list, so the list cannot change: `fanfold job fork --from %[1]s` starts it over with another", sp.Step.Name, j.ID)
+			return refusal.New(refusal.CodeConflict,
+				"step %s of job %s has processed a part of its list, so the list cannot change: `fanfold job fork --from %[1]s` starts it over with another",
+				sp.Step.Name, j.ID)
 		}
 		if sp.Step.Compensable() && (begun || began && sp.Plain()) {
-			return refusal.New(refusal.CodeConflict, "step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one", sp.Step.Name, j.ID)
+			return refusal.New(refusal.CodeConflict,
+				"step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one",
+				sp.Step.Name, j.ID)
 		}
 	}
 	if begun && sp.Step.Undo != nil {
-		return refusal.New(refusal.CodeConflict, "step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one", sp.Step.Name, j.ID)
+		return refusal.New(refusal.CodeConflict,
+			"step %s of job %s may have to be compensated with the input that it had: `fanfold job fork` starts another job with a new one",
+			sp.Step.Name, j.ID)
 	}
 	return nil
 }
@@ -247,7 +263,8 @@ func forkInput(t *txn.Tx, j *job.Job, input job.Value) (job.Value, *refusal.Refu
 		return job.Value{}, refusal.New(refusal.CodeConflict, "job %s has lost the results that it took over: fork the original job again", j.ID)
 	}
 	if size := input.Size() + uint64(len(old.Steps)); size > MaxForkBytes {
-		return job.Value{}, refusal.New(refusal.CodeTooLarge, "the input and the results that job %s took over would have %d bytes; the limit is %d MiB", j.ID, size, MaxForkBytes>>20)
+		return job.Value{}, refusal.New(refusal.CodeTooLarge,
+			"the input and the results that job %s took over would have %d bytes; the limit is %d MiB", j.ID, size, MaxForkBytes>>20)
 	}
 	given, err := job.ReadAll(src.Value(input))
 	if err != nil {

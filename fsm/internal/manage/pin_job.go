@@ -35,7 +35,7 @@ func BindJob(t *txn.Tx, c *fsmpb.BindJob) txn.Answer {
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
-// repin changes the version of one job. Precondition: mayBind allows it.
+// repin changes the version of one job. Precondition: lease.MayPin allows it.
 func repin(t *txn.Tx, j *job.Job, version string) {
 	if j.Opts.GetVersion() == version {
 		return

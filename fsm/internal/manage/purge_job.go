@@ -40,7 +40,8 @@ func mayPurge(t *txn.Tx, j *job.Job) *refusal.Refusal {
 	if p == nil || p.Plan.Steps[at.Step].Opts.Detached || !neededByParent(t, j) {
 		return nil
 	}
-	return refusal.New(refusal.CodeConflict, "job %s is a child of job %s, which may still compensate it: wait until the parent has succeeded, or purge the parent first", j.ID, p.ID)
+	return refusal.New(refusal.CodeConflict,
+		"job %s is a child of job %s, which may still compensate it: wait until the parent has succeeded, or purge the parent first", j.ID, p.ID)
 }
 
 // Purge removes an ended job. Precondition: its purge timer is gone.

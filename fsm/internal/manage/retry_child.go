@@ -19,16 +19,20 @@ func MayRetryAlone(t ancestry, j *job.Job) *refusal.Refusal {
 		name := p.Plan.Steps[i].Step.Name
 		link := t.Get(record.KeyChild(record.TaskRef{Job: p.ID, Step: i, Shard: child.Opts.ParentItem}))
 		if len(link) > len(child.ID) && bytes.HasPrefix(link, child.ID[:]) {
-			return refusal.New(refusal.CodeConflict, "job %s is part of step %s of job %s, which has tolerated its failure: submit a new job instead", j.ID, name, p.ID)
+			return refusal.New(refusal.CodeConflict,
+				"job %s is part of step %s of job %s, which has tolerated its failure: submit a new job instead", j.ID, name, p.ID)
 		}
 		if !bytes.Equal(link, child.ID[:]) {
 			if p.Plan.Graph.Again != nil {
-				return refusal.New(refusal.CodeConflict, "job %s is no longer part of job %s, which has continued as new or restarted step %s with a new child job", j.ID, p.ID, name)
+				return refusal.New(refusal.CodeConflict,
+					"job %s is no longer part of job %s, which has continued as new or restarted step %s with a new child job", j.ID, p.ID, name)
 			}
-			return refusal.New(refusal.CodeConflict, "job %s is no longer part of job %s: a retry has restarted step %s with a new child job", j.ID, p.ID, name)
+			return refusal.New(refusal.CodeConflict,
+				"job %s is no longer part of job %s: a retry has restarted step %s with a new child job", j.ID, p.ID, name)
 		}
 		if (p.LostRace(i) || p.FailureTolerated(i)) && (!p.State.Ended() || p.State == record.JobSuccess) {
-			return refusal.New(refusal.CodeConflict, "job %s is part of step %s of job %s, which lost a race: its result is no longer needed", j.ID, name, p.ID)
+			return refusal.New(refusal.CodeConflict,
+				"job %s is part of step %s of job %s, which lost a race: its result is no longer needed", j.ID, name, p.ID)
 		}
 		if !p.State.Ended() || !p.Plan.Graph.Compensable() && !p.Plan.Graph.Races() {
 			continue
@@ -38,9 +42,11 @@ func MayRetryAlone(t ancestry, j *job.Job) *refusal.Refusal {
 		}
 		switch p.Plan.Graph.Rerun(t.History(p))[i] {
 		case dag.RerunReset:
-			return refusal.New(refusal.CodeConflict, "job %s is part of job %s, which has compensated the steps before it: retry job %[2]s instead", j.ID, p.ID)
+			return refusal.New(refusal.CodeConflict,
+				"job %s is part of job %s, which has compensated the steps before it: retry job %[2]s instead", j.ID, p.ID)
 		case dag.RerunOmit:
-			return refusal.New(refusal.CodeConflict, "job %s is part of step %s of job %s, which went on without it: its result is no longer needed", j.ID, name, p.ID)
+			return refusal.New(refusal.CodeConflict,
+				"job %s is part of step %s of job %s, which went on without it: its result is no longer needed", j.ID, name, p.ID)
 		}
 	}
 	return nil

@@ -23,7 +23,8 @@ func SetMap(t *txn.Tx, c *fsmpb.SetMap) txn.Answer {
 	case r != nil:
 		return txn.Answer{Refusal: r}
 	case c.MaxParallel != nil && (*c.MaxParallel == 0 || *c.MaxParallel > dag.MaxParallel):
-		return txn.Reject(refusal.CodeInvalid, "a parallelism of %d is not between 1 and %d; use `fanfold job pause` to stop all items", *c.MaxParallel, dag.MaxParallel)
+		return txn.Reject(refusal.CodeInvalid,
+			"a parallelism of %d is not between 1 and %d; use `fanfold job pause` to stop all items", *c.MaxParallel, dag.MaxParallel)
 	}
 	i, r := findStep(j, c.Step)
 	if r != nil {

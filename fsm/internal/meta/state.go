@@ -13,7 +13,7 @@ const GroupShard = ^uint64(0)
 type State struct {
 	Index, Term uint64
 	NowMS       int64 // the elapsed time: it never goes back
-	AheadMS     int64 // by how much the wall time is ahead of it: see wall.go
+	AheadMS     int64 // by how much the wall time is ahead of it: see txn/timers.go
 	NextSeq     uint64
 	NextSession uint64
 	Cluster     [16]byte

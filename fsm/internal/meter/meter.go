@@ -40,7 +40,8 @@ func (h *Histogram) Quantile(q float64) (ms int64) {
 		total += float64(n)
 	}
 	for i, n := range h {
-		if seen += float64(n); n > 0 && seen >= q*total {
+		seen += float64(n)
+		if n > 0 && seen >= q*total {
 			shift := max(i/4-1, 0)
 			return int64(i-4*shift)<<shift + int64(1)<<shift/2
 		}

@@ -36,7 +36,8 @@ func PutChunk(t *txn.Tx, c *fsmpb.PutChunk) txn.Answer {
 	case !b.Owner.IsZero():
 		return txn.Reject(refusal.CodeConflict, "blob %x is in use: upload under a new id", c.Blob)
 	case c.Index != b.Chunks || b.Size != uint64(b.Chunks)*job.ChunkBytes:
-		return txn.Reject(refusal.CodeInvalid, "blob %x has %d chunks and %d bytes: send chunk %d next, and only the last one shorter than %d bytes", c.Blob, b.Chunks, b.Size, b.Chunks, job.ChunkBytes)
+		return txn.Reject(refusal.CodeInvalid, "blob %x has %d chunks and %d bytes: send chunk %d next, and only the last one shorter than %d bytes",
+			c.Blob, b.Chunks, b.Size, b.Chunks, job.ChunkBytes)
 	case b.Size+uint64(len(c.Data)) > job.MaxBlob:
 		return txn.Reject(refusal.CodeTooLarge, "a payload has at most %d bytes: store it elsewhere and pass a reference, or split it", job.MaxBlob)
 	}
@@ -69,7 +70,7 @@ func Upload(t *txn.Tx, id record.JobID, doc []byte) (*fsmpb.Value, *refusal.Refu
 }
 
 // NewValue turns a document that the state machine has made into a value for a job, which still has
-// to claim it. A document above InlineMax is uploaded as a blob, and only then is blobID called.
+// to claim it. A document above MaxInline is uploaded as a blob, and only then is blobID called.
 func NewValue(t *txn.Tx, j *job.Job, doc []byte, blobID func() record.JobID) (job.Value, *refusal.Refusal) {
 	if len(doc) <= job.MaxInline {
 		return job.Value{Inline: doc}, nil
@@ -86,7 +87,8 @@ func CheckValue(t *txn.Tx, p *fsmpb.Value, claim record.JobID) (job.Value, *refu
 	ref := p.GetBlob()
 	if ref == nil {
 		if len(p.GetInline()) > job.MaxInline {
-			return job.Value{}, refusal.New(refusal.CodeTooLarge, "the payload has %d bytes: above %d it has to be uploaded in chunks first (PutChunk)", len(p.GetInline()), job.MaxInline)
+			return job.Value{}, refusal.New(refusal.CodeTooLarge,
+				"the payload has %d bytes: above %d it has to be uploaded in chunks first (PutChunk)", len(p.GetInline()), job.MaxInline)
 		}
 		if len(p.GetInline()) == 0 {
 			return job.Value{}, refusal.New(refusal.CodeInvalid, "the payload is empty: send a JSON document, null for nothing")
@@ -99,12 +101,14 @@ func CheckValue(t *txn.Tx, p *fsmpb.Value, claim record.JobID) (job.Value, *refu
 	v := job.Value{Blob: &job.BlobRef{ID: record.BlobID(ref.Id), Size: ref.Size, Sum: [32]byte(ref.Sha256)}}
 	raw := t.Get(record.KeyBlob(v.Blob.ID))
 	if raw == nil {
-		return job.Value{}, refusal.New(refusal.CodeNotFound, "blob %x is not here: upload it (again) with PutChunk; an unused upload is removed after an hour", ref.Id)
+		return job.Value{}, refusal.New(refusal.CodeNotFound,
+			"blob %x is not here: upload it (again) with PutChunk; an unused upload is removed after an hour", ref.Id)
 	}
 	b := job.DecodeBlob(raw)
 	switch {
 	case b.Size != ref.Size || b.Sum() != v.Blob.Sum:
-		return job.Value{}, refusal.New(refusal.CodeInvalid, "blob %x has %d bytes and another content than named: upload it again under a new id", ref.Id, b.Size)
+		return job.Value{}, refusal.New(refusal.CodeInvalid,
+			"blob %x has %d bytes and another content than named: upload it again under a new id", ref.Id, b.Size)
 	case !b.Owner.IsZero() && b.Owner != claim:
 		return job.Value{}, refusal.New(refusal.CodeConflict, "blob %x belongs to another job: upload the payload under a new id", ref.Id)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// OpenList is inputList, kept between the shards of a step so that each reads on where the last one
+// OpenList is Source.InputList, kept between the shards of a step so that each reads on where the last one
 // stopped.
 func OpenList(t *txn.Tx, j *job.Job, step uint32) (*dag.List, error) {
 	key := j.Ref(step)
@@ -90,7 +90,7 @@ func PartitionBy(t *txn.Tx, j *job.Job, ref record.TaskRef, sp *job.StepPlan) (n
 	return name
 }
 
-// ScalarOfInput reads a scalar from the input of a step, as partitionBy does: "" where none is.
+// ScalarOfInput reads a scalar from the input of a step, as PartitionBy does: "" where none is.
 func ScalarOfInput(t *txn.Tx, j *job.Job, i uint32, pointer string) string {
 	t.FlushGroups(j)
 	text, read := job.ScalarOf(t.SourceFor(j, t), j.Ref(i), pointer, job.MaxPartitionInput)

@@ -116,7 +116,8 @@ func escalate(r *txn.RecoveryAction, f *txn.Failure) bool {
 		r.Jobs, r.Skip, r.Exhausted = nil, true, true
 		return true
 	}
-	if r.Jobs = r.Suspects; !r.Together {
+	r.Jobs = r.Suspects
+	if !r.Together {
 		r.Jobs = r.Suspects[:1]
 	}
 	r.Skip = slices.Contains(r.Jobs, r.Subject)
@@ -158,7 +159,8 @@ func RecoverCommand(t *txn.Tx, r *txn.RecoveryAction, c *fsmpb.Command) (a txn.A
 	a = txn.Reject(refusal.CodeInternal, "internal error: %s was not applied; the log of any node has the details", r.Operation)
 	switch {
 	case quarantined:
-		a = txn.Reject(refusal.CodeInternal, "internal error: %s was not applied and job %s was quarantined; the log of any node has the details", r.Operation, r.Subject)
+		a = txn.Reject(refusal.CodeInternal,
+			"internal error: %s was not applied and job %s was quarantined; the log of any node has the details", r.Operation, r.Subject)
 	case r.Subject.IsZero():
 		t.NoteIncident(txn.ActionRejected, r.Operation, "", r.Cause)
 	default:

@@ -14,7 +14,7 @@ import (
 // CancelLive trusts a job's records: given a wrong one it panics, or lets a shared counter wrap.
 // The teardown of a damaged job trusts the leases and lanes instead, and removes what is really
 // there. Timers and lane entries that no record points to cannot be found without reading them
-// all. They are dropped when their turn comes (outlivesQuarantine, enterGrant).
+// all. They are dropped when their turn comes (IsStaleTimer, Tx.EnterGrant).
 
 // activeGroup returns the group of a map or fold that is under way, or nil.
 func activeGroup(t *txn.Tx, j *job.Job, step uint32) *job.Group {

@@ -64,13 +64,17 @@ func answerDuplicateKey(t *txn.Tx, graph record.GraphHash, c *fsmpb.SubmitJob) (
 	}
 	if t.Since(meta.VersionRepeats) {
 		if !repeatsKey(t, k, graph, c) {
-			return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work", c.Key, k.Job), true
+			return txn.Reject(refusal.CodeConflict,
+				"the idempotency key %q was used within 24 hours for job %s, with another workflow or input; use a new key only if this is different work",
+				c.Key, k.Job), true
 		}
 	} else if k.Sum != submissionSum(graph, c.Input) {
-		return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.Job), true
+		return txn.Reject(refusal.CodeConflict,
+			"the idempotency key %q was used within 24 hours for job %s, with another graph or input: choose a new one", c.Key, k.Job), true
 	}
 	if jobIDReused(t, k) {
-		return txn.Reject(refusal.CodeConflict, "the idempotency key %q was used within 24 hours for job %s, which was purged; another job has its ID now", c.Key, k.Job), true
+		return txn.Reject(refusal.CodeConflict,
+			"the idempotency key %q was used within 24 hours for job %s, which was purged; another job has its ID now", c.Key, k.Job), true
 	}
 	return AnswerExisting(t, k.Job), true
 }

@@ -28,7 +28,7 @@ const KeyTTLMS = 24 * 3_600_000
 // while the job runs.
 type IdempotencyKey struct {
 	Job     record.JobID
-	Sum     [16]byte // workflowSum, or submissionSum before VersionRepeats
+	Sum     [16]byte // WorkflowSum, or submissionSum before VersionRepeats
 	UntilMS int64    // unix ms
 
 	// From VersionQueueRules on:

@@ -24,7 +24,7 @@ import (
 // Refusals: INVALID (id, namespace, key, graph, input), TOO_LARGE, NOT_FOUND (blob), TYPE_MISMATCH,
 // CONFLICT (the id or the key belongs to a job with another workflow or input), EXISTS (a unique key is held
 // and its policy is to reject). With a unique key the answer may be another job: Existing.
-// Again: the same id, or key, with the same workflow and input answers Existing and changes nothing (repeated.go).
+// Again: the same id, or key, with the same workflow and input answers Existing and changes nothing (duplicate.go).
 func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	id, ok := record.JobIDOf(c.Job)
 	if !ok {
@@ -68,7 +68,8 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 		// Callers may keep c to submit it again later, under the defaults of that time.
 		submittedGraph, submittedOptions := c.Graph, c.Options
 		defer func() { c.Graph, c.Options = submittedGraph, submittedOptions }()
-		if c.Options, opts = withJobTimeout(r, c.Options, opts); r.Graph != nil {
+		c.Options, opts = withJobTimeout(r, c.Options, opts)
+		if r.Graph != nil {
 			c.Graph, graph, hash = r.Encoded, r.Graph, r.Hash
 		}
 	}
@@ -117,7 +118,7 @@ func SubmitJob(t *txn.Tx, c *fsmpb.SubmitJob, from txn.Origin) txn.Answer {
 	return txn.Answer{Job: id, State: j.State}
 }
 
-// Resubmit submits a job for the cluster itself. c's input is inline, and may exceed InlineMax.
+// Resubmit submits a job for the cluster itself. c's input is inline, and may exceed MaxInline.
 func Resubmit(t *txn.Tx, c *fsmpb.SubmitJob) txn.Answer {
 	if doc := c.Input.GetInline(); len(doc) > job.MaxInline {
 		var r *refusal.Refusal

@@ -41,7 +41,8 @@ func resolveDefaults(t *txn.Tx, namespace string, hash record.GraphHash, g *dag.
 		}
 		m.Defaults.Put(key, r, size)
 	}
-	if m.LastDefaults = r; r.Graph == nil && r.JobTimeoutMS == 0 {
+	m.LastDefaults = r
+	if r.Graph == nil && r.JobTimeoutMS == 0 {
 		return nil
 	}
 	return r

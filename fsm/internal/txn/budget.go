@@ -21,7 +21,7 @@ const (
 	StepCost = 4
 	// KeyCost is what a key takes.
 	KeyCost = 2
-	// ReadBytesPerCost and pickPerCost are bytes: so many of a document are gone through for its items, or for one member.
+	// ReadBytesPerCost and PickBytesPerCost are bytes: so many of a document are gone through for its items, or for one member.
 	ReadBytesPerCost, PickBytesPerCost = 500, 200
 	// WriteBytesPerCost is bytes that are written and were not in the entry itself: the input of a schedule's job.
 	WriteBytesPerCost = 1000

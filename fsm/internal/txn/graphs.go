@@ -29,12 +29,14 @@ func (m *Env) CheckTypes(namespace, name, types string) *refusal.Refusal {
 		return nil
 	}
 	return refusal.New(refusal.CodeTypeMismatch, m.Tx.StoredText(
-		"task %q is in use with other types: %s here, %s elsewhere (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those finish first",
-		"task %q is in use with other types: here %s, there %s (%d unfinished steps, %d workers): give the changed task a new name (%s.v2), or let those end first"),
+		"task %q is in use with other types: %s here, %s elsewhere (%d unfinished steps, %d workers): "+
+			"give the changed task a new name (%s.v2), or let those finish first",
+		"task %q is in use with other types: here %s, there %s (%d unfinished steps, %d workers): "+
+			"give the changed task a new name (%s.v2), or let those end first"),
 		name, types, k.Types, k.LiveSteps, k.SessionCount(), name)
 }
 
-// CheckNames refuses queues and kinds that would be more than maxNames of either: all names are in memory,
+// CheckNames refuses queues and kinds that would be more than MaxNames of either: all names are in memory,
 // for ever. (Names may be given twice; near the bound that refuses a little early.)
 func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refusal {
 	unknown := func(names []string, ids map[[2]string]uint32) (n int) {
@@ -58,7 +60,7 @@ func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refu
 	return nil
 }
 
-// RecordTypes records the types of a task for checkTypes, which accepted them.
+// RecordTypes records the types of a task for CheckTypes, which accepted them.
 func (m *Env) RecordTypes(k *dispatch.Kind, types string) {
 	if types != "" && k.Types != types && m.State.Version < meta.VersionEvolvingTypes {
 		k.Types = types
@@ -154,7 +156,8 @@ func (t *Tx) Refer(h record.GraphHash, b []byte) {
 // Unrefer counts one less; the last one removes the graph.
 func (t *Tx) Unrefer(h record.GraphHash) {
 	r := t.refsOf(h)
-	if r.n--; r.n == 0 {
+	r.n--
+	if r.n == 0 {
 		t.Del(record.KeyGraph(h))
 	}
 }

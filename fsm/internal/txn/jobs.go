@@ -13,7 +13,8 @@ func (t *Tx) Job(id record.JobID) *job.Job {
 	t.Op.countLookup(1)
 	j := t.M.Jobs[id]
 	if j == nil {
-		if j = job.ReadJob(t, id); j == nil {
+		j = job.ReadJob(t, id)
+		if j == nil {
 			return nil
 		}
 		t.M.Jobs[id] = j

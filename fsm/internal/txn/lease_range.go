@@ -11,7 +11,7 @@ import (
 )
 
 // A stretch is consecutive items of a map that a session is granted together, to wait in its worker: tasks so short that the way there
-// and back would take longer than they do (slotGroup.Prefetch). Each is a task with a lease of its own, and stored as such. But as long as
+// and back would take longer than they do (SlotGroup.Prefetch). Each is a task with a lease of its own, and stored as such. But as long as
 // nobody asks for one of them alone, they are one object in memory, are one message to the worker, and end by one command.
 //
 // The naive way, a task, a lease, a grant and a report for each of a million items, takes three times as long.

@@ -9,7 +9,7 @@ import (
 )
 
 // An entry is a sequence of operations: timers, commands and grants. Apply notes which one it is
-// in, so that a panic can be attributed to it (remedy.go), and counts its work, so that an endless
+// in, so that a panic can be attributed to it (quarantine/recovery.go), and counts its work, so that an endless
 // loop becomes a panic.
 
 // Phase is the kind of an operation.
@@ -34,9 +34,9 @@ type Site struct {
 // operation is the operation in progress.
 type operation struct {
 	Site
-	TimerKind    record.Duty    // phaseTimer
-	Lane         *dispatch.Lane // phaseGrant
-	GrantsBefore int            // phaseGrant: the leases that the entry had given before
+	TimerKind    record.Duty    // PhaseTimer
+	Lane         *dispatch.Lane // PhaseGrant
+	GrantsBefore int            // PhaseGrant: the leases that the entry had given before
 	Focus        record.JobID   // set by an operation that goes through several jobs
 	LastJob      record.JobID   // the job that Tx.Job returned last
 
@@ -87,13 +87,15 @@ func (o *operation) spend(cost int) {
 	if cost > 0 {
 		o.idle = 0
 	}
-	if o.cost += cost; o.cost > maxOperationCost {
+	o.cost += cost
+	if o.cost > maxOperationCost {
 		panic(errEndless)
 	}
 }
 
 func (o *operation) countLookup(weight int) {
-	if o.idle += weight; o.idle > maxIdle {
+	o.idle += weight
+	if o.idle > maxIdle {
 		panic(errEndless)
 	}
 }

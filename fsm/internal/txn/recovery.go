@@ -28,7 +28,7 @@ type RecoveryAction struct {
 	Operation     string             // the operation, as incidents name it
 	Subject       record.JobID       // the job that it is about; zero if there is none
 	FindsSuspects bool               // it must not be lost, so the jobs that it touches are suspects
-	Place         dispatch.LanePlace // phaseGrant
+	Place         dispatch.LanePlace // PhaseGrant
 
 	// What the next run does.
 

@@ -106,7 +106,7 @@ type Grant struct {
 	Items [][]byte
 
 	InputKey []byte // the key of the input, when that is a stored value as it is
-	Large    bool   // the input has more than InlineMax bytes
+	Large    bool   // the input has more than MaxInline bytes
 }
 
 // EachGrant gives every lease a grant of its own.

@@ -216,7 +216,7 @@ func (t *Tx) WithPromptTimers(op func()) {
 // What is left to the next entry, inside of a job. When a step ends, others begin, and some of these read their input at once: a map or
 // fold for the length of its list, a task for its partition. When a task dies, all others of its job are canceled. The naive way, to do
 // all of it, lets a thousand reports that share an entry read a thousand lists, or cancel a thousand large jobs: reports cannot wait
-// themselves (canWait). So once the entry's budget is used up, such a step stays BLOCKED with nothing to wait for, such a job RUNNING
+// themselves (Deferrable). So once the entry's budget is used up, such a step stays BLOCKED with nothing to wait for, such a job RUNNING
 // with the step that ends it over, and a timer goes on with them.
 
 // DeferToNextEntry arranges for a job to go on in the next entry.

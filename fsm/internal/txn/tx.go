@@ -17,7 +17,7 @@ type Tx struct {
 	BaseIndex      uint64                          // the index of the state before it
 	refs           map[record.GraphHash]*graphRefs // counts that this call has read; nil: none yet
 	refList        []*graphRefs                    // the same, in the order of reading
-	Work           int                             // of the timers that this entry has fired, see fireWork
+	Work           int                             // of the timers that this entry has fired, see MaxTimerWork
 	Cost           int                             // of this entry, see EntryCost
 	Jobs           []*job.Job                      // touched
 	Loaded         []*job.Job                      // of these, new in the machine's cache
@@ -31,7 +31,7 @@ type Tx struct {
 	prompt         promptTimers
 
 	Index        uint64
-	Now          int64  // elapsed time, unix ms: see wall.go
+	Now          int64  // elapsed time, unix ms: see txn/timers.go
 	Wall         int64  // wall time, unix ms
 	NextFencePos uint32 // of the next fence in this entry
 	Result       *Result
@@ -89,7 +89,7 @@ func (t *Tx) MustGet(key []byte) []byte { return job.MustExist(t.Get(key), key) 
 
 func (t *Tx) Set(key, val []byte) { t.put(key, val, false) }
 
-// SetNew writes a key that was never written before, or not since it was deleted by setNew's
+// SetNew writes a key that was never written before, or not since it was deleted by SetNew's
 // counterpart del: a sequence number or a fence is part of it.
 func (t *Tx) SetNew(key, val []byte) { t.put(key, val, true) }
 

@@ -12,7 +12,7 @@ import (
 //
 // The naive way, reading the queue from its start in the LSM, walks over the tombstones of all that
 // was consumed: 28 thousand tasks a second. The other naive way, holding the whole queue in memory,
-// needs memory in proportion to the backlog. The window holds at most windowMax items and, when it
+// needs memory in proportion to the backlog. The window holds at most Max items and, when it
 // runs dry, reads on from the last key that it knew, so no iterator ever walks over consumed keys: a
 // million tasks a second at constant memory (docs/decisions/0007-lanes-with-a-window.md). An item that comes
 // back behind that key (a lost worker's task keeps its place) goes into memory: such items are

@@ -46,13 +46,16 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 		t.M.State.Stale++
 		return txn.Reject(refusal.CodeStale, "the attempt of task %s timed out and its lease %s has expired: it can no longer save checkpoints", ref, fence)
 	case l.Revoked:
-		return txn.Reject(refusal.CodeCanceled, "job %s has ended%s: it can no longer save checkpoints", ref.Job, refusal.ReasonSuffix(workflow.EndReason(t, ref.Job)))
+		return txn.Reject(refusal.CodeCanceled,
+			"job %s has ended%s: it can no longer save checkpoints", ref.Job, refusal.ReasonSuffix(workflow.EndReason(t, ref.Job)))
 	case len(c.Data) == 0:
 		return txn.Reject(refusal.CodeInvalid, "the checkpoint is empty: send a JSON document, or null")
 	case len(c.Data) > MaxCheckpointBytes:
-		return txn.Reject(refusal.CodeTooLarge, "the checkpoint has %d bytes, the limit is %d: store the data elsewhere and save a reference", len(c.Data), MaxCheckpointBytes)
+		return txn.Reject(refusal.CodeTooLarge,
+			"the checkpoint has %d bytes, the limit is %d: store the data elsewhere and save a reference", len(c.Data), MaxCheckpointBytes)
 	case c.Slot == 0 != (c.Name == "") || c.Name != "" && !refusal.ValidName(c.Name):
-		return txn.Reject(refusal.CodeInvalid, "a sub-step needs a slot of at least 1 and a name of 1 to 255 bytes without control characters; a checkpoint has neither")
+		return txn.Reject(refusal.CodeInvalid,
+			"a sub-step needs a slot of at least 1 and a name of 1 to 255 bytes without control characters; a checkpoint has neither")
 	}
 	j := t.Job(ref.Job)
 	tk := t.Task(j, ref)
@@ -75,7 +78,8 @@ func SaveTask(t *txn.Tx, c *fsmpb.SaveTask) txn.Answer {
 	}
 	size := tk.SavedBytes - old.Size() + s.Size()
 	if size > MaxSavedBytes {
-		return txn.Reject(refusal.CodeTooLarge, "task %s would have saved %d bytes, the limit is %d: store the data elsewhere and save a reference", ref, size, MaxSavedBytes)
+		return txn.Reject(refusal.CodeTooLarge,
+			"task %s would have saved %d bytes, the limit is %d: store the data elsewhere and save a reference", ref, size, MaxSavedBytes)
 	}
 	lease.CancelOtherAttempt(t, ref, tk, fence) // the next attempt goes on from here: two of them cannot save in turn
 	tk.Saves, tk.SavedBytes = max(tk.Saves, c.Slot+1), size

@@ -24,7 +24,8 @@ func CompleteItems(t *txn.Tx, c *fsmpb.CompleteItems) txn.Answer {
 	}
 	size := 0
 	for _, doc := range c.Results {
-		if size += len(doc); len(doc) == 0 || size > job.MaxInline || len(c.Results) > txn.MaxRangeItems {
+		size += len(doc)
+		if len(doc) == 0 || size > job.MaxInline || len(c.Results) > txn.MaxRangeItems {
 			return RejectRange(ref)
 		}
 	}

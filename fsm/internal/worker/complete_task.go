@@ -18,9 +18,9 @@ import (
 // Again: the same fence with the same result is acknowledged as Duplicate, for the first reply may
 // have been lost.
 func CompleteTask(t *txn.Tx, c *fsmpb.CompleteTask) txn.Answer {
-	ref, fence, s, l, refusal := FindReported(t, c.Session, c.Fence, c.Task)
-	if refusal != nil {
-		return txn.Answer{Refusal: refusal}
+	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
+	if refused != nil {
+		return txn.Answer{Refusal: refused}
 	}
 	if l == nil {
 		return answerLateResult(t, ref, fence, c.Result)

@@ -17,8 +17,8 @@ import (
 // Running every suspect alone would make recovery from a lost machine take hours.
 //
 // So all of them count a crash and run again as usual, until they have one run left. That run is a
-// trial (dispatch_trial.go), and a crash is fatal only if it points to one task. The price: a suspect waits
-// up to trialPatienceMS for its trial, and a culprit that is slow to crash, or that did not get its
+// trial (dispatch/isolation.go), and a crash is fatal only if it points to one task. The price: a suspect waits
+// up to lease.TrialWaitMS for its trial, and a culprit that is slow to crash, or that did not get its
 // trial in time, kills one worker more than its crash limit.
 
 const (
@@ -112,7 +112,7 @@ func retrySuspect(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *di
 	tk.Suspicion = next
 }
 
-// skipTrial lets a suspect that has waited for trialPatienceMS run among other tasks.
+// skipTrial lets a suspect that has waited for lease.TrialWaitMS run among other tasks.
 func skipTrial(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task) {
 	lease.DequeueTask(t, j, ref, tk)
 	tk.Suspicion = job.Suspected

@@ -22,9 +22,9 @@ import (
 // Refusals: STALE, CANCELED, INVALID, as for CompleteTask.
 // Again: the fence of the attempt that failed last is acknowledged as Duplicate.
 func FailTask(t *txn.Tx, c *fsmpb.FailTask) txn.Answer {
-	ref, fence, s, l, refusal := FindReported(t, c.Session, c.Fence, c.Task)
-	if refusal != nil {
-		return txn.Answer{Refusal: refusal}
+	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
+	if refused != nil {
+		return txn.Answer{Refusal: refused}
 	}
 	if l == nil {
 		return answerLateFailure(t, ref, fence)
@@ -249,7 +249,8 @@ func discardTask(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, e *fsm
 
 // truncateError cuts an error to what is stored of it.
 func truncateError(e *fsmpb.Error) *fsmpb.Error {
-	return &fsmpb.Error{Type: refusal.Truncate(e.GetType(), 255), Message: refusal.Truncate(e.GetMessage(), 4<<10), Stack: refusal.Truncate(e.GetStack(), 16<<10)}
+	return &fsmpb.Error{Type: refusal.Truncate(e.GetType(), 255),
+		Message: refusal.Truncate(e.GetMessage(), 4<<10), Stack: refusal.Truncate(e.GetStack(), 16<<10)}
 }
 
 // maxPauseMS bounds how long a handler can hold back its kind.

@@ -72,8 +72,11 @@ func grantTask(t *txn.Tx, j *job.Job, from *dispatch.Lane, head window.Item, g *
 	if ref.Shard == meta.GroupShard {
 		if g := t.Group(j, ref.Step); g.Left > 0 {
 			ref, tk = workflow.NextRetriedItem(t, j, ref.Step, g)
-		} else if ref, tk, input, made = workflow.NextShard(t, j, ref.Step, g); !made {
-			return
+		} else {
+			ref, tk, input, made = workflow.NextShard(t, j, ref.Step, g)
+			if !made {
+				return
+			}
 		}
 		lease.AddPending(t, j, sp, -1)
 	} else {
@@ -106,26 +109,28 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 		return false
 	}
 	step := head.Ref.Step
-	sp, of := &j.Plan.Steps[step], t.Group(j, step)
-	most := min(uint64(max(g.Prefetch / *RangesPerPrefetch, 1)), txn.MaxRangeItems, uint64(g.Free()), of.Limit-of.Next, uint64(of.MaxParallel(sp)-of.Live), uint64(maxGrants-t.GrantCount()))
-	if most < 2 || of.Left > 0 || !sp.AllowsRanges() {
+	sp, group := &j.Plan.Steps[step], t.Group(j, step)
+	most := min(uint64(max(g.Prefetch / *RangesPerPrefetch, 1)), txn.MaxRangeItems, uint64(g.Free()),
+		group.Limit-group.Next, uint64(group.MaxParallel(sp)-group.Live), uint64(maxGrants-t.GrantCount()))
+	if most < 2 || group.Left > 0 || !sp.AllowsRanges() {
 		return false
 	}
 	l, err := payload.OpenList(t, j, step)
 	if err != nil {
 		return false // the next grant says what is wrong with it
 	}
-	x := &txn.LeaseRange{Ref: record.TaskRef{Job: j.ID, Step: step, Shard: of.Next}, Fence: record.Fence{Index: t.Index, Pos: t.NextFencePos}, Session: g.Session, Queue: q.ID, Kind: sp.Kind, GrantedMS: t.Now,
+	x := &txn.LeaseRange{Ref: record.TaskRef{Job: j.ID, Step: step, Shard: group.Next},
+		Fence: record.Fence{Index: t.Index, Pos: t.NextFencePos}, Session: g.Session, Queue: q.ID, Kind: sp.Kind, GrantedMS: t.Now,
 		Cursors: make([]dag.Cursor, 0, most)}
 	inputs := make([][]byte, 0, most)
 	for size := 0; len(inputs) < int(most) && size < txn.MaxRangeBytes; {
-		input, next, more, err := l.Pass(of.Cursor, job.MaxInline, workflow.MaxChunkBytes)
+		input, next, more, err := l.Pass(group.Cursor, job.MaxInline, workflow.MaxChunkBytes)
 		t.Spend(int(l.Taken() / txn.ReadBytesPerCost))
 		if err != nil || !more || input == nil {
 			break // as above; a large one goes alone
 		}
-		x.Cursors, inputs = append(x.Cursors, of.Cursor), append(inputs, input)
-		of.Cursor = next
+		x.Cursors, inputs = append(x.Cursors, group.Cursor), append(inputs, input)
+		group.Cursor = next
 		size += len(input)
 	}
 	n := uint32(len(inputs))
@@ -134,14 +139,14 @@ func grantRange(t *txn.Tx, q *dispatch.Queue, j *job.Job, head window.Item, g *d
 	}
 	t.Spend(txn.GrantCost * int(n))
 	t.NextFencePos += n
-	of.Next += uint64(n)
-	of.Live += n
-	if of.Waiting() == 0 || of.Live >= of.MaxParallel(sp) {
-		lease.DequeueGroup(t, j, step, of)
+	group.Next += uint64(n)
+	group.Live += n
+	if group.Waiting() == 0 || group.Live >= group.MaxParallel(sp) {
+		lease.DequeueGroup(t, j, step, group)
 	}
 	lease.AddPending(t, j, sp, -int64(n))
 	lease.CountGroupLease(t, j, x.Ref)
-	of.Held += n - 1
+	group.Held += n - 1
 	t.MarkChanged(j)
 	t.M.Hooks.JobGranted(t, j)
 

@@ -42,7 +42,8 @@ func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 		t.M.State.Stale++
 		return txn.Reject(refusal.CodeStale, "the lease %s of task %s is no longer valid: stop this attempt", fence, ref)
 	case l.Revoked:
-		return txn.Reject(refusal.CodeCanceled, "job %s has ended%s: it can no longer publish attributes or views", ref.Job, refusal.ReasonSuffix(workflow.EndReason(t, ref.Job)))
+		return txn.Reject(refusal.CodeCanceled,
+			"job %s has ended%s: it can no longer publish attributes or views", ref.Job, refusal.ReasonSuffix(workflow.EndReason(t, ref.Job)))
 	}
 	j := t.Job(ref.Job)
 	all := maps.Clone(j.Opts.GetAttributes())
@@ -79,7 +80,8 @@ func TellJob(t *txn.Tx, c *fsmpb.TellJob) txn.Answer {
 // CheckAttributes refuses attributes that a job may not have.
 func CheckAttributes(all map[string]string) *refusal.Refusal {
 	if len(all) > MaxAttributes {
-		return refusal.New(refusal.CodeTooLarge, "the job would have %d attributes, the limit is %d: attributes are for searching; publish other data as a view", len(all), MaxAttributes)
+		return refusal.New(refusal.CodeTooLarge,
+			"the job would have %d attributes, the limit is %d: attributes are for searching; publish other data as a view", len(all), MaxAttributes)
 	}
 	size := 0
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -89,7 +91,8 @@ func CheckAttributes(all map[string]string) *refusal.Refusal {
 		size += len(name) + len(all[name])
 	}
 	if size > MaxAttributeBytes {
-		return refusal.New(refusal.CodeTooLarge, "the job's attributes would have %d bytes, the limit is %d: attributes are for searching; publish other data as a view", size, MaxAttributeBytes)
+		return refusal.New(refusal.CodeTooLarge,
+			"the job's attributes would have %d bytes, the limit is %d: attributes are for searching; publish other data as a view", size, MaxAttributeBytes)
 	}
 	return nil
 }
@@ -105,7 +108,8 @@ func publishView(t *txn.Tx, j *job.Job, name string, doc []byte) *refusal.Refusa
 	case !dag.ValidName(name):
 		return refusal.New(refusal.CodeInvalid, "view %.64q: a name has 1 to 255 characters of A-Z a-z 0-9 . _ / -", name)
 	case len(doc) == 0 || len(doc) > MaxViewBytes:
-		return refusal.New(refusal.CodeTooLarge, "view %s has %d bytes, but must have 1 to %d: publish a summary and a reference to the rest", name, len(doc), MaxViewBytes)
+		return refusal.New(refusal.CodeTooLarge,
+			"view %s has %d bytes, but must have 1 to %d: publish a summary and a reference to the rest", name, len(doc), MaxViewBytes)
 	case t.Get(k) == nil:
 		n := 0
 		t.Scan(record.KeyData(j.ID, record.PartShown), func([]byte, []byte) bool { n++; return true })

@@ -12,7 +12,8 @@ import (
 
 // FindReported reads what every report names: the task, the fence, and the lease that it is under; l is nil
 // when that is over.
-func FindReported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef, fence record.Fence, s *dispatch.Session, l *dispatch.Lease, r *refusal.Refusal) {
+func FindReported(t *txn.Tx, id uint64, f *fsmpb.Fence, task *fsmpb.TaskRef) (ref record.TaskRef,
+	fence record.Fence, s *dispatch.Session, l *dispatch.Lease, r *refusal.Refusal) {
 	ref, ok := record.TaskRefOf(task)
 	if !ok {
 		return ref, fence, nil, nil, refusal.New(refusal.CodeInvalid, "a report must identify the job (16 bytes), the step and the shard")
@@ -55,9 +56,9 @@ func RejectRevoked(t *txn.Tx, ref record.TaskRef, f record.Fence, l *dispatch.Le
 //
 // Refusals: STALE, CANCELED, INVALID, as for CompleteTask.
 func ReleaseTask(t *txn.Tx, c *fsmpb.ReleaseTask) txn.Answer {
-	ref, fence, s, l, refusal := FindReported(t, c.Session, c.Fence, c.Task)
-	if refusal != nil {
-		return txn.Answer{Refusal: refusal}
+	ref, fence, s, l, refused := FindReported(t, c.Session, c.Fence, c.Task)
+	if refused != nil {
+		return txn.Answer{Refusal: refused}
 	}
 	if l == nil {
 		return RejectStale(t, ref, fence)

@@ -139,7 +139,7 @@ func SetConnected(t *txn.Tx, c *fsmpb.SetConnected) txn.Answer {
 // falls, what the session holds goes on: the worker hands back what it has not begun.
 //
 // Refusals: NOT_FOUND (the session has ended, or does not take from that queue), INVALID (its queues share slots,
-// or it would have more than slotsMax with it).
+// or it would have more than dispatch.MaxSlots with it).
 // Again: the same number changes nothing.
 func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 	s := t.M.Session(c.Session)
@@ -173,7 +173,7 @@ func SetPrefetch(t *txn.Tx, c *fsmpb.SetPrefetch) txn.Answer {
 // at once. Proposed by the engine when a worker has fallen silent for its TTL (lost: each lease counts
 // as a crash), or when a worker says goodbye (its leases are handed back). What a lost worker held beyond its slots
 // had not begun there, for it begins tasks in the order of their leases: it is handed back. Else a task that kills its
-// workers would take hundreds with it. A worker that has announced isolation gets the finer rules of suspect.go.
+// workers would take hundreds with it. A worker that has announced isolation gets the finer rules of worker/crash_isolation.go.
 //
 // Again: a session that is not there has been closed; nothing changes.
 func CloseSession(t *txn.Tx, c *fsmpb.CloseSession) txn.Answer {

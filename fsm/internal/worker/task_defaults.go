@@ -73,7 +73,8 @@ func announce(t *txn.Tx, s *dispatch.Session, c *fsmpb.Announce, defaults []dag.
 			continue
 		}
 		if o.Queue != "" && o.Queue != old.Queue && !m.Serves(s, o.Queue) {
-			if o.Queue = ""; old.Queue != "" && m.Offered(k, old.Queue) {
+			o.Queue = ""
+			if old.Queue != "" && m.Offered(k, old.Queue) {
 				o.Queue = old.Queue
 			}
 		}

@@ -21,7 +21,8 @@ func FireAttemptTimeout(t *txn.Tx, ref record.TaskRef) {
 	tk := t.Task(j, ref)
 	s := t.M.Session(tk.Session)
 	l := s.Lease(tk.Fence)
-	timeOutAttempt(t, j, ref, tk, s, tk.Fence, l, job.EndTimeout, fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.Millis(t.Now-l.GrantedMS)))
+	timeOutAttempt(t, j, ref, tk, s, tk.Fence, l, job.EndTimeout,
+		fmt.Sprintf("the attempt ran for %v, its limit; its lease ended", workflow.Millis(t.Now-l.GrantedMS)))
 }
 
 // TimeOutTask ends an attempt whose function has given no sign of life for the step's heartbeat limit.
@@ -42,13 +43,16 @@ func TimeOutTask(t *txn.Tx, c *fsmpb.TimeOutTask) txn.Answer {
 	if limit == 0 {
 		return txn.Reject(refusal.CodeInvalid, "task %s has no heartbeat limit: set heartbeat_ms on its step", ref)
 	}
-	timeOutAttempt(t, j, ref, t.Task(j, ref), s, fence, l, job.EndNoHeartbeat, fmt.Sprintf(t.StoredText("the attempt sent no heartbeat for %v, its heartbeat timeout; its lease ended", "the attempt gave no sign of life for its heartbeat limit of %v; its lease ended"), workflow.Millis(limit)))
+	timeOutAttempt(t, j, ref, t.Task(j, ref), s, fence, l, job.EndNoHeartbeat,
+		fmt.Sprintf(t.StoredText("the attempt sent no heartbeat for %v, its heartbeat timeout; its lease ended",
+			"the attempt gave no sign of life for its heartbeat limit of %v; its lease ended"), workflow.Millis(limit)))
 	return txn.Answer{Job: j.ID, State: j.State}
 }
 
 // timeOutAttempt withdraws the lease of an attempt and charges it as a failure. The slot stays taken until the
 // worker lets go of the attempt; what it reports then is stale.
-func timeOutAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task, s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, message string) {
+func timeOutAttempt(t *txn.Tx, j *job.Job, ref record.TaskRef, tk *job.Task,
+	s *dispatch.Session, f record.Fence, l *dispatch.Lease, why job.AttemptEnd, message string) {
 	lease.Revoke(t, ref, f, s, l, job.CauseTimeout, message)
 	failAttempt(t, j, ref, tk, s, f, l, failedAttempt{why: why, err: &fsmpb.Error{Type: "fanfold.Timeout", Message: message}})
 }

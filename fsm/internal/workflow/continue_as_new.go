@@ -24,7 +24,8 @@ func continueOrSucceed(t *txn.Tx, j *job.Job) {
 	input, yes, err := nextRunInput(t, j)
 	switch {
 	case err != nil:
-		failStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.BadAgain", Message: t.StoredText("the job cannot continue as new: ", "the job cannot start itself anew: ") + err.Error()})
+		failStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.BadAgain",
+			Message: t.StoredText("the job cannot continue as new: ", "the job cannot start itself anew: ") + err.Error()})
 	case yes && j.Plan.Graph.Races() && t.Since(meta.VersionNestedSagas) && job.AwaitsCompensation(t, j.ID):
 		// The next run would delete the record of what is still to be compensated.
 		failStep(t, j, j.Ref(uint32(len(j.Steps)-1)), &fsmpb.Error{Type: "fanfold.CompensationStuck",
@@ -92,7 +93,8 @@ func continueAsNew(t *txn.Tx, j *job.Job, input job.Value) {
 	if run.Number == 0 {
 		last = j.CreatedMS
 	}
-	switch j.ByWall = false; {
+	j.ByWall = false
+	switch {
 	case !consumed:
 		j.NotBefore = max(last+minRunIntervalMS, t.Now+1)
 	case byRange: // what a range tombstone covers can still be read in this entry

@@ -95,7 +95,7 @@ func ContinueDeferred(t *txn.Tx, id record.JobID) {
 	}
 }
 
-// endAsFailed ends a job whose end endLater has deferred.
+// endAsFailed ends a job whose end DeferJobEnd has deferred.
 func endAsFailed(t *txn.Tx, j *job.Job) {
 	state := record.JobFailure
 	if j.Steps[j.FailedAt.Step].State == record.TaskCanceled { // discarded

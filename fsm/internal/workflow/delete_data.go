@@ -19,7 +19,8 @@ func DeletableByKey(t *txn.Tx, j *job.Job) bool {
 	if j.Quarantined() { // its record may not account for all of its keys
 		return false
 	}
-	if len(j.Steps) > maxStepsDeletedByKey || j.Blobs > 0 || j.Logged || j.HasViews || j.InputChanged || j.Plan.Graph.Compensable() || j.Plan.Graph.Internal() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
+	if len(j.Steps) > maxStepsDeletedByKey || j.Blobs > 0 || j.Logged || j.HasViews || j.InputChanged ||
+		j.Plan.Graph.Compensable() || j.Plan.Graph.Internal() || j.Plan.Graph.Parental() || j.Plan.Graph.Races() {
 		return false
 	}
 	for i := range j.Plan.Steps {
@@ -101,7 +102,8 @@ func dropRunKeys(t *txn.Tx, j *job.Job) bool {
 			t.EachTask(j.ID, uint32(i), func(ref record.TaskRef, _ *job.Task) { tasks = append(tasks, ref) })
 		}
 	}
-	if t.Spend(txn.KeyCost * len(tasks)); len(tasks) > maxRunKeys {
+	t.Spend(txn.KeyCost * len(tasks))
+	if len(tasks) > maxRunKeys {
 		return false
 	}
 	for _, ref := range tasks {

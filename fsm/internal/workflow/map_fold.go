@@ -49,7 +49,8 @@ func activateStreams(t *txn.Tx, j *job.Job, step uint32) {
 		if !IsStreamingFold(t, j, uint32(d)) || j.Steps[d].State != record.TaskBlocked {
 			continue
 		}
-		if n++; n > maxStreams && t.Since(meta.VersionEntryCost) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
+		n++
+		if n > maxStreams && t.Since(meta.VersionEntryCost) && t.Group(j, uint32(d)) == nil { // one that has begun goes on
 			continue
 		}
 		if t.Since(meta.VersionRerun) && !mayStream(t, j, step, uint32(d)) {
@@ -140,7 +141,8 @@ func NextShard(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref record.Tas
 		if t.Since(meta.VersionEntryCost) {
 			most = MaxChunkBytes
 		}
-		if input, g.Cursor, more, err = l.Pass(g.Cursor, job.MaxInline, most); err == nil && !more {
+		input, g.Cursor, more, err = l.Pass(g.Cursor, job.MaxInline, most)
+		if err == nil && !more {
 			err = dag.ErrNotList
 		}
 		t.Spend(int(l.Taken() / txn.ReadBytesPerCost))
@@ -247,7 +249,8 @@ func FoldInputsDone(t *txn.Tx, j *job.Job, step uint32, child dag.Node, n uint32
 	if b := t.Get(key); b != nil {
 		missing = uint32(record.DecodeCount("fold node", b))
 	}
-	if missing -= n; missing > 0 {
+	missing -= n
+	if missing > 0 {
 		t.Set(key, record.EncodeCount(uint64(missing)))
 		return
 	}

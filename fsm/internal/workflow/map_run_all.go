@@ -46,7 +46,7 @@ func ItemFailed(t *txn.Tx, j *job.Job, ref record.TaskRef, g *job.Group, e *fsmp
 	FinishGroupIfDone(t, j, ref.Step, g)
 }
 
-// failMap ends a job with a map that has dead items, unless the end of the job is left over already (endLater): a retry goes by the
+// failMap ends a job with a map that has dead items, unless the end of the job is left over already (DeferJobEnd): a retry goes by the
 // task that was the first.
 func failMap(t *txn.Tx, j *job.Job, step uint32, g *job.Group) {
 	if j.Failed {
@@ -112,7 +112,7 @@ func NextRetriedItem(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (ref reco
 	return ref, tk
 }
 
-// retryPage is how many shards nextAgain looks up at once.
+// retryPage is how many shards NextRetriedItem looks up at once.
 const retryPage = 1024
 
 // nextPage finds the next records from g.from on.

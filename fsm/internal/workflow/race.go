@@ -42,7 +42,8 @@ func decideRace(t *txn.Tx, j *job.Job, i uint32) {
 	}
 	t.Spend(len(w.Buf) / txn.ReadBytesPerCost)
 	if err != nil {
-		failStep(t, j, j.Ref(i), &fsmpb.Error{Type: "fanfold.BadInput", Message: "step " + step.Name + " takes the first values that are there: " + err.Error()})
+		failStep(t, j, j.Ref(i),
+			&fsmpb.Error{Type: "fanfold.BadInput", Message: "step " + step.Name + " takes the first values that are there: " + err.Error()})
 		return
 	}
 	CompleteWait(t, j, i, append(w.Buf, "]}"...))

@@ -51,7 +51,8 @@ func fatalTask(t *txn.Tx, j *job.Job, step uint32, g *job.Group) (fatal record.T
 		if tk.State != record.TaskDead {
 			return
 		}
-		if dead++; tk.Fence.Index >= last.Index {
+		dead++
+		if tk.Fence.Index >= last.Index {
 			fatal, last = ref, tk.Fence
 		}
 	})

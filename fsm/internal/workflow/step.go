@@ -76,7 +76,7 @@ func Activate(t *txn.Tx, j *job.Job, i uint32) {
 func isReady(t *txn.Tx, j *job.Job, i uint32) bool {
 	s, step := &j.Steps[i], j.Plan.Steps[i].Step
 	if s.Waiting == 0 || step.Kind != dag.StepSome || s.State.Ended() {
-		return s.Waiting == 0 && !step.Finally // windDown starts those
+		return s.Waiting == 0 && !step.Finally // finishRun starts those
 	}
 	for c := range step.When {
 		if !step.When[c].Of.Ready(func(d dag.StepID) bool { return job.IsDone(j.Steps[d].State) }) {
@@ -122,7 +122,7 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 		if s := &j.Steps[d]; j.State.Ended() || s.State != record.TaskBlocked { // a fold that streams runs already
 			continue
 		}
-		if j.Plan.Steps[d].Step.Finally { // windDown starts it
+		if j.Plan.Steps[d].Step.Finally { // finishRun starts it
 			continue
 		}
 		if !j.HasConditionOrDate(uint32(d)) || !later && !t.Spent() {
@@ -154,7 +154,7 @@ func FinishStep(t *txn.Tx, j *job.Job, i uint32, how record.TaskState) {
 // attempt says what was wrong.
 func failStep(t *txn.Tx, j *job.Job, at record.TaskRef, e *fsmpb.Error) {
 	if j.Failed && j.FailedAt != at && t.Since(meta.VersionRerun) {
-		// The job is about to end by an earlier failure (endLater), which a race must not forgive.
+		// The job is about to end by an earlier failure (DeferJobEnd), which a race must not forgive.
 		endAsFailed(t, j)
 		return
 	}

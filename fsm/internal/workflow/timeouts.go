@@ -108,7 +108,8 @@ func FireJobTimeout(t *txn.Tx, id record.JobID) {
 	}
 	j.DeadlineMS = 0 // this very timer
 	j.Failed, j.FailedAt = true, at
-	j.Reason = refusal.Truncate(fmt.Sprintf("the job ran for %v, its limit; step %s was not done", Millis(j.Opts.TimeoutMs), j.Plan.Steps[at.Step].Step.Name), 1024)
+	j.Reason = refusal.Truncate(fmt.Sprintf("the job ran for %v, its limit; step %s was not done",
+		Millis(j.Opts.TimeoutMs), j.Plan.Steps[at.Step].Step.Name), 1024)
 	lease.RecordStepError(t, at, &fsmpb.Error{Type: "fanfold.Timeout", Message: j.Reason})
 	Abort(t, j, job.CauseFailed, record.JobFailure)
 }
