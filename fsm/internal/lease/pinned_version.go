@@ -18,7 +18,8 @@ func MayPin(t *txn.Tx, namespace, version string) *refusal.Refusal {
 	case t.M.Names.PinCount() >= dispatch.MaxPinnedVersions:
 		return refusal.New(refusal.CodeTooLarge, t.StoredText(
 			"unfinished jobs are pinned to %d worker versions, the maximum: move the oldest to a newer version with `fanfold workflow roll`",
-			"unfinished jobs are bound to %d versions of their tasks, and at most to that many: let those of the oldest go on with a newer one (`fanfold workflow roll`)"), dispatch.MaxPinnedVersions)
+			"unfinished jobs are bound to %d versions of their tasks, and at most to that many: let those of the oldest go on with a newer one "+
+				"(`fanfold workflow roll`)"), dispatch.MaxPinnedVersions)
 	}
 	return nil
 }

@@ -27,7 +27,8 @@ func AdmitPartition(t *txn.Tx, c *fsmpb.SubmitJob, o *fsmpb.JobOptions) *refusal
 	case known >= *dispatch.MaxPartitions && (o.Partition != "" || usesPartitionBy(t, c)):
 		return refusal.New(refusal.CodeOverloaded, t.StoredText(
 			"%d partitions have waiting or running tasks or are counted by limits, and the limit is %d: try again later, or use a coarser key",
-			"%d partitions have tasks that wait or run, or are counted by limits, and at most %d can: try again later, or partition by something coarser"), known, *dispatch.MaxPartitions)
+			"%d partitions have tasks that wait or run, or are counted by limits, and at most %d can: try again later, or partition by something coarser"),
+			known, *dispatch.MaxPartitions)
 	}
 	return nil
 }

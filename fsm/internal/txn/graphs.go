@@ -50,7 +50,8 @@ func (m *Env) CheckNames(namespace string, queues, kinds []string) *refusal.Refu
 	if q := unknown(queues, m.Names.QueueIDs); q > 0 && len(m.Names.Queues)+q > *dispatch.MaxNames {
 		return refusal.New(refusal.CodeTooLarge, m.Tx.StoredText(
 			"the cluster has %d queues, the limit is %d: reuse queues instead of creating one for each job",
-			"the cluster has %d queues, and at most %d: use the ones that are there, a queue is not made for each job"), len(m.Names.Queues)-1, *dispatch.MaxNames)
+			"the cluster has %d queues, and at most %d: use the ones that are there, a queue is not made for each job"),
+			len(m.Names.Queues)-1, *dispatch.MaxNames)
 	}
 	if k := unknown(kinds, m.Names.KindIDs); k > 0 && len(m.Names.Kinds)+k > *dispatch.MaxNames {
 		return refusal.New(refusal.CodeTooLarge, m.Tx.StoredText(
