@@ -190,7 +190,7 @@ var commandsByKind = sync.OnceValue(func() map[reflect.Type]*command {
 func commandOf(c *fsmpb.Command) *command { return commandsByKind()[reflect.TypeOf(c.Kind)] }
 
 // Run applies one command, and records its caller in the audit log.
-func (joined) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
+func (features) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) {
 	cmd := commandOf(c)
 	if cmd == nil {
 		return a, false
@@ -203,7 +203,7 @@ func (joined) Run(t *kernel.Tx, c *fsmpb.Command) (a kernel.Answer, known bool) 
 }
 
 // Deferrable reports whether a command may be put into a later entry when the budget is spent.
-func (joined) Deferrable(c *fsmpb.Command) bool {
+func (features) Deferrable(c *fsmpb.Command) bool {
 	cmd := commandOf(c)
 	return cmd != nil && cmd.ordering == deferrable
 }

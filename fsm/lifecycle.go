@@ -22,15 +22,15 @@ import (
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
-// joined implements the kernel's hooks by calling the features: unique keys, batches, schedules,
+// features implements the kernel's hooks by calling the features: unique keys, batches, schedules,
 // webhooks and so on. Features learn about a job's life cycle only here. The order of the calls is
 // part of a log entry's effect, so it must not change. Commands are in commands.go, and timers in
 // timers.go.
-type joined struct{}
+type features struct{}
 
 // Admit decides whether a well-formed submission creates a job, before anything is stored. If done
 // is true, a is the final answer and no job is created.
-func (joined) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) (a kernel.Answer, done bool) {
+func (features) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.JobOptions, from kernel.Origin) (a kernel.Answer, done bool) {
 	if r := t.AdmitPartition(c, o); r != nil {
 		return kernel.Answer{Refusal: r}, true
 	}
@@ -68,7 +68,7 @@ func (joined) Admit(t *kernel.Tx, id record.JobID, c *fsmpb.SubmitJob, o *fsmpb.
 }
 
 // JobCreated is called when a job has its record and has not started yet.
-func (joined) JobCreated(t *kernel.Tx, j *kernel.Job) {
+func (features) JobCreated(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil {
 		unique.In(t).JobCreated(j)
 	}
@@ -85,7 +85,7 @@ func (joined) JobCreated(t *kernel.Tx, j *kernel.Job) {
 
 // JobEnded is called when a job has reached a terminal state. Each call is guarded by Notifies, so
 // that a quarantine can skip the one that panics.
-func (joined) JobEnded(t *kernel.Tx, j *kernel.Job) {
+func (features) JobEnded(t *kernel.Tx, j *kernel.Job) {
 	if t.Notifies(j, "idempotency key") {
 		t.UserKeyEnded(j)
 	}
@@ -122,7 +122,7 @@ func (joined) JobEnded(t *kernel.Tx, j *kernel.Job) {
 }
 
 // JobSettled is called when a job has ended and its compensation has finished or is stuck.
-func (joined) JobSettled(t *kernel.Tx, j *kernel.Job) {
+func (features) JobSettled(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil && t.Notifies(j, "unique key") {
 		unique.In(t).JobSettled(j)
 	}
@@ -135,13 +135,13 @@ func (joined) JobSettled(t *kernel.Tx, j *kernel.Job) {
 }
 
 // RaceDecided is called when a race of a running job is over.
-func (joined) RaceDecided(t *kernel.Tx, j *kernel.Job) { undo.In(t).RaceDecided(j) }
+func (features) RaceDecided(t *kernel.Tx, j *kernel.Job) { undo.In(t).RaceDecided(j) }
 
 // LosersPending reports whether a job must wait for the losers of its races to be compensated.
-func (joined) LosersPending(t *kernel.Tx, j *kernel.Job) bool { return undo.In(t).LosersPending(j) }
+func (features) LosersPending(t *kernel.Tx, j *kernel.Job) bool { return undo.In(t).LosersPending(j) }
 
 // StepCleared is called when a retry resets a step that waits for a signal or child jobs.
-func (joined) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
+func (features) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
 	signals.In(t).StepCleared(j, i)
 	if j.Plan.Steps[i].Step.Child() {
 		undo.In(t).StepCleared(j, i) // First, because it reads the links to the child jobs.
@@ -150,7 +150,7 @@ func (joined) StepCleared(t *kernel.Tx, j *kernel.Job, i uint32) {
 }
 
 // StepWaits is called when a step begins to wait for something other than a worker.
-func (joined) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
+func (features) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
 		undo.In(t).StepWaits(j, i)
 		return
@@ -166,7 +166,7 @@ func (joined) StepWaits(t *kernel.Tx, j *kernel.Job, i uint32) {
 }
 
 // WaitOver is called when such a wait is abandoned before its value has arrived.
-func (joined) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
+func (features) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
 	if j.Plan.Steps[i].Step.Kind == dag.StepCompensate {
 		return // The compensation of the child jobs continues by itself.
 	}
@@ -178,12 +178,12 @@ func (joined) WaitOver(t *kernel.Tx, j *kernel.Job, i uint32) {
 }
 
 // WaitJudged is called for a signal wait in the region of a race that is being decided.
-func (joined) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrupted bool) {
+func (features) WaitJudged(t *kernel.Tx, j *kernel.Job, i, race uint32, interrupted bool) {
 	signals.In(t).WaitJudged(j, i, race, interrupted)
 }
 
 // RunEnded is called before a job that continues as new drops the data of its run.
-func (joined) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
+func (features) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
 	if j.Plan.Graph.Parental() {
 		children.In(t).JobPurged(j) // The links to the child jobs are part of the run's data.
 	}
@@ -192,7 +192,7 @@ func (joined) RunEnded(t *kernel.Tx, j *kernel.Job) (consumed bool) {
 }
 
 // MayReopen decides whether RetryJob may make an ended job run again. It changes nothing.
-func (joined) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
+func (features) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
 	if r := kernel.RefuseDamaged(j); r != nil {
 		return r
 	}
@@ -210,19 +210,19 @@ func (joined) MayReopen(t *kernel.Tx, j *kernel.Job) *kernel.Refusal {
 }
 
 // JobGranted is called when a task of a job is leased.
-func (joined) JobGranted(t *kernel.Tx, j *kernel.Job) {
+func (features) JobGranted(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil {
 		unique.In(t).JobStarted(j)
 	}
 }
 
 // TaskDead is called when a task has failed permanently, or has used up its attempts or crashes.
-func (joined) TaskDead(t *kernel.Tx, j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmpb.Error) {
+func (features) TaskDead(t *kernel.Tx, j *kernel.Job, ref record.TaskRef, tk *kernel.Task, e *fsmpb.Error) {
 	webhooks.In(t).TaskDead(j, ref, tk, e)
 }
 
 // JobReopened is called when RetryJob makes an ended job run again, before it starts.
-func (joined) JobReopened(t *kernel.Tx, j *kernel.Job) {
+func (features) JobReopened(t *kernel.Tx, j *kernel.Job) {
 	if j.Opts.Unique != nil {
 		unique.In(t).JobReopened(j)
 	}
@@ -236,14 +236,14 @@ func (joined) JobReopened(t *kernel.Tx, j *kernel.Job) {
 }
 
 // EndUndone is called before a finished job is purged or retried, while it still has its end time.
-func (joined) EndUndone(t *kernel.Tx, j *kernel.Job) {
+func (features) EndUndone(t *kernel.Tx, j *kernel.Job) {
 	t.KeepEndInKey(j)
 	queues.In(t).EndUndone(j)
 	dead.In(t).EndUndone(j)
 }
 
 // JobPurged is called before a finished job and all of its data are removed.
-func (joined) JobPurged(t *kernel.Tx, j *kernel.Job) {
+func (features) JobPurged(t *kernel.Tx, j *kernel.Job) {
 	undo.In(t).JobPurged(j)
 	signals.In(t).JobPurged(j)
 	if j.Plan.Graph.Parental() {
@@ -253,17 +253,17 @@ func (joined) JobPurged(t *kernel.Tx, j *kernel.Job) {
 
 // JobDue is called when a job's start time has come. It returns true if the job must still wait,
 // for the holder of its unique key or for the job that it compensates.
-func (joined) JobDue(t *kernel.Tx, j *kernel.Job) (held bool) {
+func (features) JobDue(t *kernel.Tx, j *kernel.Job) (held bool) {
 	return j.Opts.Unique != nil && unique.In(t).JobDue(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobDue(j)
 }
 
 // JobHeld reports whether a job is waiting for one of the reasons of JobDue.
-func (joined) JobHeld(t *kernel.Tx, j *kernel.Job) bool {
+func (features) JobHeld(t *kernel.Tx, j *kernel.Job) bool {
 	return j.Opts.Unique != nil && unique.In(t).JobHeld(j) || len(j.Opts.UndoOf) > 0 && undo.In(t).JobHeld(j)
 }
 
 // AtQuota reports whether the cluster or a namespace has reached its quota of unfinished jobs.
-func (joined) AtQuota(t *kernel.Tx, namespace string) bool {
+func (features) AtQuota(t *kernel.Tx, namespace string) bool {
 	return queues.In(t).ClusterAtQuota() || namespaces.In(t).AtQuota(namespace)
 }
 
@@ -279,10 +279,10 @@ func redriveWaits(t *kernel.Tx, j *kernel.Job) string {
 }
 
 // WallSetBack is called when an entry's wall time is earlier than that of the previous entry.
-func (joined) WallSetBack(t *kernel.Tx) { schedules.In(t).WallSetBack() }
+func (features) WallSetBack(t *kernel.Tx) { schedules.In(t).WallSetBack() }
 
 // Load rebuilds the in-memory state of the features from the store.
-func (joined) Load(m *kernel.Machine) {
+func (features) Load(m *kernel.Machine) {
 	webhooks.Load(m)
 	schedules.Load(m)
 	batches.Load(m)
@@ -292,7 +292,7 @@ func (joined) Load(m *kernel.Machine) {
 }
 
 // Flush writes the changes to that in-memory state before a commit.
-func (joined) Flush(t *kernel.Tx) {
+func (features) Flush(t *kernel.Tx) {
 	schedules.In(t).Flush()
 	webhooks.In(t).Flush()
 	namespaces.In(t).Flush()
@@ -300,7 +300,7 @@ func (joined) Flush(t *kernel.Tx) {
 
 // CheckJob checks the features' invariants for one job, and reports whether one of them holds it
 // back.
-func (joined) CheckJob(c *kernel.Checker, j *kernel.Job) (held bool) {
+func (features) CheckJob(c *kernel.Checker, j *kernel.Job) (held bool) {
 	dead.For(c).CheckJob(j)
 	children.For(c).CheckJob(j)
 	schedules.For(c).CheckJob(j)
@@ -310,7 +310,7 @@ func (joined) CheckJob(c *kernel.Checker, j *kernel.Job) (held bool) {
 }
 
 // Check verifies the features' invariants that span jobs, such as counters and indexes.
-func (joined) Check(c *kernel.Checker) {
+func (features) Check(c *kernel.Checker) {
 	schedules.For(c).Check()
 	unique.For(c).Check()
 	batches.For(c).Check()
@@ -324,7 +324,7 @@ func (joined) Check(c *kernel.Checker) {
 }
 
 // TimerSubject describes the subject of a timer that belongs to no job, for an incident report.
-func (joined) TimerSubject(t *kernel.Tx, d record.Duty, ref record.TaskRef) string {
+func (features) TimerSubject(t *kernel.Tx, d record.Duty, ref record.TaskRef) string {
 	switch d {
 	case record.DutyTick, record.DutyRelease:
 		return schedules.In(t).Describe(schedules.ScheduleID(ref.Job))
@@ -343,11 +343,11 @@ func (joined) TimerSubject(t *kernel.Tx, d record.Duty, ref record.TaskRef) stri
 }
 
 // Recount recomputes the job counters that features keep.
-func (joined) Recount(t *kernel.Tx) { schedules.In(t).Recount() }
+func (features) Recount(t *kernel.Tx) { schedules.In(t).Recount() }
 
 // Upgraded repairs the state that bugs of earlier versions left behind. from is the previous
 // cluster version.
-func (joined) Upgraded(t *kernel.Tx, from uint32) {
+func (features) Upgraded(t *kernel.Tx, from uint32) {
 	if from < kernel.VersionNamespaceIDs && t.Since(kernel.VersionNamespaceIDs) {
 		namespaces.In(t).ResumeDeletions()
 	}

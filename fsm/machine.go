@@ -24,7 +24,7 @@ type Machine struct{ *kernel.Machine }
 
 // Open opens or creates the state in dir, and rebuilds the in-memory state from it.
 func Open(fs vfs.FS, dir string, o Options) (*Machine, error) {
-	m, err := kernel.Open(fs, dir, o, joined{})
+	m, err := kernel.Open(fs, dir, o, features{})
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func Open(fs vfs.FS, dir string, o Options) (*Machine, error) {
 // Restore builds the state from a snapshot in the new directory dir, verifies it, makes it durable
 // and opens it. After an error, such as a full disk, it removes the directory.
 func Restore(fs vfs.FS, dir string, r io.Reader, o Options) (*Machine, Witness, error) {
-	m, w, err := kernel.Restore(fs, dir, r, o, joined{})
+	m, w, err := kernel.Restore(fs, dir, r, o, features{})
 	if err != nil {
 		return nil, w, err
 	}

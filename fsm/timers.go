@@ -156,13 +156,13 @@ var timerKinds = [math.MaxUint8 + 1]timerKind{
 }
 
 // Fire runs a timer that is due.
-func (joined) Fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
+func (features) Fire(t *kernel.Tx, d record.Duty, ref record.TaskRef) {
 	if fire := timerKinds[d].fire; fire != nil {
 		t.WithPromptTimers(func() { fire(t, ref) })
 	}
 }
 
 // DescribeTimer returns the name of a timer kind, as incidents store it, and what its reference names.
-func (joined) DescribeTimer(d record.Duty) (name string, owner txn.TimerOwner) {
+func (features) DescribeTimer(d record.Duty) (name string, owner txn.TimerOwner) {
 	return cmp.Or(timerKinds[d].name, "timer"), timerKinds[d].owner
 }
