@@ -15,13 +15,14 @@ import (
 
 const aesgcmName = "aes-gcm"
 
-// aesgcm encrypts values by AES-GCM with a nonce derived from the value.
+// aesgcm encrypts values with AES-GCM, using a nonce that is derived from the value.
 //
-// A nonce drawn at random is the usual way, and would make every submission of the same input another
-// document: a program that repeats a Submit under its JobID after a crash would be refused, and a unique
-// key derived from the input would never meet itself. So the nonce is a keyed hash (HMAC-SHA-256, under
-// its own key) of key id, salt and plain text. What an onlooker learns is which documents are equal; of
-// items within lists not even that, for their salt is the list around them and their place.
+// A random nonce would give every submission of the same input a different ciphertext: a Submit
+// that is repeated under its JobID after a crash would be rejected, and a unique key derived from
+// the input would never match. The nonce is therefore an HMAC-SHA-256 of the salt and the
+// plaintext, under a key derived from the secret. An observer learns which documents are equal.
+// Equal items of a list look different, because their salt is the enclosing list and their
+// position.
 type aesgcm struct {
 	active string
 	keys   map[string]aesKey

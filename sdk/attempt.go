@@ -12,7 +12,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// fence is the right to one attempt, comparable.
+// fence identifies the lease of one attempt. It is apiv1.Fence in a comparable form.
 type fence struct {
 	index uint64
 	pos   uint32
@@ -22,50 +22,49 @@ func fenceOf(f *apiv1.Fence) fence  { return fence{f.GetIndex(), f.GetPos()} }
 func (f fence) proto() *apiv1.Fence { return &apiv1.Fence{Index: f.index, Pos: f.pos} }
 func (f fence) String() string      { return fmt.Sprintf("%d.%d", f.index, f.pos) }
 
-// attempt is one run of a task's function.
+// attempt is one run of a task's handler.
 type attempt struct {
 	session *session
 	msg     *apiv1.Assignment
 	fence   fence
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
-	// over is set by whoever reports the attempt: the function's end, or the drain's end. Only the
-	// first does.
-	over atomic.Bool
-	// settled is set when the function has returned, or when it is too late for its result to count.
+	// reported is set by whoever reports the attempt first: the handler's goroutine or the drain.
+	reported atomic.Bool
+	// settled is set when the handler has returned, or when it is too late for its result to count.
 	settled atomic.Bool
-	// said is the last progress, which Heartbeat says again. Guarded by session.mu.
-	said *apiv1.Progress
-	// gone: the server has said that the lease is over. A failure need not be reported.
-	gone  atomic.Bool
-	lane  *lane     // of its queue; nil where queues share slots. What follows is guarded by session.mu.
-	begun bool      // it has a slot of lane
-	size  int       // of its input
-	since time.Time // it has waited for one
-	then  *attempt  // what its goroutine runs next
-	kept  kept      // what the task has saved (save.go)
-	items *items    // it stands for these; nil: for itself
-	of    *items    // it is one of these; nil: it came alone
+	// progress is the latest progress report, which Heartbeat repeats. Guarded by session.mu.
+	progress *apiv1.Progress
+	// leaseLost is set when the leader has revoked the lease. A failure then needs no report.
+	leaseLost    atomic.Bool
+	lane         *lane      // of its queue; nil if queues share slots. session.mu guards the rest.
+	hasSlot      bool       // it holds a slot of lane
+	size         int        // of its input, in bytes
+	waitingSince time.Time  // when it began to wait for a slot
+	next         *attempt   // what its goroutine runs next
+	saved        savedState // the task's checkpoint and sub-steps
+	batch        *itemBatch // the items that it runs; nil for a single task
+	partOf       *itemBatch // the batch that it is an item of, or nil
 
-	watchdog *time.Timer // since its cancellation (stuck.go)
+	watchdog *time.Timer // started by its cancellation; marks it as stuck
 	stuck    bool
 	awaits   int32 // calls of Await that are blocked
 }
 
-// timeoutGrace is how long after its timeout or cancellation a function counts as stuck.
+// timeoutGrace is how long a handler may outlast its timeout or cancellation before it is stuck.
 const timeoutGrace = 10 * time.Second
 
-// run does the work: input, function, report.
+// run executes the attempt and reports its outcome.
 func (a *attempt) run() {
-	if a.items != nil {
-		a.items.run()
+	if a.batch != nil {
+		a.batch.run()
 		return
 	}
 	finished := false
 	started := time.Now()
 	defer func() {
-		if !finished { // runtime.Goexit in the function, as t.FailNow does
-			a.handOver(a.outcome(nil, errGoexit), time.Since(started))
+		if !finished { // the handler called runtime.Goexit, as t.FailNow does
+			a.reportAndStartNext(a.outcome(nil, errGoexit), time.Since(started))
 		}
 	}()
 	if ms := a.msg.TimeoutMs; ms > 0 {
@@ -81,13 +80,14 @@ func (a *attempt) run() {
 	if a.settled.Swap(true) {
 		result, err = nil, context.DeadlineExceeded
 	}
-	if !a.over.Load() { // else it was released
-		r := a.outcome(result, err) // perhaps an upload, which the slot is taken for too
-		a.then = a.report(r, time.Since(started))
+	if !a.reported.Load() { // otherwise it has been released
+		r := a.outcome(result, err) // may upload the result, which still occupies the slot
+		a.next = a.report(r, time.Since(started))
 	}
 }
 
-// do turns a panic into an error, whether of the function or of a type's own JSON methods.
+// do loads the input and calls the handler. It turns a panic in the handler, or in a type's JSON
+// methods, into an error.
 func (a *attempt) do() (result []byte, err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -103,14 +103,14 @@ func (a *attempt) do() (result []byte, err error) {
 		what := &apiv1.ReadValueRequest{Id: a.msg.Job, What: &apiv1.ReadValueRequest_Task{Task: a.msg.Task}}
 		if input, err = a.session.worker.client.readAll(a.ctx, what); err != nil {
 			err = fmt.Errorf("read the input: %w", err)
-			// If the cluster itself cannot read it, a released task would come back without end.
+			// If the cluster itself cannot read the input, a released task would come back forever.
 			if api := (*APIError)(nil); errors.As(err, &api) && api.Code == "INTERNAL" {
 				return nil, err
 			}
 			return nil, &transferError{err}
 		}
 	}
-	a.msg.Input = nil // the memory belongs to the function now
+	a.msg.Input = nil // let the handler's copy be the only reference
 	if input, err = a.session.worker.client.unseal(input); err != nil {
 		return nil, err // another worker may have the key
 	}
@@ -125,17 +125,17 @@ var (
 	errGoexit      = errors.New("the function ended its goroutine by runtime.Goexit")
 )
 
-// transferError is a failure of the worker's connection and not of the task.
+// transferError is a failure to download an input or upload a result. It is not the task's fault.
 type transferError struct{ err error }
 
 func (e *transferError) Error() string { return e.err.Error() }
 func (e *transferError) Unwrap() error { return e.err }
 
-// outcome makes the report. nil: there is nothing to say.
+// outcome builds the attempt's report, or returns nil if none is needed.
 func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 	r := &apiv1.Report{Fence: a.msg.Fence, Task: a.msg.Task}
-	if err == nil && a.gone.Load() && len(result) > maxInline {
-		return nil // not worth its upload
+	if err == nil && a.leaseLost.Load() && len(result) > maxInline {
+		return nil // the result would be rejected, so skip its upload
 	}
 	if err == nil && !a.msg.Open {
 		result, err = a.session.worker.client.seal(result)
@@ -152,7 +152,7 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 			err = &transferError{verr}
 		}
 	}
-	if a.gone.Load() {
+	if a.leaseLost.Load() {
 		return nil
 	}
 	var transfer *transferError
@@ -167,9 +167,10 @@ func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
 	return r
 }
 
-// value uploads a large result. The work is done, so it is worth every try as long as the lease holds.
+// value prepares a result for its report, uploading it if it is large. The work is already done, so
+// the upload is retried for as long as the lease lasts.
 func (a *attempt) value(result []byte) (*apiv1.Value, error) {
-	ctx := context.WithoutCancel(a.ctx) // a function that ignored its timeout, and has a result, is forgiven
+	ctx := context.WithoutCancel(a.ctx) // a result that arrives after the timeout still counts
 	for {
 		value, err := a.session.worker.client.value(ctx, result, true)
 		if err == nil || !errors.Is(err, context.DeadlineExceeded) || a.interrupted() {
@@ -178,7 +179,8 @@ func (a *attempt) value(result []byte) (*apiv1.Value, error) {
 	}
 }
 
-// interrupted: the worker's side has cancelled the context, so an error is no failure of the task.
+// interrupted reports whether the worker canceled the attempt's context, in which case the
+// handler's error is not a failure of the task.
 func (a *attempt) interrupted() bool {
 	cause := context.Cause(a.ctx)
 	for _, ours := range []error{ErrLeaseLost, ErrDraining, ErrJobCanceled, ErrJobFailed} {
@@ -189,23 +191,23 @@ func (a *attempt) interrupted() bool {
 	return false
 }
 
-// released is the report of an attempt that is handed back.
+// released returns the report that requeues a task without counting the attempt.
 func released(f *apiv1.Fence, t *apiv1.Task) *apiv1.Report {
 	return &apiv1.Report{Fence: f, Task: t, Outcome: &apiv1.Report_Release{Release: true}}
 }
 
-// report hands the outcome of a function that took so long to the sender, if nobody has before. It returns the
-// attempt that has got the slot, for the caller to run.
+// report queues r for sending, unless the attempt has already been reported. took is the handler's
+// duration. It returns the attempt that inherits the slot, if any, which the caller must run.
 func (a *attempt) report(r *apiv1.Report, took time.Duration) (next *attempt) {
-	if a.over.CompareAndSwap(false, true) {
+	if a.reported.CompareAndSwap(false, true) {
 		next = a.session.finish(a, r, took)
 	}
 	a.cancel(nil)
 	return next
 }
 
-// handOver is report for those who cannot run another attempt.
-func (a *attempt) handOver(r *apiv1.Report, took time.Duration) {
+// reportAndStartNext is report for callers that cannot run the next attempt themselves.
+func (a *attempt) reportAndStartNext(r *apiv1.Report, took time.Duration) {
 	if next := a.report(r, took); next != nil {
 		a.session.begin(next)
 	}
@@ -218,7 +220,7 @@ const (
 	maxErrorStack   = 16 << 10
 )
 
-// failure describes a task's error.
+// failure converts a handler's error to its API form.
 func failure(err error) *apiv1.Failure {
 	if described, ok := err.(*handlerError); ok {
 		return described.failure
@@ -245,8 +247,8 @@ func failure(err error) *apiv1.Failure {
 	return f
 }
 
-// errorType names the type of the innermost error that says more than a text: *fs.PathError rather than
-// *fmt.wrapError.
+// errorType names the first type in err's chain that is more specific than a plain message:
+// *fs.PathError rather than *fmt.wrapError.
 func errorType(err error) string {
 	name := ""
 	for err != nil {
@@ -266,7 +268,7 @@ func errorType(err error) string {
 	return name
 }
 
-// clip makes s fit: valid UTF-8 of at most n bytes, because a message with other strings cannot be sent.
+// clip truncates s to n bytes and drops invalid UTF-8, which protobuf cannot encode.
 func clip(s string, n int) string {
 	if len(s) > n {
 		s = s[:n]

@@ -13,16 +13,16 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// awaiter shares one stream among all Awaits of a client. When it breaks, it is opened again, and all
-// ids that still have waiters are asked again; so a result that was lost with a connection, or with a
-// leader, comes all the same.
+// awaiter multiplexes all Await calls of a client over one stream. When the stream breaks, it opens
+// another and subscribes again to every job that has waiters, so no result is lost with a
+// connection or a leader.
 type awaiter struct {
 	client *Client
 
 	mu      sync.Mutex // guards what follows
 	waiting map[string][]*waiter
-	fresh   []string // ids that the open stream has not been asked yet
-	running bool     // run is alive
+	unsent  []string // IDs not yet sent on the open stream
+	running bool     // the run goroutine exists
 	wake    chan struct{}
 }
 
@@ -32,21 +32,21 @@ type waiter struct {
 	result *apiv1.JobResult
 }
 
-const askBatch = 1000 // ids of one message
+const askBatch = 1000 // job IDs per stream message
 
-// await waits for the end of a job, until ctx ends.
+// await waits until the job has finished or ctx is done.
 func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error) {
-	ctx, cancel := a.client.alive(ctx)
+	ctx, cancel := a.client.untilClosed(ctx)
 	defer cancel()
-	ctx, met := a.client.meet(ctx)
+	ctx, met := a.client.failIfUnreachable(ctx)
 	defer met()
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if !utf8.ValidString(id) { // it would break the stream for all others
+	if !utf8.ValidString(id) { // it would break the shared stream
 		return nil, fmt.Errorf("%w: job ID %q is not a ULID", ErrInvalid, id)
 	}
-	id = strings.ToUpper(id) // as the answer has it
+	id = strings.ToUpper(id) // responses use upper case
 	w := &waiter{done: make(chan struct{})}
 	a.add(id, w)
 	defer awaiting(ctx, id)()
@@ -63,7 +63,7 @@ func (a *awaiter) add(id string, w *waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.waiting[id]) == 0 {
-		a.fresh = append(a.fresh, id)
+		a.unsent = append(a.unsent, id)
 	}
 	a.waiting[id] = append(a.waiting[id], w)
 	if !a.running {
@@ -74,15 +74,15 @@ func (a *awaiter) add(id string, w *waiter) {
 	a.wakeUp()
 }
 
-// wakeUp makes the sender look. Precondition: mu is held.
+// wakeUp tells the sender that there are IDs to send. Precondition: mu is held.
 func (a *awaiter) wakeUp() {
 	select {
 	case a.wake <- struct{}{}:
-	default: // it will look anyway
+	default: // a wake-up is already pending
 	}
 }
 
-// drop forgets a waiter that has left. The server still answers, which nobody minds.
+// drop removes a waiter whose caller has given up. The server's eventual response is ignored.
 func (a *awaiter) drop(id string, w *waiter) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -100,13 +100,13 @@ func (a *awaiter) drop(id string, w *waiter) {
 	a.waiting[id] = ws
 }
 
-// run keeps a stream open while the client lives. A stream that breaks while nobody waits is opened by the
-// next Await.
+// run keeps a stream open until the client is closed. If the stream breaks while nobody is waiting,
+// run returns, and the next Await starts it again.
 func (a *awaiter) run() {
 	c := a.client
 	var pause backoff
 	for {
-		base, api := c.route.pick(c.life)
+		base, api := c.route.Pick(c.life)
 		answered, err := a.connect(base, api)
 		if a.stop(c.life.Err() != nil) {
 			return
@@ -117,17 +117,17 @@ func (a *awaiter) run() {
 		if answered {
 			pause.reset()
 		}
-		v := c.judge(base, err)
+		v := c.classify(base, err)
 		c.log.Debug("reopening the stream of awaited jobs", "node", base, "error", err)
 		pause.wait(c.life, v)
 	}
 }
 
-// connect waits for results through one node until that fails, or there is a better way.
+// connect receives results from one node until that fails or a better route is found.
 func (a *awaiter) connect(base string, api apiv1connect.FanfoldClient) (answered bool, err error) {
 	c := a.client
-	polling := !c.route.carriesStreams(base)
-	ctx, cancel := c.route.untilBetter(c.life, base, polling)
+	polling := !c.route.CarriesStreams(base)
+	ctx, cancel := c.route.UntilBetter(c.life, base, polling)
 	defer cancel()
 	if began := time.Now(); polling {
 		err = a.poll(ctx, base, api)
@@ -141,7 +141,7 @@ func (a *awaiter) connect(base string, api apiv1connect.FanfoldClient) (answered
 	return answered, err
 }
 
-// stop ends run when there is nothing to do.
+// stop reports whether run should return, and records that it does.
 func (a *awaiter) stop(closed bool) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -152,7 +152,8 @@ func (a *awaiter) stop(closed bool) bool {
 	return false
 }
 
-// stream asks one node until the stream breaks. answered: it has worked.
+// stream receives results until the stream breaks. answered reports that at least one response
+// arrived.
 func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (answered bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	stream := api.AwaitJobs(ctx)
@@ -162,7 +163,7 @@ func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (a
 		for a.next(ctx) {
 			for ids := a.take(askBatch); len(ids) > 0; ids = a.take(askBatch) {
 				if stream.Send(&apiv1.AwaitJobsRequest{Ids: ids, Namespace: a.client.cfg.Namespace}) != nil {
-					return // Receive says why
+					return // Receive returns the reason
 				}
 			}
 		}
@@ -179,18 +180,18 @@ func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (a
 	}
 }
 
-// restart makes every awaited id one that is to be asked.
+// restart marks all awaited IDs as unsent.
 func (a *awaiter) restart() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.fresh = nil
+	a.unsent = nil
 	for id := range a.waiting {
-		a.fresh = append(a.fresh, id)
+		a.unsent = append(a.unsent, id)
 	}
 	a.wakeUp()
 }
 
-// next waits for something to ask. false: the stream is over.
+// next waits for IDs to send. It returns false if ctx is done first.
 func (a *awaiter) next(ctx context.Context) bool {
 	select {
 	case <-a.wake:
@@ -200,13 +201,13 @@ func (a *awaiter) next(ctx context.Context) bool {
 	}
 }
 
-// take returns the ids of the next message.
+// take removes and returns up to limit unsent IDs.
 func (a *awaiter) take(most int) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n := min(len(a.fresh), most)
-	ids := a.fresh[:n:n]
-	a.fresh = a.fresh[n:]
+	n := min(len(a.unsent), most)
+	ids := a.unsent[:n:n]
+	a.unsent = a.unsent[n:]
 	return ids
 }
 

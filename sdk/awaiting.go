@@ -31,10 +31,10 @@ func (s *session) setAwaited(a *attempt, job string, waits bool) {
 	if !s.runs(a) || !waits && a.awaits > 0 {
 		return
 	}
-	p := &apiv1.Progress{Fence: a.fence.proto(), Done: a.said.GetDone(), Total: a.said.GetTotal(), Note: a.said.GetNote()}
+	p := &apiv1.Progress{Fence: a.fence.proto(), Done: a.progress.GetDone(), Total: a.progress.GetTotal(), Note: a.progress.GetNote()}
 	if waits {
 		p.Awaiting = job
 	}
-	s.progress[a.fence], a.said = p, p
-	s.soon()
+	s.progress[a.fence], a.progress = p, p
+	s.flushSoon()
 }

@@ -107,7 +107,7 @@ func (c *Client) NewBatch(ctx context.Context, cfg BatchConfig) (*Batch, error) 
 			return nil, fmt.Errorf("sdk: new batch: %w: callback: %w", ErrInvalid, cb.err)
 		}
 	}
-	err := c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CreateBatch(ctx, connect.NewRequest(req))
 		return err
 	})
@@ -128,7 +128,7 @@ func (b *Batch) ID() string { return b.id }
 // finishes, or immediately if none is unfinished. Its own running jobs may still add more. Close is
 // idempotent.
 func (b *Batch) Close(ctx context.Context) error {
-	return b.client.change(ctx, "close batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return b.client.mutate(ctx, "close batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CloseBatch(ctx, connect.NewRequest(&apiv1.CloseBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
 		return err
 	}, nil)
@@ -136,7 +136,7 @@ func (b *Batch) Close(ctx context.Context) error {
 
 // Reopen reverts Close. It returns [ErrConflict] if the batch has no unfinished job left.
 func (b *Batch) Reopen(ctx context.Context) error {
-	return b.client.change(ctx, "reopen batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return b.client.mutate(ctx, "reopen batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ReopenBatch(ctx, connect.NewRequest(&apiv1.ReopenBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
 		return err
 	}, nil)
@@ -145,7 +145,7 @@ func (b *Batch) Reopen(ctx context.Context) error {
 // Cancel cancels the batch's unfinished jobs, at most 100 per log entry, and rejects new ones. When
 // all have finished, the batch is complete but not successful.
 func (b *Batch) Cancel(ctx context.Context, reason string) error {
-	return b.client.change(ctx, "cancel batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return b.client.mutate(ctx, "cancel batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CancelBatch(ctx, connect.NewRequest(&apiv1.CancelBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace, Reason: reason}))
 		return err
 	}, nil)
@@ -154,7 +154,7 @@ func (b *Batch) Cancel(ctx context.Context, reason string) error {
 // Purge deletes a finished batch, but not its jobs. It returns [ErrNotEnded] for an unfinished
 // batch.
 func (b *Batch) Purge(ctx context.Context) error {
-	return b.client.change(ctx, "purge batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return b.client.mutate(ctx, "purge batch "+b.id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PurgeBatch(ctx, connect.NewRequest(&apiv1.PurgeBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
 		return err
 	}, ErrNotFound)
@@ -162,7 +162,7 @@ func (b *Batch) Purge(ctx context.Context) error {
 
 // Status returns the batch's current status. The read is linearizable.
 func (b *Batch) Status(ctx context.Context) (status *BatchStatus, err error) {
-	err = b.client.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = b.client.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetBatch(ctx, connect.NewRequest(&apiv1.GetBatchRequest{Id: b.id, Namespace: b.client.cfg.Namespace}))
 		if err == nil {
 			status = res.Msg.Batch
@@ -175,7 +175,7 @@ func (b *Batch) Status(ctx context.Context) (status *BatchStatus, err error) {
 	return status, nil
 }
 
-// batchPause bounds the pause between two looks of Await.
+// batchPause is the longest interval between two polls of Await.
 const batchPause = time.Second
 
 // Await polls the batch at least once a second until it is COMPLETE, SUCCESS, CANCELED or EXPIRED.

@@ -11,20 +11,20 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// builder collects the steps of one workflow while its build function runs. It belongs to that one
-// goroutine. Mistakes are collected with the line that made them, so that a person sees all at once.
+// builder collects the steps of one workflow while its build function runs, on one goroutine. It
+// records each error with its source line, so that all can be reported at once.
 type builder struct {
 	name     string
 	defaults settings // from the workflow's options
 	steps    []dag.Step
 	where    []string        // per step: file:line
 	names    map[string]bool // steps, and prefixes of nested workflows with a slash at the end
-	numbered map[string]int  // by name: where freeName goes on
+	numbered map[string]int  // per name, the number at which freeName resumes
 	tasks    []*taskCore
-	when     []dag.Condition // of the branches that are being built
+	when     []dag.Condition // conditions of the enclosing branches
 	again    *dag.Again
 	errs     []error
-	done     bool // build has returned: Refs of this builder are dead
+	done     bool // build has returned, so this builder's Refs are invalid
 }
 
 func newBuilder(name string, opts []WorkflowOption, at string) *builder {
@@ -50,20 +50,20 @@ func (b *builder) failAll(at string, errs []error) {
 	}
 }
 
-// failed is the value of a verb that could not do its work: the mistake is recorded here, and what is
-// built on the value adds nothing to it.
+// failed returns the value of a step that could not be added. Its error is already recorded, so
+// steps that use the value report no further errors.
 func (b *builder) failed() anchor { return anchor{b: b, err: errReported} }
 
-// errReported marks a value whose mistake is in a live builder's list already.
+// errReported marks a value whose error its builder has already recorded.
 var errReported = errors.New("sdk: reported")
 
-// stepSpec is a verb's step, before defaults and name.
+// stepSpec describes a step that runs a task, before it has its defaults and its name.
 type stepSpec struct {
 	kind  dag.StepKind
 	core  *taskCore
-	merge *taskCore // FoldTo
-	undo  *undoing  // WithUndo
-	list  error     // what is wrong with the input as a list
+	merge *taskCore     // FoldTo
+	undo  *compensation // WithUndo
+	list  error         // why the input cannot be used as a list
 	task  func(*settings)
 	step  func(*settings)
 }
@@ -84,7 +84,7 @@ func applyStep(opts []StepOption) func(*settings) {
 	}
 }
 
-// addStep appends a step over the value in, and returns the value that it makes.
+// addStep appends a step that reads in, and returns the step's result.
 func addStep(in anchor, at string, spec stepSpec) anchor {
 	b, err := in.live(at)
 	if err != nil {
@@ -102,7 +102,7 @@ func addStep(in anchor, at string, spec stepSpec) anchor {
 	step := dag.Step{
 		Name: b.stepName(at, s.name, spec.core.name), Kind: spec.kind,
 		Task: spec.core.name, Types: spec.core.types,
-		Input: in.expr, Options: s.options, After: b.afterNames(at, s.after), Until: b.moment(at, &s),
+		Input: in.expr, Options: s.options, After: b.afterNames(at, s.after), Until: b.untilExpr(at, &s),
 	}
 	b.addTask(spec.core)
 	if spec.merge != nil {
@@ -116,8 +116,8 @@ func addStep(in anchor, at string, spec stepSpec) anchor {
 	return b.addStep(at, step)
 }
 
-// moment is the date of DelayUntil; nil for none.
-func (b *builder) moment(at string, s *settings) *dag.Expr {
+// untilExpr returns the date given by DelayUntil, or nil.
+func (b *builder) untilExpr(at string, s *settings) *dag.Expr {
 	if s.until == nil {
 		return nil
 	}
@@ -131,7 +131,7 @@ func (b *builder) moment(at string, s *settings) *dag.Expr {
 	return &s.until.expr
 }
 
-// addStep adds a step that is there only where the branch is taken that is being built, and returns its result.
+// addStep appends a step under the conditions of the enclosing branches, and returns its result.
 func (b *builder) addStep(at string, step dag.Step) anchor {
 	step.When = append(slices.Clone(b.when), step.When...)
 	b.steps = append(b.steps, step)
@@ -145,7 +145,7 @@ func (b *builder) addTask(core *taskCore) {
 	}
 }
 
-// stepName takes the name that was asked for, or makes one from fallback.
+// stepName reserves and returns the requested name or, without one, a name derived from fallback.
 func (b *builder) stepName(at, asked, fallback string) string {
 	if asked != "" && b.names[asked] {
 		b.fail(at, "step name %s is taken", asked)
@@ -158,8 +158,9 @@ func (b *builder) stepName(at, asked, fallback string) string {
 	return name
 }
 
-// freeName is fallback, or fallback-2, -3 ..., whichever is free first, with an end that the name has in b.names. A task may be
-// used thousands of times, so each search begins where the last one ended: no name becomes free again.
+// freeName returns the first of fallback, fallback-2, fallback-3 and so on that, with suffix
+// appended, is not in b.names. A task may be used thousands of times, and names are never released,
+// so each search resumes where the previous one ended.
 func (b *builder) freeName(fallback, end string) string {
 	n := max(1, b.numbered[fallback+end])
 	numbered := func() string {
@@ -198,7 +199,7 @@ func (b *builder) afterNames(at string, after []anchor) []string {
 	return names
 }
 
-// finish checks the whole and makes the graph.
+// finish validates the workflow and returns its graph and the graph's encoding.
 func (b *builder) finish(out anchor) (*dag.Graph, []byte, error) {
 	switch owner, err := out.live("result"); {
 	case errors.Is(err, errReported):
@@ -217,7 +218,8 @@ func (b *builder) finish(out anchor) (*dag.Graph, []byte, error) {
 	return encodeGraph(&dag.Graph{Name: b.name, Steps: b.steps, Output: out.expr, Again: b.again})
 }
 
-// findUnused reports steps that the output does not need: work for nothing, most often a forgotten line.
+// findUnused reports steps that the output does not depend on, which usually indicate a forgotten
+// line.
 func (b *builder) findUnused(out *dag.Expr) {
 	used := map[string]bool{}
 	mark := func(name string) { used[name] = true }
@@ -266,7 +268,8 @@ func walkSteps(e *dag.Expr, f func(name string)) {
 	}
 }
 
-// caller is where the user called the exported function that is skip frames above, as dir/file.go:line.
+// caller returns the call site, as dir/file.go:line, of the function skip-1 frames above its own
+// caller. caller(1) in an exported function is thus the user's line.
 func caller(skip int) string {
 	_, file, line, ok := runtime.Caller(skip + 1)
 	if !ok {

@@ -17,15 +17,15 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// tryTimeout bounds one try of a call, so that a node that hangs does not eat the caller's deadline.
-// The change may still happen there; that is why every call can be repeated.
+// tryTimeout limits one try of a call, so that a hung node does not use up the caller's deadline.
+// The node may still apply the change, which is why every call is idempotent.
 const tryTimeout = 5 * time.Second
 
 // Call gives access to the raw API, with the routing and retries that the client's own methods use.
 // It calls f with the leader, or with a node that forwards to it, and retries transient errors
 // until ctx's deadline (30 s if there is none). f must be idempotent.
 func (c *Client) Call(ctx context.Context, f func(context.Context, apiv1connect.FanfoldClient) error) error {
-	return c.retry(ctx, plan{bound: tryTimeout, changes: true}, f)
+	return c.retry(ctx, callOptions{timeout: tryTimeout, mutates: true}, f)
 }
 
 // At returns the raw API of one node, without retries. Use it to ask a node about itself.
@@ -43,23 +43,23 @@ func (c *Client) At(address string) (apiv1connect.FanfoldClient, error) {
 	return c.route.of(base), nil
 }
 
-// plan says how a call is tried.
-type plan struct {
-	bound   time.Duration // of one try; 0 = none
-	changes bool          // a try that broke may have had an effect
-	done    error         // what a second try is refused with when the first has worked; nil: nothing says so
-	watch   *outlook      // kept up to date; nil: nobody looks
+// callOptions control how retry runs a call.
+type callOptions struct {
+	timeout time.Duration // of one try; 0 means none
+	mutates bool          // an interrupted try may have had an effect
+	doneErr error         // the rejection that a repeat gets after a successful try, or nil
+	state   *callState    // updated around each try; may be nil
 }
 
-// outlook is how a call that is still being tried stands, for those who leave it early.
-type outlook struct {
+// callState is the progress of a shared submit request, for callers that give up before it ends.
+type callState struct {
 	mu      sync.Mutex // guards what follows
-	last    error      // of the last try that was answered
-	unknown bool       // some try may have had its effect
-	trying  bool       // a try is on its way
+	last    error      // error of the last finished try
+	unknown bool       // an earlier try may have had an effect
+	trying  bool       // a try is in flight
 }
 
-func (o *outlook) set(last error, unknown, trying bool) {
+func (o *callState) set(last error, unknown, trying bool) {
 	if o == nil {
 		return
 	}
@@ -68,66 +68,69 @@ func (o *outlook) set(last error, unknown, trying bool) {
 	o.last, o.unknown, o.trying = last, unknown, trying
 }
 
-// leave is called for a submission whose caller gives up. unknown: it may have been made.
-func (o *outlook) leave(p *submission) (last error, unknown bool) {
+// leave withdraws a submission whose caller has given up, unless a try is in flight. unknown
+// reports that its job may have been created.
+func (o *callState) leave(p *submission) (last error, unknown bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	p.gone = !o.trying
+	p.withdrawn = !o.trying
 	return o.last, o.trying || o.unknown
 }
 
-// staying are those of a message whose callers have not left before this try.
-func (o *outlook) staying(all []*submission) []*submission {
+// remaining returns the submissions that have not been withdrawn.
+func (o *callState) remaining(all []*submission) []*submission {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(all), func(p *submission) bool { return p.gone })
+	return slices.DeleteFunc(slices.Clone(all), func(p *submission) bool { return p.withdrawn })
 }
 
 var (
-	reading  = plan{bound: tryTimeout}
-	changing = plan{bound: tryTimeout, changes: true}
+	readCall  = callOptions{timeout: tryTimeout}
+	writeCall = callOptions{timeout: tryTimeout, mutates: true}
 )
 
-func (c *Client) retry(ctx context.Context, p plan, f func(context.Context, apiv1connect.FanfoldClient) error) error {
-	ctx, cancel := c.bounded(ctx, p)
+// retry calls f until it succeeds, fails permanently or ctx is done, following the leader and
+// backing off between tries.
+func (c *Client) retry(ctx context.Context, p callOptions, f func(context.Context, apiv1connect.FanfoldClient) error) error {
+	ctx, cancel := c.callContext(ctx, p)
 	defer cancel()
 	var pause backoff
 	var last error
-	unknown := false // some try may have had its effect
+	unknown := false // an earlier try may have had an effect
 	for ctx.Err() == nil {
-		base, api := c.route.pick(ctx)
-		p.watch.set(last, unknown, true)
-		bound := p.bound
+		base, api := c.route.Pick(ctx)
+		p.state.set(last, unknown, true)
+		bound := p.timeout
 		if bound >= tryTimeout && c.proxyHung.Load() {
-			bound += c.route.shortened(base, pause.n) - tryTimeout
+			bound += c.route.timeoutOfTry(base, pause.n) - tryTimeout
 		}
 		err := c.try(ctx, bound, base, api, f)
 		if err == nil {
 			return nil
 		}
-		if ctx.Err() != nil { // says nothing about the node
+		if ctx.Err() != nil { // the caller gave up, so the node is not to blame
 			unknown = true
 			break
 		}
-		v := c.judge(base, err)
+		v := c.classify(base, err)
 		switch {
-		case v.final && unknown && p.done != nil && errors.Is(v.err, p.done):
-			return nil // after tries that were certainly refused it would be news
+		case v.final && unknown && p.doneErr != nil && errors.Is(v.err, p.doneErr):
+			return nil // an earlier try must have succeeded
 		case v.final:
-			return ownEffect(v.err, unknown && p.changes)
+			return markOwnEffect(v.err, unknown && p.mutates)
 		}
 		last = v.err
 		unknown = unknown || v.unknown
-		p.watch.set(last, unknown, false)
+		p.state.set(last, unknown, false)
 		c.log.Debug("retrying call", "node", base, "error", err)
 		pause.wait(ctx, v)
 	}
-	return deadlineError(ctx, last, unknown && p.changes)
+	return deadlineError(ctx, last, unknown && p.mutates)
 }
 
-// ownEffect adds ErrOutcomeUnknown to a refusal that an earlier try of the same call may be the cause of: what
-// was retried runs, what was deleted is gone.
-func ownEffect(err error, mayHaveHappened bool) error {
+// markOwnEffect adds ErrOutcomeUnknown to a rejection that an earlier try of the same call may have
+// caused: the retried job is already running, or the deleted object is gone.
+func markOwnEffect(err error, mayHaveHappened bool) error {
 	if !mayHaveHappened {
 		return err
 	}
@@ -146,7 +149,7 @@ func (c *Client) try(ctx context.Context, bound time.Duration, base string, api 
 	}
 	own, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
-	defer c.route.doubt(own, base, doubtAfter, cancel)()
+	defer c.route.probeLeader(own, base, probeAfter, cancel)()
 	err := f(own, api)
 	if err != nil && errors.Is(own.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
 		c.silent(base)
@@ -157,14 +160,15 @@ func (c *Client) try(ctx context.Context, bound time.Duration, base string, api 
 	return err
 }
 
-// bounded gives ctx a deadline if it has none, and ends it with the client. Those whom a message of several callers
-// is for look after their own time.
-func (c *Client) bounded(ctx context.Context, p plan) (context.Context, context.CancelFunc) {
-	ctx, cancel := c.alive(ctx)
-	if p.watch != nil {
+// callContext derives the context of a call. It ends when the client is closed, and gets the
+// default timeout if ctx has no deadline. A shared submit request gets no timeout, because each of
+// its callers enforces its own.
+func (c *Client) callContext(ctx context.Context, p callOptions) (context.Context, context.CancelFunc) {
+	ctx, cancel := c.untilClosed(ctx)
+	if p.state != nil {
 		return ctx, cancel
 	}
-	ctx, met := c.meet(ctx)
+	ctx, met := c.failIfUnreachable(ctx)
 	if _, has := ctx.Deadline(); has {
 		return ctx, cancel
 	}
@@ -172,10 +176,10 @@ func (c *Client) bounded(ctx context.Context, p plan) (context.Context, context.
 	return ctx, func() { stop(); met(); cancel() }
 }
 
-// alive ends ctx with the client.
-func (c *Client) alive(ctx context.Context) (context.Context, context.CancelFunc) {
+// untilClosed returns a context that is also canceled when the client is closed.
+func (c *Client) untilClosed(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if c.life.Err() != nil { // AfterFunc ends ctx a moment later, and a call could be made in it
+	if c.life.Err() != nil { // AfterFunc is asynchronous, so a call could slip in before it runs
 		cancel(ErrClosed)
 	}
 	stop := context.AfterFunc(c.life, func() { cancel(ErrClosed) })
@@ -185,28 +189,28 @@ func (c *Client) alive(ctx context.Context) (context.Context, context.CancelFunc
 // verdict is what an error means for the next try.
 type verdict struct {
 	err     error
-	final   bool          // no other try would do better
-	atOnce  bool          // another node was named: go there without a pause
-	unknown bool          // the try may have had its effect
-	after   time.Duration // the least pause that the node asks for
+	final   bool          // retrying is pointless
+	atOnce  bool          // the leader's address is known, so retry without a pause
+	unknown bool          // the try may have had an effect
+	after   time.Duration // the minimum pause that the node asked for
 }
 
-// judge reads an error of a try at node base, and corrects the route.
-func (c *Client) judge(base string, err error) verdict {
+// classify interprets the error of a try at base, and updates the route accordingly.
+func (c *Client) classify(base string, err error) verdict {
 	err = wireError(err)
 	var api *APIError
 	if errors.As(err, &api) {
 		switch api.Code {
 		case "NOT_LEADER":
-			c.route.forget(base)
-			return verdict{err: err, atOnce: api.Leader != "" && c.route.learn(api.Leader)}
+			c.route.Forget(base)
+			return verdict{err: err, atOnce: api.Leader != "" && c.route.Learn(api.Leader)}
 		case "NO_LEADER":
-			c.route.forget(base)
+			c.route.Forget(base)
 			return verdict{err: err, after: api.RetryAfter}
 		case "OVERLOADED":
 			return verdict{err: err, after: api.RetryAfter}
 		case "OUTCOME_UNKNOWN":
-			c.route.forget(base)
+			c.route.Forget(base)
 			return verdict{err: err, unknown: true}
 		}
 		return verdict{err: err, final: true}
@@ -230,21 +234,21 @@ func (c *Client) judge(base string, err error) verdict {
 	case connect.CodePermissionDenied, connect.CodeUnauthenticated:
 		return verdict{err: err, final: true}
 	}
-	if strings.Contains(err.Error(), "invalid UTF-8") { // of our own message: it cannot be written
+	if strings.Contains(err.Error(), "invalid UTF-8") { // the request cannot be encoded
 		return verdict{err: &APIError{Code: "INVALID", Message: err.Error(), kind: ErrInvalid}, final: true}
 	}
-	// The transport. What was sent may have arrived, unless there was no connection to send it on.
+	// A transport error. The request may have arrived, unless dialing failed.
 	var op *net.OpError
 	unreachable := errors.As(err, &op) && op.Op == "dial"
 	if !c.route.onlyProxy(base) {
-		c.route.forget(base)
+		c.route.Forget(base)
 	}
 	return verdict{err: err, unknown: !unreachable}
 }
 
-// backoff spreads retries: after the n-th failure it waits a random part of 5 ms * 2^n, at most 400 ms,
-// so that the clients of a leader that died do not all come back at the same moment, and soon enough
-// to find the next one.
+// backoff is exponential backoff with jitter. After the nth failure it waits a random fraction of 5
+// ms * 2^n, capped at 400 ms, so that the clients of a dead leader find its successor quickly
+// without all retrying at once.
 type backoff struct{ n int }
 
 const (
@@ -254,8 +258,8 @@ const (
 
 func (b *backoff) reset() { b.n = 0 }
 
-// wait sleeps before the next try, until ctx ends. To a node that was named it goes at once, but for
-// nodes that name each other in a circle.
+// wait sleeps before the next try, or until ctx is done. The first three redirects are followed
+// immediately; further ones back off, in case the nodes redirect in a circle.
 func (b *backoff) wait(ctx context.Context, v verdict) {
 	b.n++
 	if v.atOnce && b.n <= 3 {

@@ -6,39 +6,43 @@ import (
 	"time"
 )
 
-// line is what a client knows of its connections. Those of a test's network know when they cannot fail (sdktest/pipenet). Until then nobody has to
-// ask whether the other side is there, which is most of what days under virtual time cost.
-type line struct {
-	known atomic.Pointer[func() <-chan struct{}]
+// Stability tracks whether the network promises not to fail. Only the simulated network of
+// sdktest/pipenet does. While the promise holds, heartbeats and pings are skipped, because they
+// dominate the cost of tests that cover days of virtual time. The zero value is ready to use.
+type Stability struct {
+	source atomic.Pointer[func() <-chan struct{}]
 }
 
-func (l *line) learn(conn net.Conn) {
-	if c, ok := conn.(interface{ Calm() <-chan struct{} }); ok && l.known.Load() == nil {
+func (l *Stability) observe(conn net.Conn) {
+	if c, ok := conn.(interface{ Calm() <-chan struct{} }); ok && l.source.Load() == nil {
 		calm := c.Calm
-		l.known.Store(&calm)
+		l.source.Store(&calm)
 	}
 }
 
-// calm returns a channel that is closed before a connection can fail; nil: one may fail at any time.
-func (l *line) calm() <-chan struct{} {
-	if calm := l.known.Load(); calm != nil {
+// Stable returns a channel that is closed before a connection can fail, or nil if one may fail at
+// any time.
+func (l *Stability) Stable() <-chan struct{} {
+	if calm := l.source.Load(); calm != nil {
 		return (*calm)()
 	}
 	return nil
 }
 
-// rest stops the beats of a worker that has nothing to say as long as it is calm. The caller beats when that ends.
-func (s *session) rest(beats *time.Ticker) (over <-chan struct{}) {
+// pauseHeartbeats stops the heartbeats of an idle worker while the simulated network is stable, and
+// restarts them otherwise. The caller must send a heartbeat when the returned channel, which may be
+// nil, is closed.
+func (s *session) pauseHeartbeats(beats *time.Ticker) (over <-chan struct{}) {
 	line := &s.worker.client.line
-	if line.known.Load() == nil {
+	if line.source.Load() == nil {
 		return nil
 	}
-	over = line.calm()
+	over = line.Stable()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	rests := over != nil && len(s.running)+len(s.reports)+len(s.out.all) == 0 && s.beatSent.IsZero()
-	if rests != s.rests {
-		s.rests = rests
+	rests := over != nil && len(s.running)+len(s.reports)+len(s.logs.all) == 0 && s.beatSent.IsZero()
+	if rests != s.beatsPaused {
+		s.beatsPaused = rests
 		s.renew(time.Now())
 		if beats.Stop(); !rests {
 			beats.Reset(s.beat)

@@ -70,7 +70,7 @@ func addChild[In, Out any](in anchor, at string, w *Workflow[In, Out], kind dag.
 	b.failAll(at, s.errs)
 	step := dag.Step{
 		Kind: kind, Name: b.stepName(at, s.name, w.name), Task: w.name, Graph: w.encoded,
-		Input: in.expr, Options: s.options, After: b.afterNames(at, s.after), Until: b.moment(at, &s),
+		Input: in.expr, Options: s.options, After: b.afterNames(at, s.after), Until: b.untilExpr(at, &s),
 	}
 	for _, t := range w.tasks {
 		b.addTask(t)

@@ -87,7 +87,7 @@ func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In,
 		is := dag.Condition{Of: on.at.expr}
 		for _, key := range c.keys {
 			doc, err := json.Marshal(key)
-			if err != nil || !decides(reflect.TypeOf(key)) {
+			if err != nil || !isSwitchKey(reflect.TypeOf(key)) {
 				b.fail(at, "Switch: %v is not a string, integer or bool", key)
 				return ref[Out](b.failed())
 			}
@@ -106,8 +106,8 @@ func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In,
 	return ref[Out](choose(at, "Switch", on.at, in.at, append(branches, branch{when: other, add: otherwise.addTo})))
 }
 
-// decides reports whether the cluster can compare values of a type.
-func decides(t reflect.Type) bool {
+// isSwitchKey reports whether the cluster can compare values of type t.
+func isSwitchKey(t reflect.Type) bool {
 	if t == nil || implements(t, jsonMarshaler) {
 		return false
 	}
@@ -118,14 +118,15 @@ func decides(t reflect.Type) bool {
 	return t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr || implements(t, textMarshaler)
 }
 
-// branch is what runs where a condition holds, or, without add, a value that is there already.
+// branch is one alternative of a choice: steps that run if a condition holds or, if add is nil, an
+// existing value.
 type branch struct {
 	when  dag.Condition
 	add   func(in anchor, at string, opts []StepOption) anchor
 	value dag.Expr
 }
 
-// choose adds all branches, each under its condition, and returns the result of whichever is taken.
+// choose adds every branch under its condition, and returns the result of the one that is taken.
 func choose(at, verb string, on, in anchor, branches []branch) anchor {
 	b, err := in.live(at)
 	if err != nil {
@@ -157,7 +158,7 @@ func choose(at, verb string, on, in anchor, branches []branch) anchor {
 		for i := range b.steps[began:] {
 			mine[b.steps[began+i].Name] = true
 		}
-		if !lacks(&out.expr, mine) {
+		if !requiresAny(&out.expr, mine) {
 			b.fail(at, "%s: a branch returns a value that none of its steps produces: return it from a task", verb)
 			return b.failed()
 		}
@@ -166,23 +167,23 @@ func choose(at, verb string, on, in anchor, branches []branch) anchor {
 	return anchor{b: b, expr: first}
 }
 
-// lacks reports whether a value cannot be had without some of the steps.
-func lacks(e *dag.Expr, steps map[string]bool) bool {
+// requiresAny reports whether e has no value unless one of the given steps runs.
+func requiresAny(e *dag.Expr, steps map[string]bool) bool {
 	if e.Op == dag.OpStep {
 		return steps[e.Step]
 	}
 	if e.Op == dag.OpFirst {
 		for i := range e.Any {
-			if !lacks(&e.Any[i], steps) {
+			if !requiresAny(&e.Any[i], steps) {
 				return false
 			}
 		}
 		return true
 	}
 	for i := range e.Fields {
-		if lacks(&e.Fields[i].Of, steps) {
+		if requiresAny(&e.Fields[i].Of, steps) {
 			return true
 		}
 	}
-	return e.Of != nil && lacks(e.Of, steps)
+	return e.Of != nil && requiresAny(e.Of, steps)
 }

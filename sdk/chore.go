@@ -30,7 +30,8 @@ func (t *Task[In, Out]) WithChore(chore *Chore) *Task[In, Out] {
 	return with
 }
 
-// startChores does the chores of all tasks until ctx ends or stop is called, which waits for them.
+// startChores runs the chores of all tasks until ctx is done or stop is called. stop waits for
+// them.
 func (w *Worker) startChores(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup

@@ -53,11 +53,11 @@ type ClientConfig struct {
 	// level warn. Default: slog.Default, for warnings and errors only.
 	Logger *slog.Logger
 
-	source  string // where Addresses are from; "" = the program
-	misread error  // why source could not be read: for NewClient to say
+	source    string // the environment variable that Addresses came from, if any
+	sourceErr error  // why source could not be read; NewClient returns it
 }
 
-// defaultTimeout bounds a call whose context has no deadline.
+// defaultTimeout limits a call whose context has no deadline.
 const defaultTimeout = 30 * time.Second
 
 // Client is a connection to a cluster. It is safe for concurrent use, and one client per process is
@@ -68,19 +68,19 @@ const defaultTimeout = 30 * time.Second
 // responded, a call without a deadline fails after 2.5 s, and a call with a deadline logs a warning
 // at that point.
 type Client struct {
-	cfg     ClientConfig
-	http    *http.Client
-	own     bool // http is ours to close
-	calls   *wire.Heeding
-	log     *slog.Logger
-	reach   *reach
-	line    line
-	route   *route
-	submits *submitter
-	awaits  *awaiter
+	cfg      ClientConfig
+	http     *http.Client
+	ownsHTTP bool // http is the built-in client
+	calls    *wire.Heeding
+	log      *slog.Logger
+	reach    *reachability
+	line     Stability
+	route    *Router
+	submits  *submitter
+	awaits   *awaiter
 
-	proxyHung atomic.Bool     // a try through a proxy has timed out at some time
-	life      context.Context // ends with Close
+	proxyHung atomic.Bool     // a try through a proxy has timed out at least once
+	life      context.Context // canceled by Close
 	end       context.CancelCauseFunc
 }
 
@@ -97,8 +97,8 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 		cfg.Logger = warnings()
 	}
 	var errs []error
-	if cfg.misread != nil {
-		errs = append(errs, fmt.Errorf("%s: %w", cfg.source, cfg.misread))
+	if cfg.sourceErr != nil {
+		errs = append(errs, fmt.Errorf("%s: %w", cfg.source, cfg.sourceErr))
 	}
 	if !validName(cfg.Namespace) {
 		errs = append(errs, fmt.Errorf("Namespace %q: %s", cfg.Namespace, nameRule))
@@ -127,15 +127,15 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	}
 	c := &Client{cfg: cfg, http: cfg.HTTPClient, log: cfg.Logger}
 	c.life, c.end = context.WithCancelCause(context.Background())
-	c.reach = &reach{nodes: cfg.Addresses}
-	c.route = newRoute(c.life, urls, c.api, c.reach.asked)
+	c.reach = &reachability{nodes: cfg.Addresses}
+	c.route = newRoute(c.life, urls, c.api, c.reach.record)
 	if c.http == nil {
-		c.http, c.own = newHTTPClient(c.life, cfg.Dialer, folder, &c.reach.dials, &c.line, c.route), true
+		c.http, c.ownsHTTP = newHTTPClient(c.life, cfg.Dialer, folder, &c.reach.dialed, &c.line, c.route), true
 		if cfg.Token != "" {
 			c.http.Transport = &wire.Bearer{Token: func() string { return cfg.Token }, By: c.http.Transport}
 		}
 	} else {
-		c.reach.dials.Store(true) // not ours to see
+		c.reach.dialed.Store(true) // a custom client's dials cannot be observed
 	}
 	c.calls = &wire.Heeding{By: c.http}
 	c.route.secure = folder != nil
@@ -148,16 +148,16 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 // affected.
 func (c *Client) Close() error {
 	c.end(ErrClosed)
-	if c.own {
+	if c.ownsHTTP {
 		c.http.CloseIdleConnections()
 	}
 	return nil
 }
 
-// maxMessage bounds what the client reads as one message: an attack or a mistake, not a value.
+// maxMessage limits the size of a received message, to guard against a broken or hostile peer.
 const maxMessage = 32 << 20
 
-// api is a stub for one node.
+// api creates the API stub of one node.
 func (c *Client) api(base string) apiv1connect.FanfoldClient {
 	return newer.Than(apiv1connect.NewFanfoldClient(requester{c, base}, base,
 		connect.WithCodec(wire.Codec{}),

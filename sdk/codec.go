@@ -39,19 +39,19 @@ type Encoded struct {
 	Data  []byte `json:"data"`
 }
 
-// encodedMark is how an encoded value begins. encoding/json writes no space.
+// encodedMark is the prefix of an encoded value. It relies on encoding/json writing no spaces.
 var encodedMark = []byte(dag.EncodedMark)
 
 // ErrSealed means that a value is encoded and the client lacks the codec or its key.
 var ErrSealed = errors.New("value is encoded")
 
-// seal encodes a document for its way to the cluster. One that is encoded already stays as it is.
+// seal encodes a document with the client's codec, unless it is already encoded.
 func (c *Client) seal(doc []byte) ([]byte, error) {
 	if c.cfg.Codec == nil || bytes.Contains(doc, encodedMark) && isEncoded(doc) {
 		return doc, nil
 	}
 	switch trimmed := bytes.TrimSpace(doc); {
-	case len(trimmed) == 0 || string(trimmed) == "null": // nothing, which the engine reads as an empty list
+	case len(trimmed) == 0 || string(trimmed) == "null": // the engine reads null as an empty list
 		return doc, nil
 	case trimmed[0] != '[':
 		return c.sealOne(doc, nil)
@@ -87,7 +87,8 @@ func encodedOf(doc []byte) (e picked, ok bool) {
 	return e, d.Decode(&e) == nil && e.Codec != ""
 }
 
-// picked is an encoded value of which only a part is meant, by Pick: the cluster cannot look for it.
+// picked is an encoded value with the pointer of a Pick. The cluster cannot look inside the value,
+// so the client applies the pointer after decoding.
 type picked struct {
 	Encoded
 	At string `json:"$at"` // a JSON pointer
@@ -96,7 +97,7 @@ type picked struct {
 // sealer encodes the items of one list.
 type sealer struct {
 	client *Client
-	whole  [sha256.Size]byte // sum of the document: part of every item's salt
+	whole  [sha256.Size]byte // hash of the document; part of every item's salt
 	n      uint64            // items so far
 }
 
@@ -115,7 +116,7 @@ func (s *sealer) list(dst, doc []byte) ([]byte, error) {
 		switch {
 		case item[0] == '[':
 			dst, err = s.list(dst, item)
-		case item[0] == 'n': // null: an empty list, where a list of lists is gone over
+		case item[0] == 'n': // null stands for an empty list in a list of lists
 			dst = append(dst, item...)
 		default:
 			var one []byte
@@ -130,8 +131,8 @@ func (s *sealer) list(dst, doc []byte) ([]byte, error) {
 	return append(dst, ']'), nil
 }
 
-// unseal decodes what is encoded in a document: the whole, items of lists, members that a Join or an
-// EachSettled has put together. What is inside of an encoded value is left as it is.
+// unseal decodes the encoded values in a document: the document itself, list items, and the members
+// of objects that Join or EachSettled built. It does not search decoded values again.
 func (c *Client) unseal(doc []byte) ([]byte, error) {
 	if !bytes.Contains(doc, encodedMark) {
 		return doc, nil
@@ -143,7 +144,7 @@ func (c *Client) unseal(doc []byte) ([]byte, error) {
 	case '[':
 		var items []json.RawMessage
 		if err := json.Unmarshal(doc, &items); err != nil {
-			return doc, nil // not ours to judge: the decoder says what is wrong
+			return doc, nil // the JSON decoder will report it
 		}
 		out := make([]byte, 0, len(doc))
 		for i, item := range items {
@@ -197,7 +198,7 @@ func (c *Client) unsealMembers(doc []byte) ([]byte, error) {
 	return append(out, '}'), nil
 }
 
-// unsealRaw is unseal for those who ask for a value as it is: without a codec they get what is stored.
+// unsealRaw is unseal for the untyped API: a client without a codec gets the value as stored.
 func (c *Client) unsealRaw(doc []byte) ([]byte, error) {
 	if c.cfg.Codec == nil {
 		return doc, nil

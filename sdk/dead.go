@@ -81,7 +81,7 @@ func (c *Client) Dead(ctx context.Context, f DeadFilter) iter.Seq2[*DeadJob, err
 // DeadGroups groups the dead-letter queue by error, largest group first. partial reports that the
 // result is limited to the newest 100,000 jobs or the largest 1,000 groups.
 func (c *Client) DeadGroups(ctx context.Context, f DeadFilter) (groups []*DeadGroup, partial bool, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListDeadGroups(ctx, connect.NewRequest(&apiv1.ListDeadGroupsRequest{Namespace: c.cfg.Namespace, Filter: f.proto()}))
 		if err == nil {
 			groups, partial = res.Msg.Groups, res.Msg.Partial
@@ -119,7 +119,7 @@ func (c *Client) StartRedrive(ctx context.Context, cfg RedriveConfig) (id string
 	if cfg.Jobs < 0 || cfg.Period < 0 {
 		return "", fmt.Errorf("sdk: start redrive: %w: Jobs or Period is negative", ErrInvalid)
 	}
-	err = c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.StartRedrive(ctx, connect.NewRequest(&apiv1.StartRedriveRequest{Id: id, Namespace: c.cfg.Namespace, Filter: cfg.Filter.proto(),
 			Jobs: uint32(cfg.Jobs), PeriodMs: milliseconds(cfg.Period), Discard: cfg.Discard, Reason: cfg.Reason}))
 		return err
@@ -132,7 +132,7 @@ func (c *Client) StartRedrive(ctx context.Context, cfg RedriveConfig) (id string
 
 // StopRedrive stops a redrive. It has no effect on one that has finished.
 func (c *Client) StopRedrive(ctx context.Context, id string) error {
-	err := c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.StopRedrive(ctx, connect.NewRequest(&apiv1.StopRedriveRequest{Id: id, Namespace: c.cfg.Namespace}))
 		return err
 	})
@@ -144,7 +144,7 @@ func (c *Client) StopRedrive(ctx context.Context, id string) error {
 
 // Redrives lists the running redrives and the last 100 finished ones, oldest first.
 func (c *Client) Redrives(ctx context.Context) (all []*Redrive, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListRedrives(ctx, connect.NewRequest(&apiv1.ListRedrivesRequest{Namespace: c.cfg.Namespace}))
 		if err == nil {
 			all = res.Msg.Redrives
@@ -160,13 +160,13 @@ func (c *Client) Redrives(ctx context.Context) (all []*Redrive, err error) {
 // DiscardJob permanently deletes a dead job and logs the reason. It returns [ErrConflict] if the
 // job is not dead.
 func (c *Client) DiscardJob(ctx context.Context, id, reason string) error {
-	return c.change(ctx, "discard job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "discard job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.DiscardJob(ctx, connect.NewRequest(&apiv1.DiscardJobRequest{Id: id, Namespace: c.cfg.Namespace, Reason: reason}))
 		return err
 	}, ErrNotFound)
 }
 
-// discardError marks an error that says that the task is not wanted any more.
+// discardError is the wrapper that Discard adds.
 type discardError struct{ err error }
 
 func (e *discardError) Error() string { return e.err.Error() }

@@ -8,7 +8,7 @@ import (
 	"slices"
 )
 
-// decodeMax bounds a value that a decoder is asked for: the dashboard shows no larger ones.
+// decodeMax limits the size of a request to the decoder. The dashboard shows no larger values.
 const decodeMax = 1 << 20
 
 // NewDecoder returns a codec server: an HTTP handler that decodes values for a browser that shows

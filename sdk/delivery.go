@@ -38,7 +38,7 @@ func (c *Client) Delivery(ctx context.Context, id string) (*Delivery, error) {
 }
 
 func (c *Client) deliveryPage(ctx context.Context, q *apiv1.ListDeliveriesRequest) (page *apiv1.ListDeliveriesResponse, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		r, err := api.ListDeliveries(ctx, connect.NewRequest(q))
 		if err == nil {
 			page = r.Msg
@@ -65,7 +65,7 @@ func (c *Client) ReplayDeliveries(ctx context.Context, endpoint string, since ti
 }
 
 func (c *Client) replay(ctx context.Context, q *apiv1.ReplayDeliveryRequest) (n int, err error) {
-	err = c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		r, err := api.ReplayDelivery(ctx, connect.NewRequest(q))
 		if err == nil {
 			n = int(r.Msg.Replayed)

@@ -9,24 +9,24 @@ import (
 	"connectrpc.com/connect"
 )
 
-// The address that a leader advertises may be unreachable from here, or belong to another cluster, as
-// when a container's port is published under another number. It is tested in the background, so that
-// no call waits to find out.
+// A leader's advertised address may be unreachable from the client, or may lead to another cluster,
+// as when a container's port is published under another number. The router therefore tests the
+// address before using it, in the background so that no call waits.
 
 const (
 	// retestAfter is the pause before an advertised address that failed its test is tested again.
 	retestAfter = 10 * time.Second
-	// recheckEvery is how often a busy client that does not use a configured leader asks a
-	// configured node who leads which cluster.
+	// recheckEvery is how often an active client that is not talking directly to a configured
+	// leader asks a configured node for the current leader and cluster ID.
 	recheckEvery = 10 * time.Second
 )
 
 var errBetterRoute = errors.New("sdk: there is a better way to the leader")
 
-// consider starts using the named leader if it is a configured node, and reports whether it is. Any
-// other address is tested first. Precondition: mu is held.
-func (r *route) consider(named string) (configured bool) {
-	base, may := r.follow(named)
+// consider switches to the named leader and returns true if it is a configured node. Any other
+// address is tested first. Precondition: mu is held.
+func (r *Router) consider(named string) (configured bool) {
+	base, may := r.urlOf(named)
 	switch now := time.Now(); {
 	case !may:
 	case slices.Contains(r.urls, base):
@@ -34,20 +34,21 @@ func (r *route) consider(named string) (configured bool) {
 		return true
 	case base != r.leader && !now.Before(r.tried[base]):
 		r.tried[base] = now.Add(retestAfter)
-		go r.test(base)
+		go r.testAddress(base)
 	}
 	return false
 }
 
-// test starts using an advertised address if it leads the cluster of the configured addresses.
-func (r *route) test(base string) {
+// testAddress switches to an advertised address if the node there leads the same cluster as the
+// configured nodes.
+func (r *Router) testAddress(base string) {
 	ctx, cancel := context.WithTimeout(r.life, askTimeout)
 	defer cancel()
 	o := r.ask(ctx, base, 0)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	// A node of release 0.2 does not show its status to a worker's token. Only its own cluster knows
-	// the token's role, though.
+	// A node of release 0.2 denies its status to a worker's token. That identifies the cluster too,
+	// because no other cluster knows the token's role.
 	knowsToken := connect.CodeOf(o.err) == connect.CodePermissionDenied
 	if !knowsToken && (o.err != nil || o.cluster != r.cluster) {
 		return
@@ -59,8 +60,9 @@ func (r *route) test(base string) {
 	}
 }
 
-// review asks a configured node whether there is a better way, or another cluster, by now.
-func (r *route) review(url int) {
+// recheckLeader asks the ith configured node whether there is a better route, or a different
+// cluster.
+func (r *Router) recheckLeader(url int) {
 	ctx, cancel := context.WithTimeout(r.life, askTimeout)
 	defer cancel()
 	o := r.ask(ctx, r.urls[url], url)
@@ -78,20 +80,20 @@ func (r *route) review(url int) {
 	}
 }
 
-// noteFollower notes that base has responded as a follower. A configured node that was the leader is not
-// rechecked otherwise, and would relay the client's calls from now on.
-func (r *route) noteFollower(base string) {
+// noteFollower records that base has responded as a follower. A configured leader is otherwise
+// never rechecked, and would keep forwarding the client's calls after losing leadership.
+func (r *Router) noteFollower(base string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.leader == base && r.recheck.IsZero() {
 		r.recheck = time.Now().Add(recheckEvery)
-		go r.review(slices.Index(r.urls, base))
+		go r.recheckLeader(slices.Index(r.urls, base))
 	}
 }
 
-// untilBetter returns a context that ends with errBetterRoute when a stream to base, or the polling
-// that stands in for one, should be replaced.
-func (r *route) untilBetter(ctx context.Context, base string, polling bool) (context.Context, func()) {
+// UntilBetter returns a context that is canceled with ErrBetterRoute when a stream to base, or the
+// polling that replaces it, should move: another leader is known, or streams have become usable.
+func (r *Router) UntilBetter(ctx context.Context, base string, polling bool) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		for {

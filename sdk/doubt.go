@@ -6,23 +6,25 @@ import (
 	"time"
 )
 
-// A leader whose machine has died answers nothing and closes nothing, and the others have a new one long before a call to it has run out
-// of time. Shorter timeouts would give up leaders that are only busy. So who waits for longer than usual asks the other nodes
-// meanwhile, and leaves only when one of them leads.
+// A leader whose machine has died neither responds nor closes its connections, and a new leader is
+// elected long before a call to the old one times out. Shorter timeouts would abandon leaders that
+// are merely busy. So a call that takes unusually long probes the other nodes, and is abandoned
+// only when one of them is the leader.
 
 const (
-	doubtAfter = 400 * time.Millisecond // without an answer; nobody is elected sooner
-	lookEvery  = 50 * time.Millisecond  // at first, and never more often, however many calls wait
-	lookRarely = time.Second
+	probeAfter  = 400 * time.Millisecond // wait before the first probe; no election is faster
+	probeEvery  = 50 * time.Millisecond  // initial and minimum interval per node, across all calls
+	probeRarely = time.Second
 )
 
 var errReplaced = errors.New("sdk: the node is not responding, and another node is the leader")
 
-// doubt calls leave when ctx has lasted for a while, and another node than base leads. stop is for who has an answer.
-func (r *route) doubt(ctx context.Context, base string, after time.Duration, leave func()) (stop func() bool) {
+// probeLeader starts probing the other nodes after a delay, and calls leave if one of them leads
+// before ctx is done. Call stop when base has responded.
+func (r *Router) probeLeader(ctx context.Context, base string, after time.Duration, leave func()) (stop func() bool) {
 	return time.AfterFunc(after, func() {
-		for pause := lookEvery; ; pause = min(pause*9/8, lookRarely) {
-			moved := r.lookBeside(ctx, base)
+		for pause := probeEvery; ; pause = min(pause*9/8, probeRarely) {
+			moved := r.probeOthers(ctx, base)
 			if moved == nil {
 				leave()
 				return
@@ -37,8 +39,10 @@ func (r *route) doubt(ctx context.Context, base string, after time.Duration, lea
 	}).Stop
 }
 
-// lookBeside has the other nodes asked whether they lead. moved is closed when another leader is known; nil: one is known already.
-func (r *route) lookBeside(ctx context.Context, base string) (moved <-chan struct{}) {
+// probeOthers asks the nodes other than base, in the background, whether they lead. It returns nil
+// if another leader is already known, and otherwise a channel that is closed when the route
+// changes.
+func (r *Router) probeOthers(ctx context.Context, base string) (moved <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.leader != "" && r.leader != base {
@@ -46,18 +50,18 @@ func (r *route) lookBeside(ctx context.Context, base string) (moved <-chan struc
 	}
 	now := time.Now()
 	for i, other := range r.urls {
-		if other == base || now.Before(r.looks[i]) {
+		if other == base || now.Before(r.nextProbe[i]) {
 			continue
 		}
-		r.looks[i] = now.Add(askTimeout)
+		r.nextProbe[i] = now.Add(askTimeout)
 		go func() {
 			o := r.ask(ctx, other, i)
 			r.mu.Lock()
-			r.looks[i] = now.Add(lookEvery)
-			newer := o.term > r.term // else it is the same node by another address, or one that was deposed
+			r.nextProbe[i] = now.Add(probeEvery)
+			newer := o.term > r.term // otherwise it is the same node, or a deposed leader
 			r.mu.Unlock()
 			if o.leads && newer {
-				r.believe(o)
+				r.acceptLeader(o)
 			}
 		}()
 	}

@@ -17,24 +17,27 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// A stream that goes both ways has a connection to its node for itself, by HTTP/1.1: its two directions need not wait for each other there,
-// and no frames are handed from one goroutine to the next, as by HTTP/2 (docs/decisions/0039-streams-and-prefetch.md). What HTTP/2 did besides, to notice
-// that a node is silent, is done here.
+// Each bidirectional stream has its own HTTP/1.1 connection. Its two directions are then
+// independent, and frames are not passed between goroutines as they are in HTTP/2
+// (docs/decisions/0039-streams-and-prefetch.md). The code below replaces HTTP/2's pings, which
+// detect an unresponsive node.
 
 const (
-	busyLook    = 200 * time.Millisecond // between looks at a stream that was in use a moment ago
-	pingLate    = 100 * time.Millisecond // the other nodes are asked who leads
-	silentAfter = 2 * time.Second        // without a byte from the node: it is asked whether it lives
-	silentFor   = 3 * time.Second        // it did not answer that
+	busyCheck      = 200 * time.Millisecond // interval between checks of a recently active stream
+	pingProbeAfter = 100 * time.Millisecond // after this, a ping probes for another leader
+	idlePing       = 2 * time.Second        // interval between pings on an idle stream
+	pingTimeout    = 3 * time.Second        // after this, the node counts as unresponsive
 )
 
-// duplex opens a stream, and watches it if it may be silent for long. Its response may come late: with the first message.
+// duplex opens a bidirectional stream. watched enables pings, for streams that may be idle for
+// long. The response headers may not arrive until the node's first message.
 func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*http.Response, error) {
 	ctx, hangUp := context.WithCancelCause(r.Context())
 	s := &duplexBody{ctx: ctx, hangUp: hangUp}
-	context.AfterFunc(ctx, func() { _ = r.Body.Close() }) // the transport waits for it, and the caller for the transport
+	// the transport waits for the body, and the caller for the transport
+	context.AfterFunc(ctx, func() { _ = r.Body.Close() })
 	if watched {
-		go s.watch(t.line, func(ctx context.Context) error { return t.ping(ctx, r) })
+		go s.watch(t.stability, func(ctx context.Context) error { return t.ping(ctx, r) })
 	}
 	own := r.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) {
 		below := got.Conn
@@ -52,17 +55,17 @@ func (t *transport) duplex(r *http.Request, by *http.Transport, watched bool) (*
 		hangUp(nil)
 		return nil, err
 	}
-	res.ProtoMajor = 2 // connect takes no such stream from less, for most servers could not serve it
+	res.ProtoMajor = 2 // Connect rejects bidirectional streams over HTTP/1.1
 	s.ReadCloser, res.Body = res.Body, s
 	return res, nil
 }
 
-// ping asks the node of a request whether it lives. Any answer will do.
+// ping checks that the node of r is alive. Any response counts.
 func (t *transport) ping(ctx context.Context, r *http.Request) error {
-	ctx, cancel := context.WithTimeout(ctx, silentFor)
+	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	base, _, _ := strings.Cut(r.URL.String(), "/"+apiv1connect.FanfoldName+"/")
-	defer t.route.doubt(ctx, base, pingLate, cancel)()
+	defer t.route.probeLeader(ctx, base, pingProbeAfter, cancel)()
 	ask, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/livez", nil)
 	if err != nil {
 		return err
@@ -75,12 +78,12 @@ func (t *transport) ping(ctx context.Context, r *http.Request) error {
 	return errors.Join(err, res.Body.Close())
 }
 
-// duplexBody is what the node says on a stream.
+// duplexBody is the response body of a bidirectional stream.
 type duplexBody struct {
 	io.ReadCloser
 	ctx    context.Context // of the stream
 	hangUp context.CancelCauseFunc
-	heard  atomic.Bool // since watch has looked
+	heard  atomic.Bool // data has arrived since the last check
 }
 
 func (s *duplexBody) Read(p []byte) (int, error) {
@@ -99,7 +102,7 @@ func (s *duplexBody) Close() error {
 	return s.ReadCloser.Close()
 }
 
-// reason is why a stream has ended, if that was our doing.
+// reason replaces err with wire.ErrSilent if watch ended the stream.
 func (s *duplexBody) reason(err error) error {
 	if errors.Is(context.Cause(s.ctx), wire.ErrSilent) {
 		return wire.ErrSilent
@@ -107,10 +110,11 @@ func (s *duplexBody) reason(err error) error {
 	return err
 }
 
-// watch ends a stream whose node is silent: a partition must not hold it until TCP gives up, which takes minutes. One that was in use and
-// falls silent is asked after at once; an idle one, of which there may be thousands, now and then.
-func (s *duplexBody) watch(line *line, ping func(context.Context) error) {
-	ticker := time.NewTicker(busyLook)
+// watch ends the stream if its node stops responding; otherwise a network partition would hold it
+// open for the minutes that TCP takes to give up. A stream that was active is pinged as soon as it
+// falls silent. An idle one, of which there may be thousands, is pinged only occasionally.
+func (s *duplexBody) watch(line *Stability, ping func(context.Context) error) {
+	ticker := time.NewTicker(busyCheck)
 	defer ticker.Stop()
 	for silences := 0; ; {
 		select {
@@ -118,7 +122,7 @@ func (s *duplexBody) watch(line *line, ping func(context.Context) error) {
 			return
 		case <-ticker.C:
 		}
-		if calm := line.calm(); calm != nil {
+		if calm := line.Stable(); calm != nil {
 			select {
 			case <-s.ctx.Done():
 				return
@@ -127,28 +131,29 @@ func (s *duplexBody) watch(line *line, ping func(context.Context) error) {
 		}
 		if s.heard.Swap(false) {
 			silences = 0
-			ticker.Reset(busyLook)
+			ticker.Reset(busyCheck)
 			continue
 		}
-		if silences++; silences < int(doubtAfter/busyLook) {
+		if silences++; silences < int(probeAfter/busyCheck) {
 			continue
 		}
 		if ping(s.ctx) != nil {
 			s.hangUp(wire.ErrSilent)
 			return
 		}
-		ticker.Reset(silentAfter)
+		ticker.Reset(idlePing)
 	}
 }
 
-// messages is what the client says on a stream. Each message comes from connect in two pieces, its length and the rest, and the transport
-// would cut it into more: each of them wakes the node.
+// messages is the request body of a stream. It sends each message in one write. Connect writes the
+// header and the payload separately, the transport would split them further, and every piece wakes
+// the node.
 type messages struct {
 	io.ReadCloser
-	message []byte // used again, unless it has grown beyond sendBuffer
+	message []byte // reused unless it has grown beyond sendBuffer
 }
 
-// WriteTo is what the transport sends by.
+// WriteTo implements io.WriterTo, which the transport prefers to Read.
 func (m *messages) WriteTo(w io.Writer) (n int64, err error) {
 	for {
 		switch err := m.next(); {
@@ -168,7 +173,7 @@ func (m *messages) WriteTo(w io.Writer) (n int64, err error) {
 	}
 }
 
-// next reads a message, whole.
+// next reads one complete message.
 func (m *messages) next() error {
 	const head = 5 // flags and length (https://connectrpc.com/docs/protocol#streaming-request)
 	m.message = slices.Grow(m.message[:0], head)[:head]

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 )
 
-// The variables of FromEnv. The command line reads the same ones.
+// The environment variables that FromEnv and the command line read.
 const (
 	addressVariable      = "FANFOLD_ADDR"
 	certificatesVariable = "FANFOLD_TLS"
@@ -40,7 +40,7 @@ func FromEnv() ClientConfig {
 				cfg.Token = cmp.Or(cfg.Token, kept.Token)
 			}
 		}
-		cfg.source, cfg.misread = contextVariable, err
+		cfg.source, cfg.sourceErr = contextVariable, err
 	} else if list != "" {
 		cfg.source = addressVariable
 	}
@@ -48,7 +48,7 @@ func FromEnv() ClientConfig {
 		return cfg
 	}
 	if cfg.Addresses = strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }); len(cfg.Addresses) == 0 {
-		cfg.Addresses = []string{list} // NewClient says what is wrong with it
+		cfg.Addresses = []string{list} // let NewClient reject it
 	}
 	return cfg
 }

@@ -113,7 +113,7 @@ func (e *JobError) Is(target error) bool {
 	return target == ErrJobFailed && e.State == Failure || target == ErrJobCanceled && e.State == Canceled
 }
 
-// jobError is nil for a job that succeeded.
+// jobError returns the error of a finished job, or nil if it succeeded.
 func jobError(id string, state State, e *apiv1.TaskError) error {
 	if state == Success {
 		return nil
@@ -163,7 +163,7 @@ var kinds = map[string]error{
 	"FORBIDDEN":       ErrDenied,
 }
 
-// apiError turns the detail of a refusal into an error.
+// apiError converts the details of a rejection to an error.
 func apiError(info *apiv1.ErrorInfo) *APIError {
 	return &APIError{
 		Code: info.GetCode(), Message: info.GetMessage(), Leader: info.GetLeader(),
@@ -172,8 +172,8 @@ func apiError(info *apiv1.ErrorInfo) *APIError {
 	}
 }
 
-// wireError turns what a Connect call returned into an *APIError where a node has answered, and
-// leaves errors of the transport as they are.
+// wireError converts a node's error response to an *APIError. It returns transport errors
+// unchanged.
 func wireError(err error) error {
 	var ce *connect.Error
 	if !errors.As(err, &ce) {
@@ -195,7 +195,7 @@ func wireError(err error) error {
 	return err
 }
 
-// permanentError marks an error that no further attempt can heal.
+// permanentError is the wrapper that Permanent adds.
 type permanentError struct{ err error }
 
 func (e *permanentError) Error() string { return e.err.Error() }
@@ -210,7 +210,7 @@ func Permanent(err error) error {
 	return &permanentError{err}
 }
 
-// delayError carries a delay of the task's own choice.
+// delayError carries the delay of RetryAfter, Snooze or RateLimited.
 type delayError struct {
 	err     error // nil: Snooze
 	delay   time.Duration
@@ -242,13 +242,14 @@ func RetryAfter(err error, d time.Duration) error {
 // an attempt.
 func Snooze(d time.Duration) error { return &delayError{delay: max(d, time.Millisecond)} }
 
-// errInFlight stands for a try that was not answered.
+// errInFlight is the error of a try that got no response.
 var errInFlight = errors.New("no response")
 
-// deadlineError is the end of patience: the context's error and what the calls had failed with, both for errors.Is.
+// deadlineError returns the error of a call whose context is done. It wraps both the context's
+// cause and the error of the last try.
 func deadlineError(ctx context.Context, last error, mayHaveHappened bool) error {
 	cause := context.Cause(ctx)
-	var nobody *unreachable
+	var nobody *unreachableError
 	switch {
 	case errors.As(cause, &nobody) && mayHaveHappened && nobody.dialed:
 		return fmt.Errorf("%w: %w", cause, ErrOutcomeUnknown)

@@ -78,6 +78,6 @@ func addExpand[In, Out any](in anchor, at string, plan *Task[In, Plan[Out]], app
 	b.failAll(at, s.errs)
 	return b.addStep(at, dag.Step{
 		Kind: dag.StepExpand, Name: b.stepName(at, s.name, plan.core.name+".steps"), Input: planned.expr, Options: s.options,
-		After: b.afterNames(at, s.after), Until: b.moment(at, &s),
+		After: b.afterNames(at, s.after), Until: b.untilExpr(at, &s),
 	})
 }

@@ -37,7 +37,7 @@ func (c *Client) Explain(ctx context.Context, id string, opts ...ExplainOption) 
 		o(q)
 	}
 	var e *Explanation
-	err := c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ExplainTask(ctx, connect.NewRequest(q))
 		if err == nil {
 			e = res.Msg

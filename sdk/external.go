@@ -20,7 +20,8 @@ type External interface {
 	KeepFor(ctx context.Context, c *Client, job string) error
 }
 
-// keepExternals tells all that are in v of a job. v has been written as JSON or read from it, so it has no cycle.
+// keepExternals calls KeepFor on every External in v. v has been encoded to or decoded from JSON,
+// so it has no cycles.
 func keepExternals(ctx context.Context, c *Client, log *slog.Logger, job string, v any) {
 	eachExternal(reflect.ValueOf(v), func(e External) {
 		if err := e.KeepFor(ctx, c, job); err != nil {
@@ -29,7 +30,8 @@ func keepExternals(ctx context.Context, c *Client, log *slog.Logger, job string,
 	})
 }
 
-// eachExternal finds the innermost ones: what is around them may have their method by embedding, and be nil.
+// eachExternal calls found for the innermost Externals in v. An enclosing struct may implement the
+// interface only through an embedded pointer, which may be nil.
 func eachExternal(v reflect.Value, found func(External)) {
 	if !hasExternal(v.Type()) {
 		return
@@ -57,7 +59,8 @@ func eachExternal(v reflect.Value, found func(External)) {
 	}
 }
 
-// innerTypes yields the types that JSON finds within one; those of a struct with the numbers of their fields.
+// innerTypes yields the types that JSON encoding visits directly inside t, with their field indexes
+// if t is a struct.
 func innerTypes(t reflect.Type) iter.Seq2[int, reflect.Type] {
 	return func(yield func(int, reflect.Type) bool) {
 		if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) {
@@ -76,7 +79,7 @@ func innerTypes(t reflect.Type) iter.Seq2[int, reflect.Type] {
 	}
 }
 
-// externalTypes remembers the answers of hasExternal, so that other values cost a look-up at most.
+// externalTypes caches hasExternal, so that other values cost only a lookup.
 var externalTypes sync.Map
 
 func hasExternal(t reflect.Type) bool {

@@ -18,11 +18,11 @@ const (
 
 // failureLog logs failed attempts, panics and dead tasks.
 type failureLog struct {
-	mu      sync.Mutex            // guards windows
-	windows map[[2]string]*logged // by message and task
+	mu      sync.Mutex               // guards windows
+	windows map[[2]string]*logWindow // by message and task
 }
 
-type logged struct {
+type logWindow struct {
 	since             time.Time
 	lines, suppressed int
 }
@@ -63,9 +63,9 @@ func (l *failureLog) admit(key [2]string) (suppressed int, ok bool) {
 	w := l.windows[key]
 	if w == nil {
 		if l.windows == nil {
-			l.windows = map[[2]string]*logged{}
+			l.windows = map[[2]string]*logWindow{}
 		}
-		w = new(logged)
+		w = new(logWindow)
 		l.windows[key] = w
 	}
 	if time.Since(w.since) >= failureWindow {

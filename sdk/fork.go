@@ -34,7 +34,7 @@ func WithStepResult(step string, v any) ForkOption {
 	}
 }
 
-// document is a value as the cluster gets it.
+// document encodes v as JSON and applies the client's codec.
 func (c *Client) document(v any) ([]byte, error) {
 	doc, err := encodeAny(v)
 	if err != nil {
@@ -55,7 +55,7 @@ func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) 
 			return "", fmt.Errorf("sdk: fork job %s: %w: %w", id, ErrInvalid, err)
 		}
 	}
-	err = c.change(ctx, "fork job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.mutate(ctx, "fork job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ForkJob(ctx, connect.NewRequest(q))
 		return err
 	}, nil)
@@ -85,7 +85,7 @@ func (c *Client) changeInput(ctx context.Context, id, step string, v any) error 
 	if err != nil {
 		return fmt.Errorf("sdk: change the input of job %s: %w", id, err)
 	}
-	return c.change(ctx, "change the input of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "change the input of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ChangeInput(ctx, connect.NewRequest(&apiv1.ChangeInputRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Input: value}))
 		return err
 	}, nil)

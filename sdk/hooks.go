@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/internal/link"
 )
 
-// This file implements package link, which documents the functions.
+// This file implements the functions of package link, which documents them.
 
 func init() {
 	link.Namespace = func(client any) string { return client.(*Client).cfg.Namespace }

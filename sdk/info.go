@@ -27,7 +27,8 @@ type TaskInfo struct {
 
 type attemptKey struct{}
 
-// attemptOf panics outside a task: there is no answer, and "" as a key would be the wrong one.
+// attemptOf returns the attempt of a handler's context. It panics outside a task, because a zero
+// value, such as an empty idempotency key, would be silently wrong.
 func attemptOf(ctx context.Context, what string) *attempt {
 	a, ok := ctx.Value(attemptKey{}).(*attempt)
 	if !ok {
@@ -83,7 +84,8 @@ func Fence(ctx context.Context) uint64 {
 	return f.index<<fencePosBits | uint64(f.pos)
 }
 
-// fencePosBits has room for the leases that one log entry can grant; 44 bits remain for the entries.
+// fencePosBits is the width of a lease's position within its log entry. The remaining 44 bits hold
+// the entry's index.
 const fencePosBits = 20
 
 // Progress reports a task's progress for display. It may be called at any rate: the worker sends

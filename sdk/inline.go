@@ -27,18 +27,18 @@ func inline(in anchor, at string, g *dag.Graph, tasks []*taskCore, step func(*se
 	walkSteps(&in.expr, func(name string) { afterInput = append(afterInput, name) })
 	slices.Sort(afterInput)
 	afterInput = slices.Compact(afterInput)
-	until := b.moment(at, &s)
+	until := b.untilExpr(at, &s)
 	c := copier{prefix: b.prefix(at, s.name, g.Name), input: in.expr}
 	for i := range g.Steps {
 		copied := c.step(&g.Steps[i])
 		readsInput, follows := dependencies(&g.Steps[i])
 		switch {
-		case !follows && !readsInput: // a wait: nothing else ties it to the place of the workflow
+		case !follows && !readsInput: // nothing else orders this step after the nested workflow's input
 			copied.After = afterInput
 		case len(copied.After) == 0 && !refersToSteps(&g.Steps[i].Input):
 			copied.After = after
 		}
-		if !follows && (until != nil || s.options.DelayMS > 0) { // the other steps wait for these
+		if !follows && (until != nil || s.options.DelayMS > 0) { // delay only the first steps; the rest follow them
 			if copied.Until != nil || copied.Options.DelayMS > 0 {
 				b.fail(at, "workflow %s already begins with a delay: remove one of the two", g.Name)
 			}
@@ -78,7 +78,7 @@ func refersToInput(e *dag.Expr) bool {
 		slices.ContainsFunc(e.Fields, func(f dag.Field) bool { return refersToInput(&f.Of) })
 }
 
-// prefix makes the unique prefix of a nested workflow's steps.
+// prefix reserves and returns a unique prefix for the steps of a nested workflow.
 func (b *builder) prefix(at, asked, fallback string) string {
 	if asked != "" && b.names[asked+"/"] {
 		b.fail(at, "step name %s is taken", asked)
@@ -97,7 +97,7 @@ func refersToSteps(e *dag.Expr) bool {
 	return found
 }
 
-// copier rewrites a nested workflow for its new place.
+// copier rewrites the steps of a nested workflow for the enclosing one.
 type copier struct {
 	prefix string
 	input  dag.Expr

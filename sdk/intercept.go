@@ -18,7 +18,7 @@ type Handler func(ctx context.Context, input []byte) (result []byte, err error)
 // codec decodes before it and encodes after it.
 type Interceptor func(ctx context.Context, input []byte, next Handler) (result []byte, err error)
 
-// intercept puts the worker's interceptors around a task's function, the first one outermost.
+// intercept wraps a handler in the worker's interceptors, with the first one outermost.
 func (w *Worker) intercept(run Handler) Handler {
 	for i := len(w.cfg.Interceptors) - 1; i >= 0; i-- {
 		around, next := w.cfg.Interceptors[i], run
@@ -76,7 +76,7 @@ func (s *Submission) Header(name, value string) {
 // submission fails and nothing is sent.
 type SubmitInterceptor func(ctx context.Context, s *Submission) error
 
-// intercepted runs the interceptors over a job.
+// intercepted runs the submit interceptors and returns the job as they left it.
 func (c *Client) intercepted(ctx context.Context, job RawJob, s *submitSettings) (RawJob, error) {
 	if len(c.cfg.OnSubmit) == 0 {
 		return job, nil

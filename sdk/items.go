@@ -8,35 +8,37 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// items are consecutive items of a map that came as one assignment, because they are short (prefetch.go). They have one slot, run one after
-// another, and are reported together. Each is a task of its own: what happens to one of them is reported of that one alone.
+// itemBatch is a run of consecutive map items that the leader sent as one assignment because they
+// are short. The items share a slot, run in sequence, and report their results together. Each is
+// still a separate task with its own lease, and any other outcome is reported individually.
 //
-// The naive way, each as an assignment of its own, costs more than what short tasks do: a context, a place among the running, a report.
-type items struct {
-	all    *attempt // has the slot, and the context that those of the items are made of
+// One assignment per item would cost more than a short task does: a context, an entry in
+// session.running and a report.
+type itemBatch struct {
+	owner  *attempt // holds the slot and the items' parent context
 	inputs [][]byte
 
 	// What follows is guarded by session.mu.
 
-	at      int      // the next to end
-	end     int      // those from here on are not for this worker any more
-	results [][]byte // of those before at that are not reported
+	at      int      // index of the next item to finish
+	end     int      // items from here on have been released or dropped
+	results [][]byte // unreported results of the items just before at
 	size    int      // of the results, in bytes
-	now     *attempt // the one that runs
+	current *attempt // the running item, or nil
 	since   time.Time
 	began   time.Time
-	lost    map[int]bool // their leases are over
+	lost    map[int]bool // items whose leases were revoked
 	timer   *time.Timer
 }
 
 const (
-	// itemMost is the largest result that travels with others.
-	itemMost = 16 << 10
-	// itemsMost is how many bytes of results wait for each other.
-	itemsMost = 64 << 10
+	// itemResultBytes is the size up to which a result is reported together with others.
+	itemResultBytes = 16 << 10
+	// itemFlushBytes is the total size above which buffered results are reported.
+	itemFlushBytes = 64 << 10
 )
 
-// item is an attempt of one of them, with its messages and its context in one allocation.
+// item holds the attempt, messages and context of one item in a single allocation.
 type item struct {
 	attempt
 	in    itemContext
@@ -45,7 +47,7 @@ type item struct {
 	task  apiv1.Task
 }
 
-// itemContext ends with that of all.
+// itemContext is the batch's context with an item's attempt as its value.
 type itemContext struct {
 	context.Context
 	a *attempt
@@ -58,21 +60,21 @@ func (c *itemContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-func newItems(a *attempt) *items {
+func newItemBatch(a *attempt) *itemBatch {
 	inputs := append(make([][]byte, 0, 1+len(a.msg.Items)), a.msg.Input)
 	inputs = append(inputs, a.msg.Items...)
 	a.msg.Input, a.msg.Items = nil, nil
-	return &items{all: a, inputs: inputs, end: len(inputs)}
+	return &itemBatch{owner: a, inputs: inputs, end: len(inputs)}
 }
 
-func (b *items) bytes() (n int) {
+func (b *itemBatch) bytes() (n int) {
 	for _, in := range b.inputs {
 		n += len(in)
 	}
 	return n
 }
 
-func (b *items) fence(i int) fence { return b.all.fence.after(i) }
+func (b *itemBatch) fence(i int) fence { return b.owner.fence.after(i) }
 
 func (f fence) after(i int) fence { return fence{f.index, f.pos + uint32(i)} }
 
@@ -80,13 +82,13 @@ func taskAfter(t *apiv1.Task, i int) *apiv1.Task {
 	return &apiv1.Task{Job: t.Job, Step: t.Step, Shard: t.Shard + uint64(i)}
 }
 
-func (b *items) released(i int) *apiv1.Report {
-	return released(b.fence(i).proto(), taskAfter(b.all.msg.Task, i))
+func (b *itemBatch) released(i int) *apiv1.Report {
+	return released(b.fence(i).proto(), taskAfter(b.owner.msg.Task, i))
 }
 
-// attempt makes that of one item.
-func (b *items) attempt(i int) *attempt {
-	m, o := b.all.msg, new(item)
+// attempt creates the attempt of item i.
+func (b *itemBatch) attempt(i int) *attempt {
+	m, o := b.owner.msg, new(item)
 	f := b.fence(i)
 	o.fence.Index, o.fence.Pos = f.index, f.pos
 	o.task.Job, o.task.Step, o.task.Shard = m.Task.Job, m.Task.Step, m.Task.Shard+uint64(i)
@@ -94,33 +96,34 @@ func (b *items) attempt(i int) *attempt {
 	o.msg.Kind, o.msg.Step, o.msg.Job, o.msg.Workflow, o.msg.Queue = m.Kind, m.Step, m.Job, m.Workflow, m.Queue
 	o.msg.Attempt, o.msg.Headers, o.msg.Schedule, o.msg.TickMs, o.msg.Open, o.msg.Undone = m.Attempt, m.Headers, m.Schedule, m.TickMs, m.Open, m.Undone
 	a := &o.attempt
-	o.in = itemContext{b.all.ctx, a}
-	a.session, a.msg, a.fence, a.ctx, a.cancel, a.of = b.all.session, &o.msg, f, &o.in, b.all.cancel, b
+	o.in = itemContext{b.owner.ctx, a}
+	a.session, a.msg, a.fence, a.ctx, a.cancel, a.partOf = b.owner.session, &o.msg, f, &o.in, b.owner.cancel, b
 	return a
 }
 
-// run works on all items.
-func (b *items) run() {
+// run executes the remaining items.
+func (b *itemBatch) run() {
 	var a *attempt
 	defer func() {
-		if a != nil { // runtime.Goexit in the function, as t.FailNow does
-			b.turn(a, nil, a.outcome(nil, errGoexit), 0)
-			b.all.session.begin(b.all)
+		if a != nil { // the handler called runtime.Goexit, as t.FailNow does
+			b.advance(a, nil, a.outcome(nil, errGoexit), 0)
+			b.owner.session.begin(b.owner)
 		}
 	}()
 	began := time.Now()
-	for a = b.turn(nil, nil, nil, 0); a != nil; {
-		result, report := a.short(a.do())
+	for a = b.advance(nil, nil, nil, 0); a != nil; {
+		result, report := a.itemOutcome(a.do())
 		now := time.Now()
-		a = b.turn(a, result, report, now.Sub(began))
+		a = b.advance(a, result, report, now.Sub(began))
 		began = now
 	}
-	b.all.then = b.finish()
+	b.owner.next = b.finish()
 }
 
-// short is outcome for a result that can travel with others: then there is no report.
-func (a *attempt) short(result []byte, err error) ([]byte, *apiv1.Report) {
-	if err != nil || len(result) == 0 || len(result) > itemMost {
+// itemOutcome returns the encoded result if it can be reported with others, and otherwise the
+// item's own report, as outcome does.
+func (a *attempt) itemOutcome(result []byte, err error) ([]byte, *apiv1.Report) {
+	if err != nil || len(result) == 0 || len(result) > itemResultBytes {
 		return nil, a.outcome(result, err)
 	}
 	if !a.msg.Open {
@@ -131,31 +134,32 @@ func (a *attempt) short(result []byte, err error) ([]byte, *apiv1.Report) {
 	return result, nil
 }
 
-// turn takes how an item has ended, by its result or a report, and gives the next one; nil: there is none.
-func (b *items) turn(a *attempt, result []byte, r *apiv1.Report, took time.Duration) *attempt {
-	s := b.all.session
+// advance records the result or report of item a, which is nil at the start, and returns the next
+// item to run, or nil.
+func (b *itemBatch) advance(a *attempt, result []byte, r *apiv1.Report, took time.Duration) *attempt {
+	s := b.owner.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if a != nil {
-		b.over(a, result, r, took)
+		b.record(a, result, r, took)
 	} else if b.timer == nil {
 		b.began = time.Now()
-		b.timer = time.AfterFunc(prefetchHold, b.look)
+		b.timer = time.AfterFunc(prefetchHold, b.checkSlow)
 	}
-	b.now = nil
-	if b.all.ctx.Err() != nil {
-		b.giveBack()
+	b.current = nil
+	if b.owner.ctx.Err() != nil {
+		b.releaseUnstarted()
 	}
 	if b.at < b.end {
-		b.now, b.since = b.attempt(b.at), time.Now()
+		b.current, b.since = b.attempt(b.at), time.Now()
 	}
-	return b.now
+	return b.current
 }
 
-// over takes the end of the item that has run. Precondition: mu is held.
-func (b *items) over(a *attempt, result []byte, r *apiv1.Report, took time.Duration) {
-	s := b.all.session
-	if result != nil && s.out.all[a.fence] != nil { // its lines count before its report
+// record handles the end of the running item. Precondition: mu is held.
+func (b *itemBatch) record(a *attempt, result []byte, r *apiv1.Report, took time.Duration) {
+	s := b.owner.session
+	if result != nil && s.logs.all[a.fence] != nil { // buffered log lines travel with an individual report
 		r = &apiv1.Report{Fence: a.msg.Fence, Task: a.msg.Task, Outcome: &apiv1.Report_Result{Result: &apiv1.Value{Inline: result}}}
 		result = nil
 	}
@@ -163,11 +167,11 @@ func (b *items) over(a *attempt, result []byte, r *apiv1.Report, took time.Durat
 	if result == nil {
 		o = outcomeOf(r)
 	}
-	if c := s.tallies[a.msg.Kind]; c != nil {
+	if c := s.stats[a.msg.Kind]; c != nil {
 		c.add(o, took)
 	}
 	delete(s.progress, a.fence)
-	if !a.over.CompareAndSwap(false, true) { // handed back meanwhile
+	if !a.reported.CompareAndSwap(false, true) { // already released
 		b.flush()
 		b.at++
 		return
@@ -175,7 +179,7 @@ func (b *items) over(a *attempt, result []byte, r *apiv1.Report, took time.Durat
 	if result != nil {
 		b.results = append(b.results, result)
 		b.size += len(result)
-		if b.at++; b.size > itemsMost {
+		if b.at++; b.size > itemFlushBytes {
 			b.flush()
 		}
 		return
@@ -187,94 +191,97 @@ func (b *items) over(a *attempt, result []byte, r *apiv1.Report, took time.Durat
 	}
 }
 
-// flush reports the results that there are. Precondition: mu is held.
-func (b *items) flush() {
+// flush reports the buffered results. Precondition: mu is held.
+func (b *itemBatch) flush() {
 	if n := len(b.results); n > 0 {
 		from := b.at - n
-		b.all.session.post(b.fence(from), &apiv1.Report{Fence: b.fence(from).proto(), Task: taskAfter(b.all.msg.Task, from), Items: b.results})
+		b.owner.session.post(b.fence(from), &apiv1.Report{Fence: b.fence(from).proto(), Task: taskAfter(b.owner.msg.Task, from), Items: b.results})
 		b.results, b.size = nil, 0
 	}
 }
 
-// held lists the leases of which the leader has heard nothing. Precondition: mu is held.
-func (b *items) held() (all []*apiv1.Fence) {
+// held lists the leases for which no report has been queued. Precondition: mu is held.
+func (b *itemBatch) held() (all []*apiv1.Fence) {
 	for i := b.at - len(b.results); i < b.end; i++ {
-		if !b.lost[i] && !(i == b.at && b.now != nil && b.now.over.Load()) {
+		if !b.lost[i] && !(i == b.at && b.current != nil && b.current.reported.Load()) {
 			all = append(all, b.fence(i).proto())
 		}
 	}
 	return all
 }
 
-// rest is the first item that has not begun. Precondition: mu is held.
-func (b *items) rest() int {
-	if b.now != nil {
+// firstUnstarted returns the index of the first item that has not started. Precondition: mu is
+// held.
+func (b *itemBatch) firstUnstarted() int {
+	if b.current != nil {
 		return b.at + 1
 	}
 	return b.at
 }
 
-// giveBack hands back what has not begun. Precondition: mu is held.
-func (b *items) giveBack() {
-	for i := b.rest(); i < b.end; i++ {
+// releaseUnstarted releases the items that have not started. Precondition: mu is held.
+func (b *itemBatch) releaseUnstarted() {
+	for i := b.firstUnstarted(); i < b.end; i++ {
 		if !b.lost[i] {
-			b.all.session.post(b.fence(i), b.released(i))
+			b.owner.session.post(b.fence(i), b.released(i))
 		}
 	}
-	b.forget()
+	b.dropUnstarted()
 }
 
-// forget drops it without a word. Precondition: mu is held.
-func (b *items) forget() { b.end = min(b.end, b.rest()) }
+// dropUnstarted drops those items without a report. Precondition: mu is held.
+func (b *itemBatch) dropUnstarted() { b.end = min(b.end, b.firstUnstarted()) }
 
-// release hands back what has no result, without the function's consent. Precondition: mu is held.
-func (b *items) release() {
+// release releases every item without a result, including the running one. Precondition: mu is
+// held.
+func (b *itemBatch) release() {
 	b.flush()
-	if b.now != nil && b.now.over.CompareAndSwap(false, true) {
-		b.all.session.post(b.now.fence, b.released(b.at))
+	if b.current != nil && b.current.reported.CompareAndSwap(false, true) {
+		b.owner.session.post(b.current.fence, b.released(b.at))
 	}
-	b.giveBack()
+	b.releaseUnstarted()
 }
 
-// look is for items that take longer than expected: neither results nor other items wait for them for long.
-func (b *items) look() {
-	s := b.all.session
+// checkSlow runs on a timer, so that a slow item does not delay the others for long. It flushes
+// buffered results, and releases the unstarted items if the running one has taken prefetchHold.
+func (b *itemBatch) checkSlow() {
+	s := b.owner.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b.now == nil {
+	if b.current == nil {
 		return
 	}
 	b.flush()
 	if time.Since(b.since) < prefetchHold {
 		b.timer.Reset(prefetchHold)
-	} else if b.rest() < b.end {
-		b.giveBack()
-		if l := b.all.lane; l != nil {
-			l.slower()
+	} else if b.firstUnstarted() < b.end {
+		b.releaseUnstarted()
+		if l := b.owner.lane; l != nil {
+			l.suspend()
 		}
 	}
 }
 
-// finish frees the slot. It returns the attempt that gets it.
-func (b *items) finish() (next *attempt) {
-	s := b.all.session
+// finish frees the slot and returns the attempt that inherits it, if any.
+func (b *itemBatch) finish() (next *attempt) {
+	s := b.owner.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.timer.Stop()
 	b.flush()
-	delete(s.running, b.all.fence)
-	if l := b.all.lane; l != nil && b.all.begun {
-		l.n += b.at - 1 // next counts one
+	delete(s.running, b.owner.fence)
+	if l := b.owner.lane; l != nil && b.owner.hasSlot {
+		l.n += b.at - 1 // session.freeSlot counts one more
 	}
-	next = s.next(b.all, time.Since(b.began))
+	next = s.freeSlot(b.owner, time.Since(b.began))
 	s.checkQuiet()
-	b.all.cancel(nil)
+	b.owner.cancel(nil)
 	return next
 }
 
 // revoke is session.revoke for an item. Precondition: mu is held.
-func (b *items) revoke(f fence, cause error) {
-	s, i := b.all.session, int(f.pos-b.all.fence.pos)
+func (b *itemBatch) revoke(f fence, cause error) {
+	s, i := b.owner.session, int(f.pos-b.owner.fence.pos)
 	lost := errors.Is(cause, ErrLeaseLost)
 	if lost {
 		if b.lost == nil {
@@ -283,23 +290,23 @@ func (b *items) revoke(f fence, cause error) {
 		b.lost[i] = true
 	}
 	switch {
-	case s.withdraw(b.all):
-		s.handBack(b.all)
-	case i < b.at: // it has a result, and the leader says what becomes of that
+	case s.withdraw(b.owner):
+		s.releaseUnstarted(b.owner)
+	case i < b.at: // the item has finished; the leader decides about its result
 	default:
-		if lost && b.now != nil && i == b.at {
-			b.now.gone.Store(true)
-			s.vacate(b.all)
+		if lost && b.current != nil && i == b.at {
+			b.current.leaseLost.Store(true)
+			s.vacate(b.owner)
 		}
-		b.all.cancel(cause)
-		s.watch(b.all)
+		b.owner.cancel(cause)
+		s.watch(b.owner)
 	}
 }
 
-// itemsOf finds the items that one belongs to; nil: it came alone. Precondition: mu is held.
-func (s *session) itemsOf(f fence) *items {
+// batchOf returns the running batch that contains the lease f, or nil. Precondition: mu is held.
+func (s *session) batchOf(f fence) *itemBatch {
 	for _, a := range s.running {
-		if b := a.items; b != nil && f.index == a.fence.index && f.pos >= a.fence.pos && f.pos < a.fence.pos+uint32(len(b.inputs)) {
+		if b := a.batch; b != nil && f.index == a.fence.index && f.pos >= a.fence.pos && f.pos < a.fence.pos+uint32(len(b.inputs)) {
 			return b
 		}
 	}
@@ -308,14 +315,14 @@ func (s *session) itemsOf(f fence) *items {
 
 // runs reports whether an attempt has not ended. Precondition: mu is held.
 func (s *session) runs(a *attempt) bool {
-	if a.of != nil {
-		return a.of.now == a
+	if a.partOf != nil {
+		return a.partOf.current == a
 	}
 	return s.running[a.fence] == a
 }
 
-// apart reports each result by itself. Precondition: mu is held.
-func (s *session) apart(r *apiv1.Report) {
+// splitReport queues a separate report for each result in r. Precondition: mu is held.
+func (s *session) splitReport(r *apiv1.Report) {
 	f := fenceOf(r.Fence)
 	for i, result := range r.Items {
 		s.post(f.after(i), &apiv1.Report{Fence: f.after(i).proto(), Task: taskAfter(r.Task, i), Outcome: &apiv1.Report_Result{Result: &apiv1.Value{Inline: result}}})

@@ -69,7 +69,7 @@ func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 		return out, fmt.Errorf("sdk: result of job %s: %w", j.id, err)
 	}
 	if err := decode(data, &out); err != nil {
-		return out, fmt.Errorf("sdk: job %s: %w", j.id, misfit("result", data, reflect.TypeFor[Out](), err))
+		return out, fmt.Errorf("sdk: job %s: %w", j.id, decodeError("result", data, reflect.TypeFor[Out](), err))
 	}
 	return out, nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// AwaitRaw waits for a job's end and returns its result as JSON. See Job.Await. A client without a codec
-// gets encoded values as they are stored.
+// AwaitRaw is the untyped form of [Job.Await]: it returns the result as JSON. A client without a
+// codec gets encoded values as they are stored.
 func (c *Client) AwaitRaw(ctx context.Context, id string) ([]byte, error) {
 	doc, err := c.awaitStored(ctx, id)
 	if err != nil {
@@ -72,10 +72,10 @@ func (c *Client) awaitUndo(ctx context.Context, id string, u *apiv1.UndoStatus) 
 	return u.GetState()
 }
 
-// Status is a job as it is now, by a linearizable read.
+// Status returns a job's current status. The read is linearizable.
 func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
 	var status *JobStatus
-	err := c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace}))
 		if err == nil {
 			status = res.Msg.Job
@@ -88,19 +88,19 @@ func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
 	return status, nil
 }
 
-// Watch yields the job's status now and whenever it has changed, and ends after the status that is
-// final. It survives failovers; an error ends it, and so does ctx, with its error.
+// Watch yields the job's current status and every change, up to and including the final status. It
+// survives failovers. It stops after yielding an error, including that of ctx.
 //
 //	for status, err := range client.Watch(ctx, id) {
 func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, error] {
 	return func(yield func(*JobStatus, error) bool) {
-		ctx, cancel := c.alive(ctx)
+		ctx, cancel := c.untilClosed(ctx)
 		defer cancel()
-		ctx, met := c.meet(ctx)
+		ctx, met := c.failIfUnreachable(ctx)
 		defer met()
 		w := watch{client: c, id: id, yield: yield}
 		for !w.over {
-			base, api := c.route.pick(ctx)
+			base, api := c.route.Pick(ctx)
 			err := w.stream(ctx, api)
 			if w.over {
 				return
@@ -109,7 +109,7 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, err
 				yield(nil, fmt.Errorf("sdk: watch job %s: %w", id, context.Cause(ctx)))
 				return
 			}
-			v := c.judge(base, err)
+			v := c.classify(base, err)
 			if v.final {
 				yield(nil, fmt.Errorf("sdk: watch job %s: %w", id, v.err))
 				return
@@ -119,16 +119,16 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, err
 	}
 }
 
-// watch is the state of a Watch over its streams.
+// watch is the state of one Watch call across reconnects.
 type watch struct {
 	client *Client
 	id     string
 	yield  func(*JobStatus, error) bool
-	over   bool // the job has ended, or the loop was left
+	over   bool // the job has finished, or the caller has left the loop
 	pause  backoff
 }
 
-// errStreamEnded: a node ended a stream without a reason, as it does when it shuts down.
+// errStreamEnded means that a node closed a stream without an error, as it does at shutdown.
 var errStreamEnded = errors.New("the stream was ended")
 
 func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) error {
@@ -156,11 +156,11 @@ func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) erro
 	return stream.Err()
 }
 
-// Cancel ends a job: what has not begun never will, and the contexts of what runs are cancelled with
-// cause ErrJobCanceled. When it returns, no further attempt is started. A job that has ended already gives
-// ErrConflict, unless it was canceled.
+// Cancel cancels a job. Tasks that have not started never will, and the contexts of running ones
+// are canceled with cause [ErrJobCanceled]. No attempt starts after Cancel returns. It returns
+// [ErrConflict] if the job has already succeeded or failed.
 func (c *Client) Cancel(ctx context.Context, id, reason string) error {
-	return c.change(ctx, "cancel job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "cancel job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.CancelJob(ctx, connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Reason: reason, Namespace: c.cfg.Namespace}))
 		if err == nil && State(res.Msg.State) != Canceled {
 			return &APIError{Code: "CONFLICT", Message: "it has ended before: " + res.Msg.State, kind: ErrConflict}
@@ -169,51 +169,53 @@ func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 	}, nil)
 }
 
-// Retry runs the failed and canceled steps of an ended job again; what succeeded is kept. A job that is
-// running gives ErrNotEnded.
+// Retry runs the failed and canceled steps of a finished job again, and keeps those that succeeded.
+// It returns [ErrNotEnded] for an unfinished job.
 func (c *Client) Retry(ctx context.Context, id string) error {
-	return c.change(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace}))
 		return err
 	}, ErrNotEnded)
 }
 
-// Start begins a job that waits for its start time now. One that has begun goes on.
+// Start starts a scheduled job immediately. It has no effect on a job that has already started.
 func (c *Client) Start(ctx context.Context, id string) error {
 	return c.start(ctx, "start job "+id, &apiv1.StartJobRequest{Id: id})
 }
 
-// StartAt moves the start of a job that waits for its time. One that has begun gives ErrConflict.
+// StartAt reschedules a job that is waiting for its start time. It returns [ErrConflict] if the job
+// has already started.
 func (c *Client) StartAt(ctx context.Context, id string, t time.Time) error {
 	return c.start(ctx, "move job "+id, &apiv1.StartJobRequest{Id: id, NotBeforeMs: t.UnixMilli()})
 }
 
 func (c *Client) start(ctx context.Context, what string, req *apiv1.StartJobRequest) error {
 	req.Namespace = c.cfg.Namespace
-	return c.change(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.StartJob(ctx, connect.NewRequest(req))
 		return err
 	}, nil)
 }
 
-// Purge removes an ended job with its results. A job that is running gives ErrNotEnded.
+// Purge deletes a finished job and its results. It returns [ErrNotEnded] for an unfinished job.
 func (c *Client) Purge(ctx context.Context, id string) error {
-	return c.change(ctx, "purge job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "purge job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PurgeJob(ctx, connect.NewRequest(&apiv1.PurgeJobRequest{Id: id, Namespace: c.cfg.Namespace}))
 		return err
 	}, ErrNotFound)
 }
 
-// change is a call that changes something; what says what, in errors. done is the error that the call gives when it has had its effect
-// before: after a try that may have worked it means that that try has.
-func (c *Client) change(ctx context.Context, what string, f func(context.Context, apiv1connect.FanfoldClient) error, done error) error {
-	if err := c.retry(ctx, plan{bound: tryTimeout, changes: true, done: done}, f); err != nil {
+// mutate makes a call that changes state; what describes it in errors. done, if not nil, is the
+// rejection that the call gets once it has taken effect. After a try with an unknown outcome, that
+// rejection counts as success.
+func (c *Client) mutate(ctx context.Context, what string, f func(context.Context, apiv1connect.FanfoldClient) error, done error) error {
+	if err := c.retry(ctx, callOptions{timeout: tryTimeout, mutates: true, doneErr: done}, f); err != nil {
 		return fmt.Errorf("sdk: %s: %w", what, err)
 	}
 	return nil
 }
 
-// JobFilter selects jobs for List. Empty fields select all.
+// JobFilter selects jobs for [Client.List]. An empty field matches everything.
 type JobFilter struct {
 	// State is a job state, or an activity such as [Pending] or [Retrying]. With Queue or Task, only
 	// the steps that match them count for the activity.
@@ -223,22 +225,23 @@ type JobFilter struct {
 	Queue, Task, Partition string
 	// Since and Until select the jobs that were created at or after Since, and before Until.
 	Since, Until time.Time
-	// Scheduled selects the jobs that wait for their start time; their State is Running.
+	// Scheduled selects the jobs that are waiting for their start time. Their State is Running.
 	Scheduled bool
-	// Text selects the jobs that mention it, in any case: in their id, key, headers, schedule, batch, names and errors, or in the
-	// first 128 bytes of an input that no codec has encoded.
+	// Text is a case-insensitive search of a job's ID, key, headers, schedule, batch, names and
+	// errors, and of the first 128 bytes of its input unless a codec has encoded it.
 	Text string
-	// Where selects the jobs that have these attributes (Attributes, SetAttributes). A pointer, so that filters can be compared.
+	// Where selects the jobs that have these attributes; see [Attributes] and [SetAttributes]. It
+	// is a pointer so that JobFilter is comparable.
 	Where *Having
-	// PartOf selects the jobs that are steps of this one, by its id (ThenJob, EachJob, Expand).
+	// PartOf selects the child jobs ([ThenJob], [EachJob], [Expand]) of the job with this ID.
 	PartOf string
 }
 
-// Having is attributes by which jobs are selected.
+// Having is a set of search attributes that a job must have.
 type Having map[string]string
 
-// List yields jobs, newest first, a page of the API at a time. Jobs that are submitted meanwhile may be
-// missing; none comes twice.
+// List yields jobs, newest first, fetching them page by page. It may miss jobs that are submitted
+// meanwhile, but yields none twice.
 func (c *Client) List(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, error] {
 	var where map[string]string
 	if f.Where != nil {

@@ -54,7 +54,7 @@ func Into[T, F any](r Ref[F], field func(*T) *F) Field[T] {
 	return Field[T]{part: part{name: name, of: r.at, err: err}}
 }
 
-// fieldName finds the JSON name of the field whose address the function returns.
+// fieldName returns the JSON name of the field that is selected.
 func fieldName[T, F any](field func(*T) *F) (name string, err error) {
 	offset, err := offsetOf(field)
 	if err != nil {
@@ -68,7 +68,7 @@ func fieldName[T, F any](field func(*T) *F) (name string, err error) {
 	return "", fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON", reflect.TypeFor[T]())
 }
 
-// fieldPointer finds the JSON pointer to the field whose address the function returns, which may lie in a struct in a struct.
+// fieldPointer returns the JSON pointer of the selected field, which may be in a nested struct.
 func fieldPointer[T, F any](field func(*T) *F) (pointer string, err error) {
 	offset, err := offsetOf(field)
 	if err != nil {
@@ -98,7 +98,7 @@ func pointerTo(t reflect.Type, offset uintptr, want reflect.Type) (pointer strin
 	return "", false
 }
 
-// offsetOf is where in a struct the field lies whose address the function returns.
+// selectField calls field on a zero T to find out which field it selects.
 func offsetOf[T, F any](field func(*T) *F) (offset uintptr, err error) {
 	t := reflect.TypeFor[T]()
 	if t.Kind() != reflect.Struct {
@@ -114,7 +114,7 @@ func offsetOf[T, F any](field func(*T) *F) (offset uintptr, err error) {
 	return reflect.ValueOf(p).Pointer() - reflect.ValueOf(&zero).Pointer(), nil
 }
 
-// object makes the value {name: of, ...}.
+// object builds a JSON object from parts.
 func object(at string, parts []part) anchor {
 	b, err := commonBuilder(at, parts)
 	if b == nil {
@@ -150,7 +150,7 @@ func object(at string, parts []part) anchor {
 	return anchor{b: b, expr: e}
 }
 
-// commonBuilder is the first live builder among the parts: the one that mistakes are reported to.
+// commonBuilder returns the first live builder among the parts. Errors are reported to it.
 func commonBuilder(at string, parts []part) (*builder, error) {
 	err := fmt.Errorf("%s: Join has no fields", at)
 	for _, p := range parts {

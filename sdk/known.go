@@ -18,14 +18,15 @@ type KnownJobs = apiv1.KnownJobsResponse
 // read is linearizable, and a worker's token permits it. Nodes that predate this call cause an
 // error that matches errors.ErrUnsupported.
 func (c *Client) KnownJobs(ctx context.Context, ids ...string) (known *KnownJobs, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.KnownJobs(ctx, connect.NewRequest(&apiv1.KnownJobsRequest{Namespace: c.cfg.Namespace, Ids: ids}))
 		if err == nil {
 			known = res.Msg
 		}
 		return err
 	})
-	if connect.CodeOf(err) == connect.CodeUnimplemented || errors.Is(err, ErrConflict) { // the second by a newer node, of its leader
+	// a newer node returns ErrConflict if its leader is older
+	if connect.CodeOf(err) == connect.CodeUnimplemented || errors.Is(err, ErrConflict) {
 		err = fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
 	}
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // LimitScope says what a limit applies to.
 type LimitScope string
 
-// Scopes.
+// Scopes of a limit.
 const (
 	LimitQueue LimitScope = "QUEUE" // all tasks of a queue
 	LimitTask  LimitScope = "TASK"  // all tasks with a name, in any queue
@@ -25,7 +25,7 @@ const (
 // LimitKind selects a limit's algorithm.
 type LimitKind string
 
-// Kinds.
+// Kinds of limit.
 const (
 	// N attempts per Period, evenly spaced, with a Burst (GCRA)
 	LimitRate LimitKind = "RATE"
@@ -72,7 +72,7 @@ func (c *Client) DeleteLimit(ctx context.Context, l Limit) error {
 
 // Limits lists the namespace's limits in order of creation.
 func (c *Client) Limits(ctx context.Context) (all []*LimitStatus, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListLimits(ctx, connect.NewRequest(&apiv1.ListLimitsRequest{Namespace: c.cfg.Namespace}))
 		if err == nil {
 			all = res.Msg.Limits
@@ -85,13 +85,13 @@ func (c *Client) Limits(ctx context.Context) (all []*LimitStatus, err error) {
 	return all, nil
 }
 
-// onLimit makes a change. done is the error that a repeated one gives when the first has worked.
+// onLimit changes a limit. For done, see mutate.
 func (c *Client) onLimit(ctx context.Context, verb string, l Limit, f func(context.Context, apiv1connect.FanfoldClient, *apiv1.Limit) error, done error) error {
 	m := &apiv1.Limit{
 		Namespace: c.cfg.Namespace, Scope: string(l.Scope), Name: l.Name, PerPartition: l.PerPartition, Kind: string(l.Kind),
 		N: uint64(max(0, l.N)), PeriodMs: milliseconds(l.Period), Burst: uint64(max(0, l.Burst)),
 	}
-	return c.change(ctx, verb+" limit on "+l.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error { return f(ctx, api, m) }, done)
+	return c.mutate(ctx, verb+" limit on "+l.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error { return f(ctx, api, m) }, done)
 }
 
 // Partition sets a job's fairness key, typically a tenant ID, of at most 255 bytes. A queue shares

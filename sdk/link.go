@@ -55,7 +55,7 @@ func (s *Signal[T]) Link(ctx context.Context, c *Client, job string, l Link[T]) 
 		}
 		q.Answers = append(q.Answers, &apiv1.Answer{Label: a.Label, Value: doc})
 	}
-	err = c.change(ctx, "link for signal "+s.name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.mutate(ctx, "link for signal "+s.name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CreateLink(ctx, connect.NewRequest(q))
 		return err
 	}, nil)

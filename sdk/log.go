@@ -31,7 +31,7 @@ func Log(ctx context.Context) *slog.Logger {
 	return slog.New(&logHandler{a: a, local: local.Handler(), text: t, attrs: t.handler})
 }
 
-// logHandler sends records two ways.
+// logHandler writes records to the worker's logger and to the job's log in the cluster.
 type logHandler struct {
 	a     *attempt
 	local slog.Handler
@@ -39,7 +39,7 @@ type logHandler struct {
 	attrs slog.Handler // writes into text
 }
 
-// taskText writes attributes as text, one record at a time.
+// taskText formats attributes as text, one record at a time.
 type taskText struct {
 	mu      sync.Mutex // guards buf
 	buf     bytes.Buffer
@@ -56,7 +56,7 @@ func (h *logHandler) Enabled(ctx context.Context, l slog.Level) bool {
 
 func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	if h.sends(r.Level) {
-		h.a.session.logged(h.a, &apiv1.LogLine{TimeMs: r.Time.UnixMilli(), Level: int32(r.Level), Text: clip(h.line(ctx, r), maxLogText)})
+		h.a.session.appendLog(h.a, &apiv1.LogLine{TimeMs: r.Time.UnixMilli(), Level: int32(r.Level), Text: clip(h.line(ctx, r), maxLogText)})
 	}
 	if h.local.Enabled(ctx, r.Level) {
 		return h.local.Handle(ctx, r)
@@ -64,10 +64,10 @@ func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	return nil
 }
 
-// textHead is how the text handler begins a record that has no time and no message, of level info.
+// textHead is the text handler's prefix for a record at level info without a time or a message.
 const textHead = `level=INFO msg=""`
 
-// line is the message and, behind it, the attributes as key=value.
+// line formats a record as its message followed by key=value attributes.
 func (h *logHandler) line(ctx context.Context, r slog.Record) string {
 	bare := slog.NewRecord(time.Time{}, slog.LevelInfo, "", 0)
 	r.Attrs(func(a slog.Attr) bool { bare.AddAttrs(a); return true })
@@ -90,21 +90,21 @@ func (h *logHandler) WithGroup(name string) slog.Handler {
 
 const (
 	maxLogText    = 4 << 10
-	maxTaskLog    = 64 << 10    // bytes of one attempt that wait
-	maxSessionLog = 2 << 20     // of all of them
-	maxLogMessage = 256 << 10   // bytes of lines in a message, beside those of tasks that end in it
-	sayEvery      = time.Second // how long lines and progress wait for company
+	maxTaskLog    = 64 << 10    // buffered bytes per attempt
+	maxSessionLog = 2 << 20     // buffered bytes per worker
+	maxLogMessage = 256 << 10   // bytes per message, plus the lines that go with its reports
+	flushInterval = time.Second // how long lines and progress are buffered
 )
 
-// lines are what an attempt has logged and what is not sent yet. Over its bound the oldest go.
-type lines struct {
+// logLines are the unsent lines of one attempt. Beyond maxTaskLog, the oldest are dropped.
+type logLines struct {
 	msg  *apiv1.TaskLog
 	size int
 }
 
 func lineSize(l *apiv1.LogLine) int { return len(l.Text) + 24 }
 
-func (b *lines) add(l *apiv1.LogLine) (grown int) {
+func (b *logLines) add(l *apiv1.LogLine) (grown int) {
 	b.msg.Lines = append(b.msg.Lines, l)
 	grown = lineSize(l)
 	for b.size+grown > maxTaskLog && len(b.msg.Lines) > 1 {
@@ -116,28 +116,28 @@ func (b *lines) add(l *apiv1.LogLine) (grown int) {
 	return grown
 }
 
-// outLog is the lines of a session's attempts that wait to be sent.
-type outLog struct {
-	all   map[fence]*lines
+// logBuffer holds the unsent lines of a session's attempts.
+type logBuffer struct {
+	all   map[fence]*logLines
 	size  int
-	timer *time.Timer // runs while something waits
-	due   bool        // lines or progress have waited for sayEvery
+	timer *time.Timer // runs while something is buffered
+	due   bool        // lines or progress have waited for flushInterval
 }
 
-// logged takes a line of an attempt.
-func (s *session) logged(a *attempt, l *apiv1.LogLine) {
+// appendLog buffers a line of an attempt.
+func (s *session) appendLog(a *attempt, l *apiv1.LogLine) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.runs(a) {
-		return // it is over
+		return // the attempt has ended
 	}
-	o := &s.out
+	o := &s.logs
 	b := o.all[a.fence]
 	if b == nil {
 		if o.all == nil {
-			o.all = map[fence]*lines{}
+			o.all = map[fence]*logLines{}
 		}
-		b = &lines{msg: &apiv1.TaskLog{Fence: a.msg.Fence, Task: a.msg.Task}}
+		b = &logLines{msg: &apiv1.TaskLog{Fence: a.msg.Fence, Task: a.msg.Task}}
 		o.all[a.fence] = b
 	}
 	if o.size > maxSessionLog {
@@ -145,26 +145,26 @@ func (s *session) logged(a *attempt, l *apiv1.LogLine) {
 		return
 	}
 	o.size += b.add(l)
-	s.soon()
+	s.flushSoon()
 }
 
-// soon makes lines and progress travel within sayEvery, if nothing else takes them along before.
-// Precondition: mu is held.
-func (s *session) soon() {
-	if s.out.timer == nil {
-		s.out.timer = time.AfterFunc(sayEvery, s.sayNow)
+// flushSoon ensures that buffered lines and progress are sent within flushInterval. Precondition:
+// mu is held.
+func (s *session) flushSoon() {
+	if s.logs.timer == nil {
+		s.logs.timer = time.AfterFunc(flushInterval, s.flushNow)
 	}
 }
 
-func (s *session) sayNow() {
+func (s *session) flushNow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.out.due, s.out.timer = true, nil
+	s.logs.due, s.logs.timer = true, nil
 	s.wakeUp()
 }
 
-// take removes the lines of an attempt; nil: there are none.
-func (o *outLog) take(f fence) *lines {
+// take removes and returns the lines of an attempt, or nil.
+func (o *logBuffer) take(f fence) *logLines {
 	b := o.all[f]
 	if b != nil {
 		delete(o.all, f)
@@ -173,10 +173,10 @@ func (o *outLog) take(f fence) *lines {
 	return b
 }
 
-// takeLogs puts the lines that wait into a message, as many as fit. Those of tasks whose reports are in it
-// are there already. Precondition: mu is held.
+// takeLogs adds as many buffered lines to m as fit. takeReports has already added those of the
+// tasks that m reports. Precondition: mu is held.
 func (s *session) takeLogs(m *apiv1.WorkRequest) {
-	o := &s.out
+	o := &s.logs
 	size := 0
 	for f := range o.all {
 		if size > maxLogMessage {
@@ -187,6 +187,6 @@ func (s *session) takeLogs(m *apiv1.WorkRequest) {
 		m.Logs = append(m.Logs, b.msg)
 	}
 	if len(o.all) > 0 {
-		s.soon()
+		s.flushSoon()
 	}
 }

@@ -24,14 +24,14 @@ type LogFilter struct {
 // LogEntry is a line of a job's log with its task and attempt.
 type LogEntry = apiv1.TaskLogEntry
 
-// logWait is how long one call of a follower stays on the server.
+// logWait is how long one long poll for new lines waits at the node.
 const logWait = 4 * time.Second
 
 // Logs yields the lines that a job's tasks wrote with [Log], in the order stored. It survives
 // failovers. It stops after yielding an error, including that of ctx.
 func (c *Client) Logs(ctx context.Context, id string, f LogFilter) iter.Seq2[*LogEntry, error] {
 	return func(yield func(*LogEntry, error) bool) {
-		ctx, cancel := c.alive(ctx)
+		ctx, cancel := c.untilClosed(ctx)
 		defer cancel()
 		q := &apiv1.ListLogsRequest{Id: id, Namespace: c.cfg.Namespace, Step: f.Step, Shard: f.Shard}
 		if f.Level != nil {
@@ -57,12 +57,12 @@ func (c *Client) Logs(ctx context.Context, id string, f LogFilter) iter.Seq2[*Lo
 	}
 }
 
-// logPage reads a page. While a follower waits, its calls have a bound of their own.
+// logPage reads one page. With follow it is a long poll, and its timeout is extended accordingly.
 func (c *Client) logPage(ctx context.Context, q *apiv1.ListLogsRequest, follow bool) (page *apiv1.ListLogsResponse, err error) {
-	p := reading
+	p := readCall
 	if follow {
 		q.WaitMs = logWait.Milliseconds()
-		p.bound = logWait + tryTimeout
+		p.timeout = logWait + tryTimeout
 	}
 	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListLogs(ctx, connect.NewRequest(q))

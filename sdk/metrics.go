@@ -22,11 +22,11 @@ import (
 func (w *Worker) Metrics() http.Handler {
 	return http.HandlerFunc(func(to http.ResponseWriter, _ *http.Request) {
 		to.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-		w.tell(to)
+		w.writeMetrics(to)
 	})
 }
 
-// outcome is how an attempt ended, as people count it.
+// outcome is how an attempt ended, as a metric label.
 type outcome int
 
 const (
@@ -61,48 +61,48 @@ func outcomeOf(r *apiv1.Report) outcome {
 	return failed
 }
 
-// spans are the bounds of the histogram of durations.
-var spans = [...]time.Duration{
+// durationBuckets are the upper bounds of the duration histogram.
+var durationBuckets = [...]time.Duration{
 	time.Millisecond, 5 * time.Millisecond, 25 * time.Millisecond, 100 * time.Millisecond, 500 * time.Millisecond,
 	2500 * time.Millisecond, 10 * time.Second, time.Minute, 5 * time.Minute, 30 * time.Minute, 2 * time.Hour,
 }
 
-// tallies are what a worker counts of one task.
-type tallies struct {
+// taskStats are a worker's metrics for one task.
+type taskStats struct {
 	ended  [outcomes]uint64
-	within [len(spans) + 1]uint64 // the last one: longer than all spans
-	took   time.Duration          // in all
+	within [len(durationBuckets) + 1]uint64 // per bucket; the last is +Inf
+	took   time.Duration                    // sum of the durations
 }
 
-// add counts the end of an attempt. took is 0 when the function has not come to an end.
-func (c *tallies) add(o outcome, took time.Duration) {
+// add counts a finished attempt. took is 0 if the handler has not returned.
+func (c *taskStats) add(o outcome, took time.Duration) {
 	c.ended[o]++
 	if took <= 0 {
 		return
 	}
 	i := 0
-	for i < len(spans) && took > spans[i] {
+	for i < len(durationBuckets) && took > durationBuckets[i] {
 		i++
 	}
 	c.within[i]++
 	c.took += took
 }
 
-// tell writes the text format of Prometheus. Names of tasks have no character that it escapes.
-func (w *Worker) tell(to io.Writer) {
+// writeMetrics writes the Prometheus text format. Task names contain nothing that needs escaping.
+func (w *Worker) writeMetrics(to io.Writer) {
 	var connected, slots, stuck int
-	tasks, running := map[string]tallies{}, map[string]int{}
+	tasks, running := map[string]taskStats{}, map[string]int{}
 	if s := w.session.Load(); s != nil {
 		slots = s.slots
 		s.mu.Lock()
 		if stuck = s.stuck; s.connected {
 			connected = 1
 		}
-		for name, c := range s.tallies {
+		for name, c := range s.stats {
 			tasks[name] = *c
 		}
 		for _, a := range s.running {
-			if a.lane == nil || a.begun {
+			if a.lane == nil || a.hasSlot {
 				running[a.msg.Kind]++
 			}
 		}
@@ -134,8 +134,8 @@ func (w *Worker) tell(to io.Writer) {
 		for i, within := range c.within {
 			n += within
 			bound := "+Inf"
-			if i < len(spans) {
-				bound = strconv.FormatFloat(spans[i].Seconds(), 'g', -1, 64)
+			if i < len(durationBuckets) {
+				bound = strconv.FormatFloat(durationBuckets[i].Seconds(), 'g', -1, 64)
 			}
 			_, _ = fmt.Fprintf(to, "fanfold_worker_attempt_seconds_bucket{task=%q,le=%q} %d\n", name, bound, n)
 		}

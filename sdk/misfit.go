@@ -26,28 +26,28 @@ func (e *CodecError) Error() string {
 
 func (e *CodecError) Unwrap() error { return e.Err }
 
-// misfit is the error of a document that does not decode into a type. It names the types of both, as JSON.
-func misfit(what string, doc []byte, t reflect.Type, err error) *CodecError {
+// decodeError describes why doc cannot be decoded into t, with the JSON shapes of both.
+func decodeError(what string, doc []byte, t reflect.Type, err error) *CodecError {
 	if value := shapeOfValue(doc); value != "" {
 		err = fmt.Errorf("%w; the value is %s, the type %s", err, value, shorten(shapeOf(t)))
 	}
 	return &CodecError{What: what, Type: t.String(), Err: err}
 }
 
-// misfitOf is misfit in a task. A worker with a Codec says nothing of the value: errors are stored as they
-// are, and the names of members may be what the codec hides.
-func misfitOf(ctx context.Context, what string, doc []byte, t reflect.Type, err error) *CodecError {
+// taskDecodeError is decodeError for a running task. A worker with a Codec does not describe the
+// value, because errors are stored unencoded and member names may be confidential.
+func taskDecodeError(ctx context.Context, what string, doc []byte, t reflect.Type, err error) *CodecError {
 	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok && a.session.worker.client.cfg.Codec != nil {
 		doc = nil
 	}
-	return misfit(what, doc, t, err)
+	return decodeError(what, doc, t, err)
 }
 
-// Bounds of what is said of a type.
+// Limits on the description of a shape.
 const (
 	shapeText  = 400 // bytes
 	shapeDepth = 6
-	shapeKinds = 3 // of items of one list
+	shapeKinds = 3 // distinct item shapes per list
 )
 
 func shorten(shape string) string {
@@ -57,7 +57,8 @@ func shorten(shape string) string {
 	return clip(shape, shapeText) + "…"
 }
 
-// shapeOfValue describes a document as shapeOf does a type. "": it is no JSON.
+// shapeOfValue describes a document in the notation of jsontype.Shape. It returns "" for invalid
+// JSON.
 func shapeOfValue(doc []byte) string {
 	d := json.NewDecoder(bytes.NewReader(doc))
 	d.UseNumber()
@@ -88,7 +89,7 @@ func shapeOfAny(v any, depth int) string {
 		var b strings.Builder
 		for i, name := range slices.Sorted(maps.Keys(v)) {
 			if b.Len() > shapeText {
-				break // it is cut off there
+				break // the rest would be truncated
 			}
 			fmt.Fprintf(&b, "%s%q:%s", []string{"", ","}[min(i, 1)], name, shapeOfAny(v[name], depth+1))
 		}
@@ -97,7 +98,8 @@ func shapeOfAny(v any, depth int) string {
 	return "null"
 }
 
-// shapeOfItems names each kind of item once: a list that does not fit may have one that is not as the others.
+// shapeOfItems lists each distinct item shape once, because the error may be caused by one odd
+// item.
 func shapeOfItems(items []any, depth int) string {
 	if depth >= shapeDepth {
 		return "…"

@@ -9,8 +9,9 @@ import (
 	"sync"
 )
 
-// unmarshal is json.Unmarshal, but for numbers that come into an interface, as in map[string]any: one whose digits a
-// float64 does not give back, such as the id 9007199254740993, becomes a json.Number. All others are float64, as always.
+// Unmarshal is json.Unmarshal without loss of precision in interfaces, as in map[string]any. A
+// number that a float64 would change, such as the ID 9007199254740993, becomes a json.Number. All
+// others are float64, as usual.
 func unmarshal(data []byte, into any) error {
 	if !holdsAny(reflect.TypeOf(into)) || !hasLongNumber(data) || !json.Valid(data) {
 		return json.Unmarshal(data, into)
@@ -18,7 +19,7 @@ func unmarshal(data []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.UseNumber()
 	err := d.Decode(into)
-	floats{}.in(reflect.ValueOf(into))
+	floatRestorer{}.restore(reflect.ValueOf(into))
 	return err
 }
 
@@ -46,9 +47,10 @@ func hasLongNumber(doc []byte) bool {
 	return false
 }
 
-// floatOf is a number as a float64, and whether that has the same digits.
+// floatOf reports whether a number survives a round trip through float64. f is set only if the
+// number had to be parsed to find out.
 func floatOf[T string | []byte](number T) (f float64, ok bool) {
-	const always = 15 // digits that every float64 gives back
+	const always = 15 // digits that always survive
 	if len(number) <= always && strings.IndexByte(string(number), 'e') < 0 && strings.IndexByte(string(number), 'E') < 0 {
 		return 0, true
 	}
@@ -62,7 +64,7 @@ func floatOf[T string | []byte](number T) (f float64, ok bool) {
 	return f, digits == same && exponent == power
 }
 
-// decimal takes a number apart: it is 0.DIGITS times ten to the exponent. Its sign is left out.
+// decimal normalizes a number to 0.DIGITS * 10^exponent, ignoring its sign.
 func decimal(number string) (digits string, exponent int) {
 	mantissa := strings.TrimPrefix(number, "-")
 	if i := strings.IndexAny(mantissa, "eE"); i >= 0 {
@@ -80,11 +82,11 @@ func decimal(number string) (digits string, exponent int) {
 	return trimmed, exponent
 }
 
-// floats makes float64 of the json.Numbers in interfaces, where that has the same digits. It knows the pointers on its way:
-// what is decoded into may be the caller's, and lead back to itself.
-type floats map[any]bool
+// floatRestorer converts the json.Numbers in interfaces back to float64 where that is lossless. It
+// is the set of visited pointers, because the caller's value may contain cycles.
+type floatRestorer map[any]bool
 
-func (fs floats) in(v reflect.Value) {
+func (fs floatRestorer) restore(v reflect.Value) {
 	t := v.Type()
 	if !holdsAny(t) {
 		return
@@ -95,36 +97,36 @@ func (fs floats) in(v reflect.Value) {
 			return
 		}
 		if v.Elem().Kind() == reflect.Pointer {
-			fs.in(v.Elem())
+			fs.restore(v.Elem())
 		} else if v.CanSet() {
 			v.Set(reflect.ValueOf(withFloats(v.Interface())))
 		}
 	case reflect.Pointer:
 		if !v.IsNil() && !fs[v.Interface()] {
 			fs[v.Interface()] = true
-			fs.in(v.Elem())
+			fs.restore(v.Elem())
 		}
 	case reflect.Struct:
 		for i := range t.NumField() {
 			if f := t.Field(i); (f.IsExported() || f.Anonymous && f.Type.Kind() == reflect.Struct) && f.Tag.Get("json") != "-" {
-				fs.in(v.Field(i))
+				fs.restore(v.Field(i))
 			}
 		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			fs.in(v.Index(i))
+			fs.restore(v.Index(i))
 		}
 	case reflect.Map:
 		for _, key := range v.MapKeys() {
 			item := reflect.New(t.Elem()).Elem()
 			item.Set(v.MapIndex(key))
-			fs.in(item)
+			fs.restore(item)
 			v.SetMapIndex(key, item)
 		}
 	}
 }
 
-// withFloats does the same for what encoding/json makes for an interface.
+// withFloats does the same for the values that encoding/json stores in an interface.
 func withFloats(v any) any {
 	switch v := v.(type) {
 	case json.Number:
@@ -146,11 +148,11 @@ func withFloats(v any) any {
 
 var (
 	jsonUnmarshaler = reflect.TypeFor[json.Unmarshaler]()
-	anyTypes        sync.Map // reflect.Type to bool: what holdsAny has found
+	anyTypes        sync.Map // caches holdsAny: reflect.Type to bool
 )
 
-// holdsAny reports whether a document may put something into an interface of a value of this type. Types that decode
-// themselves see to that, too.
+// holdsAny reports whether decoding into t may store a value in an interface. Types with their own
+// UnmarshalJSON do not count.
 func holdsAny(t reflect.Type) bool {
 	if t == nil {
 		return false

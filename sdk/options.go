@@ -8,10 +8,10 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// Options are typed by the place where they make sense: each verb takes its own option interface, and
-// an option's type implements exactly those of the places where it works. So MaxParallel in a Then is
-// an error of the compiler, not of the night. Where an option is given twice, the nearest to the step
-// wins: step, then task, then workflow. A submission's options are for all steps, and win over all.
+// Each function takes its own option interface, and an option's type implements exactly the
+// interfaces of the functions that support it, so MaxParallel in a Then is a compile error. A
+// step's options override its task's, which override the workflow's. A submission's options apply
+// to all steps and override everything.
 
 // TaskOption is an option of [NewTask], [Declare] and [Task.With].
 type TaskOption interface{ taskOption(*settings) }
@@ -94,7 +94,8 @@ type FoldOnly func(*settings)
 
 func (o FoldOnly) foldOption(s *settings) { o(s) }
 
-// settings is what options write into: the options of the graph's step, and what only the builder reads.
+// settings is the target of options: those of the graph's step, and those that only the builder
+// reads.
 type settings struct {
 	options dag.Options
 	name    string   // StepName

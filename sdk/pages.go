@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// pages yields the items of a list that the API gives in pages. what names the list in errors.
+// pages yields the items of a paginated list. what names the list in errors.
 func pages[T any](ctx context.Context, c *Client, what string,
 	page func(ctx context.Context, api apiv1connect.FanfoldClient, token string) (items []T, next string, err error),
 ) iter.Seq2[T, error] {
@@ -16,7 +16,7 @@ func pages[T any](ctx context.Context, c *Client, what string,
 		for token := ""; ; {
 			var items []T
 			var next string
-			err := c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
+			err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
 				items, next, err = page(ctx, api, token)
 				return err
 			})

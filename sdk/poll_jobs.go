@@ -16,10 +16,10 @@ const (
 	// maxPolls limits the polls for results that a client has open at once. A new Await starts a poll
 	// of its own; beyond the limit it joins the next one.
 	maxPolls = 32
-	pollIDs  = 10_000 // in one poll
+	pollIDs  = 10_000 // job IDs per poll
 )
 
-// poll is stream for a node to which streams do not pass.
+// poll replaces stream for a node behind a proxy that does not pass streams.
 func (a *awaiter) poll(ctx context.Context, base string, api apiv1connect.FanfoldClient) error {
 	polls, ctx := errgroup.WithContext(ctx)
 	room := make(chan struct{}, maxPolls)
@@ -58,7 +58,7 @@ func (a *awaiter) pollOnce(ctx context.Context, base string, api apiv1connect.Fa
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.fresh = append(a.fresh, slices.DeleteFunc(ids, func(id string) bool { return len(a.waiting[id]) == 0 })...)
+	a.unsent = append(a.unsent, slices.DeleteFunc(ids, func(id string) bool { return len(a.waiting[id]) == 0 })...)
 	a.wakeUp()
 	return nil
 }

@@ -14,9 +14,9 @@ import (
 // requestMax keeps a request below the 1 MiB that stock proxies accept.
 const requestMax = 900 << 10
 
-// polledWork stands in for a Work stream where streams do not pass. Receive polls, and Send delivers
-// its own response to the session. A failed request breaks it like a stream, and the next hello
-// repeats whatever was lost.
+// polledWork replaces a Work stream behind a proxy that does not pass streams. Receive polls, and
+// Send delivers its own response to the session. A failed request breaks it like a stream, and the
+// next hello repeats whatever was lost.
 type polledWork struct {
 	session *session
 	api     apiv1connect.FanfoldClient
@@ -111,7 +111,8 @@ func (p *polledWork) CloseRequest() error {
 	return nil
 }
 
-// polled applies what a poll that was sent at the given time says about the session.
+// polled renews the lease from the time at which a successful poll was sent, and revokes the
+// attempts that the poll reported lost.
 func (s *session) polled(lost []*apiv1.Fence, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,51 +7,52 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// Tasks that take microseconds are done long before the next ones have come from the leader: slots stand idle,
-// and each entry of the log holds the few results that were ready. So a worker whose tasks are short asks for
-// some beyond its slots, which wait here. It asks by what it measures, for a queue at a time, and hands back at once
-// what turns out to wait behind a task that is not short. RabbitMQ and Celery call it prefetch, and leave its
-// number to the user.
+// Tasks that take microseconds finish long before the next ones arrive from the leader, so slots
+// sit idle and each log entry carries only a few results. A worker with short tasks therefore
+// prefetches: it requests more tasks than it has slots, and queues them locally. It derives the
+// number for each queue from measured durations, and promptly releases tasks that get stuck behind
+// a slow one. RabbitMQ and Celery leave this number to the user.
 
 const (
 	// NoPrefetch is the value of WorkerConfig.Prefetch that disables prefetching.
 	NoPrefetch = -1
 
-	prefetchDefault = 2048                  // of a queue: more gains nothing (docs/decisions/0039-streams-and-prefetch.md)
-	prefetchAhead   = 10 * time.Millisecond // of work, as measured: so long may a task expect to wait here
-	prefetchShort   = 5 * time.Millisecond  // a task: longer ones leave time for the next to come
-	prefetchHold    = 50 * time.Millisecond // so long does a task wait here at most; then it is handed back
-	prefetchPause   = time.Second           // without prefetch after that, twice as long each time ...
-	prefetchPauseTo = time.Minute           // ... up to this
-	prefetchCalm    = 10                    // pauses without a hand-back, after which the next is a first one again
-	prefetchBytes   = 4 << 20               // of inputs that wait
-	prefetchSample  = 16                    // tasks of a measurement, at least
+	prefetchDefault = 2048                  // per queue; more does not help (docs/decisions/0039-streams-and-prefetch.md)
+	prefetchAhead   = 10 * time.Millisecond // how much work to prefetch
+	prefetchShort   = 5 * time.Millisecond  // longer tasks are not prefetched
+	prefetchHold    = 50 * time.Millisecond // a task that has waited this long is released
+	prefetchPause   = time.Second           // prefetch then stops for this long, doubling each time,
+	prefetchPauseTo = time.Minute           // up to this
+	prefetchReset   = 10                    // the doubling resets after this many pauses' time without a release
+	prefetchBytes   = 4 << 20               // total size of prefetched inputs
+	prefetchSample  = 16                    // minimum tasks per measurement
 )
 
-// lane is a queue of which this worker takes tasks. Its fields are guarded by session.mu.
+// lane is the worker's state for one queue. Its fields are guarded by session.mu.
 type lane struct {
 	queue   string
 	slots   int
-	most    int // prefetch
-	busy    int // attempts that have begun and are not reported yet
+	limit   int // upper limit of asked
+	busy    int // attempts that hold a slot
 	stuck   int // attempts whose handlers are stuck
 	waiting []*attempt
-	timer   *time.Timer // at the head's time to be handed back; nil: none has ever waited
+	timer   *time.Timer // fires when waiting[0] is due for release; nil before first use
 
-	asked int  // prefetch, as the leader was told
-	say   bool // it is to be told
-	said  bool // it was told something in this session
-	pause time.Duration
-	until time.Time // no prefetch before
+	asked   int  // the prefetch count requested from the leader
+	changed bool // asked must be sent
+	sent    bool // a count has been sent in this session
+	pause   time.Duration
+	until   time.Time // prefetch does not grow before this time
 
-	// The measurement: attempts that are over, their time and inputs, and whether there was work for all slots.
+	// The current measurement: the number, total duration and total input size of finished
+	// attempts, and whether all slots were busy at some point.
 	n     int
 	took  time.Duration
 	bytes int
 	full  bool
 }
 
-// place starts an attempt or lets it wait for a slot of its queue. Precondition: mu is held.
+// place starts an attempt, or queues it until its lane has a free slot. Precondition: mu is held.
 func (s *session) place(a *attempt) {
 	s.running[a.fence] = a
 	l := s.lanes[a.msg.Queue]
@@ -65,7 +66,7 @@ func (s *session) place(a *attempt) {
 		s.begin(a)
 		return
 	}
-	a.since = time.Now()
+	a.waitingSince = time.Now()
 	if l.waiting = append(l.waiting, a); len(l.waiting) == 1 {
 		if l.timer == nil {
 			l.timer = time.AfterFunc(prefetchHold, func() { s.overdue(l) })
@@ -77,61 +78,64 @@ func (s *session) place(a *attempt) {
 
 // take gives a slot to an attempt.
 func (l *lane) take(a *attempt) {
-	a.begun = true
-	if a.size = len(a.msg.Input); a.items != nil {
-		a.size = a.items.bytes()
+	a.hasSlot = true
+	if a.size = len(a.msg.Input); a.batch != nil {
+		a.size = a.batch.bytes()
 	}
 	l.busy++
 	l.full = l.full || l.busy == l.slots
 }
 
-// next frees the slot of an attempt that is over, and gives it to the one that has waited longest; nil if none
-// does. Precondition: mu is held.
-func (s *session) next(a *attempt, took time.Duration) *attempt {
+// freeSlot frees the slot of a finished attempt, and returns the waiting attempt that inherits it,
+// if any. Precondition: mu is held.
+func (s *session) freeSlot(a *attempt, took time.Duration) *attempt {
 	s.unwatch(a)
 	l := a.lane
-	if l == nil || !a.begun {
+	if l == nil || !a.hasSlot {
 		return nil
 	}
-	a.begun = false
+	a.hasSlot = false
 	l.busy--
 	l.n++
 	l.took += took
 	l.bytes += a.size
-	if l.n >= max(prefetchSample, min(l.slots, l.most)) && l.adapt(time.Now()) {
+	if l.n >= max(prefetchSample, min(l.slots, l.limit)) && l.adapt(time.Now()) {
 		s.wakeUp()
 	}
-	return s.follow(l)
+	return s.promote(l)
 }
 
-// vacate frees the slot of an attempt whose lease is over while its function still runs: for the leader the slot
-// is free, and what it gives for it must not wait for a function that may never end. Precondition: mu is held.
+// vacate frees the slot of an attempt that has lost its lease but is still running. The leader
+// considers the slot free, and the task that it sends next must not wait for a handler that may
+// never return. Precondition: mu is held.
 func (s *session) vacate(a *attempt) {
-	if a.lane == nil || !a.begun {
+	if a.lane == nil || !a.hasSlot {
 		return
 	}
-	a.begun = false
+	a.hasSlot = false
 	a.lane.busy--
 	s.vacant = append(s.vacant, a.lane)
 }
 
-// fill gives vacated slots to those who wait, once all revokes of a message are heard. Precondition: mu is held.
-func (s *session) fill() {
+// fillVacated gives vacated slots to waiting attempts. Call it after all revokes of a message.
+// Precondition: mu is held.
+func (s *session) fillVacated() {
 	for _, l := range s.vacant {
-		if b := s.follow(l); b != nil {
+		if b := s.promote(l); b != nil {
 			s.begin(b)
 		}
 	}
 	s.vacant = s.vacant[:0]
 }
 
-// follow gives a free slot to the attempt that has waited longest; nil if none does. Precondition: mu is held.
-func (s *session) follow(l *lane) *attempt {
+// promote gives a free slot to the longest-waiting attempt and returns it, or nil. Precondition: mu
+// is held.
+func (s *session) promote(l *lane) *attempt {
 	if len(l.waiting) == 0 || l.busy >= l.slots {
 		return nil
 	}
-	if !time.Now().Before(s.leaseUntil) { // this process was stopped: others may have them
-		s.forget()
+	if !time.Now().Before(s.leaseUntil) { // the process was paused; other workers may have the tasks
+		s.dropUnstarted()
 		s.hangUp()
 		return nil
 	}
@@ -142,29 +146,30 @@ func (s *session) follow(l *lane) *attempt {
 	return b
 }
 
-// adapt ends a measurement: how many tasks beyond the slots would be welcome? true: the leader is to be told.
+// adapt ends a measurement and updates the prefetch count. It reports whether the leader must be
+// told.
 func (l *lane) adapt(now time.Time) bool {
 	want, full := l.want(), l.full
 	l.n, l.took, l.bytes, l.full = 0, 0, 0, false
 	switch {
-	case want > l.asked && (!full || now.Before(l.until)): // there is no backlog, or it went wrong lately
+	case want > l.asked && (!full || now.Before(l.until)): // no backlog, or a recent release
 		return false
-	case want > l.asked/2 && want < l.asked*2: // not worth an entry of the log
+	case want > l.asked/2 && want < l.asked*2: // too small a change for a log entry
 		return false
 	case want == l.asked:
 		return false
 	}
-	l.asked, l.say = want, true
+	l.asked, l.changed = want, true
 	return true
 }
 
-// want is the prefetch for tasks like those that were measured.
+// want returns the prefetch count that suits the measured tasks.
 func (l *lane) want() int {
 	mean := max(l.took/time.Duration(l.n), time.Microsecond)
 	if mean > prefetchShort {
 		return 0
 	}
-	want := min(l.most, int(prefetchAhead/mean)*l.slots)
+	want := min(l.limit, int(prefetchAhead/mean)*l.slots)
 	if size := l.bytes / l.n; size > 0 {
 		want = min(want, prefetchBytes/size)
 	}
@@ -174,7 +179,8 @@ func (l *lane) want() int {
 	return want
 }
 
-// overdue hands back what waits behind tasks that are not short, and asks for no more for a while.
+// overdue releases a lane's prefetched tasks once the oldest has waited for prefetchHold, and
+// suspends prefetching.
 func (s *session) overdue(l *lane) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -182,55 +188,55 @@ func (s *session) overdue(l *lane) {
 		return
 	}
 	now := time.Now()
-	if left := l.waiting[0].since.Add(prefetchHold).Sub(now); left > 0 {
+	if left := l.waiting[0].waitingSince.Add(prefetchHold).Sub(now); left > 0 {
 		l.timer.Reset(left)
 		return
 	}
 	s.log.Debug("releasing prefetched tasks because the running tasks are slow", "queue", l.queue, "tasks", len(l.waiting))
-	s.giveBack(l)
-	l.slower()
+	s.releaseWaiting(l)
+	l.suspend()
 	s.checkQuiet()
 }
 
-// slower ends the prefetch for a while: a task was not short.
-func (l *lane) slower() {
+// suspend turns prefetching off for an exponentially growing pause.
+func (l *lane) suspend() {
 	now := time.Now()
-	if now.Sub(l.until) > prefetchCalm*l.pause {
+	if now.Sub(l.until) > prefetchReset*l.pause {
 		l.pause = 0
 	}
 	l.pause = min(max(2*l.pause, prefetchPause), prefetchPauseTo)
 	l.until = now.Add(l.pause)
-	l.asked, l.say = 0, true
+	l.asked, l.changed = 0, true
 }
 
-// giveBack hands back all that waits in a lane. Precondition: mu is held.
-func (s *session) giveBack(l *lane) {
+// releaseWaiting releases all prefetched tasks of a lane. Precondition: mu is held.
+func (s *session) releaseWaiting(l *lane) {
 	for _, a := range l.waiting {
-		s.handBack(a)
+		s.releaseUnstarted(a)
 	}
 	l.waiting = nil
 }
 
-// handBack reports an attempt that has not begun. Precondition: mu is held.
-func (s *session) handBack(a *attempt) {
+// releaseUnstarted releases an attempt that has not started. Precondition: mu is held.
+func (s *session) releaseUnstarted(a *attempt) {
 	s.dismiss(a, nil)
-	if a.items != nil {
-		a.items.giveBack()
+	if a.batch != nil {
+		a.batch.releaseUnstarted()
 		return
 	}
 	s.post(a.fence, released(a.msg.Fence, a.msg.Task))
 }
 
-// dismiss ends an attempt that has not begun, without a report. Precondition: mu is held.
+// dismiss drops an attempt that has not started, without a report. Precondition: mu is held.
 func (s *session) dismiss(a *attempt, cause error) {
-	a.over.Store(true)
+	a.reported.Store(true)
 	a.cancel(cause)
 	delete(s.running, a.fence)
 }
 
-// forget drops all that waits without a word: the lease is over, or the leader will tell of it again.
-// Precondition: mu is held.
-func (s *session) forget() {
+// dropUnstarted drops all unstarted tasks without a report, because their leases have expired or
+// the leader will send them again. Precondition: mu is held.
+func (s *session) dropUnstarted() {
 	for _, l := range s.lanes {
 		for _, a := range l.waiting {
 			s.dismiss(a, nil)
@@ -238,15 +244,16 @@ func (s *session) forget() {
 		l.waiting = nil
 	}
 	for _, a := range s.running {
-		if a.items != nil {
-			a.items.forget()
+		if a.batch != nil {
+			a.batch.dropUnstarted()
 		}
 	}
 }
 
-// withdraw takes an attempt that waits out of its lane, and reports whether it did. Precondition: mu is held.
+// withdraw removes an attempt from its lane's waiting list, and reports whether it was there.
+// Precondition: mu is held.
 func (s *session) withdraw(a *attempt) bool {
-	if a.lane == nil || a.begun {
+	if a.lane == nil || a.hasSlot {
 		return false
 	}
 	i := slices.Index(a.lane.waiting, a)
@@ -257,24 +264,24 @@ func (s *session) withdraw(a *attempt) bool {
 	return true
 }
 
-// tellPrefetch adds to a message what has changed. Precondition: mu is held.
-func (s *session) tellPrefetch(m *apiv1.WorkRequest) {
+// takePrefetch adds the changed prefetch counts to m. Precondition: mu is held.
+func (s *session) takePrefetch(m *apiv1.WorkRequest) {
 	for _, l := range s.lanes {
-		if l.say && !s.draining {
-			l.say, l.said = false, true
+		if l.changed && !s.draining {
+			l.changed, l.sent = false, true
 			m.Prefetch = append(m.Prefetch, &apiv1.QueueSlots{Queue: l.queue, Slots: uint32(l.asked)})
 		}
 	}
 }
 
-// recallPrefetch is for a new stream: a session that goes on is told again, for the message may have been lost
-// with the last stream; one that is new knows of none. Precondition: mu is held.
-func (s *session) recallPrefetch(resumed bool) {
+// resetPrefetch prepares for a new stream. A resumed session sends its counts again, because they
+// may have been lost with the old stream. A new session starts at zero. Precondition: mu is held.
+func (s *session) resetPrefetch(resumed bool) {
 	for _, l := range s.lanes {
 		if resumed {
-			l.say = l.say || l.said
+			l.changed = l.changed || l.sent
 		} else {
-			l.asked, l.say, l.said = 0, false, false
+			l.asked, l.changed, l.sent = 0, false, false
 		}
 	}
 }

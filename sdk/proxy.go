@@ -16,8 +16,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// Behind a proxy the client assumes the least: HTTP/1.1, complete requests, and any request may reach
-// any node, a frozen one too. It uses streams only after a test has shown that they pass.
+// Behind a proxy the client assumes the worst: only HTTP/1.1, buffered requests, and that any
+// request may reach any node, even a frozen one. It uses streams only after a test has shown that
+// they pass.
 
 const (
 	streamRetestAfter = time.Minute
@@ -26,23 +27,23 @@ const (
 	// full time, in case the cluster is only slow.
 	shortTryTimeout = 750 * time.Millisecond
 	suspectFor      = 30 * time.Second
-	// pollWait is how long a poll waits at the node. It is short because a request that has reached a
-	// frozen node looks the same until the wait is over.
+	// PollWait is how long a long poll waits at the node. It is short because, until it is over, a
+	// frozen node cannot be told from an idle one.
 	pollWait      = 2 * time.Second
 	shortPollWait = 250 * time.Millisecond // after a timeout
-	// pollTries is how often a request of a poller is repeated before it looks for another address.
+	// pollTries is how often a poll is tried before its caller looks for another address.
 	pollTries = 8
 	// streamFailuresMax is how many streams in a row may get no response before they are tested again.
 	streamFailuresMax = 4
 )
 
-// path is what the client knows of the way to a host. A nil path has not answered yet.
+// path is what is known about the network path to a host. It is nil until the host has responded.
 type path struct {
 	proxied  bool
-	streams  bool // they pass the proxy
-	failures int  // of streams, in a row
+	streams  bool // streams pass the proxy
+	failures int  // consecutive streams without a response
 	testedAt time.Time
-	timedOut time.Time // when a try last did
+	timedOut time.Time // when a try last timed out
 }
 
 func (p *path) carriesStreams() bool { return p == nil || !p.proxied || p.streams }
@@ -53,8 +54,8 @@ func hostOf(base string) string {
 	return host
 }
 
-// pathTo returns a copy of the path to a host, and whether the host has answered.
-func (r *route) pathTo(host string) (path, bool) {
+// pathTo returns a copy of the path to a host, and whether the host has responded.
+func (r *Router) pathTo(host string) (path, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p := r.paths[host]; p != nil {
@@ -63,21 +64,23 @@ func (r *route) pathTo(host string) (path, bool) {
 	return path{}, false
 }
 
-func (r *route) carriesStreams(base string) bool {
+// CarriesStreams reports whether streams can be used with base, as opposed to polling.
+func (r *Router) CarriesStreams(base string) bool {
 	p, _ := r.pathTo(hostOf(base))
 	return p.carriesStreams()
 }
 
-// proxied reports whether the calls of a stub go through a proxy.
-func (r *route) proxied(api apiv1connect.FanfoldClient) bool {
+// Proxied reports whether calls to base go through a proxy.
+func (r *Router) Proxied(api apiv1connect.FanfoldClient) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.paths[r.hosts[api]]
 	return p != nil && p.proxied
 }
 
-// notePath records what a node has said about the way that a request came.
-func (r *route) notePath(base string, proxied bool) {
+// notePath records whether a node received a request through a proxy, and if so tests streams when
+// due.
+func (r *Router) notePath(base string, proxied bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.paths[hostOf(base)]
@@ -91,9 +94,8 @@ func (r *route) notePath(base string, proxied bool) {
 	}
 }
 
-// testStreams opens a stream and leaves its request unfinished. Any word from a node, even a
-// rejection, shows that the proxy did not wait for the rest.
-func (r *route) testStreams(api apiv1connect.FanfoldClient, p *path) {
+// testStreams enables streams on a path if they pass its proxy.
+func (r *Router) testStreams(api apiv1connect.FanfoldClient, p *path) {
 	ctx, cancel := context.WithTimeout(r.life, askTimeout)
 	defer cancel()
 	stream := api.AwaitJobs(ctx)
@@ -111,7 +113,7 @@ func (r *route) testStreams(api apiv1connect.FanfoldClient, p *path) {
 
 // noteSilence records that a request to a host got no response in time, and reports whether it went
 // through a proxy.
-func (r *route) noteSilence(host string) (proxied bool) {
+func (r *Router) noteSilence(host string) (proxied bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.paths[host]
@@ -124,7 +126,7 @@ func (r *route) noteSilence(host string) (proxied bool) {
 
 // noteStream records whether a stream through a proxy got a response. The proxy may be replaced by
 // one that does not pass them.
-func (r *route) noteStream(p *path, responded bool) {
+func (r *Router) noteStream(p *path, responded bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if p.failures++; responded {
@@ -134,17 +136,18 @@ func (r *route) noteStream(p *path, responded bool) {
 	}
 }
 
-// onlyProxy reports whether base is a proxy and the only configured address. After a failure there is
-// then nothing to search for, and the search could meet a frozen node itself.
-func (r *route) onlyProxy(base string) bool {
+// onlyProxy reports whether base is a proxy and the only configured address. A search after a
+// failure could then find nothing better, and might itself hit a frozen node.
+func (r *Router) onlyProxy(base string) bool {
 	p, _ := r.pathTo(hostOf(base))
 	return p.proxied && len(r.urls) == 1 && r.urls[0] == base
 }
 
-// poll makes an idempotent request that may wait at the node, and repeats it while it times out.
+// Poll makes an idempotent request, and repeats it while it times out. If waits is set, it is a
+// long poll, and request is told how long the node may wait.
 func (c *Client) poll(ctx context.Context, base string, waits bool, request func(ctx context.Context, wait time.Duration) error) (err error) {
 	for n := range pollTries {
-		wait, limit := time.Duration(0), min(c.route.shortened(base, n), askTimeout)
+		wait, limit := time.Duration(0), min(c.route.timeoutOfTry(base, n), askTimeout)
 		if waits {
 			if wait = pollWait; limit == shortTryTimeout {
 				wait = shortPollWait
@@ -166,21 +169,22 @@ func (c *Client) poll(ctx context.Context, base string, waits bool, request func
 	return wire.ErrSilent
 }
 
-// shortened returns the time that the nth try of a call to base gets, instead of tryTimeout.
-func (r *route) shortened(base string, n int) time.Duration {
+// timeoutOfTry returns the timeout of the nth try of a call to base: TryTimeout, or less after a
+// recent timeout through a proxy.
+func (r *Router) timeoutOfTry(base string, n int) time.Duration {
 	if p, _ := r.pathTo(hostOf(base)); p.proxied && n%4 != 3 && time.Since(p.timedOut) < suspectFor {
 		return shortTryTimeout
 	}
 	return tryTimeout
 }
 
-// silent is called when a try has timed out. Other idle connections through the same proxy may lead
-// to the same frozen node.
+// NoteTimeout records that a try at base has timed out. Behind a proxy it closes the idle
+// connections, which may lead to the same frozen node.
 func (c *Client) silent(base string) {
 	if !c.route.noteSilence(hostOf(base)) {
 		return
 	}
-	if c.proxyHung.Store(true); c.own {
+	if c.proxyHung.Store(true); c.ownsHTTP {
 		c.http.CloseIdleConnections()
 	}
 }
@@ -206,12 +210,12 @@ func (c requester) Do(r *http.Request) (*http.Response, error) {
 		proxied, failures = p.proxied, p.failures
 	}
 	if c.base == route.leader && route.cluster != "" && !slices.Contains(route.urls, c.base) {
-		r.Header.Set(wire.ClusterHeader, route.cluster) // another cluster may have taken the address since its test
+		r.Header.Set(wire.ClusterHeader, route.cluster) // another cluster may have taken over the address
 	}
 	route.mu.Unlock()
 	if proxied && (is(apiv1connect.FanfoldWorkProcedure) || is(apiv1connect.FanfoldAwaitJobsProcedure) ||
 		is(apiv1connect.FanfoldWatchJobProcedure) || is(apiv1connect.FanfoldReadValueProcedure)) {
-		res, err := wire.KeepAlive(c.client.calls.Do, r, min(route.shortened(c.base, failures), askTimeout))
+		res, err := wire.KeepAlive(c.client.calls.Do, r, min(route.timeoutOfTry(c.base, failures), askTimeout))
 		if err == nil || errors.Is(err, wire.ErrSilent) {
 			route.noteStream(p, err == nil)
 		}

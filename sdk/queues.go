@@ -58,7 +58,7 @@ var ErrQueueDraining = errors.New("queue draining")
 // Queue returns a queue's current status. The read is linearizable. It returns [ErrNotFound] if no
 // job or worker has used the name.
 func (c *Client) Queue(ctx context.Context, name string) (q *QueueStatus, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetQueue(ctx, connect.NewRequest(&apiv1.GetQueueRequest{Name: c.queueName(name)}))
 		if err == nil {
 			q = res.Msg.Queue
@@ -70,7 +70,7 @@ func (c *Client) Queue(ctx context.Context, name string) (q *QueueStatus, err er
 
 // Queues lists the queues of the namespace by name.
 func (c *Client) Queues(ctx context.Context) (all []*QueueStatus, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListQueues(ctx, connect.NewRequest(&apiv1.ListQueuesRequest{Namespace: c.cfg.Namespace}))
 		if err == nil {
 			all = res.Msg.Queues
@@ -168,7 +168,7 @@ const purgePoll = 50 * time.Millisecond
 
 // SetBudget sets the cluster-wide admission limit. By default there is none.
 func (c *Client) SetBudget(ctx context.Context, b Budget) error {
-	err := c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.SetBudget(ctx, connect.NewRequest(&apiv1.SetBudgetRequest{Budget: b.message()}))
 		return err
 	})
@@ -180,7 +180,7 @@ func (c *Client) SetBudget(ctx context.Context, b Budget) error {
 
 // Budget returns the cluster-wide admission limit and its current usage.
 func (c *Client) Budget(ctx context.Context) (bound, used Budget, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetBudget(ctx, connect.NewRequest(&apiv1.GetBudgetRequest{}))
 		if err == nil {
 			b, u := res.Msg.GetBudget(), res.Msg.GetUsed()
@@ -199,7 +199,7 @@ func (c *Client) queueName(name string) *apiv1.QueueName {
 }
 
 func (c *Client) onQueue(ctx context.Context, verb, name string, f func(context.Context, apiv1connect.FanfoldClient) error) error {
-	return queueError(verb, name, c.retry(ctx, changing, f))
+	return queueError(verb, name, c.retry(ctx, writeCall, f))
 }
 
 func queueError(verb, name string, err error) error {

@@ -13,56 +13,60 @@ import (
 	"connectrpc.com/connect"
 )
 
-// A cluster that has lost its leader has another one soon, and calls wait for it. But when no node has ever answered
-// this client, none is running or the address is wrong, and a person waits for a word about it.
+// Calls wait for a cluster that has lost its leader, because it will soon elect another. But if no
+// node has ever responded to this client, the cluster is probably down or the address is wrong, and
+// the user should be told quickly.
 
 const (
-	firstTimeout = 2500 * time.Millisecond // of a call that reaches nobody
-	aloneAfter   = 2800 * time.Millisecond // a worker says so: later, for a call of the same program may end it with the same words
+	firstTimeout = 2500 * time.Millisecond // of a call without a deadline, while no node has ever responded
+	// before a worker warns; later, because a failed call may end the program with the same message
+	outageWarning = 2800 * time.Millisecond
 )
 
-// reach is what a client knows of whether it can reach nodes at all.
-type reach struct {
-	nodes []string    // as configured
-	met   atomic.Bool // a node has answered
-	dials atomic.Bool // something has taken a connection: a slow node, or another program
-	late  sync.Once   // sayAlone was called
+// reachability tracks whether a client has ever reached a node.
+type reachability struct {
+	nodes     []string    // as configured
+	responded atomic.Bool // a node has responded
+	dialed    atomic.Bool // something has accepted a connection: a slow node, or another program
+	warnOnce  sync.Once   // schedules the warning of warnIfUnreachable
 
 	mu   sync.Mutex // guards what follows
-	last error      // of the nodes, when they were asked last
+	last error      // of the last search for the leader
 }
 
-// asked takes what the last search for the leader has met with. nil: some node has answered.
-func (r *reach) asked(err error) {
+// record stores the outcome of a search for the leader. nil means that a node responded.
+func (r *reachability) record(err error) {
 	if err == nil {
-		r.met.Store(true)
+		r.responded.Store(true)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.last = err
 }
 
-// nobody is the error to give up with; nil while there is hope: a node that has taken the connection and is slow, say.
-func (r *reach) nobody() error {
-	if r.met.Load() {
+// err returns the error to give up with, or nil if a node has responded or still may, as when it
+// has accepted the connection but is slow.
+func (r *reachability) err() error {
+	if r.responded.Load() {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.dials.Load() && (r.last == nil || errors.Is(r.last, context.DeadlineExceeded)) {
+	if r.dialed.Load() && (r.last == nil || errors.Is(r.last, context.DeadlineExceeded)) {
 		return nil
 	}
-	return &unreachable{nodes: r.nodes, last: r.last, dialed: r.dials.Load()}
+	return &unreachableError{nodes: r.nodes, last: r.last, dialed: r.dialed.Load()}
 }
 
-// unreachable says that no node has ever answered. It is an ErrNoLeader, and the end of patience.
-type unreachable struct {
+// unreachableError means that no node has ever responded. It matches ErrNoLeader and
+// context.DeadlineExceeded.
+type unreachableError struct {
 	nodes  []string
 	last   error
-	dialed bool // something was sent, to whomever
+	dialed bool // a request may have been sent
 }
 
-func (e *unreachable) Error() string {
+func (e *unreachableError) Error() string {
 	why := "no connection"
 	if e.last != nil {
 		why = plainText(e.last)
@@ -71,9 +75,9 @@ func (e *unreachable) Error() string {
 		"or use sdk.FromEnv with %s", strings.Join(e.nodes, ", "), why, addressVariable)
 }
 
-func (e *unreachable) Unwrap() []error { return []error{ErrNoLeader, context.DeadlineExceeded} }
+func (e *unreachableError) Unwrap() []error { return []error{ErrNoLeader, context.DeadlineExceeded} }
 
-// plainText is an error without the code that Connect puts before it.
+// plainText returns an error's message without Connect's code prefix.
 func plainText(err error) string {
 	var ce *connect.Error
 	if errors.As(err, &ce) {
@@ -82,46 +86,47 @@ func plainText(err error) string {
 	return err.Error()
 }
 
-// meet ends a call that reaches nobody, unless it has a deadline of its own: that time is the caller's to give.
-func (c *Client) meet(ctx context.Context) (context.Context, func()) {
-	if c.reach.met.Load() {
+// failIfUnreachable returns a context that is canceled after firstTimeout if no node has ever
+// responded. A caller that has set a deadline gets all of its time, and only a warning.
+func (c *Client) failIfUnreachable(ctx context.Context) (context.Context, func()) {
+	if c.reach.responded.Load() {
 		return ctx, func() {}
 	}
 	if _, has := ctx.Deadline(); has {
-		c.sayAlone()
+		c.warnIfUnreachable()
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(firstTimeout, func() {
-		if err := c.reach.nobody(); err != nil {
+		if err := c.reach.err(); err != nil {
 			cancel(err)
 		}
 	})
 	return ctx, func() { timer.Stop(); cancel(nil) }
 }
 
-// sayAlone is for people who wait for calls with long deadlines.
-func (c *Client) sayAlone() {
-	if c.reach.met.Load() {
+// warnIfUnreachable logs one warning after firstTimeout if no node has responded by then.
+func (c *Client) warnIfUnreachable() {
+	if c.reach.responded.Load() {
 		return
 	}
-	c.reach.late.Do(func() {
+	c.reach.warnOnce.Do(func() {
 		time.AfterFunc(firstTimeout, func() {
-			if err := c.reach.nobody(); err != nil && c.life.Err() == nil {
+			if err := c.reach.err(); err != nil && c.life.Err() == nil {
 				c.log.Warn("calls are retried until their deadlines", "error", err)
 			}
 		})
 	})
 }
 
-// outage is a time without a stream to a leader.
+// outage tracks a period in which a worker has no stream to a leader.
 type outage struct {
 	mu    sync.Mutex // guards what follows
 	timer *time.Timer
 	last  error
 }
 
-// begins is called before each try. say is called once in an outage, when it has lasted for aloneAfter.
+// begins is called before each try. It calls warn once per outage, after outageWarning.
 func (o *outage) begins(say func(last error)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -129,7 +134,7 @@ func (o *outage) begins(say func(last error)) {
 		return
 	}
 	o.last = nil
-	o.timer = time.AfterFunc(aloneAfter, func() {
+	o.timer = time.AfterFunc(outageWarning, func() {
 		o.mu.Lock()
 		last := o.last
 		o.mu.Unlock()
@@ -152,7 +157,7 @@ func (o *outage) ends() {
 	}
 }
 
-// warnings is the logger of those who were given none: what needs a person goes where the program's log goes.
+// warnings returns the default logger, which passes warnings and errors to slog.Default.
 func warnings() *slog.Logger { return slog.New(warningsOnly{slog.Default().Handler()}) }
 
 type warningsOnly struct{ slog.Handler }

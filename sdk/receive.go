@@ -9,7 +9,7 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// receive takes one message of the leader.
+// receive handles one message from the leader.
 func (s *session) receive(m *apiv1.WorkResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -25,24 +25,24 @@ func (s *session) receive(m *apiv1.WorkResponse) {
 		}
 		s.beatSent = time.Time{}
 	}
-	s.fill()
+	s.fillVacated()
 	s.assign(m.Assignments)
 	s.checkQuiet()
 }
 
-// acknowledge takes the answer to a report. Precondition: mu is held.
+// acknowledge handles the response to a report. Precondition: mu is held.
 func (s *session) acknowledge(ack *apiv1.Ack) {
 	f := fenceOf(ack.Fence)
 	r := s.reports[f]
 	if r == nil {
-		return // to a report that was sent twice
+		return // the report was sent twice
 	}
-	if !ack.Accepted && putOff(ack.Code) {
+	if !ack.Accepted && isTransient(ack.Code) {
 		s.later = append(s.later, r)
 		return
 	}
 	delete(s.reports, f)
-	delete(s.last, f)
+	delete(s.finalLogs, f)
 	if failure := r.GetFailure(); failure != nil {
 		if m := s.failures[f]; m != nil && ack.Dead {
 			s.failureLog.dead(s.log, m, failure)
@@ -59,25 +59,25 @@ func (s *session) acknowledge(ack *apiv1.Ack) {
 	case ack.Code == "CANCELED":
 		s.log.Debug("report rejected: the job had already finished", "fence", f.String(), "message", ack.Message)
 	case r.Items != nil:
-		s.apart(r)
+		s.splitReport(r)
 	default:
 		s.log.Warn("report rejected", "fence", f.String(), "code", ack.Code, "message", ack.Message)
 		s.replace(r, ack)
 	}
 }
 
-// putOff says whether a refusal is about the moment and not about the report.
-func putOff(code string) bool {
+// isTransient reports whether a rejection is temporary, so that the same request can be sent again.
+func isTransient(code string) bool {
 	return code == "OVERLOADED" || code == "NO_LEADER" || code == "NOT_LEADER" || code == "OUTCOME_UNKNOWN"
 }
 
-// replace reports something else in place of what was refused: a result becomes a failure, so that the
-// task does not stay leased for ever, and a failure a release.
+// replace substitutes a rejected report, so that the task does not stay leased forever. A result
+// becomes a permanent failure, and a failure becomes a release.
 func (s *session) replace(r *apiv1.Report, ack *apiv1.Ack) {
 	next := released(r.Fence, r.Task)
 	switch r.Outcome.(type) {
 	case *apiv1.Report_Result:
-		if ack.Code == "NOT_FOUND" { // the uploaded result was removed before the report came: no fault of the task's
+		if ack.Code == "NOT_FOUND" { // the upload expired before the report; not the task's fault
 			break
 		}
 		next.Outcome = &apiv1.Report_Failure{Failure: &apiv1.Failure{
@@ -90,7 +90,7 @@ func (s *session) replace(r *apiv1.Report, ack *apiv1.Ack) {
 	s.post(fenceOf(r.Fence), next)
 }
 
-// revokeCause is the cause that a task's context ends with, and why, in the words of who canceled it.
+// revokeCause returns the context cause of a revoked attempt, including the canceler's reason.
 func revokeCause(cause, reason string) error {
 	err := ErrLeaseLost
 	switch cause {
@@ -109,7 +109,7 @@ func revokeCause(cause, reason string) error {
 
 // revoke cancels an attempt. Precondition: mu is held.
 func (s *session) revoke(f fence, cause error) {
-	if b := s.itemsOf(f); b != nil {
+	if b := s.batchOf(f); b != nil {
 		b.revoke(f, cause)
 		return
 	}
@@ -121,7 +121,7 @@ func (s *session) revoke(f fence, cause error) {
 	switch {
 	case !s.withdraw(a):
 		if lost {
-			a.gone.Store(true)
+			a.leaseLost.Store(true)
 			s.vacate(a)
 		}
 		a.cancel(cause)
@@ -129,6 +129,6 @@ func (s *session) revoke(f fence, cause error) {
 	case lost:
 		s.dismiss(a, cause)
 	default:
-		s.handBack(a) // its slot is taken until the worker says something
+		s.releaseUnstarted(a) // the leader counts its slot until it is reported
 	}
 }

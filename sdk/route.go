@@ -14,68 +14,70 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// route knows which node to call. Any node serves any call by passing it on, so a configured address
-// always works; the leader's own address saves a hop, and is used once it has proved to work.
-type route struct {
+// Router chooses the node to call. Every node forwards calls to the leader, so any configured
+// address works. The leader's own address saves a hop, and is used once it has passed a test. A
+// Router is safe for concurrent use.
+type Router struct {
 	life  context.Context // of the client
 	urls  []string        // configured
 	stub  func(base string) apiv1connect.FanfoldClient
-	asked func(error) // is told of each search whether any node has answered, or why not
+	asked func(error)
 
-	secure bool // the nodes speak TLS by certificates that we know: those that they name, too
+	secure bool
 
 	mu      sync.Mutex // guards what follows
 	stubs   map[string]apiv1connect.FanfoldClient
-	hosts   map[apiv1connect.FanfoldClient]string // of the stubs
-	paths   map[string]*path                      // by host
-	leader  string                                // base URL of the leader, or of a node that passes calls on; "" = not known
-	next    int                                   // position in urls
-	cluster string                                // the ID that the configured addresses gave last
-	// recheck is when to look again whether leader is the best choice; zero: it is.
+	hosts   map[apiv1connect.FanfoldClient]string
+	paths   map[string]*path // by host
+	leader  string           // base URL of the leader or of a node that forwards to it; "" if unknown
+	next    int              // position in urls
+	cluster string           // the cluster ID that the configured addresses last reported
+	// recheck is when to check whether leader is still the best choice. It is zero if there is no
+	// better one.
 	recheck time.Time
 	// tried holds the advertised addresses that are being tested or have failed, until a time.
 	tried map[string]time.Time
-	// asking is closed when the search for the leader that is on its way is over.
-	asking chan struct{}
-	term   uint64        // of the last node that said of itself that it leads
-	moved  chan struct{} // closed when another leader, or a better way to it, is learned
-	looks  []time.Time   // by position in urls: when doubt may ask there again
+	// searching is closed when the running search for the leader ends. It is nil if there is none.
+	searching chan struct{}
+	term      uint64        // of the last node that reported itself as the leader
+	moved     chan struct{} // closed when a new leader or a better route is found
+	nextProbe []time.Time   // by position in urls: the earliest time of the next probe
 }
 
 const (
-	askTimeout  = 2 * time.Second        // for the nodes' answers about who leads
-	hearsayTime = 100 * time.Millisecond // for a leader to come forward, once another has named one
+	askTimeout  = 2 * time.Second        // for a node's response about the leader
+	leaderGrace = 100 * time.Millisecond // for the leader itself to respond, once others have
 )
 
-func newRoute(life context.Context, urls []string, stub func(string) apiv1connect.FanfoldClient, asked func(error)) *route {
+func newRoute(life context.Context, urls []string, stub func(string) apiv1connect.FanfoldClient, asked func(error)) *Router {
 	// Start anywhere, so that many clients do not all begin at the first address.
-	return &route{
+	return &Router{
 		life: life, urls: urls, stub: stub, asked: asked, next: rand.IntN(len(urls)),
 		stubs: map[string]apiv1connect.FanfoldClient{}, hosts: map[apiv1connect.FanfoldClient]string{},
 		paths: map[string]*path{}, tried: map[string]time.Time{},
-		moved: make(chan struct{}), looks: make([]time.Time, len(urls)),
+		moved: make(chan struct{}), nextProbe: make([]time.Time, len(urls)),
 	}
 }
 
-// pick returns the node for the next call, looking for the leader first when it is not known. Callers
-// that come meanwhile wait for the one search.
-func (r *route) pick(ctx context.Context) (string, apiv1connect.FanfoldClient) {
+// Pick returns the base URL for the next call. If the leader is unknown, it first searches for it;
+// concurrent callers share one search.
+func (r *Router) Pick(ctx context.Context) (string, apiv1connect.FanfoldClient) {
 	for {
 		r.mu.Lock()
 		if r.leader != "" {
 			defer r.mu.Unlock()
 			if !r.recheck.IsZero() && time.Now().After(r.recheck) {
 				r.recheck = time.Now().Add(recheckEvery)
-				go r.review(r.next)
+				go r.recheckLeader(r.next)
 			}
 			return r.leader, r.of(r.leader)
 		}
-		if r.asking == nil {
-			r.asking = make(chan struct{})
+		if r.searching == nil {
+			r.searching = make(chan struct{})
 			r.mu.Unlock()
 			return r.search(ctx)
 		}
-		asking := r.asking
+		asking := r.searching
 		r.mu.Unlock()
 		select {
 		case <-asking:
@@ -85,8 +87,8 @@ func (r *route) pick(ctx context.Context) (string, apiv1connect.FanfoldClient) {
 	}
 }
 
-// current is the node to use without knowing better.
-func (r *route) current() (string, apiv1connect.FanfoldClient) {
+// current returns the best known base URL, without searching.
+func (r *Router) current() (string, apiv1connect.FanfoldClient) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	base := r.urls[r.next]
@@ -96,25 +98,27 @@ func (r *route) current() (string, apiv1connect.FanfoldClient) {
 	return base, r.of(base)
 }
 
-// search asks all configured nodes at once who leads. One that leads itself is believed at once; what
-// another says may be about a leader that has just died, and is used only when none comes forward. Without
-// an answer, a configured node is used as it is: it may be able to pass the call on.
-func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClient) {
-	defer r.searched()
+// search asks all configured nodes in parallel for the leader. A node that reports itself as the
+// leader is accepted immediately. A follower may name a leader that has just died, so its answer is
+// used only if no leader responds. Without any response, search falls back to a configured node,
+// which may be able to forward the call.
+func (r *Router) search(caller context.Context) (string, apiv1connect.FanfoldClient) {
+	defer r.endSearch()
 	ctx, cancel := context.WithTimeout(caller, askTimeout)
 	defer cancel()
-	answers := make(chan opinion, len(r.urls))
+	answers := make(chan leaderView, len(r.urls))
 	for i, base := range r.urls {
 		go func() { answers <- r.ask(ctx, base, i) }()
 	}
-	var hearsay opinion
+	var hearsay leaderView
 	var silence error
 	alive, answered := false, 0
 	for range r.urls {
 		o := <-answers
 		switch {
 		case o.err != nil && !connect.IsWireError(o.err) && wire.BusyOf(o.err) == nil:
-			if silence == nil || errors.Is(o.err, context.DeadlineExceeded) { // that one may come yet
+			// prefer a timeout: that node may still respond
+			if silence == nil || errors.Is(o.err, context.DeadlineExceeded) {
 				silence = o.err
 			}
 		case !alive:
@@ -125,17 +129,17 @@ func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClie
 			r.mu.Lock()
 			r.next = o.url
 			r.mu.Unlock()
-			if answered++; answered == len(r.urls)/2+1 { // who leads is known to one of these
-				time.AfterFunc(hearsayTime, cancel)
+			if answered++; answered == len(r.urls)/2+1 { // a majority includes a node that knows the leader
+				time.AfterFunc(leaderGrace, cancel)
 			}
 		}
 		if o.leads {
-			r.believe(o)
+			r.acceptLeader(o)
 			return r.current()
 		}
 		if o.leader != "" && hearsay.leader == "" {
 			hearsay = o
-			time.AfterFunc(hearsayTime, cancel) // for those who hang
+			time.AfterFunc(leaderGrace, cancel) // do not wait for hung nodes
 		}
 	}
 	if hearsay.leader != "" {
@@ -147,8 +151,8 @@ func (r *route) search(caller context.Context) (string, apiv1connect.FanfoldClie
 	return r.current()
 }
 
-// believe takes the word of a configured node that it leads.
-func (r *route) believe(o opinion) {
+// acceptLeader switches to a configured node that has reported itself as the leader.
+func (r *Router) acceptLeader(o leaderView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.term, r.cluster = o.term, o.cluster
@@ -159,7 +163,7 @@ func (r *route) believe(o opinion) {
 }
 
 // relayThrough uses a configured node that has named another as the leader.
-func (r *route) relayThrough(o opinion) {
+func (r *Router) relayThrough(o leaderView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.cluster = o.cluster; !r.consider(o.leader) && r.leader == "" {
@@ -167,15 +171,15 @@ func (r *route) relayThrough(o opinion) {
 	}
 }
 
-func (r *route) searched() {
+func (r *Router) endSearch() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	close(r.asking)
-	r.asking = nil
+	close(r.searching)
+	r.searching = nil
 }
 
-// follow is where a node that another one has named is called; false when it must not be.
-func (r *route) follow(named string) (string, bool) {
+// urlOf returns the base URL of an advertised address, and false if it must not be used.
+func (r *Router) urlOf(named string) (string, bool) {
 	if !r.secure {
 		return wire.Follow(r.urls, named)
 	}
@@ -183,33 +187,32 @@ func (r *route) follow(named string) (string, bool) {
 	return base, err == nil
 }
 
-// opinion is one node's answer about who leads.
-type opinion struct {
+// leaderView is one node's view of the cluster's leadership.
+type leaderView struct {
 	url    int // position in urls
 	err    error
 	term   uint64
-	leads  bool   // itself
-	leader string // address, "" where it knows none
+	leads  bool
+	leader string
 
 	cluster string
-	proxied bool // the request did not go straight to the node
+	proxied bool
 }
 
-func (r *route) ask(ctx context.Context, base string, url int) opinion {
+func (r *Router) ask(ctx context.Context, base string, url int) leaderView {
 	r.mu.Lock()
 	api := r.of(base)
 	r.mu.Unlock()
 	res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
 	if err != nil {
-		return opinion{url: url, err: err}
+		return leaderView{url: url, err: err}
 	}
 	m := res.Msg
 	r.notePath(base, m.Proxied)
-	return opinion{url: url, cluster: m.ClusterId, proxied: m.Proxied, term: m.Term, leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId}
+	return leaderView{url: url, cluster: m.ClusterId, proxied: m.Proxied, term: m.Term, leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId}
 }
 
-// of returns the stub of a node. Precondition: mu is held.
-func (r *route) of(base string) apiv1connect.FanfoldClient {
+func (r *Router) of(base string) apiv1connect.FanfoldClient {
 	api := r.stubs[base]
 	if api == nil {
 		api = r.stub(base)
@@ -218,16 +221,18 @@ func (r *route) of(base string) apiv1connect.FanfoldClient {
 	return api
 }
 
-// learn takes a node's word for who leads, and reports whether calls go there from now on.
-func (r *route) learn(address string) bool {
+// Learn handles a redirect to the leader's advertised address, and reports whether it changed the
+// route.
+func (r *Router) Learn(address string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := r.leader
 	return r.consider(address) && r.leader != before
 }
 
-// use sends calls to base from now on. Precondition: mu is held.
-func (r *route) use(base string, best bool) {
+// use sends future calls to base. Unless it is the best possible route, it is rechecked later.
+// Precondition: mu is held.
+func (r *Router) use(base string, best bool) {
 	if r.recheck = (time.Time{}); !best {
 		r.recheck = time.Now().Add(recheckEvery)
 	}
@@ -237,14 +242,14 @@ func (r *route) use(base string, best bool) {
 	}
 }
 
-// announce wakes those who wait for a better way. Precondition: mu is held.
-func (r *route) announce() {
+// announce wakes the goroutines that wait for a route change. Precondition: mu is held.
+func (r *Router) announce() {
 	close(r.moved)
 	r.moved = make(chan struct{})
 }
 
-// forget says that base did not lead, or did not answer.
-func (r *route) forget(base string) {
+// Forget stops using base, which is not the leader or did not respond.
+func (r *Router) Forget(base string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.leader == base {

@@ -45,7 +45,7 @@ func TestRoute_UsesTheLeadersAddressOnlyWhereItWorks(t *testing.T) {
 				r := newRoute(t.Context(), []string{given}, func(base string) apiv1connect.FanfoldClient { return nodes[base] }, func(error) {})
 				for i := range 30 {
 					began := time.Now()
-					base, _ := r.pick(t.Context())
+					base, _ := r.Pick(t.Context())
 					if waited := time.Since(began); waited > 0 || i > 0 && base != c.want {
 						t.Fatalf("call %d goes to %s after %v, want %s at once", i, base, waited, c.want)
 					}
@@ -54,10 +54,10 @@ func TestRoute_UsesTheLeadersAddressOnlyWhereItWorks(t *testing.T) {
 				synctest.Wait()
 				nodes[given].status = status("restored", "n1")
 				for range 15 {
-					r.pick(t.Context())
+					r.Pick(t.Context())
 					time.Sleep(time.Second)
 				}
-				if base, _ := r.pick(t.Context()); base != given {
+				if base, _ := r.Pick(t.Context()); base != given {
 					t.Errorf("calls go to %s after the given address has moved to another cluster", base)
 				}
 			})

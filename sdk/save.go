@@ -62,7 +62,7 @@ func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, 
 	if name == "" || len(name) > 255 {
 		return out, fmt.Errorf("sdk: once: %w: the name %.40q has not 1 to 255 bytes", ErrInvalid, name)
 	}
-	var failed error // of fn: returned as it is
+	var failed error // fn's error, returned unwrapped
 	doc, err := a.once(ctx, name, func() ([]byte, error) {
 		v, err := fn(ctx)
 		if err != nil {
@@ -97,37 +97,37 @@ func (a *attempt) decode(doc []byte, into any) error {
 		return err
 	}
 	if err := decode(doc, into); err != nil {
-		return Permanent(misfitOf(a.ctx, "checkpoint", doc, reflect.TypeOf(into).Elem(), err))
+		return Permanent(taskDecodeError(a.ctx, "checkpoint", doc, reflect.TypeOf(into).Elem(), err))
 	}
 	return nil
 }
 
-// kept is what an attempt knows of what its task has saved.
-type kept struct {
-	mu     sync.Mutex // guards what follows, and is held while something is saved: saves have an order
-	read   bool       // last and steps are what the cluster has
-	unsure bool       // a save had no answer: read them, whatever the assignment said
-	last   []byte     // the checkpoint; nil: none
-	steps  map[string][]byte
-	seq    uint64 // of the last save of a checkpoint
-	doing  map[string]*doing
+// savedState is an attempt's cache of its task's checkpoint and sub-step results.
+type savedState struct {
+	mu         sync.Mutex // guards what follows; held during a save, to order saves
+	loaded     bool       // last and steps match the cluster's
+	mustReload bool       // a save has failed, so reload even if the assignment had nothing saved
+	last       []byte     // the checkpoint; nil: none
+	steps      map[string][]byte
+	seq        uint64 // sequence number of the last checkpoint
+	running    map[string]*subStep
 }
 
-// doing is a sub-step that runs now. doc and err are set before done is closed.
-type doing struct {
+// subStep is a running call of Once. doc and err are set before done is closed.
+type subStep struct {
 	done chan struct{}
 	doc  []byte
 	err  error
 }
 
-// load reads what the task has saved. Precondition: mu is held.
+// load fills the cache if it is not current. Precondition: saved.mu is held.
 func (a *attempt) load(ctx context.Context) error {
-	k := &a.kept
-	if k.read {
+	k := &a.saved
+	if k.loaded {
 		return nil
 	}
-	last, steps := k.last, map[string][]byte{} // last: this attempt may have saved before it read
-	if a.msg.Saved || k.unsure {
+	last, steps := k.last, map[string][]byte{} // this attempt may have saved before its first load
+	if a.msg.Saved || k.mustReload {
 		all, err := a.session.worker.client.listSaved(ctx, a.msg.Job, a.msg.Step, a.msg.Task.GetShard())
 		if err != nil {
 			return err
@@ -141,22 +141,22 @@ func (a *attempt) load(ctx context.Context) error {
 			}
 		}
 	}
-	k.last, k.steps, k.read, k.unsure = last, steps, true, false
+	k.last, k.steps, k.loaded, k.mustReload = last, steps, true, false
 	return nil
 }
 
 func (a *attempt) lastSaved(ctx context.Context) ([]byte, error) {
-	a.kept.mu.Lock()
-	defer a.kept.mu.Unlock()
+	a.saved.mu.Lock()
+	defer a.saved.mu.Unlock()
 	err := a.load(ctx)
-	return a.kept.last, err
+	return a.saved.last, err
 }
 
 func (a *attempt) save(ctx context.Context, doc []byte) error {
-	k := &a.kept
+	k := &a.saved
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.seq++ // a try that comes late does not replace this one
+	k.seq++ // so that a delayed earlier try cannot overwrite this one
 	if err := a.send(ctx, &apiv1.SaveTaskRequest{Seq: k.seq, Data: doc}); err != nil {
 		return err
 	}
@@ -164,13 +164,14 @@ func (a *attempt) save(ctx context.Context, doc []byte) error {
 	return nil
 }
 
-// once finds the sub-step's result, or makes it; of callers at the same time one makes it.
+// once returns a sub-step's recorded result, or runs it and records the result. Concurrent callers
+// with the same name share one run.
 func (a *attempt) once(ctx context.Context, name string, run func() ([]byte, error)) ([]byte, error) {
-	k := &a.kept
+	k := &a.saved
 	k.mu.Lock()
 	err := a.load(ctx)
 	doc, has := k.steps[name]
-	other := k.doing[name]
+	other := k.running[name]
 	if err != nil || has || other != nil {
 		k.mu.Unlock()
 		if other == nil || has || err != nil {
@@ -183,15 +184,15 @@ func (a *attempt) once(ctx context.Context, name string, run func() ([]byte, err
 			return nil, context.Cause(ctx)
 		}
 	}
-	if k.doing == nil {
-		k.doing = map[string]*doing{}
+	if k.running == nil {
+		k.running = map[string]*subStep{}
 	}
-	mine := &doing{done: make(chan struct{}), err: errors.New("the sub-step has panicked")}
-	k.doing[name] = mine
+	mine := &subStep{done: make(chan struct{}), err: errors.New("the sub-step has panicked")}
+	k.running[name] = mine
 	k.mu.Unlock()
 	defer func() {
 		k.mu.Lock()
-		delete(k.doing, name)
+		delete(k.running, name)
 		k.mu.Unlock()
 		close(mine.done)
 	}()
@@ -204,13 +205,13 @@ func (a *attempt) once(ctx context.Context, name string, run func() ([]byte, err
 
 // record saves the result of a sub-step in the next slot.
 func (a *attempt) record(ctx context.Context, name string, doc []byte) ([]byte, error) {
-	k := &a.kept
+	k := &a.saved
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err := a.load(ctx); err != nil {
 		return nil, err
 	}
-	if there, has := k.steps[name]; has { // an earlier try without an answer
+	if there, has := k.steps[name]; has { // an earlier try succeeded without a response
 		return there, nil
 	}
 	slot := uint32(len(k.steps) + 1)
@@ -221,7 +222,8 @@ func (a *attempt) record(ctx context.Context, name string, doc []byte) ([]byte, 
 	return doc, nil
 }
 
-// send saves. An error leaves open whether the cluster has it. Precondition: mu is held.
+// send stores a value in the cluster. After an error it may or may not be stored. Precondition:
+// saved.mu is held.
 func (a *attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 	if len(q.Data) > maxSaved {
 		return fmt.Errorf("%w: it has %d bytes and may have %d; store it elsewhere and save where it is", ErrTooLarge, len(q.Data), maxSaved)
@@ -232,12 +234,12 @@ func (a *attempt) send(ctx context.Context, q *apiv1.SaveTaskRequest) error {
 	s.mu.Unlock()
 	q.FenceIndex, q.FencePos = a.fence.index, a.fence.pos
 	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
-	err := s.worker.client.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := s.worker.client.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.SaveTask(ctx, connect.NewRequest(q))
 		return err
 	})
 	if err != nil {
-		a.kept.read, a.kept.unsure = false, true
+		a.saved.loaded, a.saved.mustReload = false, true
 	}
 	return err
 }
@@ -264,7 +266,7 @@ func (c *Client) Saved(ctx context.Context, id, step string, shard uint64) ([]*S
 }
 
 func (c *Client) listSaved(ctx context.Context, id, step string, shard uint64) (all []*apiv1.Saved, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListSaved(ctx, connect.NewRequest(&apiv1.ListSavedRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Shard: shard}))
 		if err == nil {
 			all = res.Msg.Saved

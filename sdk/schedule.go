@@ -104,18 +104,19 @@ func schedule[In any](ctx context.Context, c *Client, graph []byte, in In, s Sch
 func (c *Client) SetSchedule(ctx context.Context, s Schedule, job RawJob, opts ...SubmitOption) error {
 	message, err := s.message(c.cfg.Namespace)
 	if err == nil {
-		err = c.scheduled(ctx, message, job, opts)
+		err = c.setScheduledJob(ctx, message, job, opts)
 	}
 	if err != nil {
 		return fmt.Errorf("sdk: set schedule %s: %w", s.Name, err)
 	}
-	return c.change(ctx, "set schedule "+s.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "set schedule "+s.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.SetSchedule(ctx, connect.NewRequest(&apiv1.SetScheduleRequest{Schedule: message}))
 		return err
 	}, nil)
 }
 
-// message checks what the API would read otherwise than it was meant.
+// message converts the schedule to its API form. It rejects negative values, which the API would
+// misread.
 func (s *Schedule) message(namespace string) (*apiv1.Schedule, error) {
 	if s.Every < 0 || s.Jitter < 0 || s.MaxLateness < 0 || s.MissedMax < 0 {
 		return nil, fmt.Errorf("%w: Every, Jitter, MaxLateness and MissedMax must not be negative", ErrInvalid)
@@ -134,13 +135,13 @@ func (s *Schedule) message(namespace string) (*apiv1.Schedule, error) {
 	return m, nil
 }
 
-// scheduled puts the job into the message.
-func (c *Client) scheduled(ctx context.Context, m *apiv1.Schedule, job RawJob, opts []SubmitOption) error {
+// setScheduledJob adds the job that each run creates to m.
+func (c *Client) setScheduledJob(ctx context.Context, m *apiv1.Schedule, job RawJob, opts []SubmitOption) error {
 	var own submitSettings
 	for _, o := range opts {
 		o.submitOption(&own)
 	}
-	if own.ofOne() {
+	if own.singleJobOnly() {
 		return fmt.Errorf("%w: JobID, JobKey, StartAt, RunIn, StartBy and WithSignal apply only to a single job", ErrInvalid)
 	}
 	large := fmt.Errorf("%w: a schedule's input is limited to %d bytes, because every run copies it: load larger data in a step of the job", ErrTooLarge, maxInline)
@@ -151,7 +152,7 @@ func (c *Client) scheduled(ctx context.Context, m *apiv1.Schedule, job RawJob, o
 	if err != nil {
 		return err
 	}
-	if p.job.Input.GetBlob() != nil { // the codec has made it larger
+	if p.job.Input.GetBlob() != nil { // the codec has made it too large
 		return large
 	}
 	m.Graph, m.Input, m.RetainMs, m.Options = p.job.Graph, p.job.Input, p.job.RetainMs, p.job.Options
@@ -160,7 +161,7 @@ func (c *Client) scheduled(ctx context.Context, m *apiv1.Schedule, job RawJob, o
 
 // DeleteSchedule deletes a schedule. Its running jobs continue.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
-	return c.change(ctx, "delete schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "delete schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.DeleteSchedule(ctx, connect.NewRequest(&apiv1.DeleteScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))
 		return err
 	}, ErrNotFound)
@@ -169,7 +170,7 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 // PauseSchedule suspends a schedule until [Client.ResumeSchedule]. Runs that fall into the pause do
 // not count as missed. note is free text.
 func (c *Client) PauseSchedule(ctx context.Context, name, note string) error {
-	return c.change(ctx, "pause schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "pause schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PauseSchedule(ctx, connect.NewRequest(&apiv1.PauseScheduleRequest{Namespace: c.cfg.Namespace, Name: name, Note: note}))
 		return err
 	}, nil)
@@ -177,7 +178,7 @@ func (c *Client) PauseSchedule(ctx context.Context, name, note string) error {
 
 // ResumeSchedule resumes a paused schedule from the current time.
 func (c *Client) ResumeSchedule(ctx context.Context, name string) error {
-	return c.change(ctx, "resume schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "resume schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ResumeSchedule(ctx, connect.NewRequest(&apiv1.ResumeScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))
 		return err
 	}, nil)
@@ -190,7 +191,7 @@ func (c *Client) TriggerSchedule(ctx context.Context, name string, tick time.Tim
 	if !tick.IsZero() {
 		q.TickMs = tick.UnixMilli()
 	}
-	err = c.change(ctx, "trigger schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.mutate(ctx, "trigger schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.TriggerSchedule(ctx, connect.NewRequest(q))
 		return err
 	}, nil)
@@ -210,7 +211,7 @@ func (c *Client) BackfillSchedule(ctx context.Context, name string, from, to tim
 	q := &apiv1.BackfillScheduleRequest{Namespace: c.cfg.Namespace, Name: name, FromMs: from.UnixMilli(), ToMs: to.UnixMilli()}
 	for {
 		var res *apiv1.BackfillScheduleResponse
-		err := c.change(ctx, "backfill schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		err := c.mutate(ctx, "backfill schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 			answer, err := api.BackfillSchedule(ctx, connect.NewRequest(q))
 			if err == nil {
 				res = answer.Msg
@@ -249,7 +250,7 @@ func (c *Client) PreviewSchedule(ctx context.Context, s Schedule, from time.Time
 		}
 		q.What = &apiv1.PreviewScheduleRequest_Schedule{Schedule: m}
 	}
-	err = c.change(ctx, "preview schedule "+s.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.mutate(ctx, "preview schedule "+s.Name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.PreviewSchedule(ctx, connect.NewRequest(q))
 		if err != nil {
 			return err
@@ -269,7 +270,7 @@ func (c *Client) PreviewSchedule(ctx context.Context, s Schedule, from time.Time
 
 // GetSchedule returns a schedule's current status. The read is linearizable.
 func (c *Client) GetSchedule(ctx context.Context, name string) (status *ScheduleStatus, err error) {
-	err = c.change(ctx, "get schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.mutate(ctx, "get schedule "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.GetSchedule(ctx, connect.NewRequest(&apiv1.GetScheduleRequest{Namespace: c.cfg.Namespace, Name: name}))
 		if err == nil {
 			status = res.Msg.Schedule

@@ -12,56 +12,56 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// session is a worker's state over all its streams: what it runs, what it has to report, and until when
-// it may believe in its leases. The streams (stream.go) come and go.
+// session is a worker's state across reconnects: its running attempts, its unacknowledged reports,
+// and the expiry of its leases. worker_stream.go connects it to the leader.
 type session struct {
 	worker *Worker
 	log    *slog.Logger
-	base   context.Context // of the tasks: Run's values, not its end
+	base   context.Context // parent of the tasks' contexts: Run's values without its cancellation
 	slots  int
-	work   chan *attempt // to a goroutine that has finished an attempt and waits for another
+	work   chan *attempt // passes an attempt to an idle goroutine
 	idlers atomic.Int32
 	over   chan struct{} // closed when Run returns
-	wake   chan struct{} // to the sender, capacity 1: there is something to send
-	// quiet, capacity 1, tells drain that nothing runs and nothing is left to report.
+	wake   chan struct{} // capacity 1; tells the sender that there is something to send
+	// quiet, capacity 1, tells drain that nothing is running or left to report.
 	quiet  chan struct{}
-	giveUp chan error // capacity 1: the worker is stuck, and is to exit
+	giveUp chan error // capacity 1; the worker is stuck and must exit
 
 	failureLog failureLog
 
 	mu      sync.Mutex // guards what follows
 	id      uint64
-	nonce   []byte // of the next session to open
+	nonce   []byte // identifies the next session to open
 	running map[fence]*attempt
-	lanes   map[string]*lane // by queue; none when the queues share slots
-	vacant  []*lane          // have a free slot for those who wait, since this message
-	// reports have no answer yet. Those in waiting have not been sent on the present stream; those in
-	// later were put off by the leader, and are sent again with the next heartbeat.
+	lanes   map[string]*lane // by queue; nil if the queues share slots
+	vacant  []*lane          // lanes in which the current message has vacated a slot
+	// reports holds all unacknowledged reports. Those in waiting have not been sent on the current
+	// stream. Those in later were rejected temporarily, and are sent again with the next heartbeat.
 	reports        map[fence]*apiv1.Report
 	waiting, later []*apiv1.Report
 	progress       map[fence]*apiv1.Progress
-	out            outLog                   // lines of tasks (log.go)
-	last           map[fence]*apiv1.TaskLog // of tasks that have ended, sent with their reports until these are answered
-	draining       bool                     // take no more
-	drained        bool                     // the present stream has been told so
-	leaving        bool                     // say goodbye once nothing waits
-	gone           bool                     // goodbye is on its way
-	stale          int                      // reports that were refused, because their lease was over
-	connected      bool                     // the leader has taken the present stream
-	tallies        map[string]*tallies      // by task, for Metrics; the map itself never changes
+	logs           logBuffer                // unsent task logs
+	finalLogs      map[fence]*apiv1.TaskLog // final lines of finished tasks, resent with their reports until acknowledged
+	draining       bool                     // accept no more tasks
+	drainSent      bool                     // the current stream has been told about the drain
+	leaving        bool                     // send a goodbye once all reports are sent
+	goodbyeSent    bool                     // the goodbye has been sent
+	stale          int                      // reports rejected because their lease had expired
+	connected      bool                     // the leader has welcomed the current stream
+	stats          map[string]*taskStats    // by task, for Metrics; the map itself never changes
 
-	failures     map[fence]*apiv1.Assignment // whose failure has no answer yet, to log a dead task
+	failures     map[fence]*apiv1.Assignment // of unacknowledged failures, to log a dead task
 	stuck        int                         // running attempts that are stuck
 	stuckReports bool                        // the cluster supports Failure.stuck
 
 	ttl, beat time.Duration
-	beatSent  time.Time // of the heartbeat that is not answered yet; zero: none
-	// leaseUntil is when the leader may give this session's tasks to others, at the earliest: the time
-	// before the sending of the last heartbeat that was answered, and the TTL.
-	leaseUntil time.Time
-	lease      *time.Timer        // fires at leaseUntil
-	rests      bool               // no heartbeats are needed (calm.go)
-	hangUp     context.CancelFunc // ends the present stream
+	beatSent  time.Time // of the unacknowledged heartbeat, or zero
+	// leaseUntil is the earliest time at which the leader may reassign this session's tasks: the
+	// send time of the last acknowledged heartbeat plus the TTL.
+	leaseUntil  time.Time
+	lease       *time.Timer        // fires at leaseUntil
+	beatsPaused bool               // see pauseHeartbeats
+	hangUp      context.CancelFunc // ends the current stream
 
 	outage outage
 }
@@ -78,21 +78,21 @@ func newSession(ctx context.Context, w *Worker) *session {
 		failures: map[fence]*apiv1.Assignment{},
 		nonce:    newNonce(),
 		running:  map[fence]*attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
-		hangUp: func() {}, tallies: make(map[string]*tallies, len(w.tasks)),
+		hangUp: func() {}, stats: make(map[string]*taskStats, len(w.tasks)),
 	}
 	for name := range w.tasks {
-		s.tallies[name] = new(tallies)
+		s.stats[name] = new(taskStats)
 	}
 	for _, n := range w.cfg.Queues {
 		s.slots += n
 	}
 	if w.cfg.Slots > 0 {
-		s.slots = w.cfg.Slots // shared: the queues have weights
+		s.slots = w.cfg.Slots // the queues share the slots by weight
 		return s
 	}
 	s.lanes = make(map[string]*lane, len(w.cfg.Queues))
 	for q, n := range w.cfg.Queues {
-		s.lanes[q] = &lane{queue: q, slots: n, most: max(0, min(w.cfg.Prefetch, (slotsMax-s.slots)/len(w.cfg.Queues)))}
+		s.lanes[q] = &lane{queue: q, slots: n, limit: max(0, min(w.cfg.Prefetch, (slotsMax-s.slots)/len(w.cfg.Queues)))}
 	}
 	return s
 }
@@ -124,10 +124,11 @@ func (s *session) run(ctx context.Context) error {
 	}
 }
 
-// leaveTime bounds the goodbye: without an answer, the session ends by its TTL.
+// leaveTime limits the wait for a response to the goodbye. Without one, the session ends by its
+// TTL.
 const leaveTime = 2 * time.Second
 
-// drain lets the tasks finish, and says goodbye.
+// drain waits for the running tasks, and then closes the session.
 func (s *session) drain(failed <-chan error) error {
 	limit := s.worker.cfg.DrainTimeout
 	s.log.Info("worker drains", "running", s.startDrain(), "timeout", limit)
@@ -151,7 +152,7 @@ func (s *session) drain(failed <-chan error) error {
 	bye := time.NewTimer(leaveTime)
 	defer bye.Stop()
 	select {
-	case <-failed: // the stream has ended in good order
+	case <-failed: // the leader has closed the stream
 	case <-bye.C:
 	}
 	s.log.Info("worker stopped")
@@ -163,11 +164,11 @@ func (s *session) startDrain() (running int) {
 	defer s.mu.Unlock()
 	s.draining = true
 	for _, l := range s.lanes {
-		s.giveBack(l)
+		s.releaseWaiting(l)
 	}
 	for _, a := range s.running {
-		if a.items != nil {
-			a.items.giveBack()
+		if a.batch != nil {
+			a.batch.releaseUnstarted()
 		}
 	}
 	s.wakeUp()
@@ -182,7 +183,7 @@ func (s *session) leave() {
 	s.wakeUp()
 }
 
-// checkQuiet tells drain when all is done, except for stuck handlers. Precondition: mu is held.
+// checkQuiet tells drain when only stuck handlers remain. Precondition: mu is held.
 func (s *session) checkQuiet() {
 	if s.draining && len(s.running) == s.stuck && len(s.reports) == 0 {
 		select {
@@ -192,39 +193,40 @@ func (s *session) checkQuiet() {
 	}
 }
 
-// wakeUp makes the sender look. Precondition: mu is held.
+// wakeUp tells the sender that there is something to send. Precondition: mu is held.
 func (s *session) wakeUp() {
 	select {
 	case s.wake <- struct{}{}:
-	default: // it will look anyway
+	default: // a wake-up is already pending
 	}
 }
 
-// cancelAll ends what runs. What waits is dropped.
+// cancelAll cancels the running attempts and drops the prefetched ones.
 func (s *session) cancelAll(cause error) {
 	s.mu.Lock()
-	s.forget()
+	s.dropUnstarted()
 	s.mu.Unlock()
 	for _, a := range s.attempts() {
 		a.cancel(cause)
 	}
 }
 
-// releaseAll hands back what is running, without its functions' consent.
+// releaseAll releases the running attempts without waiting for their handlers, and returns their
+// number.
 func (s *session) releaseAll() (n int) {
 	for _, a := range s.attempts() {
 		a.cancel(ErrDraining)
-		if a.items != nil {
-			s.release(a.items)
+		if a.batch != nil {
+			s.release(a.batch)
 		} else {
-			a.handOver(released(a.msg.Fence, a.msg.Task), 0)
+			a.reportAndStartNext(released(a.msg.Fence, a.msg.Task), 0)
 		}
 		n++
 	}
 	return n
 }
 
-func (s *session) release(b *items) {
+func (s *session) release(b *itemBatch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b.release()
@@ -240,15 +242,15 @@ func (s *session) attempts() []*attempt {
 	return all
 }
 
-// assign starts the attempts that the leader has granted. Those that are known are repeated by the
-// leader after a reconnect. Precondition: mu is held.
+// assign starts the attempts that the leader has dispatched. It ignores known ones, which the
+// leader repeats after a reconnect. Precondition: mu is held.
 func (s *session) assign(assignments []*apiv1.Assignment) {
 	if len(assignments) > 0 && time.Now().After(s.leaseUntil) {
-		// This process was stopped, and the message is from before. What of it still holds comes again.
+		// The process was paused and the message is stale. The leader resends what is still valid.
 		s.hangUp()
 		return
 	}
-	if s.rests {
+	if s.beatsPaused {
 		s.wakeUp()
 	}
 	for _, m := range assignments {
@@ -263,7 +265,7 @@ func (s *session) assign(assignments []*apiv1.Assignment) {
 			a := &attempt{session: s, msg: m, fence: f}
 			a.ctx, a.cancel = context.WithCancelCause(context.WithValue(s.base, attemptKey{}, a))
 			if len(m.Items) > 0 {
-				a.items = newItems(a)
+				a.batch = newItemBatch(a)
 			}
 			s.place(a)
 		}
@@ -277,8 +279,7 @@ func (s *session) post(f fence, r *apiv1.Report) {
 	s.wakeUp()
 }
 
-// begin runs an attempt in a goroutine that has just finished another, if there is one: its stack has
-// grown to what tasks need.
+// begin runs an attempt, preferably on an idle goroutine, whose stack has already grown.
 func (s *session) begin(a *attempt) {
 	select {
 	case s.work <- a:
@@ -287,12 +288,12 @@ func (s *session) begin(a *attempt) {
 	}
 }
 
-// workOn runs a, and then what comes, as long as there are not more idle goroutines than slots.
+// workOn runs a and then further attempts. It returns if there are more idle goroutines than slots.
 func (s *session) workOn(a *attempt) {
 	for {
 		a.run()
-		if a.then != nil {
-			a, a.then = a.then, nil // not even a goroutine that keeps a's context keeps those after it
+		if a.next != nil {
+			a, a.next = a.next, nil // unlink, so that a leaked context does not retain later attempts
 			continue
 		}
 		if int(s.idlers.Add(1)) > s.slots {
@@ -308,20 +309,20 @@ func (s *session) workOn(a *attempt) {
 	}
 }
 
-// finish takes an attempt's report. nil: there is none. It returns the attempt that gets the slot, which the caller
-// has to run; nil if there is none.
+// finish ends an attempt and queues its report, if r is not nil. It returns the attempt that
+// inherits the slot, if any, which the caller must run.
 func (s *session) finish(a *attempt, r *apiv1.Report, took time.Duration) (next *attempt) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.running, a.fence)
 	delete(s.progress, a.fence)
-	if c := s.tallies[a.msg.Kind]; c != nil {
+	if c := s.stats[a.msg.Kind]; c != nil {
 		c.add(outcomeOf(r), took)
 	}
 	if r != nil {
 		s.post(a.fence, r)
 	}
-	next = s.next(a, took)
+	next = s.freeSlot(a, took)
 	s.checkQuiet()
 	return next
 }
@@ -338,13 +339,13 @@ func (s *session) progressed(a *attempt, p *apiv1.Progress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.runs(a) {
-		p.Awaiting = a.said.GetAwaiting()
-		s.progress[a.fence], a.said = p, p
-		s.soon()
+		p.Awaiting = a.progress.GetAwaiting()
+		s.progress[a.fence], a.progress = p, p
+		s.flushSoon()
 	}
 }
 
-// renew takes the time before a message that was answered. Precondition: mu is held.
+// renew extends the lease from the send time of an acknowledged message. Precondition: mu is held.
 func (s *session) renew(sent time.Time) {
 	s.leaseUntil = sent.Add(s.ttl)
 	left := time.Until(s.leaseUntil)
@@ -361,8 +362,8 @@ func (s *session) stopLease() {
 	if s.lease != nil {
 		s.lease.Stop()
 	}
-	if s.out.timer != nil {
-		s.out.timer.Stop()
+	if s.logs.timer != nil {
+		s.logs.timer.Stop()
 	}
 	for _, l := range s.lanes {
 		if l.timer != nil {
@@ -371,17 +372,17 @@ func (s *session) stopLease() {
 	}
 }
 
-// expire cancels everything: another worker may be running it from now on.
+// expire cancels all attempts if the lease has expired, because other workers may now run them.
 func (s *session) expire() {
 	s.mu.Lock()
 	expired := !time.Now().Before(s.leaseUntil)
 	switch {
-	case expired && s.rests:
+	case expired && s.beatsPaused:
 		s.renew(time.Now())
 		expired = false
 	case expired:
-		s.forget()
-		s.hangUp() // a stream that brings no answers is no good
+		s.dropUnstarted()
+		s.hangUp() // the stream has stopped responding
 	}
 	s.mu.Unlock()
 	if !expired {

@@ -63,7 +63,7 @@ func AwaitSignal[T any](after Anchor, s *Signal[T], opts ...WaitOption) Ref[Rece
 	b.failAll(at, set.errs)
 	step := dag.Step{
 		Kind: dag.StepSignal, Name: b.stepName(at, set.name, s.name), Task: s.name,
-		Input: dag.Const([]byte("null")), Options: set.options, After: b.afterNames(at, append(set.after, in)), Until: b.moment(at, &set),
+		Input: dag.Const([]byte("null")), Options: set.options, After: b.afterNames(at, append(set.after, in)), Until: b.untilExpr(at, &set),
 	}
 	if set.about != nil {
 		owner, err := set.about.live(at)
@@ -148,7 +148,7 @@ func (s *Signal[T]) Send(ctx context.Context, c *Client, to Recipient, v T, opts
 	for _, o := range opts {
 		o(q)
 	}
-	return c.change(ctx, "signal "+s.name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "signal "+s.name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.SendSignal(ctx, connect.NewRequest(q))
 		return err
 	}, nil)

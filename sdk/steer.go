@@ -25,7 +25,7 @@ func (c *Client) PauseBefore(ctx context.Context, id, step, reason string) error
 
 func (c *Client) pause(ctx context.Context, what string, req *apiv1.PauseJobRequest) error {
 	req.Namespace = c.cfg.Namespace
-	return c.change(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PauseJob(ctx, connect.NewRequest(req))
 		return err
 	}, nil)
@@ -44,7 +44,7 @@ type MapSettings struct {
 func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) error {
 	req := &apiv1.SetMapRequest{Id: id, Namespace: c.cfg.Namespace, Step: step}
 	if s.MaxParallel != nil {
-		req.MaxParallel = new(uint32(min(max(*s.MaxParallel, 0), math.MaxUint32))) // the cluster says what is wrong
+		req.MaxParallel = new(uint32(min(max(*s.MaxParallel, 0), math.MaxUint32))) // the cluster validates it
 	}
 	if s.Tolerate != nil {
 		if *s.Tolerate < 0 {
@@ -52,7 +52,7 @@ func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) err
 		}
 		req.Tolerate = new(uint64(*s.Tolerate))
 	}
-	return c.change(ctx, "set map "+step+" of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "set map "+step+" of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.SetMap(ctx, connect.NewRequest(req))
 		return err
 	}, nil)
@@ -60,7 +60,7 @@ func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) err
 
 // Resume resumes a paused job. If the job is not paused, it clears its breakpoints.
 func (c *Client) Resume(ctx context.Context, id string) error {
-	return c.change(ctx, "resume job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "resume job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ResumeJob(ctx, connect.NewRequest(&apiv1.ResumeJobRequest{Id: id, Namespace: c.cfg.Namespace}))
 		return err
 	}, nil)

@@ -23,31 +23,31 @@ type workStream interface {
 	CloseRequest() error
 }
 
-// keepConnected opens one stream after another, until ctx ends, goodbye is said, or the cluster refuses
-// the worker as it is.
+// keepConnected reconnects until ctx is done, the goodbye is sent, or the cluster rejects the
+// worker permanently.
 func (s *session) keepConnected(ctx context.Context) error {
 	c := s.worker.client
-	ctx, cancel := c.alive(ctx)
+	ctx, cancel := c.untilClosed(ctx)
 	defer cancel()
 	defer s.outage.ends()
 	var pause backoff
 	for ctx.Err() == nil {
-		s.outage.begins(s.sayAlone)
-		base, api := c.route.pick(ctx)
-		polling := !c.route.carriesStreams(base)
-		until, stop := c.route.untilBetter(ctx, base, polling)
+		s.outage.begins(s.warnOutage)
+		base, api := c.route.Pick(ctx)
+		polling := !c.route.CarriesStreams(base)
+		until, stop := c.route.UntilBetter(ctx, base, polling)
 		welcomed, err := s.connect(until, base, api, polling)
 		moved := errors.Is(context.Cause(until), errBetterRoute)
-		if stop(); s.isGone() || ctx.Err() != nil {
+		if stop(); s.isGoodbyeSent() || ctx.Err() != nil {
 			break
 		}
 		if moved {
 			continue
 		}
 		s.outage.failed(err)
-		v := c.judge(base, err)
-		// STALE ends a stream whose session was closed for its silence, before this worker could hear of it,
-		// as after kill -STOP and -CONT: the next hello opens another, and drops what was held.
+		v := c.classify(base, err)
+		// STALE means that the session expired before the worker noticed, as after kill -STOP and
+		// -CONT. The next hello opens a new session and drops the held attempts.
 		if v.final && !errors.Is(v.err, ErrLeaseLost) {
 			return v.err
 		}
@@ -65,9 +65,9 @@ func (s *session) keepConnected(ctx context.Context) error {
 	return nil
 }
 
-// sayAlone is for people: the worker is there, and works for nobody.
-func (s *session) sayAlone(last error) {
-	if nobody := s.worker.client.reach.nobody(); nobody != nil {
+// warnOutage warns that the worker is running but has no leader.
+func (s *session) warnOutage(last error) {
+	if nobody := s.worker.client.reach.err(); nobody != nil {
 		last = nobody
 	} else if last == nil {
 		last = errors.New("the first try has had no response yet")
@@ -75,19 +75,19 @@ func (s *session) sayAlone(last error) {
 	s.log.Warn("worker cannot reach a leader; still retrying", "error", last)
 }
 
-func (s *session) isGone() bool {
+func (s *session) isGoodbyeSent() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.gone
+	return s.goodbyeSent
 }
 
-func (s *session) setGone() {
+func (s *session) setGoodbyeSent() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.gone = true
+	s.goodbyeSent = true
 }
 
-// connect works on one stream until it ends. welcomed: the leader has taken the worker.
+// connect serves one stream until it ends. welcomed reports that the leader accepted the worker.
 func (s *session) connect(ctx context.Context, base string, api apiv1connect.FanfoldClient, polling bool) (welcomed bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -98,7 +98,7 @@ func (s *session) connect(ctx context.Context, base string, api apiv1connect.Fan
 		stream = api.Work(ctx)
 	}
 	sent := time.Now()
-	// A send that fails says io.EOF; the reason is what Receive says.
+	// A failed Send returns io.EOF, and Receive returns the reason.
 	if err := stream.Send(&apiv1.WorkRequest{Hello: s.hello(cancel)}); err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
@@ -128,22 +128,23 @@ func (s *session) connect(ctx context.Context, base string, api apiv1connect.Fan
 		}
 	})
 	err = s.sendAll(stream, ended)
-	s.parted()
+	s.disconnected()
 	cancel()
 	if polling {
-		receiver.Wait() // what it still delivers must be in the next hello
+		receiver.Wait() // the next hello must include what it still delivers
 	}
 	return true, err
 }
 
-// parted says that the stream has ended.
-func (s *session) parted() {
+// disconnected records that the stream has ended.
+func (s *session) disconnected() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.connected, s.rests = false, false
+	s.connected, s.beatsPaused = false, false
 }
 
-// hello opens a session or takes it up again, with all that this worker still holds.
+// hello builds the first message of a stream, which opens or resumes the session and lists the
+// leases that the worker holds.
 func (s *session) hello(hangUp context.CancelFunc) *apiv1.Hello {
 	cfg := &s.worker.cfg
 	h := &apiv1.Hello{
@@ -161,22 +162,23 @@ func (s *session) hello(hangUp context.CancelFunc) *apiv1.Hello {
 	defer s.mu.Unlock()
 	s.hangUp = hangUp
 	s.beatSent = time.Time{}
-	s.drained = false
+	s.drainSent = false
 	h.Session, h.Nonce = s.id, s.nonce
 	s.waiting, s.later = nil, nil
-	for _, r := range s.reports { // the answers to some were lost with the last stream
+	for _, r := range s.reports { // their acknowledgments may have been lost
 		s.waiting = append(s.waiting, r)
 	}
 	for f, a := range s.running {
-		if a.said.GetAwaiting() != "" { // a new leader does not know, and the handler will not say it again
-			s.progress[f] = a.said
+		if a.progress.GetAwaiting() != "" { // a new leader needs it, and the handler will not repeat it
+			s.progress[f] = a.progress
 		}
 	}
 	h.Held = s.held()
 	return h
 }
 
-// held lists the attempts that run, wait, or have a report without an answer. Precondition: mu is held.
+// held lists the attempts that are running, prefetched, or reported but not acknowledged.
+// Precondition: mu is held.
 func (s *session) held() (all []*apiv1.Fence) {
 	for _, r := range s.reports {
 		all = append(all, r.Fence)
@@ -185,16 +187,16 @@ func (s *session) held() (all []*apiv1.Fence) {
 		}
 	}
 	for f, a := range s.running {
-		if a.items != nil {
-			all = append(all, a.items.held()...)
-		} else if !a.gone.Load() {
+		if a.batch != nil {
+			all = append(all, a.batch.held()...)
+		} else if !a.leaseLost.Load() {
 			all = append(all, f.proto())
 		}
 	}
 	return all
 }
 
-// welcome takes the leader's answer to hello, which was sent after the time sent.
+// welcome handles the leader's response to a hello. sent is a time just before the hello was sent.
 func (s *session) welcome(w *apiv1.Welcome, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -209,22 +211,23 @@ func (s *session) welcome(w *apiv1.Welcome, sent time.Time) {
 		s.revoke(fenceOf(f), ErrLeaseLost)
 	}
 	if !w.Resumed {
-		for f, a := range s.running { // they were leased to the session before
-			if a.items != nil {
-				a.items.forget()
+		for f, a := range s.running { // they were leased to the previous session
+			if a.batch != nil {
+				a.batch.dropUnstarted()
 			}
 			s.revoke(f, ErrLeaseLost)
 		}
 		s.nonce = newNonce()
 	}
-	s.recallPrefetch(w.Resumed)
+	s.resetPrefetch(w.Resumed)
 	s.outage.ends()
 	s.log.Info("worker is connected", "session", w.Session, "resumed", w.Resumed, "dropped", len(w.Drop))
 	s.id = w.Session
 	s.connected = true
 }
 
-// sendAll sends what there is to send, in as few messages as go, until the stream ends.
+// sendAll sends reports, logs and heartbeats, in as few messages as possible, until the stream
+// ends.
 func (s *session) sendAll(stream workStream, ended <-chan error) error {
 	ticker := time.NewTicker(s.beat)
 	defer ticker.Stop()
@@ -232,23 +235,24 @@ func (s *session) sendAll(stream workStream, ended <-chan error) error {
 	for {
 		for m := s.take(beat); m != nil; m = s.take(false) {
 			if err := stream.Send(m); errors.Is(err, io.EOF) {
-				return <-ended // the reason is what Receive says
+				return <-ended // Receive returns the reason
 			} else if err != nil {
 				return err
 			}
 			if m.Goodbye {
-				s.setGone()
+				s.setGoodbyeSent()
 				stream.CloseRequest()
 				return <-ended
 			}
 		}
 		beat = false
-		calm := s.rest(ticker)
+		calm := s.pauseHeartbeats(ticker)
 		select {
 		case <-calm:
 			beat = true
 		case <-s.wake:
-			// Tasks that were assigned by one message tend to end together: let those that can finish now.
+			// Tasks that arrived in one message tend to finish together. Yield, so that their
+			// reports share a message.
 			runtime.Gosched()
 		case <-ticker.C:
 			beat = true
@@ -258,38 +262,38 @@ func (s *session) sendAll(stream workStream, ended <-chan error) error {
 	}
 }
 
-// Limits of one message, so that a heartbeat never waits behind much.
+// Limits on one message, so that a heartbeat is never delayed for long.
 const (
 	maxReports     = 1000
 	maxReportBytes = 1 << 20
 )
 
-// take makes the next message; nil when there is nothing to say.
+// take builds the next message, or returns nil if there is nothing to send.
 func (s *session) take(beat bool) *apiv1.WorkRequest {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &apiv1.WorkRequest{}
 	if beat {
-		s.beatNow(m)
+		s.addHeartbeat(m)
 	}
 	s.takeReports(m)
-	if len(s.out.all) > 0 && (beat || s.out.due || m.Reports != nil) {
+	if len(s.logs.all) > 0 && (beat || s.logs.due || m.Reports != nil) {
 		s.takeLogs(m)
 	}
 	for f, p := range s.progress {
 		m.Progress = append(m.Progress, p)
 		delete(s.progress, f)
 	}
-	s.tellPrefetch(m)
-	if s.draining && !s.drained {
-		m.Drain, s.drained = true, true
+	s.takePrefetch(m)
+	if s.draining && !s.drainSent {
+		m.Drain, s.drainSent = true, true
 	}
-	if s.leaving && len(s.waiting) == 0 && !s.gone {
+	if s.leaving && len(s.waiting) == 0 && !s.goodbyeSent {
 		m.Goodbye = true
 	}
-	// Progress alone waits a little for company.
-	due := s.out.due
-	s.out.due = false
+	// Progress alone is not worth a message until flushInterval has passed.
+	due := s.logs.due
+	s.logs.due = false
 	if m.Reports == nil && m.Logs == nil && !(due && m.Progress != nil) && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
 		for _, p := range m.Progress {
 			s.progress[fenceOf(p.Fence)] = p
@@ -299,8 +303,10 @@ func (s *session) take(beat bool) *apiv1.WorkRequest {
 	return m
 }
 
-// beatNow adds a sign of life. Only one is on its way at a time, so that each answer has its sending time.
-func (s *session) beatNow(m *apiv1.WorkRequest) {
+// addHeartbeat adds a heartbeat to m, and requeues the temporarily rejected reports. Only one
+// heartbeat is in flight at a time, so that each response can be matched with its send time.
+// Precondition: mu is held.
+func (s *session) addHeartbeat(m *apiv1.WorkRequest) {
 	if s.beatSent.IsZero() {
 		m.Heartbeat, s.beatSent = true, time.Now()
 	}
@@ -308,8 +314,8 @@ func (s *session) beatNow(m *apiv1.WorkRequest) {
 	s.later = nil
 }
 
-// takeReports takes reports from waiting, as many as fit in a message, each with the lines that its task
-// has logged last. Precondition: mu is held.
+// takeReports moves as many waiting reports to m as fit, each with its task's final log lines.
+// Precondition: mu is held.
 func (s *session) takeReports(m *apiv1.WorkRequest) {
 	n, size := 0, 0
 	for n < len(s.waiting) && n < maxReports && (n == 0 || size < maxReportBytes) {
@@ -319,13 +325,13 @@ func (s *session) takeReports(m *apiv1.WorkRequest) {
 		for _, one := range r.Items {
 			size += len(one) + 2
 		}
-		if b := s.out.take(f); b != nil {
-			if s.last == nil {
-				s.last = map[fence]*apiv1.TaskLog{}
+		if b := s.logs.take(f); b != nil {
+			if s.finalLogs == nil {
+				s.finalLogs = map[fence]*apiv1.TaskLog{}
 			}
-			s.last[f] = b.msg
+			s.finalLogs[f] = b.msg
 		}
-		if l := s.last[f]; l != nil {
+		if l := s.finalLogs[f]; l != nil {
 			m.Logs = append(m.Logs, l)
 			size += proto.Size(l)
 		}

@@ -55,7 +55,7 @@ func (a *attempt) abandon() {
 	}
 	s.markStuck(a)
 	// An older cluster would free the slot. Its hard timeout fails the attempt a little later.
-	if s.stuckReports && !a.gone.Load() {
+	if s.stuckReports && !a.leaseLost.Load() {
 		f := failure(context.DeadlineExceeded)
 		f.Timeout, f.Stuck = true, true
 		s.failures[a.fence] = a.msg

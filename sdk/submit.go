@@ -22,20 +22,20 @@ import (
 // SubmitOption is an option of [Task.Submit], [Workflow.Submit] and [SubmitBatch].
 type SubmitOption interface{ submitOption(*submitSettings) }
 
-// submitFunc makes sense for a submission only.
+// submitFunc is an option that applies only to a submission.
 type submitFunc func(*submitSettings)
 
 func (o submitFunc) submitOption(s *submitSettings) { o(s) }
 
 type submitSettings struct {
 	job      apiv1.Job
-	sent     submission        // of job; here, so that both are one allocation
-	override []func(*settings) // of all steps
+	sent     submission        // the submission of job; embedded to save an allocation
+	override []func(*settings) // options for all steps
 	errs     []error
 	deferred bool // the job is stored and submitted later, so a large input is not uploaded yet
 }
 
-// options are those of the job, made when first asked for.
+// options returns the job's options, allocating them on first use.
 func (s *submitSettings) options() *apiv1.JobOptions {
 	if s.job.Options == nil {
 		s.job.Options = new(apiv1.JobOptions)
@@ -43,8 +43,8 @@ func (s *submitSettings) options() *apiv1.JobOptions {
 	return s.job.Options
 }
 
-// ofOne reports whether there are options that make sense for a single job alone, and not for each of many.
-func (s *submitSettings) ofOne() bool {
+// singleJobOnly reports whether an option is set that cannot apply to many jobs.
+func (s *submitSettings) singleJobOnly() bool {
 	return s.job.Id != "" || s.job.Key != "" || s.job.NotBeforeMs != 0 || s.job.GetOptions().GetStartByMs() != 0 || s.job.Signal != nil
 }
 
@@ -66,10 +66,11 @@ func JobID(id string) SubmitOption {
 }
 
 // NewJobID returns a new job ID.
-func NewJobID() string { return ulid.MustNew(ulid.Now(), drawn).String() }
+func NewJobID() string { return ulid.MustNew(ulid.Now(), idEntropy).String() }
 
-// drawn makes the ids of one program ascend, also within a millisecond: the nodes put the jobs of a bulk next to each other then.
-var drawn = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand.Reader, 0)}
+// idEntropy makes a process's job IDs ascend even within a millisecond, so that the nodes store the
+// jobs of a bulk submission next to each other.
+var idEntropy = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand.Reader, 0)}
 
 // JobKey sets an idempotency key for the submission. For 24 h, and for as long as the job runs, a
 // submission with the same key, workflow name and input returns the same job, even if it was purged
@@ -97,7 +98,7 @@ func RunIn(d time.Duration) SubmitOption {
 			s.errs = append(s.errs, fmt.Errorf("RunIn(%v): %w: negative", d, ErrInvalid))
 		}
 		s.options().StartInMs = milliseconds(d)
-		s.job.NotBeforeMs = time.Now().Add(d).UnixMilli() // for clusters that do not know the other yet
+		s.job.NotBeforeMs = time.Now().Add(d).UnixMilli() // for older clusters, which ignore StartInMs
 	})
 }
 
@@ -111,7 +112,7 @@ func Retain(d time.Duration) SubmitOption {
 	})
 }
 
-// submit is Submit of tasks and workflows.
+// submit implements Submit for tasks and workflows.
 func submit[In, Out any](ctx context.Context, c *Client, graph []byte, in In, opts []SubmitOption) (*Job[Out], error) {
 	input, err := encoder[In]()(in)
 	if err != nil {
@@ -155,7 +156,7 @@ func (c *Client) SubmitRaw(ctx context.Context, job RawJob, opts ...SubmitOption
 	return p.result.Id, p.result.Existing, nil
 }
 
-// prepare makes the message of a job that is stored to be submitted later.
+// prepare builds the message of a job that is stored to be submitted later.
 func (c *Client) prepare(ctx context.Context, job RawJob, opts []SubmitOption) (*submission, error) {
 	p, err := c.prepareToSend(ctx, job, opts)
 	if err == nil {
@@ -164,7 +165,7 @@ func (c *Client) prepare(ctx context.Context, job RawJob, opts []SubmitOption) (
 	return p, err
 }
 
-// prepareToSend makes the message of a job; a large input is uploaded. Unless it fails, the caller
+// prepareToSend builds the message of a job, and uploads a large input. If it succeeds, the caller
 // must call the submission's onDone.
 func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOption) (_ *submission, err error) {
 	var s submitSettings
@@ -210,7 +211,7 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 			return nil, err
 		}
 	}
-	if err := s.writable(); err != nil {
+	if err := s.checkUTF8(); err != nil {
 		return nil, err
 	}
 	s.job.Graph, s.job.Input, s.job.Namespace = job.Graph, input, c.cfg.Namespace
@@ -218,9 +219,9 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	return &s.sent, nil
 }
 
-// writable refuses texts that are not UTF-8: they cannot be written, and the jobs of other callers in the same message
-// could not be, either.
-func (s *submitSettings) writable() error {
+// checkUTF8 rejects strings that protobuf cannot encode. They would fail the whole request,
+// including the jobs of other callers.
+func (s *submitSettings) checkUTF8() error {
 	if !utf8.ValidString(s.job.Key) {
 		return fmt.Errorf("JobKey(%q): %w: not UTF-8", s.job.Key, ErrInvalid)
 	}
@@ -282,8 +283,8 @@ func (c *Client) SubmitRawBatch(ctx context.Context, jobs []RawJob, opts ...Subm
 	return ids, err
 }
 
-// submitAll submits n jobs. What is encoded leaves while the rest still is: a leader that waits for a thousand inputs, and a client that
-// waits for a thousand jobs to be stored, would leave half of the processors idle.
+// submitAll submits n jobs. It sends the first ones while it is still encoding the rest, so that
+// client and leader work in parallel.
 func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job func(int) (RawJob, error)) (ids []string, existing []bool, err error) {
 	if n == 0 {
 		return nil, nil, nil
@@ -295,7 +296,7 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 	if common.job.Id != "" && n > 1 {
 		common.fail("JobID applies only to a single job: %w", ErrInvalid)
 	}
-	if len(common.errs) > 0 { // of all of them: said once
+	if len(common.errs) > 0 { // report once what would fail every job
 		return nil, nil, fmt.Errorf("sdk: submit: %w", errors.Join(common.errs...))
 	}
 	all := make([]*submission, n)
@@ -316,7 +317,7 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 		if len(ready) == maxBatch || i == n-1 {
 			call.send(ready)
 			ready = ready[:0]
-			runtime.Gosched() // what is ready leaves first: another processor would take it up only after a while
+			runtime.Gosched() // let the sender run now; another processor would be slow to pick it up
 		}
 	}
 	err = call.wait(all)
@@ -338,11 +339,12 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 	return ids, existing, errors.Join(errs...)
 }
 
-// send makes one message of jobs and delivers the answers, trying again within ctx what can be.
-func (s *submitter) send(ctx context.Context, batch []*submission, o *outlook, putOff func()) {
+// send submits a batch in one request and delivers the results, retrying temporary failures until
+// ctx is done. It calls onRetry after each try that leaves jobs without a result.
+func (s *submitter) send(ctx context.Context, batch []*submission, o *callState, putOff func()) {
 	left := batch
-	err := s.client.retry(ctx, plan{bound: tryTimeout, changes: true, watch: o}, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
-		if left, err = understood(ctx, api, o.staying(left)); err != nil {
+	err := s.client.retry(ctx, callOptions{timeout: tryTimeout, mutates: true, state: o}, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
+		if left, err = dropUnsupported(ctx, api, o.remaining(left)); err != nil {
 			putOff()
 			return err
 		}
@@ -372,8 +374,9 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *outlook, p
 	}
 }
 
-// understood refuses the jobs that an older node would misunderstand, and leaves the others, which may be those of other callers.
-func understood(ctx context.Context, api apiv1connect.FanfoldClient, all []*submission) (left []*submission, err error) {
+// dropUnsupported fails the jobs that an older node would misinterpret, and returns the others,
+// which may belong to other callers.
+func dropUnsupported(ctx context.Context, api apiv1connect.FanfoldClient, all []*submission) (left []*submission, err error) {
 	left = all[:0]
 	for i, p := range all {
 		switch err := newer.CheckJob(ctx, api, p.job); {
@@ -388,11 +391,12 @@ func understood(ctx context.Context, api apiv1connect.FanfoldClient, all []*subm
 	return left, nil
 }
 
-// call sends a message on a stream. It makes a call of its own of one that the node may refuse for its size, before it has read it; and where
-// somebody looks at each call, or has a way of his own to the nodes; and through a proxy, in parts that it accepts.
+// call sends one request, normally on a pooled stream. It uses a unary call if the node may reject
+// the request for its size before reading it, if the client has interceptors or a custom HTTP
+// client, or behind a proxy, where it also splits the request to fit the proxy's limit.
 func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest, large bool) (*apiv1.SubmitJobsResponse, error) {
-	proxied := s.client.route.proxied(api)
-	if !large && !proxied && s.client.own && len(s.client.cfg.Interceptors) == 0 {
+	proxied := s.client.route.Proxied(api)
+	if !large && !proxied && s.client.ownsHTTP && len(s.client.cfg.Interceptors) == 0 {
 		return s.streams.submit(ctx, api, req)
 	}
 	if n := len(req.Jobs) / 2; proxied && n > 0 && req.SizeVT() > requestMax {
@@ -401,7 +405,7 @@ func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, re
 			return nil, err
 		}
 		rest, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[n:]}, false)
-		if err != nil { // not its own code, which may say that nothing was stored
+		if err != nil { // hide its code, which may claim that nothing was stored
 			return nil, fmt.Errorf("a part of the jobs was submitted: %s", plainText(err))
 		}
 		return &apiv1.SubmitJobsResponse{Results: append(first.Results, rest.Results...)}, nil
@@ -413,15 +417,16 @@ func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, re
 	return res.Msg, nil
 }
 
-// deliver hands out the answers that are final, and returns the others with the error to wait for.
+// deliver completes the submissions that have a final result. It returns the others, with the error
+// that decides how to retry them.
 func deliver(batch []*submission, results []*apiv1.SubmitResult) (left []*submission, err error) {
-	var moved *call // the clock is read once for a bulk's jobs
+	var moved *submitCall // avoids reading the clock for every job of a bulk submission
 	for i, p := range batch {
 		info := results[i].Error
 		if info == nil {
 			if p.call.renews && p.call != moved {
 				moved = p.call
-				moved.moved.Store(int64(time.Since(moved.began)))
+				moved.progressed.Store(int64(time.Since(moved.began)))
 			}
 			p.finish(results[i], nil)
 			continue

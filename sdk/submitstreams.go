@@ -14,8 +14,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// submitStreams are streams on which submissions take turns, a message and its answer at a time: on them a message has no header of its
-// own to be written, read and thrown away, and both sides read the connection in the goroutine that waits for it
+// submitStreams is a pool of streams for submissions, each of which carries one request and
+// response at a time. Compared with unary calls, a stream saves the HTTP headers, and both sides
+// read the connection in the goroutine that is waiting for it
 // (docs/decisions/0039-streams-and-prefetch.md).
 type submitStreams struct {
 	life context.Context // of the client
@@ -27,23 +28,24 @@ type submitStreams struct {
 type submitStream struct {
 	*connect.BidiStreamForClient[apiv1.SubmitJobsRequest, apiv1.SubmitJobsResponse]
 	hangUp context.CancelFunc
-	retire *time.Timer // runs while it is idle
+	retire *time.Timer // closes the stream after idleTimeout in the pool
 }
 
-// submit sends one message and waits for its answer.
+// submit sends one request and waits for its response.
 func (p *submitStreams) submit(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
 	s := p.take(api)
 	used := s != nil
 	if !used {
 		s = p.open(api)
 	}
-	res, err := s.ask(ctx, req)
+	res, err := s.roundTrip(ctx, req)
 	if used && err != nil && !connect.IsWireError(err) && ctx.Err() == nil {
-		// The node may have closed it while it was idle: it has been started anew, say. That is no reason to look for another leader. If
-		// this fails too, what counts is the first error, for the node may have taken the message, which the second does not know. Only
-		// an end in good order says that it has not.
+		// The node may have closed the idle stream, for example in a restart, which is no reason to
+		// look for another leader. If the new stream fails too, the first error is returned,
+		// because the node may have accepted the first request. Only a clean EOF shows that it did
+		// not.
 		s = p.open(api)
-		again, second := s.ask(ctx, req)
+		again, second := s.roundTrip(ctx, req)
 		if second == nil || errors.Is(err, io.EOF) {
 			res, err = again, second
 		}
@@ -59,7 +61,7 @@ func (p *submitStreams) open(api apiv1connect.FanfoldClient) *submitStream {
 	return &submitStream{BidiStreamForClient: api.SubmitStream(ctx), hangUp: hangUp}
 }
 
-// take is nil when no stream to that node is idle.
+// take removes an idle stream to the node from the pool, or returns nil.
 func (p *submitStreams) take(api apiv1connect.FanfoldClient) *submitStream {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -94,10 +96,10 @@ func (p *submitStreams) drop(api apiv1connect.FanfoldClient, s *submitStream) {
 	}
 }
 
-// ask hangs up if there is an error.
-func (s *submitStream) ask(ctx context.Context, req *apiv1.SubmitJobsRequest) (res *apiv1.SubmitJobsResponse, err error) {
+// roundTrip sends a request and receives its response. It closes the stream on error.
+func (s *submitStream) roundTrip(ctx context.Context, req *apiv1.SubmitJobsRequest) (res *apiv1.SubmitJobsResponse, err error) {
 	stop := context.AfterFunc(ctx, s.hangUp)
-	if err = s.Send(req); err == nil || errors.Is(err, io.EOF) { // then Receive says why
+	if err = s.Send(req); err == nil || errors.Is(err, io.EOF) { // after EOF, Receive returns the reason
 		res, err = s.Receive()
 	}
 	if !stop() && !connect.IsWireError(err) {

@@ -11,94 +11,96 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// submitter sends what concurrent callers submit in common messages. The naive way, a call each, spends
-// most of both processes' time on HTTP and gives the leader one command at a time. Waiting a moment for
-// company would slow down whoever is alone. So there is no timer: what comes while messages are on their way
-// goes into the next one, which leaves when as much waits as is on its way, or when one of them is answered.
-// That keeps two halves in the air whatever the number of callers; without it they fall apart into ever
-// smaller messages.
+// submitter batches the submissions of concurrent callers. One request per job would spend most of
+// the client's and the node's time on HTTP, and give the leader one command at a time. A batching
+// timer would slow down a lone caller, so there is none. Instead, submissions queue up while
+// requests are in flight, and the next request leaves when as many are queued as are in flight, or
+// when a response arrives. That keeps the callers in two alternating groups, however many there
+// are; otherwise they would fragment into ever smaller requests.
 type submitter struct {
 	client  *Client
 	streams submitStreams
-	calls   sync.Pool // *call: most submissions are answered, and what they needed can be used again
+	calls   sync.Pool // of *submitCall
 
-	mu      sync.Mutex // guards what follows
-	queue   []*submission
-	flights int // messages on their way, at most maxFlights
-	flying  int // submissions in them
+	mu       sync.Mutex // guards what follows
+	queue    []*submission
+	senders  int // running sender goroutines, at most maxFlights
+	inFlight int // submissions in flight
 }
 
 const (
 	maxFlights = 4
-	maxBatch   = 500     // a bulk is several messages: one is read while the one before it is written to the log
-	maxBytes   = 1 << 20 // of a message; a larger job goes alone
+	maxBatch   = 500     // jobs per request, so that the leader reads one request while it logs the previous
+	maxBytes   = 1 << 20 // per request; a larger job is sent alone
 )
 
-// submission is one job on its way. Its caller waits, so there are no more of them than callers.
+// submission is one job that is being submitted. Its caller is blocked, which limits their number.
 type submission struct {
 	job    *apiv1.Job
 	size   int
-	call   *call
-	until  time.Time               // the caller's deadline
-	flight atomic.Pointer[outlook] // of the message that it is in; nil: it waits for one
-	gone   bool                    // its caller was told that nothing was done: no other try takes it along; guarded by flight's mu
-	result *apiv1.SubmitResult     // one of result and err, once call has counted it
-	err    error
-	onDone callbacks
+	call   *submitCall
+	until  time.Time                 // the caller's deadline
+	flight atomic.Pointer[callState] // of its request; nil while it is queued
+	// its caller was told that nothing was stored, so later tries omit it; guarded by flight's mu
+	withdrawn bool
+	result    *apiv1.SubmitResult // result or err is set before call.left is decremented
+	err       error
+	onDone    callbacks
 }
 
 func (p *submission) finish(result *apiv1.SubmitResult, err error) {
 	p.result, p.err = result, err
 	if p.call.left.Add(-1) == 0 {
-		p.call.done <- struct{}{} // after this, nobody but the caller has the call
+		p.call.done <- struct{}{} // from here on, only the caller may use the call
 	}
 }
 
-// call is one caller's submissions, from begin to end.
-type call struct {
+// submitCall is the state of one caller's submissions, from begin to end.
+type submitCall struct {
 	s     *submitter
 	ctx   context.Context
 	until time.Time
-	timed bool        // by timer; ctx has no deadline
-	timer *time.Timer // stopped outside of a call; nil: none was needed yet
+	timed bool        // ctx has no deadline, so timer is running
+	timer *time.Timer // stopped between uses; nil before the first
 	left  atomic.Int64
-	done  chan struct{} // capacity 1: left is zero
-	taken bool          // done was received: the call can be used again
+	done  chan struct{} // capacity 1; signals that left is zero
+	taken bool          // done was received, so the call can be reused
 
-	// A bulk without a deadline lasts as long as the cluster goes on taking its jobs: it may do so slowly, for the sake of other namespaces.
-	renews bool
-	began  time.Time
-	moved  atomic.Int64 // since began: when one was answered last
+	// renews is set for a bulk submission without a deadline. Its timeout restarts with every
+	// accepted job, because the cluster may throttle it in favor of other namespaces.
+	renews     bool
+	began      time.Time
+	progressed atomic.Int64 // time from began to the last accepted job
 }
 
-// renewed is a deadline of the call, or the later one that answers have earned it.
-func (c *call) renewed(until time.Time) time.Time {
+// renewed returns until, or a later deadline if progress has extended it.
+func (c *submitCall) renewed(until time.Time) time.Time {
 	if c.renews {
-		if later := c.began.Add(time.Duration(c.moved.Load()) + defaultTimeout); later.After(until) {
+		if later := c.began.Add(time.Duration(c.progressed.Load()) + defaultTimeout); later.After(until) {
 			return later
 		}
 	}
 	return until
 }
 
-// begin prepares for n submissions, which send takes in one go or in several.
-func (s *submitter) begin(ctx context.Context, n int) *call {
-	c, _ := s.calls.Get().(*call)
+// begin starts a call of n submissions, which may be passed to send in several parts.
+func (s *submitter) begin(ctx context.Context, n int) *submitCall {
+	c, _ := s.calls.Get().(*submitCall)
 	if c == nil {
-		c = &call{s: s, done: make(chan struct{}, 1)}
+		c = &submitCall{s: s, done: make(chan struct{}, 1)}
 	}
 	c.ctx = ctx
 	c.left.Store(int64(n))
 	if c.renews = false; n > 1 {
 		_, has := ctx.Deadline()
 		c.renews, c.began = !has, time.Now()
-		c.moved.Store(0)
+		c.progressed.Store(0)
 	}
 	return c
 }
 
-// end gives the call back, unless some of its submissions are still on their way.
-func (c *call) end() {
+// end returns the call to the pool, unless some of its submissions are still in flight.
+func (c *submitCall) end() {
 	if c.timed {
 		c.timer.Stop()
 	}
@@ -108,16 +110,17 @@ func (c *call) end() {
 	}
 }
 
-// send gives submissions to the next messages. The default timeout begins anew: to encode or upload what follows may take longer.
-func (c *call) send(some []*submission) {
+// send queues submissions. It restarts the default timeout, because encoding and uploading the
+// inputs may take longer than that.
+func (c *submitCall) send(some []*submission) {
 	until, has := c.ctx.Deadline()
 	if has {
-		c.s.client.sayAlone()
+		c.s.client.warnIfUnreachable()
 	} else {
 		until = time.Now().Add(defaultTimeout)
 		patience := defaultTimeout
-		if !c.s.client.reach.met.Load() {
-			patience = firstTimeout // wait looks again then
+		if !c.s.client.reach.responded.Load() {
+			patience = firstTimeout // overdue then checks whether a node is reachable
 		}
 		if c.timed = true; c.timer == nil {
 			c.timer = time.NewTimer(patience)
@@ -132,14 +135,15 @@ func (c *call) send(some []*submission) {
 	c.s.add(some)
 }
 
-// wait waits for all n. An error means that ctx has ended before: then the submissions must not be touched.
-func (c *call) wait(all []*submission) error {
+// wait waits for the results of all submissions. After an error some may still be in flight, and
+// the caller must not access them.
+func (c *submitCall) wait(all []*submission) error {
 	ctx := c.ctx
 	var timeout <-chan time.Time
 	if c.timed {
 		timeout = c.timer.C
 	}
-	// A context of its own for each submission would cost more than the rest of this.
+	// One timer per call is much cheaper than a context per submission.
 	select {
 	case <-c.done:
 		c.taken = true
@@ -157,7 +161,7 @@ func (c *call) wait(all []*submission) error {
 		ctx = c.s.client.life
 	}
 	select {
-	case <-c.done: // both at once
+	case <-c.done: // it finished at the same moment
 		c.taken = true
 		return nil
 	default:
@@ -166,21 +170,22 @@ func (c *call) wait(all []*submission) error {
 	return deadlineError(ctx, last, unknown)
 }
 
-// overdue is called when the timer has fired. nil: that was the first timeout, and a node may answer yet.
-func (c *call) overdue() error {
+// overdue handles the call's timer. It returns the error to fail with, or rearms the timer if the
+// deadline has not passed and a node may still respond.
+func (c *submitCall) overdue() error {
 	left := time.Until(c.renewed(c.until))
 	if left <= 0 {
 		return context.DeadlineExceeded
 	}
-	if err := c.s.client.reach.nobody(); err != nil {
+	if err := c.s.client.reach.err(); err != nil {
 		return err
 	}
 	c.timer.Reset(left)
 	return nil
 }
 
-// leave takes out of the queue what no message has taken, and out of each message what no try has on its way: it never leaves, which is
-// what its caller is told. unknown: that is not so for all of them.
+// leave withdraws the submissions of a caller that has given up, so that those not yet sent never
+// are. unknown reports that some of them may have been stored.
 func (s *submitter) leave(all []*submission) (last error, unknown bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -205,7 +210,7 @@ func (s *submitter) leave(all []*submission) (last error, unknown bool) {
 	return last, unknown
 }
 
-// add queues submissions, and starts a flight where there is room.
+// add queues submissions, and starts a sender if one is needed.
 func (s *submitter) add(all []*submission) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -213,23 +218,23 @@ func (s *submitter) add(all []*submission) {
 	s.start()
 }
 
-// start begins flights for what waits. Precondition: mu is held.
+// start starts sender goroutines for the queued submissions. Precondition: mu is held.
 func (s *submitter) start() {
-	for waiting := len(s.queue); waiting > 0 && waiting >= min(s.flying, maxBatch) && s.flights < maxFlights; waiting -= maxBatch {
-		s.flights++
-		go s.fly()
+	for waiting := len(s.queue); waiting > 0 && waiting >= min(s.inFlight, maxBatch) && s.senders < maxFlights; waiting -= maxBatch {
+		s.senders++
+		go s.sendLoop()
 	}
 }
 
-// fly sends messages until nothing waits.
-func (s *submitter) fly() {
+// sendLoop sends requests until take has none for it.
+func (s *submitter) sendLoop() {
 	for {
-		// Callers whose submissions were answered together tend to come back together: let those that can run
-		// now submit first. Without this, a message of one is followed by a message of all others.
+		// Callers whose results arrived together tend to submit again together. Yield to them;
+		// otherwise a request of one job would be followed by a request of all the others.
 		if !s.full() {
 			runtime.Gosched()
 		}
-		o := &outlook{}
+		o := &callState{}
 		batch := s.take(o)
 		if batch == nil {
 			return
@@ -243,10 +248,10 @@ func (s *submitter) fly() {
 				until = p.call.renewed(until)
 			}
 		}
-		// The message lives as long as its most patient caller: the others leave by themselves.
+		// The request gets the latest deadline of its callers. The others time out on their own.
 		ctx, cancel := context.WithDeadline(s.client.life, until)
 		n := len(batch)
-		s.send(ctx, batch, o, func() { // what waits for its next try is not on its way: it holds nobody back
+		s.send(ctx, batch, o, func() { // a batch that is waiting for a retry must not hold back others
 			s.landed(n, true)
 			n = 0
 		})
@@ -255,25 +260,27 @@ func (s *submitter) fly() {
 	}
 }
 
-// landed: n submissions are not on their way any more. putOff: their flight goes on, with other things to do.
+// landed records that n submissions are no longer in flight. retrying means that their sender is
+// still busy with them, so another may be needed.
 func (s *submitter) landed(n int, putOff bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.flying -= n
+	s.inFlight -= n
 	if putOff {
 		s.start()
 	}
 }
 
-// full reports whether a message's worth of jobs waits.
+// full reports whether enough jobs are queued to fill a request.
 func (s *submitter) full() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.queue) >= maxBatch
 }
 
-// take removes the next message from the queue; nil ends the flight, for others will land.
-func (s *submitter) take(o *outlook) []*submission {
+// take removes the next batch from the queue. It returns nil, which ends the sender, if the queue
+// is empty or should wait for the requests in flight.
+func (s *submitter) take(o *callState) []*submission {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n, size := 0, 0
@@ -281,14 +288,14 @@ func (s *submitter) take(o *outlook) []*submission {
 		size += s.queue[n].size
 		n++
 	}
-	if n == 0 || len(s.queue) < min(s.flying, maxBatch) {
-		s.flights--
+	if n == 0 || len(s.queue) < min(s.inFlight, maxBatch) {
+		s.senders--
 		if n == 0 {
 			s.queue = nil // do not keep the memory of a burst
 		}
 		return nil
 	}
-	s.flying += n
+	s.inFlight += n
 	batch := s.queue[:n:n]
 	s.queue = s.queue[n:]
 	for _, p := range batch {

@@ -26,22 +26,23 @@ type Task[In, Out any] struct {
 	opts     []TaskOption
 	options  dag.Options    // of its step
 	defaults []SubmitOption // of all jobs of this task
-	undo     *undoing       // nil: nothing undoes it
+	undo     *compensation  // nil: nothing undoes it
 
 	single sync.Once // guards graph and err, which the first Submit makes
 	graph  []byte
 	err    error
 }
 
-// taskCore is what copies of a task (With) share, without the types.
+// taskCore is what the copies of a task share: its identity and its handler.
 type taskCore struct {
 	name  string
-	types string // fingerprint
-	// run decodes, calls and encodes. nil: the task is only declared. Its errors are outcomes, not faults.
+	types string // fingerprint of the input and result types
+	// run decodes the input, calls the handler and encodes the result. It is nil if the task is
+	// only declared.
 	run func(ctx context.Context, input []byte) ([]byte, error)
-	// bound: made by Bind, it takes the place of the task's own function in a worker.
+	// bound is set by Bind. A worker prefers a bound handler to the task's own.
 	bound bool
-	chore *Chore // of its workers; nil: none
+	chore *Chore // nil if there is none
 
 	defaults string // the options of NewTask or Declare, as workers announce them
 	queue    string // of the task that was declared or bound
@@ -81,7 +82,7 @@ func newTask[In, Out any](name string, fn Func[In, Out], opts []TaskOption, at s
 		}
 	}
 	t := &Task[In, Out]{core: &taskCore{name: name, types: fingerprint(in, out)}, opts: opts}
-	for _, err := range t.settle() {
+	for _, err := range t.resolve() {
 		bad = append(bad, err.Error())
 	}
 	if len(bad) > 0 {
@@ -106,7 +107,7 @@ func (t *Task[In, Out]) Bind(fn Func[In, Out]) Registrable {
 func (t *Task[In, Out]) With(opts ...TaskOption) *Task[In, Out] {
 	all := append(append([]TaskOption(nil), t.opts...), opts...)
 	c := &Task[In, Out]{core: t.core, fn: t.fn, opts: all, undo: t.undo}
-	if errs := c.settle(); len(errs) > 0 {
+	if errs := c.resolve(); len(errs) > 0 {
 		panic(fmt.Sprintf("sdk: %s: task %s: %v", caller(1), t.core.name, errs))
 	}
 	return c
@@ -131,7 +132,7 @@ func (t *Task[In, Out]) Submit(ctx context.Context, c *Client, in In, opts ...Su
 // submitted. It does not contact the cluster, so an unknown ID is reported by the first call.
 func (t *Task[In, Out]) Attach(c *Client, id string) *Job[Out] { return &Job[Out]{id: id, client: c} }
 
-// encodedGraph is the graph of the job of one step.
+// encodedGraph returns the graph of a job whose only step is this task.
 func (t *Task[In, Out]) encodedGraph() ([]byte, error) {
 	t.single.Do(func() {
 		step := dag.Step{
@@ -146,7 +147,8 @@ func (t *Task[In, Out]) encodedGraph() ([]byte, error) {
 
 func (t *Task[In, Out]) submitDefaults() []SubmitOption { return t.defaults }
 
-// defaultsOf is what others append to, each for itself.
+// defaultsOf converts job options to submit options. The result is clipped, so that concurrent
+// submissions can append to it.
 func defaultsOf(job []JobOption) (opts []SubmitOption) {
 	for _, o := range job {
 		opts = append(opts, o)
@@ -154,8 +156,8 @@ func defaultsOf(job []JobOption) (opts []SubmitOption) {
 	return slices.Clip(opts)
 }
 
-// settle reads the task's options, once: a task is submitted more often than it is declared.
-func (t *Task[In, Out]) settle() []error {
+// resolve applies the task's options once, so that submissions do not have to.
+func (t *Task[In, Out]) resolve() []error {
 	var s settings
 	for _, o := range t.opts {
 		o.taskOption(&s)
@@ -183,14 +185,14 @@ type bound struct{ core *taskCore }
 
 func (b bound) cores() []*taskCore { return []*taskCore{b.core} }
 
-// runner is the function behind its encoding. A value that does not decode is no reason to try again.
+// runner wraps a handler with JSON decoding and encoding. Their errors are permanent.
 func runner[In, Out any](fn Func[In, Out]) func(context.Context, []byte) ([]byte, error) {
 	encode := encoder[Out]()
 	gets, returns := hasExternal(reflect.TypeFor[In]()), hasExternal(reflect.TypeFor[Out]())
 	return func(ctx context.Context, input []byte) (result []byte, err error) {
 		var in In
 		if err := decode(input, &in); err != nil {
-			return nil, Permanent(misfitOf(ctx, "input", input, reflect.TypeFor[In](), err))
+			return nil, Permanent(taskDecodeError(ctx, "input", input, reflect.TypeFor[In](), err))
 		}
 		if gets {
 			keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, in)
@@ -218,8 +220,6 @@ type PanicError struct {
 
 func (e *PanicError) Error() string { return "panic: " + sprint(e.Value) }
 
-// encoder returns how T is written. A nil slice becomes [], so that a task which found nothing has
-// produced an empty list and not null, over which nobody can map.
 func encoder[T any]() func(T) ([]byte, error) {
 	t := reflect.TypeFor[T]()
 	if t.Kind() != reflect.Slice || isBytes(t) || implements(t, jsonMarshaler) || implements(t, textMarshaler) {
@@ -233,7 +233,6 @@ func encoder[T any]() func(T) ([]byte, error) {
 	}
 }
 
-// encodeAny is encoder for a value whose type is not known before.
 func encodeAny(v any) ([]byte, error) {
 	if t := reflect.ValueOf(v); t.Kind() == reflect.Slice && t.IsNil() && !isBytes(t.Type()) &&
 		!implements(t.Type(), jsonMarshaler) && !implements(t.Type(), textMarshaler) {

@@ -24,7 +24,7 @@ func Attributes(all map[string]string) SubmitOption {
 // removes an attribute. Searches see the change when the call returns. It panics outside a task.
 func SetAttributes(ctx context.Context, all map[string]string) error {
 	a := attemptOf(ctx, "SetAttributes")
-	if err := a.tell(ctx, &apiv1.TellJobRequest{Attributes: all}); err != nil {
+	if err := a.tellJob(ctx, &apiv1.TellJobRequest{Attributes: all}); err != nil {
 		return fmt.Errorf("sdk: set attributes: %w", err)
 	}
 	return nil
@@ -49,7 +49,7 @@ func (w *View[T]) Publish(ctx context.Context, v T) error {
 	a := attemptOf(ctx, "Publish")
 	doc, err := a.encode(v)
 	if err == nil {
-		err = a.tell(ctx, &apiv1.TellJobRequest{Show: w.name, Value: doc})
+		err = a.tellJob(ctx, &apiv1.TellJobRequest{Show: w.name, Value: doc})
 	}
 	if err != nil {
 		return fmt.Errorf("sdk: publish view %s: %w", w.name, err)
@@ -57,14 +57,14 @@ func (w *View[T]) Publish(ctx context.Context, v T) error {
 	return nil
 }
 
-func (a *attempt) tell(ctx context.Context, q *apiv1.TellJobRequest) error {
+func (a *attempt) tellJob(ctx context.Context, q *apiv1.TellJobRequest) error {
 	s := a.session
 	s.mu.Lock()
 	q.Session = s.id
 	s.mu.Unlock()
 	q.Fence = &apiv1.Fence{Index: a.fence.index, Pos: a.fence.pos}
 	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
-	return s.worker.client.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return s.worker.client.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.TellJob(ctx, connect.NewRequest(q))
 		return err
 	})
@@ -79,7 +79,7 @@ type Seen[T any] struct {
 // Read returns the view's current value in a job.
 func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T], err error) {
 	var all []*apiv1.Shown
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListShown(ctx, connect.NewRequest(&apiv1.ListShownRequest{Id: id, Namespace: c.cfg.Namespace, Name: w.name}))
 		if err == nil {
 			all = res.Msg.Shown

@@ -29,7 +29,7 @@ func (s *settings) duration(name, option string, d time.Duration, field *int64) 
 	optional(s, option, field, milliseconds(d))
 }
 
-// submitOption is the option for all steps of the job that have one task.
+// submitOption applies the option to every step of the job that runs a single task.
 func (o PlainOption) submitOption(s *submitSettings) { s.override = append(s.override, o) }
 
 // QueueWait is a schedule-to-start timeout: how long a task may wait in its queue for its first
@@ -81,21 +81,21 @@ func JobTimeout(d time.Duration) JobOption {
 // may be called at any rate. It panics outside a task.
 func Heartbeat(ctx context.Context) {
 	a := attemptOf(ctx, "Heartbeat")
-	a.session.alive(a)
+	a.session.heartbeat(a)
 }
 
-// alive sends the attempt's progress again, or an empty one, when it has a heartbeat limit.
-func (s *session) alive(a *attempt) {
+// heartbeat resends the attempt's progress, or an empty one, if it has a heartbeat timeout.
+func (s *session) heartbeat(a *attempt) {
 	if a.msg.HeartbeatMs == 0 {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if a.said == nil {
-		a.said = &apiv1.Progress{Fence: a.fence.proto()}
+	if a.progress == nil {
+		a.progress = &apiv1.Progress{Fence: a.fence.proto()}
 	}
 	if s.runs(a) {
-		s.progress[a.fence] = a.said
-		s.soon()
+		s.progress[a.fence] = a.progress
+		s.flushSoon()
 	}
 }

@@ -49,7 +49,7 @@ func (c *Client) CreateToken(ctx context.Context, t Token) (secret string, err e
 	if !t.Expires.IsZero() {
 		q.ExpiresMs = t.Expires.UnixMilli()
 	}
-	err = c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CreateToken(ctx, connect.NewRequest(q))
 		return err
 	})
@@ -61,7 +61,7 @@ func (c *Client) CreateToken(ctx context.Context, t Token) (secret string, err e
 
 // Tokens lists the tokens of the cluster by name.
 func (c *Client) Tokens(ctx context.Context) (all []*TokenStatus, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListTokens(ctx, connect.NewRequest(&apiv1.ListTokensRequest{}))
 		if err == nil {
 			all = res.Msg.GetTokens()
@@ -77,7 +77,7 @@ func (c *Client) Tokens(ctx context.Context) (all []*TokenStatus, err error) {
 // RevokeToken revokes a token, taking effect within seconds. It returns [ErrNotFound] if there is
 // no such token.
 func (c *Client) RevokeToken(ctx context.Context, name string) error {
-	return c.change(ctx, "revoke token "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "revoke token "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.DeleteToken(ctx, connect.NewRequest(&apiv1.DeleteTokenRequest{Name: name}))
 		return err
 	}, ErrNotFound)

@@ -18,31 +18,33 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// transport has a kind of connection for each kind of call. Calls of which any number may be on their way at a time share
-// one connection to a node by HTTP/2. Submissions, at most maxFlights at a time and the most frequent of all, each have one
-// for themselves, which stays open: HTTP/1.1 hands a message over between half as many goroutines, on both sides, and needs
-// half of the processor time (docs/decisions/0039-streams-and-prefetch.md). So do streams that go both ways.
+// transport chooses a kind of connection for each call. Most calls share one HTTP/2 connection per
+// node. Submissions, which are the most frequent calls but have limited concurrency, each use a
+// persistent HTTP/1.1 connection: it passes a message between half as many goroutines on both
+// sides, and needs half the CPU time (docs/decisions/0039-streams-and-prefetch.md). Bidirectional
+// streams use HTTP/1.1 too.
 type transport struct {
 	shared, submits, streams *http.Transport
-	plain                    *http.Transport // for hosts that may not speak HTTP/2: proxies, and those that have not answered yet
-	line                     *line
-	route                    *route
-	bodies                   sync.Pool // *[]byte, of submissions that were answered
+	// for hosts that may not speak HTTP/2: proxies, and those that have not responded yet
+	plain     *http.Transport
+	stability *Stability
+	route     *Router
+	bodies    sync.Pool // of *[]byte, for the bodies of submissions
 }
 
 const (
-	dialTimeout = 3 * time.Second  // bounds the opening of a connection
-	idleTimeout = 90 * time.Second // of a connection that nobody uses: before the node closes it, after two minutes
-	sendBuffer  = 256 << 10        // of a connection for submissions: a message of 500 jobs with small inputs is one write
+	dialTimeout = 3 * time.Second
+	idleTimeout = 90 * time.Second // shorter than the node's two minutes, so that the client closes first
+	sendBuffer  = 256 << 10        // write buffer for submissions; fits 500 jobs with small inputs
 )
 
-// newHTTPClient speaks HTTP without encryption to http:// addresses, until life ends. dials is set once a connection was made. folder, if not
-// nil, has the certificates for https:// ones.
-func newHTTPClient(life context.Context, open func(context.Context, string, string) (net.Conn, error), folder *certs.Folder, dials *atomic.Bool, line *line, route *route) *http.Client {
+// newHTTPClient returns the built-in HTTP client. Its connections are closed when the router's life
+// ends.
+func newHTTPClient(life context.Context, open func(context.Context, string, string) (net.Conn, error), folder *certs.Folder, dials *atomic.Bool, line *Stability, route *Router) *http.Client {
 	if open == nil {
 		open = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
 	}
-	// The transport goes on with it when the call that it was for has long ended.
+	// The transport may continue a dial long after the call that started it has ended.
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
@@ -52,13 +54,13 @@ func newHTTPClient(life context.Context, open func(context.Context, string, stri
 			return nil, err
 		}
 		dials.Store(true)
-		line.learn(conn)
+		line.observe(conn)
 		return &ownConn{Conn: conn, release: context.AfterFunc(life, func() { _ = conn.Close() })}, nil
 	}
-	// A node never sends a caller elsewhere: only what stands before it could, and to plain HTTP.
+	// Nodes never redirect. A proxy might, possibly to plain HTTP.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	t := &transport{shared: newShared(dial), submits: newOwn(dial, sendBuffer), streams: newOwn(dial, 16<<10), line: line, route: route}
-	t.plain = newOwn(dial, 16<<10)
+	t := &transport{shared: newShared(dial), submits: newHTTP1(dial, sendBuffer), streams: newHTTP1(dial, 16<<10), stability: line, route: route}
+	t.plain = newHTTP1(dial, 16<<10)
 	t.plain.MaxIdleConnsPerHost = 2 * maxPolls
 	if folder != nil {
 		t.shared.DialTLSContext = secured(dial, folder, certs.HTTP2)
@@ -70,7 +72,7 @@ func newHTTPClient(life context.Context, open func(context.Context, string, stri
 
 type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
 
-// secured makes connections by TLS, with the certificates that the folder has at that moment.
+// secured returns a TLS dialer that uses the folder's current certificates for each connection.
 func secured(dial dialer, folder *certs.Folder, protocol string) dialer {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
@@ -83,23 +85,24 @@ func secured(dial dialer, folder *certs.Folder, protocol string) dialer {
 	}
 }
 
-// ownConn ends with the client, also while the transport still has a use for it: a call that was given up a moment ago, say.
+// ownConn is a connection that is closed with the client, even if the transport is still using it,
+// as for a call that has just been abandoned.
 type ownConn struct {
 	net.Conn
 	release func() bool
-	request atomic.Pointer[io.ReadCloser] // the body that is being sent: of a stream, which ends only when somebody ends it
+	request atomic.Pointer[io.ReadCloser] // the request body of a stream, which must be closed explicitly
 }
 
 func (c *ownConn) Close() error {
 	c.release()
 	if body := c.request.Load(); body != nil {
-		_ = (*body).Close() // the transport tells nobody that the connection has ended before it has read all of it (golang/go#62447)
+		_ = (*body).Close() // the transport reports a closed connection only after the body ends (golang/go#62447)
 	}
 	return c.Conn.Close()
 }
 
-// newShared speaks HTTP/2 from the first byte. A peer that is silent is pinged: a partition must not hold a stream until TCP
-// gives up, which takes minutes.
+// newShared returns an HTTP/2 transport with prior knowledge. It pings silent peers; otherwise a
+// network partition would hold a stream open for the minutes that TCP takes to give up.
 func newShared(dial func(context.Context, string, string) (net.Conn, error)) *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
@@ -118,8 +121,9 @@ func newShared(dial func(context.Context, string, string) (net.Conn, error)) *ht
 	}
 }
 
-// newOwn speaks HTTP/1.1. A peer that is silent is noticed by the bound of each submission's try, as soon as by a ping.
-func newOwn(dial func(context.Context, string, string) (net.Conn, error), writeBuffer int) *http.Transport {
+// newHTTP1 returns an HTTP/1.1 transport. It sends no pings: the timeout of a try detects a silent
+// peer just as quickly.
+func newHTTP1(dial func(context.Context, string, string) (net.Conn, error), writeBuffer int) *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	return &http.Transport{
@@ -139,7 +143,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	case is(apiv1connect.FanfoldSubmitJobsProcedure):
 		return t.submit(r)
 	case is(apiv1connect.FanfoldSubmitStreamProcedure):
-		return t.duplex(r, t.submits, false) // each message is bounded
+		return t.duplex(r, t.submits, false) // each request has its own timeout
 	case is(apiv1connect.FanfoldWorkProcedure), is(apiv1connect.FanfoldAwaitJobsProcedure):
 		return t.duplex(r, t.streams, r.Header.Get(wire.KeepAliveHeader) == "")
 	}
@@ -149,8 +153,8 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return t.shared.RoundTrip(r)
 }
 
-// submit gives the transport a body that it knows to be in memory. Of any other it sends the header by itself first, which is a
-// second packet that wakes the node, and copies the body through a buffer of its own.
+// submit copies the body into a bytes.Reader. For any other type the transport sends the headers in
+// a separate packet, which wakes the node twice, and copies the body through another buffer.
 func (t *transport) submit(r *http.Request) (*http.Response, error) {
 	if r.ContentLength <= 0 {
 		return t.submits.RoundTrip(r)
@@ -164,16 +168,16 @@ func (t *transport) submit(r *http.Request) (*http.Response, error) {
 	if err = errors.Join(err, r.Body.Close()); err != nil {
 		return nil, err
 	}
-	own := *r // not ours to change
+	own := *r // a RoundTripper must not modify the request
 	own.Body, own.GetBody = io.NopCloser(bytes.NewReader(*body)), nil
 	res, err := t.submits.RoundTrip(&own)
 	if err == nil && res.StatusCode == http.StatusOK {
-		t.bodies.Put(body) // a node has read all of a message that it accepts; of any other the rest may still be on its way
+		t.bodies.Put(body) // only success shows that the transport has finished with the body
 	}
 	return res, err
 }
 
-// CloseIdleConnections is what http.Client asks for.
+// CloseIdleConnections implements the optional method that http.Client calls.
 func (t *transport) CloseIdleConnections() {
 	t.shared.CloseIdleConnections()
 	t.submits.CloseIdleConnections()

@@ -13,12 +13,9 @@ import (
 	"time"
 )
 
-// A step in a stored graph and a task of a worker must agree about their types, and the agreement is
-// about JSON, because that is what travels. So a fingerprint is the hash of a type's JSON shape: names
-// of Go types, of packages, and whether there is a pointer, do not matter; names and shapes of fields do.
-
-// fingerprint of a task from In to Out: 16 hexadecimal digits, or "" (which matches all) when nothing
-// is known about either.
+// Fingerprint identifies the types of a task by a hash of their JSON shapes, as 16 hexadecimal
+// digits. Field names and shapes matter; Go type names, packages and pointers do not, because only
+// JSON is exchanged. If both shapes are "any", it returns "", which matches every fingerprint.
 func fingerprint(in, out reflect.Type) string {
 	a, b := shapeOf(in), shapeOf(out)
 	if a == "any" && b == "any" {
@@ -28,7 +25,7 @@ func fingerprint(in, out reflect.Type) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// shapeOf describes the JSON that a type becomes, such as {"name":string,"sizes":[int]}.
+// Shape describes the JSON encoding of a type, such as {"name":string,"sizes":[int]}.
 func shapeOf(t reflect.Type) string {
 	if shape, ok := shapes.Load(t); ok {
 		return shape.(string)
@@ -39,7 +36,7 @@ func shapeOf(t reflect.Type) string {
 	return b.String()
 }
 
-// shapes caches shapeOf. Tasks are declared at startup, and every map-reduce repeats large types.
+// shapes caches Shape. Tasks are declared at startup, and every map-reduce repeats large types.
 var shapes sync.Map
 
 var (
@@ -50,8 +47,8 @@ var (
 	jsonNumberType = reflect.TypeFor[json.Number]()
 )
 
-// writeShape writes t's shape. above holds the struct types around it: a recursive type refers to the
-// enclosing one by how far up it is, which two types of the same shape have in common.
+// writeShape writes t's shape. above lists the enclosing types. A recursive reference is written as
+// its distance in that list, so that it does not depend on type names.
 func writeShape(b *strings.Builder, t reflect.Type, above []reflect.Type) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -94,7 +91,7 @@ func writeShape(b *strings.Builder, t reflect.Type, above []reflect.Type) {
 	case reflect.Struct:
 		writeStructShape(b, t, above)
 	default:
-		fmt.Fprintf(b, "invalid:%s", t.Kind()) // a channel or a function: encoding will say so
+		fmt.Fprintf(b, "invalid:%s", t.Kind()) // a channel, function or complex number
 	}
 }
 
@@ -139,7 +136,7 @@ func writeStructShape(b *strings.Builder, t reflect.Type, above []reflect.Type) 
 	b.WriteByte('}')
 }
 
-// isBytes says whether encoding/json writes t as a base64 string.
+// IsBytes reports whether encoding/json writes t as a base64 string.
 func isBytes(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 &&
 		!implements(t.Elem(), jsonMarshaler) && !implements(t.Elem(), textMarshaler)
@@ -149,7 +146,7 @@ func implements(t, iface reflect.Type) bool {
 	return t.Kind() != reflect.Interface && (t.Implements(iface) || reflect.PointerTo(t).Implements(iface))
 }
 
-// jsonField is a member that encoding/json gives to a struct.
+// jsonField is a struct field that encoding/json encodes.
 type jsonField struct {
 	name   string
 	typ    reflect.Type
@@ -220,7 +217,7 @@ func collectFields(all *[]jsonField, t reflect.Type, base uintptr, direct bool, 
 	}
 }
 
-// quotable says whether encoding/json honours the string option for a field of this type.
+// quotable reports whether encoding/json honors the string option for a field of type t.
 func quotable(t reflect.Type) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()

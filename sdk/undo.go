@@ -17,13 +17,13 @@ type Undo[In, Out any] struct {
 	Key string `json:"key"`
 }
 
-// undoing is the undo of a task, without its types.
-type undoing struct {
+// compensation is the compensation of a task, without its types.
+type compensation struct {
 	core    *taskCore
 	options dag.Options
 }
 
-func (u *undoing) step() *dag.Undo {
+func (u *compensation) step() *dag.Undo {
 	if u == nil {
 		return nil
 	}
@@ -46,6 +46,6 @@ func WithUndo[In, Out, X any](do *Task[In, Out], undo *Task[Undo[In, Out], X]) *
 		panic(fmt.Sprintf("sdk: %s: task %s is a compensation and cannot have one itself", caller(1), undo.core.name))
 	}
 	c := do.With()
-	c.undo = &undoing{core: undo.core, options: undo.options}
+	c.undo = &compensation{core: undo.core, options: undo.options}
 	return c
 }

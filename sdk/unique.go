@@ -92,8 +92,8 @@ func uniqueOption(u *apiv1.Unique, bad bool) SubmitOption {
 	})
 }
 
-// deriveUnique makes the key of a job that gave none of its input, before anything encodes that: a codec
-// may write the same input in other bytes each time.
+// deriveUnique derives a missing unique key from the input. It must run before the codec, whose
+// output for the same input may vary.
 func (s *submitSettings) deriveUnique(input []byte) {
 	if u := s.job.Options.GetUnique(); u != nil && u.Key == "" {
 		u.Key, u.ByValue, u.Derived = inputkey.OfBytes(input), inputkey.OfValue(input), true

@@ -16,11 +16,12 @@ import (
 )
 
 const (
-	maxInline = 256 << 10 // of a value within a message; also the size of a chunk
+	maxInline = 256 << 10 // largest value sent within a message; also the chunk size
 	maxValue  = 64 << 20
 )
 
-// value makes a document ready to travel: as it is, or uploaded before when it is large. result: a task has made it.
+// value returns a document in its API form: inline, or uploaded as a blob if it is large. result
+// marks it as a task's result.
 func (c *Client) value(ctx context.Context, doc []byte, result bool) (*apiv1.Value, error) {
 	switch {
 	case len(doc) <= maxInline:
@@ -35,8 +36,8 @@ func (c *Client) value(ctx context.Context, doc []byte, result bool) (*apiv1.Val
 	return &apiv1.Value{Blob: blob}, nil
 }
 
-// upload sends a document chunk by chunk, in order. A chunk that comes twice is accepted, so each call
-// can be repeated.
+// upload sends a document in chunks, in order. Nodes accept a duplicate chunk, so each call can be
+// retried.
 func (c *Client) upload(ctx context.Context, doc []byte, result bool) (*apiv1.Blob, error) {
 	id := make([]byte, 16)
 	rand.Read(id)
@@ -46,7 +47,7 @@ func (c *Client) upload(ctx context.Context, doc []byte, result bool) (*apiv1.Bl
 		n := min(len(doc), maxInline)
 		chunk := doc[:n]
 		doc = doc[n:]
-		err := c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 			req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(i), Data: chunk, Result: result})
 			req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
 			_, err := api.PutChunk(ctx, req)
@@ -62,15 +63,15 @@ func (c *Client) upload(ctx context.Context, doc []byte, result bool) (*apiv1.Bl
 	return blob, nil
 }
 
-// read streams a stored value into w. Values do not change, so a stream that breaks is begun again, and
-// what w has already got is skipped.
+// read streams a stored value into w. Values are immutable, so a broken stream is restarted and the
+// bytes already written are skipped.
 func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
 	what.Namespace = c.cfg.Namespace
 	written := 0
-	var failed error // of w: no other try helps
-	err := c.retry(ctx, plan{}, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	var failed error // ends the call without a retry
+	err := c.retry(ctx, callOptions{}, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		ctx, cancel := context.WithCancel(ctx)
-		defer cancel() // a stream that is left early must end
+		defer cancel() // ends the stream on an early return
 		stream, err := api.ReadValue(ctx, connect.NewRequest(what))
 		if err != nil {
 			return err
@@ -89,7 +90,7 @@ func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Wr
 			}
 			written += len(data) - n
 		}
-		if what.Partial && written > 0 { // there may be more by now, and not at the end
+		if what.Partial && written > 0 { // cannot resume: results may have been inserted since
 			failed = stream.Err()
 			return nil
 		}
@@ -109,7 +110,7 @@ func (c *Client) readAll(ctx context.Context, what *apiv1.ReadValueRequest) ([]b
 	return b.Bytes(), nil
 }
 
-// readPlain streams a stored value into w. To decode a value takes all of it in memory.
+// readPlain is read with decoding. With a codec it has to buffer the whole value.
 func (c *Client) readPlain(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
 	if c.cfg.Codec == nil {
 		return c.read(ctx, what, w)
@@ -151,7 +152,7 @@ func (c *Client) ReadPartial(ctx context.Context, id, step string, w io.Writer) 
 // unfinished job, a [*JobError] for a failed or canceled one, and [ErrNotFound] for an unknown ID.
 func (c *Client) Result(ctx context.Context, id string) ([]byte, error) {
 	var res *apiv1.GetJobResponse
-	err := c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		r, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace, WithResult: true}))
 		if err == nil {
 			res = r.Msg

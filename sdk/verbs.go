@@ -38,7 +38,7 @@ func EachSettled[In, Out any](in Ref[[]In], task *Task[In, Out], opts ...EachOpt
 	return ref[[]Settled[Out]](addEach(in.at, caller(1), task.core, task.undo, task.opts, reflect.TypeFor[[]In](), opts, true))
 }
 
-func addEach(in anchor, at string, core *taskCore, undo *undoing, task []TaskOption, list reflect.Type, opts []EachOption, settled bool) anchor {
+func addEach(in anchor, at string, core *taskCore, undo *compensation, task []TaskOption, list reflect.Type, opts []EachOption, settled bool) anchor {
 	return addStep(in, at, stepSpec{
 		kind: dag.StepMap, core: core, undo: undo, list: checkList(list), task: applyTask(task),
 		step: func(s *settings) {

@@ -28,7 +28,7 @@ func OnVersion(version string) SubmitOption {
 // Bind pins an existing job to a worker version, or unpins it if version is empty. Running tasks
 // finish where they are.
 func (c *Client) Bind(ctx context.Context, id, version string) error {
-	return c.change(ctx, "bind job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "bind job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.BindJob(ctx, connect.NewRequest(&apiv1.BindJobRequest{Id: id, Namespace: c.cfg.Namespace, Version: version}))
 		return err
 	}, nil)
@@ -40,7 +40,7 @@ func (c *Client) Bind(ctx context.Context, id, version string) error {
 func (c *Client) Roll(ctx context.Context, workflow, from, to string) (jobs int, err error) {
 	q := &apiv1.RollJobsRequest{Namespace: c.cfg.Namespace, Workflow: workflow, From: from, To: to}
 	for more := true; more && err == nil; more = q.PageToken != "" {
-		err = c.change(ctx, fmt.Sprintf("roll jobs from version %q to %q", from, to), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		err = c.mutate(ctx, fmt.Sprintf("roll jobs from version %q to %q", from, to), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 			res, err := api.RollJobs(ctx, connect.NewRequest(q))
 			if err == nil {
 				jobs, q.PageToken = jobs+int(res.Msg.Jobs), res.Msg.NextPageToken
@@ -55,7 +55,7 @@ func (c *Client) Roll(ctx context.Context, workflow, from, to string) (jobs int,
 // them. An empty workflow selects all. A worker version that no job is pinned to is listed with an
 // empty Workflow.
 func (c *Client) Versions(ctx context.Context, workflow string) (all []*VersionStatus, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListVersions(ctx, connect.NewRequest(&apiv1.ListVersionsRequest{Namespace: c.cfg.Namespace, Workflow: workflow}))
 		if err == nil {
 			all = res.Msg.Versions

@@ -18,7 +18,7 @@ type WebhookEndpointStatus = apiv1.WebhookEndpointStatus
 
 // Webhooks lists the webhook sources and endpoints of the client's namespace, by name.
 func (c *Client) Webhooks(ctx context.Context) (sources []*WebhookSourceStatus, endpoints []*WebhookEndpointStatus, err error) {
-	err = c.retry(ctx, reading, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		r, err := api.ListWebhooks(ctx, connect.NewRequest(&apiv1.ListWebhooksRequest{Namespace: c.cfg.Namespace}))
 		if err == nil {
 			sources, endpoints = r.Msg.Sources, r.Msg.Endpoints
@@ -46,7 +46,7 @@ func (c *Client) changeWebhook(ctx context.Context, n *apiv1.WebhookName, change
 	if change == "delete" {
 		done = ErrNotFound
 	}
-	return c.change(ctx, change+" webhook "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, change+" webhook "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.ChangeWebhook(ctx, connect.NewRequest(&apiv1.ChangeWebhookRequest{Name: n, Change: change}))
 		return err
 	}, done)
@@ -61,7 +61,7 @@ func (c *Client) endpointName(name string) *apiv1.WebhookName {
 }
 
 func (c *Client) setWebhook(ctx context.Context, q *apiv1.SetWebhookRequest) (res *apiv1.SetWebhookResponse, err error) {
-	err = c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		r, err := api.SetWebhook(ctx, connect.NewRequest(q))
 		if err == nil {
 			res = r.Msg

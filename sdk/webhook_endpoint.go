@@ -54,7 +54,7 @@ func (c *Client) SetWebhookEndpoint(ctx context.Context, p WebhookEndpoint) (sec
 			}
 			made = !has
 		}
-		if made { // here and not by the node: an answer that is lost would take the secret with it
+		if made { // in the client, because a secret from the node could be lost with its response
 			_, secret = webhook.NewSecret()
 			secrets = []string{secret}
 		}
@@ -87,7 +87,7 @@ func (c *Client) DeleteWebhookEndpoint(ctx context.Context, name string) error {
 
 // TestWebhookEndpoint sends a webhook.test event and returns the delivery's ID.
 func (c *Client) TestWebhookEndpoint(ctx context.Context, name string) (id string, err error) {
-	err = c.retry(ctx, changing, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		r, err := api.ChangeWebhook(ctx, connect.NewRequest(&apiv1.ChangeWebhookRequest{Name: c.endpointName(name), Change: "test"}))
 		if err == nil {
 			id = r.Msg.Delivery

@@ -79,13 +79,13 @@ func SetSignalSource[T, Out any](ctx context.Context, c *Client, source WebhookS
 	return c.setJobSource(ctx, source, graph, &apiv1.WebhookSource{Signal: s.name, About: about})
 }
 
-// setJobSource sets a source that makes jobs; what is the rest of it.
+// setJobSource sets a source that starts jobs of graph. It adds the job's settings to what.
 func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte, what *apiv1.WebhookSource) error {
 	var o submitSettings
 	for _, option := range s.Options {
 		option.submitOption(&o)
 	}
-	if o.ofOne() {
+	if o.singleJobOnly() {
 		o.fail("%w: JobID, JobKey, StartAt, StartBy and WithSignal apply only to a single job", ErrInvalid)
 	}
 	if len(o.errs) > 0 {
@@ -110,7 +110,7 @@ func (s *Signal[T]) SetWebhookSource(ctx context.Context, c *Client, source Webh
 	return c.setSource(ctx, source, &apiv1.WebhookSource{Signal: s.name, About: about})
 }
 
-// setSource sets a source, of which what says what becomes of its messages.
+// setSource sets a source. what says how its messages are handled.
 func (c *Client) setSource(ctx context.Context, s WebhookSource, what *apiv1.WebhookSource) error {
 	if s.MaxBytes < 0 || s.MaxBytes > 1<<30 {
 		return fmt.Errorf("sdk: webhook source %s: %w: MaxBytes is %d", s.Name, ErrInvalid, s.MaxBytes)

@@ -67,13 +67,14 @@ type WorkerConfig struct {
 type Worker struct {
 	client *Client
 	cfg    WorkerConfig
-	local  *slog.Logger // of tasks
+	local  *slog.Logger // receives task logs
 	tasks  map[string]*taskCore
-	// declared: tasks that were registered without a function, and where. Some Bind must bring it.
+	// declared maps the tasks that were registered without a handler to the line that registered
+	// them. Run requires a handler for each.
 	declared map[string]string
 	units    []Registrable
 	errs     []error
-	session  atomic.Pointer[session] // since Run
+	session  atomic.Pointer[session] // set by Run
 }
 
 // NewWorker returns a worker. [Worker.Run] reports errors in the configuration and in registration.
@@ -87,7 +88,7 @@ func NewWorker(client *Client, cfg WorkerConfig) *Worker {
 	return w
 }
 
-// slotsMax bounds a worker's slots, and with them what it holds beyond.
+// slotsMax limits a worker's slots and prefetched tasks together.
 const slotsMax = 10_000
 
 func (cfg WorkerConfig) withDefaults() (WorkerConfig, []error) {

@@ -104,7 +104,7 @@ func (w *Workflow[In, Out]) addTo(in anchor, at string, opts []StepOption) ancho
 // Ref is a placeholder for a value that a job will have: its input or the result of a step. It is
 // valid only while its workflow is being built.
 type Ref[T any] struct {
-	_  [0]func(T) // two Refs of different types do not convert into each other
+	_  [0]func(T) // prevents conversion between Refs of different types
 	at anchor
 }
 

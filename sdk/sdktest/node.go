@@ -20,22 +20,22 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
-// node is a member's disk, which outlives its process, and the process.
+// node is a cluster member: its disk, which survives crashes, and its running instance.
 type node struct {
 	cluster *Cluster
 	peer    cluster.Peer
 	peers   []cluster.Peer
-	log     *memory // the log and the votes: what is there is on disk
+	log     *raftStore // Raft's log and votes; every write is durable
 
 	live atomic.Pointer[cluster.Node] // nil: not running
 
-	mu   sync.Mutex // guards what follows, and the changes of live
+	mu   sync.Mutex // guards what follows, and writes to live
 	disk *vfs.MemFS
 	run  chan error
 }
 
 func newNode(c *Cluster, peer cluster.Peer, peers []cluster.Peer) *node {
-	return &node{cluster: c, peer: peer, peers: peers, log: newMemory(), disk: vfs.NewCrashableMem()}
+	return &node{cluster: c, peer: peer, peers: peers, log: newRaftStore(), disk: vfs.NewCrashableMem()}
 }
 
 // start runs the node on its disk.
@@ -68,26 +68,27 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		OpenLogs: func(string) (cluster.LogStores, error) {
 			return cluster.LogStores{Log: n.log, Stable: n.log, Close: func() error { return nil }}, nil
 		},
-		RaftTransport: func() (raft.Transport, error) { return n.cluster.wire(n), nil },
+		RaftTransport: func() (raft.Transport, error) { return n.cluster.newTransport(n), nil },
 		APIListener:   listener,
 		DialAPI: func(ctx context.Context, address string) (net.Conn, error) {
 			return n.cluster.net.Dialer(n.peer.ID)(ctx, "tcp", address)
 		},
 		Logger: n.cluster.log, CheckInvariants: n.cluster.virtual,
 		Exit: func(int) {}, // Run returns the reason
-		// What a test listens on is on this machine.
+		// Allow webhooks to the test's own servers.
 		WebhookAllow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
 	}
 	if n.cluster.virtual {
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 24*time.Hour, 24*time.Hour, 12*time.Hour // elections.go
+		// see raftTransport
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 24*time.Hour, 24*time.Hour, 12*time.Hour
 		cfg.SnapshotInterval = time.Hour
-		cfg.StallTimeout = 24 * time.Hour // its disk is memory
+		cfg.StallTimeout = 24 * time.Hour // an in-memory disk cannot stall
 		cfg.Calm = n.cluster.net.Calm
 	}
 	return cfg
 }
 
-// current is the running node, nil if it is not running.
+// current returns the running instance, or nil.
 func (n *node) current() *cluster.Node { return n.live.Load() }
 
 func (n *node) leads() bool {
@@ -99,7 +100,7 @@ func (n *node) leads() bool {
 	return ok
 }
 
-// stop ends the node in good order.
+// stop shuts the node down gracefully.
 func (n *node) stop() {
 	n.mu.Lock()
 	live, run := n.live.Swap(nil), n.run
@@ -110,8 +111,7 @@ func (n *node) stop() {
 	}
 }
 
-// kill ends the node as kill -9 and a power cut together do: nothing more leaves it, and what was not
-// synced is not on its disk.
+// kill simulates a power failure: the node sends nothing more, and loses its unsynced writes.
 func (n *node) kill() {
 	n.mu.Lock()
 	if n.live.Load() == nil {
@@ -125,8 +125,8 @@ func (n *node) kill() {
 	n.stop()
 }
 
-// memory is a node's log and votes.
-type memory struct {
+// raftStore is an in-memory Raft log and stable store.
+type raftStore struct {
 	*raft.InmemStore // the log
 
 	mu     sync.Mutex // guards what follows
@@ -134,12 +134,12 @@ type memory struct {
 	grown  chan struct{} // closed when the log has grown
 }
 
-func newMemory() *memory {
-	return &memory{InmemStore: raft.NewInmemStore(), stable: map[string][]byte{}, grown: make(chan struct{})}
+func newRaftStore() *raftStore {
+	return &raftStore{InmemStore: raft.NewInmemStore(), stable: map[string][]byte{}, grown: make(chan struct{})}
 }
 
-// StoreLogs appends to the log, and says so.
-func (m *memory) StoreLogs(logs []*raft.Log) error {
+// StoreLogs appends to the log and wakes the goroutines that wait for it to grow.
+func (m *raftStore) StoreLogs(logs []*raft.Log) error {
 	err := m.InmemStore.StoreLogs(logs)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -148,31 +148,31 @@ func (m *memory) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-func (m *memory) grows() <-chan struct{} {
+func (m *raftStore) grows() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.grown
 }
 
-func (m *memory) Set(key, value []byte) error {
+func (m *raftStore) Set(key, value []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stable[string(key)] = bytes.Clone(value)
 	return nil
 }
 
-// Get gives nothing for a key that is not there, as Raft expects it.
-func (m *memory) Get(key []byte) ([]byte, error) {
+// Get returns nil without an error for a missing key, as Raft expects.
+func (m *raftStore) Get(key []byte) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return bytes.Clone(m.stable[string(key)]), nil
 }
 
-func (m *memory) SetUint64(key []byte, value uint64) error {
+func (m *raftStore) SetUint64(key []byte, value uint64) error {
 	return m.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
-func (m *memory) GetUint64(key []byte) (uint64, error) {
+func (m *raftStore) GetUint64(key []byte) (uint64, error) {
 	value, err := m.Get(key)
 	if len(value) < 8 {
 		return 0, err
@@ -180,9 +180,9 @@ func (m *memory) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(value), err
 }
 
-// compare says which of two logs wins an election.
-func (m *memory) compare(other *memory) int {
-	last := func(m *memory) (term, index uint64) {
+// compare orders two logs by how up to date they are, as in a Raft election.
+func (m *raftStore) compare(other *raftStore) int {
+	last := func(m *raftStore) (term, index uint64) {
 		var entry raft.Log
 		if index, _ = m.LastIndex(); index > 0 && m.GetLog(index, &entry) == nil {
 			term = entry.Term
@@ -194,9 +194,9 @@ func (m *memory) compare(other *memory) int {
 	return cmp.Or(cmp.Compare(aTerm, bTerm), cmp.Compare(a, b))
 }
 
-// copyOf is the log as it is now: what the dying process still writes does not count.
-func copyOf(from *memory) *memory {
-	to := newMemory()
+// copyOf snapshots a store, so that later writes of the dying node are lost.
+func copyOf(from *raftStore) *raftStore {
+	to := newRaftStore()
 	first, _ := from.FirstIndex()
 	last, _ := from.LastIndex()
 	for i := first; i > 0 && i <= last; i++ {
@@ -211,17 +211,17 @@ func copyOf(from *memory) *memory {
 	return to
 }
 
-// wireTimeout bounds one call between nodes' Raft.
-const wireTimeout = 200 * time.Millisecond
+// rpcTimeout limits one Raft RPC.
+const rpcTimeout = 200 * time.Millisecond
 
-// wire makes a node's Raft transport and connects it with those that it can reach.
-func (c *Cluster) wire(n *node) raft.Transport {
-	address, made := raft.NewInmemTransportWithTimeout(wireAddress(n.peer), wireTimeout)
+// newTransport creates a node's Raft transport and connects it to the nodes that it can reach.
+func (c *Cluster) newTransport(n *node) raft.Transport {
+	address, made := raft.NewInmemTransportWithTimeout(raftAddress(n.peer), rpcTimeout)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	made.Connect(address, made) // by which the node is asked to stand for election
-	w := &wire{InmemTransport: made, cluster: c, node: n.peer, log: n.log, closed: make(chan struct{}), told: map[raft.ServerID]told{}, lost: map[raft.ServerID]bool{}}
-	c.wires[address] = w
+	made.Connect(address, made) // for campaign
+	w := &raftTransport{InmemTransport: made, cluster: c, node: n.peer, log: n.log, closed: make(chan struct{}), acked: map[raft.ServerID]position{}, lost: map[raft.ServerID]bool{}}
+	c.transports[address] = w
 	c.rewire()
 	if !c.virtual {
 		return made
@@ -229,20 +229,20 @@ func (c *Cluster) wire(n *node) raft.Transport {
 	return w
 }
 
-func wireAddress(p cluster.Peer) raft.ServerAddress {
+func raftAddress(p cluster.Peer) raft.ServerAddress {
 	return cluster.ServerAddress(p.RaftAddress, p.APIAddress)
 }
 
-// rewire connects and disconnects every pair of nodes as apart says. Precondition: mu is held.
+// rewire connects or disconnects every pair of nodes according to cut. Precondition: mu is held.
 func (c *Cluster) rewire() {
 	close(c.rewired)
 	c.rewired = make(chan struct{})
 	for _, a := range c.nodes {
 		for _, b := range c.nodes {
-			from, to := c.wires[wireAddress(a.peer)], c.wires[wireAddress(b.peer)]
+			from, to := c.transports[raftAddress(a.peer)], c.transports[raftAddress(b.peer)]
 			switch {
 			case from == nil || to == nil || a == b:
-			case c.apart[pair(a.peer.ID, b.peer.ID)]:
+			case c.cut[pair(a.peer.ID, b.peer.ID)]:
 				from.Disconnect(to.LocalAddr())
 			default:
 				from.Connect(to.LocalAddr(), to.InmemTransport)
@@ -251,17 +251,17 @@ func (c *Cluster) rewire() {
 	}
 }
 
-// unplug takes a node off the network at once.
+// unplug removes a node from the network immediately.
 func (c *Cluster) unplug(p cluster.Peer) {
 	c.net.Kill(p.ID)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer c.rewire()
-	gone := c.wires[wireAddress(p)]
-	delete(c.wires, wireAddress(p))
+	gone := c.transports[raftAddress(p)]
+	delete(c.transports, raftAddress(p))
 	if gone != nil {
 		gone.DisconnectAll()
-		for _, w := range c.wires {
+		for _, w := range c.transports {
 			w.Disconnect(gone.LocalAddr())
 		}
 	}

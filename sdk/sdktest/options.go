@@ -12,7 +12,7 @@ import (
 // Option configures [Run], [Try] and [Explore]. Different options may be given in any order.
 type Option func(*script)
 
-// script is what the options of one run ask for.
+// script holds the options of one run.
 type script struct {
 	workers    int
 	registered []sdk.Registrable
@@ -104,7 +104,7 @@ func (s *script) registrables(unit sdk.Registrable) (all []sdk.Registrable) {
 }
 
 // injectOptions applies FailFirst and LoseLease around whichever handler a task has.
-func (st *stage) injectOptions(host string) sdk.Interceptor {
+func (st *harness) injectOptions(host string) sdk.Interceptor {
 	return func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 		lose, failure := st.script.attempt(sdk.Info(ctx).Task)
 		if lose {
@@ -136,12 +136,12 @@ func (s *script) attempt(task string) (lose bool, failure *countdown) {
 	return lose, nil
 }
 
-// leaseTTL of the workers of a run: the SDK's default.
+// leaseTTL is the lease TTL of a run's workers, which is the SDK's default.
 const leaseTTL = 15 * time.Second
 
 // disconnect isolates a worker. The returned function waits for its leases to expire, and
 // reconnects it.
-func (st *stage) disconnect(host string) (reconnect func()) {
+func (st *harness) disconnect(host string) (reconnect func()) {
 	st.late.Add(1)
 	st.cluster.isolate(host)
 	return func() {

@@ -86,7 +86,7 @@ func (p *plan) unfired() []string {
 var errInjected = errors.New("sdktest: injected fault")
 
 // injectPlan injects the scheduled faults on one worker.
-func (st *stage) injectPlan(host string) sdk.Interceptor {
+func (st *harness) injectPlan(host string) sdk.Interceptor {
 	return func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 		if st.script.plan == nil {
 			return next(ctx, input)
@@ -123,7 +123,7 @@ func (st *stage) injectPlan(host string) sdk.Interceptor {
 
 // cancel cancels the submitted job and reports whether that interrupted the attempt. It does not
 // interrupt detached child jobs and cleanup steps.
-func (st *stage) cancel(ctx context.Context) bool {
+func (st *harness) cancel(ctx context.Context) bool {
 	_ = st.client.Cancel(context.WithoutCancel(ctx), st.root, errInjected.Error()) // it may have finished
 	select {
 	case <-ctx.Done():
@@ -135,7 +135,7 @@ func (st *stage) cancel(ctx context.Context) bool {
 
 // pathOf returns the prefix of the points of a job. Unlike the job's ID, it is the same in every
 // run.
-func (st *stage) pathOf(ctx context.Context, id string) (path string, compensation bool, err error) {
+func (st *harness) pathOf(ctx context.Context, id string) (path string, compensation bool, err error) {
 	if id == st.root {
 		return "", false, nil
 	}

@@ -67,7 +67,7 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	ctx, abort := context.WithCancelCause(t.Context())
 	defer abort(nil)
 	c := NewCluster(t, 1)
-	st := &stage{
+	st := &harness{
 		script: s, cluster: c, client: c.Client(), abort: abort, units: s.registrables(unit),
 		served: map[string]bool{}, runs: map[taskID]int{}, submitted: make(chan struct{}),
 	}
@@ -119,8 +119,8 @@ func checkTypes[In, Out any](unit sdk.Submittable[In, Out], s *script) error {
 	return nil
 }
 
-// stage is the cluster and the workers of one run.
-type stage struct {
+// harness is the cluster and the workers of one run.
+type harness struct {
 	script    *script
 	cluster   *Cluster
 	client    *sdk.Client
@@ -140,7 +140,7 @@ type stage struct {
 }
 
 // serve starts workers for queues that have none.
-func (st *stage) serve(queues []string) {
+func (st *harness) serve(queues []string) {
 	slots := map[string]int{}
 	for _, q := range queues {
 		if !st.served[q] {

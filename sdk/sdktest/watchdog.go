@@ -66,7 +66,7 @@ type taskID struct {
 
 // count records activity for the watchdog. It detects endless repetition itself, because virtual
 // time may not advance during it.
-func (st *stage) count(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
+func (st *harness) count(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 	info := sdk.Info(ctx)
 	id := taskID{info.Job, info.Step, info.Shard}
 	st.mu.Lock()
@@ -85,7 +85,7 @@ func (st *stage) count(ctx context.Context, input []byte, next sdk.Handler) ([]b
 
 // watch serves queues that appear while the job runs, and aborts the run if the job is stuck. It
 // looks less often as time passes, so that long waits stay cheap.
-func (st *stage) watch(ctx context.Context, timeout time.Duration) {
+func (st *harness) watch(ctx context.Context, timeout time.Duration) {
 	began, active, seen := time.Now(), time.Now(), 0
 	for {
 		select {
@@ -127,7 +127,7 @@ type diagnosis struct {
 	other     bool // a handler is running
 }
 
-func (st *stage) diagnose(ctx context.Context) (d diagnosis) {
+func (st *harness) diagnose(ctx context.Context) (d diagnosis) {
 	for job, err := range st.client.List(ctx, sdk.JobFilter{}) {
 		if err != nil || sdk.State(job.GetState()).Ended() {
 			continue
@@ -157,7 +157,7 @@ func (st *stage) diagnose(ctx context.Context) (d diagnosis) {
 }
 
 // rootID returns the ID of the submitted job, or "" before the submission has returned.
-func (st *stage) rootID() string {
+func (st *harness) rootID() string {
 	select {
 	case <-st.submitted:
 		return st.root
@@ -167,7 +167,7 @@ func (st *stage) rootID() string {
 }
 
 // settle waits for the compensation jobs and child jobs that outlive the submitted job.
-func (st *stage) settle(ctx context.Context) {
+func (st *harness) settle(ctx context.Context) {
 	for again := true; again && ctx.Err() == nil; {
 		again = false
 		for job, err := range st.client.List(ctx, sdk.JobFilter{State: sdk.Running}) {

@@ -2,21 +2,24 @@ package pipenet
 
 import "time"
 
-// Hosts ask each other all the time whether they are still there. Under virtual time these questions are nearly all of what a test costs that lets
-// days pass. This network knows when it can lose nothing, and tells those who ask.
+// Heartbeats dominate the cost of a test that covers days of virtual time. The network knows when
+// it cannot lose anything, a state that it calls calm, and hosts may skip their heartbeats
+// meanwhile.
 
-// CalmAfter lets the network be calm, when nothing was cut, mended or killed for so long.
+// CalmAfter makes the network calm once no link has been cut or restored, and no host killed, for
+// d. By default it is never calm.
 func (n *Network) CalmAfter(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.calmAfter = d
 }
 
-// Calm returns a channel that is closed before the next link is cut or host is killed. nil: that may happen at any time.
+// Calm returns a channel that is closed before the next link is cut or host is killed. It returns
+// nil if the network is not calm.
 func (n *Network) Calm() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.calmAfter == 0 || len(n.cut) > 0 || time.Since(n.trouble) < n.calmAfter {
+	if n.calmAfter == 0 || len(n.cut) > 0 || time.Since(n.lastFault) < n.calmAfter {
 		return nil
 	}
 	if n.calm == nil {
@@ -25,14 +28,14 @@ func (n *Network) Calm() <-chan struct{} {
 	return n.calm
 }
 
-// troubled ends the calm. Precondition: mu is held.
-func (n *Network) troubled() {
-	n.trouble = time.Now()
+// noteFault ends the calm. Precondition: mu is held.
+func (n *Network) noteFault() {
+	n.lastFault = time.Now()
 	if n.calm != nil {
 		close(n.calm)
 		n.calm = nil
 	}
 }
 
-// Calm is Network.Calm, for who has only the connection.
+// Calm is Network.Calm, for callers that have only the connection.
 func (c *conn) Calm() <-chan struct{} { return c.network.Calm() }

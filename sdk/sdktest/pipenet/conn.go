@@ -11,13 +11,13 @@ import (
 
 // conn is one end of a connection.
 //
-// net.Pipe would be shorter, but its Write waits for the reader, and HTTP/2 writes under a mutex: whoever
-// wants that mutex is blocked in a way in which a bubble's time does not go on, and nothing ever mends the
-// link. So a write never waits here. What is under way is bounded by the protocols' own windows.
+// Unlike with net.Pipe, a write never blocks. HTTP/2 writes while holding a mutex, and a goroutine
+// that waits for a mutex stops a bubble's clock, so a cut link would never heal. The protocols'
+// flow control limits the buffered data.
 type conn struct {
 	network *Network
 	link    link  // from this end
-	in, out *half // what the other end has written, and what this one has
+	in, out *half // the data to read, and the data written
 	once    sync.Once
 	closed  chan struct{}
 	limit   deadline // of reads
@@ -32,8 +32,8 @@ func newConns(n *Network, l link) (near, far *conn) {
 	return near, far
 }
 
-// hole is what is closed when the link heals; nil while it is open.
-func (c *conn) hole() chan struct{} {
+// healed returns a channel that is closed when the link heals, or nil if it is not cut.
+func (c *conn) healed() chan struct{} {
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()
 	return c.network.blocked(c.link.from, c.link.to)
@@ -46,7 +46,7 @@ func (c *conn) Read(b []byte) (int, error) {
 			return 0, net.ErrClosed
 		default:
 		}
-		change := c.hole()
+		change := c.healed()
 		if change == nil {
 			var n int
 			var err error
@@ -69,13 +69,13 @@ func (c *conn) Write(b []byte) (int, error) {
 		return 0, net.ErrClosed
 	default:
 	}
-	if !c.out.write(b) && c.hole() == nil {
+	if !c.out.write(b) && c.healed() == nil {
 		return 0, &net.OpError{Op: "write", Net: "pipe", Err: syscall.EPIPE}
 	}
 	return len(b), nil
 }
 
-// Close ends this end at once. The other end reads what was written before, and then the end.
+// Close closes this end immediately. The other end reads the remaining data and then EOF.
 func (c *conn) Close() error {
 	c.once.Do(func() {
 		c.network.mu.Lock()
@@ -91,21 +91,22 @@ func (c *conn) Close() error {
 func (c *conn) LocalAddr() net.Addr               { return addr(c.link.from) }
 func (c *conn) RemoteAddr() net.Addr              { return addr(c.link.to) }
 func (c *conn) SetReadDeadline(t time.Time) error { c.limit.set(t); return nil }
-func (c *conn) SetWriteDeadline(time.Time) error  { return nil } // a write never waits
+func (c *conn) SetWriteDeadline(time.Time) error  { return nil } // a write never blocks
 func (c *conn) SetDeadline(t time.Time) error     { return c.SetReadDeadline(t) }
 
 // half is one direction of a connection.
 type half struct {
 	mu     sync.Mutex // guards what follows
 	data   []byte
-	ended  bool          // nothing more will be written
-	left   bool          // nobody reads any more
+	ended  bool          // the writer has closed
+	left   bool          // the reader has closed
 	change chan struct{} // closed, and replaced, when there is something to read
 }
 
 func newHalf() *half { return &half{change: make(chan struct{})} }
 
-// read takes what is there. With nothing to say it returns what will be closed when there is.
+// read returns buffered data or EOF. If there is neither, it returns a channel that is closed on
+// the next change.
 func (h *half) read(b []byte) (n int, change chan struct{}, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -122,7 +123,7 @@ func (h *half) read(b []byte) (n int, change chan struct{}, err error) {
 	return 0, h.change, nil
 }
 
-// write reports whether somebody may read it.
+// write buffers b, and returns false if the reader has closed.
 func (h *half) write(b []byte) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -153,7 +154,7 @@ func (h *half) signal() {
 	h.change = make(chan struct{})
 }
 
-// deadline is a point in time that can be moved.
+// deadline is an adjustable read deadline.
 type deadline struct {
 	mu    sync.Mutex // guards what follows
 	timer *time.Timer
@@ -166,13 +167,13 @@ func (d *deadline) passed() chan struct{} {
 	return d.c
 }
 
-// set moves the deadline; the zero time is never. A read that waits notices the new one, because the old
-// channel is closed if the new time has passed, as net/http relies on to interrupt a read.
+// set moves the deadline; the zero time means none. It applies to a blocked read too, which
+// net/http relies on to interrupt one.
 func (d *deadline) set(t time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.timer != nil && !d.timer.Stop() {
-		<-d.c // it has fired: wait for the channel's end
+		<-d.c // the timer has fired; wait until it has closed the channel
 	}
 	d.timer = nil
 	fresh := d.c == nil || isClosed(d.c)

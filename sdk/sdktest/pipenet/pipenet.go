@@ -1,9 +1,9 @@
-// Package pipenet is a network inside one process: listeners and connections by address, without ports,
-// so that it works in a testing/synctest bubble. Links between hosts can be cut and healed. A cut link is
-// a hole and not an error, as in life: what is written, and the end of a connection, arrives when the link
-// heals.
+// Package pipenet is an in-memory network. It has listeners and connections but uses no sockets, so
+// it works in a testing/synctest bubble. Links between hosts can be cut and healed. As in a real
+// network partition, a cut link causes no errors: data and the closing of a connection are delayed
+// until it heals.
 //
-// It knows nothing of Fanfold. All methods are safe for concurrent use.
+// The package does not depend on Fanfold. All methods are safe for concurrent use.
 package pipenet
 
 import (
@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Network joins hosts. A host is the name that precedes the colon of an address.
+// Network connects hosts. A host is the part of an address before the colon.
 type Network struct {
 	mu        sync.Mutex // guards what follows
 	listeners map[string]*Listener
@@ -22,19 +22,19 @@ type Network struct {
 	conns     map[*conn]bool
 
 	calmAfter time.Duration // 0: never
-	trouble   time.Time     // when a link was cut or mended last, or a host killed
-	calm      chan struct{} // closed by the next such event; nil: nobody has asked
+	lastFault time.Time     // when a link was last cut or restored, or a host killed
+	calm      chan struct{} // closed by the next such event; nil until Calm is called
 }
 
 // link is one direction between two hosts.
 type link struct{ from, to string }
 
-// New makes a network without hosts.
+// New returns an empty network.
 func New() *Network {
 	return &Network{listeners: map[string]*Listener{}, cut: map[link]chan struct{}{}, conns: map[*conn]bool{}}
 }
 
-// Listen opens an address, host:port. An address in use is an error.
+// Listen listens on an address, host:port. It fails if the address is in use.
 func (n *Network) Listen(address string) (*Listener, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -46,7 +46,7 @@ func (n *Network) Listen(address string) (*Listener, error) {
 	return l, nil
 }
 
-// Dialer connects from a host. Its type is that of net.Dialer.DialContext.
+// Dialer returns a dial function for the given host, with the signature of net.Dialer.DialContext.
 func (n *Network) Dialer(from string) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, _, address string) (net.Conn, error) { return n.dial(ctx, from, address) }
 }
@@ -90,8 +90,8 @@ func dialError(address string, err error) error {
 	return &net.OpError{Op: "dial", Net: "pipe", Addr: addr(address), Err: err}
 }
 
-// blocked returns what is closed when the hole between two hosts heals; nil: there is none.
-// Precondition: mu is held.
+// blocked returns a channel that is closed when the link between two hosts heals, or nil if it is
+// not cut. Precondition: mu is held.
 func (n *Network) blocked(from, to string) chan struct{} {
 	if c := n.cut[link{from, to}]; c != nil {
 		return c
@@ -99,30 +99,30 @@ func (n *Network) blocked(from, to string) chan struct{} {
 	return n.cut[link{to, from}]
 }
 
-// Cut makes a hole between two hosts, in both directions.
+// Cut cuts the link between two hosts, in both directions.
 func (n *Network) Cut(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if a != b && n.blocked(a, b) == nil {
-		n.troubled()
+		n.noteFault()
 		n.cut[link{a, b}] = make(chan struct{})
 	}
 }
 
-// Mend closes the hole between two hosts.
+// Mend restores the link between two hosts.
 func (n *Network) Mend(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, l := range []link{{a, b}, {b, a}} {
 		if c := n.cut[l]; c != nil {
-			n.troubled()
+			n.noteFault()
 			close(c)
 			delete(n.cut, l)
 		}
 	}
 }
 
-// Close ends all connections and listeners. The network can be used on.
+// Close closes all connections and listeners. The network remains usable.
 func (n *Network) Close() {
 	n.mu.Lock()
 	hosts := map[string]bool{}
@@ -138,21 +138,21 @@ func (n *Network) Close() {
 	}
 }
 
-// Heal closes all holes. What waited goes on.
+// Heal restores all links, and delivers the delayed data.
 func (n *Network) Heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for l, c := range n.cut {
-		n.troubled()
+		n.noteFault()
 		close(c)
 		delete(n.cut, l)
 	}
 }
 
-// Kill closes all connections of a host and its listeners at once, as the death of a process does.
+// Kill closes all connections and listeners of a host, as the death of a process does.
 func (n *Network) Kill(host string) {
 	n.mu.Lock()
-	n.troubled()
+	n.noteFault()
 	var dead []interface{ Close() error }
 	for address, l := range n.listeners {
 		if hostOf(address) == host {
@@ -197,7 +197,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close frees the address. Open connections stay.
+// Close frees the address. It does not close accepted connections.
 func (l *Listener) Close() error {
 	l.once.Do(func() {
 		l.network.mu.Lock()
@@ -210,7 +210,7 @@ func (l *Listener) Close() error {
 	return nil
 }
 
-// Addr is the listener's address.
+// Addr returns the listener's address.
 func (l *Listener) Addr() net.Addr { return addr(l.address) }
 
 type addr string
