@@ -1,8 +1,6 @@
 package sdk
 
-import (
-	"github.com/fanfold/fanfold/dag"
-)
+import "github.com/fanfold/fanfold/dag"
 
 // Again is continue-as-new: when all steps have finished and cond is true, the job restarts with next
 // as its input. Use it for loops and long-lived entities. in must be the workflow's input.
@@ -17,24 +15,27 @@ import (
 // A run that consumed a signal is followed by the next one immediately. Other runs start at least
 // 100 ms apart.
 func Again[In any](in Ref[In], cond Ref[bool], next Ref[In]) {
-	at := caller(1)
-	b, err := in.at.live(at)
+	addAgain(caller(1), in.at, cond.at, next.at)
+}
+
+func addAgain(at string, in, cond, next anchor) {
+	b, err := in.live(at)
 	if err != nil {
 		return // the next use of in reports the error
 	}
-	for _, r := range []anchor{cond.at, next.at} {
+	for _, r := range []anchor{cond, next} {
 		if owner, err := r.live(at); err != nil || owner != b {
 			b.fail(at, "Again: a Ref belongs to another workflow")
 			return
 		}
 	}
 	switch {
-	case in.at.expr.Op != dag.OpInput:
+	case in.expr.Op != dag.OpInput:
 		b.fail(at, "Again: the first argument is not the workflow's input")
 	case b.again != nil:
 		b.fail(at, "Again is called twice: combine the conditions in a task")
 	case len(b.when) > 0:
 		b.fail(at, "Again cannot be used inside a branch")
 	}
-	b.again = &dag.Again{When: []dag.Condition{isTrue(cond)}, Input: next.at.expr}
+	b.again = &dag.Again{When: []dag.Condition{isTrue(cond)}, Input: next.expr}
 }

@@ -70,6 +70,10 @@ type BatchOutcome[T any] struct {
 // Callback returns a batch callback that runs a task or workflow with data, which may have at most
 // 64 KiB of JSON.
 func Callback[T, Out any](u Submittable[BatchOutcome[T], Out], data T) *BatchCallback {
+	return newCallback(u.definition(), data)
+}
+
+func newCallback(u definition, data any) *BatchCallback {
 	graph, err := u.encodedGraph()
 	doc, dataErr := json.Marshal(data)
 	return &BatchCallback{graph: graph, data: doc, err: errors.Join(err, dataErr)}

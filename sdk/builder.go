@@ -40,6 +40,11 @@ func newBuilder(name string, opts []WorkflowOption, at string) *builder {
 	return b
 }
 
+// input returns the workflow's input.
+//
+//go:noinline
+func (b *builder) input() anchor { return anchor{b: b, expr: dag.Expr{Op: dag.OpInput}} }
+
 func (b *builder) fail(at, format string, args ...any) {
 	b.errs = append(b.errs, fmt.Errorf("%s: %s", at, fmt.Sprintf(format, args...)))
 }
@@ -268,8 +273,8 @@ func walkSteps(e *dag.Expr, f func(name string)) {
 	}
 }
 
-// caller returns the call site, as dir/file.go:line, of the function skip-1 frames above its own
-// caller. caller(1) in an exported function is thus the user's line.
+// caller returns a source position as dir/file.go:line. skip is as for runtime.Caller, so caller(1)
+// in an exported function is the line of the application that called it.
 func caller(skip int) string {
 	_, file, line, ok := runtime.Caller(skip + 1)
 	if !ok {

@@ -13,7 +13,7 @@ import "github.com/fanfold/fanfold/dag"
 //
 // To run a workflow's steps as part of the same job, use Then.
 func ThenJob[In, Out any](in Ref[In], w *Workflow[In, Out], opts ...JobStepOption) Ref[Out] {
-	return ref[Out](addChild(in.at, caller(1), w, dag.StepJob, applyJobStep(opts, false)))
+	return Ref[Out]{at: addChild(in.at, caller(1), &w.def, dag.StepJob, applyJobStep(opts, false))}
 }
 
 // ThenJobSettled is ThenJob that catches the child's failure. If the child fails or is canceled,
@@ -25,7 +25,7 @@ func ThenJob[In, Out any](in Ref[In], w *Workflow[In, Out], opts ...JobStepOptio
 //
 // A retry of the parent does not run a caught child again. Requires cluster version 5.
 func ThenJobSettled[In, Out any](in Ref[In], w *Workflow[In, Out], opts ...JobStepOption) Ref[Settled[Out]] {
-	return ref[Settled[Out]](addChild(in.at, caller(1), w, dag.StepJob, applyJobStep(opts, true)))
+	return Ref[Settled[Out]]{at: addChild(in.at, caller(1), &w.def, dag.StepJob, applyJobStep(opts, true))}
 }
 
 // Detached lets a child job keep running when its parent fails or is canceled. The parent still
@@ -44,6 +44,7 @@ func (o JobOption) jobStepOption(s *settings) {
 	}
 }
 
+//go:noinline
 func applyJobStep(opts []JobStepOption, settled bool) func(*settings) {
 	return func(s *settings) {
 		for _, o := range opts {
@@ -54,7 +55,7 @@ func applyJobStep(opts []JobStepOption, settled bool) func(*settings) {
 }
 
 // addChild adds a step that runs w as one child job or as one for each item.
-func addChild[In, Out any](in anchor, at string, w *Workflow[In, Out], kind dag.StepKind, apply func(*settings)) anchor {
+func addChild(in anchor, at string, w *workflowDef, kind dag.StepKind, apply func(*settings)) anchor {
 	b, err := in.live(at)
 	if err != nil {
 		return anchor{b: in.b, err: err}

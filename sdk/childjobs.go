@@ -28,22 +28,23 @@ func (o JobOption) eachJobOption(s *settings)   { o.jobStepOption(s) }
 // or be canceled. They are left out of the result, and a retry does not run them again. Tolerating
 // children requires cluster version 5.
 func EachJob[In, Out any](in Ref[[]In], w *Workflow[In, Out], opts ...EachJobOption) Ref[[]Out] {
-	return ref[[]Out](addChild(in.at, caller(1), w, dag.StepJobs, applyEachJob[In](opts, false)))
+	return Ref[[]Out]{at: addChild(in.at, caller(1), &w.def, dag.StepJobs, applyEachJob(&w.def, opts, false))}
 }
 
 // EachJobSettled is EachJob that catches every child's failure, as ThenJobSettled does: each item
 // of the result holds either a Value or an Error. Requires cluster version 5.
 func EachJobSettled[In, Out any](in Ref[[]In], w *Workflow[In, Out], opts ...EachJobOption) Ref[[]Settled[Out]] {
-	return ref[[]Settled[Out]](addChild(in.at, caller(1), w, dag.StepJobs, applyEachJob[In](opts, true)))
+	return Ref[[]Settled[Out]]{at: addChild(in.at, caller(1), &w.def, dag.StepJobs, applyEachJob(&w.def, opts, true))}
 }
 
-func applyEachJob[In any](opts []EachJobOption, settled bool) func(*settings) {
+//go:noinline
+func applyEachJob(w *workflowDef, opts []EachJobOption, settled bool) func(*settings) {
 	return func(s *settings) {
 		for _, o := range opts {
 			o.eachJobOption(s)
 		}
 		s.options.Settled = settled
-		if err := checkList(reflect.TypeFor[[]In]()); err != nil {
+		if err := checkList(reflect.SliceOf(w.in)); err != nil {
 			s.errs = append(s.errs, err)
 		}
 		if settled && s.options.Tolerant() {

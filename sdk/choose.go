@@ -5,6 +5,7 @@ import (
 	"reflect"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Pick selects a field of a struct value, which may be nested. It runs no task and copies no data.
@@ -12,22 +13,25 @@ import (
 //
 //	sdk.Pick(order, func(o *Order) *string { return &o.Customer })
 func Pick[T, F any](v Ref[T], field func(*T) *F) Ref[F] {
-	at := caller(1)
-	b, err := v.at.live(at)
+	return Ref[F]{at: pickField(v.at, caller(1), selectField(field))}
+}
+
+func pickField(v anchor, at string, field selectedField) anchor {
+	b, err := v.live(at)
 	if err != nil {
-		return ref[F](anchor{b: v.at.b, err: err})
+		return anchor{b: v.b, err: err}
 	}
-	pointer, err := fieldPointer(field)
+	pointer, err := field.pointer()
 	if err != nil {
 		b.fail(at, "Pick: %v", err)
-		return ref[F](b.failed())
+		return b.failed()
 	}
-	return ref[F](anchor{b: b, expr: dag.Pick(v.at.expr, pointer)})
+	return anchor{b: b, expr: dag.Pick(v.expr, pointer)}
 }
 
 // isTrue is the condition that a value is true.
-func isTrue(v Ref[bool]) dag.Condition {
-	return dag.Condition{Of: v.at.expr, Is: []dag.Raw{dag.Raw("true")}}
+func isTrue(v anchor) dag.Condition {
+	return dag.Condition{Of: v.expr, Is: []dag.Raw{dag.Raw("true")}}
 }
 
 // If is a conditional branch. It runs yes on in if cond is true, and no otherwise, and returns the
@@ -36,93 +40,97 @@ func isTrue(v Ref[bool]) dag.Condition {
 // The cluster evaluates cond, so a [Codec] never encodes it. Take it from a task that returns a
 // bool, or select it with [Pick].
 func If[In, Out any](cond Ref[bool], in Ref[In], yes, no Unit[In, Out]) Ref[Out] {
-	at := caller(1)
+	return Ref[Out]{at: addIf(caller(1), cond.at, in.at, yes.definition(), no.definition())}
+}
+
+func addIf(at string, cond, in anchor, yes, no definition) anchor {
 	is, not := isTrue(cond), isTrue(cond)
 	not.Not = true
-	return ref[Out](choose(at, "If", cond.at, in.at, []branch{{when: is, add: yes.addTo}, {when: not, add: no.addTo}}))
+	return choose(at, "If", cond, in, []branch{{when: is, unit: yes}, {when: not, unit: no}})
 }
 
 // When runs u on in if cond is true. Otherwise u's steps are SKIPPED and the result is nil.
 func When[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out]) Ref[*Out] {
-	at := caller(1)
-	return ref[*Out](choose(at, "When", cond.at, in.at, []branch{{when: isTrue(cond), add: u.addTo}, {value: dag.Const([]byte("null"))}}))
+	return Ref[*Out]{at: addWhen(caller(1), cond.at, in.at, u.definition())}
+}
+
+func addWhen(at string, cond, in anchor, u definition) anchor {
+	return choose(at, "When", cond, in, []branch{{when: isTrue(cond), unit: u}, {value: dag.Const([]byte("null"))}})
 }
 
 // WhenOr runs u on in if cond is true. Otherwise u's steps are SKIPPED and the result is the
 // fallback value or, which must come from the input or an earlier step.
 func WhenOr[In, Out any](cond Ref[bool], in Ref[In], u Unit[In, Out], or Ref[Out]) Ref[Out] {
-	at := caller(1)
-	if owner, err := or.at.live(at); err != nil || owner != in.at.b {
-		if b, err := in.at.live(at); err == nil {
+	return Ref[Out]{at: addWhenOr(caller(1), cond.at, in.at, u.definition(), or.at)}
+}
+
+func addWhenOr(at string, cond, in anchor, u definition, or anchor) anchor {
+	if owner, err := or.live(at); err != nil || owner != in.b {
+		if b, err := in.live(at); err == nil {
 			b.fail(at, "WhenOr: the fallback value does not belong to this workflow")
-			return ref[Out](b.failed())
+			return b.failed()
 		}
 	}
-	return ref[Out](choose(at, "WhenOr", cond.at, in.at, []branch{{when: isTrue(cond), add: u.addTo}, {value: or.at.expr}}))
+	return choose(at, "WhenOr", cond, in, []branch{{when: isTrue(cond), unit: u}, {value: or.expr}})
 }
 
 // Case is one branch of a [Switch].
 type Case[K, In, Out any] struct {
-	keys []K
+	key  K
 	unit Unit[In, Out]
 }
 
 // On returns the case of a [Switch] that runs u for key.
 func On[K, In, Out any](key K, u Unit[In, Out]) Case[K, In, Out] {
-	return Case[K, In, Out]{[]K{key}, u}
+	return Case[K, In, Out]{key, u}
 }
 
 // Switch is a multi-way branch. It runs the case whose key equals on, or otherwise if no case
 // matches. Keys are strings, integers or bools. The rules of [If] apply.
 func Switch[K comparable, In, Out any](on Ref[K], in Ref[In], otherwise Unit[In, Out], cases ...Case[K, In, Out]) Ref[Out] {
-	at := caller(1)
-	b, err := on.at.live(at)
-	if err != nil {
-		return ref[Out](anchor{b: on.at.b, err: err})
-	}
-	branches := make([]branch, 0, len(cases)+1)
-	other := dag.Condition{Of: on.at.expr, Not: true}
-	seen := make(map[K]bool)
+	var keys []any
+	var units []definition
 	for _, c := range cases {
-		is := dag.Condition{Of: on.at.expr}
-		for _, key := range c.keys {
-			doc, err := json.Marshal(key)
-			if err != nil || !isSwitchKey(reflect.TypeOf(key)) {
-				b.fail(at, "Switch: %v is not a string, integer or bool", key)
-				return ref[Out](b.failed())
-			}
-			if seen[key] {
-				b.fail(at, "Switch has two cases for %v", key)
-			}
-			seen[key] = true
-			is.Is, other.Is = append(is.Is, doc), append(other.Is, doc)
-		}
-		branches = append(branches, branch{when: is, add: c.unit.addTo})
+		keys = append(keys, c.key)
+		units = append(units, c.unit.definition())
 	}
-	if len(cases) == 0 {
+	return Ref[Out]{at: addSwitch(caller(1), on.at, in.at, keys, units, otherwise.definition())}
+}
+
+// addSwitch adds a branch that runs units[i] for each keys[i].
+func addSwitch(at string, on, in anchor, keys []any, units []definition, otherwise definition) anchor {
+	b, err := on.live(at)
+	if err != nil {
+		return anchor{b: on.b, err: err}
+	}
+	if len(keys) == 0 {
 		b.fail(at, "Switch has no cases: add one with On")
-		return ref[Out](b.failed())
+		return b.failed()
 	}
-	return ref[Out](choose(at, "Switch", on.at, in.at, append(branches, branch{when: other, add: otherwise.addTo})))
+	branches := make([]branch, 0, len(keys)+1)
+	other := dag.Condition{Of: on.expr, Not: true}
+	seen := make(map[any]bool)
+	for i, key := range keys {
+		doc, err := json.Marshal(key)
+		if err != nil || !jsontype.IsKey(reflect.TypeOf(key)) {
+			b.fail(at, "Switch: %v is not a string, integer or bool", key)
+			return b.failed()
+		}
+		if seen[key] {
+			b.fail(at, "Switch has two cases for %v", key)
+		}
+		seen[key] = true
+		other.Is = append(other.Is, doc)
+		branches = append(branches, branch{when: dag.Condition{Of: on.expr, Is: []dag.Raw{doc}}, unit: units[i]})
+	}
+	return choose(at, "Switch", on, in, append(branches, branch{when: other, unit: otherwise}))
 }
 
-// isSwitchKey reports whether the cluster can compare values of type t.
-func isSwitchKey(t reflect.Type) bool {
-	if t == nil || implements(t, jsonMarshaler) {
-		return false
-	}
-	switch t.Kind() {
-	case reflect.Bool, reflect.String:
-		return true
-	}
-	return t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr || implements(t, textMarshaler)
-}
-
-// branch is one alternative of a choice: steps that run if a condition holds or, if add is nil, an
+// branch is one alternative of a choice: steps that run if a condition holds or, if unit is nil, an
 // existing value.
 type branch struct {
 	when  dag.Condition
-	add   func(in anchor, at string, opts []StepOption) anchor
+	unit  definition
 	value dag.Expr
 }
 
@@ -144,13 +152,13 @@ func choose(at, verb string, on, in anchor, branches []branch) anchor {
 	outer := b.when
 	defer func() { b.when = outer }()
 	for _, br := range branches {
-		if br.add == nil {
+		if br.unit == nil {
 			first.Any = append(first.Any, br.value)
 			continue
 		}
 		b.when = append(outer[:len(outer):len(outer)], br.when)
 		began := len(b.steps)
-		out := br.add(in, at, nil)
+		out := br.unit.addTo(in, at, nil)
 		if out.err != nil {
 			return out
 		}

@@ -22,12 +22,18 @@ type Chore struct {
 // of the original. A worker runs a chore once even if several tasks have it. WithChore panics if
 // the chore is incomplete.
 func (t *Task[In, Out]) WithChore(chore *Chore) *Task[In, Out] {
+	return &Task[In, Out]{def: t.def.withChore(chore), fn: t.fn}
+}
+
+func (t *taskDef) withChore(chore *Chore) *taskDef {
 	if chore == nil || chore.Do == nil || chore.Every < time.Second {
-		panic(fmt.Sprintf("sdk: %s: task %s: a chore needs Do, and Every must be at least a second", caller(1), t.core.name))
+		panic(fmt.Sprintf("sdk: %s: task %s: a chore needs Do, and Every must be at least a second", caller(2), t.core.name))
 	}
-	with, core := t.With(), *t.core
-	with.core, core.chore = &core, chore
-	return with
+	core := *t.core
+	core.chore = chore
+	c := t.with(nil)
+	c.core = &core
+	return c
 }
 
 // startChores runs the chores of all tasks until ctx is done or stop is called. stop waits for

@@ -14,7 +14,7 @@ import (
 )
 
 // announcement returns the task's options in the form in which its workers announce them.
-func (t *Task[In, Out]) announcement() string {
+func (t *taskDef) announcement() string {
 	var job submitSettings
 	for _, o := range t.defaults {
 		o.submitOption(&job)
@@ -61,27 +61,14 @@ func checkTypes(what, name, at string, in, out reflect.Type) error {
 	return fmt.Errorf("%s %s: %w", what, name, err)
 }
 
-// eachQueue calls f with the queue in which a unit runs each of its tasks.
-func eachQueue(u Registrable, f func(task, queue string)) {
-	if u, ok := u.(interface {
-		eachQueue(func(task, queue string))
-	}); ok {
-		u.eachQueue(f)
-		return
-	}
-	for _, core := range u.cores() {
-		f(core.name, core.queue)
-	}
-}
-
-func (t *Task[In, Out]) eachQueue(f func(task, queue string)) {
+func (t *taskDef) eachQueue(f func(task, queue string)) {
 	f(t.core.name, t.options.Queue)
 	if u := t.undo.step(); u != nil {
 		f(u.Task, u.Options.Queue)
 	}
 }
 
-func (w *Workflow[In, Out]) eachQueue(f func(task, queue string)) { eachQueueOf(w.graph, f) }
+func (w *workflowDef) eachQueue(f func(task, queue string)) { eachQueueOf(w.graph, f) }
 
 func eachQueueOf(g *dag.Graph, f func(task, queue string)) {
 	for i := range g.Steps {
@@ -108,7 +95,7 @@ const defaultSlots = 8
 func (w *Worker) checkQueues() {
 	missing := map[string][]string{}
 	for _, u := range w.units {
-		eachQueue(u, func(task, queue string) {
+		u.definition().eachQueue(func(task, queue string) {
 			if queue = cmp.Or(queue, dag.DefaultQueue); w.tasks[task] != nil && w.cfg.Queues[queue] == 0 {
 				missing[queue] = append(missing[queue], task)
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Plan is a workflow and its input, built by a task at run time. Build creates it; Expand runs it.
@@ -32,16 +33,21 @@ func (p *Plan[Out]) UnmarshalJSON(doc []byte) error {
 
 // Build creates a plan with the input in. It calls graph as NewWorkflow calls its build function.
 func Build[In, Out any](name string, in In, graph func(in Ref[In]) Ref[Out]) (Plan[Out], error) {
-	var p Plan[Out]
-	w, err := buildWorkflow(name, graph, nil, caller(1))
-	if err != nil {
-		return p, err
+	b := newBuilder(name, nil, caller(1))
+	encoded, input, err := b.finishPlan((*In)(nil), in, graph(Ref[In]{at: b.input()}).at)
+	return Plan[Out]{graph: encoded, input: input}, err
+}
+
+// finishPlan returns the encoded graph and input of a plan. For inType, see pointee.
+func (b *builder) finishPlan(inType, in any, out anchor) (graph, input []byte, err error) {
+	var w workflowDef
+	if err := w.define(b, inType, out); err != nil {
+		return nil, nil, err
 	}
-	if p.input, err = encoder[In]()(in); err != nil {
-		return p, fmt.Errorf("sdk: plan %s: %w", name, err)
+	if input, err = jsontype.Marshal(w.in, in); err != nil {
+		return nil, nil, fmt.Errorf("sdk: plan %s: %w", b.name, err)
 	}
-	p.graph = w.encoded
-	return p, nil
+	return w.encoded, input, nil
 }
 
 // Expand runs a dynamic workflow: it runs a task that returns a Plan, and then runs the plan as a
@@ -58,16 +64,16 @@ func Build[In, Out any](name string, in In, graph func(in Ref[In]) Ref[Out]) (Pl
 // The options apply to the child job. Workers must register every task that a plan may contain.
 // The cluster reads the plan, so a Codec encodes neither the plan nor its input.
 func Expand[In, Out any](in Ref[In], plan *Task[In, Plan[Out]], opts ...JobStepOption) Ref[Out] {
-	return ref[Out](addExpand(in.at, caller(1), plan, applyJobStep(opts, false)))
+	return Ref[Out]{at: addExpand(in.at, caller(1), plan.def, applyJobStep(opts, false))}
 }
 
 // ExpandSettled is Expand that catches the failure of the planned job, as ThenJobSettled does. The
 // parent still fails if the planning task fails or its plan is invalid. Requires cluster version 5.
 func ExpandSettled[In, Out any](in Ref[In], plan *Task[In, Plan[Out]], opts ...JobStepOption) Ref[Settled[Out]] {
-	return ref[Settled[Out]](addExpand(in.at, caller(1), plan, applyJobStep(opts, true)))
+	return Ref[Settled[Out]]{at: addExpand(in.at, caller(1), plan.def, applyJobStep(opts, true))}
 }
 
-func addExpand[In, Out any](in anchor, at string, plan *Task[In, Plan[Out]], apply func(*settings)) anchor {
+func addExpand(in anchor, at string, plan *taskDef, apply func(*settings)) anchor {
 	planned := plan.addTo(in, at, nil)
 	b, err := planned.live(at)
 	if err != nil {

@@ -13,7 +13,11 @@ package sdk
 //
 // Finally needs cluster version 5.
 func Finally[In, Out any](in Ref[In], task *Task[In, Out], opts ...StepOption) {
-	if result := task.addTo(in.at, caller(1), opts); result.err == nil {
+	addFinally(in.at, caller(1), task.def, opts)
+}
+
+func addFinally(in anchor, at string, task *taskDef, opts []StepOption) {
+	if result := task.addTo(in, at, opts); result.err == nil {
 		result.b.steps[len(result.b.steps)-1].Finally = true
 	}
 }

@@ -3,11 +3,13 @@ package sdk
 import (
 	"context"
 	"fmt"
+	"reflect"
 
 	"connectrpc.com/connect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // ForkOption is an option of [Client.Fork].
@@ -16,7 +18,7 @@ type ForkOption func(*Client, *apiv1.ForkJobRequest) error
 // WithInput replaces the input of the original job in the fork.
 func WithInput(v any) ForkOption {
 	return func(c *Client, q *apiv1.ForkJobRequest) error {
-		doc, err := c.document(v)
+		doc, err := c.document(reflect.TypeOf(v), v)
 		q.Input = &apiv1.Value{Inline: doc}
 		return err
 	}
@@ -25,7 +27,7 @@ func WithInput(v any) ForkOption {
 // WithStepResult makes the fork use v as the result of an earlier step.
 func WithStepResult(step string, v any) ForkOption {
 	return func(c *Client, q *apiv1.ForkJobRequest) error {
-		doc, err := c.document(v)
+		doc, err := c.document(reflect.TypeOf(v), v)
 		if q.Results == nil {
 			q.Results = map[string][]byte{}
 		}
@@ -34,9 +36,9 @@ func WithStepResult(step string, v any) ForkOption {
 	}
 }
 
-// document encodes v as JSON and applies the client's codec.
-func (c *Client) document(v any) ([]byte, error) {
-	doc, err := encodeAny(v)
+// document encodes v, whose static type is t, as JSON and applies the client's codec.
+func (c *Client) document(t reflect.Type, v any) ([]byte, error) {
+	doc, err := jsontype.Marshal(t, v)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +79,7 @@ func (c *Client) ChangeTaskInput(ctx context.Context, id, step string, v any) er
 }
 
 func (c *Client) changeInput(ctx context.Context, id, step string, v any) error {
-	doc, err := c.document(v)
+	doc, err := c.document(reflect.TypeOf(v), v)
 	if err != nil {
 		return fmt.Errorf("sdk: change the input of job %s: %w: %w", id, ErrInvalid, err)
 	}

@@ -20,14 +20,8 @@ func init() {
 	link.Describe, link.Tasks, link.Context = describeSubmission, listTasks, detachedContext
 }
 
-// anySubmittable is a Submittable without its type parameters.
-type anySubmittable interface {
-	encodedGraph() ([]byte, error)
-	submitDefaults() []SubmitOption
-}
-
 func encodeDeferred(ctx context.Context, client, unit, in, opts any) (*apiv1.Job, error) {
-	u := unit.(anySubmittable)
+	u := unit.(Registrable).definition()
 	graph, err := u.encodedGraph()
 	if err != nil {
 		return nil, err
@@ -100,7 +94,7 @@ func (p *submission) mayExist() bool {
 }
 
 func describeSubmission(unit, opts any) ([]byte, *apiv1.JobOptions, error) {
-	u := unit.(anySubmittable)
+	u := unit.(Registrable).definition()
 	graph, err := u.encodedGraph()
 	if err != nil {
 		return nil, nil, err
@@ -114,10 +108,10 @@ func describeSubmission(unit, opts any) ([]byte, *apiv1.JobOptions, error) {
 }
 
 func listTasks(unit any) (tasks []link.Task) {
-	for _, core := range unit.(Registrable).cores() {
+	for _, core := range unit.(Registrable).definition().cores() {
 		task := link.Task{Name: core.name, Lossy: core.lossy}
 		if core.run != nil {
-			task.Unit = bound{core}
+			task.Unit = handlerOf(core)
 		}
 		tasks = append(tasks, task)
 	}

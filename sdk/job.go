@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"iter"
-	"reflect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -50,6 +49,13 @@ type Job[Out any] struct {
 	existing bool
 }
 
+// jobHandle is a Job without its type parameter. A pointer to it converts to any *Job.
+type jobHandle struct {
+	id       string
+	client   *Client
+	existing bool
+}
+
 // ID returns the job's ID, a ULID.
 func (j *Job[Out]) ID() string { return j.id }
 
@@ -61,17 +67,23 @@ func (j *Job[Out]) Existing() bool { return j.existing }
 // failovers and has no default timeout. A failed or canceled job returns a [*JobError].
 func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 	var out Out
-	data, err := j.client.awaitStored(ctx, j.id)
+	err := j.client.awaitInto(ctx, j.id, &out)
+	return out, err
+}
+
+// awaitInto waits for a job and decodes its result into out.
+func (c *Client) awaitInto(ctx context.Context, id string, out any) error {
+	data, err := c.awaitStored(ctx, id)
 	if err != nil {
-		return out, err
+		return err
 	}
-	if data, err = j.client.unseal(data); err != nil {
-		return out, fmt.Errorf("sdk: result of job %s: %w", j.id, err)
+	if data, err = c.unseal(data); err != nil {
+		return fmt.Errorf("sdk: result of job %s: %w", id, err)
 	}
-	if err := decode(data, &out); err != nil {
-		return out, fmt.Errorf("sdk: job %s: %w", j.id, decodeError("result", data, reflect.TypeFor[Out](), err))
+	if err := decode(data, out); err != nil {
+		return fmt.Errorf("sdk: job %s: %w", id, decodeError("result", data, pointee(out), err))
 	}
-	return out, nil
+	return nil
 }
 
 // Status returns the job's current status. The read is linearizable.

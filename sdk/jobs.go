@@ -92,6 +92,8 @@ func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
 // survives failovers. It stops after yielding an error, including that of ctx.
 //
 //	for status, err := range client.Watch(ctx, id) {
+//
+//go:noinline
 func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, error] {
 	return func(yield func(*JobStatus, error) bool) {
 		ctx, cancel := c.untilClosed(ctx)
@@ -159,6 +161,8 @@ func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) erro
 // Cancel cancels a job. Tasks that have not started never will, and the contexts of running ones
 // are canceled with cause [ErrJobCanceled]. No attempt starts after Cancel returns. It returns
 // [ErrConflict] if the job has already succeeded or failed.
+//
+//go:noinline
 func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 	return c.mutate(ctx, "cancel job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.CancelJob(ctx, connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Reason: reason, Namespace: c.cfg.Namespace}))
@@ -171,6 +175,8 @@ func (c *Client) Cancel(ctx context.Context, id, reason string) error {
 
 // Retry runs the failed and canceled steps of a finished job again, and keeps those that succeeded.
 // It returns [ErrNotEnded] for an unfinished job.
+//
+//go:noinline
 func (c *Client) Retry(ctx context.Context, id string) error {
 	return c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace}))
@@ -198,6 +204,8 @@ func (c *Client) start(ctx context.Context, what string, req *apiv1.StartJobRequ
 }
 
 // Purge deletes a finished job and its results. It returns [ErrNotEnded] for an unfinished job.
+//
+//go:noinline
 func (c *Client) Purge(ctx context.Context, id string) error {
 	return c.mutate(ctx, "purge job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.PurgeJob(ctx, connect.NewRequest(&apiv1.PurgeJobRequest{Id: id, Namespace: c.cfg.Namespace}))

@@ -6,6 +6,7 @@ import (
 	"reflect"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Pair is the result of [Zip].
@@ -16,7 +17,12 @@ type Pair[A, B any] struct {
 
 // Zip is a fan-in of two values. It runs no task and copies no data.
 func Zip[A, B any](a Ref[A], b Ref[B]) Ref[Pair[A, B]] {
-	return ref[Pair[A, B]](object(caller(1), []part{{name: "first", of: a.at}, {name: "second", of: b.at}}))
+	return Ref[Pair[A, B]]{at: zip(caller(1), a.at, b.at)}
+}
+
+//go:noinline
+func zip(at string, a, b anchor) anchor {
+	return object(at, []part{{name: "first", of: a}, {name: "second", of: b}})
 }
 
 // Field assigns one value of a [Join] to a field of the struct T.
@@ -39,7 +45,7 @@ func Join[T any](fields ...Field[T]) Ref[T] {
 	for i, f := range fields {
 		parts[i] = f.part
 	}
-	return ref[T](object(caller(1), parts))
+	return Ref[T]{at: object(caller(1), parts)}
 }
 
 // Into assigns a value to a field of T. field returns the address of that field in its argument,
@@ -47,71 +53,92 @@ func Join[T any](fields ...Field[T]) Ref[T] {
 //
 //	sdk.Into(words, func(r *Report) *Counts { return &r.Words })
 func Into[T, F any](r Ref[F], field func(*T) *F) Field[T] {
-	name, err := fieldName(field)
-	if err != nil {
-		err = fmt.Errorf("%s: Into: %w", caller(1), err)
-	}
-	return Field[T]{part: part{name: name, of: r.at, err: err}}
+	return Field[T]{part: newPart(r.at, selectField(field))}
 }
 
-// fieldName returns the JSON name of the field that is selected.
-func fieldName[T, F any](field func(*T) *F) (name string, err error) {
-	offset, err := offsetOf(field)
+func newPart(of anchor, field selectedField) part {
+	name, err := field.name()
 	if err != nil {
-		return "", err
+		err = fmt.Errorf("%s: Into: %w", caller(2), err)
 	}
-	for _, f := range jsonFields(reflect.TypeFor[T]()) {
-		if f.direct && f.offset == offset && f.typ == reflect.TypeFor[F]() {
-			return f.name, nil
+	return part{name: name, of: of, err: err}
+}
+
+// selectedField is the struct field whose address a selector function returns.
+type selectedField struct {
+	owner, typ reflect.Type
+	offset     uintptr
+	err        error // why the selector could not be used
+}
+
+// selectField calls selector on a zero T to find out which field it selects.
+//
+//go:noinline
+func selectField[T, F any](selector func(*T) *F) selectedField {
+	zero := new(T)
+	return locateField(zero, func() any { return selector(zero) })
+}
+
+func locateField(zero any, selector func() any) (f selectedField) {
+	f.owner = pointee(zero)
+	if f.owner.Kind() != reflect.Struct {
+		f.err = fmt.Errorf("%v is not a struct", f.owner)
+		return f
+	}
+	defer func() {
+		if v := recover(); v != nil {
+			f.err = fmt.Errorf("the function panics on a zero %v: %v", f.owner, v)
+		}
+	}()
+	p := selector()
+	f.typ = pointee(p)
+	f.offset = reflect.ValueOf(p).Pointer() - reflect.ValueOf(zero).Pointer()
+	return f
+}
+
+// name returns the field's JSON name. The field must not be in a nested struct.
+func (f selectedField) name() (string, error) {
+	if f.err != nil {
+		return "", f.err
+	}
+	for _, candidate := range jsontype.Fields(f.owner) {
+		if candidate.Direct && candidate.Offset == f.offset && candidate.Type == f.typ {
+			return candidate.Name, nil
 		}
 	}
-	return "", fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON", reflect.TypeFor[T]())
+	return "", f.notEncoded()
 }
 
-// fieldPointer returns the JSON pointer of the selected field, which may be in a nested struct.
-func fieldPointer[T, F any](field func(*T) *F) (pointer string, err error) {
-	offset, err := offsetOf(field)
-	if err != nil {
-		return "", err
+// pointer returns the field's JSON pointer. The field may be in a nested struct.
+func (f selectedField) pointer() (string, error) {
+	if f.err != nil {
+		return "", f.err
 	}
-	pointer, ok := pointerTo(reflect.TypeFor[T](), offset, reflect.TypeFor[F]())
+	pointer, ok := pointerTo(f.owner, f.offset, f.typ)
 	if !ok {
-		return "", fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON", reflect.TypeFor[T]())
+		return "", f.notEncoded()
 	}
 	return pointer, nil
 }
 
+func (f selectedField) notEncoded() error {
+	return fmt.Errorf("the function must return the address of a field of %v that is encoded as JSON", f.owner)
+}
+
 func pointerTo(t reflect.Type, offset uintptr, want reflect.Type) (pointer string, ok bool) {
-	for _, f := range jsonFields(t) {
-		here := dag.Pointer(f.name)
+	for _, f := range jsontype.Fields(t) {
+		here := dag.Pointer(f.Name)
 		switch {
-		case !f.direct:
-		case f.offset == offset && f.typ == want:
+		case !f.Direct:
+		case f.Offset == offset && f.Type == want:
 			return here, true
-		case f.typ.Kind() == reflect.Struct && f.offset <= offset && offset < f.offset+f.typ.Size() &&
-			!implements(f.typ, jsonMarshaler) && !implements(f.typ, textMarshaler):
-			if rest, ok := pointerTo(f.typ, offset-f.offset, want); ok {
+		case f.Type.Kind() == reflect.Struct && f.Offset <= offset && offset < f.Offset+f.Type.Size() && !jsontype.EncodesItself(f.Type):
+			if rest, ok := pointerTo(f.Type, offset-f.Offset, want); ok {
 				return here + rest, true
 			}
 		}
 	}
 	return "", false
-}
-
-// selectField calls field on a zero T to find out which field it selects.
-func offsetOf[T, F any](field func(*T) *F) (offset uintptr, err error) {
-	t := reflect.TypeFor[T]()
-	if t.Kind() != reflect.Struct {
-		return 0, fmt.Errorf("%v is not a struct", t)
-	}
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("the function panics on a zero %v: %v", t, v)
-		}
-	}()
-	var zero T
-	p := field(&zero)
-	return reflect.ValueOf(p).Pointer() - reflect.ValueOf(&zero).Pointer(), nil
 }
 
 // object builds a JSON object from parts.
@@ -165,15 +192,18 @@ func commonBuilder(at string, parts []part) (*builder, error) {
 // Const returns a constant: a value that is known when the workflow is built, such as a list of
 // inputs. at may be any Ref of the workflow, and does not become a dependency.
 func Const[T any](at Anchor, v T) Ref[T] {
-	where := caller(1)
-	b, err := at.anchor().live(where)
+	return Ref[T]{at: constant(at, caller(1), (*T)(nil), v)}
+}
+
+func constant(near Anchor, at string, typ, v any) anchor {
+	b, err := near.anchor().live(at)
 	if err != nil {
-		return ref[T](anchor{b: at.anchor().b, err: err})
+		return anchor{b: near.anchor().b, err: err}
 	}
-	data, err := encoder[T]()(v)
+	data, err := jsontype.Marshal(pointee(typ), v)
 	if err != nil {
-		b.fail(where, "Const: %v", err)
-		return ref[T](b.failed())
+		b.fail(at, "Const: %v", err)
+		return b.failed()
 	}
-	return ref[T](anchor{b: b, expr: dag.Expr{Op: dag.OpConst, Value: data}})
+	return anchor{b: b, expr: dag.Expr{Op: dag.OpConst, Value: data}}
 }

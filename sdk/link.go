@@ -41,21 +41,32 @@ type Answer[T any] struct {
 //		Answers: []sdk.Answer[bool]{{Label: "Approve", Value: true}, {Label: "Reject"}},
 //	})
 func (s *Signal[T]) Link(ctx context.Context, c *Client, job string, l Link[T]) (address string, err error) {
-	wrong := func(err error) (string, error) { return "", fmt.Errorf("sdk: link for signal %s: %w", s.name, err) }
+	untyped := Link[any]{For: l.For, Asks: l.Asks, Within: l.Within, At: l.At}
+	for _, a := range l.Answers {
+		untyped.Answers = append(untyped.Answers, Answer[any]{a.Label, a.Value})
+	}
+	return c.createLink(ctx, s.name, job, (*T)(nil), &untyped)
+}
+
+func (c *Client) createLink(ctx context.Context, signal, job string, typ any, l *Link[any]) (address string, err error) {
+	wrong := func(err error) (string, error) { return "", fmt.Errorf("sdk: link for signal %s: %w", signal, err) }
 	path, sum := wire.NewAnswer(job)
 	address, err = wire.AnswerURL(cmp.Or(l.At, c.route.urls[0]), path)
 	if err != nil {
 		return wrong(fmt.Errorf("At: %w", err))
 	}
-	q := &apiv1.CreateLinkRequest{Name: s.name, Namespace: c.cfg.Namespace, Id: job, Person: l.For, Asks: l.Asks, WithinMs: milliseconds(l.Within), Sha256: sum}
+	q := &apiv1.CreateLinkRequest{
+		Name: signal, Namespace: c.cfg.Namespace, Id: job,
+		Person: l.For, Asks: l.Asks, WithinMs: milliseconds(l.Within), Sha256: sum,
+	}
 	for _, a := range l.Answers {
-		doc, err := s.document(c, a.Value)
+		doc, err := c.document(pointee(typ), a.Value)
 		if err != nil {
 			return wrong(err)
 		}
 		q.Answers = append(q.Answers, &apiv1.Answer{Label: a.Label, Value: doc})
 	}
-	err = c.mutate(ctx, "link for signal "+s.name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	err = c.mutate(ctx, "link for signal "+signal, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.CreateLink(ctx, connect.NewRequest(q))
 		return err
 	}, nil)

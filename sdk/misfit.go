@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // CodecError reports that a value cannot be decoded into its Go type, usually because a task's
@@ -29,7 +31,7 @@ func (e *CodecError) Unwrap() error { return e.Err }
 // decodeError describes why doc cannot be decoded into t, with the JSON shapes of both.
 func decodeError(what string, doc []byte, t reflect.Type, err error) *CodecError {
 	if value := shapeOfValue(doc); value != "" {
-		err = fmt.Errorf("%w; the value is %s, the type %s", err, value, shorten(shapeOf(t)))
+		err = fmt.Errorf("%w; the value is %s, the type %s", err, value, shorten(jsontype.Shape(t)))
 	}
 	return &CodecError{What: what, Type: t.String(), Err: err}
 }

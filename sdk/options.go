@@ -379,3 +379,10 @@ func validName(s string) bool {
 	}
 	return true
 }
+
+// mustBeValidName panics with the position of its caller's caller if name is invalid.
+func mustBeValidName(what, name string) {
+	if !validName(name) {
+		panic(fmt.Sprintf("sdk: %s: %s name %q: %s", caller(2), what, name, nameRule))
+	}
+}

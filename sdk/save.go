@@ -23,6 +23,10 @@ import (
 // seconds of work rather than after each item. [ErrLeaseLost] and [ErrJobCanceled] mean that the
 // attempt is over. Save panics outside a task.
 func Save[T any](ctx context.Context, v T) error {
+	return saveCheckpoint(ctx, v)
+}
+
+func saveCheckpoint(ctx context.Context, v any) error {
 	a := attemptOf(ctx, "Save")
 	doc, err := a.encode(v)
 	if err == nil {
@@ -37,6 +41,10 @@ func Save[T any](ctx context.Context, v T) error {
 // Saved reads the task's latest checkpoint, from this attempt or an earlier one, into v. If there
 // is none, it returns false and leaves v unchanged. It panics outside a task.
 func Saved[T any](ctx context.Context, v *T) (bool, error) {
+	return loadCheckpoint(ctx, v)
+}
+
+func loadCheckpoint(ctx context.Context, v any) (bool, error) {
 	a := attemptOf(ctx, "Saved")
 	doc, err := a.lastSaved(ctx)
 	if err == nil && doc != nil {
@@ -57,14 +65,20 @@ func Saved[T any](ctx context.Context, v *T) (bool, error) {
 // task may use 1,000 names. The size limits of [Save] apply. Sub-steps with different names may run
 // concurrently. Once panics outside a task.
 func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, error)) (T, error) {
-	a := attemptOf(ctx, "Once")
 	var out T
+	err := runOnce(ctx, name, func() (any, error) { return fn(ctx) }, &out)
+	return out, err
+}
+
+// runOnce implements Once. It decodes the result into out.
+func runOnce(ctx context.Context, name string, fn func() (any, error), out any) error {
+	a := attemptOf(ctx, "Once")
 	if name == "" || len(name) > 255 {
-		return out, fmt.Errorf("sdk: once: %w: the name %.40q has not 1 to 255 bytes", ErrInvalid, name)
+		return fmt.Errorf("sdk: once: %w: the name %.40q has not 1 to 255 bytes", ErrInvalid, name)
 	}
 	var failed error // fn's error, returned unwrapped
 	doc, err := a.once(ctx, name, func() ([]byte, error) {
-		v, err := fn(ctx)
+		v, err := fn()
 		if err != nil {
 			failed = err
 			return nil, err
@@ -72,15 +86,15 @@ func Once[T any](ctx context.Context, name string, fn func(context.Context) (T, 
 		return a.encode(v)
 	})
 	if failed != nil {
-		return out, failed
+		return failed
 	}
 	if err == nil {
-		err = a.decode(doc, &out)
+		err = a.decode(doc, out)
 	}
 	if err != nil {
-		return out, fmt.Errorf("sdk: once %s: %w", name, err)
+		return fmt.Errorf("sdk: once %s: %w", name, err)
 	}
-	return out, nil
+	return nil
 }
 
 func (a *attempt) encode(v any) ([]byte, error) {

@@ -10,6 +10,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Schedule defines periodic (cron) jobs. Each scheduled run, which the API calls a tick, creates
@@ -74,11 +75,7 @@ type ScheduleStatus = apiv1.ScheduleStatus
 // Schedule creates or updates a schedule that runs this task periodically (a cron job). Every job
 // gets the same input; [Info] has its scheduled time. See [Workflow.Schedule].
 func (t *Task[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Schedule, opts ...SubmitOption) error {
-	graph, err := t.encodedGraph()
-	if err != nil {
-		return err
-	}
-	return schedule(ctx, c, graph, in, s, append(t.submitDefaults(), opts...))
+	return schedule(ctx, c, t.def, in, &s, opts)
 }
 
 // Schedule creates or updates a schedule that runs this workflow periodically (a cron job). It is
@@ -89,15 +86,19 @@ func (t *Task[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Schedu
 // counts from the scheduled time. [JobID], [JobKey], [StartAt], [RunIn], [StartBy] and [WithSignal]
 // cause [ErrInvalid]. The input may have at most 256 KiB.
 func (w *Workflow[In, Out]) Schedule(ctx context.Context, c *Client, in In, s Schedule, opts ...SubmitOption) error {
-	return schedule(ctx, c, w.encoded, in, s, append(w.submitDefaults(), opts...))
+	return schedule(ctx, c, &w.def, in, &s, opts)
 }
 
-func schedule[In any](ctx context.Context, c *Client, graph []byte, in In, s Schedule, opts []SubmitOption) error {
-	input, err := encoder[In]()(in)
+func schedule(ctx context.Context, c *Client, u definition, in any, s *Schedule, opts []SubmitOption) error {
+	graph, err := u.encodedGraph()
+	if err != nil {
+		return err
+	}
+	input, err := jsontype.Marshal(u.inputType(), in)
 	if err != nil {
 		return fmt.Errorf("sdk: set schedule %s: %w: input: %w", s.Name, ErrInvalid, err)
 	}
-	return c.SetSchedule(ctx, s, RawJob{Graph: graph, Input: input}, opts...)
+	return c.SetSchedule(ctx, *s, RawJob{Graph: graph, Input: input}, append(u.submitDefaults(), opts...)...)
 }
 
 // SetSchedule is the untyped form of [Workflow.Schedule].

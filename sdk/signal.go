@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Signal is a typed message that a running workflow receives from outside, such as a human approval
@@ -20,9 +21,7 @@ type Signal[T any] struct{ name string }
 
 // NewSignal declares a signal. It panics if the name is invalid.
 func NewSignal[T any](name string) *Signal[T] {
-	if !validName(name) {
-		panic(fmt.Sprintf("sdk: %s: signal name %q: %s", caller(1), name, nameRule))
-	}
+	mustBeValidName("signal", name)
 	return &Signal[T]{name: name}
 }
 
@@ -50,11 +49,14 @@ type Received[T any] struct {
 // To wait for one of several signals (a select), give [FirstOf] branches that each begin with one
 // AwaitSignal. The oldest signal chooses its branch, and the other branches consume nothing.
 func AwaitSignal[T any](after Anchor, s *Signal[T], opts ...WaitOption) Ref[Received[T]] {
-	at := caller(1)
+	return Ref[Received[T]]{at: addWait(after, caller(1), s.name, opts)}
+}
+
+func addWait(after Anchor, at, signal string, opts []WaitOption) anchor {
 	in := after.anchor()
 	b, err := in.live(at)
 	if err != nil {
-		return ref[Received[T]](anchor{b: in.b, err: err})
+		return anchor{b: in.b, err: err}
 	}
 	var set settings
 	for _, o := range opts {
@@ -62,18 +64,18 @@ func AwaitSignal[T any](after Anchor, s *Signal[T], opts ...WaitOption) Ref[Rece
 	}
 	b.failAll(at, set.errs)
 	step := dag.Step{
-		Kind: dag.StepSignal, Name: b.stepName(at, set.name, s.name), Task: s.name,
+		Kind: dag.StepSignal, Name: b.stepName(at, set.name, signal), Task: signal,
 		Input: dag.Const([]byte("null")), Options: set.options, After: b.afterNames(at, append(set.after, in)), Until: b.untilExpr(at, &set),
 	}
 	if set.about != nil {
 		owner, err := set.about.live(at)
 		if err != nil || owner != b {
 			b.fail(at, "About: the Ref belongs to another workflow")
-			return ref[Received[T]](b.failed())
+			return b.failed()
 		}
 		step.Input, step.Options.Subject = dag.Object(dag.Field{Name: "about", Of: set.about.expr}), "/about"
 	}
-	return ref[Received[T]](b.addStep(at, step))
+	return b.addStep(at, step)
 }
 
 // Within sets the timeout of a wait. When it expires, the workflow continues with
@@ -139,28 +141,24 @@ func SignalBy(name string) SignalOption { return func(q *apiv1.SendSignalRequest
 // Send sends the signal and returns once the cluster has committed it. It returns [ErrConflict] if
 // the job has finished or has no step left that waits for this signal.
 func (s *Signal[T]) Send(ctx context.Context, c *Client, to Recipient, v T, opts ...SignalOption) error {
-	doc, err := s.document(c, v)
+	return c.sendSignal(ctx, s.name, to, (*T)(nil), v, opts)
+}
+
+func (c *Client) sendSignal(ctx context.Context, name string, to Recipient, typ, v any, opts []SignalOption) error {
+	doc, err := c.document(pointee(typ), v)
 	if err != nil {
-		return fmt.Errorf("sdk: signal %s: %w", s.name, err)
+		return fmt.Errorf("sdk: signal %s: %w", name, err)
 	}
-	q := &apiv1.SendSignalRequest{Name: s.name, Namespace: c.cfg.Namespace, Value: doc, Key: "~" + rand.Text()} // deduplicates retries
+	// The random key deduplicates retries.
+	q := &apiv1.SendSignalRequest{Name: name, Namespace: c.cfg.Namespace, Value: doc, Key: "~" + rand.Text()}
 	to(q)
 	for _, o := range opts {
 		o(q)
 	}
-	return c.mutate(ctx, "signal "+s.name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	return c.mutate(ctx, "signal "+name, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		_, err := api.SendSignal(ctx, connect.NewRequest(q))
 		return err
 	}, nil)
-}
-
-// document encodes a value for the cluster.
-func (s *Signal[T]) document(c *Client, v T) ([]byte, error) {
-	doc, err := encoder[T]()(v)
-	if err != nil {
-		return nil, err
-	}
-	return c.seal(doc)
 }
 
 // WithSignal is signal-with-start: it sends a signal atomically with a submission. With [Unique], a
@@ -173,16 +171,21 @@ func (s *Signal[T]) document(c *Client, v T) ([]byte, error) {
 // submission and inherits the remaining signals. The returned job is then not the one that handles
 // the signal.
 func WithSignal[T any](signal *Signal[T], v T, opts ...SignalOption) SubmitOption {
+	return withSignal(signal.name, (*T)(nil), v, opts)
+}
+
+//go:noinline
+func withSignal(name string, typ, v any, opts []SignalOption) SubmitOption {
 	return submitFunc(func(s *submitSettings) {
-		doc, err := encoder[T]()(v)
+		doc, err := jsontype.Marshal(pointee(typ), v)
 		if err != nil {
-			s.fail("WithSignal(%s): %w: %w", signal.name, ErrInvalid, err)
+			s.fail("WithSignal(%s): %w: %w", name, ErrInvalid, err)
 			return
 		}
 		var q apiv1.SendSignalRequest
 		for _, o := range opts {
 			o(&q)
 		}
-		s.job.Signal = &apiv1.JobSignal{Name: signal.name, Value: doc, Key: q.Key, By: q.By}
+		s.job.Signal = &apiv1.JobSignal{Name: name, Value: doc, Key: q.Key, By: q.By}
 	})
 }

@@ -19,23 +19,35 @@ type Some[T any] struct {
 // The losing branches are canceled and compensated ([WithUndo]), unless the race has [LetRun]. A
 // branch that fails is ignored as long as another can still succeed.
 func FirstOf[T any](values []Ref[T], opts ...SomeOption) Ref[T] {
-	some := addSome(caller(1), "FirstOf", 1, values, opts)
+	return Ref[T]{at: addFirst(caller(1), anchorsOf(values), opts)}
+}
+
+func addFirst(at string, values []anchor, opts []SomeOption) anchor {
+	some := addSome(at, "FirstOf", 1, values, opts)
 	if some.err == nil {
 		some.expr = dag.Pick(some.expr, "/values/0")
 	}
-	return ref[T](some)
+	return some
 }
 
 // SomeOf is like [FirstOf], but waits for the first n values.
 func SomeOf[T any](n int, values []Ref[T], opts ...SomeOption) Ref[Some[T]] {
-	return ref[Some[T]](addSome(caller(1), "SomeOf", n, values, opts))
+	return Ref[Some[T]]{at: addSome(caller(1), "SomeOf", n, anchorsOf(values), opts)}
 }
 
-func addSome[T any](at, verb string, n int, values []Ref[T], opts []SomeOption) anchor {
+func anchorsOf[T any](refs []Ref[T]) []anchor {
+	anchors := make([]anchor, len(refs))
+	for i := range refs {
+		anchors[i] = refs[i].at
+	}
+	return anchors
+}
+
+func addSome(at, verb string, n int, values []anchor, opts []SomeOption) anchor {
 	if len(values) == 0 {
 		return anchor{err: fmt.Errorf("%s: %s has no values to wait for", at, verb)}
 	}
-	in := values[0].at
+	in := values[0]
 	b, err := in.live(at)
 	if err != nil {
 		return anchor{b: in.b, err: err}
@@ -51,7 +63,7 @@ func addSome[T any](at, verb string, n int, values []Ref[T], opts []SomeOption) 
 	b.failAll(at, s.errs)
 	first := dag.Expr{Op: dag.OpFirst}
 	for _, v := range values {
-		owner, err := v.at.live(at)
+		owner, err := v.live(at)
 		if err != nil {
 			return anchor{b: b, err: err}
 		}
@@ -59,11 +71,11 @@ func addSome[T any](at, verb string, n int, values []Ref[T], opts []SomeOption) 
 			b.fail(at, "%s has a Ref of workflow %s", verb, owner.name)
 			return b.failed()
 		}
-		if !refersToSteps(&v.at.expr) {
+		if !refersToSteps(&v.expr) {
 			b.fail(at, "%s has a value that no step produces, so it would always win", verb)
 			return b.failed()
 		}
-		first.Any = append(first.Any, v.at.expr)
+		first.Any = append(first.Any, v.expr)
 	}
 	s.options.Need = uint32(n)
 	return b.addStep(at, dag.Step{Name: b.stepName(at, s.name, "some"), Kind: dag.StepSome, Input: first, Options: s.options})

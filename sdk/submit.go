@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"reflect"
 	"runtime"
 	"time"
 	"unicode/utf8"
@@ -17,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // SubmitOption is an option of [Task.Submit], [Workflow.Submit] and [SubmitBatch].
@@ -113,19 +113,23 @@ func Retain(d time.Duration) SubmitOption {
 }
 
 // submit implements Submit for tasks and workflows.
-func submit[In, Out any](ctx context.Context, c *Client, graph []byte, in In, opts []SubmitOption) (*Job[Out], error) {
-	input, err := encoder[In]()(in)
-	if err != nil {
-		return nil, fmt.Errorf("sdk: submit: %w: input: %w", ErrInvalid, err)
-	}
-	id, existing, err := c.SubmitRaw(ctx, RawJob{Graph: graph, Input: input}, opts...)
+func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitOption) (*jobHandle, error) {
+	graph, err := u.encodedGraph()
 	if err != nil {
 		return nil, err
 	}
-	if hasExternal(reflect.TypeFor[In]()) {
+	input, err := jsontype.Marshal(u.inputType(), in)
+	if err != nil {
+		return nil, fmt.Errorf("sdk: submit: %w: input: %w", ErrInvalid, err)
+	}
+	id, existing, err := c.SubmitRaw(ctx, RawJob{Graph: graph, Input: input}, append(u.submitDefaults(), opts...)...)
+	if err != nil {
+		return nil, err
+	}
+	if hasExternal(u.inputType()) {
 		keepExternals(ctx, c, c.log, id, in)
 	}
-	return &Job[Out]{id: id, client: c, existing: existing}, nil
+	return &jobHandle{id: id, client: c, existing: existing}, nil
 }
 
 // RawJob is an untyped job, for tools and for jobs whose Go types are not available.
@@ -241,30 +245,38 @@ func (s *submitSettings) checkUTF8() error {
 // The jobs are returned in the order of the inputs. A job that was not stored is nil, and the error
 // joins the reasons. If ctx has no deadline, the call fails after 30 s without progress.
 func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, Out], inputs []In, opts ...SubmitOption) ([]*Job[Out], error) {
-	graph, err := u.encodedGraph()
-	if err != nil {
-		return nil, err
-	}
-	encode := encoder[In]()
-	ids, existing, err := c.submitAll(ctx, len(inputs), append(u.submitDefaults(), opts...), func(i int) (RawJob, error) {
-		input, err := encode(inputs[i])
-		if err != nil {
-			return RawJob{}, fmt.Errorf("%w: input: %w", ErrInvalid, err)
-		}
-		return RawJob{Graph: graph, Input: input}, nil
-	})
+	ids, existing, err := submitInputs(ctx, c, u.definition(), len(inputs), func(i int) any { return inputs[i] }, opts)
 	jobs := make([]*Job[Out], len(ids))
-	external := hasExternal(reflect.TypeFor[In]())
 	for i, id := range ids {
-		if id == "" {
-			continue
-		}
-		jobs[i] = &Job[Out]{id: id, client: c, existing: existing[i]}
-		if external {
-			keepExternals(ctx, c, c.log, id, inputs[i])
+		if id != "" {
+			jobs[i] = &Job[Out]{id: id, client: c, existing: existing[i]}
 		}
 	}
 	return jobs, err
+}
+
+// submitInputs submits a job of u for each of n inputs, like submitAll.
+func submitInputs(ctx context.Context, c *Client, u definition, n int, input func(int) any, opts []SubmitOption) (ids []string, existing []bool, err error) {
+	graph, err := u.encodedGraph()
+	if err != nil {
+		return nil, nil, err
+	}
+	typ := u.inputType()
+	ids, existing, err = c.submitAll(ctx, n, append(u.submitDefaults(), opts...), func(i int) (RawJob, error) {
+		doc, err := jsontype.Marshal(typ, input(i))
+		if err != nil {
+			return RawJob{}, fmt.Errorf("%w: input: %w", ErrInvalid, err)
+		}
+		return RawJob{Graph: graph, Input: doc}, nil
+	})
+	if hasExternal(typ) {
+		for i, id := range ids {
+			if id != "" {
+				keepExternals(ctx, c, c.log, id, input(i))
+			}
+		}
+	}
+	return ids, existing, err
 }
 
 // Submittable is a [*Task] or a [*Workflow].
@@ -272,8 +284,6 @@ type Submittable[In, Out any] interface {
 	Unit[In, Out]
 	// Submit starts a job.
 	Submit(ctx context.Context, c *Client, in In, opts ...SubmitOption) (*Job[Out], error)
-	encodedGraph() ([]byte, error)
-	submitDefaults() []SubmitOption
 }
 
 // SubmitRawBatch is the untyped form of [SubmitBatch]. ids is in the order of jobs, with "" for a

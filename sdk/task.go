@@ -2,7 +2,6 @@ package sdk
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Func is a task's handler. It runs at least once: a worker can die after a side effect and before
@@ -21,25 +21,31 @@ type Func[In, Out any] func(ctx context.Context, in In) (Out, error)
 // Task is a named handler with typed input and output. It is immutable and safe for concurrent use.
 // Declare each task once, usually as a package variable.
 type Task[In, Out any] struct {
+	def *taskDef
+	fn  Func[In, Out]
+}
+
+// taskDef is the definition of a Task.
+type taskDef struct {
 	core     *taskCore
-	fn       Func[In, Out]
 	opts     []TaskOption
 	options  dag.Options    // of its step
 	defaults []SubmitOption // of all jobs of this task
-	undo     *compensation  // nil: nothing undoes it
+	undo     *compensation  // nil if it has none
 
-	single sync.Once // guards graph and err, which the first Submit makes
+	single sync.Once // guards graph and err, which the first Submit sets
 	graph  []byte
 	err    error
 }
 
 // taskCore is what the copies of a task share: its identity and its handler.
 type taskCore struct {
-	name  string
-	types string // fingerprint of the input and result types
+	name    string
+	in, out reflect.Type
+	types   string // fingerprint of the input and result types
 	// run decodes the input, calls the handler and encodes the result. It is nil if the task is
 	// only declared.
-	run func(ctx context.Context, input []byte) ([]byte, error)
+	run Handler
 	// bound is set by Bind. A worker prefers a bound handler to the task's own.
 	bound bool
 	chore *Chore // nil if there is none
@@ -58,82 +64,109 @@ type taskCore struct {
 // Workers announce the options to the cluster, which applies them to every submission of the task
 // that does not set them itself.
 func NewTask[In, Out any](name string, fn Func[In, Out], opts ...TaskOption) *Task[In, Out] {
-	if fn == nil {
-		panic(fmt.Sprintf("sdk: %s: task %s has no function; use Declare for a task without one", caller(1), name))
-	}
-	return newTask(name, fn, opts, caller(1))
+	return &Task[In, Out]{def: newTask(name, (*In)(nil), (*Out)(nil), invokerOf(fn), opts), fn: fn}
 }
 
 // Declare declares a task without a handler. Use it in an application that only submits the task,
 // for a handler in another language, or with [Task.Bind]. It panics like [NewTask].
 func Declare[In, Out any](name string, opts ...TaskOption) *Task[In, Out] {
-	return newTask[In, Out](name, nil, opts, caller(1))
+	return &Task[In, Out]{def: declareTask(name, (*In)(nil), (*Out)(nil), opts, caller(1))}
 }
 
-func newTask[In, Out any](name string, fn Func[In, Out], opts []TaskOption, at string) *Task[In, Out] {
-	in, out := reflect.TypeFor[In](), reflect.TypeFor[Out]()
+// newTask implements NewTask. For in and out, see pointee.
+func newTask(name string, in, out any, invoke invoker, opts []TaskOption) *taskDef {
+	at := caller(2)
+	if invoke == nil {
+		panic(fmt.Sprintf("sdk: %s: task %s has no function; use Declare for a task without one", at, name))
+	}
+	t := declareTask(name, in, out, opts, at)
+	t.core.run = t.core.runner(invoke)
+	return t
+}
+
+func declareTask(name string, in, out any, opts []TaskOption, at string) *taskDef {
+	core := &taskCore{name: name, in: pointee(in), out: pointee(out)}
 	var bad []string
 	if !validName(name) {
 		bad = append(bad, fmt.Sprintf("name %q: %s", name, nameRule))
 	}
-	for _, t := range []reflect.Type{in, out} {
-		if strings.Contains(shapeOf(t), "invalid:") {
+	for _, t := range []reflect.Type{core.in, core.out} {
+		if strings.Contains(jsontype.Shape(t), "invalid:") {
 			bad = append(bad, fmt.Sprintf("type %v contains a channel, function or complex number, which JSON cannot represent", t))
 		}
 	}
-	t := &Task[In, Out]{core: &taskCore{name: name, types: fingerprint(in, out)}, opts: opts}
+	t := &taskDef{core: core, opts: opts}
 	for _, err := range t.resolve() {
 		bad = append(bad, err.Error())
 	}
 	if len(bad) > 0 {
 		panic(fmt.Sprintf("sdk: %s: task %s: %s", at, name, strings.Join(bad, "; ")))
 	}
-	t.core.defaults, t.core.queue, t.core.lossy = t.announcement(), t.options.Queue, checkTypes("task", name, at, in, out)
-	if fn != nil {
-		t.fn, t.core.run = fn, runner(fn)
-	}
+	core.types = jsontype.Fingerprint(core.in, core.out)
+	core.defaults = t.announcement()
+	core.queue = t.options.Queue
+	core.lossy = checkTypes("task", name, at, core.in, core.out)
 	return t
 }
 
 // Bind pairs the task with a handler, for [Worker.Register]. The handler may be a closure over its
 // dependencies. If the task already has a handler, fn replaces it on that worker.
 func (t *Task[In, Out]) Bind(fn Func[In, Out]) Registrable {
+	return t.def.bind(invokerOf(fn))
+}
+
+//go:noinline
+func (t *taskDef) bind(invoke invoker) Registrable {
 	core := *t.core
-	core.run, core.bound, core.queue = runner(fn), true, t.options.Queue
-	return bound{&core}
+	core.run = core.runner(invoke)
+	core.bound = true
+	core.queue = t.options.Queue
+	return handlerOf(&core)
+}
+
+// handlerOf returns a Registrable for one task's handler, without its compensation.
+func handlerOf(core *taskCore) Registrable {
+	return &taskDef{core: core, options: dag.Options{Queue: core.queue}}
 }
 
 // With returns a copy of the task with additional options, and the same name and handler.
 func (t *Task[In, Out]) With(opts ...TaskOption) *Task[In, Out] {
-	all := append(append([]TaskOption(nil), t.opts...), opts...)
-	c := &Task[In, Out]{core: t.core, fn: t.fn, opts: all, undo: t.undo}
+	return &Task[In, Out]{def: t.def.with(opts), fn: t.fn}
+}
+
+// with returns a copy with additional options.
+func (t *taskDef) with(opts []TaskOption) *taskDef {
+	c := &taskDef{core: t.core, opts: slices.Concat(t.opts, opts), undo: t.undo}
 	if errs := c.resolve(); len(errs) > 0 {
-		panic(fmt.Sprintf("sdk: %s: task %s: %v", caller(1), t.core.name, errs))
+		panic(fmt.Sprintf("sdk: %s: task %s: %v", caller(2), t.core.name, errs))
 	}
 	return c
 }
 
 // Name returns the task's name.
-func (t *Task[In, Out]) Name() string { return t.core.name }
+func (t *Task[In, Out]) Name() string { return t.def.core.name }
 
 // Func returns the task's handler, or nil if it has none. Unit tests can call it without a cluster.
 func (t *Task[In, Out]) Func() Func[In, Out] { return t.fn }
 
 // Submit enqueues the task as a job with one step. See [Workflow.Submit] for the guarantees.
 func (t *Task[In, Out]) Submit(ctx context.Context, c *Client, in In, opts ...SubmitOption) (*Job[Out], error) {
-	graph, err := t.encodedGraph()
-	if err != nil {
-		return nil, err
-	}
-	return submit[In, Out](ctx, c, graph, in, append(t.submitDefaults(), opts...))
+	j, err := submit(ctx, c, t.def, in, opts)
+	return (*Job[Out])(j), err
 }
 
 // Attach returns a handle to an existing job of this task, which another process may have
 // submitted. It does not contact the cluster, so an unknown ID is reported by the first call.
 func (t *Task[In, Out]) Attach(c *Client, id string) *Job[Out] { return &Job[Out]{id: id, client: c} }
 
+func (t *Task[In, Out]) unit(In) (out Out)      { return out }
+func (t *Task[In, Out]) definition() definition { return t.def }
+
+func (t *taskDef) definition() definition  { return t }
+func (t *taskDef) inputType() reflect.Type { return t.core.in }
+
 // encodedGraph returns the graph of a job whose only step is this task.
-func (t *Task[In, Out]) encodedGraph() ([]byte, error) {
+func (t *taskDef) encodedGraph() ([]byte, error) {
 	t.single.Do(func() {
 		step := dag.Step{
 			Name: t.core.name, Kind: dag.StepTask, Task: t.core.name, Types: t.core.types,
@@ -145,7 +178,7 @@ func (t *Task[In, Out]) encodedGraph() ([]byte, error) {
 	return t.graph, t.err
 }
 
-func (t *Task[In, Out]) submitDefaults() []SubmitOption { return t.defaults }
+func (t *taskDef) submitDefaults() []SubmitOption { return t.defaults }
 
 // defaultsOf converts job options to submit options. The result is clipped, so that concurrent
 // submissions can append to it.
@@ -157,7 +190,7 @@ func defaultsOf(job []JobOption) (opts []SubmitOption) {
 }
 
 // resolve applies the task's options once, so that submissions do not have to.
-func (t *Task[In, Out]) resolve() []error {
+func (t *taskDef) resolve() []error {
 	var s settings
 	for _, o := range t.opts {
 		o.taskOption(&s)
@@ -166,46 +199,67 @@ func (t *Task[In, Out]) resolve() []error {
 	return s.errs
 }
 
-func (t *Task[In, Out]) unit(In) (out Out) { return out }
-func (t *Task[In, Out]) cores() []*taskCore {
+func (t *taskDef) cores() []*taskCore {
 	if t.undo != nil {
 		return []*taskCore{t.core, t.undo.core}
 	}
 	return []*taskCore{t.core}
 }
 
-func (t *Task[In, Out]) addTo(in anchor, at string, opts []StepOption) anchor {
+func (t *taskDef) addTo(in anchor, at string, opts []StepOption) anchor {
 	return addStep(in, at, stepSpec{kind: dag.StepTask, core: t.core, undo: t.undo, task: applyTask(t.opts), step: applyStep(opts)})
 }
 
 // Registrable is what a worker can run: a task, a bound task, or all tasks of a workflow.
-type Registrable interface{ cores() []*taskCore }
+type Registrable interface{ definition() definition }
 
-type bound struct{ core *taskCore }
+// invoker is a Func without its types. It decodes input with decode, and calls the handler.
+type invoker func(ctx context.Context, input []byte, decode inputDecoder) (out any, err error)
 
-func (b bound) cores() []*taskCore { return []*taskCore{b.core} }
+type inputDecoder func(ctx context.Context, input []byte, into any) error
 
-// runner wraps a handler with JSON decoding and encoding. Their errors are permanent.
-func runner[In, Out any](fn Func[In, Out]) func(context.Context, []byte) ([]byte, error) {
-	encode := encoder[Out]()
-	gets, returns := hasExternal(reflect.TypeFor[In]()), hasExternal(reflect.TypeFor[Out]())
-	return func(ctx context.Context, input []byte) (result []byte, err error) {
+// invokerOf returns nil if fn is nil.
+//
+//go:noinline
+func invokerOf[In, Out any](fn Func[In, Out]) invoker {
+	if fn == nil {
+		return nil
+	}
+	return func(ctx context.Context, input []byte, decode inputDecoder) (any, error) {
 		var in In
-		if err := decode(input, &in); err != nil {
-			return nil, Permanent(taskDecodeError(ctx, "input", input, reflect.TypeFor[In](), err))
-		}
-		if gets {
-			keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, in)
+		if err := decode(ctx, input, &in); err != nil {
+			return nil, err
 		}
 		out, err := fn(ctx, in)
 		if err != nil {
 			return nil, err
 		}
-		result, err = encode(out)
-		if err != nil {
-			return nil, Permanent(&CodecError{What: "result", Type: reflect.TypeFor[Out]().String(), Err: err})
+		return out, nil
+	}
+}
+
+// runner wraps a handler with JSON decoding and encoding. Their errors are permanent.
+func (c *taskCore) runner(invoke invoker) Handler {
+	externalIn, externalOut := hasExternal(c.in), hasExternal(c.out)
+	decodeInput := func(ctx context.Context, input []byte, into any) error {
+		if err := decode(input, into); err != nil {
+			return Permanent(taskDecodeError(ctx, "input", input, c.in, err))
 		}
-		if returns {
+		if externalIn {
+			keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, reflect.ValueOf(into).Elem().Interface())
+		}
+		return nil
+	}
+	return func(ctx context.Context, input []byte) ([]byte, error) {
+		out, err := invoke(ctx, input, decodeInput)
+		if err != nil {
+			return nil, err
+		}
+		result, err := jsontype.Marshal(c.out, out)
+		if err != nil {
+			return nil, Permanent(&CodecError{What: "result", Type: c.out.String(), Err: err})
+		}
+		if externalOut {
 			keepExternals(ctx, ClientOf(ctx), Log(ctx), Info(ctx).Job, out)
 		}
 		return result, nil
@@ -220,30 +274,13 @@ type PanicError struct {
 
 func (e *PanicError) Error() string { return "panic: " + sprint(e.Value) }
 
-func encoder[T any]() func(T) ([]byte, error) {
-	t := reflect.TypeFor[T]()
-	if t.Kind() != reflect.Slice || isBytes(t) || implements(t, jsonMarshaler) || implements(t, textMarshaler) {
-		return func(v T) ([]byte, error) { return json.Marshal(v) }
-	}
-	return func(v T) ([]byte, error) {
-		if reflect.ValueOf(&v).Elem().IsNil() {
-			return []byte("[]"), nil
-		}
-		return json.Marshal(v)
-	}
-}
+// encodeAny encodes a value according to its dynamic type.
+func encodeAny(v any) ([]byte, error) { return jsontype.Marshal(reflect.TypeOf(v), v) }
 
-func encodeAny(v any) ([]byte, error) {
-	if t := reflect.ValueOf(v); t.Kind() == reflect.Slice && t.IsNil() && !isBytes(t.Type()) &&
-		!implements(t.Type(), jsonMarshaler) && !implements(t.Type(), textMarshaler) {
-		return []byte("[]"), nil
-	}
-	return json.Marshal(v)
-}
-
+// decode decodes a stored value. An empty one is null.
 func decode(data []byte, into any) error {
 	if len(data) == 0 {
 		data = []byte("null")
 	}
-	return unmarshal(data, into)
+	return jsontype.Unmarshal(data, into)
 }

@@ -36,9 +36,7 @@ type View[T any] struct{ name string }
 
 // NewView declares a view: queryable state of a job. It panics on an invalid name.
 func NewView[T any](name string) *View[T] {
-	if !validName(name) {
-		panic(fmt.Sprintf("sdk: %s: view name %q: %s", caller(1), name, nameRule))
-	}
+	mustBeValidName("view", name)
 	return &View[T]{name: name}
 }
 
@@ -46,13 +44,17 @@ func NewView[T any](name string) *View[T] {
 // whatever the task's outcome. It may have 64 KiB of JSON, and a job may have 16 views. Publish
 // panics outside a task.
 func (w *View[T]) Publish(ctx context.Context, v T) error {
+	return publish(ctx, w.name, v)
+}
+
+func publish(ctx context.Context, view string, v any) error {
 	a := attemptOf(ctx, "Publish")
 	doc, err := a.encode(v)
 	if err == nil {
-		err = a.tellJob(ctx, &apiv1.TellJobRequest{Show: w.name, Value: doc})
+		err = a.tellJob(ctx, &apiv1.TellJobRequest{Show: view, Value: doc})
 	}
 	if err != nil {
-		return fmt.Errorf("sdk: publish view %s: %w", w.name, err)
+		return fmt.Errorf("sdk: publish view %s: %w", view, err)
 	}
 	return nil
 }
@@ -78,9 +80,15 @@ type Seen[T any] struct {
 
 // Read returns the view's current value in a job.
 func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T], err error) {
+	seen.At, err = c.readView(ctx, w.name, id, &seen.Value)
+	return seen, err
+}
+
+// readView decodes a view's value into into, and returns when it was published.
+func (c *Client) readView(ctx context.Context, view, id string, into any) (at time.Time, err error) {
 	var all []*apiv1.Shown
 	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
-		res, err := api.ListShown(ctx, connect.NewRequest(&apiv1.ListShownRequest{Id: id, Namespace: c.cfg.Namespace, Name: w.name}))
+		res, err := api.ListShown(ctx, connect.NewRequest(&apiv1.ListShownRequest{Id: id, Namespace: c.cfg.Namespace, Name: view}))
 		if err == nil {
 			all = res.Msg.Shown
 		}
@@ -89,14 +97,14 @@ func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T],
 	for _, s := range all {
 		var doc []byte
 		if doc, err = c.unseal(s.Value); err == nil {
-			err = decode(doc, &seen.Value)
+			err = decode(doc, into)
 		}
-		seen.At = time.UnixMilli(s.AtMs)
+		at = time.UnixMilli(s.AtMs)
 	}
 	if err != nil {
-		return seen, fmt.Errorf("sdk: view %s of job %s: %w", w.name, id, err)
+		return at, fmt.Errorf("sdk: view %s of job %s: %w", view, id, err)
 	}
-	return seen, nil
+	return at, nil
 }
 
 // Follow yields the view's current value and then each new one, until the job finishes or an error
@@ -114,7 +122,8 @@ func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Se
 			if err == nil && seen.At.Equal(last) || err == nil && seen.At.IsZero() {
 				continue
 			}
-			if last = seen.At; !yield(seen, err) || err != nil {
+			last = seen.At
+			if !yield(seen, err) || err != nil {
 				return
 			}
 		}

@@ -42,10 +42,14 @@ func (u *compensation) step() *dag.Undo {
 // A later retry of the saga runs the compensated steps and all steps after them again, with new
 // idempotency keys.
 func WithUndo[In, Out, X any](do *Task[In, Out], undo *Task[Undo[In, Out], X]) *Task[In, Out] {
+	return &Task[In, Out]{def: do.def.withUndo(undo.def), fn: do.fn}
+}
+
+func (t *taskDef) withUndo(undo *taskDef) *taskDef {
 	if undo.undo != nil {
-		panic(fmt.Sprintf("sdk: %s: task %s is a compensation and cannot have one itself", caller(1), undo.core.name))
+		panic(fmt.Sprintf("sdk: %s: task %s is a compensation and cannot have one itself", caller(2), undo.core.name))
 	}
-	c := do.With()
+	c := t.with(nil)
 	c.undo = &compensation{core: undo.core, options: undo.options}
 	return c
 }

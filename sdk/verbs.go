@@ -10,15 +10,20 @@ import (
 // Then adds a sequential step (a chain): it runs a task or a nested workflow on one value. A nested
 // workflow is inlined, with steps named "nested/step". To run it as a child job, use [ThenJob].
 func Then[In, Out any](in Ref[In], u Unit[In, Out], opts ...StepOption) Ref[Out] {
-	return ref[Out](u.addTo(in.at, caller(1), opts))
+	return Ref[Out]{at: u.definition().addTo(in.at, caller(1), opts)}
 }
 
 // ThenSettled is [Then] with error handling, like try/catch: a permanent failure of the task
 // becomes a value instead of failing the job. The result has either Value or Error set, and [If]
 // can branch on it.
 func ThenSettled[In, Out any](in Ref[In], task *Task[In, Out], opts ...StepOption) Ref[Settled[Out]] {
+	return Ref[Settled[Out]]{at: addSettled(in.at, caller(1), task.def, opts)}
+}
+
+//go:noinline
+func addSettled(in anchor, at string, task *taskDef, opts []StepOption) anchor {
 	settled := StepOnly(func(s *settings) { s.options.Settled = true })
-	return ref[Settled[Out]](task.addTo(in.at, caller(1), append([]StepOption{settled}, opts...)))
+	return task.addTo(in, at, append([]StepOption{settled}, opts...))
 }
 
 // Each is a fan-out (parallel map): it runs a task on every item of a list and returns the results
@@ -29,18 +34,19 @@ func ThenSettled[In, Out any](in Ref[In], task *Task[In, Out], opts ...StepOptio
 // first, [Tolerate] leaves failed items out, and [Need] finishes as soon as there are enough
 // results. To run a workflow per item, use [EachJob].
 func Each[In, Out any](in Ref[[]In], task *Task[In, Out], opts ...EachOption) Ref[[]Out] {
-	return ref[[]Out](addEach(in.at, caller(1), task.core, task.undo, task.opts, reflect.TypeFor[[]In](), opts, false))
+	return Ref[[]Out]{at: addEach(in.at, caller(1), task.def, opts, false)}
 }
 
 // EachSettled is [Each] with error handling: items that fail permanently do not fail the job. Every
 // element of the result has either Value or Error set.
 func EachSettled[In, Out any](in Ref[[]In], task *Task[In, Out], opts ...EachOption) Ref[[]Settled[Out]] {
-	return ref[[]Settled[Out]](addEach(in.at, caller(1), task.core, task.undo, task.opts, reflect.TypeFor[[]In](), opts, true))
+	return Ref[[]Settled[Out]]{at: addEach(in.at, caller(1), task.def, opts, true)}
 }
 
-func addEach(in anchor, at string, core *taskCore, undo *compensation, task []TaskOption, list reflect.Type, opts []EachOption, settled bool) anchor {
+//go:noinline
+func addEach(in anchor, at string, task *taskDef, opts []EachOption, settled bool) anchor {
 	return addStep(in, at, stepSpec{
-		kind: dag.StepMap, core: core, undo: undo, list: checkList(list), task: applyTask(task),
+		kind: dag.StepMap, core: task.core, undo: task.undo, list: checkList(reflect.SliceOf(task.core.in)), task: applyTask(task.opts),
 		step: func(s *settings) {
 			for _, o := range opts {
 				o.eachOption(s)
@@ -94,18 +100,19 @@ func (e *SettledError) Error() string {
 // The handler must be associative. It is called with an empty list if the input is empty, and once
 // if the input has one item.
 func Fold[T any](in Ref[[]T], task *Task[[]T, T], opts ...FoldOption) Ref[T] {
-	return ref[T](addFold(in.at, caller(1), task.core, nil, task.opts, reflect.TypeFor[[]T](), opts))
+	return Ref[T]{at: addFold(in.at, caller(1), task.def, nil, opts)}
 }
 
 // FoldTo is [Fold] into another type. leaf combines items of the list, and merge combines the
 // results of leaf and merge. Both use leaf's options, overridden by opts.
 func FoldTo[T, A any](in Ref[[]T], leaf *Task[[]T, A], merge *Task[[]A, A], opts ...FoldOption) Ref[A] {
-	return ref[A](addFold(in.at, caller(1), leaf.core, merge.core, leaf.opts, reflect.TypeFor[[]T](), opts))
+	return Ref[A]{at: addFold(in.at, caller(1), leaf.def, merge.def.core, opts)}
 }
 
-func addFold(in anchor, at string, leaf, merge *taskCore, task []TaskOption, list reflect.Type, opts []FoldOption) anchor {
+//go:noinline
+func addFold(in anchor, at string, leaf *taskDef, merge *taskCore, opts []FoldOption) anchor {
 	return addStep(in, at, stepSpec{
-		kind: dag.StepFold, core: leaf, merge: merge, list: checkList(list), task: applyTask(task),
+		kind: dag.StepFold, core: leaf.core, merge: merge, list: checkList(leaf.core.in), task: applyTask(leaf.opts),
 		step: func(s *settings) {
 			for _, o := range opts {
 				o.foldOption(s)
@@ -117,20 +124,25 @@ func addFold(in anchor, at string, leaf, merge *taskCore, task []TaskOption, lis
 // Chunk splits a list into lists of n items; the last may be shorter. It runs no task and copies no
 // data.
 func Chunk[T any](in Ref[[]T], n int) Ref[[][]T] {
-	at := caller(1)
-	if b, err := in.at.live(at); err == nil {
-		if n < 1 || n > 1<<20 {
-			b.fail(at, "Chunk: %d items is not between 1 and 1,048,576", n)
-			return ref[[][]T](b.failed())
-		}
+	return Ref[[][]T]{at: chunk(in.at, caller(1), (*[]T)(nil), n)}
+}
+
+func chunk(in anchor, at string, list any, n int) anchor {
+	if b, err := in.live(at); err == nil && (n < 1 || n > 1<<20) {
+		b.fail(at, "Chunk: %d items is not between 1 and 1,048,576", n)
+		return b.failed()
 	}
-	return ref[[][]T](listExpr(in.at, at, checkList(reflect.TypeFor[[]T]()), dag.Expr{Op: dag.OpChunk, N: uint32(n)}))
+	return listExpr(in, at, checkList(pointee(list)), dag.Expr{Op: dag.OpChunk, N: uint32(n)})
 }
 
 // Flatten concatenates a list of lists. It runs no task and copies no data.
 func Flatten[T any](in Ref[[][]T]) Ref[[]T] {
-	check := errors.Join(checkList(reflect.TypeFor[[][]T]()), checkList(reflect.TypeFor[[]T]()))
-	return ref[[]T](listExpr(in.at, caller(1), check, dag.Expr{Op: dag.OpFlatten}))
+	return Ref[[]T]{at: flatten(in.at, caller(1), (*[][]T)(nil))}
+}
+
+func flatten(in anchor, at string, lists any) anchor {
+	t := pointee(lists)
+	return listExpr(in, at, errors.Join(checkList(t), checkList(t.Elem())), dag.Expr{Op: dag.OpFlatten})
 }
 
 func listExpr(in anchor, at string, check error, e dag.Expr) anchor {

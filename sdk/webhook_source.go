@@ -54,12 +54,7 @@ type WebhookSource struct {
 
 // SetWebhookSource creates or updates an inbound webhook that starts a job of u for every message.
 func SetWebhookSource[T, Out any](ctx context.Context, c *Client, s WebhookSource, u Submittable[WebhookEvent[T], Out]) error {
-	graph, err := u.encodedGraph()
-	if err != nil {
-		return err
-	}
-	s.Options = append(u.submitDefaults(), s.Options...)
-	return c.SetRawWebhookSource(ctx, s, graph)
+	return c.setUnitSource(ctx, &s, u.definition(), "", "")
 }
 
 // SetRawWebhookSource is the untyped form of [SetWebhookSource]. The graph's input is a
@@ -71,12 +66,17 @@ func (c *Client) SetRawWebhookSource(ctx context.Context, s WebhookSource, graph
 // SetSignalSource is [Signal.SetWebhookSource] with signal-with-start. If no job of u has the
 // message's subject as its [Unique] key, it starts one with the message's body as input.
 func SetSignalSource[T, Out any](ctx context.Context, c *Client, source WebhookSource, s *Signal[T], about string, u Submittable[T, Out]) error {
+	return c.setUnitSource(ctx, &source, u.definition(), s.name, about)
+}
+
+// setUnitSource sets a source that starts jobs of u, and that signals them if signal is not empty.
+func (c *Client) setUnitSource(ctx context.Context, s *WebhookSource, u definition, signal, about string) error {
 	graph, err := u.encodedGraph()
 	if err != nil {
 		return err
 	}
-	source.Options = append(u.submitDefaults(), source.Options...)
-	return c.setJobSource(ctx, source, graph, &apiv1.WebhookSource{Signal: s.name, About: about})
+	s.Options = append(u.submitDefaults(), s.Options...)
+	return c.setJobSource(ctx, *s, graph, &apiv1.WebhookSource{Signal: signal, About: about})
 }
 
 // setJobSource sets a source that starts jobs of graph. It adds the job's settings to what.
@@ -104,10 +104,14 @@ func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte
 // waits for the signal [About] that subject receives it. The signal's value is the body, of at most
 // 256 KiB, and its idempotency key is the message's ID.
 func (s *Signal[T]) SetWebhookSource(ctx context.Context, c *Client, source WebhookSource, about string) error {
+	return c.setSignalSource(ctx, &source, s.name, about)
+}
+
+func (c *Client) setSignalSource(ctx context.Context, source *WebhookSource, signal, about string) error {
 	if len(source.Options) > 0 {
 		return fmt.Errorf("sdk: webhook source %s: %w: Options apply to jobs, but this source sends signals", source.Name, ErrInvalid)
 	}
-	return c.setSource(ctx, source, &apiv1.WebhookSource{Signal: s.name, About: about})
+	return c.setSource(ctx, *source, &apiv1.WebhookSource{Signal: signal, About: about})
 }
 
 // setSource sets a source. what says how its messages are handled.

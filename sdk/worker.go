@@ -158,7 +158,7 @@ func (w *Worker) Register(units ...Registrable) {
 	at := caller(1)
 	w.units = append(w.units, units...)
 	for _, u := range units {
-		cores := u.cores()
+		cores := u.definition().cores()
 		for _, core := range cores {
 			have := w.tasks[core.name]
 			switch {

@@ -7,6 +7,7 @@ import (
 	"reflect"
 
 	"github.com/fanfold/fanfold/dag"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
 // Unit is a *Task or a *Workflow: anything that Then can run as a step. It cannot be implemented
@@ -16,13 +17,42 @@ type Unit[In, Out any] interface {
 	// Name is the unit's name.
 	Name() string
 	unit(In) Out
-	addTo(in anchor, at string, opts []StepOption) anchor
 }
+
+// definition is a task or workflow without its type parameters.
+//
+// The compiler generates every method of a generic type again for each instantiation, in every
+// package that uses it. To keep applications' builds fast, the generic types and functions of this
+// package only convert their arguments and call non-generic code. That code is marked go:noinline
+// where it would otherwise be copied into them.
+type definition interface {
+	inputType() reflect.Type
+	// cores lists the tasks that it may run.
+	cores() []*taskCore
+	// eachQueue calls f with the queue in which it runs each of its tasks.
+	eachQueue(f func(task, queue string))
+	// addTo adds it to a workflow, with the input in, and returns its result.
+	addTo(in anchor, at string, opts []StepOption) anchor
+	// encodedGraph returns the graph of its jobs.
+	encodedGraph() ([]byte, error)
+	// submitDefaults returns the options of its jobs. The caller may append to them.
+	submitDefaults() []SubmitOption
+}
+
+// pointee returns the type T of a (*T)(nil). Generic code passes types in that form, because
+// reflect.TypeFor would be instantiated for each.
+func pointee(pointer any) reflect.Type { return reflect.TypeOf(pointer).Elem() }
 
 // Workflow is a typed, directed acyclic graph (DAG) of steps. It is immutable and safe for
 // concurrent use. A job keeps the graph that it was submitted with, even if a later version of the
 // application defines the workflow differently.
 type Workflow[In, Out any] struct {
+	def workflowDef
+}
+
+// workflowDef is the definition of a Workflow.
+type workflowDef struct {
+	in       reflect.Type
 	name     string
 	graph    *dag.Graph
 	encoded  []byte
@@ -41,34 +71,46 @@ type Workflow[In, Out any] struct {
 // workflows that name no queue. NewWorkflow panics if the graph is invalid, listing every error
 // with its source line. Check returns the errors instead.
 func NewWorkflow[In, Out any](name string, build func(in Ref[In]) Ref[Out], opts ...WorkflowOption) *Workflow[In, Out] {
-	w, err := buildWorkflow(name, build, opts, caller(1))
-	if err != nil {
-		panic(err.Error())
-	}
+	w := new(Workflow[In, Out])
+	b := newBuilder(name, opts, caller(1))
+	w.def.mustDefine(b, (*In)(nil), build(Ref[In]{at: b.input()}).at)
 	return w
 }
 
 // Check validates a workflow as NewWorkflow does, but returns the joined errors and does not panic.
 func Check[In, Out any](name string, build func(in Ref[In]) Ref[Out], opts ...WorkflowOption) error {
-	_, err := buildWorkflow(name, build, opts, caller(1))
-	return err
+	b := newBuilder(name, opts, caller(1))
+	return new(workflowDef).define(b, (*In)(nil), build(Ref[In]{at: b.input()}).at)
 }
 
-func buildWorkflow[In, Out any](name string, build func(in Ref[In]) Ref[Out], opts []WorkflowOption, at string) (*Workflow[In, Out], error) {
-	b := newBuilder(name, opts, at)
-	out := build(Ref[In]{at: anchor{b: b, expr: dag.Expr{Op: dag.OpInput}}})
-	graph, encoded, err := b.finish(out.at)
+// define sets w to the workflow that b has built, whose result is out. For in, see pointee.
+func (w *workflowDef) define(b *builder, in any, out anchor) error {
+	graph, encoded, err := b.finish(out)
 	if err != nil {
-		return nil, fmt.Errorf("sdk: workflow %s:\n%w", name, err)
+		return fmt.Errorf("sdk: workflow %s:\n%w", b.name, err)
 	}
-	return &Workflow[In, Out]{name: name, graph: graph, encoded: encoded, tasks: b.tasks, defaults: b.defaults.jobDefaults(), unset: b.defaults.unset}, nil
+	*w = workflowDef{
+		in: pointee(in), name: b.name, graph: graph, encoded: encoded, tasks: b.tasks,
+		defaults: b.defaults.jobDefaults(), unset: b.defaults.unset,
+	}
+	return nil
+}
+
+//go:noinline
+func (w *workflowDef) mustDefine(b *builder, in any, out anchor) {
+	if err := w.define(b, in, out); err != nil {
+		panic(err.Error())
+	}
 }
 
 // Name returns the name of the workflow.
-func (w *Workflow[In, Out]) Name() string { return w.name }
+func (w *Workflow[In, Out]) Name() string { return w.def.name }
 
 // Graph returns the workflow's graph as JSON, in the form that the cluster stores.
-func (w *Workflow[In, Out]) Graph() []byte { return append([]byte(nil), w.encoded...) }
+func (w *Workflow[In, Out]) Graph() []byte { return w.def.copyGraph() }
+
+//go:noinline
+func (w *workflowDef) copyGraph() []byte { return append([]byte(nil), w.encoded...) }
 
 // Submit starts a job. When it returns nil, a majority of the cluster has stored the job, which
 // then survives node and worker failures.
@@ -78,7 +120,8 @@ func (w *Workflow[In, Out]) Graph() []byte { return append([]byte(nil), w.encode
 // arrived; submitting again with the same JobID is safe. If ctx has no deadline, Submit gives up
 // after 30 s. Concurrent calls are batched into one request.
 func (w *Workflow[In, Out]) Submit(ctx context.Context, c *Client, in In, opts ...SubmitOption) (*Job[Out], error) {
-	return submit[In, Out](ctx, c, w.encoded, in, append(w.submitDefaults(), opts...))
+	j, err := submit(ctx, c, &w.def, in, opts)
+	return (*Job[Out])(j), err
 }
 
 // Attach returns a handle for an existing job, which another application may have submitted. It
@@ -87,14 +130,18 @@ func (w *Workflow[In, Out]) Attach(c *Client, id string) *Job[Out] {
 	return &Job[Out]{id: id, client: c}
 }
 
-func (w *Workflow[In, Out]) submitDefaults() []SubmitOption { return w.defaults }
+func (w *Workflow[In, Out]) unit(In) (out Out)      { return out }
+func (w *Workflow[In, Out]) definition() definition { return &w.def }
 
-func (w *Workflow[In, Out]) encodedGraph() ([]byte, error) { return w.encoded, nil }
+func (w *workflowDef) inputType() reflect.Type { return w.in }
 
-func (w *Workflow[In, Out]) unit(In) (out Out)  { return out }
-func (w *Workflow[In, Out]) cores() []*taskCore { return w.tasks }
+func (w *workflowDef) submitDefaults() []SubmitOption { return w.defaults }
 
-func (w *Workflow[In, Out]) addTo(in anchor, at string, opts []StepOption) anchor {
+func (w *workflowDef) encodedGraph() ([]byte, error) { return w.encoded, nil }
+
+func (w *workflowDef) cores() []*taskCore { return w.tasks }
+
+func (w *workflowDef) addTo(in anchor, at string, opts []StepOption) anchor {
 	if in.b != nil && !in.b.done {
 		in.b.defaults.unset = append(in.b.defaults.unset, w.unset...)
 	}
@@ -134,8 +181,6 @@ func (a anchor) live(at string) (*builder, error) {
 	return a.b, nil
 }
 
-func ref[T any](a anchor) Ref[T] { return Ref[T]{at: a} }
-
 // encodeGraph encodes a graph and validates it by decoding the result, as the server does.
 func encodeGraph(g *dag.Graph) (*dag.Graph, []byte, error) {
 	data := dag.Encode(g)
@@ -149,9 +194,9 @@ func encodeGraph(g *dag.Graph) (*dag.Graph, []byte, error) {
 // checkList returns an error if values of a type are not encoded as JSON arrays.
 func checkList(t reflect.Type) error {
 	switch {
-	case isBytes(t):
+	case jsontype.IsBytes(t):
 		return errors.New("a []byte is one JSON string and not a list; use a slice of another type")
-	case implements(t, jsonMarshaler), implements(t, textMarshaler):
+	case jsontype.EncodesItself(t):
 		return fmt.Errorf("%v encodes itself, so it cannot be iterated as a list", t)
 	}
 	return nil

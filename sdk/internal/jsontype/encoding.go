@@ -1,4 +1,4 @@
-package sdk
+package jsontype
 
 import (
 	"bytes"
@@ -9,10 +9,19 @@ import (
 	"sync"
 )
 
+// Marshal encodes v, whose static type is t. A nil slice becomes [] instead of null, so that a task
+// that found nothing still returns a list.
+func Marshal(t reflect.Type, v any) ([]byte, error) {
+	if t != nil && t.Kind() == reflect.Slice && reflect.ValueOf(v).IsNil() && !IsBytes(t) && !EncodesItself(t) {
+		return []byte("[]"), nil
+	}
+	return json.Marshal(v)
+}
+
 // Unmarshal is json.Unmarshal without loss of precision in interfaces, as in map[string]any. A
 // number that a float64 would change, such as the ID 9007199254740993, becomes a json.Number. All
 // others are float64, as usual.
-func unmarshal(data []byte, into any) error {
+func Unmarshal(data []byte, into any) error {
 	if !holdsAny(reflect.TypeOf(into)) || !hasLongNumber(data) || !json.Valid(data) {
 		return json.Unmarshal(data, into)
 	}
@@ -76,7 +85,8 @@ func decimal(number string) (digits string, exponent int) {
 	exponent += len(whole)
 	trimmed := strings.TrimLeft(digits, "0")
 	exponent -= len(digits) - len(trimmed)
-	if trimmed = strings.TrimRight(trimmed, "0"); trimmed == "" {
+	trimmed = strings.TrimRight(trimmed, "0")
+	if trimmed == "" {
 		return "", 0
 	}
 	return trimmed, exponent

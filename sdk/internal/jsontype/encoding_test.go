@@ -1,7 +1,8 @@
-package sdk
+package jsontype
 
 import (
 	"encoding/json"
+	"reflect"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -20,7 +21,7 @@ func TestUnmarshal_ANumberKeepsItsDigits(t *testing.T) {
 			want = json.Number(text)
 		}
 		var got any
-		if err := unmarshal([]byte(text), &got); err != nil || got != want {
+		if err := Unmarshal([]byte(text), &got); err != nil || got != want {
 			t.Errorf("%s is %T %v, %v; want %T %v", text, got, got, err, want, want)
 		}
 	}
@@ -50,7 +51,7 @@ func TestUnmarshal_InterfacesAtAnyDepth(t *testing.T) {
 		inner: inner{map[string]any{"x": 4.0}},
 	}
 	var got withAny
-	if err := unmarshal([]byte(doc), &got); err != nil {
+	if err := Unmarshal([]byte(doc), &got); err != nil {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(want, got, cmp.AllowUnexported(withAny{})); diff != "" {
@@ -60,7 +61,7 @@ func TestUnmarshal_InterfacesAtAnyDepth(t *testing.T) {
 	// What the caller gave may lead back to itself.
 	round := &withAny{}
 	round.Self, round.Any = round, round
-	if err := unmarshal([]byte(`{"List":[1,9007199254740993]}`), round); err != nil || round.List[0] != 1.0 || round.List[1] != long {
+	if err := Unmarshal([]byte(`{"List":[1,9007199254740993]}`), round); err != nil || round.List[0] != 1.0 || round.List[1] != long {
 		t.Errorf("%v, %v", round.List, err)
 	}
 }
@@ -68,7 +69,7 @@ func TestUnmarshal_InterfacesAtAnyDepth(t *testing.T) {
 func TestUnmarshal_ErrorsAreThoseOfEncodingJSON(t *testing.T) {
 	for _, doc := range []string{`{"List":[9007199254740993]`, `{"List":[9007199254740993]} 1`, `{"ID":"x","Any":9007199254740993}`, `9007199254740993`} {
 		var got, want withAny
-		err, as := unmarshal([]byte(doc), &got), json.Unmarshal([]byte(doc), &want)
+		err, as := Unmarshal([]byte(doc), &got), json.Unmarshal([]byte(doc), &want)
 		if err == nil || as == nil || err.Error() != as.Error() {
 			t.Errorf("%s: %v, want %v", doc, err, as)
 		}
@@ -82,7 +83,7 @@ func FuzzUnmarshal_IsEncodingJSON(f *testing.F) {
 		if err := json.Unmarshal(doc, &want); err != nil {
 			return
 		}
-		if err := unmarshal(doc, &got); err != nil {
+		if err := Unmarshal(doc, &got); err != nil {
 			t.Fatalf("%q: %v", doc, err)
 		}
 		text, err := json.Marshal(got)
@@ -104,7 +105,7 @@ func BenchmarkUnmarshal(b *testing.B) {
 	}
 	b.Run("struct", func(b *testing.B) {
 		for b.Loop() {
-			_ = unmarshal(doc, new(order))
+			_ = Unmarshal(doc, new(order))
 		}
 	})
 	b.Run("struct/encoding", func(b *testing.B) {
@@ -114,7 +115,7 @@ func BenchmarkUnmarshal(b *testing.B) {
 	})
 	b.Run("any", func(b *testing.B) {
 		for b.Loop() {
-			_ = unmarshal(doc, new(any))
+			_ = Unmarshal(doc, new(any))
 		}
 	})
 	b.Run("any/encoding", func(b *testing.B) {
@@ -122,4 +123,20 @@ func BenchmarkUnmarshal(b *testing.B) {
 			_ = json.Unmarshal(doc, new(any))
 		}
 	})
+}
+
+func TestEncoder_NilSliceIsEmptyList(t *testing.T) {
+	for want, v := range map[string]any{
+		"[]":         []int(nil),
+		"[1]":        []int{1},
+		"null":       []byte(nil),
+		`{"*":null}`: map[string][]int{"*": nil},
+	} {
+		if got, err := Marshal(reflect.TypeOf(v), v); err != nil || string(got) != want {
+			t.Errorf("got %s, %v, want %s", got, err, want)
+		}
+	}
+	if got, err := Marshal(reflect.TypeFor[any](), []int(nil)); err != nil || string(got) != "null" {
+		t.Errorf("a nil slice in an interface: got %s, %v, want null", got, err)
+	}
 }

@@ -1,4 +1,9 @@
-package sdk
+// Package jsontype describes how Go types map to JSON, and encodes and decodes the values of tasks.
+//
+// [Shape] describes a type's JSON form, and [Fingerprint] hashes the shapes of a task. Fingerprints
+// are stored in graphs, so the shape of a type must never change. [Marshal] and [Unmarshal] are
+// encoding/json with two differences: a nil list is empty, and large numbers keep their digits.
+package jsontype
 
 import (
 	"crypto/sha256"
@@ -16,8 +21,8 @@ import (
 // Fingerprint identifies the types of a task by a hash of their JSON shapes, as 16 hexadecimal
 // digits. Field names and shapes matter; Go type names, packages and pointers do not, because only
 // JSON is exchanged. If both shapes are "any", it returns "", which matches every fingerprint.
-func fingerprint(in, out reflect.Type) string {
-	a, b := shapeOf(in), shapeOf(out)
+func Fingerprint(in, out reflect.Type) string {
+	a, b := Shape(in), Shape(out)
 	if a == "any" && b == "any" {
 		return ""
 	}
@@ -26,7 +31,7 @@ func fingerprint(in, out reflect.Type) string {
 }
 
 // Shape describes the JSON encoding of a type, such as {"name":string,"sizes":[int]}.
-func shapeOf(t reflect.Type) string {
+func Shape(t reflect.Type) string {
 	if shape, ok := shapes.Load(t); ok {
 		return shape.(string)
 	}
@@ -96,7 +101,7 @@ func writeShape(b *strings.Builder, t reflect.Type, above []reflect.Type) {
 }
 
 func writeListShape(b *strings.Builder, t reflect.Type, above []reflect.Type) {
-	if isBytes(t) {
+	if IsBytes(t) {
 		b.WriteString("bytes")
 		return
 	}
@@ -119,64 +124,81 @@ func writeStructShape(b *strings.Builder, t reflect.Type, above []reflect.Type) 
 		fmt.Fprintf(b, "^%d", len(above)-i)
 		return
 	}
-	fields := jsonFields(t)
-	slices.SortFunc(fields, func(x, y jsonField) int { return strings.Compare(x.name, y.name) })
+	fields := Fields(t)
+	slices.SortFunc(fields, func(x, y Field) int { return strings.Compare(x.Name, y.Name) })
 	b.WriteByte('{')
 	for i, f := range fields {
 		if i > 0 {
 			b.WriteByte(',')
 		}
-		fmt.Fprintf(b, "%q:", f.name)
+		fmt.Fprintf(b, "%q:", f.Name)
 		if f.quoted {
 			b.WriteString("string")
 			continue
 		}
-		writeShape(b, f.typ, append(above, t))
+		writeShape(b, f.Type, append(above, t))
 	}
 	b.WriteByte('}')
 }
 
 // IsBytes reports whether encoding/json writes t as a base64 string.
-func isBytes(t reflect.Type) bool {
-	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 &&
-		!implements(t.Elem(), jsonMarshaler) && !implements(t.Elem(), textMarshaler)
+func IsBytes(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8 && !EncodesItself(t.Elem())
+}
+
+// EncodesItself reports whether t or *t has a MarshalJSON or MarshalText method.
+func EncodesItself(t reflect.Type) bool {
+	return implements(t, jsonMarshaler) || implements(t, textMarshaler)
+}
+
+// IsKey reports whether t is always encoded as a string, an integer or a bool, which are the values
+// that the cluster can compare.
+func IsKey(t reflect.Type) bool {
+	if t == nil || implements(t, jsonMarshaler) {
+		return false
+	}
+	switch t.Kind() {
+	case reflect.Bool, reflect.String:
+		return true
+	}
+	return t.Kind() >= reflect.Int && t.Kind() <= reflect.Uintptr || implements(t, textMarshaler)
 }
 
 func implements(t, iface reflect.Type) bool {
 	return t.Kind() != reflect.Interface && (t.Implements(iface) || reflect.PointerTo(t).Implements(iface))
 }
 
-// jsonField is a struct field that encoding/json encodes.
-type jsonField struct {
-	name   string
-	typ    reflect.Type
-	offset uintptr // from the start of the outermost struct; meaningless behind a pointer
-	direct bool    // offset is meaningful
-	quoted bool    // ,string
+// Field is a struct field that encoding/json encodes.
+type Field struct {
+	Name   string // in JSON
+	Type   reflect.Type
+	Offset uintptr // from the start of the outermost struct; valid only if Direct
+	Direct bool    // not reached through an embedded pointer
+	quoted bool    // has the string option
 	depth  int
 	tagged bool
 }
 
-// jsonFields lists the members of a struct by encoding/json's rules: embedded structs are flattened,
+// Fields lists the members of a struct by encoding/json's rules: embedded structs are flattened,
 // the shallowest name wins, at the same depth a tagged one, and otherwise none.
-func jsonFields(t reflect.Type) []jsonField {
-	var all []jsonField
+func Fields(t reflect.Type) []Field {
+	var all []Field
 	collectFields(&all, t, 0, true, 0, nil)
-	best := map[string][]jsonField{}
+	best := map[string][]Field{}
 	var order []string
 	for _, f := range all {
-		have := best[f.name]
+		have := best[f.Name]
 		switch {
 		case have == nil:
-			order = append(order, f.name)
-			best[f.name] = []jsonField{f}
+			order = append(order, f.Name)
+			best[f.Name] = []Field{f}
 		case f.depth < have[0].depth, f.depth == have[0].depth && f.tagged && !have[0].tagged:
-			best[f.name] = []jsonField{f}
+			best[f.Name] = []Field{f}
 		case f.depth == have[0].depth && f.tagged == have[0].tagged:
-			best[f.name] = append(have, f)
+			best[f.Name] = append(have, f)
 		}
 	}
-	var fields []jsonField
+	var fields []Field
 	for _, name := range order {
 		if fs := best[name]; len(fs) == 1 {
 			fields = append(fields, fs[0])
@@ -185,7 +207,7 @@ func jsonFields(t reflect.Type) []jsonField {
 	return fields
 }
 
-func collectFields(all *[]jsonField, t reflect.Type, base uintptr, direct bool, depth int, above []reflect.Type) {
+func collectFields(all *[]Field, t reflect.Type, base uintptr, direct bool, depth int, above []reflect.Type) {
 	if slices.Contains(above, t) {
 		return
 	}
@@ -208,9 +230,9 @@ func collectFields(all *[]jsonField, t reflect.Type, base uintptr, direct bool, 
 		if !f.IsExported() {
 			continue
 		}
-		field := jsonField{name: name, typ: f.Type, offset: base + f.Offset, direct: direct, depth: depth, tagged: name != ""}
+		field := Field{Name: name, Type: f.Type, Offset: base + f.Offset, Direct: direct, depth: depth, tagged: name != ""}
 		if name == "" {
-			field.name = f.Name
+			field.Name = f.Name
 		}
 		field.quoted = slices.Contains(strings.Split(opts, ","), "string") && quotable(f.Type)
 		*all = append(*all, field)
