@@ -11,6 +11,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // awaiter multiplexes all Await calls of a client over one stream. When the stream breaks, it opens
@@ -38,8 +39,8 @@ const askBatch = 1000 // job IDs per stream message
 func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error) {
 	ctx, cancel := a.client.untilClosed(ctx)
 	defer cancel()
-	ctx, met := a.client.failIfUnreachable(ctx)
-	defer met()
+	ctx, stopWatching := a.client.failIfUnreachable(ctx)
+	defer stopWatching()
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -106,12 +107,12 @@ func (a *awaiter) run() {
 	c := a.client
 	var pause backoff
 	for {
-		base, api := c.route.Pick(c.life)
+		base, api := c.pick(c.life)
 		answered, err := a.connect(base, api)
 		if a.stop(c.life.Err() != nil) {
 			return
 		}
-		if errors.Is(err, errBetterRoute) {
+		if errors.Is(err, conn.ErrBetterRoute) {
 			continue
 		}
 		if answered {
@@ -126,12 +127,12 @@ func (a *awaiter) run() {
 // connect receives results from one node until that fails or a better route is found.
 func (a *awaiter) connect(base string, api apiv1connect.FanfoldClient) (answered bool, err error) {
 	c := a.client
-	polling := !c.route.CarriesStreams(base)
-	ctx, cancel := c.route.UntilBetter(c.life, base, polling)
+	polling := !c.router.CarriesStreams(base)
+	ctx, cancel := c.router.UntilBetter(c.life, base, polling)
 	defer cancel()
 	if began := time.Now(); polling {
 		err = a.poll(ctx, base, api)
-		answered = time.Since(began) > pollWait
+		answered = time.Since(began) > conn.PollWait
 	} else {
 		answered, err = a.stream(ctx, api)
 	}
@@ -202,10 +203,10 @@ func (a *awaiter) next(ctx context.Context) bool {
 }
 
 // take removes and returns up to limit unsent IDs.
-func (a *awaiter) take(most int) []string {
+func (a *awaiter) take(limit int) []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	n := min(len(a.unsent), most)
+	n := min(len(a.unsent), limit)
 	ids := a.unsent[:n:n]
 	a.unsent = a.unsent[n:]
 	return ids

@@ -166,18 +166,18 @@ func (b *builder) stepName(at, asked, fallback string) string {
 // freeName returns the first of fallback, fallback-2, fallback-3 and so on that, with suffix
 // appended, is not in b.names. A task may be used thousands of times, and names are never released,
 // so each search resumes where the previous one ended.
-func (b *builder) freeName(fallback, end string) string {
-	n := max(1, b.numbered[fallback+end])
+func (b *builder) freeName(fallback, suffix string) string {
+	n := max(1, b.numbered[fallback+suffix])
 	numbered := func() string {
 		if n == 1 {
 			return fallback
 		}
 		return fallback + "-" + strconv.Itoa(n)
 	}
-	for b.names[numbered()+end] {
+	for b.names[numbered()+suffix] {
 		n++
 	}
-	b.numbered[fallback+end] = n
+	b.numbered[fallback+suffix] = n
 	return numbered()
 }
 

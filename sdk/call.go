@@ -15,32 +15,27 @@ import (
 
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
-
-// tryTimeout limits one try of a call, so that a hung node does not use up the caller's deadline.
-// The node may still apply the change, which is why every call is idempotent.
-const tryTimeout = 5 * time.Second
 
 // Call gives access to the raw API, with the routing and retries that the client's own methods use.
 // It calls f with the leader, or with a node that forwards to it, and retries transient errors
 // until ctx's deadline (30 s if there is none). f must be idempotent.
 func (c *Client) Call(ctx context.Context, f func(context.Context, apiv1connect.FanfoldClient) error) error {
-	return c.retry(ctx, callOptions{timeout: tryTimeout, mutates: true}, f)
+	return c.retry(ctx, callOptions{timeout: conn.TryTimeout, mutates: true}, f)
 }
 
 // At returns the raw API of one node, without retries. Use it to ask a node about itself.
 func (c *Client) At(address string) (apiv1connect.FanfoldClient, error) {
 	baseURL := wire.BaseURL
-	if c.route.secure {
+	if c.secure {
 		baseURL = wire.SecureURL
 	}
 	base, err := baseURL(address)
 	if err != nil {
 		return nil, err
 	}
-	c.route.mu.Lock()
-	defer c.route.mu.Unlock()
-	return c.route.of(base), nil
+	return c.stub(base), nil
 }
 
 // callOptions control how retry runs a call.
@@ -85,8 +80,8 @@ func (o *callState) remaining(all []*submission) []*submission {
 }
 
 var (
-	readCall  = callOptions{timeout: tryTimeout}
-	writeCall = callOptions{timeout: tryTimeout, mutates: true}
+	readCall  = callOptions{timeout: conn.TryTimeout}
+	writeCall = callOptions{timeout: conn.TryTimeout, mutates: true}
 )
 
 // retry calls f until it succeeds, fails permanently or ctx is done, following the leader and
@@ -98,13 +93,9 @@ func (c *Client) retry(ctx context.Context, p callOptions, f func(context.Contex
 	var last error
 	unknown := false // an earlier try may have had an effect
 	for ctx.Err() == nil {
-		base, api := c.route.Pick(ctx)
+		base, api := c.pick(ctx)
 		p.state.set(last, unknown, true)
-		bound := p.timeout
-		if bound >= tryTimeout && c.proxyHung.Load() {
-			bound += c.route.timeoutOfTry(base, pause.n) - tryTimeout
-		}
-		err := c.try(ctx, bound, base, api, f)
+		err := c.router.Try(ctx, base, pause.n, p.timeout, func(ctx context.Context) error { return f(ctx, api) })
 		if err == nil {
 			return nil
 		}
@@ -142,24 +133,6 @@ func markOwnEffect(err error, mayHaveHappened bool) error {
 	return err
 }
 
-// try runs f once.
-func (c *Client) try(ctx context.Context, bound time.Duration, base string, api apiv1connect.FanfoldClient, f func(context.Context, apiv1connect.FanfoldClient) error) error {
-	if bound == 0 {
-		return f(ctx, api)
-	}
-	own, cancel := context.WithTimeout(ctx, bound)
-	defer cancel()
-	defer c.route.probeLeader(own, base, probeAfter, cancel)()
-	err := f(own, api)
-	if err != nil && errors.Is(own.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
-		c.silent(base)
-	}
-	if errors.Is(err, context.Canceled) && own.Err() != nil && ctx.Err() == nil {
-		return errReplaced
-	}
-	return err
-}
-
 // callContext derives the context of a call. It ends when the client is closed, and gets the
 // default timeout if ctx has no deadline. A shared submit request gets no timeout, because each of
 // its callers enforces its own.
@@ -168,12 +141,12 @@ func (c *Client) callContext(ctx context.Context, p callOptions) (context.Contex
 	if p.state != nil {
 		return ctx, cancel
 	}
-	ctx, met := c.failIfUnreachable(ctx)
+	ctx, stopWatching := c.failIfUnreachable(ctx)
 	if _, has := ctx.Deadline(); has {
 		return ctx, cancel
 	}
 	ctx, stop := context.WithTimeout(ctx, defaultTimeout)
-	return ctx, func() { stop(); met(); cancel() }
+	return ctx, func() { stop(); stopWatching(); cancel() }
 }
 
 // untilClosed returns a context that is also canceled when the client is closed.
@@ -202,15 +175,15 @@ func (c *Client) classify(base string, err error) verdict {
 	if errors.As(err, &api) {
 		switch api.Code {
 		case "NOT_LEADER":
-			c.route.Forget(base)
-			return verdict{err: err, atOnce: api.Leader != "" && c.route.Learn(api.Leader)}
+			c.router.Forget(base)
+			return verdict{err: err, atOnce: api.Leader != "" && c.router.Learn(api.Leader)}
 		case "NO_LEADER":
-			c.route.Forget(base)
+			c.router.Forget(base)
 			return verdict{err: err, after: api.RetryAfter}
 		case "OVERLOADED":
 			return verdict{err: err, after: api.RetryAfter}
 		case "OUTCOME_UNKNOWN":
-			c.route.Forget(base)
+			c.router.Forget(base)
 			return verdict{err: err, unknown: true}
 		}
 		return verdict{err: err, final: true}
@@ -226,11 +199,12 @@ func (c *Client) classify(base string, err error) verdict {
 		return verdict{err: &APIError{Code: "TOO_LARGE", Message: wire.ErrBodyTooLarge.Error(), kind: ErrTooLarge}, final: true}
 	}
 	if errors.Is(err, wire.ErrSilent) {
-		c.silent(base)
+		c.router.NoteTimeout(base)
 	}
 	switch connect.CodeOf(err) {
 	case connect.CodeUnimplemented:
-		return verdict{err: fmt.Errorf("%s runs an older version that does not support this call, or is not a Fanfold node: upgrade the nodes first (%w)", base, err), final: true}
+		err = fmt.Errorf("%s runs an older version that does not support this call, or is not a Fanfold node: upgrade the nodes first (%w)", base, err)
+		return verdict{err: err, final: true}
 	case connect.CodePermissionDenied, connect.CodeUnauthenticated:
 		return verdict{err: err, final: true}
 	}
@@ -240,9 +214,7 @@ func (c *Client) classify(base string, err error) verdict {
 	// A transport error. The request may have arrived, unless dialing failed.
 	var op *net.OpError
 	unreachable := errors.As(err, &op) && op.Op == "dial"
-	if !c.route.onlyProxy(base) {
-		c.route.Forget(base)
-	}
+	c.router.NoteFailure(base)
 	return verdict{err: err, unknown: !unreachable}
 }
 

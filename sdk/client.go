@@ -4,18 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"github.com/fanfold/fanfold/sdk/api/newer"
+	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // ClientConfig configures a [Client]. The zero value of each field selects its default.
@@ -68,20 +71,25 @@ const defaultTimeout = 30 * time.Second
 // responded, a call without a deadline fails after 2.5 s, and a call with a deadline logs a warning
 // at that point.
 type Client struct {
-	cfg      ClientConfig
-	http     *http.Client
-	ownsHTTP bool // http is the built-in client
-	calls    *wire.Heeding
-	log      *slog.Logger
-	reach    *reachability
-	line     Stability
-	route    *Router
-	submits  *submitter
-	awaits   *awaiter
+	cfg       ClientConfig
+	firstURL  string // of cfg.Addresses[0]
+	secure    bool   // cfg.Certificates is in use
+	http      *http.Client
+	ownsHTTP  bool // http is the built-in client
+	calls     *wire.Heeding
+	log       *slog.Logger
+	reach     *reachability
+	stability conn.Stability
+	router    *conn.Router
+	submits   *submitter
+	awaits    *awaiter
 
-	proxyHung atomic.Bool     // a try through a proxy has timed out at least once
-	life      context.Context // canceled by Close
-	end       context.CancelCauseFunc
+	life context.Context // canceled by Close
+	end  context.CancelCauseFunc
+
+	mu    sync.Mutex                            // guards stubs and bases
+	stubs map[string]apiv1connect.FanfoldClient // by base URL
+	bases map[apiv1connect.FanfoldClient]string // the inverse of stubs
 }
 
 // NewClient validates the configuration and returns a client. It does not connect or start
@@ -125,12 +133,26 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if len(errs) > 0 {
 		return nil, fmt.Errorf("sdk: client configuration: %w", errors.Join(errs...))
 	}
-	c := &Client{cfg: cfg, http: cfg.HTTPClient, log: cfg.Logger}
+	return newClient(cfg, urls, folder), nil
+}
+
+// newClient creates a client from a valid configuration, its base URLs and its certificates.
+func newClient(cfg ClientConfig, urls []string, folder *certs.Folder) *Client {
+	c := &Client{
+		cfg: cfg, firstURL: urls[0], secure: folder != nil, http: cfg.HTTPClient, log: cfg.Logger,
+		stubs: map[string]apiv1connect.FanfoldClient{}, bases: map[apiv1connect.FanfoldClient]string{},
+	}
 	c.life, c.end = context.WithCancelCause(context.Background())
 	c.reach = &reachability{nodes: cfg.Addresses}
-	c.route = newRoute(c.life, urls, c.api, c.reach.record)
+	c.router = conn.NewRouter(c.life, conn.Config{
+		URLs: urls, Secure: c.secure, Status: c.clusterStatus, TestStream: c.testStream, OnSearch: c.reach.record,
+	})
 	if c.http == nil {
-		c.http, c.ownsHTTP = newHTTPClient(c.life, cfg.Dialer, folder, &c.reach.dialed, &c.line, c.route), true
+		c.ownsHTTP = true
+		c.http = conn.NewHTTPClient(c.router, conn.HTTPConfig{
+			Dial: cfg.Dialer, Certificates: folder, Dialed: &c.reach.dialed, Stability: &c.stability,
+			Submits: maxFlights, Polls: maxPolls,
+		})
 		if cfg.Token != "" {
 			c.http.Transport = &wire.Bearer{Token: func() string { return cfg.Token }, By: c.http.Transport}
 		}
@@ -138,10 +160,9 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 		c.reach.dialed.Store(true) // a custom client's dials cannot be observed
 	}
 	c.calls = &wire.Heeding{By: c.http}
-	c.route.secure = folder != nil
 	c.submits = &submitter{client: c, streams: submitStreams{life: c.life, idle: map[apiv1connect.FanfoldClient][]*submitStream{}}}
 	c.awaits = &awaiter{client: c, waiting: map[string][]*waiter{}}
-	return c, nil
+	return c
 }
 
 // Close closes the client's connections. Calls in progress fail with [ErrClosed]. Jobs are not
@@ -159,11 +180,55 @@ const maxMessage = 32 << 20
 
 // api creates the API stub of one node.
 func (c *Client) api(base string) apiv1connect.FanfoldClient {
-	return newer.Than(apiv1connect.NewFanfoldClient(requester{c, base}, base,
+	return newer.Than(apiv1connect.NewFanfoldClient(c.router.Requester(base, c.calls), base,
 		connect.WithCodec(wire.Codec{}),
 		connect.WithReadMaxBytes(maxMessage),
 		// Without this, Connect asks for gzip, and the leader spends its time on it.
 		connect.WithAcceptCompression("gzip", nil, nil),
 		connect.WithInterceptors(c.cfg.Interceptors...),
 	))
+}
+
+// pick returns the base URL and the stub of the node for the next call.
+func (c *Client) pick(ctx context.Context) (string, apiv1connect.FanfoldClient) {
+	base := c.router.Pick(ctx)
+	return base, c.stub(base)
+}
+
+// stub returns the cached API stub of a node.
+func (c *Client) stub(base string) apiv1connect.FanfoldClient {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	api := c.stubs[base]
+	if api == nil {
+		api = c.api(base)
+		c.stubs[base], c.bases[api] = api, base
+	}
+	return api
+}
+
+// baseOf returns the base URL of a stub.
+func (c *Client) baseOf(api apiv1connect.FanfoldClient) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.bases[api]
+}
+
+// clusterStatus implements conn.Config.Status.
+func (c *Client) clusterStatus(ctx context.Context, base string) (*apiv1.ClusterStatusResponse, error) {
+	res, err := c.stub(base).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}
+
+// testStream implements conn.Config.TestStream.
+func (c *Client) testStream(ctx context.Context, base string) error {
+	stream := c.stub(base).AwaitJobs(ctx)
+	err := stream.Send(new(apiv1.AwaitJobsRequest))
+	if err == nil || errors.Is(err, io.EOF) {
+		_, err = stream.Receive()
+	}
+	return err
 }

@@ -249,11 +249,11 @@ var errInFlight = errors.New("no response")
 // cause and the error of the last try.
 func deadlineError(ctx context.Context, last error, mayHaveHappened bool) error {
 	cause := context.Cause(ctx)
-	var nobody *unreachableError
+	var unreachable *unreachableError
 	switch {
-	case errors.As(cause, &nobody) && mayHaveHappened && nobody.dialed:
+	case errors.As(cause, &unreachable) && mayHaveHappened && unreachable.dialed:
 		return fmt.Errorf("%w: %w", cause, ErrOutcomeUnknown)
-	case nobody != nil:
+	case unreachable != nil:
 		return cause
 	}
 	if last == nil && mayHaveHappened {

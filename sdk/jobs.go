@@ -11,6 +11,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // AwaitRaw is the untyped form of [Job.Await]: it returns the result as JSON. A client without a
@@ -98,11 +99,11 @@ func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, err
 	return func(yield func(*JobStatus, error) bool) {
 		ctx, cancel := c.untilClosed(ctx)
 		defer cancel()
-		ctx, met := c.failIfUnreachable(ctx)
-		defer met()
+		ctx, stopWatching := c.failIfUnreachable(ctx)
+		defer stopWatching()
 		w := watch{client: c, id: id, yield: yield}
 		for !w.over {
-			base, api := c.route.Pick(ctx)
+			base, api := c.pick(ctx)
 			err := w.stream(ctx, api)
 			if w.over {
 				return
@@ -217,7 +218,7 @@ func (c *Client) Purge(ctx context.Context, id string) error {
 // rejection that the call gets once it has taken effect. After a try with an unknown outcome, that
 // rejection counts as success.
 func (c *Client) mutate(ctx context.Context, what string, f func(context.Context, apiv1connect.FanfoldClient) error, done error) error {
-	if err := c.retry(ctx, callOptions{timeout: tryTimeout, mutates: true, doneErr: done}, f); err != nil {
+	if err := c.retry(ctx, callOptions{timeout: conn.TryTimeout, mutates: true, doneErr: done}, f); err != nil {
 		return fmt.Errorf("sdk: %s: %w", what, err)
 	}
 	return nil

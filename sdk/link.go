@@ -51,7 +51,7 @@ func (s *Signal[T]) Link(ctx context.Context, c *Client, job string, l Link[T]) 
 func (c *Client) createLink(ctx context.Context, signal, job string, typ any, l *Link[any]) (address string, err error) {
 	wrong := func(err error) (string, error) { return "", fmt.Errorf("sdk: link for signal %s: %w", signal, err) }
 	path, sum := wire.NewAnswer(job)
-	address, err = wire.AnswerURL(cmp.Or(l.At, c.route.urls[0]), path)
+	address, err = wire.AnswerURL(cmp.Or(l.At, c.firstURL), path)
 	if err != nil {
 		return wrong(fmt.Errorf("At: %w", err))
 	}

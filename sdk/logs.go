@@ -11,6 +11,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // LogFilter selects lines of a job's log. The zero value selects all.
@@ -62,7 +63,7 @@ func (c *Client) logPage(ctx context.Context, q *apiv1.ListLogsRequest, follow b
 	p := readCall
 	if follow {
 		q.WaitMs = logWait.Milliseconds()
-		p.timeout = logWait + tryTimeout
+		p.timeout = logWait + conn.TryTimeout
 	}
 	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
 		res, err := api.ListLogs(ctx, connect.NewRequest(q))

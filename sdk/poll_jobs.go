@@ -46,7 +46,7 @@ func (a *awaiter) poll(ctx context.Context, base string, api apiv1connect.Fanfol
 
 func (a *awaiter) pollOnce(ctx context.Context, base string, api apiv1connect.FanfoldClient, ids []string) error {
 	c := a.client
-	err := c.poll(ctx, base, true, func(ctx context.Context, wait time.Duration) error {
+	err := c.router.Poll(ctx, base, true, func(ctx context.Context, wait time.Duration) error {
 		res, err := api.PollJobs(ctx, connect.NewRequest(&apiv1.PollJobsRequest{Ids: ids, Namespace: c.cfg.Namespace, WaitMs: wait.Milliseconds()}))
 		if err == nil {
 			a.deliver(res.Msg.Results)

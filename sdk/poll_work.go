@@ -48,7 +48,7 @@ func (p *polledWork) Receive() (*apiv1.WorkResponse, error) {
 	}
 	var res *apiv1.WorkResponse
 	var sent time.Time
-	err := s.worker.client.poll(p.ctx, p.base, p.opened, func(ctx context.Context, wait time.Duration) error {
+	err := s.worker.client.router.Poll(p.ctx, p.base, p.opened, func(ctx context.Context, wait time.Duration) error {
 		q.WaitMs, sent = wait.Milliseconds(), time.Now()
 		r, err := p.api.PollWork(ctx, connect.NewRequest(q))
 		if err == nil {
@@ -96,7 +96,7 @@ func (p *polledWork) Send(m *apiv1.WorkRequest) error {
 	s.mu.Lock()
 	q := &apiv1.SendWorkRequest{Session: s.id, Namespace: s.worker.client.cfg.Namespace, Work: m}
 	s.mu.Unlock()
-	return s.worker.client.poll(p.ctx, p.base, false, func(ctx context.Context, _ time.Duration) error {
+	return s.worker.client.router.Poll(p.ctx, p.base, false, func(ctx context.Context, _ time.Duration) error {
 		res, err := p.api.SendWork(ctx, connect.NewRequest(q))
 		if err == nil {
 			s.receive(res.Msg)

@@ -127,7 +127,7 @@ type outage struct {
 }
 
 // begins is called before each try. It calls warn once per outage, after outageWarning.
-func (o *outage) begins(say func(last error)) {
+func (o *outage) begins(warn func(last error)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.timer != nil {
@@ -138,7 +138,7 @@ func (o *outage) begins(say func(last error)) {
 		o.mu.Lock()
 		last := o.last
 		o.mu.Unlock()
-		say(last)
+		warn(last)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // workStream is a Work stream, or a polledWork.
@@ -33,11 +34,11 @@ func (s *session) keepConnected(ctx context.Context) error {
 	var pause backoff
 	for ctx.Err() == nil {
 		s.outage.begins(s.warnOutage)
-		base, api := c.route.Pick(ctx)
-		polling := !c.route.CarriesStreams(base)
-		until, stop := c.route.UntilBetter(ctx, base, polling)
+		base, api := c.pick(ctx)
+		polling := !c.router.CarriesStreams(base)
+		until, stop := c.router.UntilBetter(ctx, base, polling)
 		welcomed, err := s.connect(until, base, api, polling)
-		moved := errors.Is(context.Cause(until), errBetterRoute)
+		moved := errors.Is(context.Cause(until), conn.ErrBetterRoute)
 		if stop(); s.isGoodbyeSent() || ctx.Err() != nil {
 			break
 		}
@@ -67,8 +68,8 @@ func (s *session) keepConnected(ctx context.Context) error {
 
 // warnOutage warns that the worker is running but has no leader.
 func (s *session) warnOutage(last error) {
-	if nobody := s.worker.client.reach.err(); nobody != nil {
-		last = nobody
+	if unreachable := s.worker.client.reach.err(); unreachable != nil {
+		last = unreachable
 	} else if last == nil {
 		last = errors.New("the first try has had no response yet")
 	}
@@ -102,7 +103,7 @@ func (s *session) connect(ctx context.Context, base string, api apiv1connect.Fan
 	if err := stream.Send(&apiv1.WorkRequest{Hello: s.hello(cancel)}); err != nil && !errors.Is(err, io.EOF) {
 		return false, err
 	}
-	welcomeTimer := time.AfterFunc(tryTimeout, cancel)
+	welcomeTimer := time.AfterFunc(conn.TryTimeout, cancel)
 	first, err := stream.Receive()
 	if !welcomeTimer.Stop() || err != nil {
 		if err == nil {
@@ -246,9 +247,9 @@ func (s *session) sendAll(stream workStream, ended <-chan error) error {
 			}
 		}
 		beat = false
-		calm := s.pauseHeartbeats(ticker)
+		unpaused := s.pauseHeartbeats(ticker)
 		select {
-		case <-calm:
+		case <-unpaused:
 			beat = true
 		case <-s.wake:
 			// Tasks that arrived in one message tend to finish together. Yield, so that their

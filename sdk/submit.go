@@ -16,6 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
 
@@ -351,11 +352,11 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 
 // send submits a batch in one request and delivers the results, retrying temporary failures until
 // ctx is done. It calls onRetry after each try that leaves jobs without a result.
-func (s *submitter) send(ctx context.Context, batch []*submission, o *callState, putOff func()) {
+func (s *submitter) send(ctx context.Context, batch []*submission, o *callState, onRetry func()) {
 	left := batch
-	err := s.client.retry(ctx, callOptions{timeout: tryTimeout, mutates: true, state: o}, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
+	err := s.client.retry(ctx, callOptions{timeout: conn.TryTimeout, mutates: true, state: o}, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
 		if left, err = dropUnsupported(ctx, api, o.remaining(left)); err != nil {
-			putOff()
+			onRetry()
 			return err
 		}
 		if len(left) == 0 {
@@ -367,7 +368,7 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *callState,
 		}
 		res, err := s.call(ctx, api, req, left[0].size > maxBytes)
 		if err != nil {
-			putOff()
+			onRetry()
 			return err
 		}
 		if len(res.Results) != len(left) {
@@ -375,7 +376,7 @@ func (s *submitter) send(ctx context.Context, batch []*submission, o *callState,
 		}
 		newer.Explain(ctx, api, res.Results)
 		if left, err = deliver(left, res.Results); err != nil {
-			putOff()
+			onRetry()
 		}
 		return err
 	})
@@ -405,7 +406,7 @@ func dropUnsupported(ctx context.Context, api apiv1connect.FanfoldClient, all []
 // the request for its size before reading it, if the client has interceptors or a custom HTTP
 // client, or behind a proxy, where it also splits the request to fit the proxy's limit.
 func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest, large bool) (*apiv1.SubmitJobsResponse, error) {
-	proxied := s.client.route.Proxied(api)
+	proxied := s.client.router.Proxied(s.client.baseOf(api))
 	if !large && !proxied && s.client.ownsHTTP && len(s.client.cfg.Interceptors) == 0 {
 		return s.streams.submit(ctx, api, req)
 	}
@@ -430,13 +431,13 @@ func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, re
 // deliver completes the submissions that have a final result. It returns the others, with the error
 // that decides how to retry them.
 func deliver(batch []*submission, results []*apiv1.SubmitResult) (left []*submission, err error) {
-	var moved *submitCall // avoids reading the clock for every job of a bulk submission
+	var renewed *submitCall // avoids reading the clock for every job of a bulk submission
 	for i, p := range batch {
 		info := results[i].Error
 		if info == nil {
-			if p.call.renews && p.call != moved {
-				moved = p.call
-				moved.progressed.Store(int64(time.Since(moved.began)))
+			if p.call.renews && p.call != renewed {
+				renewed = p.call
+				renewed.progressed.Store(int64(time.Since(renewed.began)))
 			}
 			p.finish(results[i], nil)
 			continue

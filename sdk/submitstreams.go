@@ -12,6 +12,7 @@ import (
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
 // submitStreams is a pool of streams for submissions, each of which carries one request and
@@ -28,7 +29,7 @@ type submitStreams struct {
 type submitStream struct {
 	*connect.BidiStreamForClient[apiv1.SubmitJobsRequest, apiv1.SubmitJobsResponse]
 	hangUp context.CancelFunc
-	retire *time.Timer // closes the stream after idleTimeout in the pool
+	retire *time.Timer // closes the stream after conn.IdleTimeout in the pool
 }
 
 // submit sends one request and waits for its response.
@@ -80,9 +81,9 @@ func (p *submitStreams) put(api apiv1connect.FanfoldClient, s *submitStream) {
 	defer p.mu.Unlock()
 	p.idle[api] = append(p.idle[api], s)
 	if s.retire == nil {
-		s.retire = time.AfterFunc(idleTimeout, func() { p.drop(api, s) })
+		s.retire = time.AfterFunc(conn.IdleTimeout, func() { p.drop(api, s) })
 	} else {
-		s.retire.Reset(idleTimeout)
+		s.retire.Reset(conn.IdleTimeout)
 	}
 }
 

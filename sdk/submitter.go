@@ -118,14 +118,14 @@ func (c *submitCall) send(some []*submission) {
 		c.s.client.warnIfUnreachable()
 	} else {
 		until = time.Now().Add(defaultTimeout)
-		patience := defaultTimeout
+		timeout := defaultTimeout
 		if !c.s.client.reach.responded.Load() {
-			patience = firstTimeout // overdue then checks whether a node is reachable
+			timeout = firstTimeout // overdue then checks whether a node is reachable
 		}
 		if c.timed = true; c.timer == nil {
-			c.timer = time.NewTimer(patience)
+			c.timer = time.NewTimer(timeout)
 		} else {
-			c.timer.Reset(patience)
+			c.timer.Reset(timeout)
 		}
 	}
 	c.until = until
@@ -197,10 +197,10 @@ func (s *submitter) leave(all []*submission) (last error, unknown bool) {
 			waits = true
 			continue
 		}
-		said, may := o.leave(p)
-		unknown = unknown || may
-		if said != nil {
-			last = said
+		tryErr, mayExist := o.leave(p)
+		unknown = unknown || mayExist
+		if tryErr != nil {
+			last = tryErr
 		}
 	}
 	if waits {
@@ -262,11 +262,11 @@ func (s *submitter) sendLoop() {
 
 // landed records that n submissions are no longer in flight. retrying means that their sender is
 // still busy with them, so another may be needed.
-func (s *submitter) landed(n int, putOff bool) {
+func (s *submitter) landed(n int, retrying bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.inFlight -= n
-	if putOff {
+	if retrying {
 		s.start()
 	}
 }

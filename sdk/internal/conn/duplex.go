@@ -1,4 +1,4 @@
-package sdk
+package conn
 
 import (
 	"context"
@@ -113,7 +113,7 @@ func (s *duplexBody) reason(err error) error {
 // watch ends the stream if its node stops responding; otherwise a network partition would hold it
 // open for the minutes that TCP takes to give up. A stream that was active is pinged as soon as it
 // falls silent. An idle one, of which there may be thousands, is pinged only occasionally.
-func (s *duplexBody) watch(line *Stability, ping func(context.Context) error) {
+func (s *duplexBody) watch(stability *Stability, ping func(context.Context) error) {
 	ticker := time.NewTicker(busyCheck)
 	defer ticker.Stop()
 	for silences := 0; ; {
@@ -122,11 +122,11 @@ func (s *duplexBody) watch(line *Stability, ping func(context.Context) error) {
 			return
 		case <-ticker.C:
 		}
-		if calm := line.Stable(); calm != nil {
+		if stable := stability.Stable(); stable != nil {
 			select {
 			case <-s.ctx.Done():
 				return
-			case <-calm:
+			case <-stable:
 			}
 		}
 		if s.heard.Swap(false) {
@@ -134,7 +134,8 @@ func (s *duplexBody) watch(line *Stability, ping func(context.Context) error) {
 			ticker.Reset(busyCheck)
 			continue
 		}
-		if silences++; silences < int(probeAfter/busyCheck) {
+		silences++
+		if silences < int(probeAfter/busyCheck) {
 			continue
 		}
 		if ping(s.ctx) != nil {

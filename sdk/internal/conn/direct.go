@@ -1,4 +1,4 @@
-package sdk
+package conn
 
 import (
 	"context"
@@ -21,7 +21,8 @@ const (
 	recheckEvery = 10 * time.Second
 )
 
-var errBetterRoute = errors.New("sdk: there is a better way to the leader")
+// ErrBetterRoute is the cause with which a context of UntilBetter is canceled.
+var ErrBetterRoute = errors.New("sdk: there is a better way to the leader")
 
 // consider switches to the named leader and returns true if it is a configured node. Any other
 // address is tested first. Precondition: mu is held.
@@ -29,7 +30,7 @@ func (r *Router) consider(named string) (configured bool) {
 	base, may := r.urlOf(named)
 	switch now := time.Now(); {
 	case !may:
-	case slices.Contains(r.urls, base):
+	case slices.Contains(r.cfg.URLs, base):
 		r.use(base, true)
 		return true
 	case base != r.leader && !now.Before(r.tried[base]):
@@ -60,12 +61,12 @@ func (r *Router) testAddress(base string) {
 	}
 }
 
-// recheckLeader asks the ith configured node whether there is a better route, or a different
+// recheckLeader asks a configured node whether there is a better route, or a different
 // cluster.
 func (r *Router) recheckLeader(url int) {
 	ctx, cancel := context.WithTimeout(r.life, askTimeout)
 	defer cancel()
-	o := r.ask(ctx, r.urls[url], url)
+	o := r.ask(ctx, r.cfg.URLs[url], url)
 	if o.err != nil || o.leader == "" {
 		return
 	}
@@ -73,7 +74,7 @@ func (r *Router) recheckLeader(url int) {
 	defer r.mu.Unlock()
 	if o.cluster != r.cluster || o.leads && !o.proxied {
 		r.term, r.cluster = o.term, o.cluster
-		r.use(r.urls[url], o.leads && !o.proxied)
+		r.use(r.cfg.URLs[url], o.leads && !o.proxied)
 	}
 	if !o.leads || o.proxied {
 		r.consider(o.leader)
@@ -87,7 +88,7 @@ func (r *Router) noteFollower(base string) {
 	defer r.mu.Unlock()
 	if r.leader == base && r.recheck.IsZero() {
 		r.recheck = time.Now().Add(recheckEvery)
-		go r.recheckLeader(slices.Index(r.urls, base))
+		go r.recheckLeader(slices.Index(r.cfg.URLs, base))
 	}
 }
 
@@ -102,7 +103,7 @@ func (r *Router) UntilBetter(ctx context.Context, base string, polling bool) (co
 			moved := r.moved
 			r.mu.Unlock()
 			if better {
-				cancel(errBetterRoute)
+				cancel(ErrBetterRoute)
 				return
 			}
 			select {

@@ -1,4 +1,4 @@
-package sdk
+package conn
 
 import (
 	"bytes"
@@ -32,15 +32,29 @@ type transport struct {
 	bodies    sync.Pool // of *[]byte, for the bodies of submissions
 }
 
+// IdleTimeout is how long an unused connection stays open. It is shorter than the node's two
+// minutes, so that the client closes first.
+const IdleTimeout = 90 * time.Second
+
 const (
 	dialTimeout = 3 * time.Second
-	idleTimeout = 90 * time.Second // shorter than the node's two minutes, so that the client closes first
-	sendBuffer  = 256 << 10        // write buffer for submissions; fits 500 jobs with small inputs
+	sendBuffer  = 256 << 10 // write buffer for submissions; fits 500 jobs with small inputs
 )
 
-// newHTTPClient returns the built-in HTTP client. Its connections are closed when the router's life
-// ends.
-func newHTTPClient(life context.Context, open func(context.Context, string, string) (net.Conn, error), folder *certs.Folder, dials *atomic.Bool, line *Stability, route *Router) *http.Client {
+// HTTPConfig configures NewHTTPClient.
+type HTTPConfig struct {
+	Dial         dialer        // nil selects a net.Dialer
+	Certificates *certs.Folder // for https:// addresses; may be nil
+	Dialed       *atomic.Bool  // is set once a connection has been opened
+	Stability    *Stability    // observes the connections
+	// Submits and Polls are the most concurrent requests of each kind. They size the idle pools.
+	Submits, Polls int
+}
+
+// NewHTTPClient returns the built-in HTTP client of a router. Call it before using the router. Its
+// connections are closed when the router's life ends.
+func NewHTTPClient(router *Router, cfg HTTPConfig) *http.Client {
+	open := cfg.Dial
 	if open == nil {
 		open = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
 	}
@@ -48,26 +62,33 @@ func newHTTPClient(life context.Context, open func(context.Context, string, stri
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
-		defer context.AfterFunc(life, cancel)()
+		defer context.AfterFunc(router.life, cancel)()
 		conn, err := open(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
-		dials.Store(true)
-		line.observe(conn)
-		return &ownConn{Conn: conn, release: context.AfterFunc(life, func() { _ = conn.Close() })}, nil
+		cfg.Dialed.Store(true)
+		cfg.Stability.observe(conn)
+		return &ownConn{Conn: conn, release: context.AfterFunc(router.life, func() { _ = conn.Close() })}, nil
 	}
-	// Nodes never redirect. A proxy might, possibly to plain HTTP.
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	t := &transport{shared: newShared(dial), submits: newHTTP1(dial, sendBuffer), streams: newHTTP1(dial, 16<<10), stability: line, route: route}
-	t.plain = newHTTP1(dial, 16<<10)
-	t.plain.MaxIdleConnsPerHost = 2 * maxPolls
-	if folder != nil {
-		t.shared.DialTLSContext = secured(dial, folder, certs.HTTP2)
-		t.submits.DialTLSContext = secured(dial, folder, certs.HTTP1)
+	t := &transport{
+		shared:    newShared(dial),
+		submits:   newHTTP1(dial, sendBuffer, cfg.Submits),
+		streams:   newHTTP1(dial, 16<<10, cfg.Submits),
+		plain:     newHTTP1(dial, 16<<10, 2*cfg.Polls),
+		stability: cfg.Stability,
+		route:     router,
+	}
+	if cfg.Certificates != nil {
+		t.shared.DialTLSContext = secured(dial, cfg.Certificates, certs.HTTP2)
+		t.submits.DialTLSContext = secured(dial, cfg.Certificates, certs.HTTP1)
 		t.streams.DialTLSContext, t.plain.DialTLSContext = t.submits.DialTLSContext, t.submits.DialTLSContext
 	}
-	return &http.Client{CheckRedirect: stay, Transport: t}
+	// Nodes never redirect. A proxy might, possibly to plain HTTP.
+	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	client := &http.Client{CheckRedirect: noRedirect, Transport: t}
+	router.closeIdle = client.CloseIdleConnections
+	return client
 }
 
 type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -103,7 +124,7 @@ func (c *ownConn) Close() error {
 
 // newShared returns an HTTP/2 transport with prior knowledge. It pings silent peers; otherwise a
 // network partition would hold a stream open for the minutes that TCP takes to give up.
-func newShared(dial func(context.Context, string, string) (net.Conn, error)) *http.Transport {
+func newShared(dial dialer) *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetUnencryptedHTTP2(true)
 	protocols.SetHTTP2(true)
@@ -117,13 +138,13 @@ func newShared(dial func(context.Context, string, string) (net.Conn, error)) *ht
 			MaxReceiveBufferPerConnection: 4<<20 - 1,
 		},
 		DisableCompression: true,
-		IdleConnTimeout:    idleTimeout,
+		IdleConnTimeout:    IdleTimeout,
 	}
 }
 
 // newHTTP1 returns an HTTP/1.1 transport. It sends no pings: the timeout of a try detects a silent
 // peer just as quickly.
-func newHTTP1(dial func(context.Context, string, string) (net.Conn, error), writeBuffer int) *http.Transport {
+func newHTTP1(dial dialer, writeBuffer, idle int) *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	return &http.Transport{
@@ -131,9 +152,9 @@ func newHTTP1(dial func(context.Context, string, string) (net.Conn, error), writ
 		Protocols:           protocols,
 		WriteBufferSize:     writeBuffer,
 		ReadBufferSize:      16 << 10,
-		MaxIdleConnsPerHost: maxFlights,
+		MaxIdleConnsPerHost: idle,
 		DisableCompression:  true,
-		IdleConnTimeout:     idleTimeout,
+		IdleConnTimeout:     IdleTimeout,
 	}
 }
 

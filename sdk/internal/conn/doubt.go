@@ -1,4 +1,4 @@
-package sdk
+package conn
 
 import (
 	"context"
@@ -18,6 +18,33 @@ const (
 )
 
 var errReplaced = errors.New("sdk: the node is not responding, and another node is the leader")
+
+// TryTimeout limits one try of a call, so that a hung node does not use up the caller's deadline. The
+// node may still apply the change, which is why every call is idempotent.
+const TryTimeout = 5 * time.Second
+
+// Try runs the nth try of a call to base, counting from 0. It cancels f's context after timeout, or
+// sooner if another node has become the leader or a proxy has recently hung. With a timeout of 0 it
+// just calls f.
+func (r *Router) Try(ctx context.Context, base string, n int, timeout time.Duration, f func(context.Context) error) error {
+	if timeout == 0 {
+		return f(ctx)
+	}
+	if timeout >= TryTimeout && r.proxyHung.Load() {
+		timeout += r.timeoutOfTry(base, n) - TryTimeout
+	}
+	try, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	defer r.probeLeader(try, base, probeAfter, cancel)()
+	err := f(try)
+	if err != nil && errors.Is(try.Err(), context.DeadlineExceeded) && ctx.Err() == nil {
+		r.NoteTimeout(base)
+	}
+	if errors.Is(err, context.Canceled) && try.Err() != nil && ctx.Err() == nil {
+		return errReplaced
+	}
+	return err
+}
 
 // probeLeader starts probing the other nodes after a delay, and calls leave if one of them leads
 // before ctx is done. Call stop when base has responded.
@@ -49,7 +76,7 @@ func (r *Router) probeOthers(ctx context.Context, base string) (moved <-chan str
 		return nil
 	}
 	now := time.Now()
-	for i, other := range r.urls {
+	for i, other := range r.cfg.URLs {
 		if other == base || now.Before(r.nextProbe[i]) {
 			continue
 		}

@@ -1,4 +1,4 @@
-package sdk
+package conn
 
 import (
 	"context"
@@ -6,25 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"connectrpc.com/connect"
-
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
-
-// statusNode answers with a status, or never if it has none.
-type statusNode struct {
-	apiv1connect.FanfoldClient
-	status *apiv1.ClusterStatusResponse
-}
-
-func (n *statusNode) ClusterStatus(ctx context.Context, _ *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
-	if n.status == nil {
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	return connect.NewResponse(n.status), nil
-}
 
 func TestRoute_UsesTheLeadersAddressOnlyWhereItWorks(t *testing.T) {
 	const given, advertised = "http://given:1", "http://advertised:1"
@@ -41,23 +24,33 @@ func TestRoute_UsesTheLeadersAddressOnlyWhereItWorks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				nodes := map[string]*statusNode{given: {status: status("a", "n1")}, advertised: {status: c.there}}
-				r := newRoute(t.Context(), []string{given}, func(base string) apiv1connect.FanfoldClient { return nodes[base] }, func(error) {})
+				nodes := map[string]*apiv1.ClusterStatusResponse{given: status("a", "n1"), advertised: c.there}
+				r := NewRouter(t.Context(), Config{
+					URLs: []string{given},
+					Status: func(ctx context.Context, base string) (*apiv1.ClusterStatusResponse, error) {
+						if nodes[base] == nil { // the node never responds
+							<-ctx.Done()
+							return nil, ctx.Err()
+						}
+						return nodes[base], nil
+					},
+					OnSearch: func(error) {},
+				})
 				for i := range 30 {
 					began := time.Now()
-					base, _ := r.Pick(t.Context())
+					base := r.Pick(t.Context())
 					if waited := time.Since(began); waited > 0 || i > 0 && base != c.want {
 						t.Fatalf("call %d goes to %s after %v, want %s at once", i, base, waited, c.want)
 					}
 					time.Sleep(time.Second)
 				}
 				synctest.Wait()
-				nodes[given].status = status("restored", "n1")
+				nodes[given] = status("restored", "n1")
 				for range 15 {
 					r.Pick(t.Context())
 					time.Sleep(time.Second)
 				}
-				if base, _ := r.Pick(t.Context()); base != given {
+				if base := r.Pick(t.Context()); base != given {
 					t.Errorf("calls go to %s after the given address has moved to another cluster", base)
 				}
 			})

@@ -1,36 +1,58 @@
-package sdk
+// Package conn gets a client's requests to the cluster's leader.
+//
+// A [Router] finds the leader among the configured addresses, follows it across failovers, and
+// detects proxies and unresponsive nodes. [NewHTTPClient] returns the HTTP client that carries the
+// requests, with a kind of connection for each kind of call.
+//
+// Nodes are identified by base URL. An address that the user did not configure is used only after it
+// has proved to belong to the same cluster. The package makes API calls only through the functions
+// in [Config], which spares it the compile time of the generated client.
+package conn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
 
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
+
+// Config configures a Router.
+type Config struct {
+	// URLs are the base URLs of the configured nodes. There must be at least one.
+	URLs []string
+	// Secure means that all nodes use TLS, including those that others name.
+	Secure bool
+	// Status asks a node for the cluster's status.
+	Status func(ctx context.Context, base string) (*apiv1.ClusterStatusResponse, error)
+	// TestStream opens a bidirectional stream, leaves its request unfinished, and returns the error
+	// of receiving the first response.
+	TestStream func(ctx context.Context, base string) error
+	// OnSearch is told after each search for the leader why no node responded, or nil if one did.
+	OnSearch func(error)
+}
 
 // Router chooses the node to call. Every node forwards calls to the leader, so any configured
 // address works. The leader's own address saves a hop, and is used once it has passed a test. A
 // Router is safe for concurrent use.
 type Router struct {
-	life  context.Context // of the client
-	urls  []string        // configured
-	stub  func(base string) apiv1connect.FanfoldClient
-	asked func(error)
+	life context.Context // of the client
+	cfg  Config
 
-	secure bool
+	proxyHung atomic.Bool // a try through a proxy has timed out at least once
+	closeIdle func()      // set by NewHTTPClient
 
-	mu      sync.Mutex // guards what follows
-	stubs   map[string]apiv1connect.FanfoldClient
-	hosts   map[apiv1connect.FanfoldClient]string
+	mu      sync.Mutex       // guards what follows
 	paths   map[string]*path // by host
 	leader  string           // base URL of the leader or of a node that forwards to it; "" if unknown
-	next    int              // position in urls
+	next    int              // position in Config.URLs
 	cluster string           // the cluster ID that the configured addresses last reported
 	// recheck is when to check whether leader is still the best choice. It is zero if there is no
 	// better one.
@@ -41,7 +63,7 @@ type Router struct {
 	searching chan struct{}
 	term      uint64        // of the last node that reported itself as the leader
 	moved     chan struct{} // closed when a new leader or a better route is found
-	nextProbe []time.Time   // by position in urls: the earliest time of the next probe
+	nextProbe []time.Time   // by position in Config.URLs: the earliest time of the next probe
 }
 
 const (
@@ -49,19 +71,19 @@ const (
 	leaderGrace = 100 * time.Millisecond // for the leader itself to respond, once others have
 )
 
-func newRoute(life context.Context, urls []string, stub func(string) apiv1connect.FanfoldClient, asked func(error)) *Router {
-	// Start anywhere, so that many clients do not all begin at the first address.
+// NewRouter returns a router whose background work ends with life.
+func NewRouter(life context.Context, cfg Config) *Router {
 	return &Router{
-		life: life, urls: urls, stub: stub, asked: asked, next: rand.IntN(len(urls)),
-		stubs: map[string]apiv1connect.FanfoldClient{}, hosts: map[apiv1connect.FanfoldClient]string{},
+		life: life, cfg: cfg, closeIdle: func() {},
+		next:  rand.IntN(len(cfg.URLs)), // so that clients do not all start at the first address
 		paths: map[string]*path{}, tried: map[string]time.Time{},
-		moved: make(chan struct{}), nextProbe: make([]time.Time, len(urls)),
+		moved: make(chan struct{}), nextProbe: make([]time.Time, len(cfg.URLs)),
 	}
 }
 
 // Pick returns the base URL for the next call. If the leader is unknown, it first searches for it;
 // concurrent callers share one search.
-func (r *Router) Pick(ctx context.Context) (string, apiv1connect.FanfoldClient) {
+func (r *Router) Pick(ctx context.Context) string {
 	for {
 		r.mu.Lock()
 		if r.leader != "" {
@@ -70,17 +92,17 @@ func (r *Router) Pick(ctx context.Context) (string, apiv1connect.FanfoldClient) 
 				r.recheck = time.Now().Add(recheckEvery)
 				go r.recheckLeader(r.next)
 			}
-			return r.leader, r.of(r.leader)
+			return r.leader
 		}
 		if r.searching == nil {
 			r.searching = make(chan struct{})
 			r.mu.Unlock()
 			return r.search(ctx)
 		}
-		asking := r.searching
+		searching := r.searching
 		r.mu.Unlock()
 		select {
-		case <-asking:
+		case <-searching:
 		case <-ctx.Done():
 			return r.current()
 		}
@@ -88,48 +110,45 @@ func (r *Router) Pick(ctx context.Context) (string, apiv1connect.FanfoldClient) 
 }
 
 // current returns the best known base URL, without searching.
-func (r *Router) current() (string, apiv1connect.FanfoldClient) {
+func (r *Router) current() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	base := r.urls[r.next]
-	if r.leader != "" {
-		base = r.leader
-	}
-	return base, r.of(base)
+	return cmp.Or(r.leader, r.cfg.URLs[r.next])
 }
 
 // search asks all configured nodes in parallel for the leader. A node that reports itself as the
 // leader is accepted immediately. A follower may name a leader that has just died, so its answer is
 // used only if no leader responds. Without any response, search falls back to a configured node,
 // which may be able to forward the call.
-func (r *Router) search(caller context.Context) (string, apiv1connect.FanfoldClient) {
+func (r *Router) search(caller context.Context) string {
 	defer r.endSearch()
 	ctx, cancel := context.WithTimeout(caller, askTimeout)
 	defer cancel()
-	answers := make(chan leaderView, len(r.urls))
-	for i, base := range r.urls {
+	answers := make(chan leaderView, len(r.cfg.URLs))
+	for i, base := range r.cfg.URLs {
 		go func() { answers <- r.ask(ctx, base, i) }()
 	}
-	var hearsay leaderView
-	var silence error
+	var follower leaderView
+	var failure error
 	alive, answered := false, 0
-	for range r.urls {
+	for range r.cfg.URLs {
 		o := <-answers
 		switch {
 		case o.err != nil && !connect.IsWireError(o.err) && wire.BusyOf(o.err) == nil:
 			// prefer a timeout: that node may still respond
-			if silence == nil || errors.Is(o.err, context.DeadlineExceeded) {
-				silence = o.err
+			if failure == nil || errors.Is(o.err, context.DeadlineExceeded) {
+				failure = o.err
 			}
 		case !alive:
 			alive = true
-			r.asked(nil)
+			r.cfg.OnSearch(nil)
 		}
 		if o.err == nil {
 			r.mu.Lock()
 			r.next = o.url
 			r.mu.Unlock()
-			if answered++; answered == len(r.urls)/2+1 { // a majority includes a node that knows the leader
+			answered++
+			if answered == len(r.cfg.URLs)/2+1 { // a majority includes a node that knows the leader
 				time.AfterFunc(leaderGrace, cancel)
 			}
 		}
@@ -137,16 +156,16 @@ func (r *Router) search(caller context.Context) (string, apiv1connect.FanfoldCli
 			r.acceptLeader(o)
 			return r.current()
 		}
-		if o.leader != "" && hearsay.leader == "" {
-			hearsay = o
+		if o.leader != "" && follower.leader == "" {
+			follower = o
 			time.AfterFunc(leaderGrace, cancel) // do not wait for hung nodes
 		}
 	}
-	if hearsay.leader != "" {
-		r.relayThrough(hearsay)
+	if follower.leader != "" {
+		r.relayThrough(follower)
 	}
 	if !alive && caller.Err() == nil {
-		r.asked(silence)
+		r.cfg.OnSearch(failure)
 	}
 	return r.current()
 }
@@ -156,7 +175,7 @@ func (r *Router) acceptLeader(o leaderView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.term, r.cluster = o.term, o.cluster
-	r.use(r.urls[o.url], !o.proxied)
+	r.use(r.cfg.URLs[o.url], !o.proxied)
 	if o.proxied {
 		r.consider(o.leader)
 	}
@@ -166,8 +185,9 @@ func (r *Router) acceptLeader(o leaderView) {
 func (r *Router) relayThrough(o leaderView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.cluster = o.cluster; !r.consider(o.leader) && r.leader == "" {
-		r.use(r.urls[o.url], false)
+	r.cluster = o.cluster
+	if !r.consider(o.leader) && r.leader == "" {
+		r.use(r.cfg.URLs[o.url], false)
 	}
 }
 
@@ -180,8 +200,8 @@ func (r *Router) endSearch() {
 
 // urlOf returns the base URL of an advertised address, and false if it must not be used.
 func (r *Router) urlOf(named string) (string, bool) {
-	if !r.secure {
-		return wire.Follow(r.urls, named)
+	if !r.cfg.Secure {
+		return wire.Follow(r.cfg.URLs, named)
 	}
 	base, err := wire.SecureURL(named)
 	return base, err == nil
@@ -189,36 +209,25 @@ func (r *Router) urlOf(named string) (string, bool) {
 
 // leaderView is one node's view of the cluster's leadership.
 type leaderView struct {
-	url    int // position in urls
-	err    error
-	term   uint64
-	leads  bool
-	leader string
-
+	url     int // position in Config.URLs
+	err     error
+	term    uint64
+	leads   bool   // the node itself is the leader
+	leader  string // the leader's advertised address; "" if unknown
 	cluster string
-	proxied bool
+	proxied bool // the request went through a proxy
 }
 
 func (r *Router) ask(ctx context.Context, base string, url int) leaderView {
-	r.mu.Lock()
-	api := r.of(base)
-	r.mu.Unlock()
-	res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+	m, err := r.cfg.Status(ctx, base)
 	if err != nil {
 		return leaderView{url: url, err: err}
 	}
-	m := res.Msg
 	r.notePath(base, m.Proxied)
-	return leaderView{url: url, cluster: m.ClusterId, proxied: m.Proxied, term: m.Term, leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId}
-}
-
-func (r *Router) of(base string) apiv1connect.FanfoldClient {
-	api := r.stubs[base]
-	if api == nil {
-		api = r.stub(base)
-		r.stubs[base], r.hosts[api] = api, hostOf(base)
+	return leaderView{
+		url: url, cluster: m.ClusterId, proxied: m.Proxied, term: m.Term,
+		leader: m.LeaderAddress, leads: m.LeaderAddress != "" && m.NodeId == m.LeaderId,
 	}
-	return api
 }
 
 // Learn handles a redirect to the leader's advertised address, and reports whether it changed the
@@ -233,7 +242,8 @@ func (r *Router) Learn(address string) bool {
 // use sends future calls to base. Unless it is the best possible route, it is rechecked later.
 // Precondition: mu is held.
 func (r *Router) use(base string, best bool) {
-	if r.recheck = (time.Time{}); !best {
+	r.recheck = time.Time{}
+	if !best {
 		r.recheck = time.Now().Add(recheckEvery)
 	}
 	if r.leader != base {
@@ -255,7 +265,7 @@ func (r *Router) Forget(base string) {
 	if r.leader == base {
 		r.leader = ""
 	}
-	if base == r.urls[r.next] {
-		r.next = (r.next + 1) % len(r.urls)
+	if base == r.cfg.URLs[r.next] {
+		r.next = (r.next + 1) % len(r.cfg.URLs)
 	}
 }

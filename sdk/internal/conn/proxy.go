@@ -1,9 +1,8 @@
-package sdk
+package conn
 
 import (
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
@@ -29,7 +27,7 @@ const (
 	suspectFor      = 30 * time.Second
 	// PollWait is how long a long poll waits at the node. It is short because, until it is over, a
 	// frozen node cannot be told from an idle one.
-	pollWait      = 2 * time.Second
+	PollWait      = 2 * time.Second
 	shortPollWait = 250 * time.Millisecond // after a timeout
 	// pollTries is how often a poll is tried before its caller looks for another address.
 	pollTries = 8
@@ -71,11 +69,9 @@ func (r *Router) CarriesStreams(base string) bool {
 }
 
 // Proxied reports whether calls to base go through a proxy.
-func (r *Router) Proxied(api apiv1connect.FanfoldClient) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p := r.paths[r.hosts[api]]
-	return p != nil && p.proxied
+func (r *Router) Proxied(base string) bool {
+	p, _ := r.pathTo(hostOf(base))
+	return p.proxied
 }
 
 // notePath records whether a node received a request through a proxy, and if so tests streams when
@@ -88,21 +84,19 @@ func (r *Router) notePath(base string, proxied bool) {
 		p = new(path)
 		r.paths[hostOf(base)] = p
 	}
-	if p.proxied = proxied; !p.carriesStreams() && time.Since(p.testedAt) > streamRetestAfter {
+	p.proxied = proxied
+	if !p.carriesStreams() && time.Since(p.testedAt) > streamRetestAfter {
 		p.testedAt = time.Now()
-		go r.testStreams(r.of(base), p)
+		go r.testStreams(base, p)
 	}
 }
 
-// testStreams enables streams on a path if they pass its proxy.
-func (r *Router) testStreams(api apiv1connect.FanfoldClient, p *path) {
+// testStreams enables streams on a path if they pass its proxy. Any response from a node, even a
+// rejection, shows that the proxy did not wait for the end of the request.
+func (r *Router) testStreams(base string, p *path) {
 	ctx, cancel := context.WithTimeout(r.life, askTimeout)
 	defer cancel()
-	stream := api.AwaitJobs(ctx)
-	err := stream.Send(new(apiv1.AwaitJobsRequest))
-	if err == nil || errors.Is(err, io.EOF) {
-		_, err = stream.Receive()
-	}
+	err := r.cfg.TestStream(ctx, base)
 	if err == nil || connect.IsWireError(err) && connect.CodeOf(err) != connect.CodeDeadlineExceeded {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -129,40 +123,47 @@ func (r *Router) noteSilence(host string) (proxied bool) {
 func (r *Router) noteStream(p *path, responded bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if p.failures++; responded {
+	p.failures++
+	if responded {
 		p.failures = 0
 	} else if p.failures >= streamFailuresMax {
-		p.streams, p.failures, p.testedAt = false, 0, time.Time{}
+		p.streams, p.failures = false, 0
+		p.testedAt = time.Time{}
 	}
 }
 
-// onlyProxy reports whether base is a proxy and the only configured address. A search after a
-// failure could then find nothing better, and might itself hit a frozen node.
-func (r *Router) onlyProxy(base string) bool {
-	p, _ := r.pathTo(hostOf(base))
-	return p.proxied && len(r.urls) == 1 && r.urls[0] == base
+// NoteFailure records a transport error at base. The router moves on, unless base is a proxy and the
+// only configured address: a search could then find nothing better, and might itself hit a frozen
+// node.
+func (r *Router) NoteFailure(base string) {
+	if onlyProxy := r.Proxied(base) && len(r.cfg.URLs) == 1 && r.cfg.URLs[0] == base; !onlyProxy {
+		r.Forget(base)
+	}
 }
 
 // Poll makes an idempotent request, and repeats it while it times out. If waits is set, it is a
 // long poll, and request is told how long the node may wait.
-func (c *Client) poll(ctx context.Context, base string, waits bool, request func(ctx context.Context, wait time.Duration) error) (err error) {
+func (r *Router) Poll(ctx context.Context, base string, waits bool, request func(ctx context.Context, wait time.Duration) error) (err error) {
 	for n := range pollTries {
-		wait, limit := time.Duration(0), min(c.route.timeoutOfTry(base, n), askTimeout)
+		wait, limit := time.Duration(0), min(r.timeoutOfTry(base, n), askTimeout)
 		if waits {
-			if wait = pollWait; limit == shortTryTimeout {
+			wait = PollWait
+			if limit == shortTryTimeout {
 				wait = shortPollWait
 			}
 		} else if n%4 == 3 {
-			limit = tryTimeout
+			limit = TryTimeout
 		}
 		try, cancel := context.WithCancel(ctx)
 		timer := time.AfterFunc(wait+limit, cancel)
 		err = request(try, wait)
 		timedOut := !timer.Stop()
-		if cancel(); err == nil || !timedOut || ctx.Err() != nil {
+		cancel()
+		if err == nil || !timedOut || ctx.Err() != nil {
 			return err
 		}
-		if c.silent(base); len(c.route.urls) > 1 {
+		r.NoteTimeout(base)
+		if len(r.cfg.URLs) > 1 {
 			break
 		}
 	}
@@ -175,55 +176,59 @@ func (r *Router) timeoutOfTry(base string, n int) time.Duration {
 	if p, _ := r.pathTo(hostOf(base)); p.proxied && n%4 != 3 && time.Since(p.timedOut) < suspectFor {
 		return shortTryTimeout
 	}
-	return tryTimeout
+	return TryTimeout
 }
 
 // NoteTimeout records that a try at base has timed out. Behind a proxy it closes the idle
 // connections, which may lead to the same frozen node.
-func (c *Client) silent(base string) {
-	if !c.route.noteSilence(hostOf(base)) {
-		return
-	}
-	if c.proxyHung.Store(true); c.ownsHTTP {
-		c.http.CloseIdleConnections()
+func (r *Router) NoteTimeout(base string) {
+	if r.noteSilence(hostOf(base)) {
+		r.proxyHung.Store(true)
+		r.closeIdle()
 	}
 }
 
-// requester sends the requests for one base URL.
+// Requester returns the HTTP client for the API stub of base. It sends requests with next, adds the
+// routing headers, and keeps streams through a proxy alive.
+func (r *Router) Requester(base string, next connect.HTTPClient) connect.HTTPClient {
+	return requester{router: r, base: base, next: next}
+}
+
 type requester struct {
-	client *Client
+	router *Router
 	base   string
+	next   connect.HTTPClient
 }
 
 // Do implements connect.HTTPClient.
 func (c requester) Do(r *http.Request) (*http.Response, error) {
-	route := c.client.route
+	router := c.router
 	is := func(procedure string) bool { return strings.HasSuffix(r.URL.Path, procedure) }
 	if is(apiv1connect.FanfoldClusterStatusProcedure) {
 		r.Header.Set(wire.AddressHeader, r.URL.Host)
-		return c.client.calls.Do(r)
+		return c.next.Do(r)
 	}
-	route.mu.Lock()
-	p := route.paths[r.URL.Host]
+	router.mu.Lock()
+	p := router.paths[r.URL.Host]
 	proxied, failures := false, 0
 	if p != nil {
 		proxied, failures = p.proxied, p.failures
 	}
-	if c.base == route.leader && route.cluster != "" && !slices.Contains(route.urls, c.base) {
-		r.Header.Set(wire.ClusterHeader, route.cluster) // another cluster may have taken over the address
+	if c.base == router.leader && router.cluster != "" && !slices.Contains(router.cfg.URLs, c.base) {
+		r.Header.Set(wire.ClusterHeader, router.cluster) // another cluster may have taken over the address
 	}
-	route.mu.Unlock()
+	router.mu.Unlock()
 	if proxied && (is(apiv1connect.FanfoldWorkProcedure) || is(apiv1connect.FanfoldAwaitJobsProcedure) ||
 		is(apiv1connect.FanfoldWatchJobProcedure) || is(apiv1connect.FanfoldReadValueProcedure)) {
-		res, err := wire.KeepAlive(c.client.calls.Do, r, min(route.timeoutOfTry(c.base, failures), askTimeout))
+		res, err := wire.KeepAlive(c.next.Do, r, min(router.timeoutOfTry(c.base, failures), askTimeout))
 		if err == nil || errors.Is(err, wire.ErrSilent) {
-			route.noteStream(p, err == nil)
+			router.noteStream(p, err == nil)
 		}
 		return res, err
 	}
-	res, err := c.client.calls.Do(r)
+	res, err := c.next.Do(r)
 	if err == nil && len(res.Header[wire.FollowerHeader]) > 0 {
-		route.noteFollower(c.base)
+		router.noteFollower(c.base)
 	}
 	return res, err
 }
