@@ -209,7 +209,9 @@ func (b *Batch) Await(ctx context.Context) (*BatchStatus, error) {
 func (b *Batch) Jobs(ctx context.Context, state State) iter.Seq2[*apiv1.BatchJob, error] {
 	return pages(ctx, b.client, "jobs of batch "+b.id,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*apiv1.BatchJob, string, error) {
-			res, err := api.ListBatchJobs(ctx, connect.NewRequest(&apiv1.ListBatchJobsRequest{Id: b.id, Namespace: b.client.cfg.Namespace, State: string(state), PageSize: 1000, PageToken: token}))
+			res, err := api.ListBatchJobs(ctx, connect.NewRequest(&apiv1.ListBatchJobsRequest{
+				Id: b.id, Namespace: b.client.cfg.Namespace, State: string(state), PageSize: 1000, PageToken: token,
+			}))
 			if err != nil {
 				return nil, "", err
 			}

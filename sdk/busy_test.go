@@ -26,7 +26,10 @@ func TestClient_AProxyThatAsksForAPauseGetsIt(t *testing.T) {
 		early := 0
 		over := func() bool { return time.Since(began) >= 10*time.Second }
 		client, err := NewClient(ClientConfig{HTTPClient: &http.Client{Transport: roundTrips(func(r *http.Request) *http.Response {
-			res := &http.Response{StatusCode: 200, Header: http.Header{"Content-Type": r.Header["Content-Type"]}, Body: io.NopCloser(strings.NewReader("")), Request: r}
+			res := &http.Response{
+				StatusCode: 200, Header: http.Header{"Content-Type": r.Header["Content-Type"]},
+				Body: io.NopCloser(strings.NewReader("")), Request: r,
+			}
 			if !over() {
 				early++
 				res.StatusCode, res.Header = 429, http.Header{"Retry-After": {"10"}}

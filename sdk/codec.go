@@ -140,7 +140,8 @@ func (c *Client) unseal(doc []byte) ([]byte, error) {
 	if e, ok := encodedOf(doc); ok {
 		return c.unsealOne(e)
 	}
-	switch doc = bytes.TrimLeft(doc, " \t\r\n"); doc[0] {
+	doc = bytes.TrimLeft(doc, " \t\r\n")
+	switch doc[0] {
 	case '[':
 		var items []json.RawMessage
 		if err := json.Unmarshal(doc, &items); err != nil {

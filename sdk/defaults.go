@@ -28,7 +28,8 @@ func (t *taskDef) announcement() string {
 // is noted: the cluster must not replace it with the task's default.
 func optional[T comparable](s *settings, name string, field *T, value T) {
 	var zero T
-	if *field = value; value == zero {
+	*field = value
+	if value == zero {
 		s.unset = append(s.unset, name)
 	}
 }
@@ -96,7 +97,8 @@ func (w *Worker) checkQueues() {
 	missing := map[string][]string{}
 	for _, u := range w.units {
 		u.definition().eachQueue(func(task, queue string) {
-			if queue = cmp.Or(queue, dag.DefaultQueue); w.tasks[task] != nil && w.cfg.Queues[queue] == 0 {
+			queue = cmp.Or(queue, dag.DefaultQueue)
+			if w.tasks[task] != nil && w.cfg.Queues[queue] == 0 {
 				missing[queue] = append(missing[queue], task)
 			}
 		})

@@ -20,7 +20,9 @@ type Delivery = apiv1.Delivery
 func (c *Client) Deliveries(ctx context.Context, endpoint, state string) iter.Seq2[*Delivery, error] {
 	return pages(ctx, c, "deliveries of "+endpoint,
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*Delivery, string, error) {
-			res, err := api.ListDeliveries(ctx, connect.NewRequest(&apiv1.ListDeliveriesRequest{Namespace: c.cfg.Namespace, Endpoint: endpoint, State: state, PageToken: token}))
+			res, err := api.ListDeliveries(ctx, connect.NewRequest(&apiv1.ListDeliveriesRequest{
+				Namespace: c.cfg.Namespace, Endpoint: endpoint, State: state, PageToken: token,
+			}))
 			if err != nil {
 				return nil, "", err
 			}

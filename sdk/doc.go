@@ -1,6 +1,21 @@
 // Package sdk is the Go client of Fanfold, a durable workflow engine and job queue. Use it to
 // declare tasks and workflows, submit jobs and run workers.
 //
+// A first program needs ten names:
+//
+//   - [NewTask] declares a task: a name and a Go function.
+//   - [NewWorkflow] connects tasks into a workflow.
+//   - [Then] adds a step that runs a task on one value.
+//   - [Each] adds a step that runs a task on every item of a list, in parallel.
+//   - [Fold] adds a step that reduces a list to one value.
+//   - [NewClient] connects to a cluster.
+//   - [NewWorker] creates a worker, which runs the tasks that are registered with it.
+//   - [Workflow.Submit] starts a job, as does [Task.Submit] for a single task.
+//   - [Job.Await] waits for a job's result.
+//   - [Retry] sets how a failed task is retried.
+//
+// # Overview
+//
 // A task is a named Go function. A workflow is a typed graph (DAG) of tasks that is built once and
 // stored with each job. There is no replay and there are no determinism rules, and connecting steps
 // of different types is a compile error. A job is one run of a task or workflow. The cluster stores

@@ -47,7 +47,8 @@ func FromEnv() ClientConfig {
 	if list == "" {
 		return cfg
 	}
-	if cfg.Addresses = strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }); len(cfg.Addresses) == 0 {
+	cfg.Addresses = strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+	if len(cfg.Addresses) == 0 {
 		cfg.Addresses = []string{list} // let NewClient reject it
 	}
 	return cfg

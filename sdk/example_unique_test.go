@@ -75,7 +75,8 @@ func ExampleKeepLatest() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		if jobs = append(jobs, job); commit == 0 {
+		jobs = append(jobs, job)
+		if commit == 0 {
 			<-begun
 		}
 	}

@@ -44,7 +44,8 @@ func ExampleOnce() {
 		if err != nil {
 			return "", err
 		}
-		if letters++; letters < 3 {
+		letters++
+		if letters < 3 {
 			return "", errors.New("the printer is out of paper")
 		}
 		return receipt, nil

@@ -16,8 +16,11 @@ import (
 
 func init() {
 	link.Namespace = func(client any) string { return client.(*Client).cfg.Namespace }
-	link.Encode, link.Submit = encodeDeferred, submitDeferred
-	link.Describe, link.Tasks, link.Context = describeSubmission, listTasks, detachedContext
+	link.Encode = encodeDeferred
+	link.Submit = submitDeferred
+	link.Describe = describeSubmission
+	link.Tasks = listTasks
+	link.Context = detachedContext
 }
 
 func encodeDeferred(ctx context.Context, client, unit, in, opts any) (*apiv1.Job, error) {
@@ -56,7 +59,8 @@ func submitDeferred(ctx context.Context, client any, jobs []*apiv1.Job) []link.O
 	var positions []int
 	for i, job := range jobs {
 		input, err := c.value(ctx, job.GetInput().GetInline(), false)
-		if outcomes[i].Err = cmp.Or(err, ctx.Err()); outcomes[i].Err != nil {
+		outcomes[i].Err = cmp.Or(err, ctx.Err())
+		if outcomes[i].Err != nil {
 			continue
 		}
 		job.Input = input

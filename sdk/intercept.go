@@ -84,7 +84,8 @@ func (c *Client) intercepted(ctx context.Context, job RawJob, s *submitSettings)
 	sub := &Submission{Job: job, ID: s.job.Id, Key: s.job.Key, Headers: s.job.GetOptions().GetHeaders()}
 	for _, f := range c.cfg.OnSubmit {
 		err := f(ctx, sub)
-		if s.sent.onDone = sub.onDone; err != nil {
+		s.sent.onDone = sub.onDone
+		if err != nil {
 			return job, fmt.Errorf("interceptor: %w", err)
 		}
 	}

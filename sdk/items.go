@@ -92,12 +92,28 @@ func (b *itemBatch) attempt(i int) *attempt {
 	f := b.fence(i)
 	o.fence.Index, o.fence.Pos = f.index, f.pos
 	o.task.Job, o.task.Step, o.task.Shard = m.Task.Job, m.Task.Step, m.Task.Shard+uint64(i)
-	o.msg.Fence, o.msg.Task, o.msg.Input = &o.fence, &o.task, b.inputs[i]
-	o.msg.Kind, o.msg.Step, o.msg.Job, o.msg.Workflow, o.msg.Queue = m.Kind, m.Step, m.Job, m.Workflow, m.Queue
-	o.msg.Attempt, o.msg.Headers, o.msg.Schedule, o.msg.TickMs, o.msg.Open, o.msg.Undone = m.Attempt, m.Headers, m.Schedule, m.TickMs, m.Open, m.Undone
+	o.msg.Fence = &o.fence
+	o.msg.Task = &o.task
+	o.msg.Input = b.inputs[i]
+	o.msg.Kind = m.Kind
+	o.msg.Step = m.Step
+	o.msg.Job = m.Job
+	o.msg.Workflow = m.Workflow
+	o.msg.Queue = m.Queue
+	o.msg.Attempt = m.Attempt
+	o.msg.Headers = m.Headers
+	o.msg.Schedule = m.Schedule
+	o.msg.TickMs = m.TickMs
+	o.msg.Open = m.Open
+	o.msg.Undone = m.Undone
 	a := &o.attempt
 	o.in = itemContext{b.owner.ctx, a}
-	a.session, a.msg, a.fence, a.ctx, a.cancel, a.partOf = b.owner.session, &o.msg, f, &o.in, b.owner.cancel, b
+	a.session = b.owner.session
+	a.msg = &o.msg
+	a.fence = f
+	a.ctx = &o.in
+	a.cancel = b.owner.cancel
+	a.partOf = b
 	return a
 }
 
@@ -179,7 +195,8 @@ func (b *itemBatch) record(a *attempt, result []byte, r *apiv1.Report, took time
 	if result != nil {
 		b.results = append(b.results, result)
 		b.size += len(result)
-		if b.at++; b.size > itemFlushBytes {
+		b.at++
+		if b.size > itemFlushBytes {
 			b.flush()
 		}
 		return
@@ -325,6 +342,7 @@ func (s *session) runs(a *attempt) bool {
 func (s *session) splitReport(r *apiv1.Report) {
 	f := fenceOf(r.Fence)
 	for i, result := range r.Items {
-		s.post(f.after(i), &apiv1.Report{Fence: f.after(i).proto(), Task: taskAfter(r.Task, i), Outcome: &apiv1.Report_Result{Result: &apiv1.Value{Inline: result}}})
+		outcome := &apiv1.Report_Result{Result: &apiv1.Value{Inline: result}}
+		s.post(f.after(i), &apiv1.Report{Fence: f.after(i).proto(), Task: taskAfter(r.Task, i), Outcome: outcome})
 	}
 }

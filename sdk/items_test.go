@@ -19,7 +19,8 @@ import (
 func (s *leaderStream) together(kind string, inputs ...string) {
 	s.t.Helper()
 	m := &apiv1.Assignment{
-		Fence: &apiv1.Fence{Index: 1}, Task: &apiv1.Task{Step: 2, Shard: 10}, Kind: kind, Step: "step", Job: "JOB", Attempt: 1, Input: []byte(inputs[0]), Queue: "default",
+		Fence: &apiv1.Fence{Index: 1}, Task: &apiv1.Task{Step: 2, Shard: 10},
+		Kind: kind, Step: "step", Job: "JOB", Attempt: 1, Input: []byte(inputs[0]), Queue: "default",
 	}
 	for _, in := range inputs[1:] {
 		m.Items = append(m.Items, []byte(in))

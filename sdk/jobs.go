@@ -266,7 +266,8 @@ func (c *Client) List(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, er
 	return pages(ctx, c, "list jobs",
 		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*JobStatus, string, error) {
 			res, err := api.ListJobs(ctx, connect.NewRequest(&apiv1.ListJobsRequest{
-				Namespace: c.cfg.Namespace, State: string(f.State), Workflow: f.Workflow, Scheduled: f.Scheduled, Text: f.Text, Where: where, PartOf: f.PartOf, PageToken: token,
+				Namespace: c.cfg.Namespace, State: string(f.State), Workflow: f.Workflow, Scheduled: f.Scheduled,
+				Text: f.Text, Where: where, PartOf: f.PartOf, PageToken: token,
 				Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: created,
 			}))
 			if err != nil {

@@ -95,7 +95,8 @@ func (w *Worker) writeMetrics(to io.Writer) {
 	if s := w.session.Load(); s != nil {
 		slots = s.slots
 		s.mu.Lock()
-		if stuck = s.stuck; s.connected {
+		stuck = s.stuck
+		if s.connected {
 			connected = 1
 		}
 		for name, c := range s.stats {
@@ -122,7 +123,8 @@ func (w *Worker) writeMetrics(to io.Writer) {
 	for _, name := range names {
 		_, _ = fmt.Fprintf(to, "fanfold_worker_running_attempts{task=%q} %d\n", name, running[name])
 	}
-	family("attempts_total", "counter", "Finished attempts by outcome: succeeded, failed, discarded, snoozed, rate_limited, returned (released) or lost (lease ended).")
+	family("attempts_total", "counter",
+		"Finished attempts by outcome: succeeded, failed, discarded, snoozed, rate_limited, returned (released) or lost (lease ended).")
 	for _, name := range names {
 		for o, n := range tasks[name].ended {
 			_, _ = fmt.Fprintf(to, "fanfold_worker_attempts_total{task=%q,outcome=%q} %d\n", name, outcomeNames[o], n)
@@ -139,6 +141,7 @@ func (w *Worker) writeMetrics(to io.Writer) {
 			}
 			_, _ = fmt.Fprintf(to, "fanfold_worker_attempt_seconds_bucket{task=%q,le=%q} %d\n", name, bound, n)
 		}
-		_, _ = fmt.Fprintf(to, "fanfold_worker_attempt_seconds_sum{task=%q} %g\nfanfold_worker_attempt_seconds_count{task=%[1]q} %[3]d\n", name, c.took.Seconds(), n)
+		_, _ = fmt.Fprintf(to, "fanfold_worker_attempt_seconds_sum{task=%q} %g\n", name, c.took.Seconds())
+		_, _ = fmt.Fprintf(to, "fanfold_worker_attempt_seconds_count{task=%q} %d\n", name, n)
 	}
 }

@@ -143,7 +143,8 @@ type RetryPolicy struct {
 // Retry replaces the whole retry policy. Zero fields of p select their defaults.
 func Retry(p RetryPolicy) AnyOption {
 	return func(s *settings) {
-		if s.options.Retry = p.convert(s); s.options.Retry.IsZero() {
+		s.options.Retry = p.convert(s)
+		if s.options.Retry.IsZero() {
 			s.options.Retry.MaxAttempts = dag.DefaultMaxAttempts // an empty policy would get the task's
 		}
 	}

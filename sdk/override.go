@@ -125,7 +125,8 @@ func (c *overrideCache) put(key [32]byte, graph []byte) {
 		return
 	}
 	c.graphs[key] = c.byUse.PushFront(&cachedGraph{key, graph})
-	for c.bytes += len(graph); c.bytes > overridesBytes || len(c.graphs) > overridesMax; {
+	c.bytes += len(graph)
+	for c.bytes > overridesBytes || len(c.graphs) > overridesMax {
 		oldest := c.byUse.Remove(c.byUse.Back()).(*cachedGraph)
 		delete(c.graphs, oldest.key)
 		c.bytes -= len(oldest.graph)

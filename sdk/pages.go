@@ -30,7 +30,8 @@ func pages[T any](ctx context.Context, c *Client, what string,
 					return
 				}
 			}
-			if token = next; token == "" {
+			token = next
+			if token == "" {
 				return
 			}
 		}

@@ -67,7 +67,8 @@ func (s *session) place(a *attempt) {
 		return
 	}
 	a.waitingSince = time.Now()
-	if l.waiting = append(l.waiting, a); len(l.waiting) == 1 {
+	l.waiting = append(l.waiting, a)
+	if len(l.waiting) == 1 {
 		if l.timer == nil {
 			l.timer = time.AfterFunc(prefetchHold, func() { s.overdue(l) })
 		} else {
@@ -79,7 +80,8 @@ func (s *session) place(a *attempt) {
 // take gives a slot to an attempt.
 func (l *lane) take(a *attempt) {
 	a.hasSlot = true
-	if a.size = len(a.msg.Input); a.batch != nil {
+	a.size = len(a.msg.Input)
+	if a.batch != nil {
 		a.size = a.batch.bytes()
 	}
 	l.busy++
@@ -150,7 +152,10 @@ func (s *session) promote(l *lane) *attempt {
 // told.
 func (l *lane) adapt(now time.Time) bool {
 	want, full := l.want(), l.full
-	l.n, l.took, l.bytes, l.full = 0, 0, 0, false
+	l.n = 0
+	l.took = 0
+	l.bytes = 0
+	l.full = false
 	switch {
 	case want > l.asked && (!full || now.Before(l.until)): // no backlog, or a recent release
 		return false
@@ -281,7 +286,9 @@ func (s *session) resetPrefetch(resumed bool) {
 		if resumed {
 			l.changed = l.changed || l.sent
 		} else {
-			l.asked, l.changed, l.sent = 0, false, false
+			l.asked = 0
+			l.changed = false
+			l.sent = false
 		}
 	}
 }

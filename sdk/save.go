@@ -155,7 +155,8 @@ func (a *attempt) load(ctx context.Context) error {
 			}
 		}
 	}
-	k.last, k.steps, k.loaded, k.mustReload = last, steps, true, false
+	k.last, k.steps = last, steps
+	k.loaded, k.mustReload = true, false
 	return nil
 }
 

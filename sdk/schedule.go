@@ -145,7 +145,8 @@ func (c *Client) setScheduledJob(ctx context.Context, m *apiv1.Schedule, job Raw
 	if own.singleJobOnly() {
 		return fmt.Errorf("%w: JobID, JobKey, StartAt, RunIn, StartBy and WithSignal apply only to a single job", ErrInvalid)
 	}
-	large := fmt.Errorf("%w: a schedule's input is limited to %d bytes, because every run copies it: load larger data in a step of the job", ErrTooLarge, maxInline)
+	large := fmt.Errorf("%w: a schedule's input is limited to %d bytes, because every run copies it: load larger data in a step of the job",
+		ErrTooLarge, maxInline)
 	if len(job.Input) > maxInline {
 		return large
 	}
@@ -156,7 +157,10 @@ func (c *Client) setScheduledJob(ctx context.Context, m *apiv1.Schedule, job Raw
 	if p.job.Input.GetBlob() != nil { // the codec has made it too large
 		return large
 	}
-	m.Graph, m.Input, m.RetainMs, m.Options = p.job.Graph, p.job.Input, p.job.RetainMs, p.job.Options
+	m.Graph = p.job.Graph
+	m.Input = p.job.Input
+	m.RetainMs = p.job.RetainMs
+	m.Options = p.job.Options
 	return nil
 }
 

@@ -39,7 +39,8 @@ func (s *session) keepConnected(ctx context.Context) error {
 		until, stop := c.router.UntilBetter(ctx, base, polling)
 		welcomed, err := s.connect(until, base, api, polling)
 		moved := errors.Is(context.Cause(until), conn.ErrBetterRoute)
-		if stop(); s.isGoodbyeSent() || ctx.Err() != nil {
+		stop()
+		if s.isGoodbyeSent() || ctx.Err() != nil {
 			break
 		}
 		if moved {

@@ -84,7 +84,8 @@ func (s *session) markStuck(a *attempt) {
 	}
 	healthy := s.health() == nil
 	a.stuck = true
-	if s.stuck++; a.lane != nil {
+	s.stuck++
+	if a.lane != nil {
 		a.lane.stuck++
 	}
 	s.log.Warn("task ignored its timeout or cancellation; it keeps its slot until it returns",
@@ -108,7 +109,8 @@ func (s *session) unwatch(a *attempt) {
 	}
 	if a.stuck {
 		a.stuck = false
-		if s.stuck--; a.lane != nil {
+		s.stuck--
+		if a.lane != nil {
 			a.lane.stuck--
 		}
 	}

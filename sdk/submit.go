@@ -219,7 +219,9 @@ func (c *Client) prepareToSend(ctx context.Context, job RawJob, opts []SubmitOpt
 	if err := s.checkUTF8(); err != nil {
 		return nil, err
 	}
-	s.job.Graph, s.job.Input, s.job.Namespace = job.Graph, input, c.cfg.Namespace
+	s.job.Graph = job.Graph
+	s.job.Input = input
+	s.job.Namespace = c.cfg.Namespace
 	s.sent.job, s.sent.size = &s.job, len(job.Graph)+len(input.Inline)+64
 	return &s.sent, nil
 }
@@ -354,7 +356,8 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 // ctx is done. It calls onRetry after each try that leaves jobs without a result.
 func (s *submitter) send(ctx context.Context, batch []*submission, o *callState, onRetry func()) {
 	left := batch
-	err := s.client.retry(ctx, callOptions{timeout: conn.TryTimeout, mutates: true, state: o}, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
+	opts := callOptions{timeout: conn.TryTimeout, mutates: true, state: o}
+	err := s.client.retry(ctx, opts, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
 		if left, err = dropUnsupported(ctx, api, o.remaining(left)); err != nil {
 			onRetry()
 			return err

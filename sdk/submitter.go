@@ -91,7 +91,8 @@ func (s *submitter) begin(ctx context.Context, n int) *submitCall {
 	}
 	c.ctx = ctx
 	c.left.Store(int64(n))
-	if c.renews = false; n > 1 {
+	c.renews = false
+	if n > 1 {
 		_, has := ctx.Deadline()
 		c.renews, c.began = !has, time.Now()
 		c.progressed.Store(0)
@@ -105,7 +106,9 @@ func (c *submitCall) end() {
 		c.timer.Stop()
 	}
 	if c.taken {
-		c.ctx, c.timed, c.taken = nil, false, false
+		c.ctx = nil
+		c.timed = false
+		c.taken = false
 		c.s.calls.Put(c)
 	}
 }
@@ -122,7 +125,8 @@ func (c *submitCall) send(some []*submission) {
 		if !c.s.client.reach.responded.Load() {
 			timeout = firstTimeout // overdue then checks whether a node is reachable
 		}
-		if c.timed = true; c.timer == nil {
+		c.timed = true
+		if c.timer == nil {
 			c.timer = time.NewTimer(timeout)
 		} else {
 			c.timer.Reset(timeout)

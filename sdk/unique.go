@@ -96,7 +96,9 @@ func uniqueOption(u *apiv1.Unique, bad bool) SubmitOption {
 // output for the same input may vary.
 func (s *submitSettings) deriveUnique(input []byte) {
 	if u := s.job.Options.GetUnique(); u != nil && u.Key == "" {
-		u.Key, u.ByValue, u.Derived = inputkey.OfBytes(input), inputkey.OfValue(input), true
+		u.Key = inputkey.OfBytes(input)
+		u.ByValue = inputkey.OfValue(input)
+		u.Derived = true
 	}
 }
 

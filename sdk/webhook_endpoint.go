@@ -61,7 +61,9 @@ func (c *Client) SetWebhookEndpoint(ctx context.Context, p WebhookEndpoint) (sec
 	}
 	_, err = c.setWebhook(ctx, &apiv1.SetWebhookRequest{
 		Name: c.endpointName(p.Name), Secrets: secrets, Rotate: p.Rotate,
-		Endpoint: &apiv1.WebhookEndpoint{Url: p.URL, Events: p.Events, Workflows: p.Workflows, Parallel: uint32(p.Parallel), TimeoutMs: milliseconds(p.Timeout)},
+		Endpoint: &apiv1.WebhookEndpoint{
+			Url: p.URL, Events: p.Events, Workflows: p.Workflows, Parallel: uint32(p.Parallel), TimeoutMs: milliseconds(p.Timeout),
+		},
 	})
 	if err != nil {
 		return fail(err)

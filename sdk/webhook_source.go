@@ -95,7 +95,9 @@ func (c *Client) setJobSource(ctx context.Context, s WebhookSource, graph []byte
 	if err != nil {
 		return fmt.Errorf("sdk: webhook source %s: %w", s.Name, err)
 	}
-	what.Graph, what.Options, what.RetainMs = graph, o.job.Options, o.job.RetainMs
+	what.Graph = graph
+	what.Options = o.job.Options
+	what.RetainMs = o.job.RetainMs
 	return c.setSource(ctx, s, what)
 }
 
@@ -119,7 +121,10 @@ func (c *Client) setSource(ctx context.Context, s WebhookSource, what *apiv1.Web
 	if s.MaxBytes < 0 || s.MaxBytes > 1<<30 {
 		return fmt.Errorf("sdk: webhook source %s: %w: MaxBytes is %d", s.Name, ErrInvalid, s.MaxBytes)
 	}
-	what.Scheme, what.ToleranceMs, what.MaxBytes, what.Events = cmp.Or(s.Scheme, WebhookStandard), milliseconds(s.Tolerance), uint32(s.MaxBytes), s.Events
+	what.Scheme = cmp.Or(s.Scheme, WebhookStandard)
+	what.ToleranceMs = milliseconds(s.Tolerance)
+	what.MaxBytes = uint32(s.MaxBytes)
+	what.Events = s.Events
 	if _, err := c.setWebhook(ctx, &apiv1.SetWebhookRequest{Name: c.sourceName(s.Name), Secrets: s.Secrets, Rotate: s.Rotate, Source: what}); err != nil {
 		return fmt.Errorf("sdk: webhook source %s: %w", s.Name, err)
 	}

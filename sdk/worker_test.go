@@ -219,7 +219,8 @@ func TestWorker_ReportsEveryKindOfEnd(t *testing.T) {
 			{`"snooze"`, ` "snoozed for 1h0m0s" snooze after 3600000 ms`},
 			{`"panic"`, `*sdk.PanicError "panic: ouch" with stack`},
 			{`"goexit"`, `*errors.errorString "the function ended its goroutine by runtime.Goexit"`},
-			{`7`, `*sdk.CodecError "the input does not fit string: json: cannot unmarshal number into Go value of type string; the value is int, the type string" permanent`},
+			{`7`, `*sdk.CodecError "the input does not fit string: json: cannot unmarshal number into Go value of type string; ` +
+				`the value is int, the type string" permanent`},
 		} {
 			s.assign("ends", c.input, 0, uint64(i+1))
 			r := s.reports(1)

@@ -25,8 +25,9 @@ type report struct {
 }
 
 var (
-	tPlan   = sdk.NewTask("wc.plan", func(context.Context, string) ([]split, error) { return nil, nil })
-	tCount  = sdk.NewTask("wc.count", func(context.Context, split) (counts, error) { return nil, nil }, sdk.Timeout(time.Minute), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 5}))
+	tPlan  = sdk.NewTask("wc.plan", func(context.Context, string) ([]split, error) { return nil, nil })
+	tCount = sdk.NewTask("wc.count", func(context.Context, split) (counts, error) { return nil, nil },
+		sdk.Timeout(time.Minute), sdk.Retry(sdk.RetryPolicy{MaxAttempts: 5}))
 	tMerge  = sdk.NewTask("wc.merge", func(context.Context, []counts) (counts, error) { return nil, nil }, sdk.Queue("merge"))
 	tSize   = sdk.NewTask("wc.size", func(context.Context, split) (int64, error) { return 0, nil })
 	tSum    = sdk.NewTask("wc.sum", func(context.Context, []int64) (int64, error) { return 0, nil })

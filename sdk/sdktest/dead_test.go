@@ -48,7 +48,9 @@ func TestRedrive_SurvivesAFailover(t *testing.T) {
 		}
 		healed.Store(true)
 		began := time.Now()
-		id, err := c.Client().StartRedrive(t.Context(), sdk.RedriveConfig{Filter: sdk.DeadFilter{Fingerprint: groups[0].Fingerprint}, Jobs: 10, Period: time.Second})
+		id, err := c.Client().StartRedrive(t.Context(), sdk.RedriveConfig{
+			Filter: sdk.DeadFilter{Fingerprint: groups[0].Fingerprint}, Jobs: 10, Period: time.Second,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -57,7 +57,8 @@ func TestExplain_SaysWhichLimitOrPauseHoldsATask(t *testing.T) {
 
 		submit(mail, sdk.Partition("acme")) // takes the first turn
 		second, third := submit(mail, sdk.Partition("acme")), submit(mail, sdk.Partition("acme"))
-		if r := explained(t, client, second, "LIMIT_FULL", "queue narrow in partition acme is at its rate limit of 1 attempts per 60000 ms"); r.Position != 1 || in(r.UntilMs) != time.Minute {
+		if r := explained(t, client, second, "LIMIT_FULL",
+			"queue narrow in partition acme is at its rate limit of 1 attempts per 60000 ms"); r.Position != 1 || in(r.UntilMs) != time.Minute {
 			t.Errorf("the second is at place %d and waits %v", r.Position, in(r.UntilMs))
 		}
 		if r := explained(t, client, third, "LIMIT_FULL", "queue narrow"); r.Position != 2 || r.Queue != "narrow" {
@@ -68,7 +69,8 @@ func TestExplain_SaysWhichLimitOrPauseHoldsATask(t *testing.T) {
 			t.Fatal(err)
 		}
 		submit(one)
-		if r := explained(t, client, submit(one), "LIMIT_FULL", "task one is at its concurrency limit of 1 running attempts"); r.UntilMs != 0 || r.Position != 1 {
+		if r := explained(t, client, submit(one), "LIMIT_FULL",
+			"task one is at its concurrency limit of 1 running attempts"); r.UntilMs != 0 || r.Position != 1 {
 			t.Errorf("a concurrency limit: place %d, until %d", r.Position, r.UntilMs)
 		}
 

@@ -131,7 +131,8 @@ func (s *script) extend(p *plan, explored map[string]bool) (schedules [][]string
 // Depth makes [Explore] try every sequence of up to n faults. Default 1.
 func Depth(n int) Option {
 	return func(s *script) {
-		if s.depth = n; n < 1 {
+		s.depth = n
+		if n < 1 {
 			s.err = errors.Join(s.err, fmt.Errorf("Depth(%d): it must be at least 1", n))
 		}
 	}

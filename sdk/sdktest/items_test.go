@@ -29,7 +29,8 @@ func TestEach_ShortItemsTravelTogetherWhateverFails(t *testing.T) {
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if n++; n%700 == 0 {
+			n++
+			if n%700 == 0 {
 				reached <- n
 			}
 			if in%1009 == 0 && !seen[in] {
@@ -59,7 +60,11 @@ func TestEach_ShortItemsTravelTogetherWhateverFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, fault := range []func(){
-			func() { l.breakAll() }, func() { workers[0].Isolate() }, func() { _ = c.Restart(c.KillLeader()) }, func() { l.breakAll() }, func() { _ = c.Restart(c.KillLeader()) },
+			func() { l.breakAll() },
+			func() { workers[0].Isolate() },
+			func() { _ = c.Restart(c.KillLeader()) },
+			func() { l.breakAll() },
+			func() { _ = c.Restart(c.KillLeader()) },
 		} {
 			select {
 			case <-reached:

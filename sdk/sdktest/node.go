@@ -79,8 +79,10 @@ func (n *node) config(listener *pipenet.Listener) cluster.Config {
 		WebhookAllow: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
 	}
 	if n.cluster.virtual {
-		// see raftTransport
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaseTimeout = 24*time.Hour, 24*time.Hour, 12*time.Hour
+		// raftTransport and holdElections replace these timeouts.
+		cfg.HeartbeatTimeout = 24 * time.Hour
+		cfg.ElectionTimeout = 24 * time.Hour
+		cfg.LeaseTimeout = 12 * time.Hour
 		cfg.SnapshotInterval = time.Hour
 		cfg.StallTimeout = 24 * time.Hour // an in-memory disk cannot stall
 		cfg.Calm = n.cluster.net.Calm
@@ -184,7 +186,8 @@ func (m *raftStore) GetUint64(key []byte) (uint64, error) {
 func (m *raftStore) compare(other *raftStore) int {
 	last := func(m *raftStore) (term, index uint64) {
 		var entry raft.Log
-		if index, _ = m.LastIndex(); index > 0 && m.GetLog(index, &entry) == nil {
+		index, _ = m.LastIndex()
+		if index > 0 && m.GetLog(index, &entry) == nil {
 			term = entry.Term
 		}
 		return term, index
@@ -220,7 +223,10 @@ func (c *Cluster) newTransport(n *node) raft.Transport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	made.Connect(address, made) // for campaign
-	w := &raftTransport{InmemTransport: made, cluster: c, node: n.peer, log: n.log, closed: make(chan struct{}), acked: map[raft.ServerID]position{}, lost: map[raft.ServerID]bool{}}
+	w := &raftTransport{
+		InmemTransport: made, cluster: c, node: n.peer, log: n.log, closed: make(chan struct{}),
+		acked: map[raft.ServerID]position{}, lost: map[raft.ServerID]bool{},
+	}
 	c.transports[address] = w
 	c.rewire()
 	if !c.virtual {

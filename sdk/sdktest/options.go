@@ -104,11 +104,11 @@ func (s *script) registrables(unit sdk.Registrable) (all []sdk.Registrable) {
 }
 
 // injectOptions applies FailFirst and LoseLease around whichever handler a task has.
-func (st *harness) injectOptions(host string) sdk.Interceptor {
+func (h *harness) injectOptions(host string) sdk.Interceptor {
 	return func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-		lose, failure := st.script.attempt(sdk.Info(ctx).Task)
+		lose, failure := h.script.attempt(sdk.Info(ctx).Task)
 		if lose {
-			defer st.disconnect(host)()
+			defer h.disconnect(host)()
 		}
 		if failure != nil {
 			return nil, failure.err
@@ -141,12 +141,12 @@ const leaseTTL = 15 * time.Second
 
 // disconnect isolates a worker. The returned function waits for its leases to expire, and
 // reconnects it.
-func (st *harness) disconnect(host string) (reconnect func()) {
-	st.late.Add(1)
-	st.cluster.isolate(host)
+func (h *harness) disconnect(host string) (reconnect func()) {
+	h.late.Add(1)
+	h.cluster.isolate(host)
 	return func() {
 		time.Sleep(4 * leaseTTL)
-		st.cluster.rejoin(host)
-		st.late.Done()
+		h.cluster.rejoin(host)
+		h.late.Done()
 	}
 }

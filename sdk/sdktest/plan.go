@@ -86,35 +86,36 @@ func (p *plan) unfired() []string {
 var errInjected = errors.New("sdktest: injected fault")
 
 // injectPlan injects the scheduled faults on one worker.
-func (st *harness) injectPlan(host string) sdk.Interceptor {
+func (h *harness) injectPlan(host string) sdk.Interceptor {
 	return func(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
-		if st.script.plan == nil {
+		if h.script.plan == nil {
 			return next(ctx, input)
 		}
-		<-st.submitted
+		<-h.submitted
 		info := sdk.Info(ctx)
-		path, compensation, err := st.pathOf(context.WithoutCancel(ctx), info.Job)
+		path, compensation, err := h.pathOf(context.WithoutCancel(ctx), info.Job)
 		if err != nil {
-			st.abort(err)
+			h.abort(err)
 			return nil, err
 		}
-		if path += info.Step; info.Shard > 0 {
+		path += info.Step
+		if info.Shard > 0 {
 			path += fmt.Sprintf("[%d]", info.Shard)
 		}
-		kind := st.script.plan.reach(path, compensation)
+		kind := h.script.plan.reach(path, compensation)
 		switch {
 		case kind == "fail" || kind == "redrive":
 			return nil, sdk.Permanent(errInjected)
-		case kind == "cancel-before" && st.cancel(ctx):
+		case kind == "cancel-before" && h.cancel(ctx):
 			return nil, context.Cause(ctx)
 		}
 		out, err := next(ctx, input)
 		switch {
 		case kind == "crash":
-			st.disconnect(host)()
+			h.disconnect(host)()
 		case kind == "retry" && err == nil:
 			return nil, errInjected
-		case kind == "cancel" && st.cancel(ctx):
+		case kind == "cancel" && h.cancel(ctx):
 			return nil, context.Cause(ctx)
 		}
 		return out, err
@@ -123,8 +124,8 @@ func (st *harness) injectPlan(host string) sdk.Interceptor {
 
 // cancel cancels the submitted job and reports whether that interrupted the attempt. It does not
 // interrupt detached child jobs and cleanup steps.
-func (st *harness) cancel(ctx context.Context) bool {
-	_ = st.client.Cancel(context.WithoutCancel(ctx), st.root, errInjected.Error()) // it may have finished
+func (h *harness) cancel(ctx context.Context) bool {
+	_ = h.client.Cancel(context.WithoutCancel(ctx), h.root, errInjected.Error()) // it may have finished
 	select {
 	case <-ctx.Done():
 		return true
@@ -135,22 +136,23 @@ func (st *harness) cancel(ctx context.Context) bool {
 
 // pathOf returns the prefix of the points of a job. Unlike the job's ID, it is the same in every
 // run.
-func (st *harness) pathOf(ctx context.Context, id string) (path string, compensation bool, err error) {
-	if id == st.root {
+func (h *harness) pathOf(ctx context.Context, id string) (path string, compensation bool, err error) {
+	if id == h.root {
 		return "", false, nil
 	}
-	job, err := st.client.Status(ctx, id)
+	job, err := h.client.Status(ctx, id)
 	switch {
 	case err != nil:
 		return "", false, err
 	case job.GetUndoOf() != "":
-		path, _, err = st.pathOf(ctx, job.GetUndoOf())
+		path, _, err = h.pathOf(ctx, job.GetUndoOf())
 		return path + "undo/", true, err
 	case job.GetPartOf() == "":
 		return job.GetWorkflow() + "/", false, nil // submitted by a handler
 	}
-	path, compensation, err = st.pathOf(ctx, job.GetPartOf())
-	if path += job.GetPartStep(); job.GetPartItem() > 1 {
+	path, compensation, err = h.pathOf(ctx, job.GetPartOf())
+	path += job.GetPartStep()
+	if job.GetPartItem() > 1 {
 		path += fmt.Sprintf("[%d]", job.GetPartItem()-1)
 	}
 	return path + "/", compensation, err

@@ -67,37 +67,38 @@ func execute[In, Out any](t *testing.T, unit sdk.Submittable[In, Out], in In, s 
 	ctx, abort := context.WithCancelCause(t.Context())
 	defer abort(nil)
 	c := NewCluster(t, 1)
-	st := &harness{
+	h := &harness{
 		script: s, cluster: c, client: c.Client(), abort: abort, units: s.registrables(unit),
 		served: map[string]bool{}, runs: map[taskID]int{}, submitted: make(chan struct{}),
 	}
 	needs := needsOf(graph, options)
-	st.serve(slices.Sorted(maps.Keys(needs.queues)))
+	h.serve(slices.Sorted(maps.Keys(needs.queues)))
 	var watching sync.WaitGroup
-	watching.Go(func() { st.watch(ctx, needs.timeout) })
+	watching.Go(func() { h.watch(ctx, needs.timeout) })
 
-	job, err := unit.Submit(ctx, st.client, in, s.submit...)
-	if r.err = err; err == nil {
-		st.root = job.ID()
-		close(st.submitted)
+	job, err := unit.Submit(ctx, h.client, in, s.submit...)
+	r.err = err
+	if err == nil {
+		h.root = job.ID()
+		close(h.submitted)
 		r.out, r.err = job.Await(ctx)
 		for r.err != nil && s.plan.takeRedrive() {
-			st.settle(ctx)
+			h.settle(ctx)
 			if err := job.Retry(ctx); err != nil {
 				break // for example, its compensation has failed; the check sees the job's error
 			}
 			r.out, r.err = job.Await(ctx)
 		}
 		if s.plan != nil {
-			st.settle(ctx)
+			h.settle(ctx)
 		}
 	}
 	r.broken = context.Cause(ctx)
 	abort(nil)
 	watching.Wait()
-	st.late.Wait()
+	h.late.Wait()
 	synctest.Wait() // late results are rejected now
-	for _, w := range st.workers {
+	for _, w := range h.workers {
 		_ = w.Stop()
 	}
 	return r
@@ -140,28 +141,29 @@ type harness struct {
 }
 
 // serve starts workers for queues that have none.
-func (st *harness) serve(queues []string) {
+func (h *harness) serve(queues []string) {
 	slots := map[string]int{}
 	for _, q := range queues {
-		if !st.served[q] {
-			st.served[q], slots[q] = true, 8
+		if !h.served[q] {
+			h.served[q], slots[q] = true, 8
 		}
 	}
-	if len(slots) == 0 || len(st.units) == 0 {
+	if len(slots) == 0 || len(h.units) == 0 {
 		return
 	}
-	n := max(st.script.workers, 1)
-	if len(st.script.lostLeases) > 0 || st.script.plan != nil {
+	n := max(h.script.workers, 1)
+	if len(h.script.lostLeases) > 0 || h.script.plan != nil {
 		n = max(n, 2)
 	}
 	for range n {
-		host := st.cluster.newHost("worker")
-		cfg := sdk.WorkerConfig{Queues: slots, Interceptors: []sdk.Interceptor{st.count, st.injectPlan(host), st.injectOptions(host)}}
-		w := st.cluster.startWorker(host, cfg, st.units)
-		st.workers = append(st.workers, w)
+		host := h.cluster.newHost("worker")
+		cfg := sdk.WorkerConfig{Queues: slots, Interceptors: []sdk.Interceptor{h.count, h.injectPlan(host), h.injectOptions(host)}}
+		w := h.cluster.startWorker(host, cfg, h.units)
+		h.workers = append(h.workers, w)
 		go func() {
-			if <-w.done; w.err != nil && !errors.Is(w.err, context.Canceled) {
-				st.abort(w.err)
+			<-w.done
+			if w.err != nil && !errors.Is(w.err, context.Canceled) {
+				h.abort(w.err)
 			}
 		}()
 	}

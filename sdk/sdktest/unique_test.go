@@ -130,7 +130,8 @@ func TestCluster_ABatchCallsBackOnceOverFailovers(t *testing.T) {
 		}
 		n := 0
 		for j, err := range b.Jobs(ctx, sdk.Failure) {
-			if n++; err != nil || j.State != "FAILURE" {
+			n++
+			if err != nil || j.State != "FAILURE" {
 				t.Errorf("%v, %v", j, err)
 			}
 		}
@@ -177,7 +178,9 @@ func TestUnique_EqualInputsAreOneJob(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
 		graph := []byte(`{"v":1,"name":"g","steps":[{"name":"a","kind":"task","task":"t","input":{"op":"input"}}],"output":{"op":"step","step":"a"}}`)
 		ids := map[string]string{}
-		for _, doc := range []string{`{"a":20,"b":"x&y"}`, `{"b":"x&y","a":20}`, `{"a":2e1,"b":"x\u0026y"}`, `{ "a" : 20.0, "b" : "x&y" }`, `{"a":21,"b":"x&y"}`} {
+		for _, doc := range []string{
+			`{"a":20,"b":"x&y"}`, `{"b":"x&y","a":20}`, `{"a":2e1,"b":"x\u0026y"}`, `{ "a" : 20.0, "b" : "x&y" }`, `{"a":21,"b":"x&y"}`,
+		} {
 			id, _, err := c.Client().SubmitRaw(t.Context(), sdk.RawJob{Graph: graph, Input: []byte(doc)}, sdk.Unique(sdk.UniqueConfig{}))
 			if err != nil {
 				t.Fatal(err)

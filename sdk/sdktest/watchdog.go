@@ -66,55 +66,57 @@ type taskID struct {
 
 // count records activity for the watchdog. It detects endless repetition itself, because virtual
 // time may not advance during it.
-func (st *harness) count(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
+func (h *harness) count(ctx context.Context, input []byte, next sdk.Handler) ([]byte, error) {
 	info := sdk.Info(ctx)
 	id := taskID{info.Job, info.Step, info.Shard}
-	st.mu.Lock()
-	st.activity++
-	if st.runs[id]++; st.runs[id] == endlessRuns {
-		st.abort(fmt.Errorf("the job does not finish: step %s has run %d times, by snoozing or by continue-as-new", info.Step, endlessRuns))
+	h.mu.Lock()
+	h.activity++
+	h.runs[id]++
+	if h.runs[id] == endlessRuns {
+		h.abort(fmt.Errorf("the job does not finish: step %s has run %d times, by snoozing or by continue-as-new", info.Step, endlessRuns))
 	}
-	st.mu.Unlock()
+	h.mu.Unlock()
 	defer func() {
-		st.mu.Lock()
-		defer st.mu.Unlock()
-		st.activity++
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.activity++
 	}()
 	return next(ctx, input)
 }
 
 // watch serves queues that appear while the job runs, and aborts the run if the job is stuck. It
 // looks less often as time passes, so that long waits stay cheap.
-func (st *harness) watch(ctx context.Context, timeout time.Duration) {
-	began, active, seen := time.Now(), time.Now(), 0
+func (h *harness) watch(ctx context.Context, timeout time.Duration) {
+	began := time.Now()
+	active, seen := began, 0
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(max(time.Second, time.Since(began)/4)):
 		}
-		queues, _ := st.client.Queues(ctx)
+		queues, _ := h.client.Queues(ctx)
 		var names []string
 		for _, q := range queues {
 			names = append(names, q.GetName())
 		}
-		workers := len(st.workers)
-		st.serve(names)
-		st.mu.Lock()
-		activity := st.activity
-		st.mu.Unlock()
-		if activity != seen || len(st.workers) != workers {
+		workers := len(h.workers)
+		h.serve(names)
+		h.mu.Lock()
+		activity := h.activity
+		h.mu.Unlock()
+		if activity != seen || len(h.workers) != workers {
 			active, seen = time.Now(), activity
 		}
 		idle := time.Since(active) - timeout
 		if idle < stuckWithoutHandler {
 			continue
 		}
-		switch d := st.diagnose(ctx); {
+		switch d := h.diagnose(ctx); {
 		case d.timer:
 			active = time.Now()
 		case d.noHandler && !d.other || idle >= stuckAfter:
-			st.abort(fmt.Errorf("the job cannot finish:\n\t%s", strings.Join(d.lines, "\n\t")))
+			h.abort(fmt.Errorf("the job cannot finish:\n\t%s", strings.Join(d.lines, "\n\t")))
 		}
 	}
 }
@@ -127,14 +129,14 @@ type diagnosis struct {
 	other     bool // a handler is running
 }
 
-func (st *harness) diagnose(ctx context.Context) (d diagnosis) {
-	for job, err := range st.client.List(ctx, sdk.JobFilter{}) {
+func (h *harness) diagnose(ctx context.Context) (d diagnosis) {
+	for job, err := range h.client.List(ctx, sdk.JobFilter{}) {
 		if err != nil || sdk.State(job.GetState()).Ended() {
 			continue
 		}
-		status, _ := st.client.Status(ctx, job.GetId())
+		status, _ := h.client.Status(ctx, job.GetId())
 		for _, step := range status.GetSteps() {
-			e, _ := st.client.Explain(ctx, job.GetId(), sdk.OfStep(step.GetName()))
+			e, _ := h.client.Explain(ctx, job.GetId(), sdk.OfStep(step.GetName()))
 			d.other = d.other || step.GetStarted() > 0
 			d.timer = d.timer || step.GetRetrying() > 0
 			for _, reason := range e.GetReasons() {
@@ -144,7 +146,7 @@ func (st *harness) diagnose(ctx context.Context) (d diagnosis) {
 				case "DONE", "SKIPPED", "BLOCKED":
 					continue
 				case "NO_WORKER":
-					d.noHandler = d.noHandler || job.GetId() == st.rootID() || job.GetPartOf()+job.GetUndoOf() != ""
+					d.noHandler = d.noHandler || job.GetId() == h.rootID() || job.GetPartOf()+job.GetUndoOf() != ""
 					text = fmt.Sprintf("task %s has no handler: give it one with Fake or Register", step.GetTask())
 				}
 				if len(d.lines) < 20 {
@@ -157,22 +159,22 @@ func (st *harness) diagnose(ctx context.Context) (d diagnosis) {
 }
 
 // rootID returns the ID of the submitted job, or "" before the submission has returned.
-func (st *harness) rootID() string {
+func (h *harness) rootID() string {
 	select {
-	case <-st.submitted:
-		return st.root
+	case <-h.submitted:
+		return h.root
 	default:
 		return ""
 	}
 }
 
 // settle waits for the compensation jobs and child jobs that outlive the submitted job.
-func (st *harness) settle(ctx context.Context) {
+func (h *harness) settle(ctx context.Context) {
 	for again := true; again && ctx.Err() == nil; {
 		again = false
-		for job, err := range st.client.List(ctx, sdk.JobFilter{State: sdk.Running}) {
+		for job, err := range h.client.List(ctx, sdk.JobFilter{State: sdk.Running}) {
 			if err == nil && job.GetPartOf()+job.GetUndoOf() != "" {
-				_, _ = st.client.AwaitRaw(ctx, job.GetId())
+				_, _ = h.client.AwaitRaw(ctx, job.GetId())
 				again = true
 			}
 		}

@@ -98,7 +98,8 @@ func FuzzUnmarshal_IsEncodingJSON(f *testing.F) {
 }
 
 func BenchmarkUnmarshal(b *testing.B) {
-	doc := []byte(`{"id":12345,"to":"somebody@example.org","items":[{"sku":"a-1","n":2,"price":19.95},{"sku":"b-2","n":1,"price":5}],"note":"leave it at the door"}`)
+	doc := []byte(`{"id":12345,"to":"somebody@example.org",` +
+		`"items":[{"sku":"a-1","n":2,"price":19.95},{"sku":"b-2","n":1,"price":5}],"note":"leave it at the door"}`)
 	type order struct {
 		ID int
 		To string

@@ -50,7 +50,8 @@ func (c *conn) Read(b []byte) (int, error) {
 		if change == nil {
 			var n int
 			var err error
-			if n, change, err = c.in.read(b); change == nil {
+			n, change, err = c.in.read(b)
+			if change == nil {
 				return n, err
 			}
 		}
@@ -113,7 +114,8 @@ func (h *half) read(b []byte) (n int, change chan struct{}, err error) {
 	switch {
 	case len(h.data) > 0:
 		n = copy(b, h.data)
-		if h.data = h.data[n:]; len(h.data) == 0 {
+		h.data = h.data[n:]
+		if len(h.data) == 0 {
 			h.data = nil
 		}
 		return n, nil, nil
