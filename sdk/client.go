@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +21,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 	"github.com/fanfold/fanfold/sdk/internal/conn"
 )
 
@@ -231,4 +235,67 @@ func (c *Client) testStream(ctx context.Context, base string) error {
 		_, err = stream.Receive()
 	}
 	return err
+}
+
+// The environment variables that FromEnv and the command line read.
+const (
+	addressVariable      = "FANFOLD_ADDR"
+	certificatesVariable = "FANFOLD_TLS"
+	contextVariable      = "FANFOLD_CONTEXT"
+	tokenVariable        = "FANFOLD_TOKEN"
+)
+
+// FromEnv returns a client configuration from the environment variables that the command line uses:
+//
+//   - FANFOLD_ADDR: comma-separated node addresses.
+//   - FANFOLD_TLS: the directory with the client's certificates.
+//   - FANFOLD_TOKEN: the API token.
+//   - FANFOLD_CONTEXT: a cluster saved with `fanfold context set`, used if FANFOLD_ADDR is not set.
+//
+// If none is set, the client connects to 127.0.0.1:7400. The caller may set the other fields. A
+// client never reads the environment by itself.
+//
+//	client, err := sdk.NewClient(sdk.FromEnv())
+func FromEnv() ClientConfig {
+	cfg := ClientConfig{Certificates: os.Getenv(certificatesVariable), Token: os.Getenv(tokenVariable)}
+	list := os.Getenv(addressVariable)
+	if name := os.Getenv(contextVariable); list == "" && name != "" {
+		file, err := contexts.Read()
+		if err == nil {
+			var kept contexts.Context
+			if kept, err = file.Get(name); err == nil {
+				list = kept.Address
+				cfg.Certificates = cmp.Or(cfg.Certificates, kept.TLS)
+				cfg.Token = cmp.Or(cfg.Token, kept.Token)
+			}
+		}
+		cfg.source, cfg.sourceErr = contextVariable, err
+	} else if list != "" {
+		cfg.source = addressVariable
+	}
+	if list == "" {
+		return cfg
+	}
+	cfg.Addresses = strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+	if len(cfg.Addresses) == 0 {
+		cfg.Addresses = []string{list} // let NewClient reject it
+	}
+	return cfg
+}
+
+// warnings returns the default logger, which passes warnings and errors to slog.Default.
+func warnings() *slog.Logger { return slog.New(warningsOnly{slog.Default().Handler()}) }
+
+type warningsOnly struct{ slog.Handler }
+
+func (h warningsOnly) Enabled(ctx context.Context, l slog.Level) bool {
+	return l >= slog.LevelWarn && h.Handler.Enabled(ctx, l)
+}
+
+func (h warningsOnly) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return warningsOnly{h.Handler.WithAttrs(attrs)}
+}
+
+func (h warningsOnly) WithGroup(name string) slog.Handler {
+	return warningsOnly{h.Handler.WithGroup(name)}
 }

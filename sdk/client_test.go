@@ -1,14 +1,15 @@
 package sdk_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"math"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,55 +29,6 @@ func accept(jobs []*apiv1.Job) []*apiv1.SubmitResult {
 		results = append(results, &apiv1.SubmitResult{Id: j.Id})
 	}
 	return results
-}
-
-func TestSubmit_FollowsTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		follower := &scripted{leader: "old:1", submit: func(context.Context, []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			return nil, notLeader("old:1")
-		}}
-		serve(t, n, "follower:1", follower)
-		serve(t, n, "old:1", &scripted{leader: "old:1", submit: func(context.Context, []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			return nil, notLeader("new:1")
-		}})
-		serve(t, n, "new:1", &scripted{leader: "new:1", submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			return accept(jobs), nil
-		}})
-		start := time.Now()
-		if _, err := tInc.Submit(t.Context(), dial(t, n, "follower:1"), 1); err != nil {
-			t.Fatal(err)
-		}
-		if d := time.Since(start); d > 100*time.Millisecond {
-			t.Errorf("following the leader took %v", d)
-		}
-	})
-}
-
-func TestSubmit_OutcomeUnknownIsRetriedWithTheSameID(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		var ids []string
-		serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			ids = append(ids, jobs[0].Id)
-			switch len(ids) {
-			case 1:
-				return nil, refusal(connect.CodeUnavailable, &apiv1.ErrorInfo{Code: "OUTCOME_UNKNOWN"})
-			case 2:
-				return nil, connect.NewError(connect.CodeUnavailable, errors.New("reset"))
-			case 3:
-				return []*apiv1.SubmitResult{{Error: &apiv1.ErrorInfo{Code: "OVERLOADED", RetryAfterMs: 50}}}, nil
-			}
-			return []*apiv1.SubmitResult{{Id: jobs[0].Id, Existing: true}}, nil
-		}})
-		job, err := tInc.Submit(t.Context(), dial(t, n, "a:1"), 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(ids) != 4 || slices.ContainsFunc(ids, func(id string) bool { return id != job.ID() }) || !job.Existing() {
-			t.Errorf("job %s (existing %v) was submitted as %v", job.ID(), job.Existing(), ids)
-		}
-	})
 }
 
 // gatedNode is a client of a node that answers submissions once gate is closed, and the number of jobs of each message
@@ -100,168 +52,12 @@ func gatedNode(t *testing.T) (c *sdk.Client, gate chan struct{}, messages func()
 	}
 }
 
-func TestSubmit_ConcurrentCallsShareMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, gate, messages := gatedNode(t)
-		var wg sync.WaitGroup
-		submit := func() {
-			if _, err := tInc.Submit(t.Context(), c, 1); err != nil {
-				t.Error(err)
-			}
-		}
-		// One after another, while nothing is answered: a message leaves when as much waits as is on its way, four at most.
-		for range 8 {
-			wg.Go(submit)
-			synctest.Wait()
-		}
-		if sizes, want := messages(), []int{1, 1, 2, 4}; !slices.Equal(sizes, want) {
-			t.Errorf("messages of %v jobs before the first answer, want %v", sizes, want)
-		}
-		for range 2500 {
-			wg.Go(submit)
-		}
-		synctest.Wait()
-		close(gate)
-		wg.Wait()
-		sizes := messages()
-		slices.Sort(sizes)
-		if want := append([]int{1, 1, 2, 4}, slices.Repeat([]int{500}, 5)...); !slices.Equal(sizes, want) {
-			t.Errorf("messages of %v jobs, want %v", sizes, want)
-		}
-	})
-}
-
-// TestSubmit_WhoLeavesBeforeItsMessageIsNotSubmitted: the caller is told that nothing was done.
-func TestSubmit_WhoLeavesBeforeItsMessageIsNotSubmitted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, gate, messages := gatedNode(t)
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			if _, err := sdk.SubmitBatch(t.Context(), c, tInc, []int{1, 2, 3}); err != nil {
-				t.Error(err)
-			}
-		})
-		synctest.Wait()
-		if _, err := tInc.Submit(within(t, time.Second), c, 4); !errors.Is(err, sdk.ErrNoLeader) || errors.Is(err, sdk.ErrOutcomeUnknown) {
-			t.Errorf("error %v", err)
-		}
-		close(gate)
-		wg.Wait()
-		synctest.Wait()
-		if sizes := messages(); !slices.Equal(sizes, []int{3}) {
-			t.Errorf("messages of %v jobs, want one of 3", sizes)
-		}
-	})
-}
-
-// TestSubmit_WhatIsPutOffHoldsNobodyBack: a job that the leader does not take at the moment waits for its next try, and
-// is not on its way meanwhile.
-func TestSubmit_WhatIsPutOffHoldsNobodyBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			results := accept(jobs)
-			for i, j := range jobs {
-				if string(j.Input.Inline) == "666" {
-					results[i] = &apiv1.SubmitResult{Error: &apiv1.ErrorInfo{Code: "OVERLOADED", RetryAfterMs: 1000}}
-				}
-			}
-			return results, nil
-		}})
-		c := dial(t, n, "a:1")
-		var wg sync.WaitGroup
-		wg.Go(func() {
-			if _, err := sdk.SubmitBatch(within(t, 10*time.Second), c, tInc, []int{1, 2, 666}); !errors.Is(err, sdk.ErrOverloaded) {
-				t.Errorf("error %v", err)
-			}
-		})
-		synctest.Wait()
-		began := time.Now()
-		if _, err := tInc.Submit(t.Context(), c, 4); err != nil || time.Since(began) > 0 {
-			t.Errorf("submitted after %v: %v", time.Since(began), err)
-		}
-		wg.Wait()
-	})
-}
-
-// TestSubmitBatch_GoesInSeveralMessages: the first is on its way while later inputs are encoded. One that cannot be keeps no other out.
-func TestSubmitBatch_GoesInSeveralMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, gate, messages := gatedNode(t)
-		close(gate)
-		inputs := make([]float64, 1100)
-		inputs[333] = math.NaN()
-		jobs, err := sdk.SubmitBatch(t.Context(), c, sdk.Declare[float64, int]("f"), inputs)
-		if !errors.Is(err, sdk.ErrInvalid) || !strings.Contains(err.Error(), "job 333: ") || strings.Count(err.Error(), "job ") != 1 {
-			t.Errorf("error %v", err)
-		}
-		for i, job := range jobs {
-			if (job == nil) != (i == 333) {
-				t.Errorf("job %d: %v", i, job)
-			}
-		}
-		sizes := messages()
-		slices.Sort(sizes)
-		if want := []int{99, 500, 500}; !slices.Equal(sizes, want) {
-			t.Errorf("messages of %v jobs, want %v", sizes, want)
-		}
-	})
-}
-
 // slow takes a while to be encoded.
 type slow struct{}
 
 func (slow) MarshalJSON() ([]byte, error) {
 	time.Sleep(200 * time.Millisecond)
 	return []byte("1"), nil
-}
-
-// TestSubmitBatch_HasTheDefaultTimeoutForItsMessages: not for what the caller's own code takes before.
-func TestSubmitBatch_HasTheDefaultTimeoutForItsMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c, gate, _ := gatedNode(t)
-		close(gate)
-		if _, err := sdk.SubmitBatch(t.Context(), c, sdk.Declare[slow, int]("slow"), make([]slow, 300)); err != nil {
-			t.Errorf("after a minute of encoding: %v", err)
-		}
-	})
-}
-
-func TestSubmitBatch_LastsWhileItsJobsAreTaken(t *testing.T) {
-	for _, answering := range []time.Duration{time.Hour, 20 * time.Second} {
-		synctest.Test(t, func(t *testing.T) {
-			n, began := pipenet.New(), time.Now()
-			serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-				if time.Since(began) >= answering {
-					return nil, refusal(connect.CodeUnavailable, &apiv1.ErrorInfo{Code: "OVERLOADED", RetryAfterMs: 2000})
-				}
-				time.Sleep(4 * time.Second)
-				return accept(jobs), nil
-			}})
-			_, err := sdk.SubmitBatch(t.Context(), dial(t, n, "a:1"), tInc, make([]int, 18_000))
-			if took := time.Since(began); (err == nil) != (answering == time.Hour) || took < 35*time.Second || took > time.Minute {
-				t.Errorf("answered for %v: after %v: %.200v", answering, took, err)
-			}
-		})
-	}
-}
-
-func TestSubmitBatch_AnswersEachJob(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			results := accept(jobs)
-			results[1] = &apiv1.SubmitResult{Error: &apiv1.ErrorInfo{Code: "CONFLICT", Message: "taken"}}
-			return results, nil
-		}})
-		jobs, err := sdk.SubmitBatch(t.Context(), dial(t, n, "a:1"), tInc, []int{1, 2, 3})
-		if !errors.Is(err, sdk.ErrConflict) || !strings.Contains(err.Error(), "job 1: taken") {
-			t.Errorf("error %v", err)
-		}
-		if len(jobs) != 3 || jobs[0] == nil || jobs[1] != nil || jobs[2] == nil {
-			t.Errorf("jobs %v", jobs)
-		}
-	})
 }
 
 // TestCall_EndsAtTheDeadline goes through the ways in which nothing comes back.
@@ -341,196 +137,12 @@ func TestClose_EndsCallsInFlight(t *testing.T) {
 	})
 }
 
-func TestSubmit_ErrorsKeepTheirMeaning(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		code := ""
-		serve(t, n, "a:1", &scripted{submit: func(context.Context, []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			return nil, refusal(connect.CodeInvalidArgument, &apiv1.ErrorInfo{Code: code, Message: "say " + code})
-		}})
-		c := dial(t, n, "a:1")
-		for want, err := range map[string]error{
-			"NOT_FOUND": sdk.ErrNotFound, "INVALID": sdk.ErrInvalid, "CONFLICT": sdk.ErrConflict,
-			"TOO_LARGE": sdk.ErrTooLarge, "TYPE_MISMATCH": sdk.ErrTypeMismatch, "NOT_ENDED": sdk.ErrNotEnded,
-			"EXISTS": sdk.ErrExists, "QUEUE_DRAINING": sdk.ErrQueueDraining, "OVER_BUDGET": sdk.ErrOverBudget,
-		} {
-			code = want
-			_, got := tInc.Submit(t.Context(), c, 1)
-			var api *sdk.APIError
-			if !errors.Is(got, err) || !errors.As(got, &api) || api.Code != want || got.Error() != "sdk: submit: say "+want {
-				t.Errorf("%s: error %v", want, got)
-			}
-		}
-	})
-}
-
-// TestSubmit_ATextThatCannotBeWrittenFailsAlone: what concurrent callers submit goes in common messages.
-func TestSubmit_ATextThatCannotBeWrittenFailsAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			time.Sleep(time.Second) // the others wait together for the next message
-			return accept(jobs), nil
-		}})
-		c := dial(t, n, "a:1")
-		var all sync.WaitGroup
-		for i := range 20 {
-			all.Go(func() {
-				if _, err := tInc.Submit(t.Context(), c, i, sdk.JobKey("key")); err != nil {
-					t.Errorf("a right job: error %v", err)
-				}
-			})
-			for _, wrong := range []sdk.SubmitOption{sdk.JobKey("\xff"), sdk.Partition("\xff"), sdk.Header("k", "\xff"), sdk.Throttle("\xff", time.Second)} {
-				all.Go(func() {
-					if _, err := tInc.Submit(t.Context(), c, i, wrong); !errors.Is(err, sdk.ErrInvalid) {
-						t.Errorf("a wrong one: error %v", err)
-					}
-				})
-			}
-		}
-		all.Wait()
-	})
-}
-
-func TestSubmit_LargeInputIsUploaded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		var value *apiv1.Value
-		node := &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			value = jobs[0].Input
-			return accept(jobs), nil
-		}}
-		serve(t, n, "a:1", node)
-		c := dial(t, n, "a:1")
-		echo := sdk.Declare[string, string]("echo")
-		text := strings.Repeat("x", 600<<10)
-		if _, err := echo.Submit(t.Context(), c, text); err != nil {
-			t.Fatal(err)
-		}
-		stored := node.blobs[string(value.GetBlob().GetId())]
-		if want := `"` + text + `"`; string(stored) != want || value.Blob.Size != uint64(len(want)) || value.Inline != nil {
-			t.Errorf("stored %d bytes as %v", len(stored), value.Blob)
-		}
-		_, err := echo.Submit(t.Context(), c, strings.Repeat("x", 64<<20))
-		if !errors.Is(err, sdk.ErrTooLarge) {
-			t.Errorf("64 MiB and two quotes: %v", err)
-		}
-	})
-}
-
-func TestReadResult_GoesOnWhereItBroke(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		broken := false
-		serve(t, n, "a:1", &scripted{call: func(_ string, i any) (any, error) {
-			if i == 4 && !broken {
-				broken = true
-				return nil, notLeader("a:1")
-			}
-			return nil, nil
-		}})
-		var b bytes.Buffer
-		if err := dial(t, n, "a:1").ReadResult(t.Context(), "x", &b); err != nil || b.String() != "0123456789" {
-			t.Errorf("got %q, %v", b.String(), err)
-		}
-	})
-}
-
-func TestAwait_SharedStreamIsAskedAgainAfterItBreaks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		var streams []int // ids that each stream was asked
-		serve(t, n, "a:1", &scripted{await: func(ctx context.Context, s *awaitStream) error {
-			streams = append(streams, 0)
-			me := len(streams) - 1
-			for {
-				m, err := s.Receive()
-				if err != nil {
-					return err
-				}
-				streams[me] += len(m.Ids)
-				if me == 0 {
-					if streams[0] < 5 {
-						continue
-					}
-					first := &apiv1.JobResult{Id: m.Ids[0], State: "SUCCESS", Result: []byte("7")}
-					if err := s.Send(&apiv1.AwaitJobsResponse{Results: []*apiv1.JobResult{first}}); err != nil {
-						return err
-					}
-					return connect.NewError(connect.CodeUnavailable, errors.New("the leader died"))
-				}
-				var all []*apiv1.JobResult
-				for _, id := range m.Ids {
-					all = append(all, &apiv1.JobResult{Id: id, State: "FAILURE", Error: &apiv1.TaskError{Step: "inc", Shard: 3, Message: "no", Type: "T"}})
-				}
-				if err := s.Send(&apiv1.AwaitJobsResponse{Results: all}); err != nil {
-					return err
-				}
-			}
-		}})
-		c := dial(t, n, "a:1")
-		errs := make(chan error, 6)
-		for range 5 {
-			go func() {
-				_, err := tInc.Attach(c, sdk.NewJobID()).Await(t.Context())
-				errs <- err
-			}()
-		}
-		good := 0
-		for range 5 {
-			err := <-errs
-			var je *sdk.JobError
-			switch {
-			case err == nil:
-				good++
-			case !errors.Is(err, sdk.ErrJobFailed) || errors.Is(err, sdk.ErrJobCanceled) || !errors.As(err, &je):
-				t.Errorf("error %v", err)
-			case je.Error() != fmt.Sprintf("job %s failed at step inc[3]: no", je.Job):
-				t.Errorf("text %q", je)
-			}
-		}
-		if good != 1 || !slices.Equal(streams, []int{5, 4}) {
-			t.Errorf("%d results, streams were asked %v ids", good, streams)
-		}
-	})
-}
-
 // neverTell listens until the client has gone.
 func neverTell(_ context.Context, s *awaitStream) (err error) {
 	for err == nil {
 		_, err = s.Receive()
 	}
 	return err
-}
-
-// TestAwait_TakesAnIDInAnyCase: a node answers with the id as it writes it.
-func TestAwait_TakesAnIDInAnyCase(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		serve(t, n, "a:1", &scripted{await: func(_ context.Context, s *awaitStream) error {
-			m, err := s.Receive()
-			if err != nil {
-				return err
-			}
-			return s.Send(&apiv1.AwaitJobsResponse{Results: []*apiv1.JobResult{{Id: strings.ToUpper(m.Ids[0]), State: "SUCCESS", Result: []byte("7")}}})
-		}})
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if got, err := dial(t, n, "a:1").AwaitRaw(ctx, strings.ToLower(sdk.NewJobID())); err != nil || string(got) != "7" {
-			t.Errorf("%s, %v", got, err)
-		}
-	})
-}
-
-func TestAwait_LeavesWithItsContext(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		serve(t, n, "a:1", &scripted{await: neverTell})
-		_, err := tInc.Attach(dial(t, n, "a:1"), sdk.NewJobID()).Await(within(t, time.Hour))
-		if !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("error %v", err)
-		}
-	})
 }
 
 // TestRetry_SecondTryOfARetryThatWorked: the answer to the first was lost, so the second finds the job running.
@@ -668,44 +280,170 @@ func TestNewClient_ReportsAllMistakes(t *testing.T) {
 	}
 }
 
-// TestSubmit_WhoLeavesBetweenTwoTriesIsNotSubmitted: the caller is told that nothing was done, and the message goes on for the others.
-func TestSubmit_WhoLeavesBetweenTwoTriesIsNotSubmitted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := pipenet.New()
-		began := time.Now()
-		var made []string
-		serve(t, n, "a:1", &scripted{leader: "a:1", submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
-			switch {
-			case jobs[0].Key == "": // these two are on their way, so that the next two share a message
-				time.Sleep(time.Second)
-				return accept(jobs), nil
-			case time.Since(began) < 10*time.Second:
-				return nil, refusal(connect.CodeUnavailable, &apiv1.ErrorInfo{Code: "NO_LEADER", RetryAfterMs: 3000})
+// soon is how long a person waits for a word.
+const soon = 3 * time.Second
+
+func TestCall_ThatReachesNobodySaysSoSoon(t *testing.T) {
+	calls := map[string]func(*sdk.Client) error{
+		"submit": func(c *sdk.Client) error { _, err := tInc.Submit(context.Background(), c, 1); return err },
+		"status": func(c *sdk.Client) error { _, err := c.Status(context.Background(), sdk.NewJobID()); return err },
+		"await": func(c *sdk.Client) error {
+			_, err := tInc.Attach(c, sdk.NewJobID()).Await(context.Background())
+			return err
+		},
+		"watch": func(c *sdk.Client) (err error) {
+			for _, err = range c.Watch(context.Background(), sdk.NewJobID()) {
 			}
-			for _, j := range jobs {
-				made = append(made, j.Key)
-			}
-			return accept(jobs), nil
-		}})
-		c := dial(t, n, "a:1")
-		var all sync.WaitGroup
-		submit := func(limit time.Duration, want error, opts ...sdk.SubmitOption) {
-			all.Go(func() {
-				_, err := tInc.Submit(within(t, limit), c, 1, opts...)
-				if !errors.Is(err, want) || errors.Is(err, sdk.ErrOutcomeUnknown) {
-					t.Errorf("error %v, want %v", err, want)
+			return err
+		},
+	}
+	for name, call := range calls {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := pipenet.New()
+				c := dial(t, n, "a:1")
+				begin := time.Now()
+				err := call(c)
+				if d := time.Since(begin); d > soon {
+					t.Errorf("said after %v", d)
+				}
+				if !errors.Is(err, sdk.ErrNoLeader) || !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, sdk.ErrOutcomeUnknown) {
+					t.Errorf("%v", err)
+				}
+				for _, word := range []string{"a:1", "fanfold dev", "FANFOLD_ADDR"} {
+					if !strings.Contains(err.Error(), word) {
+						t.Errorf("the error does not name %s: %v", word, err)
+					}
+				}
+				serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) { return accept(jobs), nil }})
+				if _, err := tInc.Submit(t.Context(), c, 1); err != nil { // the client is as good as new
+					t.Errorf("when a node runs: %v", err)
 				}
 			})
-			synctest.Wait()
-		}
-		submit(time.Minute, nil)
-		submit(time.Minute, nil)
-		submit(5*time.Second, sdk.ErrNoLeader, sdk.JobKey("hasty"))
-		submit(time.Minute, nil, sdk.JobKey("patient"))
-		all.Wait()
-		synctest.Wait()
-		if want := []string{"patient"}; !slices.Equal(made, want) {
-			t.Errorf("made: %v, want %v", made, want)
+		})
+	}
+}
+
+func TestCall_ANodeThatComesInTimeIsFound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := pipenet.New()
+		c := dial(t, n, "a:1")
+		time.AfterFunc(2*time.Second, func() {
+			serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
+				time.Sleep(soon) // and it is slow
+				return accept(jobs), nil
+			}})
+		})
+		if _, err := tInc.Submit(t.Context(), c, 1); err != nil {
+			t.Error(err)
 		}
 	})
+}
+
+func TestCall_WithADeadlineHasAllOfItsTimeAndALineSaysWhyItWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var said logs
+		c, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{"a:1"}, Dialer: pipenet.New().Dialer("client"), Logger: said.logger()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		time.AfterFunc(soon, func() {
+			if !said.has("level=WARN") || !said.has("no node responds at a:1") {
+				t.Error("nothing was said")
+			}
+		})
+		begin := time.Now()
+		_, err = tInc.Submit(within(t, time.Minute), c, 1)
+		if d := time.Since(begin); !errors.Is(err, sdk.ErrNoLeader) || d != time.Minute {
+			t.Errorf("after %v: %v", d, err)
+		}
+	})
+}
+
+// TestWorker_ThatReachesNobodySaysSoSoon: also when nobody has given it a logger.
+func TestWorker_ThatReachesNobodySaysSoSoon(t *testing.T) {
+	var said logs
+	before := slog.Default()
+	slog.SetDefault(said.logger())
+	defer slog.SetDefault(before)
+	synctest.Test(t, func(t *testing.T) {
+		n := pipenet.New()
+		w := sdk.NewWorker(dial(t, n, "a:1"), sdk.WorkerConfig{Name: "lonely"})
+		w.Register(tInc)
+		ctx, stop := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- w.Run(ctx) }()
+		time.Sleep(soon)
+		if !said.has("level=WARN") || !said.has("worker=lonely") || !said.has("no node responds at a:1") {
+			t.Error("nothing was said")
+		}
+		welcomed := make(chan bool)
+		serve(t, n, "a:1", &scripted{leader: "a:1", work: func(ctx context.Context, s *workStream) error {
+			_, err := s.Receive()
+			close(welcomed)
+			return err
+		}})
+		<-welcomed // it has gone on trying
+		stop()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+		if said.has("worker is connected") || said.has("worker stopped") {
+			t.Error("what nobody asked for is in the program's log")
+		}
+	})
+}
+
+func TestFromEnv_IsAskedForAndNeverTakenByItself(t *testing.T) {
+	t.Setenv("FANFOLD_ADDR", "nonsense")
+	if _, err := sdk.NewClient(sdk.ClientConfig{}); err != nil {
+		t.Errorf("a client read the environment by itself: %v", err)
+	}
+	if _, err := sdk.NewClient(sdk.FromEnv()); err == nil || !strings.Contains(err.Error(), "FANFOLD_ADDR") {
+		t.Errorf("%v", err)
+	}
+	t.Setenv("FANFOLD_ADDR", ",")
+	if _, err := sdk.NewClient(sdk.FromEnv()); err == nil {
+		t.Error("a list without an address was taken for none")
+	}
+	t.Setenv("FANFOLD_ADDR", "")
+	if got := sdk.FromEnv().Addresses; got != nil {
+		t.Errorf("%q", got)
+	}
+}
+
+// TestClient_GivenHTTPSItNeverSpeaksPlainHTTP: a proxy ends TLS before the node, which names the leader by a plain address.
+func TestClient_GivenHTTPSItNeverSpeaksPlainHTTP(t *testing.T) {
+	var plain atomic.Int64
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		plain.Add(1)
+		w.WriteHeader(http.StatusTeapot)
+	}))
+	defer leader.Close()
+	node := &scripted{leader: leader.Listener.Addr().String(), submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
+		return accept(jobs), nil
+	}}
+	_, handler := apiv1connect.NewFanfoldHandler(node)
+	proxy := httptest.NewUnstartedServer(handler)
+	proxy.EnableHTTP2 = true
+	proxy.StartTLS()
+	defer proxy.Close()
+	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: []string{proxy.URL}, HTTPClient: proxy.Client()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := client.Close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	for range 3 {
+		if _, err := double.Submit(t.Context(), client, 1); err != nil {
+			t.Error(err)
+		}
+	}
+	if n := plain.Load(); n != 0 {
+		t.Errorf("%d calls without encryption", n)
+	}
 }

@@ -4,10 +4,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
 func testCodec(t testing.TB, active string, ids ...string) *Client {
@@ -168,4 +172,60 @@ func TestUnseal_WithoutACodecSaysSo(t *testing.T) {
 	if doc, err := plain.unsealRaw(sealed); err != nil || !bytes.Equal(doc, sealed) {
 		t.Errorf("%s, %v", doc, err)
 	}
+}
+
+func TestDecoder_TellsThePagesThatItIsFor(t *testing.T) {
+	codec, err := NewAESGCM("k", map[string][]byte{"k": bytes.Repeat([]byte{7}, 32)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored, err := (&Client{cfg: ClientConfig{Codec: codec}}).seal([]byte(`{"card":"4711"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	decoder := NewDecoder(codec, "http://pages:7400")
+	for name, c := range map[string]struct {
+		method, origin, body string
+		status               int
+		answer               string
+	}{
+		"a value":         {http.MethodPost, "http://pages:7400", string(stored), http.StatusOK, `{"card":"4711"}`},
+		"within others":   {http.MethodPost, "http://pages:7400", `{"a":[1,` + string(stored) + `]}`, http.StatusOK, `{"a":[1,{"card":"4711"}]}`},
+		"another website": {http.MethodPost, "http://elsewhere", string(stored), http.StatusForbidden, "http://elsewhere"},
+		"asked before":    {http.MethodOptions, "http://pages:7400", "", http.StatusNoContent, ""},
+		"a wrong key":     {http.MethodPost, "", `{"$encoded":"aes-gcm","key":"x","data":"AAAA"}`, http.StatusUnprocessableEntity, ""},
+		"no value":        {http.MethodPost, "", "{", http.StatusUnprocessableEntity, "not a JSON document"},
+		"too much":        {http.MethodPost, "", strings.Repeat("1", decodeMax+1), http.StatusBadRequest, "too large"},
+		"a link":          {http.MethodGet, "", "", http.StatusMethodNotAllowed, "POST"},
+	} {
+		r := httptest.NewRequest(c.method, "/", strings.NewReader(c.body))
+		if c.origin != "" {
+			r.Header.Set("Origin", c.origin)
+		}
+		w := httptest.NewRecorder()
+		decoder.ServeHTTP(w, r)
+		if w.Code != c.status || !strings.Contains(w.Body.String(), c.answer) {
+			t.Errorf("%s: %d %s", name, w.Code, w.Body)
+		}
+		if allowed := w.Header().Get("Access-Control-Allow-Origin"); (allowed != "") != (c.origin == "http://pages:7400") {
+			t.Errorf("%s: the browser lets %q read the answer", name, allowed)
+		}
+	}
+}
+
+// FuzzUnseal: a document with encrypted values in it is refused by ErrSealed, or stays JSON.
+func FuzzUnseal(f *testing.F) {
+	c := testCodec(f, "1", "1")
+	one, err := c.seal([]byte(`{"a":[1,"x"]}`))
+	if err != nil {
+		f.Fatal(err)
+	}
+	sealed := string(one)
+	seeds := fuzz.Texts(sealed, `[null,[`+sealed+`],{"value":`+sealed+`,"b":{}}]`, strings.TrimSuffix(sealed, "}")+`,"$at":"/a/1"}`)
+	fuzz.Batch{Seeds: seeds}.Fuzz(f, func(t *testing.T, doc []byte) {
+		plain, err := c.unseal(doc)
+		if !errors.Is(err, ErrSealed) && (err != nil || json.Valid(doc) && !json.Valid(plain)) {
+			t.Fatalf("%q, %v", plain, err)
+		}
+	})
 }

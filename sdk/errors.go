@@ -195,53 +195,6 @@ func wireError(err error) error {
 	return err
 }
 
-// permanentError is the wrapper that Permanent adds.
-type permanentError struct{ err error }
-
-func (e *permanentError) Error() string { return e.err.Error() }
-func (e *permanentError) Unwrap() error { return e.err }
-
-// Permanent marks an error as non-retryable: the task fails without further attempts.
-// Permanent(nil) returns nil.
-func Permanent(err error) error {
-	if err == nil {
-		return nil
-	}
-	return &permanentError{err}
-}
-
-// delayError carries the delay of RetryAfter, Snooze or RateLimited.
-type delayError struct {
-	err     error // nil: Snooze
-	delay   time.Duration
-	limited bool // RateLimited
-}
-
-func (e *delayError) Error() string {
-	if e.err == nil {
-		return fmt.Sprintf("snoozed for %v", e.delay)
-	}
-	return e.err.Error()
-}
-
-func (e *delayError) Unwrap() error { return e.err }
-
-// Postponed reports whether the attempt does not count as a failure. Package otel asks for it.
-func (e *delayError) Postponed() bool { return e.err == nil || e.limited }
-
-// RetryAfter wraps an error with the delay before the next attempt, overriding the retry policy's
-// backoff. The attempt counts. RetryAfter(nil, d) returns nil.
-func RetryAfter(err error, d time.Duration) error {
-	if err == nil {
-		return nil
-	}
-	return &delayError{err: err, delay: max(d, time.Millisecond)}
-}
-
-// Snooze returns an error that postpones the task by d. It is not a failure and does not count as
-// an attempt.
-func Snooze(d time.Duration) error { return &delayError{delay: max(d, time.Millisecond)} }
-
 // errInFlight is the error of a try that got no response.
 var errInFlight = errors.New("no response")
 

@@ -1,11 +1,20 @@
 package sdk
 
 import (
+	"bytes"
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io"
 	"iter"
 
+	"connectrpc.com/connect"
+
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
 // State is the state of a job or task, as the API, command line and dashboard name it.
@@ -71,21 +80,6 @@ func (j *Job[Out]) Await(ctx context.Context) (Out, error) {
 	return out, err
 }
 
-// awaitInto waits for a job and decodes its result into out.
-func (c *Client) awaitInto(ctx context.Context, id string, out any) error {
-	data, err := c.awaitStored(ctx, id)
-	if err != nil {
-		return err
-	}
-	if data, err = c.unseal(data); err != nil {
-		return fmt.Errorf("sdk: result of job %s: %w", id, err)
-	}
-	if err := decode(data, out); err != nil {
-		return fmt.Errorf("sdk: job %s: %w", id, decodeError("result", data, pointee(out), err))
-	}
-	return nil
-}
-
 // Status returns the job's current status. The read is linearizable.
 func (j *Job[Out]) Status(ctx context.Context) (*JobStatus, error) { return j.client.Status(ctx, j.id) }
 
@@ -104,3 +98,250 @@ func (j *Job[Out]) Retry(ctx context.Context) error { return j.client.Retry(ctx,
 
 // Purge deletes the job. See [Client.Purge].
 func (j *Job[Out]) Purge(ctx context.Context) error { return j.client.Purge(ctx, j.id) }
+
+// Status returns a job's current status. The read is linearizable.
+func (c *Client) Status(ctx context.Context, id string) (*JobStatus, error) {
+	var status *JobStatus
+	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+		if err == nil {
+			status = res.Msg.Job
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("sdk: status of job %s: %w", id, err)
+	}
+	return status, nil
+}
+
+// Watch yields the job's current status and every change, up to and including the final status. It
+// survives failovers. It stops after yielding an error, including that of ctx.
+//
+//	for status, err := range client.Watch(ctx, id) {
+//
+//go:noinline
+func (c *Client) Watch(ctx context.Context, id string) iter.Seq2[*JobStatus, error] {
+	return func(yield func(*JobStatus, error) bool) {
+		ctx, cancel := c.untilClosed(ctx)
+		defer cancel()
+		ctx, stopWatching := c.failIfUnreachable(ctx)
+		defer stopWatching()
+		w := watch{client: c, id: id, yield: yield}
+		for !w.over {
+			base, api := c.pick(ctx)
+			err := w.stream(ctx, api)
+			if w.over {
+				return
+			}
+			if ctx.Err() != nil {
+				yield(nil, fmt.Errorf("sdk: watch job %s: %w", id, context.Cause(ctx)))
+				return
+			}
+			v := c.classify(base, err)
+			if v.final {
+				yield(nil, fmt.Errorf("sdk: watch job %s: %w", id, v.err))
+				return
+			}
+			w.pause.wait(ctx, v)
+		}
+	}
+}
+
+// watch is the state of one Watch call across reconnects.
+type watch struct {
+	client *Client
+	id     string
+	yield  func(*JobStatus, error) bool
+	over   bool // the job has finished, or the caller has left the loop
+	pause  backoff
+}
+
+// errStreamEnded means that a node closed a stream without an error, as it does at shutdown.
+var errStreamEnded = errors.New("the stream was ended")
+
+func (w *watch) stream(ctx context.Context, api apiv1connect.FanfoldClient) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: w.id, Namespace: w.client.cfg.Namespace}))
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	for stream.Receive() {
+		w.pause.reset()
+		status := stream.Msg().Job
+		if status == nil {
+			continue // a keep-alive message
+		}
+		w.over = !w.yield(status, nil) || State(status.State).Ended()
+		if w.over {
+			return nil
+		}
+	}
+	if stream.Err() == nil {
+		return errStreamEnded
+	}
+	return stream.Err()
+}
+
+const (
+	maxInline = 256 << 10 // largest value sent within a message; also the chunk size
+	maxValue  = 64 << 20
+)
+
+// value returns a document in its API form: inline, or uploaded as a blob if it is large. result
+// marks it as a task's result.
+func (c *Client) value(ctx context.Context, doc []byte, result bool) (*apiv1.Value, error) {
+	switch {
+	case len(doc) <= maxInline:
+		return &apiv1.Value{Inline: doc}, nil
+	case len(doc) > maxValue:
+		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d; pass a reference to it", ErrTooLarge, len(doc), maxValue)
+	}
+	blob, err := c.upload(ctx, doc, result)
+	if err != nil {
+		return nil, err
+	}
+	return &apiv1.Value{Blob: blob}, nil
+}
+
+// upload sends a document in chunks, in order. Nodes accept a duplicate chunk, so each call can be
+// retried.
+func (c *Client) upload(ctx context.Context, doc []byte, result bool) (*apiv1.Blob, error) {
+	id := make([]byte, 16)
+	rand.Read(id)
+	blob := &apiv1.Blob{Id: id, Size: uint64(len(doc))}
+	sums := sha256.New()
+	for i := 0; len(doc) > 0; i++ {
+		n := min(len(doc), maxInline)
+		chunk := doc[:n]
+		doc = doc[n:]
+		err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			req := connect.NewRequest(&apiv1.PutChunkRequest{Blob: id, Index: uint32(i), Data: chunk, Result: result})
+			req.Header().Set(wire.NamespaceHeader, c.cfg.Namespace)
+			_, err := api.PutChunk(ctx, req)
+			return err
+		})
+		if err != nil {
+			return nil, fmt.Errorf("upload: %w", err)
+		}
+		sum := sha256.Sum256(chunk)
+		sums.Write(sum[:])
+	}
+	blob.Sha256 = sums.Sum(nil)
+	return blob, nil
+}
+
+// read streams a stored value into w. Values are immutable, so a broken stream is restarted and the
+// bytes already written are skipped.
+func (c *Client) read(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
+	what.Namespace = c.cfg.Namespace
+	written := 0
+	var failed error // ends the call without a retry
+	err := c.retry(ctx, callOptions{}, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel() // ends the stream on an early return
+		stream, err := api.ReadValue(ctx, connect.NewRequest(what))
+		if err != nil {
+			return err
+		}
+		defer stream.Close()
+		skip := written
+		for stream.Receive() {
+			data := stream.Msg().Data
+			n := min(skip, len(data))
+			skip -= n
+			if len(data) == n {
+				continue
+			}
+			if _, failed = w.Write(data[n:]); failed != nil {
+				return nil
+			}
+			written += len(data) - n
+		}
+		if what.Partial && written > 0 { // cannot resume: results may have been inserted since
+			failed = stream.Err()
+			return nil
+		}
+		return stream.Err()
+	})
+	if failed != nil {
+		return failed
+	}
+	return err
+}
+
+func (c *Client) readAll(ctx context.Context, what *apiv1.ReadValueRequest) ([]byte, error) {
+	var b bytes.Buffer
+	if err := c.read(ctx, what, &b); err != nil {
+		return nil, err
+	}
+	return b.Bytes(), nil
+}
+
+// readPlain is read with decoding. With a codec it has to buffer the whole value.
+func (c *Client) readPlain(ctx context.Context, what *apiv1.ReadValueRequest, w io.Writer) error {
+	if c.cfg.Codec == nil {
+		return c.read(ctx, what, w)
+	}
+	doc, err := c.readAll(ctx, what)
+	if err == nil {
+		doc, err = c.unseal(doc)
+	}
+	if err == nil {
+		_, err = w.Write(doc)
+	}
+	return err
+}
+
+// ReadInput writes a job's input to w as JSON. This and the other Read methods write encoded values
+// as stored if the client has no [Codec].
+func (c *Client) ReadInput(ctx context.Context, id string, w io.Writer) error {
+	return c.readPlain(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Input{Input: true}}, w)
+}
+
+// ReadResult streams a job's result to w as JSON, whatever its size. It returns [ErrNotEnded] for
+// an unfinished job.
+func (c *Client) ReadResult(ctx context.Context, id string, w io.Writer) error {
+	return c.readPlain(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Result{Result: true}}, w)
+}
+
+// ReadStepResult writes one step's result to w as JSON. For an Each this is the list.
+func (c *Client) ReadStepResult(ctx context.Context, id, step string, w io.Writer) error {
+	return c.readPlain(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Step{Step: step}}, w)
+}
+
+// ReadPartial writes the available results of an Each to w, as a list in item order. The step may
+// be running, done or failed.
+func (c *Client) ReadPartial(ctx context.Context, id, step string, w io.Writer) error {
+	return c.readPlain(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Step{Step: step}, Partial: true}, w)
+}
+
+// Result returns a finished job's result as JSON, without waiting. It returns [ErrNotEnded] for an
+// unfinished job, a [*JobError] for a failed or canceled one, and [ErrNotFound] for an unknown ID.
+func (c *Client) Result(ctx context.Context, id string) ([]byte, error) {
+	var res *apiv1.GetJobResponse
+	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		r, err := api.GetJob(ctx, connect.NewRequest(&apiv1.GetJobRequest{Id: id, Namespace: c.cfg.Namespace, WithResult: true}))
+		if err == nil {
+			res = r.Msg
+		}
+		return err
+	})
+	switch r := res.GetResult(); {
+	case err != nil:
+		return nil, fmt.Errorf("sdk: result of job %s: %w", id, err)
+	case !State(res.GetJob().GetState()).Ended():
+		return nil, fmt.Errorf("sdk: result of job %s: %w: it is %s", id, ErrNotEnded, res.GetJob().GetState())
+	case State(r.GetState()) != Success:
+		return nil, jobError(id, State(r.GetState()), r.GetError())
+	case !r.GetLarge():
+		return c.unsealRaw(r.GetResult())
+	}
+	var b bytes.Buffer
+	if err := c.ReadResult(ctx, id, &b); err != nil {
+		return nil, err
+	}
+	return b.Bytes(), nil
+}

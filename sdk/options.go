@@ -3,6 +3,7 @@ package sdk
 import (
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/fanfold/fanfold/dag"
@@ -232,137 +233,6 @@ func Priority(n int) AnyOption {
 	}
 }
 
-// StepName sets the name under which a step appears in progress, errors and metrics. It must be
-// unique in the workflow. The default is the task's name, with -2, -3 and so on for repeated uses.
-// For a nested workflow it is the prefix of the steps' names.
-func StepName(name string) StepOnly {
-	return func(s *settings) {
-		if !validName(name) {
-			s.fail("StepName(%q): %s", name, nameRule)
-			return
-		}
-		s.name = name
-	}
-}
-
-// After adds dependencies: the step waits for the steps that produce refs, without using their
-// values.
-func After(refs ...Anchor) StepOnly {
-	return func(s *settings) {
-		for _, r := range refs {
-			s.after = append(s.after, r.anchor())
-		}
-	}
-}
-
-// Delay is a durable timer: the step starts d after its dependencies have finished. The timer
-// survives the failure of nodes and workers, is unaffected by clock changes, and occupies no
-// worker. A retry of the job keeps the due time, unless an earlier step runs again and restarts the
-// delay. The resolution is 1 ms.
-func Delay(d time.Duration) StepOnly {
-	return func(s *settings) {
-		if d < 0 || milliseconds(d) > dag.MaxDurationMS {
-			s.fail("Delay(%v) is not between 0 and %v", d, time.Duration(dag.MaxDurationMS)*time.Millisecond)
-			return
-		}
-		s.options.DelayMS = milliseconds(d)
-	}
-}
-
-// DelayUntil is a durable timer for a date: the step starts at that wall-clock time, or when its
-// dependencies have finished if that is later. The date comes from the job's input or a step's
-// result. A past or zero date causes no delay.
-func DelayUntil(at Ref[time.Time]) StepOnly {
-	return func(s *settings) { s.until = &at.at }
-}
-
-// MaxParallel limits the concurrency of a step: the number of its tasks that are running or waiting
-// for a retry. The default and maximum is 10,000.
-func MaxParallel(n int) SpreadOnly {
-	return func(s *settings) {
-		if n < 1 || n > 10_000 {
-			s.fail("MaxParallel(%d) is not between 1 and 10,000", n)
-			return
-		}
-		s.options.MaxParallel = uint32(n)
-	}
-}
-
-// Tolerate allows up to n items of an [Each] to fail permanently without failing the job. They are
-// left out of the results. Default 0.
-func Tolerate(n int) EachOnly {
-	return func(s *settings) {
-		if n < 0 {
-			s.fail("Tolerate(%d) is negative", n)
-			return
-		}
-		s.options.Tolerate = uint64(n)
-	}
-}
-
-// RunAll disables fail-fast for an [Each]: all items run even if some fail permanently, and the job
-// fails afterward. A retry of the job ([Client.Retry], `fanfold job retry` or `fanfold dead retry`)
-// runs only the failed items, so later steps get the complete list.
-func RunAll() EachOnly {
-	return func(s *settings) { s.options.RunAll = true }
-}
-
-// Need finishes an [Each] as soon as it has n results (a quorum). Running items are canceled and
-// the rest never start. The result holds the available values in item order. Items may fail as long
-// as n can still succeed. A list of fewer than n items needs all of them.
-func Need(n int) EachOnly {
-	return func(s *settings) {
-		if n < 1 || n > math.MaxUint32 {
-			s.fail("Need(%d) is not between 1 and %d", n, uint32(math.MaxUint32))
-			return
-		}
-		s.options.Need = uint32(n)
-	}
-}
-
-// NeedShare is [Need] for a fraction of the items, such as 0.95, with a resolution of 0.001.
-func NeedShare(share float64) EachOnly {
-	return func(s *settings) { s.options.NeedMilli = s.milli("NeedShare", share) }
-}
-
-// TolerateShare is [Tolerate] for a fraction of the items, such as 0.01, with a resolution of
-// 0.001. The resulting count is rounded down. If Tolerate is also given, the larger count applies,
-// which helps with short lists.
-func TolerateShare(share float64) EachOnly {
-	return func(s *settings) { s.options.TolerateMilli = s.milli("TolerateShare", share) }
-}
-
-func (s *settings) milli(option string, share float64) uint32 {
-	milli := math.Round(share * 1000)
-	if !(milli >= 1 && milli <= 1000) {
-		s.fail("%s(%v) is not between 0.001 and 1", option, share)
-		return 0
-	}
-	return uint32(milli)
-}
-
-// CopySlow enables speculative execution of stragglers. One of the last items of an [Each] gets a
-// second attempt, on another worker if possible, when it has run for at least a second and more
-// than twice as long as the other items. The first result counts, and the other attempt's context
-// is canceled.
-//
-// Speculative attempts use only idle slots. The handler must tolerate two concurrent attempts of
-// one item. An item that calls [Save] or [Once] has one attempt at a time.
-func CopySlow() MapOption {
-	return func(s *settings) { s.options.CopySlow = true }
-}
-
-// FanIn is the number of values that one task of a fold combines, from 2 to 1,000. Default 16.
-func FanIn(k int) FoldOnly {
-	return func(s *settings) {
-		if k < 2 || k > 1000 {
-			s.fail("FanIn(%d) is not between 2 and 1,000", k)
-			return
-		}
-		s.options.FanIn = uint32(k)
-	}
-}
-
 const nameRule = "a name must have 1 to 255 characters from A-Z a-z 0-9 . _ / -"
 
 func validName(s string) bool {
@@ -386,4 +256,87 @@ func mustBeValidName(what, name string) {
 	if !validName(name) {
 		panic(fmt.Sprintf("sdk: %s: %s name %q: %s", caller(2), what, name, nameRule))
 	}
+}
+
+// PlainOption is an option of a task, or of a step that runs one task ([Then]).
+type PlainOption func(*settings)
+
+func (o PlainOption) taskOption(s *settings) { o(s) }
+
+func (o PlainOption) stepOption(s *settings) { o(s) }
+
+// PartitionBy takes a task's fairness key from its input. pointer is a JSON pointer (RFC 6901) to a
+// string, number or boolean, such as "/customer/id". If that value is missing, the job's [Partition]
+// applies. With a [Codec], the client reads the value from the job's input and sends it unencrypted.
+//
+// It applies to standalone tasks and to [Then]. Using such a task in an Each or a Fold is a build
+// error, because all items have the job's partition.
+func PartitionBy(pointer string) PlainOption {
+	return func(s *settings) {
+		if !dag.ValidPointer(pointer) {
+			s.fail("PartitionBy(%q): not a JSON pointer: put a slash before each name, as in /customer/id", pointer)
+			return
+		}
+		optional(s, "partition_by", &s.options.PartitionBy, pointer)
+	}
+}
+
+// HardTimeout is an attempt timeout that the cluster enforces, even if the worker hangs. It counts
+// from the start of the lease. When it expires, the attempt fails, the next one may start, and a
+// late result is rejected. It must not be shorter than [Timeout]. The default is Timeout plus 20 s,
+// or none without a Timeout.
+func HardTimeout(d time.Duration) AnyOption {
+	return func(s *settings) { s.duration("HardTimeout", "hard_timeout_ms", d, &s.options.HardTimeoutMS) }
+}
+
+// HeartbeatTimeout fails an attempt, like [HardTimeout], if its handler calls neither [Heartbeat]
+// nor [Progress] for d. Use at least a second, because workers batch heartbeats. Default: none.
+func HeartbeatTimeout(d time.Duration) AnyOption {
+	return func(s *settings) { s.duration("HeartbeatTimeout", "heartbeat_ms", d, &s.options.HeartbeatMS) }
+}
+
+func (s *settings) duration(name, option string, d time.Duration, field *int64) {
+	if d < 0 {
+		s.fail("%s(%v) is negative", name, d)
+		return
+	}
+	optional(s, option, field, milliseconds(d))
+}
+
+// submitOption applies the option to every step of the job that runs a single task.
+func (o PlainOption) submitOption(s *submitSettings) { s.override = append(s.override, o) }
+
+// QueueWait is a schedule-to-start timeout: how long a task may wait in its queue for its first
+// attempt. After that the task is EXPIRED and its job CANCELED. Default: none. It is rejected for
+// tasks of an Each or a Fold; [StartBy] applies to a whole job.
+func QueueWait(d time.Duration) PlainOption {
+	return func(s *settings) { s.duration("QueueWait", "queue_wait_ms", d, &s.options.QueueWaitMS) }
+}
+
+// optional sets an option whose zero value means "none". A graph omits zeros, so an explicit zero
+// is noted: the cluster must not replace it with the task's default.
+func optional[T comparable](s *settings, name string, field *T, value T) {
+	var zero T
+	*field = value
+	if value == zero {
+		s.unset = append(s.unset, name)
+	}
+}
+
+// noDefaults keeps the cluster from filling in these options of a job's steps.
+func noDefaults(names []string) JobOption {
+	return func(s *submitSettings) {
+		o := s.options()
+		o.NoDefaults = append(o.NoDefaults, names...)
+		slices.Sort(o.NoDefaults)
+		o.NoDefaults = slices.Compact(o.NoDefaults)
+	}
+}
+
+// jobDefaults returns the submit options that a task's or a workflow's own options imply.
+func (s *settings) jobDefaults() []SubmitOption {
+	if len(s.unset) == 0 {
+		return defaultsOf(s.job)
+	}
+	return defaultsOf(append(slices.Clone(s.job), noDefaults(s.unset)))
 }

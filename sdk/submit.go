@@ -2,116 +2,16 @@ package sdk
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"runtime"
-	"time"
 	"unicode/utf8"
 
-	"connectrpc.com/connect"
-	"github.com/oklog/ulid/v2"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fanfold/fanfold/sdk/api/newer"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
-	"github.com/fanfold/fanfold/sdk/internal/conn"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
 )
-
-// SubmitOption is an option of [Task.Submit], [Workflow.Submit] and [SubmitBatch].
-type SubmitOption interface{ submitOption(*submitSettings) }
-
-// submitFunc is an option that applies only to a submission.
-type submitFunc func(*submitSettings)
-
-func (o submitFunc) submitOption(s *submitSettings) { o(s) }
-
-type submitSettings struct {
-	job      apiv1.Job
-	sent     submission        // the submission of job; embedded to save an allocation
-	override []func(*settings) // options for all steps
-	errs     []error
-	deferred bool // the job is stored and submitted later, so a large input is not uploaded yet
-}
-
-// options returns the job's options, allocating them on first use.
-func (s *submitSettings) options() *apiv1.JobOptions {
-	if s.job.Options == nil {
-		s.job.Options = new(apiv1.JobOptions)
-	}
-	return s.job.Options
-}
-
-// singleJobOnly reports whether an option is set that cannot apply to many jobs.
-func (s *submitSettings) singleJobOnly() bool {
-	return s.job.Id != "" || s.job.Key != "" || s.job.NotBeforeMs != 0 || s.job.GetOptions().GetStartByMs() != 0 || s.job.Signal != nil
-}
-
-func (s *submitSettings) fail(format string, args ...any) {
-	s.errs = append(s.errs, fmt.Errorf(format, args...))
-}
-
-// JobID sets the job's ID, a ULID (see [NewJobID]), instead of generating one. An application that
-// records the ID first can safely repeat the submission after a crash. If the ID exists with the
-// same workflow name and input, Submit returns that job, even if options or steps have changed
-// since; otherwise it fails with [ErrConflict].
-func JobID(id string) SubmitOption {
-	return submitFunc(func(s *submitSettings) {
-		if _, err := ulid.ParseStrict(id); err != nil {
-			s.errs = append(s.errs, fmt.Errorf("JobID(%q): %w: not a ULID", id, ErrInvalid))
-		}
-		s.job.Id = id
-	})
-}
-
-// NewJobID returns a new job ID.
-func NewJobID() string { return ulid.MustNew(ulid.Now(), idEntropy).String() }
-
-// idEntropy makes a process's job IDs ascend even within a millisecond, so that the nodes store the
-// jobs of a bulk submission next to each other.
-var idEntropy = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand.Reader, 0)}
-
-// JobKey sets an idempotency key for the submission. For 24 h, and for as long as the job runs, a
-// submission with the same key, workflow name and input returns the same job, even if it was purged
-// or if options or steps have changed. One with another workflow or input fails with [ErrConflict].
-// The key is shown with the job.
-func JobKey(key string) SubmitOption {
-	return submitFunc(func(s *submitSettings) { s.job.Key = key })
-}
-
-// StartAt schedules the job to start at t. The resolution is 1 ms.
-func StartAt(t time.Time) SubmitOption {
-	return submitFunc(func(s *submitSettings) {
-		s.job.NotBeforeMs = t.UnixMilli()
-		if s.job.Options != nil {
-			s.job.Options.StartInMs = 0
-		}
-	})
-}
-
-// RunIn delays the job by d. The cluster measures elapsed time from the submission, so wrong or
-// adjusted clocks do not affect it.
-func RunIn(d time.Duration) SubmitOption {
-	return submitFunc(func(s *submitSettings) {
-		if d < 0 {
-			s.errs = append(s.errs, fmt.Errorf("RunIn(%v): %w: negative", d, ErrInvalid))
-		}
-		s.options().StartInMs = milliseconds(d)
-		s.job.NotBeforeMs = time.Now().Add(d).UnixMilli() // for older clusters, which ignore StartInMs
-	})
-}
-
-// Retain sets the job's retention: how long it is kept after it finishes.
-func Retain(d time.Duration) SubmitOption {
-	return submitFunc(func(s *submitSettings) {
-		if d <= 0 {
-			s.errs = append(s.errs, fmt.Errorf("Retain(%v): %w: not positive", d, ErrInvalid))
-		}
-		s.job.RetainMs = milliseconds(d)
-	})
-}
 
 // submit implements Submit for tasks and workflows.
 func submit(ctx context.Context, c *Client, u definition, in any, opts []SubmitOption) (*jobHandle, error) {
@@ -352,106 +252,70 @@ func (c *Client) submitAll(ctx context.Context, n int, opts []SubmitOption, job 
 	return ids, existing, errors.Join(errs...)
 }
 
-// send submits a batch in one request and delivers the results, retrying temporary failures until
-// ctx is done. It calls onRetry after each try that leaves jobs without a result.
-func (s *submitter) send(ctx context.Context, batch []*submission, o *callState, onRetry func()) {
-	left := batch
-	opts := callOptions{timeout: conn.TryTimeout, mutates: true, state: o}
-	err := s.client.retry(ctx, opts, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
-		if left, err = dropUnsupported(ctx, api, o.remaining(left)); err != nil {
-			onRetry()
-			return err
+// Submission is a job that is about to be submitted. A [SubmitInterceptor] may inspect and change
+// it.
+type Submission struct {
+	Job     RawJob            // Input is encoded after the interceptors have run
+	ID      string            // the job's ID; read only
+	Key     string            // JobKey; read only
+	Headers map[string]string // nil if there are none; handlers read them with Headers
+
+	onDone callbacks
+}
+
+// OnDone registers f to be called once with the outcome of the submission, before Submit returns:
+// the ID of the job, which may be an existing one, or the error. For a job that is only stored to
+// be submitted later, as by a schedule, f is called as soon as the job is encoded.
+func (s *Submission) OnDone(f func(id string, err error)) { s.onDone = append(s.onDone, f) }
+
+type callbacks []func(id string, err error)
+
+func (c callbacks) call(id string, err error) {
+	for _, f := range c {
+		f(id, err)
+	}
+}
+
+// reportDone calls the callbacks of a bulk submission. If the call as a whole has failed, the
+// submissions may still be in flight, and their results must not be read.
+func reportDone(all []*submission, callErr error) {
+	for _, p := range all {
+		if callErr != nil {
+			p.onDone.call("", callErr)
+		} else {
+			p.onDone.call(p.result.GetId(), p.err)
 		}
-		if len(left) == 0 {
-			return nil
-		}
-		req := &apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, len(left))}
-		for i, p := range left {
-			req.Jobs[i] = p.job
-		}
-		res, err := s.call(ctx, api, req, left[0].size > maxBytes)
+	}
+}
+
+// Header adds a header.
+func (s *Submission) Header(name, value string) {
+	if s.Headers == nil {
+		s.Headers = map[string]string{}
+	}
+	s.Headers[name] = value
+}
+
+// SubmitInterceptor is client middleware. It is called once for every job before the job is sent,
+// for example to add a trace header, to validate or to count. If it returns an error, the
+// submission fails and nothing is sent.
+type SubmitInterceptor func(ctx context.Context, s *Submission) error
+
+// intercepted runs the submit interceptors and returns the job as they left it.
+func (c *Client) intercepted(ctx context.Context, job RawJob, s *submitSettings) (RawJob, error) {
+	if len(c.cfg.OnSubmit) == 0 {
+		return job, nil
+	}
+	sub := &Submission{Job: job, ID: s.job.Id, Key: s.job.Key, Headers: s.job.GetOptions().GetHeaders()}
+	for _, f := range c.cfg.OnSubmit {
+		err := f(ctx, sub)
+		s.sent.onDone = sub.onDone
 		if err != nil {
-			onRetry()
-			return err
-		}
-		if len(res.Results) != len(left) {
-			return &APIError{Code: "INTERNAL", Message: fmt.Sprintf("submitted %d jobs but received %d results", len(left), len(res.Results))}
-		}
-		newer.Explain(ctx, api, res.Results)
-		if left, err = deliver(left, res.Results); err != nil {
-			onRetry()
-		}
-		return err
-	})
-	for _, p := range left {
-		p.finish(nil, err)
-	}
-}
-
-// dropUnsupported fails the jobs that an older node would misinterpret, and returns the others,
-// which may belong to other callers.
-func dropUnsupported(ctx context.Context, api apiv1connect.FanfoldClient, all []*submission) (left []*submission, err error) {
-	left = all[:0]
-	for i, p := range all {
-		switch err := newer.CheckJob(ctx, api, p.job); {
-		case err == nil:
-			left = append(left, p)
-		case connect.CodeOf(err) == connect.CodeFailedPrecondition:
-			p.finish(nil, wireError(err))
-		default:
-			return append(left, all[i:]...), err
+			return job, fmt.Errorf("interceptor: %w", err)
 		}
 	}
-	return left, nil
-}
-
-// call sends one request, normally on a pooled stream. It uses a unary call if the node may reject
-// the request for its size before reading it, if the client has interceptors or a custom HTTP
-// client, or behind a proxy, where it also splits the request to fit the proxy's limit.
-func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest, large bool) (*apiv1.SubmitJobsResponse, error) {
-	proxied := s.client.router.Proxied(s.client.baseOf(api))
-	if !large && !proxied && s.client.ownsHTTP && len(s.client.cfg.Interceptors) == 0 {
-		return s.streams.submit(ctx, api, req)
+	if len(sub.Headers) > 0 {
+		s.options().Headers = sub.Headers
 	}
-	if n := len(req.Jobs) / 2; proxied && n > 0 && req.SizeVT() > requestMax {
-		first, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[:n]}, false)
-		if err != nil {
-			return nil, err
-		}
-		rest, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[n:]}, false)
-		if err != nil { // hide its code, which may claim that nothing was stored
-			return nil, fmt.Errorf("a part of the jobs was submitted: %s", plainText(err))
-		}
-		return &apiv1.SubmitJobsResponse{Results: append(first.Results, rest.Results...)}, nil
-	}
-	res, err := api.SubmitJobs(ctx, connect.NewRequest(req))
-	if err != nil {
-		return nil, err
-	}
-	return res.Msg, nil
-}
-
-// deliver completes the submissions that have a final result. It returns the others, with the error
-// that decides how to retry them.
-func deliver(batch []*submission, results []*apiv1.SubmitResult) (left []*submission, err error) {
-	var renewed *submitCall // avoids reading the clock for every job of a bulk submission
-	for i, p := range batch {
-		info := results[i].Error
-		if info == nil {
-			if p.call.renews && p.call != renewed {
-				renewed = p.call
-				renewed.progressed.Store(int64(time.Since(renewed.began)))
-			}
-			p.finish(results[i], nil)
-			continue
-		}
-		switch info.Code {
-		case "OVERLOADED", "NO_LEADER", "NOT_LEADER", "OUTCOME_UNKNOWN":
-			left = append(left, p)
-			err = apiError(info)
-		default:
-			p.finish(nil, apiError(info))
-		}
-	}
-	return left, err
+	return sub.Job, nil
 }

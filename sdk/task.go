@@ -2,7 +2,9 @@ package sdk
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"reflect"
 	"slices"
 	"strings"
@@ -10,6 +12,7 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+	"github.com/fanfold/fanfold/sdk/internal/lossy"
 )
 
 // Func is a task's handler. It runs at least once: a worker can die after a side effect and before
@@ -266,21 +269,86 @@ func (c *taskCore) runner(invoke invoker) Handler {
 	}
 }
 
-// PanicError is a panic recovered from a handler. It is retried like any other error.
-type PanicError struct {
-	Value any
-	Stack []byte
+// announcement returns the task's options in the form in which its workers announce them.
+func (t *taskDef) announcement() string {
+	var job submitSettings
+	for _, o := range t.defaults {
+		o.submitOption(&job)
+	}
+	o := t.options
+	o.JobTimeoutMS = job.job.GetOptions().GetTimeoutMs()
+	return string(dag.EncodeDefaults(o))
 }
 
-func (e *PanicError) Error() string { return "panic: " + sprint(e.Value) }
-
-// encodeAny encodes a value according to its dynamic type.
-func encodeAny(v any) ([]byte, error) { return jsontype.Marshal(reflect.TypeOf(v), v) }
-
-// decode decodes a stored value. An empty one is null.
-func decode(data []byte, into any) error {
-	if len(data) == 0 {
-		data = []byte("null")
+// checkTypes warns about input and result types that JSON would damage, and returns the reason.
+func checkTypes(what, name, at string, in, out reflect.Type) error {
+	err := errors.Join(lossy.Check(in), lossy.Check(out))
+	if err == nil {
+		return nil
 	}
-	return jsontype.Unmarshal(data, into)
+	slog.Warn("fanfold: a type does not survive JSON encoding", what, name, "declared", at, "error", err)
+	return fmt.Errorf("%s %s: %w", what, name, err)
+}
+
+func (t *taskDef) eachQueue(f func(task, queue string)) {
+	f(t.core.name, t.options.Queue)
+	if u := t.undo.step(); u != nil {
+		f(u.Task, u.Options.Queue)
+	}
+}
+
+// announced returns what a Hello says about the task's options.
+func (c *taskCore) announced() string {
+	if len(c.defaults) > dag.MaxDefaults {
+		return ""
+	}
+	return c.defaults
+}
+
+// Undo is the input of a compensation task. See [WithUndo].
+type Undo[In, Out any] struct {
+	// In is the input of the compensated task.
+	In In `json:"in"`
+	// Out is its result. It is nil if the outcome is unknown, because the task was canceled, timed
+	// out or lost its worker.
+	Out *Out `json:"out,omitempty"`
+	// Key is the idempotency key ([Key]) that the task had. Use it to look up an unknown outcome.
+	Key string `json:"key"`
+}
+
+// compensation is the compensation of a task, without its types.
+type compensation struct {
+	core    *taskCore
+	options dag.Options
+}
+
+func (u *compensation) step() *dag.Undo {
+	if u == nil {
+		return nil
+	}
+	return &dag.Undo{Task: u.core.name, Types: u.core.types, Options: u.options}
+}
+
+// WithUndo returns a copy of the task do with a compensation, which makes a workflow a saga.
+//
+// When the job fails, is canceled or times out, a compensation job runs undo for every step and map
+// item that succeeded or has an unknown outcome, in reverse order. That includes the steps of child
+// jobs. The losing branches of a race ([FirstOf]) are compensated as soon as the race is decided.
+//
+// undo is retried under its own retry policy. If it fails for good, the compensation job enters the
+// dead-letter queue; retrying that job resumes the compensation.
+//
+// A later retry of the saga runs the compensated steps and all steps after them again, with new
+// idempotency keys.
+func WithUndo[In, Out, X any](do *Task[In, Out], undo *Task[Undo[In, Out], X]) *Task[In, Out] {
+	return &Task[In, Out]{def: do.def.withUndo(undo.def), fn: do.fn}
+}
+
+func (t *taskDef) withUndo(undo *taskDef) *taskDef {
+	if undo.undo != nil {
+		panic(fmt.Sprintf("sdk: %s: task %s is a compensation and cannot have one itself", caller(2), undo.core.name))
+	}
+	c := t.with(nil)
+	c.undo = &compensation{core: undo.core, options: undo.options}
+	return c
 }

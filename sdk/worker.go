@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,9 +10,12 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
+
+	"github.com/fanfold/fanfold/dag"
 )
 
 // WorkerConfig configures a [Worker]. The zero value of each field selects its default.
@@ -206,4 +210,119 @@ func (w *Worker) Run(ctx context.Context) error {
 		return fmt.Errorf("sdk: worker %s: %w", w.cfg.Name, err)
 	}
 	return nil
+}
+
+// defaultSlots is the concurrency of a queue that the configuration does not list.
+const defaultSlots = 8
+
+// checkQueues serves, or warns about, the queues of registered tasks that Queues does not list.
+func (w *Worker) checkQueues() {
+	missing := map[string][]string{}
+	for _, u := range w.units {
+		u.definition().eachQueue(func(task, queue string) {
+			queue = cmp.Or(queue, dag.DefaultQueue)
+			if w.tasks[task] != nil && w.cfg.Queues[queue] == 0 {
+				missing[queue] = append(missing[queue], task)
+			}
+		})
+	}
+	w.cfg.Queues = maps.Clone(w.cfg.Queues)
+	for _, queue := range slices.Sorted(maps.Keys(missing)) {
+		switch {
+		case !w.cfg.AllQueues:
+			tasks := slices.Compact(slices.Sorted(slices.Values(missing[queue])))
+			w.cfg.Logger.Warn("worker does not serve the queue of some registered tasks: add it to WorkerConfig.Queues, or set AllQueues",
+				"worker", w.cfg.Name, "queue", queue, "tasks", tasks[:min(len(tasks), 20)])
+		case w.cfg.Slots > 0:
+			w.cfg.Queues[queue] = 1
+		default:
+			w.cfg.Queues[queue] = defaultSlots
+		}
+	}
+	for name, core := range w.tasks {
+		if len(core.defaults) > dag.MaxDefaults {
+			w.cfg.Logger.Warn("a task's options are too large to announce, so they apply only to submitters that declare them", "task", name)
+		}
+	}
+}
+
+// Handler runs one attempt of a task, with JSON input and result. Its context works with [Info],
+// [Log], [Headers] and the other functions for handlers.
+type Handler func(ctx context.Context, input []byte) (result []byte, err error)
+
+// Interceptor is worker middleware. It wraps every attempt, for example for tracing, metrics,
+// tenancy, or setup and teardown.
+//
+// An interceptor calls next once, with a context derived from its own, and may change the input and
+// the result. If it returns an error without calling next, that error is the attempt's, and the
+// task's retry policy applies. A handler's panic propagates through it. It sees plain values: the
+// codec decodes before it and encodes after it.
+type Interceptor func(ctx context.Context, input []byte, next Handler) (result []byte, err error)
+
+// intercept wraps a handler in the worker's interceptors, with the first one outermost.
+func (w *Worker) intercept(run Handler) Handler {
+	for i := len(w.cfg.Interceptors) - 1; i >= 0; i-- {
+		around, next := w.cfg.Interceptors[i], run
+		run = func(ctx context.Context, input []byte) ([]byte, error) { return around(ctx, input, next) }
+	}
+	return run
+}
+
+// Chore is periodic maintenance that every worker of some task performs, at startup and then at an
+// interval. Package data uses one to delete the files of purged jobs. The cluster does not
+// coordinate chores; use a [Schedule] for work that must happen once.
+type Chore struct {
+	Name  string        // appears in the log
+	Every time.Duration // the pause between runs; at least a second
+	// Do receives the worker's client, and a context that is canceled when the worker stops. An
+	// error is logged as a warning.
+	Do func(ctx context.Context, c *Client) error
+}
+
+// WithChore returns a copy of the task whose workers also perform the chore. Use the copy instead
+// of the original. A worker runs a chore once even if several tasks have it. WithChore panics if
+// the chore is incomplete.
+func (t *Task[In, Out]) WithChore(chore *Chore) *Task[In, Out] {
+	return &Task[In, Out]{def: t.def.withChore(chore), fn: t.fn}
+}
+
+func (t *taskDef) withChore(chore *Chore) *taskDef {
+	if chore == nil || chore.Do == nil || chore.Every < time.Second {
+		panic(fmt.Sprintf("sdk: %s: task %s: a chore needs Do, and Every must be at least a second", caller(2), t.core.name))
+	}
+	core := *t.core
+	core.chore = chore
+	c := t.with(nil)
+	c.core = &core
+	return c
+}
+
+// startChores runs the chores of all tasks until ctx is done or stop is called. stop waits for
+// them.
+func (w *Worker) startChores(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var all sync.WaitGroup
+	started := map[*Chore]bool{}
+	for _, task := range w.tasks {
+		if task.chore != nil && !started[task.chore] {
+			started[task.chore] = true
+			all.Go(func() { w.repeat(ctx, task.chore) })
+		}
+	}
+	return func() {
+		cancel()
+		all.Wait()
+	}
+}
+
+func (w *Worker) repeat(ctx context.Context, chore *Chore) {
+	for ctx.Err() == nil {
+		if err := chore.Do(ctx, w.client); err != nil && ctx.Err() == nil {
+			w.cfg.Logger.Warn("chore failed and will be retried", "chore", chore.Name, "error", err.Error())
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(chore.Every):
+		}
+	}
 }

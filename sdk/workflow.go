@@ -1,6 +1,7 @@
 package sdk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -200,4 +201,24 @@ func checkList(t reflect.Type) error {
 		return fmt.Errorf("%v encodes itself, so it cannot be iterated as a list", t)
 	}
 	return nil
+}
+
+func (w *workflowDef) eachQueue(f func(task, queue string)) { eachQueueOf(w.graph, f) }
+
+func eachQueueOf(g *dag.Graph, f func(task, queue string)) {
+	for i := range g.Steps {
+		s := &g.Steps[i]
+		if !s.Waits() {
+			f(s.Task, s.Options.Queue)
+			f(cmp.Or(s.Merge, s.Task), s.Options.Queue)
+		}
+		if s.Undo != nil {
+			f(s.Undo.Task, s.Undo.Options.Queue)
+		}
+		if s.Graph != nil {
+			if child, err := dag.Decode(s.Graph); err == nil {
+				eachQueueOf(child, f)
+			}
+		}
+	}
 }

@@ -1,0 +1,147 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+type roundTrips func(*http.Request) *http.Response
+
+func (f roundTrips) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Body != nil {
+		_, _ = io.Copy(io.Discard, r.Body)
+	}
+	return f(r), nil
+}
+
+// TestClient_AProxyThatAsksForAPauseGetsIt: calls, and searches for the leader, come when it is over; nobody is told that there is no node.
+func TestClient_AProxyThatAsksForAPauseGetsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		early := 0
+		over := func() bool { return time.Since(began) >= 10*time.Second }
+		client, err := NewClient(ClientConfig{HTTPClient: &http.Client{Transport: roundTrips(func(r *http.Request) *http.Response {
+			res := &http.Response{
+				StatusCode: 200, Header: http.Header{"Content-Type": r.Header["Content-Type"]},
+				Body: io.NopCloser(strings.NewReader("")), Request: r,
+			}
+			if !over() {
+				early++
+				res.StatusCode, res.Header = 429, http.Header{"Retry-After": {"10"}}
+			}
+			return res
+		})}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if err := client.Retry(t.Context(), "01JAAAAAAAAAAAAAAAAAAAAAAA"); err != nil || !over() {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+		if early != 1 {
+			t.Errorf("%d requests in the pause, want the first alone", early)
+		}
+	})
+}
+
+// TestClient_APauseBeyondTheDeadlineIsSaid.
+func TestClient_APauseBeyondTheDeadlineIsSaid(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, err := NewClient(ClientConfig{HTTPClient: &http.Client{Transport: roundTrips(func(r *http.Request) *http.Response {
+			return &http.Response{StatusCode: 429, Header: http.Header{"Retry-After": {"3600"}}, Body: io.NopCloser(strings.NewReader("")), Request: r}
+		})}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		if err := client.Retry(t.Context(), "01JAAAAAAAAAAAAAAAAAAAAAAA"); !errors.Is(err, ErrOverloaded) {
+			t.Errorf("%v", err)
+		}
+	})
+}
+
+// olderNode takes any job but one with a key, whose graph it refuses, and knows no other call.
+type olderNode struct {
+	apiv1connect.UnimplementedFanfoldHandler
+	version atomic.Uint32
+}
+
+func (n *olderNode) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+	return connect.NewResponse(&apiv1.ClusterStatusResponse{NodeId: "n1", NewestVersion: n.version.Load()}), nil
+}
+
+func (n *olderNode) SubmitStream(_ context.Context, s *connect.BidiStream[apiv1.SubmitJobsRequest, apiv1.SubmitJobsResponse]) error {
+	for {
+		q, err := s.Receive()
+		if err != nil {
+			return nil
+		}
+		result := &apiv1.SubmitResult{Id: q.Jobs[0].Id}
+		if q.Jobs[0].Key != "" {
+			result.Error = &apiv1.ErrorInfo{Code: "INVALID", Message: `the graph is not right: dag: step "a": the kind is "signal": use task, map or fold`}
+		}
+		if err := s.Send(&apiv1.SubmitJobsResponse{Results: []*apiv1.SubmitResult{result}}); err != nil {
+			return err
+		}
+	}
+}
+
+var olderTask = NewTask("older.task", func(_ context.Context, n int) (int, error) { return n, nil })
+
+func TestClient_SaysWhatAnOlderNodeLacks(t *testing.T) {
+	node := new(olderNode)
+	_, handler := apiv1connect.NewFanfoldHandler(node)
+	server := httptest.NewUnstartedServer(wire.Duplex(handler))
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	defer server.Close()
+	c, err := NewClient(ClientConfig{Addresses: []string{server.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	submit := func(o SubmitOption) error {
+		_, err := olderTask.Submit(t.Context(), c, 1, o)
+		return err
+	}
+	list := func(text string) error {
+		return c.Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			_, err := api.ListJobs(ctx, connect.NewRequest(&apiv1.ListJobsRequest{Text: text}))
+			return err
+		})
+	}
+	for what, err := range map[string]error{
+		"attributes":           submit(Attributes(map[string]string{"a": "b"})),
+		"jobs that are pinned": submit(OnVersion("v2")),
+		"all of this graph":    submit(JobKey("k")),
+		"lists of jobs":        list("a text"),
+		"this call":            list(""),
+	} {
+		if err == nil || !strings.Contains(err.Error(), "older version that does not support "+what) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	if err := submit(RunIn(time.Hour)); err != nil {
+		t.Errorf("what it knows: %v", err)
+	}
+	node.version.Store(3)
+	if err := submit(OnVersion("v2")); err != nil {
+		t.Errorf("after its upgrade: %v", err)
+	}
+}

@@ -1,0 +1,354 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"connectrpc.com/connect"
+	"golang.org/x/sync/errgroup"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
+)
+
+// AwaitRaw is the untyped form of [Job.Await]: it returns the result as JSON. A client without a
+// codec gets encoded values as they are stored.
+func (c *Client) AwaitRaw(ctx context.Context, id string) ([]byte, error) {
+	doc, err := c.awaitStored(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if doc, err = c.unsealRaw(doc); err != nil {
+		return nil, fmt.Errorf("sdk: result of job %s: %w", id, err)
+	}
+	return doc, nil
+}
+
+// awaitInto waits for a job and decodes its result into out.
+func (c *Client) awaitInto(ctx context.Context, id string, out any) error {
+	data, err := c.awaitStored(ctx, id)
+	if err != nil {
+		return err
+	}
+	if data, err = c.unseal(data); err != nil {
+		return fmt.Errorf("sdk: result of job %s: %w", id, err)
+	}
+	if err := decode(data, out); err != nil {
+		return fmt.Errorf("sdk: job %s: %w", id, decodeError("result", data, pointee(out), err))
+	}
+	return nil
+}
+
+// awaitStored is AwaitRaw without decoding.
+func (c *Client) awaitStored(ctx context.Context, id string) ([]byte, error) {
+	r, err := c.awaits.await(ctx, id)
+	if err != nil {
+		return nil, fmt.Errorf("sdk: await job %s: %w", id, err)
+	}
+	if r.Refused != nil {
+		return nil, fmt.Errorf("sdk: await job %s: %w", id, apiError(r.Refused))
+	}
+	if err := jobError(id, State(r.State), r.Error); err != nil {
+		var failed *JobError
+		if errors.As(err, &failed) {
+			failed.Undo = c.awaitUndo(ctx, id, r.Undo)
+		}
+		return nil, err
+	}
+	if !r.Large {
+		return r.Result, nil
+	}
+	data, err := c.readAll(ctx, &apiv1.ReadValueRequest{Id: id, What: &apiv1.ReadValueRequest_Result{Result: true}})
+	if err != nil {
+		return nil, fmt.Errorf("sdk: result of job %s: %w", id, err)
+	}
+	return data, nil
+}
+
+// awaitUndo waits for the compensation of a job and returns its outcome. One compensation job can
+// follow another: first for the losers of a race, then for the rest.
+func (c *Client) awaitUndo(ctx context.Context, id string, u *apiv1.UndoStatus) string {
+	for u.GetState() == "UNDOING" {
+		by, err := c.awaits.await(ctx, u.GetId())
+		if err != nil || by.Refused != nil {
+			break
+		}
+		if State(by.State) != Success {
+			return "STUCK"
+		}
+		job, err := c.Status(ctx, id)
+		if err != nil || job.GetUndo() == nil || job.GetUndo().GetId() == u.GetId() {
+			return "UNDONE"
+		}
+		u = job.GetUndo()
+	}
+	return u.GetState()
+}
+
+// awaiter multiplexes all Await calls of a client over one stream. When the stream breaks, it opens
+// another and subscribes again to every job that has waiters, so no result is lost with a
+// connection or a leader.
+type awaiter struct {
+	client *Client
+
+	mu      sync.Mutex // guards what follows
+	waiting map[string][]*waiter
+	unsent  []string // IDs not yet sent on the open stream
+	running bool     // the run goroutine exists
+	wake    chan struct{}
+}
+
+// waiter is one Await. result is set before done is closed.
+type waiter struct {
+	done   chan struct{}
+	result *apiv1.JobResult
+}
+
+const askBatch = 1000 // job IDs per stream message
+
+// await waits until the job has finished or ctx is done.
+func (a *awaiter) await(ctx context.Context, id string) (*apiv1.JobResult, error) {
+	ctx, cancel := a.client.untilClosed(ctx)
+	defer cancel()
+	ctx, stopWatching := a.client.failIfUnreachable(ctx)
+	defer stopWatching()
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	if !utf8.ValidString(id) { // it would break the shared stream
+		return nil, fmt.Errorf("%w: job ID %q is not a ULID", ErrInvalid, id)
+	}
+	id = strings.ToUpper(id) // responses use upper case
+	w := &waiter{done: make(chan struct{})}
+	a.add(id, w)
+	defer awaiting(ctx, id)()
+	select {
+	case <-w.done:
+		return w.result, nil
+	case <-ctx.Done():
+		a.drop(id, w)
+		return nil, context.Cause(ctx)
+	}
+}
+
+func (a *awaiter) add(id string, w *waiter) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.waiting[id]) == 0 {
+		a.unsent = append(a.unsent, id)
+	}
+	a.waiting[id] = append(a.waiting[id], w)
+	if !a.running {
+		a.running = true
+		a.wake = make(chan struct{}, 1)
+		go a.run()
+	}
+	a.wakeUp()
+}
+
+// wakeUp tells the sender that there are IDs to send. Precondition: mu is held.
+func (a *awaiter) wakeUp() {
+	select {
+	case a.wake <- struct{}{}:
+	default: // a wake-up is already pending
+	}
+}
+
+// drop removes a waiter whose caller has given up. The server's eventual response is ignored.
+func (a *awaiter) drop(id string, w *waiter) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	ws := a.waiting[id]
+	for i := range ws {
+		if ws[i] == w {
+			ws = append(ws[:i:i], ws[i+1:]...)
+			break
+		}
+	}
+	if len(ws) == 0 {
+		delete(a.waiting, id)
+		return
+	}
+	a.waiting[id] = ws
+}
+
+// run keeps a stream open until the client is closed. If the stream breaks while nobody is waiting,
+// run returns, and the next Await starts it again.
+func (a *awaiter) run() {
+	c := a.client
+	var pause backoff
+	for {
+		base, api := c.pick(c.life)
+		answered, err := a.connect(base, api)
+		if a.stop(c.life.Err() != nil) {
+			return
+		}
+		if errors.Is(err, conn.ErrBetterRoute) {
+			continue
+		}
+		if answered {
+			pause.reset()
+		}
+		v := c.classify(base, err)
+		c.log.Debug("reopening the stream of awaited jobs", "node", base, "error", err)
+		pause.wait(c.life, v)
+	}
+}
+
+// connect receives results from one node until that fails or a better route is found.
+func (a *awaiter) connect(base string, api apiv1connect.FanfoldClient) (answered bool, err error) {
+	c := a.client
+	polling := !c.router.CarriesStreams(base)
+	ctx, cancel := c.router.UntilBetter(c.life, base, polling)
+	defer cancel()
+	if began := time.Now(); polling {
+		err = a.poll(ctx, base, api)
+		answered = time.Since(began) > conn.PollWait
+	} else {
+		answered, err = a.stream(ctx, api)
+	}
+	if ctx.Err() != nil {
+		err = context.Cause(ctx)
+	}
+	return answered, err
+}
+
+// stop reports whether run should return, and records that it does.
+func (a *awaiter) stop(closed bool) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if closed || len(a.waiting) == 0 {
+		a.running = false
+		return true
+	}
+	return false
+}
+
+// stream receives results until the stream breaks. answered reports that at least one response
+// arrived.
+func (a *awaiter) stream(ctx context.Context, api apiv1connect.FanfoldClient) (answered bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	stream := api.AwaitJobs(ctx)
+	a.restart()
+	var sender sync.WaitGroup
+	sender.Go(func() {
+		for a.next(ctx) {
+			for ids := a.take(askBatch); len(ids) > 0; ids = a.take(askBatch) {
+				if stream.Send(&apiv1.AwaitJobsRequest{Ids: ids, Namespace: a.client.cfg.Namespace}) != nil {
+					return // Receive returns the reason
+				}
+			}
+		}
+	})
+	defer sender.Wait()
+	defer cancel()
+	for {
+		res, err := stream.Receive()
+		if err != nil {
+			return answered, err
+		}
+		answered = true
+		a.deliver(res.Results)
+	}
+}
+
+// restart marks all awaited IDs as unsent.
+func (a *awaiter) restart() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.unsent = nil
+	for id := range a.waiting {
+		a.unsent = append(a.unsent, id)
+	}
+	a.wakeUp()
+}
+
+// next waits for IDs to send. It returns false if ctx is done first.
+func (a *awaiter) next(ctx context.Context) bool {
+	select {
+	case <-a.wake:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// take removes and returns up to limit unsent IDs.
+func (a *awaiter) take(limit int) []string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	n := min(len(a.unsent), limit)
+	ids := a.unsent[:n:n]
+	a.unsent = a.unsent[n:]
+	return ids
+}
+
+func (a *awaiter) deliver(results []*apiv1.JobResult) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, r := range results {
+		for _, w := range a.waiting[r.Id] {
+			w.result = r
+			close(w.done)
+		}
+		delete(a.waiting, r.Id)
+	}
+}
+
+const (
+	// maxPolls limits the polls for results that a client has open at once. A new Await starts a poll
+	// of its own; beyond the limit it joins the next one.
+	maxPolls = 32
+	pollIDs  = 10_000 // job IDs per poll
+)
+
+// poll replaces stream for a node behind a proxy that does not pass streams.
+func (a *awaiter) poll(ctx context.Context, base string, api apiv1connect.FanfoldClient) error {
+	polls, ctx := errgroup.WithContext(ctx)
+	room := make(chan struct{}, maxPolls)
+	a.restart()
+	for a.next(ctx) {
+		for ctx.Err() == nil {
+			room <- struct{}{}
+			ids := a.take(pollIDs)
+			if len(ids) == 0 {
+				<-room
+				break
+			}
+			polls.Go(func() error {
+				defer func() { <-room }()
+				return a.pollOnce(ctx, base, api, ids)
+			})
+		}
+	}
+	if err := polls.Wait(); err != nil {
+		return err
+	}
+	return context.Cause(ctx)
+}
+
+func (a *awaiter) pollOnce(ctx context.Context, base string, api apiv1connect.FanfoldClient, ids []string) error {
+	c := a.client
+	err := c.router.Poll(ctx, base, true, func(ctx context.Context, wait time.Duration) error {
+		res, err := api.PollJobs(ctx, connect.NewRequest(&apiv1.PollJobsRequest{Ids: ids, Namespace: c.cfg.Namespace, WaitMs: wait.Milliseconds()}))
+		if err == nil {
+			a.deliver(res.Msg.Results)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.unsent = append(a.unsent, slices.DeleteFunc(ids, func(id string) bool { return len(a.waiting[id]) == 0 })...)
+	a.wakeUp()
+	return nil
+}

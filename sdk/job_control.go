@@ -1,0 +1,253 @@
+package sdk
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"reflect"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/jsontype"
+)
+
+// Cancel cancels a job. Tasks that have not started never will, and the contexts of running ones
+// are canceled with cause [ErrJobCanceled]. No attempt starts after Cancel returns. It returns
+// [ErrConflict] if the job has already succeeded or failed.
+//
+//go:noinline
+func (c *Client) Cancel(ctx context.Context, id, reason string) error {
+	return c.mutate(ctx, "cancel job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.CancelJob(ctx, connect.NewRequest(&apiv1.CancelJobRequest{Id: id, Reason: reason, Namespace: c.cfg.Namespace}))
+		if err == nil && State(res.Msg.State) != Canceled {
+			return &APIError{Code: "CONFLICT", Message: "it has ended before: " + res.Msg.State, kind: ErrConflict}
+		}
+		return err
+	}, nil)
+}
+
+// Retry runs the failed and canceled steps of a finished job again, and keeps those that succeeded.
+// It returns [ErrNotEnded] for an unfinished job.
+//
+//go:noinline
+func (c *Client) Retry(ctx context.Context, id string) error {
+	return c.mutate(ctx, "retry job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.RetryJob(ctx, connect.NewRequest(&apiv1.RetryJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+		return err
+	}, ErrNotEnded)
+}
+
+// Start starts a scheduled job immediately. It has no effect on a job that has already started.
+func (c *Client) Start(ctx context.Context, id string) error {
+	return c.start(ctx, "start job "+id, &apiv1.StartJobRequest{Id: id})
+}
+
+// StartAt reschedules a job that is waiting for its start time. It returns [ErrConflict] if the job
+// has already started.
+func (c *Client) StartAt(ctx context.Context, id string, t time.Time) error {
+	return c.start(ctx, "move job "+id, &apiv1.StartJobRequest{Id: id, NotBeforeMs: t.UnixMilli()})
+}
+
+func (c *Client) start(ctx context.Context, what string, req *apiv1.StartJobRequest) error {
+	req.Namespace = c.cfg.Namespace
+	return c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.StartJob(ctx, connect.NewRequest(req))
+		return err
+	}, nil)
+}
+
+// Purge deletes a finished job and its results. It returns [ErrNotEnded] for an unfinished job.
+//
+//go:noinline
+func (c *Client) Purge(ctx context.Context, id string) error {
+	return c.mutate(ctx, "purge job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.PurgeJob(ctx, connect.NewRequest(&apiv1.PurgeJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+		return err
+	}, ErrNotFound)
+}
+
+// Pause pauses a job: no new tasks start, running tasks finish, and its timeouts are suspended. Its
+// state becomes [Paused]. reason is free text.
+func (c *Client) Pause(ctx context.Context, id, reason string) error {
+	return c.pause(ctx, "pause job "+id, &apiv1.PauseJobRequest{Id: id, Reason: reason})
+}
+
+// PauseBefore sets a breakpoint: the job pauses just before step starts. It returns [ErrConflict]
+// if the step has already started.
+func (c *Client) PauseBefore(ctx context.Context, id, step, reason string) error {
+	return c.pause(ctx, "pause job "+id+" before step "+step, &apiv1.PauseJobRequest{Id: id, Before: step, Reason: reason})
+}
+
+func (c *Client) pause(ctx context.Context, what string, req *apiv1.PauseJobRequest) error {
+	req.Namespace = c.cfg.Namespace
+	return c.mutate(ctx, what, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.PauseJob(ctx, connect.NewRequest(req))
+		return err
+	}, nil)
+}
+
+// MapSettings are the settings of a map that can change while it runs. A nil field is left
+// unchanged.
+type MapSettings struct {
+	MaxParallel *int // see MaxParallel
+	Tolerate    *int // see Tolerate; items that are already dead count
+}
+
+// SetMap changes the settings of a job's map step. Running items continue. It returns [ErrConflict]
+// unless the map has started and is not done. A failed map can be changed before the job is
+// retried.
+func (c *Client) SetMap(ctx context.Context, id, step string, s MapSettings) error {
+	req := &apiv1.SetMapRequest{Id: id, Namespace: c.cfg.Namespace, Step: step}
+	if s.MaxParallel != nil {
+		req.MaxParallel = new(uint32(min(max(*s.MaxParallel, 0), math.MaxUint32))) // the cluster validates it
+	}
+	if s.Tolerate != nil {
+		if *s.Tolerate < 0 {
+			return fmt.Errorf("sdk: set map %s of job %s: %w: Tolerate is %d, which is negative", step, id, ErrInvalid, *s.Tolerate)
+		}
+		req.Tolerate = new(uint64(*s.Tolerate))
+	}
+	return c.mutate(ctx, "set map "+step+" of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.SetMap(ctx, connect.NewRequest(req))
+		return err
+	}, nil)
+}
+
+// Resume resumes a paused job. If the job is not paused, it clears its breakpoints.
+func (c *Client) Resume(ctx context.Context, id string) error {
+	return c.mutate(ctx, "resume job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.ResumeJob(ctx, connect.NewRequest(&apiv1.ResumeJobRequest{Id: id, Namespace: c.cfg.Namespace}))
+		return err
+	}, nil)
+}
+
+// ForkOption is an option of [Client.Fork].
+type ForkOption func(*Client, *apiv1.ForkJobRequest) error
+
+// WithInput replaces the input of the original job in the fork.
+func WithInput(v any) ForkOption {
+	return func(c *Client, q *apiv1.ForkJobRequest) error {
+		doc, err := c.document(reflect.TypeOf(v), v)
+		q.Input = &apiv1.Value{Inline: doc}
+		return err
+	}
+}
+
+// WithStepResult makes the fork use v as the result of an earlier step.
+func WithStepResult(step string, v any) ForkOption {
+	return func(c *Client, q *apiv1.ForkJobRequest) error {
+		doc, err := c.document(reflect.TypeOf(v), v)
+		if q.Results == nil {
+			q.Results = map[string][]byte{}
+		}
+		q.Results[step] = doc
+		return err
+	}
+}
+
+// document encodes v, whose static type is t, as JSON and applies the client's codec.
+func (c *Client) document(t reflect.Type, v any) ([]byte, error) {
+	doc, err := jsontype.Marshal(t, v)
+	if err != nil {
+		return nil, err
+	}
+	return c.seal(doc)
+}
+
+// Fork starts a new job from a step of an existing one, in any state, and returns the new job's id.
+//
+// The fork runs the step from, every step after it, and every step that a retry would run again. It
+// reuses the results of the other steps, and does not compensate those if it fails. If from is "",
+// every step runs.
+func (c *Client) Fork(ctx context.Context, id, from string, opts ...ForkOption) (newID string, err error) {
+	q := &apiv1.ForkJobRequest{Id: id, Namespace: c.cfg.Namespace, From: from, NewId: NewJobID()}
+	for _, o := range opts {
+		if err := o(c, q); err != nil {
+			return "", fmt.Errorf("sdk: fork job %s: %w: %w", id, ErrInvalid, err)
+		}
+	}
+	err = c.mutate(ctx, "fork job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.ForkJob(ctx, connect.NewRequest(q))
+		return err
+	}, nil)
+	return q.NewId, err
+}
+
+// ChangeInput replaces the input of an unfinished job. Steps that start later get the new input;
+// branches that were already decided stay decided.
+//
+// It returns [ErrConflict] if a step that reads the input is running, has processed a part of it as
+// a list, or may need it for compensation.
+func (c *Client) ChangeInput(ctx context.Context, id string, v any) error {
+	return c.changeInput(ctx, id, "", v)
+}
+
+// ChangeTaskInput replaces the input of one task that is queued, blocked or awaiting a retry.
+func (c *Client) ChangeTaskInput(ctx context.Context, id, step string, v any) error {
+	return c.changeInput(ctx, id, step, v)
+}
+
+func (c *Client) changeInput(ctx context.Context, id, step string, v any) error {
+	doc, err := c.document(reflect.TypeOf(v), v)
+	if err != nil {
+		return fmt.Errorf("sdk: change the input of job %s: %w: %w", id, ErrInvalid, err)
+	}
+	value, err := c.value(ctx, doc, false)
+	if err != nil {
+		return fmt.Errorf("sdk: change the input of job %s: %w", id, err)
+	}
+	return c.mutate(ctx, "change the input of job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.ChangeInput(ctx, connect.NewRequest(&apiv1.ChangeInputRequest{Id: id, Namespace: c.cfg.Namespace, Step: step, Input: value}))
+		return err
+	}, nil)
+}
+
+// VersionStatus is a workflow version that unfinished jobs use, with the worker version that they
+// are pinned to.
+type VersionStatus = apiv1.VersionStatus
+
+// Bind pins an existing job to a worker version, or unpins it if version is empty. Running tasks
+// finish where they are.
+func (c *Client) Bind(ctx context.Context, id, version string) error {
+	return c.mutate(ctx, "bind job "+id, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.BindJob(ctx, connect.NewRequest(&apiv1.BindJobRequest{Id: id, Namespace: c.cfg.Namespace, Version: version}))
+		return err
+	}, nil)
+}
+
+// Roll moves all unfinished jobs of a workflow from one worker version to another, and returns
+// their number. An empty workflow selects all workflows. An empty version means unpinned: any
+// worker may run the job.
+func (c *Client) Roll(ctx context.Context, workflow, from, to string) (jobs int, err error) {
+	q := &apiv1.RollJobsRequest{Namespace: c.cfg.Namespace, Workflow: workflow, From: from, To: to}
+	for more := true; more && err == nil; more = q.PageToken != "" {
+		err = c.mutate(ctx, fmt.Sprintf("roll jobs from version %q to %q", from, to), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			res, err := api.RollJobs(ctx, connect.NewRequest(q))
+			if err == nil {
+				jobs, q.PageToken = jobs+int(res.Msg.Jobs), res.Msg.NextPageToken
+			}
+			return err
+		}, nil)
+	}
+	return jobs, err
+}
+
+// Versions lists the versions of a workflow that unfinished jobs use, and the workers that serve
+// them. An empty workflow selects all. A worker version that no job is pinned to is listed with an
+// empty Workflow.
+func (c *Client) Versions(ctx context.Context, workflow string) (all []*VersionStatus, err error) {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.ListVersions(ctx, connect.NewRequest(&apiv1.ListVersionsRequest{Namespace: c.cfg.Namespace, Workflow: workflow}))
+		if err == nil {
+			all = res.Msg.Versions
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("sdk: versions: %w", err)
+	}
+	return all, nil
+}

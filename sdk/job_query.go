@@ -1,0 +1,336 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"maps"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
+)
+
+// JobFilter selects jobs for [Client.List]. An empty field matches everything.
+type JobFilter struct {
+	// State is a job state, or an activity such as [Pending] or [Retrying]. With Queue or Task, only
+	// the steps that match them count for the activity.
+	State    State
+	Workflow string
+	// Queue and Task select the jobs that have such a step, and Partition those with this fairness key.
+	Queue, Task, Partition string
+	// Since and Until select the jobs that were created at or after Since, and before Until.
+	Since, Until time.Time
+	// Scheduled selects the jobs that are waiting for their start time. Their State is Running.
+	Scheduled bool
+	// Text is a case-insensitive search of a job's ID, key, headers, schedule, batch, names and
+	// errors, and of the first 128 bytes of its input unless a codec has encoded it.
+	Text string
+	// Where selects the jobs that have these attributes; see [Attributes] and [SetAttributes]. It
+	// is a pointer so that JobFilter is comparable.
+	Where *Having
+	// PartOf selects the child jobs ([ThenJob], [EachJob], [Expand]) of the job with this ID.
+	PartOf string
+}
+
+// Having is a set of search attributes that a job must have.
+type Having map[string]string
+
+// List yields jobs, newest first, fetching them page by page. It may miss jobs that are submitted
+// meanwhile, but yields none twice.
+func (c *Client) List(ctx context.Context, f JobFilter) iter.Seq2[*JobStatus, error] {
+	var where map[string]string
+	if f.Where != nil {
+		where = *f.Where
+	}
+	var created *apiv1.JobTime
+	if !f.Since.IsZero() || !f.Until.IsZero() {
+		created = &apiv1.JobTime{SinceMs: max(0, f.Since.UnixMilli())}
+		if !f.Until.IsZero() {
+			created.UntilMs = max(1, f.Until.UnixMilli())
+		}
+	}
+	return pages(ctx, c, "list jobs",
+		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*JobStatus, string, error) {
+			res, err := api.ListJobs(ctx, connect.NewRequest(&apiv1.ListJobsRequest{
+				Namespace: c.cfg.Namespace, State: string(f.State), Workflow: f.Workflow, Scheduled: f.Scheduled,
+				Text: f.Text, Where: where, PartOf: f.PartOf, PageToken: token,
+				Queue: f.Queue, Task: f.Task, Partition: f.Partition, Time: created,
+			}))
+			if err != nil {
+				return nil, "", err
+			}
+			return res.Msg.Jobs, res.Msg.NextPageToken, nil
+		})
+}
+
+// KnownJobs lists the jobs that exist, with their namespace and cluster.
+type KnownJobs = apiv1.KnownJobsResponse
+
+// KnownJobs reports which of up to 1,000 jobs exist in the client's namespace, finished or not. The
+// read is linearizable, and a worker's token permits it. Nodes that predate this call cause an
+// error that matches errors.ErrUnsupported.
+func (c *Client) KnownJobs(ctx context.Context, ids ...string) (known *KnownJobs, err error) {
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.KnownJobs(ctx, connect.NewRequest(&apiv1.KnownJobsRequest{Namespace: c.cfg.Namespace, Ids: ids}))
+		if err == nil {
+			known = res.Msg
+		}
+		return err
+	})
+	// a newer node returns ErrConflict if its leader is older
+	if connect.CodeOf(err) == connect.CodeUnimplemented || errors.Is(err, ErrConflict) {
+		err = fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("sdk: known jobs: %w", err)
+	}
+	return known, nil
+}
+
+// Explanation says why a task has not finished.
+type Explanation = apiv1.ExplainTaskResponse
+
+// ExplainOption selects what [Client.Explain] describes. The default is the job's most relevant
+// step.
+type ExplainOption func(*apiv1.ExplainTaskRequest)
+
+// OfStep selects a step. An Each or a Fold is explained as a whole.
+func OfStep(name string) ExplainOption {
+	return func(q *apiv1.ExplainTaskRequest) { q.Step = name }
+}
+
+// OfItem selects one item of an Each.
+func OfItem(step string, shard uint64) ExplainOption {
+	return func(q *apiv1.ExplainTaskRequest) { q.Step, q.Shard = step, &shard }
+}
+
+// Explain diagnoses a stuck job. It reports what a task is waiting for: a pause, a due time, a
+// unique key, a dependency, a limit (with its position), a worker or a free slot; or where and
+// since when it is running. If the cluster has no leader, one node responds from its own state,
+// with Stale set and NO_QUORUM as the first reason.
+func (c *Client) Explain(ctx context.Context, id string, opts ...ExplainOption) (*Explanation, error) {
+	q := &apiv1.ExplainTaskRequest{Id: id, Namespace: c.cfg.Namespace}
+	for _, o := range opts {
+		o(q)
+	}
+	var e *Explanation
+	err := c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.ExplainTask(ctx, connect.NewRequest(q))
+		if err == nil {
+			e = res.Msg
+		}
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("sdk: explain job %s: %w", id, err)
+	}
+	return e, nil
+}
+
+// Attempt is one attempt of a task, as the API reports it.
+type Attempt = apiv1.Attempt
+
+// AttemptFilter selects attempts of one job. An empty field matches everything.
+type AttemptFilter struct {
+	Step  string
+	Shard *uint64 // within Step: one item of an Each or one node of a Fold
+}
+
+// Attempts yields a job's attempt history, ordered by step, shard and time. For each task the
+// cluster keeps the first attempt, the last 31 unsuccessful ones and the successful one. A running
+// attempt has no end time.
+func (c *Client) Attempts(ctx context.Context, id string, f AttemptFilter) iter.Seq2[*Attempt, error] {
+	return pages(ctx, c, "attempts of job "+id,
+		func(ctx context.Context, api apiv1connect.FanfoldClient, token string) ([]*Attempt, string, error) {
+			res, err := api.ListAttempts(ctx, connect.NewRequest(&apiv1.ListAttemptsRequest{
+				Id: id, Namespace: c.cfg.Namespace, Step: f.Step, Shard: f.Shard, PageToken: token}))
+			if err != nil {
+				return nil, "", err
+			}
+			return res.Msg.Attempts, res.Msg.NextPageToken, nil
+		})
+}
+
+// LogFilter selects lines of a job's log. The zero value selects all.
+type LogFilter struct {
+	Step   string       // only this step
+	Shard  *uint64      // only this item of an Each
+	Level  slog.Leveler // the minimum level
+	Follow bool         // keep reading until the job has finished
+}
+
+// LogEntry is a line of a job's log with its task and attempt.
+type LogEntry = apiv1.TaskLogEntry
+
+// logWait is how long one long poll for new lines waits at the node.
+const logWait = 4 * time.Second
+
+// Logs yields the lines that a job's tasks wrote with [Log], in the order stored. It survives
+// failovers. It stops after yielding an error, including that of ctx.
+func (c *Client) Logs(ctx context.Context, id string, f LogFilter) iter.Seq2[*LogEntry, error] {
+	return func(yield func(*LogEntry, error) bool) {
+		ctx, cancel := c.untilClosed(ctx)
+		defer cancel()
+		q := &apiv1.ListLogsRequest{Id: id, Namespace: c.cfg.Namespace, Step: f.Step, Shard: f.Shard}
+		if f.Level != nil {
+			level := int32(f.Level.Level())
+			q.MinLevel = &level
+		}
+		for {
+			page, err := c.logPage(ctx, q, f.Follow)
+			if err != nil {
+				yield(nil, fmt.Errorf("sdk: logs of job %s: %w", id, err))
+				return
+			}
+			for _, e := range page.Entries {
+				if !yield(e, nil) {
+					return
+				}
+			}
+			if !page.More && (page.Ended || !f.Follow) {
+				return
+			}
+			q.After = page.Next
+		}
+	}
+}
+
+// logPage reads one page. With follow it is a long poll, and its timeout is extended accordingly.
+func (c *Client) logPage(ctx context.Context, q *apiv1.ListLogsRequest, follow bool) (page *apiv1.ListLogsResponse, err error) {
+	p := readCall
+	if follow {
+		q.WaitMs = logWait.Milliseconds()
+		p.timeout = logWait + conn.TryTimeout
+	}
+	err = c.retry(ctx, p, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.ListLogs(ctx, connect.NewRequest(q))
+		if err == nil {
+			page = res.Msg
+		}
+		return err
+	})
+	return page, err
+}
+
+// Attributes sets a job's search attributes, for JobFilter.Where and `fanfold job list --where`. A
+// job may have 32 attributes and 4 KiB of them in total. A [Codec] does not encode them.
+func Attributes(all map[string]string) SubmitOption {
+	all = maps.Clone(all)
+	return submitFunc(func(s *submitSettings) { s.options().Attributes = all })
+}
+
+// SetAttributes merges search attributes into those of the running task's job. An empty value
+// removes an attribute. Searches see the change when the call returns. It panics outside a task.
+func SetAttributes(ctx context.Context, all map[string]string) error {
+	a := attemptOf(ctx, "SetAttributes")
+	if err := a.tellJob(ctx, &apiv1.TellJobRequest{Attributes: all}); err != nil {
+		return fmt.Errorf("sdk: set attributes: %w", err)
+	}
+	return nil
+}
+
+// View is queryable state that a job publishes, such as the status of an order. Publishers and
+// readers share only its name, and may be different applications.
+type View[T any] struct{ name string }
+
+// NewView declares a view: queryable state of a job. It panics on an invalid name.
+func NewView[T any](name string) *View[T] {
+	mustBeValidName("view", name)
+	return &View[T]{name: name}
+}
+
+// Publish replaces the view's value in the running task's job. The value is kept with the job
+// whatever the task's outcome. It may have 64 KiB of JSON, and a job may have 16 views. Publish
+// panics outside a task.
+func (w *View[T]) Publish(ctx context.Context, v T) error {
+	return publish(ctx, w.name, v)
+}
+
+func publish(ctx context.Context, view string, v any) error {
+	a := attemptOf(ctx, "Publish")
+	doc, err := a.encode(v)
+	if err == nil {
+		err = a.tellJob(ctx, &apiv1.TellJobRequest{Show: view, Value: doc})
+	}
+	if err != nil {
+		return fmt.Errorf("sdk: publish view %s: %w", view, err)
+	}
+	return nil
+}
+
+func (a *attempt) tellJob(ctx context.Context, q *apiv1.TellJobRequest) error {
+	s := a.session
+	s.mu.Lock()
+	q.Session = s.id
+	s.mu.Unlock()
+	q.Fence = &apiv1.Fence{Index: a.fence.index, Pos: a.fence.pos}
+	q.Job, q.Step, q.Shard = a.msg.Job, a.msg.Task.GetStep(), a.msg.Task.GetShard()
+	return s.worker.client.retry(ctx, writeCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		_, err := api.TellJob(ctx, connect.NewRequest(q))
+		return err
+	})
+}
+
+// Seen is a published value of a view.
+type Seen[T any] struct {
+	Value T
+	At    time.Time // when it was published; zero: never, and Value is zero too
+}
+
+// Read returns the view's current value in a job.
+func (w *View[T]) Read(ctx context.Context, c *Client, id string) (seen Seen[T], err error) {
+	seen.At, err = c.readView(ctx, w.name, id, &seen.Value)
+	return seen, err
+}
+
+// readView decodes a view's value into into, and returns when it was published.
+func (c *Client) readView(ctx context.Context, view, id string, into any) (at time.Time, err error) {
+	var all []*apiv1.Shown
+	err = c.retry(ctx, readCall, func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		res, err := api.ListShown(ctx, connect.NewRequest(&apiv1.ListShownRequest{Id: id, Namespace: c.cfg.Namespace, Name: view}))
+		if err == nil {
+			all = res.Msg.Shown
+		}
+		return err
+	})
+	for _, s := range all {
+		var doc []byte
+		if doc, err = c.unseal(s.Value); err == nil {
+			err = decode(doc, into)
+		}
+		at = time.UnixMilli(s.AtMs)
+	}
+	if err != nil {
+		return at, fmt.Errorf("sdk: view %s of job %s: %w", view, id, err)
+	}
+	return at, nil
+}
+
+// Follow yields the view's current value and then each new one, until the job finishes or an error
+// occurs. It may skip values that were replaced quickly.
+//
+//	for seen, err := range OrderStatus.Follow(ctx, client, id) {
+func (w *View[T]) Follow(ctx context.Context, c *Client, id string) iter.Seq2[Seen[T], error] {
+	return func(yield func(Seen[T], error) bool) {
+		var last time.Time
+		for _, err := range c.Watch(ctx, id) {
+			var seen Seen[T]
+			if err == nil {
+				seen, err = w.Read(ctx, c, id)
+			}
+			if err == nil && seen.At.Equal(last) || err == nil && seen.At.IsZero() {
+				continue
+			}
+			last = seen.At
+			if !yield(seen, err) || err != nil {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,220 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"github.com/fanfold/fanfold/sdk/api/newer"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
+)
+
+// send submits a batch in one request and delivers the results, retrying temporary failures until
+// ctx is done. It calls onRetry after each try that leaves jobs without a result.
+func (s *submitter) send(ctx context.Context, batch []*submission, o *callState, onRetry func()) {
+	left := batch
+	opts := callOptions{timeout: conn.TryTimeout, mutates: true, state: o}
+	err := s.client.retry(ctx, opts, func(ctx context.Context, api apiv1connect.FanfoldClient) (err error) {
+		if left, err = dropUnsupported(ctx, api, o.remaining(left)); err != nil {
+			onRetry()
+			return err
+		}
+		if len(left) == 0 {
+			return nil
+		}
+		req := &apiv1.SubmitJobsRequest{Jobs: make([]*apiv1.Job, len(left))}
+		for i, p := range left {
+			req.Jobs[i] = p.job
+		}
+		res, err := s.call(ctx, api, req, left[0].size > maxBytes)
+		if err != nil {
+			onRetry()
+			return err
+		}
+		if len(res.Results) != len(left) {
+			return &APIError{Code: "INTERNAL", Message: fmt.Sprintf("submitted %d jobs but received %d results", len(left), len(res.Results))}
+		}
+		newer.Explain(ctx, api, res.Results)
+		if left, err = deliver(left, res.Results); err != nil {
+			onRetry()
+		}
+		return err
+	})
+	for _, p := range left {
+		p.finish(nil, err)
+	}
+}
+
+// dropUnsupported fails the jobs that an older node would misinterpret, and returns the others,
+// which may belong to other callers.
+func dropUnsupported(ctx context.Context, api apiv1connect.FanfoldClient, all []*submission) (left []*submission, err error) {
+	left = all[:0]
+	for i, p := range all {
+		switch err := newer.CheckJob(ctx, api, p.job); {
+		case err == nil:
+			left = append(left, p)
+		case connect.CodeOf(err) == connect.CodeFailedPrecondition:
+			p.finish(nil, wireError(err))
+		default:
+			return append(left, all[i:]...), err
+		}
+	}
+	return left, nil
+}
+
+// call sends one request, normally on a pooled stream. It uses a unary call if the node may reject
+// the request for its size before reading it, if the client has interceptors or a custom HTTP
+// client, or behind a proxy, where it also splits the request to fit the proxy's limit.
+func (s *submitter) call(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest, large bool) (*apiv1.SubmitJobsResponse, error) {
+	proxied := s.client.router.Proxied(s.client.baseOf(api))
+	if !large && !proxied && s.client.ownsHTTP && len(s.client.cfg.Interceptors) == 0 {
+		return s.streams.submit(ctx, api, req)
+	}
+	if n := len(req.Jobs) / 2; proxied && n > 0 && req.SizeVT() > requestMax {
+		first, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[:n]}, false)
+		if err != nil {
+			return nil, err
+		}
+		rest, err := s.call(ctx, api, &apiv1.SubmitJobsRequest{Jobs: req.Jobs[n:]}, false)
+		if err != nil { // hide its code, which may claim that nothing was stored
+			return nil, fmt.Errorf("a part of the jobs was submitted: %s", plainText(err))
+		}
+		return &apiv1.SubmitJobsResponse{Results: append(first.Results, rest.Results...)}, nil
+	}
+	res, err := api.SubmitJobs(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}
+
+// deliver completes the submissions that have a final result. It returns the others, with the error
+// that decides how to retry them.
+func deliver(batch []*submission, results []*apiv1.SubmitResult) (left []*submission, err error) {
+	var renewed *submitCall // avoids reading the clock for every job of a bulk submission
+	for i, p := range batch {
+		info := results[i].Error
+		if info == nil {
+			if p.call.renews && p.call != renewed {
+				renewed = p.call
+				renewed.progressed.Store(int64(time.Since(renewed.began)))
+			}
+			p.finish(results[i], nil)
+			continue
+		}
+		switch info.Code {
+		case "OVERLOADED", "NO_LEADER", "NOT_LEADER", "OUTCOME_UNKNOWN":
+			left = append(left, p)
+			err = apiError(info)
+		default:
+			p.finish(nil, apiError(info))
+		}
+	}
+	return left, err
+}
+
+// submitStreams is a pool of streams for submissions, each of which carries one request and
+// response at a time. Compared with unary calls, a stream saves the HTTP headers, and both sides
+// read the connection in the goroutine that is waiting for it
+// (docs/decisions/0039-streams-and-prefetch.md).
+type submitStreams struct {
+	life context.Context // of the client
+
+	mu   sync.Mutex // guards idle
+	idle map[apiv1connect.FanfoldClient][]*submitStream
+}
+
+type submitStream struct {
+	*connect.BidiStreamForClient[apiv1.SubmitJobsRequest, apiv1.SubmitJobsResponse]
+	hangUp context.CancelFunc
+	retire *time.Timer // closes the stream after conn.IdleTimeout in the pool
+}
+
+// submit sends one request and waits for its response.
+func (p *submitStreams) submit(ctx context.Context, api apiv1connect.FanfoldClient, req *apiv1.SubmitJobsRequest) (*apiv1.SubmitJobsResponse, error) {
+	s := p.take(api)
+	used := s != nil
+	if !used {
+		s = p.open(api)
+	}
+	res, err := s.roundTrip(ctx, req)
+	if used && err != nil && !connect.IsWireError(err) && ctx.Err() == nil {
+		// The node may have closed the idle stream, for example in a restart, which is no reason to
+		// look for another leader. If the new stream fails too, the first error is returned,
+		// because the node may have accepted the first request. Only a clean EOF shows that it did
+		// not.
+		s = p.open(api)
+		again, second := s.roundTrip(ctx, req)
+		if second == nil || errors.Is(err, io.EOF) {
+			res, err = again, second
+		}
+	}
+	if err == nil {
+		p.put(api, s)
+	}
+	return res, err
+}
+
+func (p *submitStreams) open(api apiv1connect.FanfoldClient) *submitStream {
+	ctx, hangUp := context.WithCancel(p.life)
+	return &submitStream{BidiStreamForClient: api.SubmitStream(ctx), hangUp: hangUp}
+}
+
+// take removes an idle stream to the node from the pool, or returns nil.
+func (p *submitStreams) take(api apiv1connect.FanfoldClient) *submitStream {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	all := p.idle[api]
+	if len(all) == 0 {
+		return nil
+	}
+	s := all[len(all)-1]
+	p.idle[api] = all[:len(all)-1]
+	s.retire.Stop()
+	return s
+}
+
+func (p *submitStreams) put(api apiv1connect.FanfoldClient, s *submitStream) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.idle[api] = append(p.idle[api], s)
+	if s.retire == nil {
+		s.retire = time.AfterFunc(conn.IdleTimeout, func() { p.drop(api, s) })
+	} else {
+		s.retire.Reset(conn.IdleTimeout)
+	}
+}
+
+// drop closes a stream if it is idle.
+func (p *submitStreams) drop(api apiv1connect.FanfoldClient, s *submitStream) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if i := slices.Index(p.idle[api], s); i >= 0 {
+		p.idle[api] = slices.Delete(p.idle[api], i, i+1)
+		s.hangUp()
+	}
+}
+
+// roundTrip sends a request and receives its response. It closes the stream on error.
+func (s *submitStream) roundTrip(ctx context.Context, req *apiv1.SubmitJobsRequest) (res *apiv1.SubmitJobsResponse, err error) {
+	stop := context.AfterFunc(ctx, s.hangUp)
+	if err = s.Send(req); err == nil || errors.Is(err, io.EOF) { // after EOF, Receive returns the reason
+		res, err = s.Receive()
+	}
+	if !stop() && !connect.IsWireError(err) {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		s.hangUp()
+		return nil, err
+	}
+	return res, nil
+}

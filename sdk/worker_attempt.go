@@ -1,0 +1,386 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// fence identifies the lease of one attempt. It is apiv1.Fence in a comparable form.
+type fence struct {
+	index uint64
+	pos   uint32
+}
+
+func fenceOf(f *apiv1.Fence) fence  { return fence{f.GetIndex(), f.GetPos()} }
+func (f fence) proto() *apiv1.Fence { return &apiv1.Fence{Index: f.index, Pos: f.pos} }
+func (f fence) String() string      { return fmt.Sprintf("%d.%d", f.index, f.pos) }
+
+// attempt is one run of a task's handler.
+type attempt struct {
+	session *session
+	msg     *apiv1.Assignment
+	fence   fence
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	// reported is set by whoever reports the attempt first: the handler's goroutine or the drain.
+	reported atomic.Bool
+	// settled is set when the handler has returned, or when it is too late for its result to count.
+	settled atomic.Bool
+	// progress is the latest progress report, which Heartbeat repeats. Guarded by session.mu.
+	progress *apiv1.Progress
+	// leaseLost is set when the leader has revoked the lease. A failure then needs no report.
+	leaseLost    atomic.Bool
+	lane         *lane      // of its queue; nil if queues share slots. session.mu guards the rest.
+	hasSlot      bool       // it holds a slot of lane
+	size         int        // of its input, in bytes
+	waitingSince time.Time  // when it began to wait for a slot
+	next         *attempt   // what its goroutine runs next
+	saved        savedState // the task's checkpoint and sub-steps
+	batch        *itemBatch // the items that it runs; nil for a single task
+	partOf       *itemBatch // the batch that it is an item of, or nil
+
+	watchdog *time.Timer // started by its cancellation; marks it as stuck
+	stuck    bool
+	awaits   int32 // calls of Await that are blocked
+}
+
+// timeoutGrace is how long a handler may outlast its timeout or cancellation before it is stuck.
+const timeoutGrace = 10 * time.Second
+
+// run executes the attempt and reports its outcome.
+func (a *attempt) run() {
+	if a.batch != nil {
+		a.batch.run()
+		return
+	}
+	finished := false
+	started := time.Now()
+	defer func() {
+		if !finished { // the handler called runtime.Goexit, as t.FailNow does
+			a.reportAndStartNext(a.outcome(nil, errGoexit), time.Since(started))
+		}
+	}()
+	if ms := a.msg.TimeoutMs; ms > 0 {
+		limit := time.Duration(ms) * time.Millisecond
+		ctx, stop := context.WithTimeout(a.ctx, limit)
+		defer stop()
+		a.ctx = ctx
+		giveUp := time.AfterFunc(limit+timeoutGrace, a.abandon)
+		defer giveUp.Stop()
+	}
+	result, err := a.do()
+	finished = true
+	if a.settled.Swap(true) {
+		result, err = nil, context.DeadlineExceeded
+	}
+	if !a.reported.Load() { // otherwise it has been released
+		r := a.outcome(result, err) // may upload the result, which still occupies the slot
+		a.next = a.report(r, time.Since(started))
+	}
+}
+
+// do loads the input and calls the handler. It turns a panic in the handler, or in a type's JSON
+// methods, into an error.
+func (a *attempt) do() (result []byte, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = describe(&PanicError{Value: v, Stack: debug.Stack()})
+		}
+	}()
+	core := a.session.worker.tasks[a.msg.Kind]
+	if core == nil {
+		return nil, errUnknownTask
+	}
+	input := a.msg.Input
+	if a.msg.Large {
+		what := &apiv1.ReadValueRequest{Id: a.msg.Job, What: &apiv1.ReadValueRequest_Task{Task: a.msg.Task}}
+		if input, err = a.session.worker.client.readAll(a.ctx, what); err != nil {
+			err = fmt.Errorf("read the input: %w", err)
+			// If the cluster itself cannot read the input, a released task would come back forever.
+			if api := (*APIError)(nil); errors.As(err, &api) && api.Code == "INTERNAL" {
+				return nil, err
+			}
+			return nil, &transferError{err}
+		}
+	}
+	a.msg.Input = nil // let the handler's copy be the only reference
+	if input, err = a.session.worker.client.unseal(input); err != nil {
+		return nil, err // another worker may have the key
+	}
+	if result, err = a.session.worker.intercept(core.run)(a.ctx, input); err != nil {
+		return nil, describe(err)
+	}
+	return result, nil
+}
+
+var (
+	errUnknownTask = errors.New("this worker does not have the task")
+	errGoexit      = errors.New("the function ended its goroutine by runtime.Goexit")
+)
+
+// transferError is a failure to download an input or upload a result. It is not the task's fault.
+type transferError struct{ err error }
+
+func (e *transferError) Error() string { return e.err.Error() }
+func (e *transferError) Unwrap() error { return e.err }
+
+// outcome builds the attempt's report, or returns nil if none is needed.
+func (a *attempt) outcome(result []byte, err error) *apiv1.Report {
+	r := &apiv1.Report{Fence: a.msg.Fence, Task: a.msg.Task}
+	if err == nil && a.leaseLost.Load() && len(result) > maxInline {
+		return nil // the result would be rejected, so skip its upload
+	}
+	if err == nil && !a.msg.Open {
+		result, err = a.session.worker.client.seal(result)
+	}
+	if err == nil {
+		value, verr := a.value(result)
+		switch {
+		case verr == nil:
+			r.Outcome = &apiv1.Report_Result{Result: value}
+			return r
+		case errors.Is(verr, ErrTooLarge):
+			err = Permanent(verr)
+		default:
+			err = &transferError{verr}
+		}
+	}
+	if a.leaseLost.Load() {
+		return nil
+	}
+	var transfer *transferError
+	if errors.As(err, &transfer) || errors.Is(err, errUnknownTask) || a.interrupted() {
+		r.Outcome = &apiv1.Report_Release{Release: true}
+		return r
+	}
+	f := failure(err)
+	f.Timeout = errors.Is(context.Cause(a.ctx), context.DeadlineExceeded)
+	r.Outcome = &apiv1.Report_Failure{Failure: f}
+	a.session.failed(a, f)
+	return r
+}
+
+// value prepares a result for its report, uploading it if it is large. The work is already done, so
+// the upload is retried for as long as the lease lasts.
+func (a *attempt) value(result []byte) (*apiv1.Value, error) {
+	ctx := context.WithoutCancel(a.ctx) // a result that arrives after the timeout still counts
+	for {
+		value, err := a.session.worker.client.value(ctx, result, true)
+		if err == nil || !errors.Is(err, context.DeadlineExceeded) || a.interrupted() {
+			return value, err
+		}
+	}
+}
+
+// interrupted reports whether the worker canceled the attempt's context, in which case the
+// handler's error is not a failure of the task.
+func (a *attempt) interrupted() bool {
+	cause := context.Cause(a.ctx)
+	for _, ours := range []error{ErrLeaseLost, ErrDraining, ErrJobCanceled, ErrJobFailed} {
+		if errors.Is(cause, ours) {
+			return true
+		}
+	}
+	return false
+}
+
+// released returns the report that requeues a task without counting the attempt.
+func released(f *apiv1.Fence, t *apiv1.Task) *apiv1.Report {
+	return &apiv1.Report{Fence: f, Task: t, Outcome: &apiv1.Report_Release{Release: true}}
+}
+
+// report queues r for sending, unless the attempt has already been reported. took is the handler's
+// duration. It returns the attempt that inherits the slot, if any, which the caller must run.
+func (a *attempt) report(r *apiv1.Report, took time.Duration) (next *attempt) {
+	if a.reported.CompareAndSwap(false, true) {
+		next = a.session.finish(a, r, took)
+	}
+	a.cancel(nil)
+	return next
+}
+
+// reportAndStartNext is report for callers that cannot run the next attempt themselves.
+func (a *attempt) reportAndStartNext(r *apiv1.Report, took time.Duration) {
+	if next := a.report(r, took); next != nil {
+		a.session.begin(next)
+	}
+}
+
+// begin runs an attempt, preferably on an idle goroutine, whose stack has already grown.
+func (s *session) begin(a *attempt) {
+	select {
+	case s.work <- a:
+	default:
+		go s.workOn(a)
+	}
+}
+
+// workOn runs a and then further attempts. It returns if there are more idle goroutines than slots.
+func (s *session) workOn(a *attempt) {
+	for {
+		a.run()
+		if a.next != nil {
+			a, a.next = a.next, nil // unlink, so that a leaked context does not retain later attempts
+			continue
+		}
+		if int(s.idlers.Add(1)) > s.slots {
+			s.idlers.Add(-1)
+			return
+		}
+		select {
+		case a = <-s.work:
+			s.idlers.Add(-1)
+		case <-s.over:
+			return
+		}
+	}
+}
+
+// finish ends an attempt and queues its report, if r is not nil. It returns the attempt that
+// inherits the slot, if any, which the caller must run.
+func (s *session) finish(a *attempt, r *apiv1.Report, took time.Duration) (next *attempt) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.running, a.fence)
+	delete(s.progress, a.fence)
+	if c := s.stats[a.msg.Kind]; c != nil {
+		c.add(outcomeOf(r), took)
+	}
+	if r != nil {
+		s.post(a.fence, r)
+	}
+	next = s.freeSlot(a, took)
+	s.checkQuiet()
+	return next
+}
+
+// failed logs a failure that is about to be reported.
+func (s *session) failed(a *attempt, f *apiv1.Failure) {
+	s.failureLog.attempt(s.log, a.msg, f)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failures[a.fence] = a.msg
+}
+
+func (s *session) progressed(a *attempt, p *apiv1.Progress) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.runs(a) {
+		p.Awaiting = a.progress.GetAwaiting()
+		s.progress[a.fence], a.progress = p, p
+		s.flushSoon()
+	}
+}
+
+// A handler is stuck if it is still running timeoutGrace after its timeout or its cancellation. Go
+// cannot stop a goroutine, so the handler keeps its slot, here and in the cluster, until it returns.
+
+// ErrStuck means that all of a worker's slots for a queue are held by handlers that ignore their
+// timeout or cancellation. See [Worker.Healthy] and [WorkerConfig.ExitWhenStuck].
+var ErrStuck = errors.New("all slots are held by stuck handlers")
+
+// Healthy is for liveness probes. It returns an error that matches [ErrStuck] while stuck handlers
+// hold all slots of one of the worker's queues, and otherwise nil. It ignores the connection to the
+// cluster, which a restart would not repair.
+func (w *Worker) Healthy() error {
+	s := w.session.Load()
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.health()
+}
+
+// health is Healthy. Precondition: mu is held.
+func (s *session) health() error {
+	if s.stuck == 0 {
+		return nil
+	}
+	if s.lanes == nil && s.stuck >= s.slots {
+		return fmt.Errorf("%w (%d slots)", ErrStuck, s.slots)
+	}
+	for _, l := range s.lanes {
+		if l.stuck >= l.slots {
+			return fmt.Errorf("%w (queue %s, %d slots)", ErrStuck, l.queue, l.slots)
+		}
+	}
+	return nil
+}
+
+// abandon fails an attempt whose handler has ignored its timeout.
+func (a *attempt) abandon() {
+	s := a.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running[a.fence] != a || !a.settled.CompareAndSwap(false, true) {
+		return
+	}
+	s.markStuck(a)
+	// An older cluster would free the slot. Its hard timeout fails the attempt a little later.
+	if s.stuckReports && !a.leaseLost.Load() {
+		f := failure(context.DeadlineExceeded)
+		f.Timeout, f.Stuck = true, true
+		s.failures[a.fence] = a.msg
+		s.post(a.fence, &apiv1.Report{Fence: a.msg.Fence, Task: a.msg.Task, Outcome: &apiv1.Report_Failure{Failure: f}})
+	}
+}
+
+// watch counts a canceled attempt as stuck unless it ends in time. Precondition: mu is held.
+func (s *session) watch(a *attempt) {
+	if a.watchdog != nil {
+		return
+	}
+	a.watchdog = time.AfterFunc(timeoutGrace, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.running[a.fence] == a && !a.settled.Load() {
+			s.markStuck(a)
+		}
+	})
+}
+
+// markStuck counts an attempt as stuck. Precondition: mu is held.
+func (s *session) markStuck(a *attempt) {
+	if a.stuck {
+		return
+	}
+	healthy := s.health() == nil
+	a.stuck = true
+	s.stuck++
+	if a.lane != nil {
+		a.lane.stuck++
+	}
+	s.log.Warn("task ignored its timeout or cancellation; it keeps its slot until it returns",
+		"job", a.msg.Job, "step", a.msg.Step, "task", a.msg.Kind, "timeout_ms", a.msg.TimeoutMs)
+	if err := s.health(); err != nil && healthy {
+		s.log.Error("worker is stuck: make its handlers return when their context ends, and restart it", "error", err)
+		if s.worker.cfg.ExitWhenStuck {
+			select {
+			case s.giveUp <- err:
+			default:
+			}
+		}
+	}
+	s.checkQuiet()
+}
+
+// unwatch is called when an attempt has ended. Precondition: mu is held.
+func (s *session) unwatch(a *attempt) {
+	if a.watchdog != nil {
+		a.watchdog.Stop()
+	}
+	if a.stuck {
+		a.stuck = false
+		s.stuck--
+		if a.lane != nil {
+			a.lane.stuck--
+		}
+	}
+}

@@ -1,0 +1,456 @@
+package sdk
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// session is a worker's state across reconnects: its running attempts, its unacknowledged reports,
+// and the expiry of its leases. worker_stream.go connects it to the leader.
+type session struct {
+	worker *Worker
+	log    *slog.Logger
+	base   context.Context // parent of the tasks' contexts: Run's values without its cancellation
+	slots  int
+	work   chan *attempt // passes an attempt to an idle goroutine
+	idlers atomic.Int32
+	over   chan struct{} // closed when Run returns
+	wake   chan struct{} // capacity 1; tells the sender that there is something to send
+	// quiet, capacity 1, tells drain that nothing is running or left to report.
+	quiet  chan struct{}
+	giveUp chan error // capacity 1; the worker is stuck and must exit
+
+	failureLog failureLog
+
+	mu      sync.Mutex // guards what follows
+	id      uint64
+	nonce   []byte // identifies the next session to open
+	running map[fence]*attempt
+	lanes   map[string]*lane // by queue; nil if the queues share slots
+	vacant  []*lane          // lanes in which the current message has vacated a slot
+	// reports holds all unacknowledged reports. Those in waiting have not been sent on the current
+	// stream. Those in later were rejected temporarily, and are sent again with the next heartbeat.
+	reports        map[fence]*apiv1.Report
+	waiting, later []*apiv1.Report
+	progress       map[fence]*apiv1.Progress
+	logs           logBuffer                // unsent task logs
+	finalLogs      map[fence]*apiv1.TaskLog // final lines of finished tasks, resent with their reports until acknowledged
+	draining       bool                     // accept no more tasks
+	drainSent      bool                     // the current stream has been told about the drain
+	leaving        bool                     // send a goodbye once all reports are sent
+	goodbyeSent    bool                     // the goodbye has been sent
+	stale          int                      // reports rejected because their lease had expired
+	connected      bool                     // the leader has welcomed the current stream
+	stats          map[string]*taskStats    // by task, for Metrics; the map itself never changes
+
+	failures     map[fence]*apiv1.Assignment // of unacknowledged failures, to log a dead task
+	stuck        int                         // running attempts that are stuck
+	stuckReports bool                        // the cluster supports Failure.stuck
+
+	ttl, beat time.Duration
+	beatSent  time.Time // of the unacknowledged heartbeat, or zero
+	// leaseUntil is the earliest time at which the leader may reassign this session's tasks: the
+	// send time of the last acknowledged heartbeat plus the TTL.
+	leaseUntil  time.Time
+	lease       *time.Timer        // fires at leaseUntil
+	beatsPaused bool               // see pauseHeartbeats
+	hangUp      context.CancelFunc // ends the current stream
+
+	outage outage
+}
+
+func newSession(ctx context.Context, w *Worker) *session {
+	s := &session{
+		worker: w, log: w.cfg.Logger.With("worker", w.cfg.Name),
+		base:     context.WithoutCancel(ctx),
+		work:     make(chan *attempt),
+		over:     make(chan struct{}),
+		wake:     make(chan struct{}, 1),
+		quiet:    make(chan struct{}, 1),
+		giveUp:   make(chan error, 1),
+		failures: map[fence]*apiv1.Assignment{},
+		nonce:    newNonce(),
+		running:  map[fence]*attempt{}, reports: map[fence]*apiv1.Report{}, progress: map[fence]*apiv1.Progress{},
+		hangUp: func() {}, stats: make(map[string]*taskStats, len(w.tasks)),
+	}
+	for name := range w.tasks {
+		s.stats[name] = new(taskStats)
+	}
+	for _, n := range w.cfg.Queues {
+		s.slots += n
+	}
+	if w.cfg.Slots > 0 {
+		s.slots = w.cfg.Slots // the queues share the slots by weight
+		return s
+	}
+	s.lanes = make(map[string]*lane, len(w.cfg.Queues))
+	for q, n := range w.cfg.Queues {
+		s.lanes[q] = &lane{queue: q, slots: n, limit: max(0, min(w.cfg.Prefetch, (slotsMax-s.slots)/len(w.cfg.Queues)))}
+	}
+	return s
+}
+
+func newNonce() []byte {
+	b := make([]byte, 16)
+	rand.Read(b)
+	return b
+}
+
+// run is Worker.Run.
+func (s *session) run(ctx context.Context) error {
+	life, end := context.WithCancel(s.base)
+	var streams sync.WaitGroup
+	failed := make(chan error, 1)
+	streams.Go(func() { failed <- s.keepConnected(life) })
+	defer close(s.over)
+	defer s.stopLease()
+	defer streams.Wait()
+	defer end()
+	select {
+	case err := <-failed:
+		s.cancelAll(ErrDraining)
+		return err
+	case <-ctx.Done():
+		return s.drain(failed)
+	case err := <-s.giveUp:
+		return errors.Join(err, s.drain(failed))
+	}
+}
+
+// leaveTime limits the wait for a response to the goodbye. Without one, the session ends by its
+// TTL.
+const leaveTime = 2 * time.Second
+
+// drain waits for the running tasks, and then closes the session.
+func (s *session) drain(failed <-chan error) error {
+	limit := s.worker.cfg.DrainTimeout
+	s.log.Info("worker drains", "running", s.startDrain(), "timeout", limit)
+	half, full := time.NewTimer(limit/2), time.NewTimer(limit)
+	defer half.Stop()
+	defer full.Stop()
+	for waiting := true; waiting; {
+		select {
+		case <-s.quiet:
+			waiting = false
+		case <-half.C:
+			s.cancelAll(ErrDraining)
+		case <-full.C:
+			s.log.Warn("releasing unfinished tasks", "tasks", s.releaseAll())
+			waiting = false
+		case err := <-failed:
+			return err
+		}
+	}
+	s.leave()
+	bye := time.NewTimer(leaveTime)
+	defer bye.Stop()
+	select {
+	case <-failed: // the leader has closed the stream
+	case <-bye.C:
+	}
+	s.log.Info("worker stopped")
+	return nil
+}
+
+func (s *session) startDrain() (running int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.draining = true
+	for _, l := range s.lanes {
+		s.releaseWaiting(l)
+	}
+	for _, a := range s.running {
+		if a.batch != nil {
+			a.batch.releaseUnstarted()
+		}
+	}
+	s.wakeUp()
+	s.checkQuiet()
+	return len(s.running)
+}
+
+func (s *session) leave() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leaving = true
+	s.wakeUp()
+}
+
+// checkQuiet tells drain when only stuck handlers remain. Precondition: mu is held.
+func (s *session) checkQuiet() {
+	if s.draining && len(s.running) == s.stuck && len(s.reports) == 0 {
+		select {
+		case s.quiet <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// wakeUp tells the sender that there is something to send. Precondition: mu is held.
+func (s *session) wakeUp() {
+	select {
+	case s.wake <- struct{}{}:
+	default: // a wake-up is already pending
+	}
+}
+
+// cancelAll cancels the running attempts and drops the prefetched ones.
+func (s *session) cancelAll(cause error) {
+	s.mu.Lock()
+	s.dropUnstarted()
+	s.mu.Unlock()
+	for _, a := range s.attempts() {
+		a.cancel(cause)
+	}
+}
+
+// releaseAll releases the running attempts without waiting for their handlers, and returns their
+// number.
+func (s *session) releaseAll() (n int) {
+	for _, a := range s.attempts() {
+		a.cancel(ErrDraining)
+		if a.batch != nil {
+			s.release(a.batch)
+		} else {
+			a.reportAndStartNext(released(a.msg.Fence, a.msg.Task), 0)
+		}
+		n++
+	}
+	return n
+}
+
+func (s *session) release(b *itemBatch) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b.release()
+}
+
+func (s *session) attempts() []*attempt {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := make([]*attempt, 0, len(s.running))
+	for _, a := range s.running {
+		all = append(all, a)
+	}
+	return all
+}
+
+// assign starts the attempts that the leader has dispatched. It ignores known ones, which the
+// leader repeats after a reconnect. Precondition: mu is held.
+func (s *session) assign(assignments []*apiv1.Assignment) {
+	if len(assignments) > 0 && time.Now().After(s.leaseUntil) {
+		// The process was paused and the message is stale. The leader resends what is still valid.
+		s.hangUp()
+		return
+	}
+	if s.beatsPaused {
+		s.wakeUp()
+	}
+	for _, m := range assignments {
+		f := fenceOf(m.Fence)
+		switch {
+		case s.running[f] != nil, s.reports[f] != nil:
+		case s.draining:
+			for i := range 1 + len(m.Items) {
+				s.post(f.after(i), released(f.after(i).proto(), taskAfter(m.Task, i)))
+			}
+		default:
+			a := &attempt{session: s, msg: m, fence: f}
+			a.ctx, a.cancel = context.WithCancelCause(context.WithValue(s.base, attemptKey{}, a))
+			if len(m.Items) > 0 {
+				a.batch = newItemBatch(a)
+			}
+			s.place(a)
+		}
+	}
+}
+
+// post queues a report. Precondition: mu is held.
+func (s *session) post(f fence, r *apiv1.Report) {
+	s.reports[f] = r
+	s.waiting = append(s.waiting, r)
+	s.wakeUp()
+}
+
+// renew extends the lease from the send time of an acknowledged message. Precondition: mu is held.
+func (s *session) renew(sent time.Time) {
+	s.leaseUntil = sent.Add(s.ttl)
+	left := time.Until(s.leaseUntil)
+	if s.lease == nil {
+		s.lease = time.AfterFunc(left, s.expire)
+		return
+	}
+	s.lease.Reset(left)
+}
+
+func (s *session) stopLease() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lease != nil {
+		s.lease.Stop()
+	}
+	if s.logs.timer != nil {
+		s.logs.timer.Stop()
+	}
+	for _, l := range s.lanes {
+		if l.timer != nil {
+			l.timer.Stop()
+		}
+	}
+}
+
+// expire cancels all attempts if the lease has expired, because other workers may now run them.
+func (s *session) expire() {
+	s.mu.Lock()
+	expired := !time.Now().Before(s.leaseUntil)
+	switch {
+	case expired && s.beatsPaused:
+		s.renew(time.Now())
+		expired = false
+	case expired:
+		s.dropUnstarted()
+		s.hangUp() // the stream has stopped responding
+	}
+	s.mu.Unlock()
+	if !expired {
+		return
+	}
+	if all := s.attempts(); len(all) > 0 {
+		s.log.Warn("no response from the cluster within the lease TTL: canceling running tasks", "tasks", len(all))
+		for _, a := range all {
+			a.cancel(ErrLeaseLost)
+		}
+	}
+}
+
+// receive handles one message from the leader.
+func (s *session) receive(m *apiv1.WorkResponse) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, ack := range m.Acks {
+		s.acknowledge(ack)
+	}
+	for _, r := range m.Revokes {
+		s.revoke(fenceOf(r.Fence), revokeCause(r.Cause, r.Reason))
+	}
+	if m.Heartbeat && !s.beatSent.IsZero() {
+		if s.beatSent.Add(s.ttl).After(s.leaseUntil) { // a later poll may have been answered first
+			s.renew(s.beatSent)
+		}
+		s.beatSent = time.Time{}
+	}
+	s.fillVacated()
+	s.assign(m.Assignments)
+	s.checkQuiet()
+}
+
+// acknowledge handles the response to a report. Precondition: mu is held.
+func (s *session) acknowledge(ack *apiv1.Ack) {
+	f := fenceOf(ack.Fence)
+	r := s.reports[f]
+	if r == nil {
+		return // the report was sent twice
+	}
+	if !ack.Accepted && isTransient(ack.Code) {
+		s.later = append(s.later, r)
+		return
+	}
+	delete(s.reports, f)
+	delete(s.finalLogs, f)
+	if failure := r.GetFailure(); failure != nil {
+		if m := s.failures[f]; m != nil && ack.Dead {
+			s.failureLog.dead(s.log, m, failure)
+		}
+		delete(s.failures, f)
+	}
+	switch {
+	case ack.Accepted:
+	case ack.Code == "STALE" && r.GetFailure().GetTimeout(): // the cluster had timed it out already
+	case ack.Code == "STALE":
+		s.stale++
+		s.log.Warn("report rejected: the lease had expired", "fence", f.String(), "step", r.Task.GetStep(),
+			"shard", r.Task.GetShard(), "message", ack.Message, "refused", s.stale)
+	case ack.Code == "CANCELED":
+		s.log.Debug("report rejected: the job had already finished", "fence", f.String(), "message", ack.Message)
+	case r.Items != nil:
+		s.splitReport(r)
+	default:
+		s.log.Warn("report rejected", "fence", f.String(), "code", ack.Code, "message", ack.Message)
+		s.replace(r, ack)
+	}
+}
+
+// isTransient reports whether a rejection is temporary, so that the same request can be sent again.
+func isTransient(code string) bool {
+	return code == "OVERLOADED" || code == "NO_LEADER" || code == "NOT_LEADER" || code == "OUTCOME_UNKNOWN"
+}
+
+// replace substitutes a rejected report, so that the task does not stay leased forever. A result
+// becomes a permanent failure, and a failure becomes a release.
+func (s *session) replace(r *apiv1.Report, ack *apiv1.Ack) {
+	next := released(r.Fence, r.Task)
+	switch r.Outcome.(type) {
+	case *apiv1.Report_Result:
+		if ack.Code == "NOT_FOUND" { // the upload expired before the report; not the task's fault
+			break
+		}
+		next.Outcome = &apiv1.Report_Failure{Failure: &apiv1.Failure{
+			Error:     &apiv1.TaskError{Type: "sdk.Refused", Message: clip("the result was refused: "+ack.Code+": "+ack.Message, maxErrorMessage)},
+			Permanent: true,
+		}}
+	case *apiv1.Report_Release:
+		return
+	}
+	s.post(fenceOf(r.Fence), next)
+}
+
+// revokeCause returns the context cause of a revoked attempt, including the canceler's reason.
+func revokeCause(cause, reason string) error {
+	err := ErrLeaseLost
+	switch cause {
+	case "TIMEOUT": // HardTimeout, HeartbeatTimeout
+		return context.DeadlineExceeded
+	case "JOB_CANCELED", "JOB_EXPIRED":
+		err = ErrJobCanceled
+	case "JOB_FAILED":
+		err = ErrJobFailed
+	}
+	if reason != "" {
+		return fmt.Errorf("%w: %s", err, reason)
+	}
+	return err
+}
+
+// revoke cancels an attempt. Precondition: mu is held.
+func (s *session) revoke(f fence, cause error) {
+	if b := s.batchOf(f); b != nil {
+		b.revoke(f, cause)
+		return
+	}
+	a := s.running[f]
+	if a == nil {
+		return
+	}
+	lost := errors.Is(cause, ErrLeaseLost)
+	switch {
+	case !s.withdraw(a):
+		if lost {
+			a.leaseLost.Store(true)
+			s.vacate(a)
+		}
+		a.cancel(cause)
+		s.watch(a)
+	case lost:
+		s.dismiss(a, cause)
+	default:
+		s.releaseUnstarted(a) // the leader counts its slot until it is reported
+	}
+}

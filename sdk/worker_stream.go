@@ -1,0 +1,410 @@
+package sdk
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/internal/conn"
+)
+
+// workStream is a Work stream, or a polledWork.
+type workStream interface {
+	Send(*apiv1.WorkRequest) error
+	Receive() (*apiv1.WorkResponse, error)
+	CloseRequest() error
+}
+
+// keepConnected reconnects until ctx is done, the goodbye is sent, or the cluster rejects the
+// worker permanently.
+func (s *session) keepConnected(ctx context.Context) error {
+	c := s.worker.client
+	ctx, cancel := c.untilClosed(ctx)
+	defer cancel()
+	defer s.outage.ends()
+	var pause backoff
+	for ctx.Err() == nil {
+		s.outage.begins(s.warnOutage)
+		base, api := c.pick(ctx)
+		polling := !c.router.CarriesStreams(base)
+		until, stop := c.router.UntilBetter(ctx, base, polling)
+		welcomed, err := s.connect(until, base, api, polling)
+		moved := errors.Is(context.Cause(until), conn.ErrBetterRoute)
+		stop()
+		if s.isGoodbyeSent() || ctx.Err() != nil {
+			break
+		}
+		if moved {
+			continue
+		}
+		s.outage.failed(err)
+		v := c.classify(base, err)
+		// STALE means that the session expired before the worker noticed, as after kill -STOP and
+		// -CONT. The next hello opens a new session and drops the held attempts.
+		if v.final && !errors.Is(v.err, ErrLeaseLost) {
+			return v.err
+		}
+		if welcomed {
+			pause.reset()
+			s.log.Info("worker lost its stream", "node", base, "error", err)
+		} else {
+			s.log.Debug("worker found no leader", "node", base, "error", err)
+		}
+		pause.wait(ctx, v)
+	}
+	if cause := context.Cause(ctx); errors.Is(cause, ErrClosed) {
+		return cause
+	}
+	return nil
+}
+
+// warnOutage warns that the worker is running but has no leader.
+func (s *session) warnOutage(last error) {
+	if unreachable := s.worker.client.reach.err(); unreachable != nil {
+		last = unreachable
+	} else if last == nil {
+		last = errors.New("the first try has had no response yet")
+	}
+	s.log.Warn("worker cannot reach a leader; still retrying", "error", last)
+}
+
+func (s *session) isGoodbyeSent() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.goodbyeSent
+}
+
+func (s *session) setGoodbyeSent() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.goodbyeSent = true
+}
+
+// connect serves one stream until it ends. welcomed reports that the leader accepted the worker.
+func (s *session) connect(ctx context.Context, base string, api apiv1connect.FanfoldClient, polling bool) (welcomed bool, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var stream workStream
+	if polling {
+		stream = newPolledWork(ctx, s, base, api)
+	} else {
+		stream = api.Work(ctx)
+	}
+	sent := time.Now()
+	// A failed Send returns io.EOF, and Receive returns the reason.
+	if err := stream.Send(&apiv1.WorkRequest{Hello: s.hello(cancel)}); err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	welcomeTimer := time.AfterFunc(conn.TryTimeout, cancel)
+	first, err := stream.Receive()
+	if !welcomeTimer.Stop() || err != nil {
+		if err == nil {
+			err = context.DeadlineExceeded
+		}
+		return false, err
+	}
+	if first.Welcome == nil {
+		return false, &APIError{Code: "INTERNAL", Message: "the stream did not begin with a welcome"}
+	}
+	s.welcome(first.Welcome, sent)
+	s.receive(first)
+	ended := make(chan error, 1)
+	var receiver sync.WaitGroup
+	receiver.Go(func() {
+		for {
+			m, err := stream.Receive()
+			if err != nil {
+				ended <- err
+				return
+			}
+			s.receive(m)
+		}
+	})
+	err = s.sendAll(stream, ended)
+	s.disconnected()
+	cancel()
+	if polling {
+		receiver.Wait() // the next hello must include what it still delivers
+	}
+	return true, err
+}
+
+// disconnected records that the stream has ended.
+func (s *session) disconnected() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.connected, s.beatsPaused = false, false
+}
+
+// hello builds the first message of a stream, which opens or resumes the session and lists the
+// leases that the worker holds.
+func (s *session) hello(hangUp context.CancelFunc) *apiv1.Hello {
+	cfg := &s.worker.cfg
+	h := &apiv1.Hello{
+		Namespace: s.worker.client.cfg.Namespace, Worker: cfg.Name, Labels: cfg.Labels, TtlMs: cfg.LeaseTTL.Milliseconds(),
+		Slots: uint32(cfg.Slots), Strict: cfg.Strict, Version: cfg.Version, Items: true, Isolate: true,
+	}
+	for _, q := range slices.Sorted(maps.Keys(cfg.Queues)) {
+		h.Queues = append(h.Queues, &apiv1.QueueSlots{Queue: q, Slots: uint32(cfg.Queues[q])})
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.worker.tasks)) {
+		core := s.worker.tasks[name]
+		h.Kinds = append(h.Kinds, &apiv1.TaskKind{Name: name, Types: core.types, Defaults: core.announced()})
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hangUp = hangUp
+	s.beatSent = time.Time{}
+	s.drainSent = false
+	h.Session, h.Nonce = s.id, s.nonce
+	s.waiting, s.later = nil, nil
+	for _, r := range s.reports { // their acknowledgments may have been lost
+		s.waiting = append(s.waiting, r)
+	}
+	for f, a := range s.running {
+		if a.progress.GetAwaiting() != "" { // a new leader needs it, and the handler will not repeat it
+			s.progress[f] = a.progress
+		}
+	}
+	h.Held = s.held()
+	return h
+}
+
+// held lists the attempts that are running, prefetched, or reported but not acknowledged.
+// Precondition: mu is held.
+func (s *session) held() (all []*apiv1.Fence) {
+	for _, r := range s.reports {
+		all = append(all, r.Fence)
+		for i := range r.Items[min(1, len(r.Items)):] {
+			all = append(all, fenceOf(r.Fence).after(i+1).proto())
+		}
+	}
+	for f, a := range s.running {
+		if a.batch != nil {
+			all = append(all, a.batch.held()...)
+		} else if !a.leaseLost.Load() {
+			all = append(all, f.proto())
+		}
+	}
+	return all
+}
+
+// welcome handles the leader's response to a hello. sent is a time just before the hello was sent.
+func (s *session) welcome(w *apiv1.Welcome, sent time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ttl = time.Duration(w.TtlMs) * time.Millisecond
+	s.beat = time.Duration(w.HeartbeatMs) * time.Millisecond
+	if s.beat <= 0 {
+		s.beat = max(s.ttl/3, 100*time.Millisecond)
+	}
+	s.renew(sent)
+	s.stuckReports = w.StuckReports
+	for _, f := range w.Drop {
+		s.revoke(fenceOf(f), ErrLeaseLost)
+	}
+	if !w.Resumed {
+		for f, a := range s.running { // they were leased to the previous session
+			if a.batch != nil {
+				a.batch.dropUnstarted()
+			}
+			s.revoke(f, ErrLeaseLost)
+		}
+		s.nonce = newNonce()
+	}
+	s.resetPrefetch(w.Resumed)
+	s.outage.ends()
+	s.log.Info("worker is connected", "session", w.Session, "resumed", w.Resumed, "dropped", len(w.Drop))
+	s.id = w.Session
+	s.connected = true
+}
+
+// sendAll sends reports, logs and heartbeats, in as few messages as possible, until the stream
+// ends.
+func (s *session) sendAll(stream workStream, ended <-chan error) error {
+	ticker := time.NewTicker(s.beat)
+	defer ticker.Stop()
+	beat := false
+	for {
+		for m := s.take(beat); m != nil; m = s.take(false) {
+			if err := stream.Send(m); errors.Is(err, io.EOF) {
+				return <-ended // Receive returns the reason
+			} else if err != nil {
+				return err
+			}
+			if m.Goodbye {
+				s.setGoodbyeSent()
+				stream.CloseRequest()
+				return <-ended
+			}
+		}
+		beat = false
+		unpaused := s.pauseHeartbeats(ticker)
+		select {
+		case <-unpaused:
+			beat = true
+		case <-s.wake:
+			// Tasks that arrived in one message tend to finish together. Yield, so that their
+			// reports share a message.
+			runtime.Gosched()
+		case <-ticker.C:
+			beat = true
+		case err := <-ended:
+			return err
+		}
+	}
+}
+
+// Limits on one message, so that a heartbeat is never delayed for long.
+const (
+	maxReports     = 1000
+	maxReportBytes = 1 << 20
+)
+
+// take builds the next message, or returns nil if there is nothing to send.
+func (s *session) take(beat bool) *apiv1.WorkRequest {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m := &apiv1.WorkRequest{}
+	if beat {
+		s.addHeartbeat(m)
+	}
+	s.takeReports(m)
+	if len(s.logs.all) > 0 && (beat || s.logs.due || m.Reports != nil) {
+		s.takeLogs(m)
+	}
+	for f, p := range s.progress {
+		m.Progress = append(m.Progress, p)
+		delete(s.progress, f)
+	}
+	s.takePrefetch(m)
+	if s.draining && !s.drainSent {
+		m.Drain, s.drainSent = true, true
+	}
+	if s.leaving && len(s.waiting) == 0 && !s.goodbyeSent {
+		m.Goodbye = true
+	}
+	// Progress alone is not worth a message until flushInterval has passed.
+	due := s.logs.due
+	s.logs.due = false
+	if m.Reports == nil && m.Logs == nil && !(due && m.Progress != nil) && !m.Heartbeat && m.Prefetch == nil && !m.Drain && !m.Goodbye {
+		for _, p := range m.Progress {
+			s.progress[fenceOf(p.Fence)] = p
+		}
+		return nil
+	}
+	return m
+}
+
+// addHeartbeat adds a heartbeat to m, and requeues the temporarily rejected reports. Only one
+// heartbeat is in flight at a time, so that each response can be matched with its send time.
+// Precondition: mu is held.
+func (s *session) addHeartbeat(m *apiv1.WorkRequest) {
+	if s.beatSent.IsZero() {
+		m.Heartbeat, s.beatSent = true, time.Now()
+	}
+	s.waiting = append(s.waiting, s.later...)
+	s.later = nil
+}
+
+// takeReports moves as many waiting reports to m as fit, each with its task's final log lines.
+// Precondition: mu is held.
+func (s *session) takeReports(m *apiv1.WorkRequest) {
+	n, size := 0, 0
+	for n < len(s.waiting) && n < maxReports && (n == 0 || size < maxReportBytes) {
+		r := s.waiting[n]
+		f := fenceOf(r.Fence)
+		size += len(r.GetResult().GetInline()) + 64
+		for _, one := range r.Items {
+			size += len(one) + 2
+		}
+		if b := s.logs.take(f); b != nil {
+			if s.finalLogs == nil {
+				s.finalLogs = map[fence]*apiv1.TaskLog{}
+			}
+			s.finalLogs[f] = b.msg
+		}
+		if l := s.finalLogs[f]; l != nil {
+			m.Logs = append(m.Logs, l)
+			size += proto.Size(l)
+		}
+		n++
+	}
+	if n > 0 {
+		m.Reports = s.waiting[:n:n]
+		s.waiting = s.waiting[n:]
+	}
+}
+
+// pauseHeartbeats stops the heartbeats of an idle worker while the simulated network is stable, and
+// restarts them otherwise. The caller must send a heartbeat when the returned channel, which may be
+// nil, is closed.
+func (s *session) pauseHeartbeats(beats *time.Ticker) (over <-chan struct{}) {
+	stability := &s.worker.client.stability
+	if !stability.Simulated() {
+		return nil
+	}
+	over = stability.Stable()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	pause := over != nil && len(s.running)+len(s.reports)+len(s.logs.all) == 0 && s.beatSent.IsZero()
+	if pause != s.beatsPaused {
+		s.beatsPaused = pause
+		s.renew(time.Now())
+		beats.Stop()
+		if !pause {
+			beats.Reset(s.beat)
+		}
+	}
+	if pause {
+		return over
+	}
+	return nil
+}
+
+// outage tracks a period in which a worker has no stream to a leader.
+type outage struct {
+	mu    sync.Mutex // guards what follows
+	timer *time.Timer
+	last  error
+}
+
+// begins is called before each try. It calls warn once per outage, after outageWarning.
+func (o *outage) begins(warn func(last error)) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.timer != nil {
+		return
+	}
+	o.last = nil
+	o.timer = time.AfterFunc(outageWarning, func() {
+		o.mu.Lock()
+		last := o.last
+		o.mu.Unlock()
+		warn(last)
+	})
+}
+
+func (o *outage) failed(err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.last = err
+}
+
+func (o *outage) ends() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.timer != nil {
+		o.timer.Stop()
+		o.timer = nil
+	}
+}
