@@ -28,7 +28,8 @@ func (f roundTrips) RoundTrip(r *http.Request) (*http.Response, error) {
 	return f(r), nil
 }
 
-// TestClient_AProxyThatAsksForAPauseGetsIt: calls, and searches for the leader, come when it is over; nobody is told that there is no node.
+// Calls and leader searches wait out a proxy's Retry-After, and the client does not report the
+// cluster as unreachable.
 func TestClient_AProxyThatAsksForAPauseGetsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -58,7 +59,6 @@ func TestClient_AProxyThatAsksForAPauseGetsIt(t *testing.T) {
 	})
 }
 
-// TestClient_APauseBeyondTheDeadlineIsSaid.
 func TestClient_APauseBeyondTheDeadlineIsSaid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, err := NewClient(ClientConfig{HTTPClient: &http.Client{Transport: roundTrips(func(r *http.Request) *http.Response {
@@ -74,7 +74,8 @@ func TestClient_APauseBeyondTheDeadlineIsSaid(t *testing.T) {
 	})
 }
 
-// olderNode takes any job but one with a key, whose graph it refuses, and knows no other call.
+// olderNode accepts any job without a key, rejects the graph of one with a key, and implements no
+// other call.
 type olderNode struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	version atomic.Uint32

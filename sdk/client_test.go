@@ -22,7 +22,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
-// accept answers jobs as new.
+// accept responds that all jobs were created.
 func accept(jobs []*apiv1.Job) []*apiv1.SubmitResult {
 	var results []*apiv1.SubmitResult
 	for _, j := range jobs {
@@ -31,8 +31,8 @@ func accept(jobs []*apiv1.Job) []*apiv1.SubmitResult {
 	return results
 }
 
-// gatedNode is a client of a node that answers submissions once gate is closed, and the number of jobs of each message
-// that it has got.
+// gatedNode returns a client of a node that responds to submissions once gate is closed, and the
+// number of jobs in each request that it has received.
 func gatedNode(t *testing.T) (c *sdk.Client, gate chan struct{}, messages func() []int) {
 	n := pipenet.New()
 	var mu sync.Mutex
@@ -60,7 +60,7 @@ func (slow) MarshalJSON() ([]byte, error) {
 	return []byte("1"), nil
 }
 
-// TestCall_EndsAtTheDeadline goes through the ways in which nothing comes back.
+// The cases are the different ways of getting no response.
 func TestCall_EndsAtTheDeadline(t *testing.T) {
 	hang := func(ctx context.Context, _ []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
 		<-ctx.Done()
@@ -129,7 +129,7 @@ func TestClose_EndsCallsInFlight(t *testing.T) {
 				t.Errorf("error %v", err)
 			}
 		}
-		for range 1000 { // a call that is made after all is answered, now and then, before it is ended
+		for range 1000 { // repeated, because a call that slips through only sometimes succeeds
 			if _, err := c.Status(t.Context(), "x"); !errors.Is(err, sdk.ErrClosed) {
 				t.Fatalf("call after Close: %v", err)
 			}
@@ -137,7 +137,7 @@ func TestClose_EndsCallsInFlight(t *testing.T) {
 	})
 }
 
-// neverTell listens until the client has gone.
+// neverTell reads the stream without responding until the client disconnects.
 func neverTell(_ context.Context, s *awaitStream) (err error) {
 	for err == nil {
 		_, err = s.Receive()
@@ -145,7 +145,7 @@ func neverTell(_ context.Context, s *awaitStream) (err error) {
 	return err
 }
 
-// TestRetry_SecondTryOfARetryThatWorked: the answer to the first was lost, so the second finds the job running.
+// The response to the first try was lost, so the second finds the job running.
 func TestRetry_SecondTryOfARetryThatWorked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -167,7 +167,7 @@ func TestRetry_SecondTryOfARetryThatWorked(t *testing.T) {
 	})
 }
 
-// TestChange_ARefusalAfterOneThatWasCertainIsTold: only a try that may have worked explains that there is nothing left to do.
+// A rejection counts as success only after a try with an unknown outcome.
 func TestChange_ARefusalAfterOneThatWasCertainIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -180,7 +180,7 @@ func TestChange_ARefusalAfterOneThatWasCertainIsTold(t *testing.T) {
 		c := dial(t, n, "a:1")
 		for _, x := range []struct {
 			answers []string
-			kind    error // nil: it has worked
+			kind    error // nil means success
 		}{
 			{[]string{"NO_LEADER", "NOT_ENDED"}, sdk.ErrNotEnded},
 			{[]string{"OVERLOADED", "NOT_LEADER", "NOT_ENDED"}, sdk.ErrNotEnded},
@@ -196,7 +196,7 @@ func TestChange_ARefusalAfterOneThatWasCertainIsTold(t *testing.T) {
 	})
 }
 
-// TestChange_TheDeadlineOfATryOnItsWay: nobody knows whether it has worked, and a read has no such question.
+// A write that is in flight at the deadline has an unknown outcome; a read does not.
 func TestChange_TheDeadlineOfATryOnItsWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -217,7 +217,7 @@ func TestChange_TheDeadlineOfATryOnItsWay(t *testing.T) {
 	})
 }
 
-// TestCall_ARefusalAfterATryThatMayHaveWorkedIsNotCertain: the conflict may be with what the first try has done.
+// The first try may have caused the conflict.
 func TestCall_ARefusalAfterATryThatMayHaveWorkedIsNotCertain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -280,7 +280,7 @@ func TestNewClient_ReportsAllMistakes(t *testing.T) {
 	}
 }
 
-// soon is how long a person waits for a word.
+// soon is the time within which the user must be told that no node responds.
 const soon = 3 * time.Second
 
 func TestCall_ThatReachesNobodySaysSoSoon(t *testing.T) {
@@ -316,7 +316,7 @@ func TestCall_ThatReachesNobodySaysSoSoon(t *testing.T) {
 					}
 				}
 				serve(t, n, "a:1", &scripted{submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) { return accept(jobs), nil }})
-				if _, err := tInc.Submit(t.Context(), c, 1); err != nil { // the client is as good as new
+				if _, err := tInc.Submit(t.Context(), c, 1); err != nil { // the client still works
 					t.Errorf("when a node runs: %v", err)
 				}
 			})
@@ -361,7 +361,7 @@ func TestCall_WithADeadlineHasAllOfItsTimeAndALineSaysWhyItWaits(t *testing.T) {
 	})
 }
 
-// TestWorker_ThatReachesNobodySaysSoSoon: also when nobody has given it a logger.
+// The warning is logged even without a configured logger.
 func TestWorker_ThatReachesNobodySaysSoSoon(t *testing.T) {
 	var said logs
 	before := slog.Default()
@@ -413,7 +413,7 @@ func TestFromEnv_IsAskedForAndNeverTakenByItself(t *testing.T) {
 	}
 }
 
-// TestClient_GivenHTTPSItNeverSpeaksPlainHTTP: a proxy ends TLS before the node, which names the leader by a plain address.
+// A proxy terminates TLS, and the node advertises the leader by a plain HTTP address.
 func TestClient_GivenHTTPSItNeverSpeaksPlainHTTP(t *testing.T) {
 	var plain atomic.Int64
 	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

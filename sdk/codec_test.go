@@ -58,8 +58,8 @@ func anyDoc(t *rapid.T, depth int) any {
 	return list
 }
 
-// TestCodec_EveryDocumentComesBack, alone and among what the engine makes of encoded values, and a list
-// stays a list of as many items at every depth.
+// Documents survive a round trip, alone and inside the values that the engine builds. A list keeps
+// its length at every depth.
 func TestCodec_EveryDocumentComesBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := testCodec(&testing.T{}, "1", "1")

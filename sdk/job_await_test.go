@@ -39,7 +39,7 @@ func TestReadResult_GoesOnWhereItBroke(t *testing.T) {
 func TestAwait_SharedStreamIsAskedAgainAfterItBreaks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
-		var streams []int // ids that each stream was asked
+		var streams []int // the IDs requested on each stream
 		serve(t, n, "a:1", &scripted{await: func(ctx context.Context, s *awaitStream) error {
 			streams = append(streams, 0)
 			me := len(streams) - 1
@@ -95,7 +95,7 @@ func TestAwait_SharedStreamIsAskedAgainAfterItBreaks(t *testing.T) {
 	})
 }
 
-// TestAwait_TakesAnIDInAnyCase: a node answers with the id as it writes it.
+// A node responds with the ID in upper case.
 func TestAwait_TakesAnIDInAnyCase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()

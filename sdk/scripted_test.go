@@ -20,9 +20,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
-// A real node does not lose an answer when a test wants it to. So what the client and the worker do about
-// lost answers, wrong nodes and silence is tested against a node that follows a script. What they do
-// together with the real one is tested in sdktest.
+// A real node cannot be made to lose a response on demand, so the handling of lost responses,
+// redirects and silence is tested against a scripted node. Package sdktest has the tests with real
+// nodes.
 
 // scripted is one node. A test fills in the calls that it expects; others are unimplemented.
 type scripted struct {
@@ -127,7 +127,7 @@ func (s *scripted) ReadValue(_ context.Context, r *connect.Request[apiv1.ReadVal
 	return nil
 }
 
-// refusal is an error as the server answers it.
+// refusal returns an error in the server's format.
 func refusal(code connect.Code, info *apiv1.ErrorInfo) error {
 	err := connect.NewError(code, nil)
 	if d, e := connect.NewErrorDetail(info); e == nil {
@@ -146,7 +146,7 @@ func serve(t *testing.T, n *pipenet.Network, address string, s *scripted) (stop 
 	return serveSeen(t, n, address, s, func(*http.Request) {})
 }
 
-// serveSeen is serve, and seen is told each request before it is answered.
+// serveSeen is serve, and calls seen before it handles each request.
 func serveSeen(t *testing.T, n *pipenet.Network, address string, s *scripted, seen func(*http.Request)) (stop func()) {
 	t.Helper()
 	l, err := n.Listen(address)
@@ -163,7 +163,8 @@ func serveSeen(t *testing.T, n *pipenet.Network, address string, s *scripted, se
 	})}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
-	ctx, cancel := context.WithCancel(context.Background()) // by HTTP/1.1 the handler of a stream does not hear of its end
+	// over HTTP/1.1, a stream's handler is not told that the server has stopped
+	ctx, cancel := context.WithCancel(context.Background())
 	server.BaseContext = func(net.Listener) context.Context { return ctx }
 	go server.Serve(l)
 	host, _, _ := net.SplitHostPort(address)

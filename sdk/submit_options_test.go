@@ -42,8 +42,7 @@ func overrideClient(t *testing.T) *Client {
 	return c
 }
 
-// TestOverride_ASubmissionWinsOverAllStepsOptions: what it names is replaced in every step, whatever the step or
-// its task said; the rest stays.
+// A submission's options replace those of every step and task. Other options are kept.
 func TestOverride_ASubmissionWinsOverAllStepsOptions(t *testing.T) {
 	g, err := dag.Decode(prepared(t, Queue("fast"), Priority(0), Retry(RetryPolicy{MaxAttempts: 3}), Timeout(5*time.Second)).job.Graph)
 	if err != nil {
@@ -67,7 +66,7 @@ func TestOverride_ASubmissionWinsOverAllStepsOptions(t *testing.T) {
 	}
 }
 
-// TestOverride_TheSameOptionsAreOneGraph: it is rewritten once, and other options do not get it.
+// The rewritten graph is cached for its options, and not shared with other options.
 func TestOverride_TheSameOptionsAreOneGraph(t *testing.T) {
 	a := prepared(t, Queue("fast"), Timeout(time.Second)).job.Graph
 	b := prepared(t, Timeout(time.Second), Queue("fast")).job.Graph
@@ -116,8 +115,8 @@ func TestOverride_StartByIsForOneJob(t *testing.T) {
 	}
 }
 
-// TestOverride_SchedulesAndWebhooksHaveTheOptionsOfTheirWorkflow: what NewWorkflow and NewTask were given for all jobs
-// goes with each tick and message too, and the options of the call win.
+// The job options of NewWorkflow and NewTask apply to scheduled runs and webhook jobs too. The
+// options of the call override them.
 func TestOverride_SchedulesAndWebhooksHaveTheOptionsOfTheirWorkflow(t *testing.T) {
 	var node optionNode
 	_, handler := apiv1connect.NewFanfoldHandler(&node)
@@ -163,7 +162,7 @@ func TestOverride_SchedulesAndWebhooksHaveTheOptionsOfTheirWorkflow(t *testing.T
 
 var overrideHook = NewTask("override.hook", func(context.Context, WebhookEvent[int]) (int, error) { return 0, nil }, JobTimeout(time.Minute))
 
-// optionNode is a node that keeps what it was given for many jobs.
+// optionNode records the schedules and webhook sources that it receives.
 type optionNode struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	graph   []byte

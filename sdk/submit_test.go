@@ -76,7 +76,8 @@ func TestSubmit_ConcurrentCallsShareMessages(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		// One after another, while nothing is answered: a message leaves when as much waits as is on its way, four at most.
+		// Without responses, a request leaves when as many jobs are queued as are in flight, up to
+		// four requests.
 		for range 8 {
 			wg.Go(submit)
 			synctest.Wait()
@@ -121,8 +122,7 @@ func TestSubmit_WhoLeavesBeforeItsMessageIsNotSubmitted(t *testing.T) {
 	})
 }
 
-// TestSubmit_WhatIsPutOffHoldsNobodyBack: a job that the leader does not take at the moment waits for its next try, and
-// is not on its way meanwhile.
+// A job that is waiting for a retry does not count as in flight.
 func TestSubmit_WhatIsPutOffHoldsNobodyBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -151,7 +151,8 @@ func TestSubmit_WhatIsPutOffHoldsNobodyBack(t *testing.T) {
 	})
 }
 
-// TestSubmitBatch_GoesInSeveralMessages: the first is on its way while later inputs are encoded. One that cannot be keeps no other out.
+// The first request is sent while later inputs are being encoded. An input that cannot be encoded
+// does not affect the others.
 func TestSubmitBatch_GoesInSeveralMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, gate, messages := gatedNode(t)
@@ -175,7 +176,7 @@ func TestSubmitBatch_GoesInSeveralMessages(t *testing.T) {
 	})
 }
 
-// TestSubmitBatch_HasTheDefaultTimeoutForItsMessages: not for what the caller's own code takes before.
+// The default timeout does not include the time that encoding takes.
 func TestSubmitBatch_HasTheDefaultTimeoutForItsMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, gate, _ := gatedNode(t)
@@ -246,7 +247,7 @@ func TestSubmit_ErrorsKeepTheirMeaning(t *testing.T) {
 	})
 }
 
-// TestSubmit_ATextThatCannotBeWrittenFailsAlone: what concurrent callers submit goes in common messages.
+// An unencodable job must not fail the other jobs in its request.
 func TestSubmit_ATextThatCannotBeWrittenFailsAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -300,7 +301,7 @@ func TestSubmit_LargeInputIsUploaded(t *testing.T) {
 	})
 }
 
-// TestSubmit_WhoLeavesBetweenTwoTriesIsNotSubmitted: the caller is told that nothing was done, and the message goes on for the others.
+// The caller is told that nothing was stored, and the request is retried for the others.
 func TestSubmit_WhoLeavesBetweenTwoTriesIsNotSubmitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -308,7 +309,7 @@ func TestSubmit_WhoLeavesBetweenTwoTriesIsNotSubmitted(t *testing.T) {
 		var made []string
 		serve(t, n, "a:1", &scripted{leader: "a:1", submit: func(_ context.Context, jobs []*apiv1.Job) ([]*apiv1.SubmitResult, error) {
 			switch {
-			case jobs[0].Key == "": // these two are on their way, so that the next two share a message
+			case jobs[0].Key == "": // these two are in flight, so that the next two share a request
 				time.Sleep(time.Second)
 				return accept(jobs), nil
 			case time.Since(began) < 10*time.Second:

@@ -19,8 +19,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write testdata/surface.txt; read the diff, and commit what you can explain")
 
-// TestSurface_IsWhatWasAgreed lists everything that programs can use. A line that goes or changes breaks
-// somebody's program; a line that comes must be kept for ever.
+// TestSurface_IsWhatWasAgreed compares the exported API with a golden file. Removing or changing a
+// line breaks applications, and an added line must be supported forever.
 func TestSurface_IsWhatWasAgreed(t *testing.T) {
 	var got string
 	for _, dir := range []string{".", "data", "outbox", "sdktest"} {

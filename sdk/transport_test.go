@@ -35,7 +35,8 @@ func (c *counted) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// TestTransport_ASubmissionIsOnePacket: on few connections of their own, that stay open; calls that are rare share one by HTTP/2.
+// Submissions use a few persistent connections of their own. Other calls share one HTTP/2
+// connection.
 func TestTransport_ASubmissionIsOnePacket(t *testing.T) {
 	n := pipenet.New()
 	var mu sync.Mutex
@@ -52,7 +53,8 @@ func TestTransport_ASubmissionIsOnePacket(t *testing.T) {
 	})
 
 	var conns []*counted
-	// used leaves out what was dialed in vain: a submission takes whichever comes first, a new connection or one that becomes free.
+	// used omits connections that were dialed but never used: a submission takes a new connection
+	// or a freed one, whichever comes first.
 	used := func() (http1, http2 []*counted) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -132,7 +134,7 @@ func TestTransport_ASubmissionIsOnePacket(t *testing.T) {
 	}
 }
 
-// TestTransport_ASilentNodeIsLeft: nobody pings the connection of a submission, so the bound of a try has to end it.
+// A submission's connection is not pinged, so the timeout of the try must end it.
 func TestTransport_ASilentNodeIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -156,7 +158,7 @@ func TestTransport_ASilentNodeIsLeft(t *testing.T) {
 	})
 }
 
-// TestTransport_AStreamOfASilentNodeIsLeft: nobody pings its connection either, and it may be silent for hours for good reason.
+// A stream may legitimately be idle for hours, so only a ping can detect a dead node.
 func TestTransport_AStreamOfASilentNodeIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -193,7 +195,7 @@ func TestTransport_AStreamOfASilentNodeIsLeft(t *testing.T) {
 	})
 }
 
-// TestTransport_AnIdleStreamOfSubmissionsMayBreak: the node was started anew meanwhile. Nobody looks for another leader for that, nor waits.
+// The node has restarted meanwhile. The client neither searches for another leader nor backs off.
 func TestTransport_AnIdleStreamOfSubmissionsMayBreak(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -246,7 +248,7 @@ func TestTransport_AnIdleStreamOfSubmissionsEnds(t *testing.T) {
 	})
 }
 
-// TestTransport_ANodeThatDiesWithAFirstMessageIsLeftAtOnce: without an answer on that stream yet.
+// The node dies before its first response on the stream.
 func TestTransport_ANodeThatDiesWithAFirstMessageIsLeftAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()
@@ -275,7 +277,7 @@ func TestTransport_ANodeThatDiesWithAFirstMessageIsLeftAtOnce(t *testing.T) {
 	})
 }
 
-// TestTransport_AProxyOfADeadNodeIsLeftAtOnce: it takes the connection, and closes it without an answer.
+// The proxy accepts the connection and closes it without a response.
 func TestTransport_AProxyOfADeadNodeIsLeftAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := pipenet.New()

@@ -28,7 +28,8 @@ func (s *leaderStream) together(kind string, inputs ...string) {
 	s.send(&apiv1.WorkResponse{Assignments: []*apiv1.Assignment{m}})
 }
 
-// said reads reports until they are about n tasks, and says of each task by its place what it was, oldest first.
+// said reads reports until they cover n tasks, and describes each task's outcome with its position,
+// oldest first.
 func (s *leaderStream) said(n int) []string {
 	s.t.Helper()
 	var all []string
@@ -182,7 +183,7 @@ func TestItems_WhatHasNotBegunGoesBack(t *testing.T) {
 	})
 }
 
-// TestItems_ANewStream: the leader hears of each lease that is held.
+// The hello on a new stream lists every lease that is still held.
 func TestItems_ANewStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		task, gate := gated()

@@ -23,7 +23,7 @@ func fencesTo(n int) []uint64 {
 	return all
 }
 
-// asked reads what the worker says until it asks for a prefetch.
+// asked reads the worker's messages until it requests a prefetch.
 func (s *leaderStream) asked() (prefetch []string) {
 	s.t.Helper()
 	for m := range s.in {
@@ -205,7 +205,7 @@ func TestPrefetch_DrainHandsBack(t *testing.T) {
 	})
 }
 
-// TestPrefetch_LeaseEnds: what waits when the lease is over never begins.
+// Prefetched tasks never start once the lease has expired.
 func TestPrefetch_LeaseEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		causes := make(chan error, 4)
@@ -239,8 +239,8 @@ func TestPrefetch_LeaseEnds(t *testing.T) {
 	})
 }
 
-// TestPrefetch_ZombiesHoldNoSlots: for the leader the slots of a session that was lost are free, though the functions
-// of its attempts run on. What it grants for them must not wait behind these.
+// The leader considers the slots of a lost session free, although their handlers are still running.
+// New tasks must not wait for those handlers.
 func TestPrefetch_ZombiesHoldNoSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gate := make(chan struct{})

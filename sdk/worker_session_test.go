@@ -7,8 +7,8 @@ import (
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// TestAssign_AfterTheLeaseStartsNothing: a process that was stopped reads assignments from before, whose
-// tasks others may be running by now. No script can stop a process, so the session is made by hand.
+// A process that was paused reads stale assignments, whose tasks other workers may be running. A
+// script cannot pause a process, so the test builds the session directly.
 func TestAssign_AfterTheLeaseStartsNothing(t *testing.T) {
 	s := newSession(t.Context(), NewWorker(nil, WorkerConfig{}))
 	hungUp := false

@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest/pipenet"
 )
 
-// leaderScript is a node to which a worker comes. Each stream of the worker is handed to the test.
+// leaderScript is a scripted leader. It passes each of the worker's streams to the test.
 type leaderScript struct {
 	streams chan *leaderStream
 	logs    logs
@@ -130,7 +130,7 @@ func (s *leaderStream) kill() {
 	s.end <- connect.NewError(connect.CodeUnavailable, errors.New("the leader died"))
 }
 
-// leave answers what a draining worker says until its goodbye, and ends the stream.
+// leave responds to a draining worker until its goodbye, and ends the stream.
 func (s *leaderStream) leave() {
 	for !s.bye {
 		m, ok := <-s.in
@@ -167,7 +167,7 @@ func describe(r *apiv1.Report) string {
 	return fmt.Sprintf("%d: released", r.Fence.Index)
 }
 
-// stuck is a task that ends with its context, and tells why.
+// stuck is a task that runs until its context is canceled, and reports the cause.
 func stuck(causes chan error) *sdk.Task[int, int] {
 	return sdk.NewTask("stuck", func(ctx context.Context, _ int) (int, error) {
 		<-ctx.Done()
@@ -336,8 +336,7 @@ func TestWorker_DroppedAttemptIsCancelled(t *testing.T) {
 	})
 }
 
-// TestWorker_ClosedSessionIsReplaced: a worker that was stopped for longer than its lease reads, at last, that
-// its session is closed.
+// A worker that was paused for longer than its lease learns that its session is closed.
 func TestWorker_ClosedSessionIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		causes := make(chan error, 1)
@@ -362,8 +361,8 @@ func TestWorker_ClosedSessionIsReplaced(t *testing.T) {
 	})
 }
 
-// TestWorker_LeaseEndsWithoutAnswers: the last answer was to the heartbeat of second 5, and so the lease ends
-// at second 20, whenever the answer came.
+// The last acknowledged heartbeat was sent at 5 s, so the lease ends at 20 s, whenever the response
+// arrived.
 func TestWorker_LeaseEndsWithoutAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
@@ -391,8 +390,8 @@ func TestWorker_LeaseEndsWithoutAnswers(t *testing.T) {
 	})
 }
 
-// TestWorker_Drain goes through the times of a drain: tasks that end by themselves, those that heed
-// their context at half time, and those that heed nothing.
+// TestWorker_Drain covers tasks that finish by themselves, tasks that stop when canceled at half
+// time, and tasks that ignore cancellation.
 func TestWorker_Drain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		causes := make(chan error, 1)
@@ -411,7 +410,7 @@ func TestWorker_Drain(t *testing.T) {
 		if m := <-s.in; !m.Drain || m.Goodbye {
 			t.Errorf("message %v", m)
 		}
-		s.assign("nap", "1", 0, 4) // was on its way
+		s.assign("nap", "1", 0, 4) // already in flight
 		for _, want := range []struct {
 			report string
 			at     time.Duration

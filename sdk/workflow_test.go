@@ -230,8 +230,7 @@ func TestNewTask_MistakesPanic(t *testing.T) {
 	}
 }
 
-// TestMistakes_DoNotCompile: the compiler knows the graph. Each marked line of the file is a mistake that
-// other systems find at run time.
+// Each marked line of the file is a workflow error that must be caught at compile time.
 func TestMistakes_DoNotCompile(t *testing.T) {
 	const file = "testdata/mistakes/mistakes.go"
 	out, err := exec.Command("go", "build", "-gcflags=-e", "./testdata/mistakes").CombinedOutput()

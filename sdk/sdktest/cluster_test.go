@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// slowSquare takes a second, so that there is a middle in which something can happen.
+// slowSquare takes a second, so that a fault can hit it while it runs.
 var slowSquare = sdk.NewTask("slow", func(ctx context.Context, n int) (int, error) {
 	select {
 	case <-time.After(time.Second):
@@ -43,11 +43,11 @@ func sameHashes(t *testing.T, c *sdktest.Cluster, n int) {
 	}
 }
 
-// TestCluster_SurvivesFaultsInTheMiddleOfAJob does each fault three seconds into a job of many.
+// TestCluster_SurvivesFaultsInTheMiddleOfAJob injects each fault three seconds into a longer job.
 func TestCluster_SurvivesFaultsInTheMiddleOfAJob(t *testing.T) {
 	faults := map[string]struct {
 		do    func(t *testing.T, c *sdktest.Cluster, w *sdktest.Worker)
-		nodes int // that live at the end
+		nodes int // still running at the end
 	}{
 		"leader killed":      {func(_ *testing.T, c *sdktest.Cluster, _ *sdktest.Worker) { c.KillLeader() }, 2},
 		"leader partitioned": {func(_ *testing.T, c *sdktest.Cluster, _ *sdktest.Worker) { c.Partition(c.Leader()) }, 3},
@@ -70,13 +70,14 @@ func TestCluster_SurvivesFaultsInTheMiddleOfAJob(t *testing.T) {
 				c := sdktest.NewCluster(t, 3)
 				w := c.StartWorker(sdk.WorkerConfig{}, slowSquares)
 				c.StartWorker(sdk.WorkerConfig{}, slowSquares)
-				job, err := slowSquares.Submit(t.Context(), c.Client(), 200)
+				n := sdktest.Sized(120, 200)
+				job, err := slowSquares.Submit(t.Context(), c.Client(), n)
 				if err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(3 * time.Second)
 				fault.do(t, c, w)
-				if got, err := job.Await(t.Context()); err != nil || got != 2686700 {
+				if got, err := job.Await(t.Context()); err != nil || got != n*(n+1)*(2*n+1)/6 {
 					t.Errorf("got %d, %v", got, err)
 				}
 				c.Heal()

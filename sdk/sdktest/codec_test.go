@@ -136,8 +136,8 @@ func TestCodec_AWorkflowOverEncodedValues(t *testing.T) {
 	})
 }
 
-// TestCodec_KeysRotate: submitter and worker with another active key understand each other as long as both
-// have both; a worker without the key fails the attempt and says so.
+// A submitter and a worker with different active keys interoperate if each has both keys. A worker
+// that lacks the key fails the attempt with a clear error.
 func TestCodec_KeysRotate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
@@ -235,7 +235,7 @@ func BenchmarkCodec(b *testing.B) {
 	}
 }
 
-// TestCodec_TheClusterDecidesByWhatItCanRead: a value that decides is not encoded, all others are, parts that are picked too.
+// Values that decide a branch are not encoded. All others are, including picked fields.
 func TestCodec_TheClusterDecidesByWhatItCanRead(t *testing.T) {
 	ill := sdk.NewTask("ill", func(_ context.Context, p patient) (bool, error) { return strings.Contains(p.Diagnosis, "flu"), nil })
 	say := sdk.NewTask("say", func(_ context.Context, s string) (string, error) { return "SECRET " + s, nil })

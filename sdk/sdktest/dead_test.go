@@ -85,8 +85,8 @@ func TestRedrive_SurvivesAFailover(t *testing.T) {
 	})
 }
 
-// TestTimeLimits_OfAttempts: an attempt that hangs, and one that is silent, end by the cluster, and the next
-// one does the work.
+// The cluster times out an attempt that hangs and one that sends no heartbeats, and the next
+// attempt succeeds.
 func TestTimeLimits_OfAttempts(t *testing.T) {
 	for name, opt := range map[string]sdk.AnyOption{"TIMEOUT": sdk.HardTimeout(5 * time.Second), "SILENT": sdk.HeartbeatTimeout(5 * time.Second)} {
 		t.Run(name, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestTimeLimits_OfAttempts(t *testing.T) {
 				var tries atomic.Int32
 				task := sdk.NewTask("hang", func(ctx context.Context, n int) (int, error) {
 					if tries.Add(1) > 1 {
-						for range 20 { // longer than the limit of signs of life, which it gives
+						for range 20 { // longer than the heartbeat timeout, but with heartbeats
 							sdk.Heartbeat(ctx)
 							if name == "SILENT" {
 								time.Sleep(time.Second)

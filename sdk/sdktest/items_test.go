@@ -15,7 +15,8 @@ import (
 // TestEach_ShortItemsTravelTogetherWhateverFails: the leader dies twice, connections break, a worker is gone, and some items fail at first.
 func TestEach_ShortItemsTravelTogetherWhateverFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const items = 4_000
+		items := sdktest.Sized(2_000, 4_000)
+		faultEvery := items * 7 / 40
 		c := sdktest.NewCluster(t, 3)
 		client := c.Client()
 		var l line
@@ -30,7 +31,7 @@ func TestEach_ShortItemsTravelTogetherWhateverFails(t *testing.T) {
 			mu.Lock()
 			defer mu.Unlock()
 			n++
-			if n%700 == 0 {
+			if n%faultEvery == 0 {
 				reached <- n
 			}
 			if in%1009 == 0 && !seen[in] {

@@ -16,10 +16,11 @@ import (
 // span is an attempt as the log has it, in unix ms.
 type span struct{ began, ended int64 }
 
-// TestCluster_LimitsHoldOverFailovers is law 10 on a real cluster: leaders die at random while a rate, a window
-// per partition and a concurrency limit bound one task. The times are those of the log, read from the state.
+// TestCluster_LimitsHoldOverFailovers checks guarantee 10 on a real cluster: leaders die at random
+// while a rate limit, a window per partition and a concurrency limit apply to one task. Times are
+// log times, read from the state.
 func TestCluster_LimitsHoldOverFailovers(t *testing.T) {
-	for seed := range uint64(3) {
+	for seed := range Sized[uint64](1, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { limitsHold(t, seed) }) })
 	}
 }
@@ -44,7 +45,7 @@ func limitsHold(t *testing.T, seed uint64) {
 	}
 	parts := []string{"a", "b", "c"}
 	jobs := make(map[string][]*sdk.Job[int])
-	for range 40 {
+	for range Sized(30, 40) {
 		for _, p := range parts {
 			j, err := task.Submit(ctx, client, 10+r.IntN(200), sdk.Partition(p))
 			if err != nil {
@@ -97,7 +98,7 @@ func limitsHold(t *testing.T, seed uint64) {
 			t.Errorf("%d attempts ran at %d, the limit is %d", n, s.began, held.N)
 		}
 	}
-	t.Logf("%d attempts of 120 tasks", len(all))
+	t.Logf("%d attempts of %d tasks", len(all), len(parts)*len(jobs["a"]))
 }
 
 func spans(t *testing.T, v *fsm.View, job string) (all []span) {

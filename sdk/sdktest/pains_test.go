@@ -15,9 +15,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// pains are what users of other task queues report again and again and what is impossible here: the
-// numbers, threads and laws are those of docs/internals/rationale.md. Each row is a scenario through the SDK, on real
-// nodes; a test of the pages demands a row for each number.
+// pains are failures that users of other task queues often report and that must be impossible here.
+// They are numbered as in docs/internals/rationale.md, and a test of the manual requires a row for
+// each number. Each row is a scenario that uses the SDK against real nodes.
 var pains = []struct {
 	number int
 	rule   string
@@ -60,7 +60,7 @@ func TestPains(t *testing.T) {
 	}
 }
 
-// journal notes the starts of functions, by what they were given.
+// journal records the starts of handlers, each under a name.
 type journal struct {
 	mu     sync.Mutex
 	starts []start
@@ -101,7 +101,7 @@ func (j *journal) order() (names []string) {
 	return names
 }
 
-// sleep waits as a task that heeds its context.
+// sleep waits for d, or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -141,8 +141,7 @@ func counters(t *testing.T, c *sdktest.Cluster) *apiv1.Counters {
 	return must(c.Counters(t.Context()))(t)
 }
 
-// handWorker is a worker without the SDK: it takes what it is given, and reports what, when and as often as
-// a row says.
+// handWorker is a worker without the SDK. The test decides what it reports, when and how often.
 type handWorker struct {
 	t      *testing.T
 	stream interface {

@@ -88,8 +88,8 @@ func TestCluster_QueueControlsSurviveAFailover(t *testing.T) {
 	})
 }
 
-// TestCluster_ABudgetIsExactOverAFailover: of many submitters, with a leader that dies in the middle, exactly as
-// many get in as the budget says, and the others hear so at once, with a hint.
+// With many submitters and a failover, exactly as many jobs are admitted as the budget allows. The
+// others are rejected immediately, with a retry hint.
 func TestCluster_ABudgetIsExactOverAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
@@ -130,7 +130,7 @@ func TestCluster_ABudgetIsExactOverAFailover(t *testing.T) {
 	})
 }
 
-// TestCluster_RetentionByCountKeepsTheYoungest, over a failover, without anything that happens to wake the leader.
+// Retention is enforced after a failover, even if nothing else wakes the leader.
 func TestCluster_RetentionByCountKeepsTheYoungest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)

@@ -18,18 +18,26 @@ import (
 )
 
 var (
-	seed = flag.Uint64("seed", 0, "seed of TestCluster_RandomFaults; 0: a new one each time")
+	seed = flag.Uint64("seed", 0, "seed of the random tests; 0: fixed, or new with -rounds or FANFOLD_TEST_FULL")
 	long = flag.Int("rounds", 1, "clusters of TestCluster_RandomFaults")
 )
+
+// firstSeed returns the seed of a random test.
+func firstSeed() uint64 {
+	switch {
+	case *seed != 0:
+		return *seed
+	case sdktest.Full || *long > 1:
+		return uint64(time.Now().UnixNano())
+	}
+	return 1
+}
 
 // TestCluster_RandomFaults runs jobs of all kinds while nodes and workers die, come back and lose each
 // other, and then asks: did every job end with its answer, was no result accepted twice, are the replicas
 // equal?
 func TestCluster_RandomFaults(t *testing.T) {
-	first := *seed
-	if first == 0 {
-		first = uint64(time.Now().UnixNano())
-	}
+	first := firstSeed()
 	n := *long
 	if testing.Short() {
 		n = 1
@@ -189,9 +197,9 @@ func (x *chaos) repair() {
 	x.addWorker()
 }
 
-// checkFence: no attempt begins after one with a later lease has begun, for a worker knows when its leases may
-// be over, and begins nothing then. Of a job that was canceled and runs again, a worker that has not heard of it yet
-// still begins what it holds.
+// checkFence checks that no attempt starts after one with a later lease, because a worker starts
+// nothing once its leases may have expired. The exception is a job that was canceled and retried: a
+// worker that has not yet heard of the cancellation still starts what it holds.
 func (x *chaos) checkFence(ctx context.Context) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -253,7 +261,7 @@ func (x *chaos) submitAndCancel(n int, after time.Duration) (got, want int, err 
 	return got, want, err
 }
 
-// forSure repeats a call whose deadline came first.
+// forSure repeats a call that timed out.
 func (x *chaos) forSure(call func(context.Context) error) (err error) {
 	for range 20 {
 		if err = call(x.t.Context()); !errors.Is(err, context.DeadlineExceeded) {
@@ -282,7 +290,7 @@ func submitForSure[In, Out any](x *chaos, w *sdk.Workflow[In, Out], in In) (job 
 	if err != nil {
 		return nil, err
 	}
-	return job, x.forSure(func(ctx context.Context) error { // it was acknowledged: nobody says that it is unknown
+	return job, x.forSure(func(ctx context.Context) error { // an acknowledged job must exist
 		_, err := job.Status(ctx)
 		return err
 	})

@@ -8,11 +8,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"github.com/fanfold/fanfold/sdk"
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// line is a client's way to the network: all of its connections can be broken at once.
+// line is a client's dialer, whose connections can all be broken at once.
 type line struct {
 	mu    sync.Mutex
 	conns []net.Conn
@@ -115,5 +119,71 @@ func TestWorker_ThatDiesWithoutAGoodbyeLeavesNothingBehind(t *testing.T) {
 		if d := time.Since(begin); d > 2*time.Second {
 			t.Errorf("what the dead worker held began again after %v", d)
 		}
+	})
+}
+
+// A former leader forwards every call, so no error tells an idle client that it should move.
+func TestClient_LeavesANodeThatNoLongerLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 3)
+		must(square.Submit(t.Context(), c.Client(), 1))(t)
+		former := c.KillLeader()
+		leader := c.Leader()
+		if err := c.Restart(former); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		must(square.Submit(t.Context(), c.Client(), 2))(t)
+		time.Sleep(100 * time.Millisecond)
+		err := c.Client().Call(t.Context(), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+			res, err := api.ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{Brief: true}))
+			if err == nil && res.Msg.NodeId != leader {
+				t.Errorf("the client calls %s, and the leader is %s", res.Msg.NodeId, leader)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// Submissions, workers and waiters all move to the new leader without waiting for their timeouts.
+func TestSilentLeader_IsLeftAsSoonAsAnotherLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := sdktest.NewCluster(t, 3)
+		echo := sdk.NewTask("echo", func(_ context.Context, n int) (int, error) { return n, nil })
+		ctx, stop := context.WithCancel(t.Context())
+		var working sync.WaitGroup
+		defer working.Wait()
+		defer stop()
+		client := c.NewClient("caller")
+		worker := sdk.NewWorker(c.NewClient("doer"), sdk.WorkerConfig{})
+		worker.Register(echo)
+		working.Go(func() {
+			if err := worker.Run(ctx); err != nil {
+				t.Error(err)
+			}
+		})
+		run := func() {
+			job, err := echo.Submit(ctx, client, 7)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, err := job.Await(ctx); err != nil || got != 7 {
+				t.Fatalf("%d, %v", got, err)
+			}
+		}
+		run()
+		old := c.Leader()
+		c.Partition(old)
+		c.Cut(old, "caller")
+		c.Cut(old, "doer")
+		began := time.Now()
+		run()
+		if took := time.Since(began); took > 1200*time.Millisecond {
+			t.Errorf("a task took %v", took)
+		}
+		c.Heal()
 	})
 }

@@ -124,3 +124,13 @@ func TestRun_VirtualTime(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+func TestSubmitWith_PassesOptionsToTheSubmission(t *testing.T) {
+	tenant := sdk.NewTask("tenant", func(ctx context.Context, _ int) (string, error) {
+		return sdk.Headers(ctx)["tenant"] + " on " + sdk.Info(ctx).Queue, nil
+	})
+	got := sdktest.Run(t, tenant, 0, sdktest.SubmitWith(sdk.Header("tenant", "acme")), sdktest.SubmitWith(sdk.Queue("urgent")))
+	if want := "acme on urgent"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

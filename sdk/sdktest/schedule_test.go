@@ -16,14 +16,12 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// TestCluster_ATickMakesOneJobOverFailovers kills the leader again and again within a moment of a tick, and
-// sometimes a second node, so that for seconds there is no majority and ticks are missed. Two schedules whose policies leave nothing out must have exactly one job for each tick, and none else,
-// and each task was told its tick (law 8).
+// TestCluster_ATickMakesOneJobOverFailovers repeatedly kills the leader close to a scheduled run,
+// and sometimes a second node, so that runs are missed for lack of a quorum. Two schedules that
+// catch up on every run must have exactly one job for each, and each task must see its scheduled
+// time (guarantee 8).
 func TestCluster_ATickMakesOneJobOverFailovers(t *testing.T) {
-	seed := *seed
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
+	seed := firstSeed()
 	t.Logf("seed %d", seed)
 	synctest.Test(t, func(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 8))
@@ -41,8 +39,8 @@ func TestCluster_ATickMakesOneJobOverFailovers(t *testing.T) {
 		})
 		c := sdktest.NewCluster(t, 3)
 		c.StartWorker(sdk.WorkerConfig{}, tick)
-		begin := time.Now().Truncate(time.Minute).Add(time.Minute)
-		end := begin.Add(3 * time.Minute)
+		begin := time.Now().Truncate(time.Minute).Add(sdktest.Sized(15*time.Second, time.Minute))
+		end := begin.Add(sdktest.Sized(time.Minute, 3*time.Minute))
 		all := sdk.Schedule{Missed: sdk.MissedFireAll, MissedMax: 1000, Overlap: sdk.OverlapAllow, Start: begin, End: end}
 		byEvery, byCron := all, all
 		byEvery.Name, byEvery.Every = "every", time.Second
@@ -173,6 +171,67 @@ func TestCluster_ScheduleVerbs(t *testing.T) {
 		check(client.DeleteSchedule(ctx, "daily"))
 		if names != 1 {
 			t.Errorf("%d schedules", names)
+		}
+	})
+}
+
+// TestCluster_AWorkflowRunsByTheClock: each tick of a schedule runs all steps of the workflow once, told their tick, and
+// goes on under the next leader; options of the schedule's submission go with the jobs.
+func TestCluster_AWorkflowRunsByTheClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := sdktest.NewCluster(t, 3), t.Context()
+		ticks := make(chan time.Time, 100)
+		load := sdk.NewTask("load", func(_ context.Context, n int) (int, error) { return n + 1, nil })
+		note := sdk.NewTask("note", func(ctx context.Context, n int) (int, error) {
+			if n != 8 || sdk.Headers(ctx)["by"] != "clock" || sdk.Info(ctx).Schedule != "minutely" {
+				t.Errorf("input %d, headers %v, schedule %q", n, sdk.Headers(ctx), sdk.Info(ctx).Schedule)
+			}
+			ticks <- sdk.Info(ctx).Tick
+			return n, nil
+		})
+		flow := sdk.NewWorkflow("load-and-note", func(n sdk.Ref[int]) sdk.Ref[int] { return sdk.Then(sdk.Then(n, load), note) })
+		c.StartWorker(sdk.WorkerConfig{}, flow)
+		begin := time.Now().Truncate(time.Minute).Add(time.Minute)
+		err := flow.Schedule(ctx, c.Client(), 7, sdk.Schedule{Name: "minutely", Cron: "* * * * *", End: begin.Add(4 * time.Minute)}, sdk.Header("by", "clock"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(150 * time.Second)
+		failover(t, c)
+		time.Sleep(5 * time.Minute)
+		close(ticks)
+		n := 0
+		for tick := range ticks {
+			if want := begin.Add(time.Duration(n) * time.Minute); !tick.Equal(want) {
+				t.Errorf("tick %v, want %v", tick, want)
+			}
+			n++
+		}
+		if n != 4 {
+			t.Errorf("%d runs of 4 ticks", n)
+		}
+	})
+}
+
+// TestCluster_RunInWaitsForItsTime, also when the leader changes meanwhile.
+func TestCluster_RunInWaitsForItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := sdktest.NewCluster(t, 3), t.Context()
+		clock := sdk.NewTask("clock", func(context.Context, int) (time.Time, error) { return time.Now(), nil })
+		c.StartWorker(sdk.WorkerConfig{}, clock)
+		begin := time.Now()
+		job, err := clock.Submit(ctx, c.Client(), 0, sdk.RunIn(time.Minute))
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(20 * time.Second)
+		failover(t, c)
+		ran, err := job.Await(ctx)
+		if took := ran.Sub(begin); err != nil || took < time.Minute || took > 62*time.Second {
+			t.Errorf("it ran after %v: %v", took, err)
+		}
+		if _, err := clock.Submit(ctx, c.Client(), 0, sdk.RunIn(-time.Second)); err == nil {
+			t.Error("a negative time is taken")
 		}
 	})
 }

@@ -223,8 +223,8 @@ func (c *connects) last() (int, time.Time) {
 	return c.n, c.at
 }
 
-// TestCancel_ReachesTheWorkerOverAFailover: the leader that acknowledged the cancel could tell nobody; the
-// worker hears of it, with the reason, from the next one.
+// The leader that acknowledged the cancellation could not pass it on. The next leader tells the
+// worker, including the reason.
 func TestCancel_ReachesTheWorkerOverAFailover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
@@ -255,7 +255,7 @@ func TestCancel_ReachesTheWorkerOverAFailover(t *testing.T) {
 			t.Fatalf("the worker heard of it over a cut link: %v", cause)
 		default:
 		}
-		c.Kill(leader) // over a cut link its end is not heard either: the worker has to find out by itself
+		c.Kill(leader) // the cut link hides the crash, so the worker must detect it
 		cause := <-causes
 		if !errors.Is(cause, sdk.ErrJobCanceled) || !strings.Contains(cause.Error(), "wrong input") {
 			t.Errorf("cause %v", cause)

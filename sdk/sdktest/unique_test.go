@@ -75,7 +75,6 @@ func TestCluster_AUniqueKeyHasOneHolderOverFailovers(t *testing.T) {
 	})
 }
 
-// TestCluster_ABatchCallsBackOnceOverFailovers.
 func TestCluster_ABatchCallsBackOnceOverFailovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 3)
@@ -94,7 +93,8 @@ func TestCluster_ABatchCallsBackOnceOverFailovers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		inputs := make([]int, 200)
+		size := sdktest.Sized[uint64](60, 200)
+		inputs := make([]int, size)
 		for i := range inputs {
 			inputs[i] = i
 		}
@@ -111,10 +111,10 @@ func TestCluster_ABatchCallsBackOnceOverFailovers(t *testing.T) {
 		time.Sleep(time.Second)
 		c.KillLeader()
 		status, err := b.Await(ctx)
-		if err != nil || status.State != "COMPLETE" || status.Total != 200 || status.Succeeded != 199 || status.Failed != 1 || status.SuccessJob != "" {
+		if err != nil || status.State != "COMPLETE" || status.Total != size || status.Succeeded != size-1 || status.Failed != 1 || status.SuccessJob != "" {
 			t.Fatalf("%v, %v", status, err)
 		}
-		for job, want := range map[string]string{status.CompleteJob: "complete 199 1 c", status.DeathJob: "death 1 d"} {
+		for job, want := range map[string]string{status.CompleteJob: fmt.Sprint("complete ", size-1, " 1 c"), status.DeathJob: "death 1 d"} {
 			o, err := callback.Attach(c.Client(), job).Await(ctx)
 			got := fmt.Sprint(o.Event, " ", o.Succeeded, " ", o.Failed, " ", o.Data)
 			if o.Event == "death" {
@@ -143,33 +143,41 @@ func TestCluster_ABatchCallsBackOnceOverFailovers(t *testing.T) {
 
 // TestCluster_TenThousandTasksInOneCall: each is stored once and runs once.
 func TestCluster_TenThousandTasksInOneCall(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := sdktest.NewCluster(t, 1)
-		task := sdk.NewTask("bulk", func(ctx context.Context, n int) (int, error) { return n, nil })
-		inputs := make([]int, 10_000)
-		for i := range inputs {
-			inputs[i] = i
-		}
-		b, err := c.Client().NewBatch(t.Context(), sdk.BatchConfig{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		jobs, err := sdk.SubmitBatch(t.Context(), c.Client(), task, inputs, sdk.InBatch(b))
-		if err != nil || len(jobs) != 10_000 {
-			t.Fatalf("%d jobs, %v", len(jobs), err)
-		}
-		if err := b.Close(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		c.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"default": 200}}, task)
-		status, err := b.Await(t.Context())
-		if err != nil || status.State != "SUCCESS" || status.Succeeded != 10_000 {
-			t.Fatalf("%v, %v", status, err)
-		}
-		if got, err := jobs[9_999].Await(t.Context()); got != 9_999 || err != nil {
-			t.Errorf("%d, %v", got, err)
-		}
-	})
+	if sdktest.Full {
+		synctest.Test(t, func(t *testing.T) { tenThousandTasks(t, sdktest.NewCluster(t, 1)) })
+		return
+	}
+	// A node in real time does not check its whole state after each log entry.
+	c := must(sdktest.Start())(t)
+	defer c.Close()
+	tenThousandTasks(t, c)
+}
+
+func tenThousandTasks(t *testing.T, c *sdktest.Cluster) {
+	task := sdk.NewTask("bulk", func(ctx context.Context, n int) (int, error) { return n, nil })
+	inputs := make([]int, 10_000)
+	for i := range inputs {
+		inputs[i] = i
+	}
+	b, err := c.Client().NewBatch(t.Context(), sdk.BatchConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	jobs, err := sdk.SubmitBatch(t.Context(), c.Client(), task, inputs, sdk.InBatch(b))
+	if err != nil || len(jobs) != 10_000 {
+		t.Fatalf("%d jobs, %v", len(jobs), err)
+	}
+	if err := b.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	c.StartWorker(sdk.WorkerConfig{Queues: map[string]int{"default": 200}}, task)
+	status, err := b.Await(t.Context())
+	if err != nil || status.State != "SUCCESS" || status.Succeeded != 10_000 {
+		t.Fatalf("%v, %v", status, err)
+	}
+	if got, err := jobs[9_999].Await(t.Context()); got != 9_999 || err != nil {
+		t.Errorf("%d, %v", got, err)
+	}
 }
 
 // TestUnique_EqualInputsAreOneJob however their JSON is spelled.

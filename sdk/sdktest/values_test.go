@@ -43,7 +43,7 @@ func TestRun_LargeListOfResults(t *testing.T) {
 	}
 }
 
-// TestClient_BadInputIsRefused goes through what a program can do wrong, and expects a sentence for each.
+// TestClient_BadInputIsRefused expects a clear error message for each kind of invalid call.
 func TestClient_BadInputIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)

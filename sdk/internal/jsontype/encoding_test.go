@@ -58,7 +58,7 @@ func TestUnmarshal_InterfacesAtAnyDepth(t *testing.T) {
 		t.Error(diff)
 	}
 
-	// What the caller gave may lead back to itself.
+	// The caller's value may contain a cycle.
 	round := &withAny{}
 	round.Self, round.Any = round, round
 	if err := Unmarshal([]byte(`{"List":[1,9007199254740993]}`), round); err != nil || round.List[0] != 1.0 || round.List[1] != long {

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/sdktest"
 )
 
-// switches is how often a goroutine of this process has begun to run.
+// switches returns how often a goroutine of this process has been scheduled.
 func switches() (n uint64) {
 	sample := []metrics.Sample{{Name: "/sched/latencies:seconds"}}
 	metrics.Read(sample)
@@ -21,22 +21,23 @@ func switches() (n uint64) {
 	return n
 }
 
-// TestCluster_DaysCostNothing: what costs is what happens, so that a test can let three days pass.
+// An idle cluster does almost no work, so a test can cover days of virtual time.
 func TestCluster_DaysCostNothing(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
 			c := sdktest.NewCluster(t, nodes)
 			c.StartWorker(sdk.WorkerConfig{}, slowSquare)
 			before := switches()
-			time.Sleep(72 * time.Hour)
-			if n := switches() - before; n > 250_000*uint64(nodes) { // less than one in a second
-				t.Errorf("%d nodes: goroutines were woken %d times in three days without work", nodes, n)
+			days := sdktest.Sized[uint64](1, 3)
+			time.Sleep(time.Duration(days) * 24 * time.Hour)
+			if n := switches() - before; n > 250_000*days*uint64(nodes)/3 { // about one per second and node
+				t.Errorf("%d nodes: goroutines were woken %d times in %d days without work", nodes, n, days)
 			}
 		})
 	}
 }
 
-// TestCluster_AfterAQuietDayALeaderIsMissedAsSoonAsEver: Raft itself waits for a day.
+// Failover takes its usual time, although Raft's own timeouts are a day long.
 func TestCluster_AfterAQuietDayALeaderIsMissedAsSoonAsEver(t *testing.T) {
 	for name, lose := range map[string]func(c *sdktest.Cluster, leader string){
 		"killed":  (*sdktest.Cluster).Kill,
@@ -70,7 +71,7 @@ func TestCluster_AfterAQuietDayALeaderIsMissedAsSoonAsEver(t *testing.T) {
 	}
 }
 
-// TestCluster_AfterAQuietDayAWorkerIsMissedAsSoonAsEver: nobody has looked for a day whether the worker is there.
+// Leases expire on time, although heartbeats have been paused for a day.
 func TestCluster_AfterAQuietDayAWorkerIsMissedAsSoonAsEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := sdktest.NewCluster(t, 1)
