@@ -30,7 +30,7 @@ func firstSeed() uint64 {
 	case sdktest.Full || *long > 1:
 		return uint64(time.Now().UnixNano())
 	}
-	return 1
+	return 2 // its faults cause lost sessions and stale reports
 }
 
 // TestCluster_RandomFaults runs jobs of all kinds while nodes and workers die, come back and lose each
