@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"flag"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -64,12 +63,12 @@ func TestGolden_LogHasEveryField(t *testing.T) {
 	}
 	for _, c := range fsmtest.GoldenCommands() {
 		look(c.ProtoReflect())
+		options := new(fsmpb.JobOptions)
+		if err := proto.Unmarshal(c.GetSubmitJob().GetOptions(), options); err != nil {
+			t.Fatal(err)
+		}
+		look(options.ProtoReflect())
 	}
-	o := new(fsmpb.JobOptions)
-	if err := proto.Unmarshal(slices.Concat(fsmtest.GoldenOptions(), fsmtest.GoldenStartIn(), fsmtest.GoldenByValue(), fsmtest.GoldenUndo(), fsmtest.GoldenChild(), fsmtest.GoldenItem(), fsmtest.GoldenFork(), fsmtest.GoldenVersion5()), o); err != nil {
-		t.Fatal(err)
-	}
-	look(o.ProtoReflect())
 	seen := make(map[protoreflect.FullName]bool)
 	var need func(protoreflect.MessageDescriptor)
 	need = func(m protoreflect.MessageDescriptor) {
@@ -80,7 +79,7 @@ func TestGolden_LogHasEveryField(t *testing.T) {
 		for i := range m.Fields().Len() {
 			f := m.Fields().Get(i)
 			if !set[f.FullName()] {
-				t.Errorf("no golden command has %s: add one at the end", f.FullName())
+				t.Errorf("no sample command has %s: append a row to fsm/internal/samples/table.go", f.FullName())
 			}
 			if f.Kind() == protoreflect.MessageKind {
 				need(f.Message())
@@ -88,7 +87,7 @@ func TestGolden_LogHasEveryField(t *testing.T) {
 		}
 	}
 	need((&fsmpb.Command{}).ProtoReflect().Descriptor())
-	need(o.ProtoReflect().Descriptor())
+	need((&fsmpb.JobOptions{}).ProtoReflect().Descriptor())
 }
 
 // TestGolden_LogDecodes: what is pinned decodes, whatever the encoder does today.

@@ -1,12 +1,15 @@
 package fsm_test
 
 import (
+	"fmt"
 	"testing"
 
 	"pgregory.net/rapid"
 
+	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/samples"
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
@@ -73,6 +76,7 @@ func randomCommands(t *testing.T, first ...*fsmpb.Command) {
 			"batch":    s.Batch,
 			"clocks":   s.Clocks,
 			"upgrade":  s.Upgrade,
+			"sample":   applySample(s),
 		})
 		s.Settle(rt)
 		for _, n := range []int{1, 7, 1000} {
@@ -173,4 +177,24 @@ func TestRandomCommands_SlowItems(t *testing.T) {
 		s.H.Replay(7)
 		s.H.CheckColdReplica()
 	})
+}
+
+// applySample returns an action that applies a job command of the samples table to a random job,
+// which may reject it.
+func applySample(s *fsmtest.Script) func(*rapid.T) {
+	rows := samples.JobCommands()
+	return func(t *rapid.T) {
+		var jobs []fsm.JobID
+		for n := range s.N + 1 {
+			id := fsmtest.JobID(fmt.Sprint("job", n)) // as Script names its jobs
+			if _, _, err := s.H.M.JobHead(id); err == nil {
+				jobs = append(jobs, id)
+			}
+		}
+		if len(jobs) == 0 || s.H.M.Version() < kernel.Version {
+			t.Skip()
+		}
+		row := rows[rapid.IntRange(0, len(rows)-1).Draw(t, "row")]
+		s.Apply(row.For(rapid.SampledFrom(jobs).Draw(t, "job")))
+	}
 }

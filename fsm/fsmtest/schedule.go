@@ -154,19 +154,3 @@ func (s *Script) Schedule(t *rapid.T) {
 		}))
 	}
 }
-
-// goldenSchedules are the commands of schedules, with every field set.
-func goldenSchedules() []*fsmpb.Command {
-	id := JobID("golden")
-	return []*fsmpb.Command{
-		{Kind: &fsmpb.Command_SetSchedule{SetSchedule: &fsmpb.SetSchedule{
-			Namespace: "ns", Name: "n", Cron: "c", EveryMs: 1, Zone: "z", ZoneData: []byte("d"), Graph: []byte("{}"), Input: Inline("1"), RetainMs: 2,
-			Options: []byte("o"), Missed: fsmpb.Missed_MISSED_SKIP, MissedMax: 3, Overlap: fsmpb.Overlap_OVERLAP_CANCEL_OLD,
-			StartMs: 4, EndMs: 5, JitterMs: 6, LateMs: 7, Paused: true,
-		}}},
-		{Kind: &fsmpb.Command_DeleteSchedule{DeleteSchedule: &fsmpb.DeleteSchedule{Namespace: "ns", Name: "n"}}},
-		{Kind: &fsmpb.Command_PauseSchedule{PauseSchedule: &fsmpb.PauseSchedule{Namespace: "ns", Name: "n", Resume: true, Note: "x"}}},
-		{Kind: &fsmpb.Command_TriggerSchedule{TriggerSchedule: &fsmpb.TriggerSchedule{Namespace: "ns", Name: "n", Job: id[:], TickMs: 1}}},
-		{Kind: &fsmpb.Command_BackfillSchedule{BackfillSchedule: &fsmpb.BackfillSchedule{Namespace: "ns", Name: "n", FromMs: 1, ToMs: 2}}},
-	}
-}

@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/samples"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/webhooks"
@@ -198,7 +199,7 @@ func (w *scenery) redrive() *fsmpb.Command {
 func one(c *fsmpb.Command) []*fsmpb.Command { return []*fsmpb.Command{c} }
 
 // scenes are by the names of the commands in fsmpb.Command.
-var scenes = map[string]scene{
+var scenes = withSamples(map[string]scene{
 	"submit_job": func(w *scenery) (cmds []*fsmpb.Command) {
 		list := long()
 		for i := range lawJobs {
@@ -220,7 +221,6 @@ var scenes = map[string]scene{
 		}
 		return cmds
 	},
-	"cancel_job": func(w *scenery) []*fsmpb.Command { return each(w.jobs(nil), fsmtest.Cancel) },
 	"pause_job": func(w *scenery) []*fsmpb.Command {
 		ids := w.jobs(nil)
 		w.all(each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Pause(id, "") })...)
@@ -230,9 +230,6 @@ var scenes = map[string]scene{
 		ids := w.jobs(nil)
 		w.all(each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Bind(id, "v1") })...)
 		return each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Bind(id, "") })
-	},
-	"change_input": func(w *scenery) []*fsmpb.Command {
-		return each(w.jobs(nil), func(id record.JobID) *fsmpb.Command { return fsmtest.ChangeInput(id, "", `[1]`) })
 	},
 	"set_map": func(w *scenery) []*fsmpb.Command {
 		g := fsmtest.Build(w.T, w.name("maps"), func(b *dag.Builder) {
@@ -270,11 +267,6 @@ var scenes = map[string]scene{
 		ids := w.jobs(nil)
 		w.all(each(ids, fsmtest.Cancel)...)
 		return each(ids, fsmtest.Purge)
-	},
-	"discard_job": func(w *scenery) []*fsmpb.Command {
-		return each(w.dead(), func(id record.JobID) *fsmpb.Command {
-			return &fsmpb.Command{Kind: &fsmpb.Command_DiscardJob{DiscardJob: &fsmpb.DiscardJob{Job: id[:], Reason: "test"}}}
-		})
 	},
 	"start_redrive": func(w *scenery) []*fsmpb.Command { return one(w.redrive()) },
 	"stop_redrive": func(w *scenery) []*fsmpb.Command {
@@ -539,6 +531,23 @@ var scenes = map[string]scene{
 		return one(fsmtest.SetZone("Europe/Berlin", "2020b", fsmtest.RulesOf(w.T, "Europe/Athens")))
 	},
 	"finish_upgrade": func(w *scenery) []*fsmpb.Command { return one(kernel.FinishUpgrade(kernel.Version)) },
+})
+
+// withSamples adds a scenario for each job command of the samples table that has no hand-written
+// one. It applies the command to many large jobs.
+func withSamples(byKind map[string]scene) map[string]scene {
+	for _, row := range samples.JobCommands() {
+		if byKind[row.Kind()] != nil {
+			continue
+		}
+		byKind[row.Kind()] = func(w *scenery) []*fsmpb.Command {
+			if row.Target == samples.FailedJob {
+				return each(w.dead(), row.For)
+			}
+			return each(w.jobs(nil), row.For)
+		}
+	}
+	return byKind
 }
 
 // gates are leased steps that very many others wait for.
@@ -653,7 +662,7 @@ func TestBudget_EveryCommand(t *testing.T) {
 		t.Run(string(kind.Name()), func(t *testing.T) {
 			set := scenes[string(kind.Name())]
 			if set == nil {
-				t.Fatal("the command is new: add the scene that makes it as dear as it can be")
+				t.Fatal("the command has no scenario: give its row in fsm/internal/samples a Target, or write one")
 			}
 			w := newScenery(t)
 			cmds := set(w)

@@ -14,21 +14,14 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/internal/samples"
 )
 
-// notGenerated lists what histories never contain, by the reason. Everything else that package dag
-// or the log can express must occur, so a new feature needs a rule in the model or a line here.
+// notGenerated lists the features of package dag that histories never contain, keyed by the reason.
+// Commands give their reason in samples.Row.NotModeled. Everything else must occur in some history.
 var notGenerated = map[string]string{
 	"only the cluster creates such steps, which it does in the histories":        "StepKind.compensate",
 	"it only rejects plans, which TestScope_HoldsForPlans in cluster/api covers": "Options.PlanScope",
-	"they do not act on a job that exists": `
-		hash_state note set_token delete_token set_node_removed set_zones set_budget drain_queue undrain_queue
-		set_webhook change_webhook report_delivery replay_delivery put_chunk`,
-	"they only change when and where a task is dispatched, which TestMatch_GrantsEqualTheNaiveModel covers": `
-		announce drain_session set_prefetch set_connected set_queue set_limit delete_limit`,
-	"they submit, signal, cancel or purge whole jobs by rules that their packages test": `
-		set_schedule delete_schedule pause_schedule trigger_schedule backfill_schedule receive_webhook
-		create_batch close_batch reopen_batch cancel_batch purge_batch purge_queue set_namespace delete_namespace`,
 }
 
 func TestGenerator_ProducesEveryKindOptionAndCommand(t *testing.T) {
@@ -57,17 +50,24 @@ func TestGenerator_ProducesEveryKindOptionAndCommand(t *testing.T) {
 	for i := range commands.Len() {
 		all = append(all, string(commands.Get(i).Name()))
 	}
-	exempt := map[string]bool{}
+	var exempt []string
 	for _, names := range notGenerated {
-		for name := range strings.FieldsSeq(names) {
-			if exempt[name] = true; !slices.Contains(all, name) || produced[name] || applied[name] {
-				t.Errorf("%s is generated or does not exist: remove it from notGenerated", name)
-			}
+		exempt = append(exempt, strings.Fields(names)...)
+	}
+	for _, row := range samples.Table {
+		if row.NotModeled != "" {
+			exempt = append(exempt, row.Kind())
+		}
+	}
+	for _, name := range exempt {
+		if !slices.Contains(all, name) || produced[name] || applied[name] {
+			t.Errorf("%s is generated or does not exist: remove it from notGenerated, or clear its NotModeled", name)
 		}
 	}
 	for _, name := range all {
-		if !produced[name] && !applied[name] && !exempt[name] {
-			t.Errorf("no history contains %s: add it to the generator and the model, or to notGenerated", name)
+		if !produced[name] && !applied[name] && !slices.Contains(exempt, name) {
+			t.Errorf("no history contains %s: add it to the generator and the model, or give a reason "+
+				"in notGenerated (dag) or in its row of fsm/internal/samples (commands)", name)
 		}
 	}
 }
