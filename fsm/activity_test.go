@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// monitor checks, between random commands, what indexes and histories outside the state rely on.
+// monitor checks, between random commands, the change feed and the backlog meters. Indexes and
+// metrics outside the state rely on both.
 type monitor struct {
 	m       *fsm.Machine
 	feed    *fsm.Feed
@@ -17,7 +18,7 @@ type monitor struct {
 	offsets map[fsm.Route]int64
 }
 
-// describe leaves out the times, which move with the wall clock.
+// describe formats a summary without its times, which move with the wall clock.
 func describe(s *fsm.Summary) string {
 	return fmt.Sprint(s.Workflow, s.State, s.Whole, s.Errors, s.Partition, s.Routes, s.Doing)
 }
@@ -39,7 +40,7 @@ func (o *monitor) check(t *rapid.T, m *fsm.Machine) {
 		}
 		return true
 	}))
-	if o.m != m { // it has restarted
+	if o.m != m { // the machine was reopened
 		offsets, err := m.BacklogOffsets()
 		must(err)
 		*o = monitor{m, m.NewFeed(), maps.Clone(all), offsets}

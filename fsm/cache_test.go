@@ -26,7 +26,8 @@ func forCacheVersions(t *testing.T, history func(t *testing.T, h *fsmtest.Harnes
 	}
 }
 
-// runUntilIdle reports each granted task as work says, and lets time pass until nothing is granted.
+// runUntilIdle reports each granted task with the command that work returns, and advances the clock
+// until nothing more is granted.
 func runUntilIdle(h *fsmtest.Harness, r *kernel.Result, work func(kernel.Grant) *fsmpb.Command) {
 	for idle := 0; idle < 3; {
 		if len(r.Grants) == 0 {
@@ -62,7 +63,8 @@ func TestCache_RetryDoesNotReadThePreviousList(t *testing.T) {
 	}
 }
 
-// A cached list has the current result of a map open already, but must be charged like a new one.
+// A cached list already has the map's current result open, but reading it must be charged as if it
+// had not.
 func TestCache_FlattenedListCostsTheSame(t *testing.T) {
 	forCacheVersions(t, func(t *testing.T, h *fsmtest.Harness) {
 		g := fsmtest.Build(t, "flatten", func(b *dag.Builder) {

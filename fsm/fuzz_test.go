@@ -15,8 +15,9 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// FuzzRestore gives every block of a snapshot the checksum that fits, so that what is behind it is reached. The snapshot is refused and
-// leaves nothing, or leads to the state that was written.
+// FuzzRestore checks that a mutated snapshot is either rejected without leaving a directory, or
+// restores the original state. It repairs the block checksums, so that mutations reach the code
+// behind them.
 func FuzzRestore(f *testing.F) {
 	pinned, err := os.ReadFile("testdata/snapshot.golden")
 	if err != nil {
@@ -50,6 +51,7 @@ func FuzzRestore(f *testing.F) {
 	})
 }
 
+// withSums recomputes the checksum of every block of a snapshot in place.
 func withSums(snapshot []byte) []byte {
 	for rest := snapshot[min(8, len(snapshot)):]; len(rest) >= 8; {
 		switch size := int(binary.BigEndian.Uint32(rest)); {

@@ -20,8 +20,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestGolden_Log pins the bytes of every command. They are in the logs of running clusters: a line may be
-// added, never changed.
+// TestGolden_Log pins the encoding of every command. Running clusters have these bytes in their
+// logs, so lines may be added but never changed.
 func TestGolden_Log(t *testing.T) {
 	datadriven.RunTest(t, "testdata/log.golden", func(t *testing.T, d *datadriven.TestData) string {
 		var b strings.Builder
@@ -40,9 +40,9 @@ func TestGolden_Log(t *testing.T) {
 	})
 }
 
-// TestGolden_LogHasEveryField: of every kind of command, and of all that is in one, a job's options among it,
-// each field is set in some golden command. A field that is new needs a command of its own: a line that is
-// there never changes.
+// TestGolden_LogHasEveryField checks that the samples set every field of every command, including
+// nested messages and job options. A new field needs a new sample, because existing lines never
+// change.
 func TestGolden_LogHasEveryField(t *testing.T) {
 	set := make(map[protoreflect.FullName]bool)
 	var look func(protoreflect.Message)
@@ -90,7 +90,7 @@ func TestGolden_LogHasEveryField(t *testing.T) {
 	need((&fsmpb.JobOptions{}).ProtoReflect().Descriptor())
 }
 
-// TestGolden_LogDecodes: what is pinned decodes, whatever the encoder does today.
+// TestGolden_LogDecodes checks that the pinned bytes decode, independently of the encoder.
 func TestGolden_LogDecodes(t *testing.T) {
 	datadriven.RunTest(t, "testdata/log.golden", func(t *testing.T, d *datadriven.TestData) string {
 		for _, line := range strings.Split(strings.TrimSpace(d.Expected), "\n") {
@@ -108,7 +108,8 @@ func TestGolden_LogDecodes(t *testing.T) {
 	})
 }
 
-// TestGolden_Snapshot: the snapshot of a fixed history is pinned, and an old one can be restored.
+// TestGolden_Snapshot pins the snapshot of a fixed history, and checks that the pinned bytes can be
+// restored.
 func TestGolden_Snapshot(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{Id: bytes.Repeat([]byte{1}, 16)}}})
@@ -140,7 +141,8 @@ func TestGolden_Snapshot(t *testing.T) {
 	})
 }
 
-// TestRestoreSnapshot_DamageIsRefused flips, cuts and extends a snapshot at every place.
+// TestRestoreSnapshot_DamageIsRefused flips bits throughout a snapshot, and truncates it at several
+// lengths.
 func TestRestoreSnapshot_DamageIsRefused(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"), fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`))

@@ -20,13 +20,13 @@ func discarding(g kernel.Grant) *fsmpb.Command {
 	return c
 }
 
-// An item that has died within the tolerance of its map is counted, and stays dead when the job fails for
-// another reason and is retried (law 5).
+// A map item whose failure was tolerated is not run again when the job fails for another reason and
+// is retried (guarantee 5).
 func TestRetryJob_ItemDeadWithinToleranceStaysDead(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t", "sum"))
 	r := h.Apply(fsmtest.WithOptions(fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{Tolerate: 1}), `[1,2,3]`), &fsmpb.JobOptions{TimeoutMs: 500}))
-	r = h.Apply(fsmtest.Failure(r.Grants[0], "bad", true)) // the item 0
+	r = h.Apply(fsmtest.Failure(r.Grants[0], "bad", true)) // item 0
 	g := r.Grants[0]
 	h.Now += 500
 	h.Apply()
@@ -46,7 +46,7 @@ func TestRetryJob_ItemDeadWithinToleranceStaysDead(t *testing.T) {
 	h.Replay(3)
 }
 
-// What a discarded item leaves in a settled map counts as a result.
+// In a settled map, a discarded item counts as a result, so the job succeeds.
 func TestDiscard_ItemOfASettledMap(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"))
@@ -65,7 +65,7 @@ func TestDiscard_ItemOfASettledMap(t *testing.T) {
 	h.Replay(3)
 }
 
-// The counts of a queue are right when the only live item of a map is the one that ends its job.
+// The queue's counters stay correct when the only live item of a map fails the job.
 func TestMap_LastLiveItemFailsTheJob(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t", "sum"))
@@ -78,7 +78,7 @@ func TestMap_LastLiveItemFailsTheJob(t *testing.T) {
 	h.Replay(3)
 }
 
-// A job of the id of one that is purged in the same entry finds nothing of it.
+// A job that reuses the ID of a job purged in the same entry sees none of the old job's data.
 func TestPurgeJob_SameIDInTheSameEntry(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t", "sum"))
@@ -94,7 +94,7 @@ func TestPurgeJob_SameIDInTheSameEntry(t *testing.T) {
 	h.Replay(3)
 }
 
-// What is cut stays text: a message that ends within a character could not be sent.
+// Truncate must not cut within a character, because a message with invalid UTF-8 could not be sent.
 func TestTruncate_KeepsText(t *testing.T) {
 	for n := range 8 {
 		if s := kernel.Truncate("aé€𝄞", n); !utf8.ValidString(s) {
@@ -103,8 +103,8 @@ func TestTruncate_KeepsText(t *testing.T) {
 	}
 }
 
-// A map that is not counted yet, because its job is being retried, is not counted out when another step fails
-// the job at once.
+// A retry can fail the job again before one of its maps has resumed. That map has not been added to
+// the queue's counters yet, so it must not be subtracted from them.
 func TestRetryJob_FailsBeforeAMapGoesOn(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t", "u"))
@@ -127,7 +127,8 @@ func TestRetryJob_FailsBeforeAMapGoesOn(t *testing.T) {
 	h.Replay(3)
 }
 
-// A debounced job that is put off has its time limits put off too: they count from its start.
+// When a debounce postpones a job, its start deadline and timeout move too, because they count from
+// its start time.
 func TestDebounce_TimeLimitsMoveWithTheStart(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	o := &fsmpb.JobOptions{Unique: &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 1000}, StartWithinMs: 300, TimeoutMs: 400}
@@ -135,7 +136,7 @@ func TestDebounce_TimeLimitsMoveWithTheStart(t *testing.T) {
 	h.Now += 900
 	h.Apply(fsmtest.WithOptions(fsmtest.Submit("b", fsmtest.Chain(t, 1), `2`), o))
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"))
-	h.Now += 900 // after the limits that it had at first
+	h.Now += 900 // past the original deadlines
 	h.Apply()
 	h.Now += 200
 	r := h.Apply()
@@ -149,7 +150,8 @@ func TestDebounce_TimeLimitsMoveWithTheStart(t *testing.T) {
 	h.Replay(2)
 }
 
-// A job that has ended in the entry in which it would have expired may be retried: the timer that was due is gone.
+// A job that is canceled in the entry in which its start deadline is due can be retried. The due
+// timer, which that entry had no room to fire, must be deleted.
 func TestStartBy_TimerThatWasDueIsGone(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	by := h.Now + 100
@@ -172,7 +174,8 @@ func TestStartBy_TimerThatWasDueIsGone(t *testing.T) {
 	}
 }
 
-// Many senders never repeat a message: a drained queue, and budgets that are used up, take it, up to a bound.
+// Many webhook senders never resend a message, so messages are accepted despite a drained queue or
+// an exhausted quota, up to a fixed allowance.
 func TestReceiveWebhook_AdmissionHasRoomToSpare(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version2))
@@ -204,7 +207,8 @@ func TestReceiveWebhook_AdmissionHasRoomToSpare(t *testing.T) {
 	}
 }
 
-// In a cluster that older programs may be part of, a drained queue and a budget hold for messages as they did.
+// At cluster version 1, where older binaries may be members, a drained queue rejects new webhook
+// messages.
 func TestReceiveWebhook_AdmissionOfVersion1(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Accepted(h.Apply(fsmtest.SetSource("s", fsmtest.Chain(t, 1), "x")))
@@ -218,7 +222,7 @@ func TestReceiveWebhook_AdmissionOfVersion1(t *testing.T) {
 	}
 }
 
-// A purge of a queue cancels jobs, the steps that were still blocked among them.
+// Purging a queue cancels all steps of its jobs, including the blocked ones.
 func TestPurgeQueue_BlockedStepsAreCanceled(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`))
@@ -231,7 +235,8 @@ func TestPurgeQueue_BlockedStepsAreCanceled(t *testing.T) {
 	}
 }
 
-// Two schedules of one name that come and go in one entry are two.
+// A schedule that is deleted and created again in one entry does not inherit the running jobs of
+// the old one.
 func TestSetSchedule_TwiceInAnEntry(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Every(t, "s", 60_000, nil), fsmtest.Trigger("s", "a"), fsmtest.Unschedule("s"), fsmtest.Every(t, "s", 60_000, nil))
@@ -242,7 +247,8 @@ func TestSetSchedule_TwiceInAnEntry(t *testing.T) {
 	h.Replay(1)
 }
 
-// A redrive looks at the size of jobs too: a thousand large ones are not one entry's work.
+// A redrive counts the size of the jobs that it retries, and spreads large ones over several
+// entries.
 func TestRedrive_LargeJobsAreTakenInTurns(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 10, "t"))
@@ -261,7 +267,7 @@ func TestRedrive_LargeJobsAreTakenInTurns(t *testing.T) {
 	}
 }
 
-// While its map runs, the map is what a fold waits for.
+// While a map runs, Explain describes the map and not the fold that waits for it.
 func TestExplain_AMapThatRunsSaysMoreThanItsFold(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t", "sum"), fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{}), `[1,2,3]`))
@@ -273,7 +279,8 @@ func TestExplain_AMapThatRunsSaysMoreThanItsFold(t *testing.T) {
 	}
 }
 
-// What undid a job leaves UNDONE steps, and the one that died still says why the job failed.
+// After compensation has left steps UNDONE, Explain still describes the job by the step that
+// failed.
 func TestExplain_AnUndoneJobByTheStepThatDied(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	r := h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 1, "t", "u", "sum"), fsmtest.Submit("a", fsmtest.Saga(t), `[3]`))
@@ -284,7 +291,7 @@ func TestExplain_AnUndoneJobByTheStepThatDied(t *testing.T) {
 			c = fsmtest.Failure(g, "no", true)
 		}
 		if r = h.Apply(c); len(r.Grants) == 0 {
-			h.Now += 1000 // the undo waits until nobody works any more
+			h.Now += 1000 // compensation waits until no task of the job runs
 			r = h.Apply()
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestQueueRules runs each case at the version that fixed it, where it must hold, and at version 4,
-// where it must not: old logs keep their effect.
+// TestQueueRules checks that each rule holds from the cluster version that introduced it, and does
+// not hold at version 4, because old logs must keep their effect.
 func TestQueueRules(t *testing.T) {
 	one, a := fsmtest.Chain(t, 1), fsmtest.JobID("a")
 	byTenant := fsmtest.OneStep(t, dag.Options{PartitionBy: "/tenant"})

@@ -13,13 +13,14 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestRandomCommands drives the machine by random commands, jumps of time, restarts and restores from
-// snapshots. After every entry the invariants are recomputed (Options.CheckInvariants) and the history
-// is held against the laws; at the end the log is replayed into empty machines, grouped otherwise, and
-// every hash has to be the same. So must a replica that drops all its caches at random points.
+// TestRandomCommands drives the machine with random commands, clock jumps, restarts and snapshot
+// restores. It checks the invariants after every entry, and the guarantees after every action. At
+// the end it replays the log in batches of several sizes, and on a replica that drops its caches at
+// random points. All must reach the same hash.
 func TestRandomCommands(t *testing.T) { randomCommands(t) }
 
-// TestRandomCommands_SmallBudget is the same where nearly every entry leaves something to the next.
+// TestRandomCommands_SmallBudget uses a work budget so small that nearly every entry defers work to
+// the next.
 func TestRandomCommands_SmallBudget(t *testing.T) {
 	defer func(was int) { kernel.EntryCost = was }(kernel.EntryCost)
 	kernel.EntryCost = 25
@@ -86,13 +87,14 @@ func randomCommands(t *testing.T, first ...*fsmpb.Command) {
 	})
 }
 
-// TestRandomCommands_Stretches is about maps whose items are granted and reported together.
+// TestRandomCommands_Stretches concentrates on lease ranges: map items that are granted and
+// reported together.
 func TestRandomCommands_Stretches(t *testing.T) {
 	defer func(was uint32) { kernel.StretchPart = was }(kernel.StretchPart)
 	kernel.StretchPart = 1
 	t.Run("", randomStretches)
 	defer func(was int) { kernel.EntryCost = was }(kernel.EntryCost)
-	kernel.EntryCost = 60 // entries end in the middle of their work
+	kernel.EntryCost = 60 // entries run out of budget in the middle of their work
 	t.Run("small budget", randomStretches)
 }
 
@@ -145,10 +147,10 @@ func randomStretches(t *testing.T) {
 	}
 }
 
-// TestRandomCommands_SlowItems is about maps whose slow items run twice.
+// TestRandomCommands_SlowItems concentrates on the speculative execution of slow map items.
 func TestRandomCommands_SlowItems(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		if rapid.IntRange(0, 3).Draw(rt, "skip") > 0 { // histories are short
+		if rapid.IntRange(0, 3).Draw(rt, "skip") > 0 { // run a quarter as many histories as the other tests
 			return
 		}
 		s := fsmtest.NewScript(t, rt)

@@ -24,8 +24,8 @@ import (
 type inFlight struct {
 	graph   *dag.Graph
 	fails   string // "step", "step[item]" or "step#nth run" fails once; the retry follows the upgrade
-	effects int    // that must stand at the end
-	items   int    // of the latest list, in the result
+	effects int    // the number of effects that must remain uncompensated
+	items   int    // the number of items that the result must have from the latest list
 	signals int    // sent right after the submission; the result must have them in order
 }
 
@@ -122,7 +122,7 @@ type upgradeRun struct {
 	inFlight
 	before         int // entries that remain until the upgrade
 	granted        []kernel.Grant
-	standing, void map[string]bool // effects
+	standing, void map[string]bool // keys of effects that are in force, and that were compensated
 	lastList       []string
 	listed, seen   int
 }

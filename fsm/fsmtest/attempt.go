@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
-// OneStep is a graph of one task.
+// OneStep returns a graph with the single step "s", which runs task "t" with the given options.
 func OneStep(t testing.TB, o dag.Options) *dag.Graph {
 	t.Helper()
 	b := dag.NewBuilder("one")
@@ -22,7 +22,7 @@ func OneStep(t testing.TB, o dag.Options) *dag.Graph {
 	return g
 }
 
-// AttemptText lists the attempts of a job, a page of n at a time.
+// AttemptText returns one line for each attempt of a job. It reads them in pages of n.
 func (h *Harness) AttemptText(id record.JobID, n int) string {
 	h.T.Helper()
 	v := h.M.View()
@@ -48,7 +48,7 @@ func (h *Harness) AttemptText(id record.JobID, n int) string {
 	}
 }
 
-// Count counts the keys with a tag.
+// Count returns the number of stored keys that start with tag.
 func (h *Harness) Count(tag byte) (n int) {
 	h.M.Disk.Scan([]byte{tag}, []byte{tag + 1}, func(_, _ []byte) bool { n++; return true })
 	return n

@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// NewBatch has all three callbacks, each a task of its own name.
+// NewBatch returns a batch with all three callbacks. They run the tasks "success", "complete" and
+// "death".
 func NewBatch(t testing.TB, name string) *fsmpb.CreateBatch {
 	id := JobID(name)
 	cb := func(task string) *fsmpb.BatchCallback {
@@ -20,30 +21,36 @@ func NewBatch(t testing.TB, name string) *fsmpb.CreateBatch {
 	return &fsmpb.CreateBatch{Batch: id[:], Namespace: "default", Name: name, OnSuccess: cb("success"), OnComplete: cb("complete"), OnDeath: cb("death")}
 }
 
+// CreateBatchCmd wraps c in a command.
 func CreateBatchCmd(c *fsmpb.CreateBatch) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CreateBatch{CreateBatch: c}}
 }
 
+// CloseBatchCmd returns the command that closes the named batch.
 func CloseBatchCmd(name string) *fsmpb.Command {
 	id := JobID(name)
 	return &fsmpb.Command{Kind: &fsmpb.Command_CloseBatch{CloseBatch: &fsmpb.CloseBatch{Batch: id[:]}}}
 }
 
+// ReopenBatchCmd returns the command that reopens the named batch.
 func ReopenBatchCmd(name string) *fsmpb.Command {
 	id := JobID(name)
 	return &fsmpb.Command{Kind: &fsmpb.Command_ReopenBatch{ReopenBatch: &fsmpb.ReopenBatch{Batch: id[:]}}}
 }
 
+// CancelBatchCmd returns the command that cancels the named batch.
 func CancelBatchCmd(name string) *fsmpb.Command {
 	id := JobID(name)
 	return &fsmpb.Command{Kind: &fsmpb.Command_CancelBatch{CancelBatch: &fsmpb.CancelBatch{Batch: id[:], Reason: "test"}}}
 }
 
+// PurgeBatchCmd returns the command that purges the named batch.
 func PurgeBatchCmd(name string) *fsmpb.Command {
 	id := JobID(name)
 	return &fsmpb.Command{Kind: &fsmpb.Command_PurgeBatch{PurgeBatch: &fsmpb.PurgeBatch{Batch: id[:]}}}
 }
 
+// Batch reads the named batch, which must exist.
 func (h *Harness) Batch(name string) *batches.BatchView {
 	h.T.Helper()
 	v := h.M.View()
@@ -55,7 +62,8 @@ func (h *Harness) Batch(name string) *batches.BatchView {
 	return b
 }
 
-// calls lists the callbacks that the last entry started, as event:succeeded/failed/canceled of total.
+// calls lists the batch callbacks that the last entry dispatched, each formatted as
+// "event:succeeded/failed/canceled of total".
 func (h *Harness) calls() (all []string) {
 	for _, g := range h.Last.Grants {
 		if g.Kind == "t" {
@@ -74,6 +82,8 @@ func (h *Harness) calls() (all []string) {
 	return all
 }
 
+// Called fails the test unless the last entry dispatched exactly the wanted batch callbacks, each
+// written as "event:succeeded/failed/canceled of total".
 func (h *Harness) Called(want ...string) {
 	h.T.Helper()
 	if got := h.calls(); fmt.Sprint(got) != fmt.Sprint(want) {
@@ -81,5 +91,5 @@ func (h *Harness) Called(want ...string) {
 	}
 }
 
-// newBatchGraph is a callback that the workers of the random tests can run.
+// newBatchGraph returns a callback graph that the workers of the random tests can run.
 func newBatchGraph(t testing.TB) []byte { return dag.Encode(Chain(t, 1)) }

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
+// BenchSubmits returns n submissions of graph, each with a new job ID and an input of 200 bytes.
 func BenchSubmits(n int, graph []byte) []*fsmpb.Command {
 	in := `{"payload":"` + strings.Repeat("x", 186) + `"}`
 	cmds := make([]*fsmpb.Command, n)
@@ -18,6 +19,8 @@ func BenchSubmits(n int, graph []byte) []*fsmpb.Command {
 	return cmds
 }
 
-var benchID uint64 // in order, as ULIDs are
+// benchID is the last job ID of BenchSubmits. The IDs ascend, as real ones (ULIDs) do.
+var benchID uint64
 
+// BenchBatch is the number of commands in one log entry of a benchmark.
 const BenchBatch = 500

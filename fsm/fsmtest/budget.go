@@ -7,33 +7,38 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// The budget of these tests, so that small jobs do; and what an entry may take then, by Work: the two count a little differently, and
-// the piece that passes the budget is done.
+// testCost is the work budget of an entry under Load, low enough for small jobs to exhaust it.
+// maxEntryMicros is the most that Work may report for one entry. It is higher because Work counts
+// slightly differently, and because the operation that exceeds the budget still completes.
 const (
 	testCost   = 10_000
 	mostMicros = 5 * testCost
 )
 
-// Load applies what many users cause, and judges each entry by what it has cost.
+// Load is a Harness with a small work budget that records the most expensive entry.
 type Load struct {
 	*Harness
 	Worst   kernel.Work
-	Ticks   int            // entries that went on with what another one had left
-	Grants  []kernel.Grant // for who collects them
+	Ticks   int            // entries that Wait has applied
+	Grants  []kernel.Grant // from every Do, until the caller clears them
 	Measure func(kernel.Work) int
-	Mixed   bool // commands may be refused: others have come before them
+	Mixed   bool // Do tolerates rejections, because commands of several scenarios interfere
 }
 
+// NewLoad returns a Load at the latest cluster version. It lowers kernel.EntryCost until the test
+// ends.
 func NewLoad(t *testing.T) *Load {
 	was := kernel.EntryCost
 	kernel.EntryCost = testCost
 	t.Cleanup(func() { kernel.EntryCost = was })
 	l := &Load{Harness: NewHarness(t), Measure: kernel.Work.Micros}
-	l.M.Opts.CheckInvariants = false // they take longer than all the rest
+	l.M.Opts.CheckInvariants = false // they would dominate the run time; Judge checks them
 	l.Apply(kernel.FinishUpgrade(kernel.Version))
 	return l
 }
 
+// Do applies cmds as one entry and records its grants and its cost. A rejection fails the test
+// unless Mixed is set.
 func (l *Load) Do(cmds ...*fsmpb.Command) *kernel.Result {
 	l.T.Helper()
 	r := l.Apply(cmds...)
@@ -49,7 +54,8 @@ func (l *Load) Do(cmds ...*fsmpb.Command) *kernel.Result {
 	return r
 }
 
-// Wait lets time go by, and does what the leader's ticker does: it asks for an entry whenever something is due.
+// Wait advances the clock by ms. Like the leader's ticker, it applies an empty entry whenever a
+// timer is due or work is left over.
 func (l *Load) Wait(ms int64) {
 	l.T.Helper()
 	end := l.Now + ms
@@ -68,7 +74,8 @@ func (l *Load) Wait(ms int64) {
 	l.Now = end
 }
 
-// Judge ends a test.
+// Judge fails the test if an entry since the previous call was too expensive or an invariant is
+// broken. It then resets Worst and Ticks.
 func (l *Load) Judge(what string) {
 	l.T.Helper()
 	if l.Worst.Micros() > mostMicros {

@@ -2,7 +2,7 @@ package fsmtest
 
 import "github.com/fanfold/fanfold/fsm/record"
 
-// Own counts the keys that are a job's alone: its record, and its data.
+// Own returns the number of stored keys that belong to the named job: its record and its data.
 func (h *Harness) Own(name string) (n int) {
 	id := JobID(name)
 	for _, k := range [][]byte{record.KeyJob(id), record.KeyData(id, 0)[:17]} {

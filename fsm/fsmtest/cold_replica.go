@@ -12,10 +12,10 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// CompareColdReplica applies a log to two replicas. One keeps its caches and writes behind; the
-// other drops all of its memory after one entry in every, on average, at points that the log itself
-// determines. It returns the first difference in what an entry answered, granted or charged to its
-// work budget, or in the state hashes.
+// CompareColdReplica applies a log to two replicas. The warm one keeps its caches and buffers its
+// writes. The cold one drops its caches after an entry with probability 1/every, at points derived
+// from the log. It returns the first difference in an entry's answers, grants or budget charge, or
+// in the state hashes.
 //
 // Charges are compared because a difference in them changes the state only when an entry happens to
 // exhaust its budget, which random histories almost never hit.

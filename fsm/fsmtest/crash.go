@@ -6,6 +6,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
+// GrantsOf returns the leases that a session holds.
 func (h *Harness) GrantsOf(t *testing.T, session uint64) []kernel.Grant {
 	v := h.M.View()
 	defer v.Close()

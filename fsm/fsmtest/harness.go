@@ -17,21 +17,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
-// Harness drives a machine entry by entry and keeps the log, for replays.
+// Harness drives a machine one log entry at a time, and keeps the log for replays. Now is the time
+// of the next entry in milliseconds; tests advance it directly.
 type Harness struct {
 	T     testing.TB
 	Fs    vfs.FS
 	M     *fsm.Machine
 	Log   []kernel.LogEntry
 	Now   int64
-	Ahead int64 // of the wall time, from version 2 on
+	Ahead int64 // wall clock minus Now; used from cluster version 2 on
 	Index uint64
 	Hash  map[uint64]string
-	Last  *kernel.Result // with a grant for each lease
-	// Stretches is how many items came with the first one, by its fence.
+	Last  *kernel.Result // of the latest entry, with lease ranges expanded to one grant per lease
+	// Stretches maps the first fence of each granted lease range to its number of items.
 	Stretches map[record.Fence]int
 }
 
+// NewHarness returns a harness with an empty machine at cluster version 1, which closes when the
+// test ends.
 func NewHarness(t testing.TB) *Harness {
 	h := &Harness{T: t, Fs: vfs.NewMem(), Now: 1_000_000, Hash: make(map[uint64]string)}
 	h.M = h.Open(h.Fs, "state")
@@ -39,9 +42,11 @@ func NewHarness(t testing.TB) *Harness {
 	return h
 }
 
+// Open opens a machine that checks its invariants after every entry. The test fails if two machines
+// of the harness report different hashes for one index.
 func (h *Harness) Open(fs vfs.FS, dir string) *fsm.Machine {
 	h.T.Helper()
-	// Memtables count against the cache. With a smaller one, every check reads the tables again.
+	// Memtables count against the cache. With a smaller cache, every check would reread the tables.
 	m, err := fsm.Open(fs, dir, kernel.Options{CheckInvariants: true, CacheBytes: 32 << 20, OnHash: func(r kernel.HashResult) {
 		if old, ok := h.Hash[r.Index]; ok && old != r.Hash {
 			h.T.Fatalf("two hashes at index %d: %s and %s", r.Index, old, r.Hash)
@@ -69,8 +74,8 @@ func (h *Harness) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 	if err != nil {
 		h.T.Fatal(err)
 	}
-	if h.M.Opts.CheckInvariants { // else it waits to be written, which is soon
-		clear(e.Data) // what the machine has kept of it is noticed by the next check
+	if h.M.Opts.CheckInvariants { // otherwise the write buffer may still refer to the data
+		clear(e.Data) // so that the next check notices if the machine kept a reference
 	}
 	h.Last = res[0]
 	for _, g := range h.Last.Grants {
@@ -85,7 +90,7 @@ func (h *Harness) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 	return h.Last
 }
 
-// Wall is the wall time of the next entry.
+// Wall returns the wall-clock time of the next entry.
 func (h *Harness) Wall() int64 {
 	if !h.M.TwoTimes() {
 		return h.Now
@@ -116,8 +121,9 @@ func (h *Harness) Reopen() {
 	h.M = h.Open(h.Fs, "state")
 }
 
-// Replay applies the whole log to an empty machine, n entries a call, and compares the hashes. That machine writes behind, and somebody
-// reads now and then; the original has written each entry.
+// Replay applies the whole log to an empty machine, n entries per call, and fails the test unless
+// both machines have the same hash. The replica buffers its writes and commits only occasionally,
+// whereas the original normally commits every entry.
 func (h *Harness) Replay(n int) {
 	h.T.Helper()
 	want, err := h.M.Hash()
@@ -143,11 +149,13 @@ func (h *Harness) Replay(n int) {
 	}
 }
 
+// JobID derives an ID from a name. Tests also use it for batches and other objects.
 func JobID(name string) record.JobID {
 	s := sha256.Sum256([]byte(name))
 	return record.JobID(s[:16])
 }
 
+// Submit returns the submission of the named job with a JSON input.
 func Submit(job string, g *dag.Graph, input string) *fsmpb.Command {
 	id := JobID(job)
 	return &fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{
@@ -155,8 +163,11 @@ func Submit(job string, g *dag.Graph, input string) *fsmpb.Command {
 	}}}
 }
 
+// Inline returns a JSON document as an inline value.
 func Inline(doc string) *fsmpb.Value { return &fsmpb.Value{Inline: []byte(doc)} }
 
+// OpenWorker returns the command that opens a session on the queue "default" for the given task
+// types.
 func OpenWorker(name string, slots uint32, kinds ...string) *fsmpb.Command {
 	o := &fsmpb.OpenSession{Namespace: "default", Worker: name, TtlMs: 10_000, Nonce: make([]byte, 16)}
 	s := sha256.Sum256([]byte(name))
@@ -168,25 +179,30 @@ func OpenWorker(name string, slots uint32, kinds ...string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_OpenSession{OpenSession: o}}
 }
 
+// CloseWorker returns the command that closes a session. If lost is set, the worker has crashed.
 func CloseWorker(session uint64, lost bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: session, Lost: lost}}}
 }
 
+// Prefetch returns the command that lets a session lease that many tasks of a queue beyond its
+// slots.
 func Prefetch(session uint64, queue string, tasks int) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetPrefetch{SetPrefetch: &fsmpb.SetPrefetch{Session: session, Queue: queue, Tasks: uint32(tasks)}}}
 }
 
+// Connected returns the command that marks a session as connected or disconnected.
 func Connected(session uint64, is bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetConnected{SetConnected: &fsmpb.SetConnected{Session: session, Connected: is}}}
 }
 
+// Complete returns the report that a leased task succeeded with the result doc.
 func Complete(g kernel.Grant, doc string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CompleteTask{CompleteTask: &fsmpb.CompleteTask{
 		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Result: Inline(doc),
 	}}}
 }
 
-// Together reports consecutive items of a map from g on.
+// Together returns one report with the results of consecutive map items, starting at g.
 func Together(g kernel.Grant, docs ...string) *fsmpb.Command {
 	c := &fsmpb.CompleteItems{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()}
 	for _, doc := range docs {
@@ -195,6 +211,7 @@ func Together(g kernel.Grant, docs ...string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CompleteItems{CompleteItems: c}}
 }
 
+// Failure returns the report that a leased task failed. A permanent failure is not retried.
 func Failure(g kernel.Grant, msg string, permanent bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{
 		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Permanent: permanent,
@@ -202,18 +219,21 @@ func Failure(g kernel.Grant, msg string, permanent bool) *fsmpb.Command {
 	}}}
 }
 
+// Release returns the command that puts a leased task back in its queue.
 func Release(g kernel.Grant) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{
 		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(),
 	}}}
 }
 
+// Save returns the command that stores doc as a checkpoint of a leased task.
 func Save(g kernel.Grant, slot uint32, name string, seq uint64, doc string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SaveTask{SaveTask: &fsmpb.SaveTask{
 		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Slot: slot, Name: name, Seq: seq, Data: []byte(doc),
 	}}}
 }
 
+// LogLines returns the command that appends lines to the log of a leased task.
 func LogLines(g kernel.Grant, texts ...string) *fsmpb.Command {
 	l := &fsmpb.TaskLines{Fence: g.Fence.Proto(), Task: g.Task.Proto()}
 	for i, text := range texts {
@@ -222,27 +242,33 @@ func LogLines(g kernel.Grant, texts ...string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: g.Session, Tasks: []*fsmpb.TaskLines{l}}}}
 }
 
+// Cancel returns the command that cancels a job.
 func Cancel(job record.JobID) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: &fsmpb.CancelJob{Job: job[:], Reason: "test"}}}
 }
 
+// Start returns the command that moves a job's start to the wall time at, or to in milliseconds
+// from now. If both are 0, the job starts at once.
 func Start(job record.JobID, at, in int64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: job[:], NotBeforeMs: at, StartInMs: in}}}
 }
 
-// RetryNow ends the backoffs of a job.
+// RetryNow returns the command that skips the retry backoffs of a job's tasks.
 func RetryNow(job record.JobID) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: job[:], Retries: true}}}
 }
 
+// Retry returns the command that retries a failed or canceled job.
 func Retry(job record.JobID) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: &fsmpb.RetryJob{Job: job[:]}}}
 }
 
+// Purge returns the command that deletes a finished job.
 func Purge(job record.JobID) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_PurgeJob{PurgeJob: &fsmpb.PurgeJob{Job: job[:]}}}
 }
 
+// HashNow returns the command that hashes the whole state. The result appears in Harness.Hash.
 func HashNow() *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{}}}
 }
@@ -251,7 +277,7 @@ func chunk(blob [16]byte, n uint32, data []byte) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_PutChunk{PutChunk: &fsmpb.PutChunk{Blob: blob[:], Index: n, Data: data}}}
 }
 
-// Upload cuts a document into chunks and names it.
+// Upload returns the commands that store doc in chunks, and the value that refers to the blob.
 func Upload(name string, doc []byte) ([]*fsmpb.Command, *fsmpb.Value) {
 	s := sha256.Sum256([]byte(name))
 	id := [16]byte(s[:16])
@@ -267,6 +293,8 @@ func Upload(name string, doc []byte) ([]*fsmpb.Command, *fsmpb.Value) {
 	return cmds, &fsmpb.Value{Blob: &fsmpb.Blob{Id: id[:], Size: uint64(len(doc)), Sha256: sum[:]}}
 }
 
+// Input returns the input of a leased task. It fails the test unless all three ways to read an
+// input agree.
 func (h *Harness) Input(g kernel.Grant) string {
 	h.T.Helper()
 	doc, large, err := h.M.TaskInputBytes(g.Task, 64<<20)
@@ -283,6 +311,7 @@ func (h *Harness) Input(g kernel.Grant) string {
 	return string(doc)
 }
 
+// Job reads a job, which must exist.
 func (h *Harness) Job(id record.JobID) *view.JobView {
 	h.T.Helper()
 	v := h.M.View()
@@ -294,6 +323,7 @@ func (h *Harness) Job(id record.JobID) *view.JobView {
 	return j
 }
 
+// Result reads the result of a job, which must have one.
 func (h *Harness) Result(id record.JobID) string {
 	h.T.Helper()
 	v := h.M.View()

@@ -6,7 +6,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// WithOptions gives a submission options.
+// WithOptions sets the options of a submission and returns it. Unlike With, it does not sort the
+// keys of map fields.
 func WithOptions(c *fsmpb.Command, o *fsmpb.JobOptions) *fsmpb.Command {
 	c.GetSubmitJob().Options, _ = proto.Marshal(o)
 	return c

@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// Partitioned submits a one-task job.
+// Partitioned returns the submission of a one-task job with a fairness key, which may be empty.
 func Partitioned(t testing.TB, job, partition string, o dag.Options) *fsmpb.Command {
 	c := Submit(job, Build(t, "one", func(b *dag.Builder) {
 		b.Output(b.Task("s", dag.Step{Task: "t", Input: dag.Input(), Options: o}))
@@ -20,6 +20,7 @@ func Partitioned(t testing.TB, job, partition string, o dag.Options) *fsmpb.Comm
 	return c
 }
 
+// Sessions returns the IDs of the open sessions.
 func (h *Harness) Sessions() (ids []uint64) {
 	v := h.M.View()
 	defer v.Close()

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
+// Build returns the graph that f defines. It fails the test if the graph is invalid.
 func Build(t testing.TB, name string, f func(b *dag.Builder)) *dag.Graph {
 	t.Helper()
 	b := dag.NewBuilder(name)
@@ -21,6 +22,8 @@ func Build(t testing.TB, name string, f func(b *dag.Builder)) *dag.Graph {
 	return g
 }
 
+// Chain returns a graph of n steps "s0", "s1", ..., each of which runs task "t" on the previous
+// result.
 func Chain(t testing.TB, n int) *dag.Graph {
 	return Build(t, "chain", func(b *dag.Builder) {
 		v := dag.Input()
@@ -31,7 +34,8 @@ func Chain(t testing.TB, n int) *dag.Graph {
 	})
 }
 
-// Sum of a map over the input list, folded as it lands.
+// MapFold returns a graph whose step "m" maps task "t" over the input list, and whose step "f" sums
+// the results as they arrive.
 func MapFold(t testing.TB, fanIn uint32, o dag.Options) *dag.Graph {
 	return Build(t, "mapfold", func(b *dag.Builder) {
 		m := b.Map("m", dag.Step{Task: "t", Input: dag.Input(), Options: o})
@@ -39,7 +43,8 @@ func MapFold(t testing.TB, fanIn uint32, o dag.Options) *dag.Graph {
 	})
 }
 
-// Run is a worker that does everything at once.
+// Run acts as a worker until nothing more is granted. It reports all grants of r in one entry, with
+// the commands that work returns, and repeats with that entry's result.
 func (h *Harness) Run(t *testing.T, r *kernel.Result, work func(g kernel.Grant, in string) *fsmpb.Command) {
 	t.Helper()
 	for n := 0; len(r.Grants) > 0 || r.More; n++ {
@@ -68,6 +73,8 @@ func sum(in string) string {
 	return fmt.Sprint(n)
 }
 
+// Work is the usual work function for Run. The task "sum" adds up a list of numbers, and any other
+// task returns its input.
 func Work(g kernel.Grant, in string) *fsmpb.Command {
 	if g.Kind == "sum" {
 		return Complete(g, sum(in))
@@ -75,6 +82,7 @@ func Work(g kernel.Grant, in string) *fsmpb.Command {
 	return Complete(g, in)
 }
 
+// GrantOfB returns the lease that session 1 holds for job "b".
 func (h *Harness) GrantOfB(t *testing.T) kernel.Grant {
 	v := h.M.View()
 	defer v.Close()

@@ -12,33 +12,39 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// DrainQ returns the command that makes a queue reject new jobs.
 func DrainQ(q string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_DrainQueue{DrainQueue: &fsmpb.DrainQueue{Namespace: "default", Queue: q}}}
 }
 
+// UndrainQ returns the command that makes a drained queue accept jobs again.
 func UndrainQ(q string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_UndrainQueue{UndrainQueue: &fsmpb.UndrainQueue{Namespace: "default", Queue: q}}}
 }
 
+// PurgeQ returns the command that cancels the jobs waiting in a queue.
 func PurgeQ(q string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_PurgeQueue{PurgeQueue: &fsmpb.PurgeQueue{Namespace: "default", Queue: q}}}
 }
 
+// PauseQ returns the command that pauses a queue.
 func PauseQ(q string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_PauseQueue{PauseQueue: &fsmpb.PauseQueue{Namespace: "default", Queue: q}}}
 }
 
+// ResumeQ returns the command that resumes a paused queue.
 func ResumeQ(q string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_ResumeQueue{ResumeQueue: &fsmpb.ResumeQueue{Namespace: "default", Queue: q}}}
 }
 
+// SetQ wraps c in a command for the namespace "default".
 func SetQ(c *fsmpb.SetQueue) *fsmpb.Command {
 	c.Namespace = "default"
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetQueue{SetQueue: c}}
 }
 
-// Queues changes and purges the queue, for random tests. It never leaves it paused for long: settle has to
-// see every job end.
+// Queues pauses, drains, purges or reconfigures the queue "default". It never leaves the queue
+// paused, because Settle needs every job to finish.
 func (s *Script) Queues(t *rapid.T) {
 	if _, ok := s.H.M.Names.QueueIDs[[2]string{"default", "default"}]; !ok {
 		t.Skip()
@@ -67,14 +73,14 @@ func (s *Script) Queues(t *rapid.T) {
 		s.Apply(SetQ(&fsmpb.SetQueue{Queue: "default", Success: keep("success"), Canceled: keep("canceled")}))
 	case 4:
 		s.Apply(SetQ(&fsmpb.SetQueue{Queue: "default", Failure: keep("failure"), Budget: &fsmpb.Budget{Jobs: 1000}}))
-	case 5: // off again, and on: the walk begins anew
+	case 5: // turning retention off and on restarts its scan
 		s.Apply(SetQ(&fsmpb.SetQueue{Queue: "default", Success: &fsmpb.Retention{}, Failure: &fsmpb.Retention{}}),
 			SetQ(&fsmpb.SetQueue{Queue: "default", Failure: &fsmpb.Retention{Count: 2}}))
 	}
 }
 
-// dropRetired forgets the ended jobs that retention has purged. One that has not ended is never purged: it
-// stays in the list, and check finds it lost.
+// dropRetired forgets the finished jobs that retention has purged. A missing job that had not
+// finished stays in the list, so that Check reports it as lost.
 func (s *Script) dropRetired() {
 	v := s.H.M.View()
 	defer v.Close()
@@ -90,7 +96,7 @@ func (s *Script) dropRetired() {
 	})
 }
 
-// setBoundsOf reads the directive setqueue.
+// setBoundsOf parses the directive setqueue.
 func setBoundsOf(d *datadriven.TestData, queue string) *fsmpb.Command {
 	c := &fsmpb.SetQueue{Queue: queue}
 	numbers := func(name string) (n [3]int64, ok bool) {
@@ -111,7 +117,7 @@ func setBoundsOf(d *datadriven.TestData, queue string) *fsmpb.Command {
 	return SetQ(c)
 }
 
-// queueCommand reads the directives about queues; nil: it is none.
+// queueCommand parses a directive about queues. It returns nil for any other directive.
 func queueCommand(d *datadriven.TestData, who string) *fsmpb.Command {
 	switch d.Cmd {
 	case "pausequeue":

@@ -17,34 +17,37 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// Script tracks a random history on a Harness. Its methods that take a *rapid.T are actions for
+// rapid's T.Repeat: each draws and applies commands, or skips if it has nothing to act on.
 type Script struct {
 	H      *Harness
 	jobs   []record.JobID
-	live   []uint64                // sessions
+	live   []uint64                // open sessions
 	Held   []kernel.Grant          // leases that workers hold
-	old    []kernel.Grant          // leases that are over
-	fences map[string]record.Fence // by task: the newest
+	old    []kernel.Grant          // leases that have ended
+	fences map[string]record.Fence // the newest fence of each task
 	ended  map[record.JobID]record.JobState
-	over   []kernel.Grant // leases that were withdrawn: of them the slot is still taken
-	purged []string       // names of jobs that may come again
+	over   []kernel.Grant // leases revoked by a timeout, which still occupy a slot
+	purged []string       // names of purged jobs, which Submit may reuse
 	names  map[record.JobID]string
 	N      int
 
-	Shapes []*dag.Graph // of the jobs, nil: all there are
-	Copies int          // leases of tasks beside others
-	Joined int          // items that were reported beside another one
+	Shapes []*dag.Graph // graphs that Submit draws from; nil means all
+	Copies int          // speculative leases granted so far
+	Joined int          // items reported together with an earlier item
 
-	retains   bool // the queue has had bounds for ended jobs
+	retains   bool // a retention policy may purge finished jobs
 	schedules []string
 }
 
+// NewScript returns a script on an empty machine. The caller must close the machine, H.M.
 func NewScript(t *testing.T, rt *rapid.T) *Script {
 	h := &Harness{T: t, Fs: vfs.NewMem(), Now: 1_000_000, Hash: make(map[uint64]string)}
 	h.M = h.Open(h.Fs, "state")
 	return &Script{H: h, fences: make(map[string]record.Fence), ended: make(map[record.JobID]record.JobState), names: make(map[record.JobID]string)}
 }
 
-// Graphs are the shapes that the random jobs have.
+// Graphs returns the graphs of random jobs that every cluster version supports.
 func Graphs(t testing.TB) []*dag.Graph {
 	quick := dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}
 	diamond := Build(t, "diamond", func(b *dag.Builder) {
@@ -78,12 +81,13 @@ func Graphs(t testing.TB) []*dag.Graph {
 	}
 }
 
-// Slow has slow items of a map run twice.
+// Slow returns a MapFold whose slow items are executed speculatively.
 func Slow(t testing.TB) *dag.Graph {
 	return MapFold(t, 2, dag.Options{CopySlow: true, Retry: dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}, HardTimeoutMS: 5_000})
 }
 
-// Early has a map that ends with two results, and one that ends with half of them or is undone.
+// Early returns a graph with two maps that finish early. The first needs two results and has a
+// compensation, and the second needs half of its results.
 func Early(t testing.TB) *dag.Graph {
 	quick := dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}
 	return Build(t, "early", func(b *dag.Builder) {
@@ -94,7 +98,8 @@ func Early(t testing.TB) *dag.Graph {
 	})
 }
 
-// slowToo adds the map with slow items, unless the jobs are given.
+// withSlow returns the graphs that Submit draws from: Shapes if that is set, and otherwise shapes
+// plus Slow if the cluster version supports it.
 func (s *Script) slowToo(shapes []*dag.Graph) []*dag.Graph {
 	switch {
 	case s.Shapes != nil:
@@ -105,7 +110,8 @@ func (s *Script) slowToo(shapes []*dag.Graph) []*dag.Graph {
 	return shapes
 }
 
-// ShortItems begins with a long map of which much waits in a worker.
+// ShortItems starts a history with a long map and a worker that prefetches, so that items are
+// leased in ranges.
 func (s *Script) ShortItems(rt *rapid.T) {
 	s.Apply(kernel.FinishUpgrade(kernel.Version))
 	worker := s.Apply(OpenWorker("short", 2, "t", "u", "sum")).Answers[0].Session
@@ -129,7 +135,8 @@ func (s *Script) ShortItems(rt *rapid.T) {
 	s.Apply(Submit("short", s.Shapes[rapid.IntRange(0, len(s.Shapes)-1).Draw(rt, "shape")], `[1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17,18,19,20,21,22,23,24]`))
 }
 
-// SlowItems begins with a map of which half is done, and the other half runs twice.
+// SlowItems starts a history with a map of four items, of which two are done and two have
+// speculative copies.
 func (s *Script) SlowItems() {
 	s.Apply(kernel.FinishUpgrade(kernel.Version))
 	for _, name := range []string{"slow1", "slow2"} {
@@ -146,7 +153,8 @@ func (s *Script) SlowItems() {
 	s.Apply()
 }
 
-// Delayed has steps of each kind that wait after what they need.
+// Delayed returns a graph with a task, a map and a fold that each wait for a delay after their
+// dependencies finish.
 func Delayed(t testing.TB) *dag.Graph {
 	quick := dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}
 	return Build(t, "delayed", func(b *dag.Builder) {
@@ -158,7 +166,8 @@ func Delayed(t testing.TB) *dag.Graph {
 	})
 }
 
-// Choosing takes one way if its input begins with 1, and another if not.
+// Choosing returns a graph that takes one branch if the first item of its input is 1, and another
+// branch otherwise.
 func Choosing(t testing.TB) *dag.Graph {
 	quick := dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}
 	first, one := dag.Pick(dag.Input(), "/0"), []dag.Raw{dag.Raw("1")}
@@ -173,7 +182,8 @@ func Choosing(t testing.TB) *dag.Graph {
 	})
 }
 
-// Racing goes on with two of three values, of which one is of another such step, and lets a step run that nobody needs then.
+// Racing returns a graph with a race that needs two of three branches. One branch is itself a race,
+// whose loser keeps running.
 func Racing(t testing.TB) *dag.Graph {
 	quick := dag.Options{Retry: dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}}
 	return Build(t, "racing", func(b *dag.Builder) {
@@ -188,7 +198,8 @@ func Racing(t testing.TB) *dag.Graph {
 	})
 }
 
-// Crowd has a job for each item of its input, two at a time, and of what a task has planned.
+// Crowd returns a graph that starts a child job for each input item, two at a time, and one more
+// from a graph that it expands at run time.
 func Crowd(t testing.TB) *dag.Graph {
 	once := dag.Options{Retry: dag.Retry{MaxAttempts: 1, CrashLimit: 1}}
 	inner := Build(t, "one", func(b *dag.Builder) { b.Output(b.Task("a", dag.Step{Task: "t", Input: dag.Input(), Options: once})) })
@@ -200,7 +211,7 @@ func Crowd(t testing.TB) *dag.Graph {
 	})
 }
 
-// Restless starts itself anew if its input begins with 1.
+// Restless returns a graph that continues as new if the first item of its input is 1.
 func Restless(t testing.TB) *dag.Graph {
 	quick := dag.Options{Retry: dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}}
 	return Build(t, "restless", func(b *dag.Builder) {
@@ -211,7 +222,8 @@ func Restless(t testing.TB) *dag.Graph {
 	})
 }
 
-// Listening waits for signals: for one about the first item of its input, and then for another of the same name.
+// Listening returns a graph that waits twice for the signal "go". The first wait takes the first
+// input item as its subject.
 func Listening(t testing.TB) *dag.Graph {
 	return Build(t, "listening", func(b *dag.Builder) {
 		a := b.Signal("a", dag.Step{Task: "go", Input: dag.Input(), Options: dag.Options{WithinMS: 2000, Subject: "/0"}})
@@ -221,7 +233,8 @@ func Listening(t testing.TB) *dag.Graph {
 	})
 }
 
-// Saga has a step and a map that can be undone, and one that cannot.
+// Saga returns a graph in which a task and a map have compensations, and the two steps after them
+// do not.
 func Saga(t testing.TB) *dag.Graph {
 	once := dag.Retry{MaxAttempts: 1, CrashLimit: 1}
 	return Build(t, "saga", func(b *dag.Builder) {
@@ -232,7 +245,7 @@ func Saga(t testing.TB) *dag.Graph {
 	})
 }
 
-// Family has a step that is a job, in which is another.
+// Family returns a graph with a child job that has a child job of its own.
 func Family(t testing.TB) *dag.Graph {
 	once := dag.Options{Retry: dag.Retry{MaxAttempts: 1, CrashLimit: 1}}
 	graph := func(name string, inner *dag.Graph) *dag.Graph {
@@ -247,7 +260,7 @@ func Family(t testing.TB) *dag.Graph {
 	return graph("outer", graph("middle", graph("inner", nil)))
 }
 
-// Signal makes a signal to a job, or, if there is none, about a subject.
+// Signal returns the command that sends the signal "go" to a job, or to a subject if job is zero.
 func Signal(job record.JobID, subject, key, value string) *fsmpb.Command {
 	c := &fsmpb.SendSignal{Namespace: "default", Name: "go", Subject: subject, Key: key, Value: []byte(value)}
 	if !job.IsZero() {
@@ -256,7 +269,8 @@ func Signal(job record.JobID, subject, key, value string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SendSignal{SendSignal: c}}
 }
 
-// Signal sends signals, some twice, some too early or too late.
+// Signal sends a signal to a job or a subject. It may be a duplicate, or arrive before or after the
+// wait for it.
 func (s *Script) Signal(t *rapid.T) {
 	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version3 {
 		t.Skip()
@@ -269,20 +283,21 @@ func (s *Script) Signal(t *rapid.T) {
 	s.Apply(Signal(rapid.SampledFrom(s.jobs).Draw(t, "job"), "", key, `2`))
 }
 
-// Link makes a link by which ann can answer a job until a time.
+// Link returns the command that creates an approval link for a job's signal "go", valid until the
+// wall time untilMS.
 func Link(job record.JobID, secret string, untilMS int64) *fsmpb.Command {
 	sum := sha256.Sum256([]byte(secret))
 	return &fsmpb.Command{Kind: &fsmpb.Command_CreateLink{CreateLink: &fsmpb.CreateLink{Namespace: "default", Job: job[:], Name: "go", Sha256: sum[:], Person: "ann", UntilMs: untilMS,
 		Answers: []*fsmpb.Choice{{Label: "Yes", Value: []byte(`1`)}, {Label: "No", Value: []byte(`2`)}}}}}
 }
 
-// UseLink answers by a link.
+// UseLink returns the command that answers through an approval link.
 func UseLink(job record.JobID, secret string, answer uint32) *fsmpb.Command {
 	sum := sha256.Sum256([]byte(secret))
 	return &fsmpb.Command{Kind: &fsmpb.Command_UseLink{UseLink: &fsmpb.UseLink{Job: job[:], Sha256: sum[:], Answer: answer}}}
 }
 
-// Link makes links, and answers by them.
+// Link creates or uses an approval link.
 func (s *Script) Link(t *rapid.T) {
 	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version3 {
 		t.Skip()
@@ -295,6 +310,8 @@ func (s *Script) Link(t *rapid.T) {
 	s.Apply(UseLink(job, secret, rapid.Uint32Range(1, 2).Draw(t, "answer")))
 }
 
+// Apply applies cmds as one entry, checks the fences and inputs of its grants, and updates the
+// script's record of jobs, sessions and leases.
 func (s *Script) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 	r := s.H.Apply(cmds...)
 	for i, g := range r.Grants {
@@ -331,7 +348,8 @@ func (s *Script) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 	return r
 }
 
-// upgrade: a history of both versions, and the moment between them is anywhere.
+// Upgrade raises the cluster to the latest version, so that the upgrade can fall anywhere in a
+// history.
 func (s *Script) Upgrade(t *rapid.T) {
 	if s.H.M.Version() == kernel.Version {
 		t.Skip()
@@ -339,6 +357,7 @@ func (s *Script) Upgrade(t *rapid.T) {
 	s.Apply(kernel.FinishUpgrade(kernel.Version))
 }
 
+// Submit submits a job with a random graph, input and options.
 func (s *Script) Submit(t *rapid.T) {
 	s.N++
 	name := fmt.Sprint("job", s.N)
@@ -367,6 +386,7 @@ func (s *Script) Submit(t *rapid.T) {
 	s.jobs = append(s.jobs, JobID(name))
 }
 
+// Open opens a session, unless four are open.
 func (s *Script) Open(t *rapid.T) {
 	if len(s.live) > 3 {
 		t.Skip()
@@ -384,6 +404,7 @@ func (s *Script) Open(t *rapid.T) {
 	s.live = append(s.live, r.Answers[0].Session)
 }
 
+// Close closes a session, either gracefully or as lost.
 func (s *Script) Close(t *rapid.T) {
 	if len(s.live) == 0 {
 		t.Skip()
@@ -391,6 +412,7 @@ func (s *Script) Close(t *rapid.T) {
 	s.Apply(CloseWorker(rapid.SampledFrom(s.live).Draw(t, "session"), rapid.Bool().Draw(t, "lost")))
 }
 
+// Drain drains a session.
 func (s *Script) Drain(t *rapid.T) {
 	if len(s.live) == 0 {
 		t.Skip()
@@ -399,6 +421,7 @@ func (s *Script) Drain(t *rapid.T) {
 	s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_DrainSession{DrainSession: &fsmpb.DrainSession{Session: id}}})
 }
 
+// Away marks a session as connected or disconnected.
 func (s *Script) Away(t *rapid.T) {
 	if len(s.live) == 0 || s.H.M.Version() < kernel.Version2 {
 		t.Skip()
@@ -406,6 +429,7 @@ func (s *Script) Away(t *rapid.T) {
 	s.Apply(Connected(rapid.SampledFrom(s.live).Draw(t, "session"), rapid.Bool().Draw(t, "connected")))
 }
 
+// Prefetch changes how many tasks a session may prefetch.
 func (s *Script) Prefetch(t *rapid.T) {
 	if len(s.live) == 0 {
 		t.Skip()
@@ -413,7 +437,7 @@ func (s *Script) Prefetch(t *rapid.T) {
 	s.Apply(Prefetch(rapid.SampledFrom(s.live).Draw(t, "session"), rapid.SampledFrom([]string{"default", "q", "slow"}).Draw(t, "queue"), rapid.IntRange(0, 4).Draw(t, "tasks")))
 }
 
-// Report ends some leases, in one entry.
+// Report completes, fails or releases up to six leases in one entry.
 func (s *Script) Report(t *rapid.T) {
 	if len(s.Held) == 0 {
 		t.Skip()
@@ -450,7 +474,8 @@ func (s *Script) Report(t *rapid.T) {
 	}
 }
 
-// Together reports several items of a map at once, as they were granted or a part of them.
+// Together completes consecutive items of a map in one command: a whole lease range, or any run of
+// consecutive leases.
 func (s *Script) Together(t *rapid.T) {
 	if len(s.Held) == 0 || s.H.M.Version() < kernel.VersionItems {
 		t.Skip()
@@ -487,7 +512,7 @@ func (s *Script) Together(t *rapid.T) {
 		if no.Code != kernel.CodeConflict || done > 0 {
 			t.Fatalf("%d items were done: %v", done, no)
 		}
-		return // one of the leases is over but for its slot
+		return // one of the leases was revoked and only occupies its slot
 	}
 	if done != uint64(len(all)) {
 		t.Fatalf("%d of %d items were done", done, len(all))
@@ -499,7 +524,7 @@ func (s *Script) Together(t *rapid.T) {
 	s.old = append(s.old, all...)
 }
 
-// Zombie reports under a lease that is over.
+// Zombie reports a result under a lease that has ended, and checks that it is not accepted.
 func (s *Script) Zombie(t *rapid.T) {
 	if len(s.old) == 0 {
 		t.Skip()
@@ -511,11 +536,13 @@ func (s *Script) Zombie(t *rapid.T) {
 	}
 }
 
+// Time advances the clock and applies an empty entry.
 func (s *Script) Time(t *rapid.T) {
 	s.H.Now += rapid.SampledFrom([]int64{1, 99, 100, 250, 1000, 60_000}).Draw(t, "ms")
 	s.Apply()
 }
 
+// Cancel cancels a job.
 func (s *Script) Cancel(t *rapid.T) {
 	if len(s.jobs) == 0 {
 		t.Skip()
@@ -523,6 +550,7 @@ func (s *Script) Cancel(t *rapid.T) {
 	s.Apply(Cancel(rapid.SampledFrom(s.jobs).Draw(t, "job")))
 }
 
+// Start moves the start time of a job, or skips its retry backoffs.
 func (s *Script) Start(t *rapid.T) {
 	if len(s.jobs) == 0 || s.H.M.Version() < kernel.Version2 {
 		t.Skip()
@@ -538,6 +566,7 @@ func (s *Script) Start(t *rapid.T) {
 	s.Apply(Start(rapid.SampledFrom(s.jobs).Draw(t, "job"), at, in))
 }
 
+// Retry retries a job.
 func (s *Script) Retry(t *rapid.T) {
 	if len(s.jobs) == 0 {
 		t.Skip()
@@ -546,11 +575,12 @@ func (s *Script) Retry(t *rapid.T) {
 	s.Apply(Retry(id))
 	v := s.H.M.View()
 	defer v.Close()
-	if _, now, err := v.JobHead(id); err == nil && !now.Ended() { // it may have ended in this entry, before the retry or after it
+	if _, now, err := v.JobHead(id); err == nil && !now.Ended() { // it may have finished again within this entry
 		delete(s.ended, id)
 	}
 }
 
+// Purge occasionally purges a job.
 func (s *Script) Purge(t *rapid.T) {
 	if len(s.jobs) == 0 || rapid.IntRange(0, 3).Draw(t, "rarely") > 0 {
 		t.Skip()
@@ -583,7 +613,8 @@ func (s *Script) Snapshot(t *rapid.T) {
 	}
 }
 
-// Check holds what users see against the laws.
+// Check verifies that no job is lost (guarantee 1) and that no final state has changed (guarantee
+// 3).
 func (s *Script) Check(t *rapid.T) {
 	v := s.H.M.View()
 	defer v.Close()
@@ -598,9 +629,11 @@ func (s *Script) Check(t *rapid.T) {
 	}
 }
 
-// Settle gives every job workers and time: each has to end (laws 1 and 7).
+// Settle removes schedules and limits, resumes paused jobs, and completes every task until all jobs
+// have finished. It fails if some never do (guarantees 1 and 7).
 func (s *Script) Settle(t *rapid.T) {
-	s.H.Ahead = farthest // every date has come then
+	// No wall-clock date that the history has used lies beyond this offset.
+	s.H.Ahead = farthest
 	for _, name := range s.schedules {
 		s.Apply(Unschedule(name))
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// limit gives some submissions limits of time.
+// drawTimeouts gives some submissions a start deadline or a timeout.
 func (s *Script) limit(t *rapid.T, c *fsmpb.SubmitJob) {
 	o := new(fsmpb.JobOptions)
 	switch rapid.IntRange(0, 9).Draw(t, "limit") {
@@ -34,7 +34,8 @@ func failureOf(g kernel.Grant, errorType string) *fsmpb.Command {
 	return c
 }
 
-// timedOut forgets the leases that an entry has withdrawn: reports under them are stale.
+// forgetTimedOut moves the leases that a timeout has revoked out of Held. Reports under them are
+// stale.
 func (s *Script) timedOut(r *kernel.Result) {
 	for _, v := range r.Revokes {
 		if v.Cause == kernel.CauseTimeout {
@@ -48,7 +49,8 @@ func (s *Script) timedOut(r *kernel.Result) {
 	}
 }
 
-// Silent ends an attempt that has a heartbeat limit, and lets go of one that was ended before.
+// Silent reports a missed heartbeat for a lease. Before that it returns a result under a lease that
+// has already timed out, if there is one, and checks that it is rejected as stale.
 func (s *Script) Silent(t *rapid.T) {
 	if len(s.over) > 0 {
 		g := s.over[0]
@@ -67,7 +69,8 @@ func (s *Script) Silent(t *rapid.T) {
 	}
 }
 
-// Redrive starts to retry or discard the dead, and sometimes stops again.
+// Redrive starts to retry or discard the jobs in the dead-letter queue, and sometimes stops at
+// once.
 func (s *Script) Redrive(t *rapid.T) {
 	s.N++
 	id := JobID(fmt.Sprint("redrive", s.N))
@@ -84,6 +87,7 @@ func (s *Script) Redrive(t *rapid.T) {
 	}
 }
 
+// Discard discards a job from the dead-letter queue.
 func (s *Script) Discard(t *rapid.T) {
 	if len(s.jobs) == 0 {
 		t.Skip()
@@ -92,7 +96,8 @@ func (s *Script) Discard(t *rapid.T) {
 	s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_DiscardJob{DiscardJob: &fsmpb.DiscardJob{Job: id[:], Reason: "test"}}})
 }
 
-// follow takes what a redrive or a discard has done to jobs without a command of their own.
+// syncJobs updates the script's record of the jobs that an entry has purged or retried, which a
+// redrive does without a command for each job.
 func (s *Script) follow(r *kernel.Result) {
 	s.jobs = slices.DeleteFunc(s.jobs, func(id record.JobID) bool {
 		j := s.H.M.Disk.Get(record.KeyJob(id))

@@ -8,9 +8,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// The scheduler's part of TestRandomCommands: partitions, priorities, limits and pauses, under jobs of all
-// shapes, maps and folds among them. Which task is granted TestMatch_GrantsEqualTheNaiveModel decides.
+// The following actions exercise dispatch in TestRandomCommands: fairness keys, priorities and
+// limits, with jobs of every shape. They do not check which task is granted;
+// TestMatch_GrantsEqualTheNaiveModel does.
 
+// drawPartition gives some submissions a fairness key and a priority.
 func (s *Script) partition(t *rapid.T, c *fsmpb.Command) {
 	if name := rapid.SampledFrom([]string{"", "", "x", "y"}).Draw(t, "partition"); name != "" {
 		o := new(fsmpb.JobOptions)
@@ -22,22 +24,27 @@ func (s *Script) partition(t *rapid.T, c *fsmpb.Command) {
 	}
 }
 
+// RateLimited returns the report that a task was rate-limited, which pauses its task type for ms
+// milliseconds.
 func RateLimited(g kernel.Grant, ms int64) *fsmpb.Command {
 	c := Failure(g, "429", false)
 	c.GetFailTask().RateLimitedMs = ms
 	return c
 }
 
+// SetLimitOf returns the command that sets a limit in the namespace "default".
 func SetLimitOf(l *fsmpb.Limit) *fsmpb.Command {
 	l.Namespace = "default"
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: l}}}
 }
 
+// DeleteLimitOf returns the command that deletes a limit in the namespace "default".
 func DeleteLimitOf(l *fsmpb.Limit) *fsmpb.Command {
 	l.Namespace = "default"
 	return &fsmpb.Command{Kind: &fsmpb.Command_DeleteLimit{DeleteLimit: &fsmpb.DeleteLimit{Limit: l}}}
 }
 
+// DrawLimit returns a random valid limit on the queue "default" or on a task type.
 func DrawLimit(t *rapid.T) *fsmpb.Limit {
 	l := &fsmpb.Limit{
 		Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", PerPartition: rapid.Bool().Draw(t, "per"),
@@ -55,10 +62,11 @@ func DrawLimit(t *rapid.T) *fsmpb.Limit {
 	return l
 }
 
+// Bound sets or deletes a limit.
 func (s *Script) Bound(t *rapid.T) {
 	l := DrawLimit(t)
 	if rapid.IntRange(0, 2).Draw(t, "delete") == 0 {
-		s.Apply(DeleteLimitOf(l)) // or is refused
+		s.Apply(DeleteLimitOf(l)) // rejected if there is no such limit
 		return
 	}
 	if r := s.Apply(SetLimitOf(l)); r.Answers[0].Refusal != nil {
@@ -66,6 +74,7 @@ func (s *Script) Bound(t *rapid.T) {
 	}
 }
 
+// Weights changes the queue's priority ageing and the weight of a fairness key.
 func (s *Script) Weights(t *rapid.T) {
 	ageing := rapid.SampledFrom([]int64{-1, 0, 100}).Draw(t, "ageing")
 	s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_SetQueue{SetQueue: &fsmpb.SetQueue{
@@ -73,7 +82,7 @@ func (s *Script) Weights(t *rapid.T) {
 	}}})
 }
 
-// Space bounds the tasks of all queues together.
+// Space changes the namespace's limit on running tasks, which covers all of its queues.
 func (s *Script) Space(t *rapid.T) {
 	if s.H.M.Version() < kernel.Version2 {
 		t.Skip()
@@ -85,9 +94,9 @@ func slots(n uint64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetNamespace{SetNamespace: &fsmpb.SetNamespace{Name: "default", Slots: &n}}}
 }
 
-// unlimit removes all limits.
+// removeLimits removes all limits.
 func (s *Script) unlimit() {
-	s.Apply(slots(0)) // or is refused
+	s.Apply(slots(0)) // rejected at cluster version 1
 	v := s.H.M.View()
 	all, err := v.Limits("")
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// Save saves under a lease, sometimes under one that is over.
+// Save stores a checkpoint. Sometimes it uses a lease that has ended, and checks that nothing is
+// stored.
 func (s *Script) Save(t *rapid.T) {
 	g, live, ok := s.anyLease(t)
 	if !ok {
@@ -31,7 +32,8 @@ func (s *Script) Save(t *rapid.T) {
 	}
 }
 
-// Log logs under a lease, sometimes under one that is over.
+// Log appends log lines. Sometimes it uses a lease that has ended, and checks that nothing is
+// stored.
 func (s *Script) Log(t *rapid.T) {
 	g, live, ok := s.anyLease(t)
 	if !ok {
@@ -48,7 +50,7 @@ func (s *Script) Log(t *rapid.T) {
 	}
 }
 
-// anyLease draws a lease, live or over.
+// anyLease draws a live or an ended lease. ok is false if there is none of the drawn kind.
 func (s *Script) anyLease(t *rapid.T) (g kernel.Grant, live, ok bool) {
 	live = len(s.old) == 0 || rapid.IntRange(0, 4).Draw(t, "over") > 0
 	from := s.Held

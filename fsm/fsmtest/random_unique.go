@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// Unique submits a job with a key of few, of any mode, and maybe into a batch.
+// Unique submits a job that may have a unique key of any mode, an idempotency key and a batch. It
+// draws them from small sets, so that submissions collide.
 func (s *Script) Unique(t *rapid.T) {
 	s.N++
 	name := fmt.Sprint("job", s.N)
@@ -50,7 +51,7 @@ func (s *Script) Unique(t *rapid.T) {
 	}
 }
 
-// Batch changes one of two batches.
+// Batch creates, closes, reopens, cancels or purges one of two batches.
 func (s *Script) Batch(t *rapid.T) {
 	name := rapid.SampledFrom([]string{"B1", "B2"}).Draw(t, "batch")
 	c := NewBatch(s.H.T, name)

@@ -14,7 +14,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/schedules"
 )
 
-// Every makes the command of a schedule by interval. change may set the rest.
+// Every returns the command that sets a schedule with an interval of ms milliseconds. If change is
+// not nil, it edits the command first.
 func Every(t testing.TB, name string, ms int64, change func(*fsmpb.SetSchedule)) *fsmpb.Command {
 	c := &fsmpb.SetSchedule{Namespace: "default", Name: name, EveryMs: ms, Graph: dag.Encode(Chain(t, 1)), Input: Inline(`1`)}
 	if change != nil {
@@ -23,23 +24,28 @@ func Every(t testing.TB, name string, ms int64, change func(*fsmpb.SetSchedule))
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetSchedule{SetSchedule: c}}
 }
 
+// PauseOf returns the command that pauses or resumes a schedule.
 func PauseOf(name string, resume bool) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_PauseSchedule{PauseSchedule: &fsmpb.PauseSchedule{Namespace: "default", Name: name, Resume: resume, Note: "test"}}}
 }
 
+// Unschedule returns the command that deletes a schedule.
 func Unschedule(name string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_DeleteSchedule{DeleteSchedule: &fsmpb.DeleteSchedule{Namespace: "default", Name: name}}}
 }
 
+// Trigger returns the command that runs a schedule now, as the named job.
 func Trigger(name, job string) *fsmpb.Command {
 	id := JobID(job)
 	return &fsmpb.Command{Kind: &fsmpb.Command_TriggerSchedule{TriggerSchedule: &fsmpb.TriggerSchedule{Namespace: "default", Name: name, Job: id[:]}}}
 }
 
+// Backfill returns the command that creates a schedule's runs between two times.
 func Backfill(name string, from, to int64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_BackfillSchedule{BackfillSchedule: &fsmpb.BackfillSchedule{Namespace: "default", Name: name, FromMs: from, ToMs: to}}}
 }
 
+// Schedule reads a schedule, which must exist.
 func (h *Harness) Schedule(name string) *schedules.ScheduleView {
 	h.T.Helper()
 	v := h.M.View()
@@ -51,7 +57,7 @@ func (h *Harness) Schedule(name string) *schedules.ScheduleView {
 	return s
 }
 
-// schedule makes the commands of schedules from a script's directive.
+// schedule parses a directive about schedules.
 func (r *Runner) schedule(t *testing.T, d *datadriven.TestData, who string) *fsmpb.Command {
 	at := func(name string) int64 {
 		if n := number(d, name); n != 0 {
@@ -86,7 +92,7 @@ func (r *Runner) schedule(t *testing.T, d *datadriven.TestData, who string) *fsm
 	})
 }
 
-// nameTicks names the jobs of schedules by schedule and tick.
+// nameTicks names each new job of a schedule "SCHEDULE@TIME" in the script's output.
 func (r *Runner) nameTicks(res *kernel.Result) {
 	v := r.H.M.View()
 	defer v.Close()
@@ -97,7 +103,8 @@ func (r *Runner) nameTicks(res *kernel.Result) {
 	}
 }
 
-// ticks prints what a schedule has decided, times from the beginning of the script.
+// ticks prints the state and the recent runs of a schedule. Times are relative to the start of the
+// script.
 func (r *Runner) ticks(name string) string {
 	s := r.H.Schedule(name)
 	var b strings.Builder
@@ -117,7 +124,8 @@ func (r *Runner) ticks(name string) string {
 
 var randomZones = []string{"Europe/Berlin", "Europe/London", "Asia/Kolkata", "America/New_York"}
 
-// Schedule makes, changes and uses schedules at random.
+// Schedule sets, pauses, triggers, backfills or deletes a schedule, or updates the rules of a time
+// zone.
 func (s *Script) Schedule(t *rapid.T) {
 	name := rapid.SampledFrom([]string{"s1", "s2", "s3"}).Draw(t, "name")
 	switch rapid.IntRange(-1, 6).Draw(t, "verb") {

@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
-// TicksMade are the ticks that a schedule's jobs are for, in order.
+// TicksMade returns the scheduled times of a schedule's jobs, in ascending order.
 func (h *Harness) TicksMade(name string) (ticks []int64) {
 	v := h.M.View()
 	defer v.Close()

@@ -7,7 +7,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 )
 
-// RulesOf are those of a zone in the database of this program. Another zone's stand for a newer release.
+// RulesOf returns the rules of a time zone from this binary's database. To simulate a newer release
+// of a zone, tests pass the rules of a different one.
 func RulesOf(t testing.TB, zone string) []byte {
 	t.Helper()
 	data, err := zones.Load(zone)
@@ -17,6 +18,7 @@ func RulesOf(t testing.TB, zone string) []byte {
 	return data
 }
 
+// SetZone returns the command that stores a release of a time zone's rules.
 func SetZone(name, release string, data []byte) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetZones{SetZones: &fsmpb.SetZones{Zones: []*fsmpb.ZoneRules{{Name: name, Release: release, Data: data}}}}}
 }

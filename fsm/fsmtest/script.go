@@ -17,18 +17,23 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
+// CommandKind describes the oneof of fsmpb.Command, which has a field for each command.
 var CommandKind = (&fsmpb.Command{}).ProtoReflect().Descriptor().Oneofs().Get(0)
 
+// Runner interprets a script of fsm/testdata/scripts. TestScripts in package fsm lists the
+// directives. The directive "do" accepts any command as protobuf text, so a new command needs no
+// code here.
 type Runner struct {
 	H      *Harness
 	Graphs map[string]*dag.Graph
 	Grants map[string][]kernel.Grant // by task, oldest first
-	Names  map[string]string         // of jobs, by id
+	Names  map[string]string         // job names by ID
 
 	batches []record.BatchID
-	Seen    map[protoreflect.Name]bool // kinds of commands
+	Seen    map[protoreflect.Name]bool // the kinds of commands applied so far
 }
 
+// Step runs one directive and returns its output.
 func (r *Runner) Step(t *testing.T, d *datadriven.TestData) string {
 	switch d.Cmd {
 	case "graph":
@@ -61,6 +66,8 @@ func (r *Runner) Step(t *testing.T, d *datadriven.TestData) string {
 	return r.show(r.H.Apply(c))
 }
 
+// arg returns the value of a directive's argument: "yes" if it has no value, and "" if it is
+// absent.
 func arg(d *datadriven.TestData, name string) string {
 	for _, a := range d.CmdArgs {
 		if a.Key == name {
@@ -166,6 +173,8 @@ func (r *Runner) command(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 	return nil
 }
 
+// report parses a worker's report about a task. It uses the task's newest lease, or with "late" its
+// oldest.
 func (r *Runner) report(t *testing.T, d *datadriven.TestData, task string) *fsmpb.Command {
 	all := r.Grants[task]
 	if len(all) == 0 {
@@ -193,7 +202,7 @@ func (r *Runner) report(t *testing.T, d *datadriven.TestData, task string) *fsmp
 	return c
 }
 
-// show prints a result.
+// show prints the answers, grants, revocations and finished jobs of an entry.
 func (r *Runner) show(res *kernel.Result) string {
 	var b strings.Builder
 	r.nameTicks(res)
@@ -248,7 +257,7 @@ func short(doc string) string {
 	return doc
 }
 
-// pretty prints the names of jobs instead of their ids.
+// pretty replaces job IDs with their names.
 func (r *Runner) pretty(s string) string {
 	for id, name := range r.Names {
 		s = strings.ReplaceAll(s, id, name)

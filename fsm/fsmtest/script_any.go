@@ -19,7 +19,8 @@ import (
 
 var scriptName = regexp.MustCompile(`[@$]\w+`)
 
-// any reads a command of any kind as protobuf text: @NAME is the id that NAME stands for, $NAME a graph.
+// anyCommand parses any command from protobuf text, in which @NAME stands for an ID and $NAME for a
+// graph.
 func (r *Runner) any(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 	text := scriptName.ReplaceAllStringFunc(d.Input, func(s string) string {
 		name, raw := s[1:], []byte(nil)
@@ -46,7 +47,7 @@ func (r *Runner) any(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 	return c
 }
 
-// jobOptions reads the arguments of submit that say how the job is asked for.
+// jobOptions encodes the job options among the arguments of a submit directive.
 func jobOptions(t *testing.T, d *datadriven.TestData) []byte {
 	o := &fsmpb.JobOptions{Partition: arg(d, "partition"), Priority: uint32(number(d, "priority")), StartWithinMs: number(d, "within"), TimeoutMs: number(d, "timeout"), Version: arg(d, "version")}
 	if key := arg(d, "unique"); key != "" {
@@ -68,7 +69,8 @@ func jobOptions(t *testing.T, d *datadriven.TestData) []byte {
 	return raw
 }
 
-// sharedSlots makes the slots of a session shared: open ... shared=N [strict] queues=NAME:WEIGHT,...
+// sharedSlots applies the arguments "shared=N [strict] queues=NAME/WEIGHT,..." of an open directive
+// to c.
 func sharedSlots(d *datadriven.TestData, c *fsmpb.Command) *fsmpb.Command {
 	if n := number(d, "shared"); n > 0 {
 		o := c.GetOpenSession()
@@ -82,7 +84,7 @@ func sharedSlots(d *datadriven.TestData, c *fsmpb.Command) *fsmpb.Command {
 	return c
 }
 
-// nameCallbacks names the jobs that batches have made.
+// nameCallbacks names each callback job of a batch "BATCH.EVENT" in the script's output.
 func (r *Runner) nameCallbacks() {
 	v := r.H.M.View()
 	defer v.Close()
@@ -99,7 +101,7 @@ func (r *Runner) nameCallbacks() {
 	}
 }
 
-// lookAt prints what limits count, a batch, the dead jobs or a redrive.
+// printView prints the limits, a batch, the dead-letter queue or the redrives.
 func (r *Runner) lookAt(t *testing.T, d *datadriven.TestData) string {
 	v := r.H.M.View()
 	defer v.Close()

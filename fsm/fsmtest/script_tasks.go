@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/tasklog"
 )
 
-// saveOrLog makes the commands of a running task that do not end it.
+// saveOrLog parses a save or log directive for the lease g.
 func saveOrLog(d *datadriven.TestData, g kernel.Grant) *fsmpb.Command {
 	size := int(number(d, "size"))
 	if d.Cmd == "log" {
@@ -31,7 +31,7 @@ func saveOrLog(d *datadriven.TestData, g kernel.Grant) *fsmpb.Command {
 	return Save(g, uint32(number(d, "slot")), arg(d, "name"), uint64(number(d, "seq")), doc)
 }
 
-// look reads what tasks have saved or logged.
+// printTaskData prints the checkpoints of a task or the log of a job.
 func (r *Runner) look(t *testing.T, d *datadriven.TestData) string {
 	v := r.H.M.View()
 	defer v.Close()

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// With adds options to a submission.
+// With sets the options of a submission and returns it.
 func With(c *fsmpb.Command, o *fsmpb.JobOptions) *fsmpb.Command {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(o)
 	record.Must(err)
@@ -16,10 +16,12 @@ func With(c *fsmpb.Command, o *fsmpb.JobOptions) *fsmpb.Command {
 	return c
 }
 
+// Unique replaces the options of a submission with a unique key, and returns the submission.
 func Unique(c *fsmpb.Command, u *fsmpb.Unique) *fsmpb.Command {
 	return With(c, &fsmpb.JobOptions{Unique: u})
 }
 
+// State returns the state of the named job, which must exist.
 func (h *Harness) State(name string) record.JobState {
 	h.T.Helper()
 	return h.Job(JobID(name)).State
@@ -31,6 +33,7 @@ func (h *Harness) Answer(c *fsmpb.Command) kernel.Answer {
 	return h.Apply(c).Answers[0]
 }
 
+// Refused applies c and fails the test unless it is rejected with code.
 func (h *Harness) Refused(c *fsmpb.Command, code kernel.Code) {
 	h.T.Helper()
 	if a := h.Answer(c); a.Refusal == nil || a.Refusal.Code != code {
@@ -38,6 +41,8 @@ func (h *Harness) Refused(c *fsmpb.Command, code kernel.Code) {
 	}
 }
 
+// Existing applies a submission and fails the test unless the answer is the existing job of that
+// name.
 func (h *Harness) Existing(c *fsmpb.Command, job string) {
 	h.T.Helper()
 	if a := h.Answer(c); !a.Existing || a.Job != JobID(job) {
@@ -45,6 +50,7 @@ func (h *Harness) Existing(c *fsmpb.Command, job string) {
 	}
 }
 
+// Created applies a submission and fails the test unless it creates a job.
 func (h *Harness) Created(c *fsmpb.Command) *kernel.Result {
 	h.T.Helper()
 	r := h.Apply(c)

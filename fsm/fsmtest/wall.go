@@ -2,10 +2,11 @@ package fsmtest
 
 import "pgregory.net/rapid"
 
-// farthest is how far the random commands set the wall clock.
+// maxClockOffset is the largest offset of the wall clock in random histories, in milliseconds.
 const farthest = 200_000
 
-// Granted steps through d ms, one entry a minute, and returns after how many a job was granted; -1: it was not.
+// Granted applies one entry a minute for up to d milliseconds. It returns the milliseconds that
+// passed until a task of the named job was granted, or -1 if none was.
 func (h *Harness) Granted(job string, d int64) int64 {
 	for begin := h.Now; h.Now <= begin+d; h.Now += 60_000 {
 		for _, g := range h.Apply().Grants {
@@ -17,7 +18,7 @@ func (h *Harness) Granted(job string, d int64) int64 {
 	return -1
 }
 
-// Clocks sets the wall clocks of most members.
+// Clocks steps the cluster's wall clock forward or back.
 func (s *Script) Clocks(t *rapid.T) {
 	s.H.Ahead = rapid.SampledFrom([]int64{0, 3000, -3000, farthest, -farthest}).Draw(t, "ahead")
 	s.Apply()

@@ -21,20 +21,23 @@ func sourceName(ns, name string) *fsmpb.WebhookName {
 	return &fsmpb.WebhookName{Namespace: ns, Kind: &fsmpb.WebhookName_Source{Source: name}}
 }
 
+// EndpointName returns the name of an outgoing webhook endpoint.
 func EndpointName(ns, name string) *fsmpb.WebhookName {
 	return &fsmpb.WebhookName{Namespace: ns, Kind: &fsmpb.WebhookName_Endpoint{Endpoint: name}}
 }
 
+// ChangeHook returns the command that applies change to a webhook source or endpoint.
 func ChangeHook(name *fsmpb.WebhookName, change fsmpb.WebhookChange) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_ChangeWebhook{ChangeWebhook: &fsmpb.ChangeWebhook{Name: name, Change: change}}}
 }
 
-// SecretOf makes a secret of a word.
+// SecretOf derives a 32-byte secret from a word.
 func SecretOf(word string) []byte {
 	s := sha256.Sum256([]byte(word))
 	return s[:]
 }
 
+// SetSource returns the command that sets a webhook source, whose messages start jobs of g.
 func SetSource(name string, g *dag.Graph, secrets ...string) *fsmpb.Command {
 	c := &fsmpb.SetWebhook{Name: sourceName("default", name), Source: &fsmpb.WebhookSource{Scheme: webhooks.SchemeStandard, Graph: dag.Encode(g)}}
 	for _, s := range secrets {
@@ -43,6 +46,7 @@ func SetSource(name string, g *dag.Graph, secrets ...string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetWebhook{SetWebhook: c}}
 }
 
+// SetEndpoint returns the command that sets an endpoint for the given events.
 func SetEndpoint(name string, events ...string) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetWebhook{SetWebhook: &fsmpb.SetWebhook{
 		Name: EndpointName("default", name), Secrets: [][]byte{SecretOf(name)},
@@ -50,6 +54,8 @@ func SetEndpoint(name string, events ...string) *fsmpb.Command {
 	}}}
 }
 
+// Receive returns the command for an incoming message with a delivery ID, which starts the named
+// job.
 func Receive(source, id, job string) *fsmpb.Command {
 	j := JobID(job)
 	return &fsmpb.Command{Kind: &fsmpb.Command_ReceiveWebhook{ReceiveWebhook: &fsmpb.ReceiveWebhook{
@@ -57,12 +63,15 @@ func Receive(source, id, job string) *fsmpb.Command {
 	}}}
 }
 
+// ReportOf returns the report that the next attempt of d got an HTTP status and a Retry-After of
+// after milliseconds.
 func ReportOf(d *webhooks.DeliveryView, status uint32, after int64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_ReportDelivery{ReportDelivery: &fsmpb.ReportDelivery{
 		Delivery: d.Ref.Proto(), Attempt: d.Attempts + 1, Status: status, RetryAfterMs: after,
 	}}}
 }
 
+// Deliveries returns up to 5,000 deliveries of an endpoint, oldest first.
 func (h *Harness) Deliveries(endpoint string) []*webhooks.DeliveryView {
 	h.T.Helper()
 	v := h.M.View()
@@ -75,7 +84,7 @@ func (h *Harness) Deliveries(endpoint string) []*webhooks.DeliveryView {
 	return all
 }
 
-// Accepted fails the test when an answer is a refusal.
+// Accepted fails the test if any command of r was rejected. It returns r.
 func (h *Harness) Accepted(r *kernel.Result) *kernel.Result {
 	h.T.Helper()
 	for _, a := range r.Answers {
@@ -144,7 +153,7 @@ func (s *Script) Webhook(t *rapid.T) {
 	}
 }
 
-// hook makes the commands of webhooks for scripts.
+// hook parses a directive about webhooks.
 func (r *Runner) hook(t *testing.T, d *datadriven.TestData, who string) *fsmpb.Command {
 	name, n, _ := strings.Cut(who, "/")
 	var at *webhooks.DeliveryView

@@ -1,5 +1,6 @@
-// Package golden pins the bytes of records: each package of the state machine has its own in testdata/records.golden. They are in the stores
-// of running clusters, so a line there may be added, and never changes.
+// Package golden tests that the encoding of stored records does not change. Each package of the
+// state machine pins its records in its own testdata/records.golden. Running clusters store these
+// bytes, so lines may be added to such a file but never changed.
 package golden
 
 import (
@@ -17,22 +18,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// ID stands for any id.
+// ID is the value for every ID field of a sample record.
 var ID = func() [16]byte {
 	s := sha256.Sum256([]byte("golden"))
 	return [16]byte(s[:16])
 }()
 
-// Record is one of a kind, with every field set.
+// Record is a sample of one record type, with every field set.
 type Record struct {
 	Name   string
 	Encode func() []byte
-	Decode func([]byte) any // panics when it cannot read it
-	Want   any              // what Decode gives
+	Decode func([]byte) any // panics on invalid bytes
+	Want   any              // the expected result of Decode
 }
 
-// Test compares records with their pinned bytes, checks that each comes back whole, and that one of an unknown version is not read.
-// A damaged one is read, or is a record.Fault: no other panic, and no memory for a size that it only claims.
+// Test checks that each record encodes to its pinned bytes, decodes to Want, and is rejected if its
+// version is unknown. It also decodes randomly damaged copies, which may succeed or panic with a
+// record.Fault, but must neither panic otherwise nor allocate memory for a size that they merely
+// claim.
 func Test(t *testing.T, records []Record) {
 	datadriven.RunTest(t, "testdata/records.golden", func(t *testing.T, d *datadriven.TestData) string {
 		var b strings.Builder
@@ -61,7 +64,7 @@ func Test(t *testing.T, records []Record) {
 		t.Run(r.Name, func(t *testing.T) {
 			batch := fuzz.Batch{Seeds: [][]byte{r.Encode()}, Mutations: 500}
 			if strings.HasPrefix(r.Name, "job") {
-				batch.Memory = 512 << 20 // it may say that other records have a million steps of it
+				batch.Memory = 512 << 20 // a job record may claim a million steps stored in other records
 			}
 			batch.Test(t, func(_ *testing.T, b []byte) {
 				defer record.Catch(new(error))

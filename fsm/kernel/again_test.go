@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestSubmitJob_IdOfAPurgedJobIsANewJob: nothing of the old one, such as its list, is left in memory.
+// A job that reuses a purged job's ID must not see cached data of the old job, such as its list.
 func TestSubmitJob_IdOfAPurgedJobIsANewJob(t *testing.T) {
 	for _, reopen := range []bool{false, true} {
 		h := fsmtest.NewHarness(t)

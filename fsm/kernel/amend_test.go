@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestAmended_LeavesOutWhatIsNamed: an entry cancels one job at a time at which another one begins.
+// TestAmended_LeavesOutWhatIsNamed amends an entry that both cancels one job and fires the start
+// timer of another, and checks that only the removed part loses its effect.
 func TestAmended_LeavesOutWhatIsNamed(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Submit("now", fsmtest.Chain(t, 1), `1`))
@@ -48,7 +49,7 @@ func TestAmended_LeavesOutWhatIsNamed(t *testing.T) {
 		}
 		last.Data = data
 		m := h.Open(vfs.NewMem(), "amended")
-		m.Opts.CheckInvariants = false // a job that never begins breaks one
+		m.Opts.CheckInvariants = false // a job without its start timer violates them
 		if _, err := m.Apply(h.Log); err != nil {
 			t.Fatalf("without %s: %v", c.name, err)
 		}

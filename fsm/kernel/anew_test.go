@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestAgain_IsTheSameJob, with the signals that it has not read, and its state does not grow.
+// Continue-as-new keeps the job's ID and its unconsumed signals, and the stored state does not grow
+// from run to run.
 func TestAgain_IsTheSameJob(t *testing.T) {
 	small := fsmtest.Build(t, "count", func(b *dag.Builder) {
 		n := b.Task("n", dag.Step{Task: "t", Input: dag.Input()})
@@ -75,7 +76,8 @@ func TestAgain_IsTheSameJob(t *testing.T) {
 	}
 }
 
-// TestAgain_WithoutWorkDoesNotSpin: a job that needs no worker turns ten times a second, and can be canceled.
+// A job that continues as new without running a task is limited to ten runs a second, and can be
+// canceled.
 func TestAgain_WithoutWorkDoesNotSpin(t *testing.T) {
 	g := fsmtest.Build(t, "spin", func(b *dag.Builder) {
 		b.Task("never", dag.Step{Task: "t", Input: dag.Input(), When: []dag.Condition{{Of: dag.Input(), Is: []dag.Raw{dag.Raw("2")}}}})

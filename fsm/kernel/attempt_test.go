@@ -13,7 +13,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
-// TestAttempts_HowEachEndedIsKept goes through all ends of an attempt of one task.
+// TestAttempts_HowEachEndedIsKept ends the attempts of one task by an error, a lost worker, a
+// release and a success, and checks the recorded history.
 func TestAttempts_HowEachEndedIsKept(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")
@@ -44,7 +45,7 @@ s/0 #2 SUCCESS by "b" of 2, 5 ms
 	}
 }
 
-// TestAttempts_AreBounded: the first attempt and the last 31 are kept of a hundred, and purged whole.
+// Of a hundred attempts, the first and the last 31 are kept. A purge deletes all of them.
 func TestAttempts_AreBounded(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")
@@ -67,7 +68,7 @@ func TestAttempts_AreBounded(t *testing.T) {
 	}
 }
 
-// TestAttempts_ItemsOfAMap: items keep theirs after their records are gone, and the running one is listed.
+// The attempts of a map item outlive the item's record, and the list includes a running attempt.
 func TestAttempts_ItemsOfAMap(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")
@@ -101,7 +102,7 @@ m/1 #1 SUCCESS by "a" of 1, 0 ms
 	}
 }
 
-// TestAttempts_ReportedAgain: an error that is reported twice is kept once.
+// A failure that is reported twice is recorded once.
 func TestAttempts_ReportedAgain(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	r := h.Apply(fsmtest.OpenWorker("a", 1, "t"), fsmtest.Submit("j", fsmtest.OneStep(t, dag.Options{}), `1`))
@@ -111,7 +112,8 @@ func TestAttempts_ReportedAgain(t *testing.T) {
 	}
 }
 
-// TestAttempts_AJobOutOfTimeSaysSo: the attempt that it cut short carries the reason, and there is no other row.
+// When a job times out, the interrupted attempt records the reason, and no further attempt is
+// recorded.
 func TestAttempts_AJobOutOfTimeSaysSo(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")
@@ -146,7 +148,8 @@ func TestAttempts_AJobOutOfTimeSaysSo(t *testing.T) {
 	h.Replay(3)
 }
 
-// TestSaveTask_AfterATimeLimitNamesIt: nobody has canceled the job.
+// A checkpoint after a task timeout is rejected as timed out, and not as if the job had been
+// canceled.
 func TestSaveTask_AfterATimeLimitNamesIt(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	r := h.Apply(fsmtest.OpenWorker("a", 1, "t"), fsmtest.Submit("j", fsmtest.OneStep(t, dag.Options{HardTimeoutMS: 100}), `1`))
@@ -158,7 +161,7 @@ func TestSaveTask_AfterATimeLimitNamesIt(t *testing.T) {
 	}
 }
 
-// TestAttempts_EachRetryOfTheJobIsARound: numbers count from 1 in each.
+// Each retry of a job starts a round, in which attempts are numbered from 1.
 func TestAttempts_EachRetryOfTheJobIsARound(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")

@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/queues"
 )
 
-// BenchmarkFeatures is BenchmarkLifecycle with a backlog, once plain and once with each feature that could
-// slow it down; compare within one run.
+// BenchmarkFeatures is BenchmarkLifecycle with a backlog, once plain and once with each feature
+// that could slow it down. Compare its results only within one run.
 func BenchmarkFeatures(b *testing.B) {
 	graph := dag.Encode(fsmtest.Chain(b, 1))
 	with := func(o func(i int) *fsmpb.JobOptions) func() []*fsmpb.Command {
@@ -44,7 +44,7 @@ func BenchmarkFeatures(b *testing.B) {
 	}
 	for _, f := range []struct {
 		name    string
-		limit   *fsmpb.Limit // never full: what it costs to count
+		limit   *fsmpb.Limit // never reached, so only its bookkeeping is measured
 		submits func() []*fsmpb.Command
 	}{
 		{"plain", nil, plain},
@@ -82,9 +82,9 @@ func BenchmarkFeatures(b *testing.B) {
 	}
 }
 
-// BenchmarkManyPartitions has 50,000 partitions of two tasks each. Refill grants the first of each right after
-// a restart, when a lane has one task in memory, so that each reads on; change is one look at all of them,
-// held back by a limit.
+// BenchmarkManyPartitions uses 50,000 fairness keys with two tasks each. "refill" grants the first
+// task of each key right after a restart, when a lane has only one task in memory, so every grant
+// reads from the store. "change" updates a limit that holds back every key, which visits them all.
 func BenchmarkManyPartitions(b *testing.B) {
 	const partitions = 50_000
 	graph := dag.Encode(fsmtest.Chain(b, 1))

@@ -47,7 +47,7 @@ func BenchmarkSubmit(b *testing.B) {
 	}
 }
 
-// BenchmarkLifecycle submits, leases and completes; the pending backlog is given.
+// BenchmarkLifecycle submits, leases and completes tasks, with and without a backlog.
 func BenchmarkLifecycle(b *testing.B) {
 	for _, backlog := range []int{0, 100_000} {
 		b.Run(fmt.Sprint("backlog=", backlog), func(b *testing.B) {
@@ -69,7 +69,8 @@ func BenchmarkLifecycle(b *testing.B) {
 	}
 }
 
-// BenchmarkMap completes the shards of one map over a million items, folded as they land.
+// BenchmarkMap completes the items of a map over a million items, whose results are folded as they
+// arrive.
 func BenchmarkMap(b *testing.B) {
 	_, apply := benchMachine(b)
 	grants := apply(fsmtest.OpenWorker("w", fsmtest.BenchBatch, "t", "sum")).Grants

@@ -60,7 +60,7 @@ func TestBindJob_OnlyWorkersOfTheVersionGetTasks(t *testing.T) {
 	h.Replay(100)
 }
 
-// A version has a number only as long as there are jobs for it.
+// The record that gives a pinned version its number is deleted when no job is pinned to it.
 func TestBindJob_NumbersAreGivenAgain(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
@@ -143,7 +143,8 @@ func TestChangeInput_IsThatOfWhatBeginsLater(t *testing.T) {
 	h.Replay(100)
 }
 
-// Ended jobs take time too, and many of them may lie between those that are looked for.
+// BoundTo must check its deadline while it skips finished jobs, of which many may lie between two
+// matches.
 func TestView_BoundToStopsInTime(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version))

@@ -20,31 +20,34 @@ import (
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
-// The law of the budget: whatever commands the log takes, in whatever state, an entry does not take much more than its budget, and all
-// that was accepted ends. Each command has a scene here that makes it as dear as it can be; the budget and the sizes are a hundredth of
-// the real ones. A command without a scene fails the test.
+// These tests check the work budget's guarantee: for any commands in any state, no entry costs much
+// more than its budget, and all accepted work finishes. Every command has a scenario that makes it
+// as expensive as possible. The budget and the sizes are a hundredth of the real ones.
 
 const (
 	lawCost = 2000 // the budget of an entry
-	// lawMost is what an entry may take: due work, commands and grants have a budget each, and reports of workers count in any case. Most
-	// use little of theirs, so this has room for the pieces that pass them.
+	// maxEntryCost is the most that an entry may cost. Timers, commands and grants have one budget
+	// each, and worker reports are applied regardless. Most entries use only part of these, which
+	// leaves room for the operations that overrun a budget.
 	lawMost  = 4 * lawCost
 	lawSteps = 50
-	lawJobs  = 100 // of so many steps: 10 budgets, and more
-	// lawCommands are in an entry: reports of workers all count, whatever the budget says.
+	lawJobs  = 100 // with scenarioSteps each, they exceed ten budgets
+	// commandsPerEntry limits an entry, because worker reports are applied even beyond the budget.
 	lawCommands = 100
-	lawSlots    = 200 // of a worker: all that it has come back at once when it is gone
+	// scenarioSlots is the size of a worker. When it is lost, one entry requeues all of its tasks.
+	lawSlots = 200
 )
 
-// charged is what an entry has taken, in the units of the budget.
+// charged converts an entry's work to the units of the budget.
 func charged(w kernel.Work) int {
 	return w.Micros() - w.BytesScanned/200 + w.BytesScanned/kernel.ReadPerCost
 }
 
-// scene makes a state, and commands that are dear in it.
+// scenario prepares a state, and returns commands that are expensive in that state.
 type scene func(w *scenery) []*fsmpb.Command
 
-// scenery is what scenes are made of. Names end with its number, so that several scenes can share a machine.
+// fixture builds the state of a scenario. It appends n to all names, so that several scenarios can
+// share a machine.
 type scenery struct {
 	*fsmtest.Load
 	n         int
@@ -53,7 +56,8 @@ type scenery struct {
 
 func (w *scenery) name(s string) string { return fmt.Sprint(s, w.n) }
 
-// all applies commands in as few entries as the budget allows, as the leader does. What was leased in them is in grants.
+// all applies commands in as few entries as the budget allows, and proposes deferred ones again as
+// the leader does. Afterwards w.Grants holds the resulting grants.
 func (w *scenery) all(cmds ...*fsmpb.Command) {
 	w.T.Helper()
 	w.Grants = nil
@@ -76,7 +80,7 @@ func (w *scenery) all(cmds ...*fsmpb.Command) {
 	}
 }
 
-// jobs submits jobs of many steps; a worker takes their first step if there is one for it.
+// jobs submits jobs of many parallel steps. If change is not nil, it edits each submission.
 func (w *scenery) jobs(change func(i int, c *fsmpb.SubmitJob)) (ids []record.JobID) {
 	var cmds []*fsmpb.Command
 	graph := fsmtest.Build(w.T, w.name("wide"), func(b *dag.Builder) {
@@ -109,7 +113,7 @@ func (w *scenery) worker(slots uint32, kinds ...string) {
 	w.all(c)
 }
 
-// begun are jobs whose first step is leased.
+// startedJobs submits jobs and leases the first step of each.
 func (w *scenery) begun() (ids []record.JobID, grants []kernel.Grant) {
 	ids = w.jobs(nil)
 	w.worker(lawJobs, "first")
@@ -119,7 +123,7 @@ func (w *scenery) begun() (ids []record.JobID, grants []kernel.Grant) {
 	return ids, w.Grants
 }
 
-// dead are jobs that have failed.
+// failedJobs returns jobs that are in the dead-letter queue.
 func (w *scenery) dead() []record.JobID {
 	ids, grants := w.begun()
 	w.all(each(grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) })...)
@@ -144,7 +148,7 @@ func each[T any](all []T, f func(T) *fsmpb.Command) (cmds []*fsmpb.Command) {
 	return cmds
 }
 
-// long is a list of few items and many bytes.
+// longList returns a list with few items but many bytes.
 func long() string { return `["` + strings.Repeat("x", 64<<10) + `",2,3]` }
 
 func (w *scenery) schedule(ms int64) string {
@@ -159,7 +163,7 @@ func (w *scenery) schedule(ms int64) string {
 	return name
 }
 
-// deliveries are messages to an endpoint, of which all have failed.
+// deliveries creates an endpoint with many failed deliveries, and returns its name.
 func (w *scenery) deliveries() string {
 	name := w.name("endpoint")
 	w.all(fsmtest.SetEndpoint(name))
@@ -173,7 +177,8 @@ func (w *scenery) deliveries() string {
 	return name
 }
 
-// partitions are tasks of very many partitions that a limit holds back.
+// partitions submits tasks with a thousand fairness keys, and returns the limit that holds them
+// back.
 func (w *scenery) partitions() *fsmpb.Limit {
 	l := &fsmpb.Limit{Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: w.name("q"), PerPartition: true,
 		Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 1, PeriodMs: 3_600_000}
@@ -198,7 +203,7 @@ func (w *scenery) redrive() *fsmpb.Command {
 
 func one(c *fsmpb.Command) []*fsmpb.Command { return []*fsmpb.Command{c} }
 
-// scenes are by the names of the commands in fsmpb.Command.
+// scenarios has the scenario of each command, keyed by its field name in fsmpb.Command.
 var scenes = withSamples(map[string]scene{
 	"submit_job": func(w *scenery) (cmds []*fsmpb.Command) {
 		list := long()
@@ -215,7 +220,7 @@ var scenes = withSamples(map[string]scene{
 				b.Output(dag.Result("p0"))
 			})
 			cmds = append(cmds, fsmtest.Submit(fmt.Sprint(w.name("all"), "-", i), g, list))
-			if i == 4 { // its results are work for long
+			if i == 4 { // five such jobs are enough work for many entries
 				break
 			}
 		}
@@ -252,7 +257,7 @@ var scenes = withSamples(map[string]scene{
 	},
 	"create_link": func(w *scenery) []*fsmpb.Command {
 		ids := w.listening()
-		for i := range 100 { // as many as there may be: they are over, and give way
+		for i := range 100 { // the maximum per job; they expire, so the next link evicts them
 			w.all(each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Link(id, fmt.Sprint(i), w.Wall()+1) })...)
 		}
 		w.Now += 10
@@ -372,7 +377,7 @@ var scenes = withSamples(map[string]scene{
 		_, grants := w.begun()
 		return each(grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.LogLines(g, strings.Repeat("x", 2000)) })
 	},
-	"put_chunk": func(w *scenery) (cmds []*fsmpb.Command) { // uploads that nobody claims
+	"put_chunk": func(w *scenery) (cmds []*fsmpb.Command) { // uploads that no job uses
 		for i := range 10 {
 			chunks, _ := fsmtest.Upload(fmt.Sprint(w.name("blob"), i), []byte(`["`+strings.Repeat("x", 1<<20)+`"]`))
 			w.all(chunks...)
@@ -381,7 +386,7 @@ var scenes = withSamples(map[string]scene{
 		return cmds
 	},
 
-	"set_queue": func(w *scenery) []*fsmpb.Command { // it lists the jobs that have ended, and purges all but one
+	"set_queue": func(w *scenery) []*fsmpb.Command { // retention indexes the finished jobs, and purges all but one
 		w.all(each(w.jobs(nil), fsmtest.Cancel)...)
 		keep := &fsmpb.Retention{Count: 1}
 		return one(fsmtest.SetQ(&fsmpb.SetQueue{Queue: w.name("q"), Success: keep, Failure: keep, Canceled: keep}))
@@ -416,7 +421,7 @@ var scenes = withSamples(map[string]scene{
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Budget: &fsmpb.Budget{Jobs: 1 << 40}}}})
 	},
 
-	"set_schedule": func(w *scenery) []*fsmpb.Command { // many on one minute
+	"set_schedule": func(w *scenery) []*fsmpb.Command { // many schedules that are due in the same minute
 		for range lawJobs {
 			w.schedule(60_000)
 		}
@@ -523,7 +528,7 @@ var scenes = withSamples(map[string]scene{
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{Id: make([]byte, 16)}}})
 	},
 	"set_zones": func(w *scenery) []*fsmpb.Command {
-		for i := range 5 * lawJobs { // whose next tick is far away
+		for i := range 5 * lawJobs { // schedules whose next run is years away
 			w.all(fsmtest.Every(w.T, fmt.Sprint(w.name("zoned"), "-", i), 0, func(c *fsmpb.SetSchedule) {
 				c.Cron, c.Zone, c.ZoneData, c.ZoneRelease, c.Input = "0 6 29 2 *", "Europe/Berlin", fsmtest.RulesOf(w.T, "Europe/Berlin"), "2020a", fsmtest.Inline(long())
 			}))
@@ -550,7 +555,8 @@ func withSamples(byKind map[string]scene) map[string]scene {
 	return byKind
 }
 
-// gates are leased steps that very many others wait for.
+// gates leases one step of each of many jobs, on which all other steps of that job wait. It returns
+// the reports that end builds for those leases.
 func (w *scenery) gates(end func(kernel.Grant) *fsmpb.Command) []*fsmpb.Command {
 	g := fsmtest.Build(w.T, w.name("gate"), func(b *dag.Builder) {
 		o := dag.Options{Queue: w.name("q")}
@@ -568,7 +574,8 @@ func (w *scenery) gates(end func(kernel.Grant) *fsmpb.Command) []*fsmpb.Command 
 	return each(w.Grants, end)
 }
 
-// finish lets all that was accepted end: a worker does whatever is there, and then the retention of all jobs ends.
+// finish checks that all accepted work ends: it runs every remaining task, lets the retention
+// period pass, and expects every job to be purged.
 func (w *scenery) finish(all ...*scenery) {
 	w.T.Helper()
 	var cmds []*fsmpb.Command
@@ -577,11 +584,12 @@ func (w *scenery) finish(all ...*scenery) {
 			cmds = append(cmds, fsmtest.Unschedule(name))
 		}
 	}
-	for _, id := range w.M.SessionIDs() { // one an entry: all that a worker has comes back at once, whatever the budget says
+	for _, id := range w.M.SessionIDs() { // one per entry, because closing a session ignores the budget
 		w.all(fsmtest.CloseWorker(id, false))
 	}
 	for _, q := range w.M.Names.Queues {
-		// Mixed commands may come in another order. A deletion resumes its namespace's queues itself.
+		// In a mixed run, the pause may come after the resume. A namespace that is being deleted
+		// resumes its own queues.
 		if q != nil && q.Paused && q.Namespace == "default" {
 			cmds = append(cmds, fsmtest.ResumeQ(q.Name))
 		}
@@ -607,7 +615,7 @@ func (w *scenery) finish(all ...*scenery) {
 		}
 		w.all(each(w.Grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) })...)
 		if len(w.Grants) == 0 {
-			w.Wait(10_000) // for what comes by itself
+			w.Wait(10_000) // for timers
 		}
 	}
 	w.Wait(8 * 24 * 3_600_000)
@@ -619,8 +627,7 @@ func (w *scenery) finish(all ...*scenery) {
 	}
 }
 
-// lawful fails the test if an entry has taken too much.
-// listening has jobs that wait for a signal, on which much begins.
+// listening submits jobs that wait for a signal, which then starts many steps.
 func (w *scenery) listening() (ids []record.JobID) {
 	g := fsmtest.Build(w.T, w.name("listens"), func(b *dag.Builder) {
 		o := dag.Options{Queue: w.name("q")}
@@ -640,6 +647,7 @@ func (w *scenery) listening() (ids []record.JobID) {
 	return ids
 }
 
+// checkCost fails the test if any entry has cost too much.
 func (w *scenery) lawful() {
 	w.T.Helper()
 	if took := charged(w.Worst); took > lawMost {
@@ -654,7 +662,7 @@ func newScenery(t *testing.T) *scenery {
 	return w
 }
 
-// TestBudget_EveryCommand is the law, command by command.
+// TestBudget_EveryCommand runs the scenario of each command on its own machine.
 func TestBudget_EveryCommand(t *testing.T) {
 	kinds := new(fsmpb.Command).ProtoReflect().Descriptor().Oneofs().ByName("kind").Fields()
 	for i := range kinds.Len() {
@@ -677,7 +685,8 @@ func TestBudget_EveryCommand(t *testing.T) {
 	}
 }
 
-// TestBudget_MixedCommands is the law where several scenes share a machine, and their commands the entries.
+// TestBudget_MixedCommands runs four random scenarios on one machine, with their commands
+// interleaved.
 func TestBudget_MixedCommands(t *testing.T) {
 	names := slices.Sorted(maps.Keys(scenes))
 	for seed := range uint64(8) {

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// wide is a graph of steps beside each other.
+// wide returns a graph of independent steps, each of which add defines.
 func wide(t testing.TB, name string, steps int, add func(b *dag.Builder, name string)) *dag.Graph {
 	return fsmtest.Build(t, name, func(b *dag.Builder) {
 		for i := range steps {
@@ -24,8 +24,8 @@ func wide(t testing.TB, name string, steps int, add func(b *dag.Builder, name st
 
 func plainStep(b *dag.Builder, name string) { b.Task(name, dag.Step{Task: "t", Input: dag.Input()}) }
 
-// TestBudget_LargeJobsAtOnce: what is due for many large jobs at one time is done in many entries, at their start, when their batch is
-// canceled, and when their retention ends.
+// When many large jobs start, are canceled with their batch, or expire at the same moment, the work
+// is spread over several entries.
 func TestBudget_LargeJobsAtOnce(t *testing.T) {
 	const jobs, steps = 20, 1000
 	l := fsmtest.NewLoad(t)
@@ -63,7 +63,7 @@ func TestBudget_LargeJobsAtOnce(t *testing.T) {
 	l.Replay(3)
 }
 
-// TestBudget_WideGraphs: what many steps read is read once.
+// An input that many steps use is parsed only once.
 func TestBudget_WideGraphs(t *testing.T) {
 	l := fsmtest.NewLoad(t)
 	list := "[" + strings.Repeat(`{"name":"x","n":12345},`, 10_000) + "1]"
@@ -77,7 +77,8 @@ func TestBudget_WideGraphs(t *testing.T) {
 	l.Judge("partitions by one input")
 }
 
-// TestBudget_ManyListsAtOnce: one completion begins maps over many different lists. They are counted in several entries, and all begin.
+// When one completion starts maps over many different lists, the lists are counted over several
+// entries, and every map starts.
 func TestBudget_ManyListsAtOnce(t *testing.T) {
 	l := fsmtest.NewLoad(t)
 	const lists = 60
@@ -120,7 +121,8 @@ func TestBudget_ManyListsAtOnce(t *testing.T) {
 	l.Replay(3)
 }
 
-// TestBudget_FoldsOverOneMap: an item does not cost something for each of very many folds, and all of them have the right result.
+// The cost of completing an item does not grow with the number of folds over its map, and every
+// fold gets the right input.
 func TestBudget_FoldsOverOneMap(t *testing.T) {
 	l := fsmtest.NewLoad(t)
 	const folds, items = 300, 100
@@ -149,7 +151,8 @@ func TestBudget_FoldsOverOneMap(t *testing.T) {
 	l.Judge("folds over one map")
 }
 
-// TestBudget_LargeItems: a lease does not hold a large item, and an entry that reads such items leaves the rest to the next.
+// A grant does not carry a large item inline, and an entry that reads such items leaves the
+// remaining grants to later entries.
 func TestBudget_LargeItems(t *testing.T) {
 	l := fsmtest.NewLoad(t)
 	chunks, input := fsmtest.Upload("list", []byte(`["`+strings.Repeat("x", 4<<20)+`",2]`))
@@ -178,7 +181,8 @@ func TestBudget_LargeItems(t *testing.T) {
 	l.Judge("their leases")
 }
 
-// TestBudget_Schedules: the jobs of many schedules on one minute, and of a backfill, are charged for what they read.
+// Jobs from schedules that are due together, and from a backfill, are charged for the input that
+// they read.
 func TestBudget_Schedules(t *testing.T) {
 	l := fsmtest.NewLoad(t)
 	list := "[" + strings.Repeat(`{"name":"x","n":12345},`, 10_000) + "1]"

@@ -47,8 +47,8 @@ func TestValueCache_FollowsANewValueUnderTheSameKey(t *testing.T) {
 	}
 }
 
-// TestHead_FindsKeysWrittenBelowTheFloor writes and deletes in an order that moves the floor up,
-// down, and past the last key.
+// TestHead_FindsKeysWrittenBelowTheFloor writes and deletes keys in an order that moves the scan
+// floor (the key below which a prefix is known to be empty) up, down, and past the last key.
 func TestHead_FindsKeysWrittenBelowTheFloor(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false

@@ -17,9 +17,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
+// sized returns a JSON string of n bytes.
 func sized(n int) string { return `"` + strings.Repeat("x", n-2) + `"` }
 
-// TestCarry_AllThatReadAValueFindIt: wherever it lies, by its size and by its job's steps.
+// Every reader finds a job's input and result, whether they are inline in the job's record or under
+// their own keys. That depends on their size and on the number of steps.
 func TestCarry_AllThatReadAValueFindIt(t *testing.T) {
 	const in, out = kernel.CarryInputMax, kernel.CarryResultMax
 	for i, c := range []struct{ steps, in, out, pending, ended int }{
@@ -36,7 +38,7 @@ func TestCarry_AllThatReadAValueFindIt(t *testing.T) {
 			if n := h.Own("a"); n != c.pending {
 				t.Errorf("a job that waits has %d keys, want %d", n, c.pending)
 			}
-			h.Reopen() // the cache of jobs is empty
+			h.Reopen() // empties the job cache
 			g := h.Apply(fsmtest.OpenWorker("w", 1, "t")).Grants[0]
 			if got := h.Input(g); got != input || g.Input != nil && string(g.Input) != input {
 				t.Errorf("the task gets %.20s, and with its lease %.20s", got, g.Input)
@@ -80,7 +82,7 @@ func TestCarry_AllThatReadAValueFindIt(t *testing.T) {
 	}
 }
 
-// TestCarry_ADebouncedInputMoves from the job's record to a key of its own and back.
+// As a debounce replaces the input, it moves from the job's record to its own key and back.
 func TestCarry_ADebouncedInputMoves(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	u := &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 1000}
@@ -99,7 +101,8 @@ func TestCarry_ADebouncedInputMoves(t *testing.T) {
 	h.Replay(3)
 }
 
-// TestCarry_NothingOfAnEntryIsKept: a log may use the memory of an entry again when it is applied.
+// The machine must not refer to an entry's bytes after applying it, because the log may reuse the
+// buffer.
 func TestCarry_NothingOfAnEntryIsKept(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	apply := func(cmds ...*fsmpb.Command) *kernel.Result {
@@ -124,8 +127,8 @@ func TestCarry_NothingOfAnEntryIsKept(t *testing.T) {
 	h.Replay(1)
 }
 
-// TestGolden_ValuesApart: the state of a program that carried nothing, with a job that has ended, one that is leased and one
-// that waits, is read and goes on.
+// TestGolden_ValuesApart restores a snapshot from a binary that stored no values inline. Its
+// finished, leased and waiting jobs must be readable and run to completion.
 func TestGolden_ValuesApart(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	datadriven.RunTest(t, "testdata/snapshot_apart.golden", func(t *testing.T, d *datadriven.TestData) string {
@@ -165,7 +168,7 @@ func TestGolden_ValuesApart(t *testing.T) {
 	}
 }
 
-// TestFinished_BringsWhatTheStateSays: a result that comes with the news of a job's end is the one that there is to read.
+// If the notification of a finished job includes the result, it equals the stored result.
 func TestFinished_BringsWhatTheStateSays(t *testing.T) {
 	for _, c := range []struct {
 		steps, out int

@@ -22,7 +22,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/view"
 )
 
-// TestClose_WaitsForReadsAndRefusesLaterOnes: a stream may be reading inputs when a node shuts down.
+// A worker's stream may be reading inputs when its node shuts down.
 func TestClose_WaitsForReadsAndRefusesLaterOnes(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.OpenWorker("w", 8, "t"))
@@ -55,18 +55,18 @@ func TestClose_WaitsForReadsAndRefusesLaterOnes(t *testing.T) {
 			}
 		})
 	}
-	if err := h.M.Close(); err != nil { // reports an iterator that is still open
+	if err := h.M.Close(); err != nil { // fails if an iterator is still open
 		t.Error(err)
 	}
 	readers.Wait()
 	if _, _, err := h.M.TaskInputBytes(grants[0].Task, kernel.InlineMax); !errors.Is(err, pebble.ErrClosed) {
 		t.Errorf("a read after Close: %v", err)
 	}
-	h.M = h.Open(h.Fs, "state") // for the harness's own Close
+	h.M = h.Open(h.Fs, "state") // the harness closes it at the end
 }
 
-// TestClose_EndsAReadUnderWay: a list of millions, or a state on its way to a follower, may be under way when a node shuts down. Pebble ends
-// the process when it is closed under an iterator.
+// A long scan or a snapshot transfer may be in progress when a node shuts down. Close must abort it
+// and wait, because Pebble exits the process if it is closed with an open iterator.
 func TestClose_EndsAReadUnderWay(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`))
@@ -124,7 +124,7 @@ func TestView_OfAClosedMachine(t *testing.T) {
 	h.M = h.Open(h.Fs, "state")
 }
 
-// TestOpen_WhatFailsLeavesNothingOpen: the next one would find the store locked.
+// A failed Open must close the store, or the next Open would find it locked.
 func TestOpen_WhatFailsLeavesNothingOpen(t *testing.T) {
 	dir, o := t.TempDir(), kernel.Options{Logger: slog.New(slog.DiscardHandler)}
 	m, err := fsm.Open(vfs.Default, dir, o)
@@ -141,7 +141,8 @@ func TestOpen_WhatFailsLeavesNothingOpen(t *testing.T) {
 	}
 }
 
-// fullDisk has no room for what a pattern matches. Its errors have the path, as those of package os.
+// fullDisk fails writes with ENOSPC for files whose names match a pattern. Its errors include the
+// path, like those of package os.
 type fullDisk struct {
 	vfs.FS
 	full *atomic.Pointer[string]
@@ -178,7 +179,8 @@ func (f fullFile) Write(b []byte) (int, error) {
 	return f.File.Write(b)
 }
 
-// TestFlush_OneThatFailsIsFatalWhateverThePath: Pebble tries it again for ever, and tells nobody but the listener.
+// Pebble retries a failed flush forever and reports it only to the event listener, so the failure
+// must be fatal, even if the path contains the word "closed".
 func TestFlush_OneThatFailsIsFatalWhateverThePath(t *testing.T) {
 	for _, dir := range []string{"data", "closed"} {
 		disk := onFullDisk(vfs.NewMem(), "")
@@ -198,7 +200,7 @@ func TestFlush_OneThatFailsIsFatalWhateverThePath(t *testing.T) {
 	}
 }
 
-// TestRestore_WithoutRoomIsAnError: the node goes on with the state that it has.
+// A restore on a full disk must not be fatal, so that the node can continue with its current state.
 func TestRestore_WithoutRoomIsAnError(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`))

@@ -18,7 +18,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// lazy is a machine that writes behind, as in production.
+// buffering returns a harness whose machine buffers writes across entries, as in production.
 func lazy(t *testing.T) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
@@ -63,7 +63,7 @@ func TestBehind_AFlushPromisesWhatItHasWritten(t *testing.T) {
 		t.Errorf("index %d is promised of %d: %v", w.Index, h.Index, err)
 	}
 	h.Apply(fsmtest.Submit("b", fsmtest.Chain(t, 1), "1"))
-	if err := h.M.FlushStore(); err != nil { // Pebble's own, of what it has
+	if err := h.M.FlushStore(); err != nil { // flushes only what was committed to Pebble
 		t.Fatal(err)
 	}
 	if w := h.M.Flushed(); w.Index != h.Index-1 {
@@ -71,7 +71,8 @@ func TestBehind_AFlushPromisesWhatItHasWritten(t *testing.T) {
 	}
 }
 
-// A task that is submitted, leased and done between two reads leaves neither a place in its lane nor a lease behind, not even as tombstones.
+// A task that is submitted, leased and completed between two commits writes neither a queue entry
+// nor a lease, not even as tombstones.
 func TestBehind_WhatComesAndGoesIsNeverWritten(t *testing.T) {
 	h := lazy(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"))
@@ -83,7 +84,8 @@ func TestBehind_WhatComesAndGoesIsNeverWritten(t *testing.T) {
 	}
 }
 
-// TestBehind_AfterAFaultNobodyReads: what was answered may be missing in the store.
+// After a fault, reads and flushes must fail, because the store may lack entries that were already
+// answered.
 func TestBehind_AfterAFaultNobodyReads(t *testing.T) {
 	var code int
 	m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{OnFatal: func(c int, _ string) { code = c }})
@@ -103,7 +105,8 @@ func TestBehind_AfterAFaultNobodyReads(t *testing.T) {
 	}
 }
 
-// TestBehind_TheAnswersDoNotWaitForTheStore: at the bound Apply asks for somebody who writes, and goes on.
+// When the write buffer is full, Apply calls OnFull and continues. It commits by itself only if the
+// buffer keeps growing.
 func TestBehind_TheAnswersDoNotWaitForTheStore(t *testing.T) {
 	asked := 0
 	m, err := fsm.Open(vfs.NewMem(), "state", kernel.Options{OnFull: func() { asked++ }})
@@ -139,7 +142,8 @@ func TestBehind_TheAnswersDoNotWaitForTheStore(t *testing.T) {
 	}
 }
 
-// TestBehind_ManyLeasesWaitLonger: they would be written with each batch, and removed with the next.
+// With many leases the buffer is committed less often, because each commit would write leases that
+// the next one deletes.
 func TestBehind_ManyLeasesWaitLonger(t *testing.T) {
 	entries := func(slots uint32) (n int) {
 		full := false

@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// slowItem begins a map of four items, of which the last one takes longer than the others: the second lease of it is next to the first.
+// slowItem starts a map of four items and completes three. It returns both leases of the slow
+// fourth item: the original and the speculative copy.
 func slowItem(t *testing.T, o dag.Options) (h *fsmtest.Harness, first, second kernel.Grant) {
 	t.Helper()
 	h = fsmtest.NewHarness(t)
@@ -25,7 +26,7 @@ func slowItem(t *testing.T, o dag.Options) (h *fsmtest.Harness, first, second ke
 	for _, g := range r.Grants[:3] {
 		h.Apply(fsmtest.Complete(g, h.Input(g)))
 	}
-	for _, after := range []int64{500, 99} { // at 1,100 and 1,199 ms, twice the mean being 1,200
+	for _, after := range []int64{500, 99} { // at 1,100 and 1,199 ms; the threshold is twice the mean, 1,200 ms
 		h.Now += after
 		if g := h.Apply().Grants; len(g) != 0 {
 			t.Fatalf("a copy after %d ms: %+v", h.Now-1_000_000, g)
@@ -72,7 +73,7 @@ func TestCopySlow_AnItemGoesOnWithItsOtherAttempt(t *testing.T) {
 	quick := dag.Retry{MaxAttempts: 1, CrashLimit: 2}
 	for name, c := range map[string]struct {
 		end  func(g kernel.Grant) *fsmpb.Command
-		stop bool // of the other attempt
+		stop bool // whether the other attempt is revoked
 		job  record.JobState
 	}{
 		"fails":         {end: func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "no", false) }},

@@ -118,7 +118,7 @@ var workloads = []struct {
 		})
 		w.do(fsmtest.CancelBatchCmd("b"))
 		w.wait(10_000)
-		w.total = kernel.Work{} // only the smaller batch has fit the cache of jobs
+		w.total = kernel.Work{} // measure only the purge, because only the smaller batch fits the job cache
 		w.do(fsmtest.PurgeBatchCmd("b"))
 		w.wait(10_000)
 		w.expect("keys of the batch", uint64(w.Count(record.TagMember)), 0)

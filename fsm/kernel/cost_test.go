@@ -16,28 +16,31 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// cost is what one task takes, in counts that do not depend on the machine or on what else runs there.
+// cost is the work for one task, in counts that depend on neither the hardware nor its load.
 type cost struct {
 	log    int     // bytes of the log entry
 	keys   float64 // keys that are written to Pebble or removed from it
-	state  int     // bytes of these, keys and values
+	state  int     // bytes of those keys and their values
 	allocs float64 // allocations of Apply, decoding included
 }
 
-// costs are the most that each piece of work may take, for a payload of 200 bytes and in entries of 500 commands. The
-// test fails above, and far below too: then write down here what was gained, so that it stays.
+// costs are the limits for each operation, with a payload of 200 bytes and 500 commands per entry.
+// The test also fails if a cost falls well below its limit: lower the limit then, to keep the gain.
 //
-// A completion with the lease that follows writes two jobs with their inputs: more bytes for a key less (carry.go).
+// A completion and the following grant write two job records with their inline inputs, which trades
+// more bytes for one key fewer.
 var costs = map[string]cost{
-	"submit":            {log: 371, keys: 2, state: 352, allocs: 5.2},
-	"submit, bounded":   {log: 371, keys: 2, state: 352, allocs: 5.2}, // in a namespace with all its bounds: as dear as without
+	"submit": {log: 371, keys: 2, state: 352, allocs: 5.2},
+	// A namespace with every quota set costs no more than one without.
+	"submit, bounded":   {log: 371, keys: 2, state: 352, allocs: 5.2},
 	"submit, with keys": {log: 393, keys: 4, state: 470, allocs: 11.4},
 	"complete, next":    {log: 47, keys: 6, state: 763, allocs: 11.2},
 	"step of a chain":   {log: 49, keys: 7, state: 661, allocs: 8.3},
 	"shard of a map":    {log: 40, keys: 5.2, state: 222, allocs: 10.3},
 }
 
-// TestCost_NothingHasBecomeDearer is the guard of performance that needs no quiet machine.
+// TestCost_NothingHasBecomeDearer detects performance regressions by counting, so it needs no idle
+// machine.
 func TestCost_NothingHasBecomeDearer(t *testing.T) {
 	got := map[string]cost{
 		"submit":            costOfSubmit(t, func(*fsmpb.SubmitJob) {}),
@@ -65,7 +68,7 @@ func check(t *testing.T, what string, got, most, slack float64) {
 	}
 }
 
-// meter applies entries to a machine in memory and adds up what they take.
+// meter applies entries to an in-memory machine and adds up their cost.
 type meter struct {
 	t     *testing.T
 	m     *fsm.Machine
@@ -104,7 +107,7 @@ func (x *meter) apply(cmds ...*fsmpb.Command) *kernel.Result {
 	return result
 }
 
-// per is what was taken since, for one of n.
+// per returns the cost since the last reset, divided by n.
 func (x *meter) per(n int) cost {
 	return cost{log: x.log / n, keys: x.keys / float64(n), state: x.state / n, allocs: float64(x.mallocs) / float64(n)}
 }
@@ -125,7 +128,7 @@ func costOfSubmit(t *testing.T, with func(*fsmpb.SubmitJob), before ...*fsmpb.Co
 	}
 	for round := range costRounds + 1 {
 		if round == 1 {
-			x.reset() // the first one makes names, caches and the graph
+			x.reset() // the first round also registers names and the graph, and fills caches
 		}
 		cmds := fsmtest.BenchSubmits(fsmtest.BenchBatch, graph)
 		for _, c := range cmds {
@@ -136,7 +139,7 @@ func costOfSubmit(t *testing.T, with func(*fsmpb.SubmitJob), before ...*fsmpb.Co
 	return x.per(costRounds * fsmtest.BenchBatch)
 }
 
-// costOfChain is a completion with the lease that follows on it.
+// costOfChain measures a completion together with the grant that follows it.
 func costOfChain(t *testing.T, steps int) cost {
 	x, graph := newMeter(t), dag.Encode(fsmtest.Chain(t, steps))
 	for range 2*costRounds/steps + 2 {

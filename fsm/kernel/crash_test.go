@@ -15,17 +15,18 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestCrash_StateIsAPrefixOfTheLog loses power at every step of a history, with a random part of
-// what was not synced, and begins again from what is left: the state has to be that after some entry,
-// at or after the last Flush, and the rest of the log has to lead to the same hash as ever.
-// (Pebble has no log of its own: docs/decisions/0038-what-the-state-writes.md.)
+// TestCrash_StateIsAPrefixOfTheLog simulates a power failure after a random entry, which keeps a
+// random part of the unsynced data. The recovered state must equal the state after some entry at or
+// after the last Flush, and the rest of the log must lead to the usual hash. Pebble's own log is
+// disabled; see docs/decisions/0038-what-the-state-writes.md.
 func TestCrash_StateIsAPrefixOfTheLog(t *testing.T) {
 	for seed := range uint64(80) {
 		crashOnce(t, seed)
 	}
 }
 
-// TestOpen_ADirectoryWithPebblesOwnLog: versions until November 2026 had one, and left in it what no flush had reached.
+// Binaries until November 2026 enabled Pebble's write-ahead log. Open must recover the unflushed
+// writes that they left in it.
 func TestOpen_ADirectoryWithPebblesOwnLog(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	h := fsmtest.NewHarness(t)
@@ -46,7 +47,7 @@ func TestOpen_ADirectoryWithPebblesOwnLog(t *testing.T) {
 		record.Must(old.Set(k, v, pebble.NoSync))
 		return true
 	})
-	record.Must(old.LogData([]byte("end"), pebble.Sync)) // all before it has left the process
+	record.Must(old.LogData([]byte("end"), pebble.Sync)) // syncs all earlier writes
 	killed := fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
 	if err := old.Close(); err != nil {
 		t.Fatal(err)
@@ -115,7 +116,7 @@ func crashOnce(t *testing.T, seed uint64) {
 	}
 }
 
-// crashLog is a history with jobs, maps, failures, blobs and purges.
+// crashLog returns a log with jobs, maps, failures, blobs and purges.
 func crashLog(t *testing.T) []kernel.LogEntry {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
@@ -159,6 +160,7 @@ func make600k() []byte {
 	return b
 }
 
+// hashAfterEach returns the state hash at each index of a log, starting with the empty state.
 func hashAfterEach(t *testing.T, log []kernel.LogEntry) []string {
 	m, err := fsm.Open(vfs.NewMem(), "x", kernel.Options{})
 	if err != nil {
@@ -177,7 +179,7 @@ func hashAfterEach(t *testing.T, log []kernel.LogEntry) []string {
 	return hashes
 }
 
-// TestApply_SkipsWhatWasApplied: raft may hand entries again after a restart.
+// Raft may deliver entries again after a restart.
 func TestApply_SkipsWhatWasApplied(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`))
@@ -191,7 +193,7 @@ func TestApply_SkipsWhatWasApplied(t *testing.T) {
 	}
 }
 
-// TestApply_UnknownIsAFault: a node that does not know a format or a kind must stop.
+// A node must stop at an entry whose format or command it does not know.
 func TestApply_UnknownIsAFault(t *testing.T) {
 	for name, data := range map[string][]byte{
 		"format":  {2, 0},

@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// declaring opens a worker for task t on one queue.
+// declaring returns the command that opens a session for task t on one queue, and announces task
+// defaults unless they are empty.
 func declaring(name, queue, defaults string, scoped bool) *fsmpb.Command {
 	open := fsmtest.OpenWorker(name, 100, "t")
 	o := open.GetOpenSession()

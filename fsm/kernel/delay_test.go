@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestDelay_BeginsToTheMillisecond, whatever kind the step is, and whoever leads by then. The steps of the tasks that are
-// granted, by milliseconds since the job was submitted.
+// A delayed task, map or fold starts at the exact millisecond, even across restarts. The test
+// records the granted steps by the milliseconds since submission.
 func TestDelay_BeginsToTheMillisecond(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
@@ -51,7 +51,7 @@ func TestDelay_ACanceledJobLeavesNothing_AndARetryDoesNotWaitAgain(t *testing.T)
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
 	h.Apply(fsmtest.Submit("a", fsmtest.Delayed(t), `1`))
-	h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))) // the harness checks after each entry that no timer is without its step
+	h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))) // the invariants check that no timer outlives its step
 	h.Now += 300
 	if r := h.Apply(); len(r.Grants) > 0 {
 		t.Errorf("%v is granted of a canceled job", r.Grants)
@@ -67,7 +67,8 @@ func TestDelay_ACanceledJobLeavesNothing_AndARetryDoesNotWaitAgain(t *testing.T)
 	h.Replay(100)
 }
 
-// TestDelay_UntilADate: the wall clock counts, and a date that is past holds nothing up.
+// A step with a date waits until the wall clock reaches it. A past date causes no delay, and an
+// invalid one fails the job.
 func TestDelay_UntilADate(t *testing.T) {
 	until := func(date string) *dag.Graph {
 		return fsmtest.Build(t, "until", func(b *dag.Builder) {

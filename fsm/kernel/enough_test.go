@@ -10,7 +10,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestEnough_AMapEndsEarly: a worker takes four items at a time, in order, and 6 fails for good. The last column is what the job returns, "" if it fails.
+// TestEnough_AMapEndsEarly runs maps that need only some of their results. The worker takes four
+// items at a time, in order, and the item 6 fails permanently. want is the job's result, or "" if
+// the job fails.
 func TestEnough_AMapEndsEarly(t *testing.T) {
 	for _, c := range []struct {
 		o    dag.Options
@@ -60,7 +62,8 @@ func TestEnough_AMapEndsEarly(t *testing.T) {
 	}
 }
 
-// TestEnough_WhatRunsHearsWhy: its slot comes free when the worker has said so, and its late result changes nothing.
+// When a map has enough results, its running items are revoked with that reason, and their late
+// results are rejected.
 func TestEnough_WhatRunsHearsWhy(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 3, "t"))
@@ -81,7 +84,7 @@ func TestEnough_WhatRunsHearsWhy(t *testing.T) {
 	h.Replay(100)
 }
 
-// TestEnough_APausedJob: an item that runs when its job is paused may be the last that is needed.
+// An item that is running when its job is paused may supply the last result that its map needs.
 func TestEnough_APausedJob(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 2, "t", "sum"))

@@ -11,9 +11,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 )
 
-// TestSubmitJob_NothingOfTheEntryStays: a job in the machine's cache must not keep the log entry that it came in.
+// A cached job must not refer to the bytes of the log entry that submitted it.
 func TestSubmitJob_NothingOfTheEntryStays(t *testing.T) {
-	h := fsmtest.NewHarness(t) // its apply wipes the entry afterwards
+	h := fsmtest.NewHarness(t) // its Apply zeroes each entry afterwards
 	c := fsmtest.Submit("a", fsmtest.Chain(t, 1), "1")
 	s := c.GetSubmitJob()
 	s.Namespace, s.Key = "space", "key"

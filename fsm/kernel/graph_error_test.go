@@ -17,7 +17,7 @@ func TestGraphError_KeepsItsTextBelowVersion5(t *testing.T) {
 	_, building := b.Build()
 
 	h := fsmtest.NewHarness(t)
-	h.M.Opts.CheckInvariants = false // leaves the transaction open
+	h.M.Opts.CheckInvariants = false // checking them would close the transaction
 	const advice = " bytes, the limit is 1048576: pass large constants as the job's input"
 	h.Apply(kernel.FinishUpgrade(kernel.Version4))
 	if _, err := h.M.Current().Graph(kernel.GraphHashOf(large), large); err.Error() != "dag: the encoded graph has 1048578"+advice {

@@ -15,7 +15,7 @@ func hashRange(from []byte, maxBytes uint64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{From: from, MaxBytes: maxBytes}}}
 }
 
-// rangeHashes returns the hashes of one pass over a state of 40 jobs, which damage may change first.
+// rangeHashes submits 40 jobs, calls damage, and returns the hashes of all ranges of the state.
 func rangeHashes(t *testing.T, damage func(*fsmtest.Harness)) (hashes []string) {
 	h := fsmtest.NewHarness(t)
 	for i := range 40 {

@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestHash_ApplyWaitsForNone: a state may take minutes to hash, and its hash may be asked for again meanwhile, or be in a log many times.
+// Hashing a state can take minutes, and more requests can arrive meanwhile or be replayed from the
+// log. Apply must wait for none of them, and only the latest eight are kept.
 func TestHash_ApplyWaitsForNone(t *testing.T) {
 	const asked, kept = 20, 8
 	h := fsmtest.NewHarness(t)
@@ -38,7 +39,7 @@ func TestHash_ApplyWaitsForNone(t *testing.T) {
 	if len(late) != kept {
 		t.Errorf("%d hashes of %d were kept", len(late), asked)
 	}
-	for index := h.Index; index > h.Index-2*kept; index -= 2 { // of each other entry, and the newest
+	for index := h.Index; index > h.Index-2*kept; index -= 2 { // every second entry requests a hash
 		if late[index] == "" || late[index] != h.Hash[index] {
 			t.Errorf("at index %d the hash is %q, and was %q when it was taken at once", index, late[index], h.Hash[index])
 		}
@@ -46,6 +47,6 @@ func TestHash_ApplyWaitsForNone(t *testing.T) {
 	if _, err := m.Apply([]kernel.LogEntry{{Index: h.Index + 1, Term: 1, Data: h.Log[len(h.Log)-1].Data}}); err != nil || len(background) != 2 {
 		t.Errorf("afterwards nobody hashes: %v", err)
 	}
-	// It is never begun: the state is closed all the same, when the last read of it has ended.
+	// Run the last hash too, because Close waits for its snapshot to be released.
 	background[1]()
 }

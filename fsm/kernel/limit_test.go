@@ -24,8 +24,8 @@ const (
 	concurrently = fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY
 )
 
-// TestLimits_AreNeverExceededInAnyWindow holds law 10 against the history of starts, over jumps of time,
-// lost workers, restarts and restores.
+// TestLimits_AreNeverExceededInAnyWindow checks guarantee 10 against the start times of all
+// attempts, across clock jumps, lost workers, restarts and restores.
 func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
@@ -33,7 +33,7 @@ func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
 		l := fsmtest.DrawLimit(rt)
 		s.Apply(fsmtest.SetLimitOf(l), fsmtest.OpenWorker("w", 50, "t", "u"))
 		parts := make(map[record.JobID]string)
-		starts := make(map[string][]int64) // by partition, of what the limit bounds
+		starts := make(map[string][]int64) // start times of the limited tasks, by fairness key
 		note := func(r *kernel.Result) {
 			for _, g := range r.Grants {
 				if l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK && g.Kind != l.Name {
@@ -108,7 +108,7 @@ func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
 	})
 }
 
-// within looks at every window that begins with an attempt.
+// checkWindows checks a rate or window limit over every interval between two start times.
 func within(t *rapid.T, l *fsmpb.Limit, part string, times []int64) {
 	for i := range times {
 		for k := i; k < len(times); k++ {
@@ -134,8 +134,8 @@ func namesOf(gs []kernel.Grant, names ...string) (out []string) {
 	return out
 }
 
-// TestLimit_WakesInOrderAndSaysWhen: what a rate holds back starts when it may, the oldest first, and the
-// engine hears when that is.
+// Tasks held back by a rate limit start as soon as it allows, oldest first, and NextDueMS tells the
+// engine when that is.
 func TestLimit_WakesInOrderAndSaysWhen(t *testing.T) {
 	for _, part := range []string{"", "p"} {
 		h := fsmtest.NewHarness(t)
@@ -165,7 +165,8 @@ func TestLimit_WakesInOrderAndSaysWhen(t *testing.T) {
 	}
 }
 
-// TestRateLimited_PausesTheKindInItsPartition: the task keeps its place and is not charged.
+// A rate-limited task pauses its task type for its own fairness key only. It keeps its place in the
+// queue, and the report does not count as an attempt.
 func TestRateLimited_PausesTheKindInItsPartition(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	r := h.Apply(fsmtest.OpenWorker("w", 1, "t"), fsmtest.Partitioned(t, "a", "x", dag.Options{}))
@@ -187,7 +188,8 @@ func TestRateLimited_PausesTheKindInItsPartition(t *testing.T) {
 	}
 }
 
-// TestPartitions_ShareByWeight: of a deep backlog each gets slots by its weight, whoever came first.
+// With a deep backlog, each fairness key gets slots in proportion to its weight, regardless of
+// which was submitted first.
 func TestPartitions_ShareByWeight(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	var cmds []*fsmpb.Command
@@ -215,7 +217,8 @@ func TestPartitions_ShareByWeight(t *testing.T) {
 	}
 }
 
-// TestPartitions_AboveTheBoundAreRefused and are taken again when there is room.
+// A submission with a new fairness key is rejected at the maximum number of keys, and accepted once
+// there is room.
 func TestPartitions_AboveTheBoundAreRefused(t *testing.T) {
 	defer func(n int) { kernel.PartitionsMax = n }(kernel.PartitionsMax)
 	kernel.PartitionsMax = 2
@@ -230,7 +233,7 @@ func TestPartitions_AboveTheBoundAreRefused(t *testing.T) {
 	}
 }
 
-// TestPriority_AnOldTaskGoesBeforeAMoreUrgentOne: nothing starves.
+// Ageing lets an old task of low priority overtake newer urgent ones, so no task starves.
 func TestPriority_AnOldTaskGoesBeforeAMoreUrgentOne(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(fsmtest.Partitioned(t, "old", "", dag.Options{Priority: 10}))
@@ -244,7 +247,8 @@ func TestPriority_AnOldTaskGoesBeforeAMoreUrgentOne(t *testing.T) {
 	}
 }
 
-// TestSharedSlots_QueuesTakeTurnsByWeight: and strictly, the queue of the greatest weight takes all.
+// Queues share a worker's slots by weight. In strict mode, the queue with the greatest weight takes
+// all slots.
 func TestSharedSlots_QueuesTakeTurnsByWeight(t *testing.T) {
 	for strict, want := range map[bool]int{false: 25, true: 0} {
 		h := fsmtest.NewHarness(t)
@@ -270,7 +274,7 @@ func TestSharedSlots_QueuesTakeTurnsByWeight(t *testing.T) {
 	}
 }
 
-// TestSetLimit_ARaisedRateHoldsAtOnce: what waited by the old rate waits by the new one.
+// When a rate is raised, tasks that already wait are released at the new rate.
 func TestSetLimit_ARaisedRateHoldsAtOnce(t *testing.T) {
 	for _, part := range []string{"", "p"} {
 		h := fsmtest.NewHarness(t)

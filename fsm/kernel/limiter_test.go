@@ -9,8 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 )
 
-// TestLimit_OnlyAFullOneHoldsOtherQueuesBack: a lease that ends looks at the other queues of its task if the limit was full, for it has held
-// something back there, and else at none of them: there can be very many.
+// When a lease ends, dispatch visits the other queues of its task type only if the type's limit was
+// full, since only then can tasks be held back there. There may be very many such queues.
 func TestLimit_OnlyAFullOneHoldsOtherQueuesBack(t *testing.T) {
 	const queues = 1000
 	h := fsmtest.NewHarness(t)

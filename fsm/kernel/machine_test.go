@@ -30,7 +30,7 @@ func TestChain_OneEntryAStep(t *testing.T) {
 			t.Fatal(r.Answers[0].Refusal)
 		}
 	}
-	if h.Index != 12 { // the worker, the job, ten results
+	if h.Index != 12 { // one session, one submission and ten results
 		t.Fatalf("%d entries, want 12", h.Index)
 	}
 	if len(r.Finished) != 1 || h.Result(fsmtest.JobID("a")) != "10" {
@@ -326,7 +326,8 @@ func TestTypes_MismatchIsRefusedAtVersion1(t *testing.T) {
 	}
 }
 
-// TestTypes_AreNoRefusalFromVersion2: a fingerprint cannot tell a type that has grown from another one.
+// From cluster version 2 on, differing type fingerprints are accepted, because a fingerprint cannot
+// distinguish an extended type from an incompatible one.
 func TestTypes_AreNoRefusalFromVersion2(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	typed := func(types string) *dag.Graph {

@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// powerCut looks, whenever a manifest becomes the current one, at what a power failure would leave of the directory without it.
+// powerCut checks, whenever Pebble creates the marker that names a manifest, that the manifest
+// would survive a power failure.
 type powerCut struct {
 	*vfs.MemFS
 	t       *testing.T

@@ -18,16 +18,16 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// naive is docs/internals/scheduling.md as a program: it looks at every task for every grant, keeps the time of
-// every attempt, and shares no code with the scheduler.
+// naive is a reference implementation of docs/internals/scheduling.md that shares no code with the
+// dispatcher. It scans every task for every grant, and keeps the start time of every attempt.
 type naive struct {
 	now      int64
 	order    int
-	queues   []*naiveQueue // in the order of their numbers
-	tasks    []*naiveTask  // that wait, run, or wait for a retry
+	queues   []*naiveQueue // in the order of their IDs
+	tasks    []*naiveTask  // queued, running or in backoff
 	sessions []*naiveSession
 	limits   []*naiveLimit
-	pauses   map[[2]string]int64 // by kind and partition
+	pauses   map[[2]string]int64 // end of a rate-limit pause, by task type and fairness key
 }
 
 type naiveQueue struct {
@@ -36,7 +36,7 @@ type naiveQueue struct {
 	ageing  int64
 	weights map[string]uint64
 	vtime   uint64
-	tags    map[string]uint64 // of partitions in use, and of "" while others are
+	tags    map[string]uint64 // virtual time of each fairness key in use, and of "" while any other is
 }
 
 type naiveTask struct {
@@ -44,11 +44,11 @@ type naiveTask struct {
 	q          *naiveQueue
 	kind, part string
 	prio       int64 // 0-9
-	order      int   // of its place
+	order      int   // sequence number of its place in the queue
 	since      int64
 	waiting    bool
-	exact      bool  // its start is of consequence
-	due        int64 // > 0: waits for a retry
+	exact      bool  // something depends on its start time, so it must not be prefetched
+	due        int64 // end of its retry backoff, or 0
 }
 
 type naiveLease struct {
@@ -61,14 +61,14 @@ type naiveSession struct {
 	id       uint64
 	kinds    []string
 	queues   []string
-	slots    []uint64 // per queue, or weights
+	slots    []uint64 // slots per queue, or the queues' weights if slots are shared
 	shared   uint64
 	strict   bool
 	draining bool
 	away     bool
 	pass     uint64
 	passes   []uint64
-	ahead    []uint64 // leases beyond its slots
+	ahead    []uint64 // prefetch allowance per queue
 	leases   []*naiveLease
 }
 
@@ -94,6 +94,7 @@ func (l *naiveLimit) key(part string) string {
 
 func (l *naiveLimit) interval() *big.Rat { return big.NewRat(l.l.PeriodMs, int64(l.l.N)) }
 
+// room reports whether a limit allows one more start for a fairness key.
 func (n *naive) room(l *naiveLimit, part string) bool {
 	key := l.key(part)
 	switch l.l.Kind {
@@ -125,6 +126,7 @@ func (n *naive) room(l *naiveLimit, part string) bool {
 	return early.Cmp(slack) <= 0
 }
 
+// recordStart counts a start against a limit.
 func (n *naive) took(l *naiveLimit, part string) {
 	key := l.key(part)
 	l.times[key] = append(l.times[key], n.now)
@@ -135,7 +137,7 @@ func (n *naive) took(l *naiveLimit, part string) {
 	l.tat[key] = new(big.Rat).Add(at, l.interval())
 }
 
-// BringForward: a raised rate has at most used up its whole burst now.
+// bringForward applies a changed rate: at worst, a key has just used up its whole burst.
 func (l *naiveLimit) bringForward(now int64) {
 	spent := new(big.Rat).Mul(l.interval(), big.NewRat(int64(max(1, l.l.Burst)), 1))
 	spent.Add(spent, big.NewRat(now, 1))
@@ -146,6 +148,7 @@ func (l *naiveLimit) bringForward(now int64) {
 	}
 }
 
+// open reports whether no pause or limit holds a task back.
 func (n *naive) open(t *naiveTask) bool {
 	if t.q.paused || n.pauses[[2]string{t.kind, t.part}] > n.now {
 		return false
@@ -160,7 +163,7 @@ func (n *naive) open(t *naiveTask) bool {
 
 func (t *naiveTask) rank() int64 { return t.since + t.prio*t.q.ageing }
 
-// first chooses a task of a queue, for any of the sessions.
+// first returns the next task of a queue that any of the sessions can run, or nil.
 func (n *naive) first(q *naiveQueue, sessions []*naiveSession) *naiveTask {
 	var can []*naiveTask
 	for _, t := range n.tasks {
@@ -196,7 +199,7 @@ func (n *naive) leased(q *naiveQueue, part string) bool {
 	})
 }
 
-// wait makes a task runnable; at a new place unless it comes back.
+// wait puts a task in its queue. A task that comes back from a worker keeps its old place.
 func (n *naive) wait(t *naiveTask, back bool) {
 	if !back {
 		n.order++
@@ -241,7 +244,7 @@ func (s *naiveSession) used(q string) (used uint64) {
 	return used
 }
 
-// free is the slots for a task of a queue.
+// free returns how many more tasks of a queue the session can lease, including prefetch.
 func (s *naiveSession) free(q string) uint64 {
 	i := slices.Index(s.queues, q)
 	switch {
@@ -255,27 +258,29 @@ func (s *naiveSession) free(q string) uint64 {
 
 func (t *naiveTask) suits(s *naiveSession) bool { return slices.Contains(s.kinds, t.kind) }
 
-// ahead: tasks of a queue may wait in workers, unless one of them has to begin when it is granted.
+// mayPrefetch reports whether a queue's tasks may wait in workers. They may not if a limit or a
+// deadline depends on when one of them starts.
 func (n *naive) ahead(q *naiveQueue) bool {
 	return !slices.ContainsFunc(n.tasks, func(t *naiveTask) bool {
 		return t.q == q && t.waiting && (t.exact || slices.ContainsFunc(n.limits, func(l *naiveLimit) bool { return l.on(q.name, t.kind) }))
 	})
 }
 
-// idle is how many tasks of a queue would begin at once.
+// idle returns how many more tasks of a queue the session could start at once.
 func (s *naiveSession) idle(q string) uint64 {
 	n := s.slots[slices.Index(s.queues, q)]
 	return n - min(n, s.used(q))
 }
 
-// freer: s is to be given a task of a queue rather than o.
+// freer reports whether s is preferred to o for a task of the queue.
 func (s *naiveSession) freer(o *naiveSession, q string) bool {
 	return s.idle(q) > o.idle(q) || s.idle(q) == o.idle(q) && s.free(q) > o.free(q)
 }
 
-// match grants what can be granted.
+// match makes all possible grants and returns them in order.
 func (n *naive) match() (grants []string) {
-	for { // what shared slots have taken may make room for others beyond their own
+	// A grant to shared slots can remove the task that prevented prefetching, so repeat.
+	for {
 		own, shared := n.matchOwn(), n.matchShared()
 		grants = append(append(grants, own...), shared...)
 		if len(shared) == 0 {
@@ -284,6 +289,7 @@ func (n *naive) match() (grants []string) {
 	}
 }
 
+// matchOwn makes the grants to sessions that have slots per queue.
 func (n *naive) matchOwn() (grants []string) {
 	for {
 		var best *naiveTask
@@ -313,6 +319,7 @@ func (n *naive) matchOwn() (grants []string) {
 	}
 }
 
+// matchShared makes the grants to sessions whose queues share their slots.
 func (n *naive) matchShared() (grants []string) {
 	done := make(map[*naiveSession]bool)
 	for {
@@ -333,6 +340,7 @@ func (n *naive) matchShared() (grants []string) {
 	}
 }
 
+// hasTaskLimit reports whether queues compete for a limit on a task type.
 func (n *naive) joint() bool {
 	return slices.ContainsFunc(n.limits, func(l *naiveLimit) bool { return l.l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK })
 }
@@ -360,7 +368,7 @@ func (n *naive) queue(name string) *naiveQueue {
 	return n.queues[slices.IndexFunc(n.queues, func(q *naiveQueue) bool { return q.name == name })]
 }
 
-// fire ends the backoffs that are over.
+// fire requeues the tasks whose backoff has elapsed.
 func (n *naive) fire() {
 	var due []*naiveTask
 	for _, t := range n.tasks {
@@ -374,7 +382,7 @@ func (n *naive) fire() {
 	}
 }
 
-// forget ends an entry.
+// forget drops the fairness keys that are unused at the end of an entry.
 func (n *naive) forget() {
 	for _, q := range n.queues {
 		named := false
@@ -392,7 +400,7 @@ func (n *naive) forget() {
 	}
 }
 
-// duel applies the same commands to the machine and to the model.
+// lockstep applies the same commands to the machine and to the model.
 type duel struct {
 	s      *fsmtest.Script
 	m      *naive
@@ -405,7 +413,7 @@ func (d *duel) add(c *fsmpb.Command, effect func(a kernel.Answer)) {
 	d.cmds, d.effect = append(d.cmds, c), append(d.effect, effect)
 }
 
-// flush applies what was added as one entry, and compares the grants.
+// flush applies the added commands as one entry, and compares the grants.
 func (d *duel) flush(t *rapid.T) {
 	h := d.s.H
 	d.m.now = h.Now
@@ -443,9 +451,9 @@ func (d *duel) maybeFlush(t *rapid.T) {
 	}
 }
 
-// TestMatch_GrantsEqualTheNaiveModel is the proof that the trees, windows and parked lanes of the
-// scheduler decide what docs/internals/scheduling.md says: every grant, in order, over random commands, jumps of time,
-// restarts and restores from snapshots.
+// TestMatch_GrantsEqualTheNaiveModel checks that the dispatcher, with its indexes and caches,
+// implements docs/internals/scheduling.md. It compares every grant, in order, across random
+// commands, clock jumps, restarts and snapshot restores.
 func TestMatch_GrantsEqualTheNaiveModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		d := &duel{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
@@ -701,8 +709,9 @@ func (d *duel) pause(t *rapid.T) {
 	d.maybeFlush(t)
 }
 
-// setLimit draws periods that only shrink for a window (what lies before a shorter one is forgotten), and
-// that n divides for a rate (a change of n rounds to its units).
+// setLimit sets a limit. It avoids two cases in which the model would differ: a window's period
+// never changes, because the machine forgets starts outside it, and n divides a rate's period,
+// because the machine rounds when n changes.
 func (d *duel) setLimit(t *rapid.T) {
 	if len(d.m.limits) > 3 {
 		t.Skip()

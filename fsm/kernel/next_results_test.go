@@ -11,7 +11,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestNextResults_AFoldGetsAllThatIsThere: more than are read ahead at once, of very different sizes, with gaps.
+// A fold receives every result of its items, even if there are more than one read-ahead holds,
+// their sizes vary widely, and some items have failed.
 func TestNextResults_AFoldGetsAllThatIsThere(t *testing.T) {
 	const items, fanIn = 2500, 1000
 	result := func(i int) string {
@@ -22,7 +23,7 @@ func TestNextResults_AFoldGetsAllThatIsThere(t *testing.T) {
 	}
 	gap := func(i int) bool { return i%7 == 3 || i > 1200 && i < 2000 }
 	h := fsmtest.NewHarness(t)
-	h.M.Opts.CheckInvariants = false // after each of so many items
+	h.M.Opts.CheckInvariants = false // too slow for so many items
 	h.Apply(fsmtest.OpenWorker("w", fsmtest.BenchBatch, "t", "sum"))
 	h.Run(t, h.Apply(fsmtest.Submit("map", fsmtest.MapFold(t, fanIn, dag.Options{Tolerate: items}), "[0"+strings.Repeat(",0", items-1)+"]")),
 		func(g kernel.Grant, in string) *fsmpb.Command {

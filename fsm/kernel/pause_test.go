@@ -17,7 +17,7 @@ func pausing(t *testing.T, slots uint32) *fsmtest.Harness {
 	return h
 }
 
-// granted are the steps that an entry has begun.
+// granted lists the steps that an entry dispatched, as "workflow/step".
 func granted(r *kernel.Result) string {
 	var all []string
 	for _, g := range r.Grants {
@@ -93,7 +93,7 @@ func TestPauseJob_TimeLimitsStandStill(t *testing.T) {
 		t.Fatalf("the job is %s, its first step %s", j.State, j.Steps[0].State)
 	}
 	h.Apply(fsmtest.Resume(job))
-	h.Apply() // the time to wait for the signal is over
+	h.Apply() // the wait for the signal times out
 	if s := h.Job(job).Steps[0].State; s != record.TaskSuccess {
 		t.Errorf("the first step is %s", s)
 	}

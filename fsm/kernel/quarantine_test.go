@@ -20,10 +20,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// bug is planted at the end of operations. It has the machine, so it can also damage records.
+// bug is a hook that runs at the end of each operation. It can panic, or damage records through the
+// machine.
 type bug func(m *kernel.Machine, operation string, job record.JobID)
 
-// panicsIn is a bug in one kind of operation of the named jobs.
+// panicsIn returns a bug that panics in one kind of operation: for the named jobs, or for any if
+// none is named.
 func panicsIn(operation string, jobs ...string) bug {
 	return func(_ *kernel.Machine, op string, job record.JobID) {
 		if op == operation && (len(jobs) == 0 || slices.ContainsFunc(jobs, func(name string) bool { return fsmtest.JobID(name) == job })) {
@@ -32,7 +34,7 @@ func panicsIn(operation string, jobs ...string) bug {
 	}
 }
 
-// buggy is a harness whose machines have bugs and isolate them.
+// buggy is a harness whose machines have planted bugs and quarantine the affected jobs.
 type buggy struct {
 	*fsmtest.Harness
 	bugs      []bug
@@ -58,7 +60,8 @@ func (b *buggy) plant(m *fsm.Machine, incidents *[]string) {
 	}
 }
 
-// finish checks the incidents, and that replicas agree which batch, flush and restart differently.
+// finish checks the incidents. It also checks that replicas with different batch sizes and restarts
+// reach the same state and report the same incidents.
 func (b *buggy) finish(want ...string) {
 	b.T.Helper()
 	if diff := cmp.Diff(want, b.incidents); diff != "" {
@@ -73,7 +76,7 @@ func (b *buggy) finish(want ...string) {
 		fs := vfs.NewMem()
 		open := func() *fsm.Machine {
 			m := b.Open(fs, "replica")
-			m.Opts.CheckInvariants = false // so that it writes behind
+			m.Opts.CheckInvariants = false // so that it buffers its writes
 			b.plant(m, &incidents)
 			return m
 		}
@@ -113,6 +116,7 @@ func (b *buggy) wantQuarantined(job string) {
 	}
 }
 
+// incidentFor formats an incident about a job as buggy records it.
 func about(operation, action, job string) string {
 	return fmt.Sprintf("%s: %s job %s", operation, action, fsmtest.JobID(job))
 }
@@ -166,7 +170,7 @@ func TestQuarantine_ACommandCostsItsJob(t *testing.T) {
 	}
 	b.finish(about("CompleteTask", "quarantined", "bad"))
 
-	b.bugs = nil // as after an upgrade
+	b.bugs = nil // as after an upgrade that fixes the bug
 	b.Run(t, b.Apply(fsmtest.Retry(fsmtest.JobID("bad"))), fsmtest.Work)
 	b.wantState("bad", record.JobSuccess)
 }
@@ -187,7 +191,7 @@ func TestQuarantine_ATimerCostsItsJob(t *testing.T) {
 	b.finish(about("retry timer", "quarantined", "bad"))
 }
 
-// Many faulty jobs at the head of a queue are spread over several entries.
+// Quarantining many faulty jobs at the head of a queue is spread over several entries.
 func TestQuarantine_DispatchCostsItsJob(t *testing.T) {
 	var bad, want []string
 	for i := range 11 {
@@ -241,7 +245,7 @@ func TestQuarantine_ACommandOfNoJobIsRejected(t *testing.T) {
 
 func TestQuarantine_ATimerOfNoJobIsDisabled(t *testing.T) {
 	b := newBuggy(t, panicsIn("namespace deletion timer"))
-	b.M.Opts.CheckInvariants = false // a deletion without its timer breaks one
+	b.M.Opts.CheckInvariants = false // a deletion without its timer violates them
 	remove := &fsmpb.Command{Kind: &fsmpb.Command_DeleteNamespace{DeleteNamespace: &fsmpb.DeleteNamespace{Name: "old"}}}
 	b.Apply(remove)
 	b.Now += 10
@@ -278,7 +282,8 @@ func TestQuarantine_AFinishedJobKeepsItsOutcome(t *testing.T) {
 	b.finish(about("retry timer", "dropped", "done"))
 }
 
-// damages is a bug that changes the first step of jobs when their next command is a LogTask.
+// damages returns a bug that changes the first step of the named jobs whenever a LogTask is
+// applied.
 func damages(change func(*kernel.Step), jobs ...string) bug {
 	return func(m *kernel.Machine, op string, _ record.JobID) {
 		for _, name := range jobs {
@@ -291,9 +296,10 @@ func damages(change func(*kernel.Step), jobs ...string) bug {
 	}
 }
 
+// damageNow is an empty LogTask, which triggers the bugs that wait for one.
 var damageNow = &fsmpb.Command{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{}}}
 
-// The session has to close, and only the jobs with wrong records may fail.
+// The session must close, and only the jobs with damaged records may fail.
 func TestQuarantine_ASessionWithDamagedJobsCloses(t *testing.T) {
 	bad := []string{"bad1", "bad2", "bad3", "bad4", "bad5"}
 	b := newBuggy(t, damages(func(s *kernel.Step) { s.State = record.TaskSuccess }, bad...))
@@ -366,7 +372,8 @@ func TestQuarantine_DamagedRecordsAreTornDown(t *testing.T) {
 	}
 }
 
-// sagaInParent has a child job of two steps, the first with a compensation.
+// sagaInParent returns a graph with a child job of two steps, of which the first has a
+// compensation.
 func sagaInParent(t *testing.T) *dag.Graph {
 	saga := fsmtest.Build(t, "saga", func(b *dag.Builder) {
 		charged := b.Task("charge", dag.Step{Task: "charge", Input: dag.Input(), Undo: &dag.Undo{Task: "refund"}})
@@ -377,8 +384,8 @@ func sagaInParent(t *testing.T) *dag.Graph {
 	})
 }
 
-// A quarantined job is compensated and its parent is told. A part of that which panics is left
-// out, and the job's error says so.
+// A quarantined job is compensated and its parent is notified. If a part of that cleanup panics
+// too, it is skipped, and the job's error says so.
 func TestQuarantine_APartThatPanicsIsOmitted(t *testing.T) {
 	for _, part := range []string{"", "task cancellation", "job counters", "webhooks", "compensation"} {
 		t.Run("panic in "+part, func(t *testing.T) {
@@ -398,7 +405,7 @@ func TestQuarantine_APartThatPanicsIsOmitted(t *testing.T) {
 				return fsmtest.Complete(g, `1`)
 			}
 			b.Run(t, b.Apply(fsmtest.Submit("parent", sagaInParent(t), `1`)), work)
-			for range 3 { // compensation waits for the worker to let go
+			for range 3 { // compensation waits until the worker has returned its leases
 				b.Now += 1000
 				b.Run(t, b.Apply(), work)
 			}
@@ -434,7 +441,8 @@ func TestQuarantine_AnEndlessLoopIsStopped(t *testing.T) {
 	}
 }
 
-// Other replicas need not have had a panic that depends on this one's memory.
+// A panic that does not recur on a second try may stem from this replica's memory. Other replicas
+// may not have had it, so it must not change the state.
 func TestQuarantine_APanicThatDoesNotRecurCostsNothing(t *testing.T) {
 	once := true
 	b := newBuggy(t, func(_ *kernel.Machine, op string, _ record.JobID) {
@@ -469,7 +477,7 @@ func TestQuarantine_AFaultStillStopsTheMachine(t *testing.T) {
 	}
 }
 
-// Harnesses must not go quiet: a test that has not asked for incidents gets the panic.
+// Without OnIncident, a panic reaches the caller, so that tests cannot overlook a bug.
 func TestQuarantine_TestsGetThePanic(t *testing.T) {
 	b := newBuggy(t, panicsIn("SubmitJob"))
 	b.M.Opts.OnIncident = nil
@@ -481,7 +489,8 @@ func TestQuarantine_TestsGetThePanic(t *testing.T) {
 	b.Apply(submitChains(t, 1, "job")...)
 }
 
-// A reader never misses an entry that was applied, although the machine drops and replays those.
+// Readers never see the applied index go back, although the machine rolls back and replays entries
+// after a panic.
 func TestQuarantine_ReadersNeverSeeTheRollback(t *testing.T) {
 	b := newBuggy(t, panicsIn("CancelJob"))
 	b.M.Opts.CheckInvariants = false

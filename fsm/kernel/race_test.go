@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// race has three chains of two steps, of which need are enough.
+// race returns a graph in which three chains of two steps race. o.Need says how many must finish.
 func race(t *testing.T, o dag.Options) *dag.Graph {
 	once := dag.Options{Retry: dag.Retry{MaxAttempts: 1}}
 	return fsmtest.Build(t, "race", func(b *dag.Builder) {
@@ -23,12 +23,13 @@ func race(t *testing.T, o dag.Options) *dag.Graph {
 	})
 }
 
-// TestRace: in each case the tasks that are reported one after the other; one with a minus fails. What is left runs until the job ends.
+// In each case, reports lists the steps in the order in which they are reported. A minus marks a
+// failure.
 func TestRace_GoesOnWithEnough(t *testing.T) {
 	for _, c := range []struct {
 		name, reports string
 		o             dag.Options
-		states        string // of the job, and of the steps but the last
+		states        string // of the job, and of each step except the race
 		result        string
 	}{
 		{"the first", "b1 b2", dag.Options{}, "SUCCESS SKIPPED SKIPPED SUCCESS SUCCESS SKIPPED SKIPPED", `{"values":["b2"],"of":[1]}`},

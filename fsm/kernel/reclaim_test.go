@@ -52,7 +52,7 @@ func newStoredJobs(t *testing.T, inputBytes int) *storedJobs {
 	return s
 }
 
-// purge removes the given number of every ten jobs.
+// purge removes the given number of tenths of the jobs.
 func (s *storedJobs) purge(tenths int) {
 	for i := range s.jobs {
 		if id := fsmtest.JobID(fmt.Sprint("j", i)); i%10 < tenths {

@@ -86,7 +86,8 @@ func TestRunAll_ARetryRunsOnlyWhatFailed(t *testing.T) {
 	}
 }
 
-// TestRunAll_AReplicaMayRestartAnywhere: what it has stored is all that counts, so it stays one with those that go on.
+// The progress of a RunAll map is stored completely, so a replica that restarts at any point
+// reaches the same state.
 func TestRunAll_AReplicaMayRestartAnywhere(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
@@ -106,8 +107,8 @@ func TestRunAll_AReplicaMayRestartAnywhere(t *testing.T) {
 	h.Replay(1)
 }
 
-// TestRunAll_TheFirstDeathEndsTheJob: while the end of a job is left to the next entry, a map that has run all does not take its place. A retry
-// would not know then which item of the other map to run again.
+// If a job's failure is deferred to the next entry, a RunAll map that finishes meanwhile must not
+// replace its cause. Otherwise a retry would not know which item of the other map to run again.
 func TestRunAll_TheFirstDeathEndsTheJob(t *testing.T) {
 	defer func(n int) { kernel.EntryCost = n }(kernel.EntryCost)
 	kernel.EntryCost = 100
@@ -131,7 +132,8 @@ func TestRunAll_TheFirstDeathEndsTheJob(t *testing.T) {
 	slices.SortFunc(grants, func(x, y kernel.Grant) int { return x.Task.Compare(y.Task) })
 	h.Apply(fsmtest.Submit("other", wide(t, "other", 50, plainStep), "1"))
 	h.Apply(fsmtest.Failure(grants[2], "down", true))
-	h.Apply(fsmtest.Cancel(fsmtest.JobID("other")), fsmtest.Failure(grants[0], "first", true), fsmtest.Complete(grants[3], "2")) // the first uses up the budget
+	// The cancellation uses up the entry's budget.
+	h.Apply(fsmtest.Cancel(fsmtest.JobID("other")), fsmtest.Failure(grants[0], "first", true), fsmtest.Complete(grants[3], "2"))
 	for n := 0; n < 20 && h.Job(fsmtest.JobID("a")).State == record.JobRunning; n++ {
 		h.Now++
 		h.Apply()
@@ -154,7 +156,8 @@ func TestRunAll_TheFirstDeathEndsTheJob(t *testing.T) {
 	h.Replay(3)
 }
 
-// TestRunAll_CancelingPassesTheDeadItemsWithinTheBudget: their records are between those of the items that run.
+// Canceling a job scans past the records of its dead items, which lie between those of the running
+// ones, and is charged for them.
 func TestRunAll_CancelingPassesTheDeadItemsWithinTheBudget(t *testing.T) {
 	const items = 1000
 	h := fsmtest.NewHarness(t)
@@ -167,7 +170,7 @@ func TestRunAll_CancelingPassesTheDeadItemsWithinTheBudget(t *testing.T) {
 	for r, n := h.Apply(fsmtest.Submit("a", g, list), fsmtest.Submit("b", g, list)), 0; dead < 2*items && n < 1000; n++ {
 		var cmds []*fsmpb.Command
 		for _, g := range r.Grants {
-			if g.Task.Shard > 0 { // the first one runs on
+			if g.Task.Shard > 0 { // item 0 keeps running
 				cmds = append(cmds, fsmtest.Failure(g, "down", true))
 			}
 		}
@@ -190,7 +193,8 @@ func TestRunAll_AnOldClusterRefusesIt(t *testing.T) {
 	graph := &c.GetSubmitJob().Graph
 	with := *graph
 	*graph = bytes.Replace(with, []byte(`"run_all":true`), []byte(`"run_all":false`), 1)
-	if r := h.Apply(c).Answers[0].Refusal; r == nil || r.Code != kernel.CodeInvalid { // the old programs do not know the field
+	// older binaries do not know the field
+	if r := h.Apply(c).Answers[0].Refusal; r == nil || r.Code != kernel.CodeInvalid {
 		t.Errorf("version 1 answers %+v to run_all:false", r)
 	}
 	*graph = with
@@ -200,7 +204,7 @@ func TestRunAll_AnOldClusterRefusesIt(t *testing.T) {
 	}
 }
 
-// TestRunAll_StopsWhenTooManyFail: and a retry goes on with all that is left.
+// A RunAll map stops at the maximum number of failed items. A retry runs all that remain.
 func TestRunAll_StopsWhenTooManyFail(t *testing.T) {
 	defer func(n uint64) { kernel.FailedItemsMax = n }(kernel.FailedItemsMax)
 	kernel.FailedItemsMax = 3

@@ -17,7 +17,7 @@ func TestSetMap_TheWindowCountsAtOnce(t *testing.T) {
 	held := h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{MaxParallel: 2}), "[1,2,3,4,5,6,7,8]")).Grants
 	for _, c := range []struct {
 		window uint32
-		ends   int // how many items end then
+		ends   int // items completed after the change
 		grants int
 	}{{5, 0, 3}, {2, 3, 0}, {2, 1, 1}, {9, 0, 2}} {
 		r := h.Apply(fsmtest.SetMap(id, "m", c.window, -1))
@@ -46,7 +46,8 @@ func TestSetMap_TheWindowCountsAtOnce(t *testing.T) {
 	h.Replay(3)
 }
 
-// TestSetMap_ABudgetThatIsRaisedLetsTheJobGoOn: while it runs, and, when it was too late for that, before its retry.
+// Raising a map's failure tolerance lets the job succeed, whether it is raised while the job runs
+// or between its failure and a retry.
 func TestSetMap_ABudgetThatIsRaisedLetsTheJobGoOn(t *testing.T) {
 	for _, early := range []bool{true, false} {
 		h := fsmtest.NewHarness(t)

@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// sharing is a worker with shared slots on queues first to first+n-1.
+// sharing returns the command that opens a session whose slots are shared by n queues, numbered
+// from first.
 func sharing(worker string, slots uint32, first, n int) *fsmpb.Command {
 	c := fsmtest.OpenWorker(worker, 1, "t")
 	o := c.GetOpenSession()
@@ -21,8 +22,8 @@ func sharing(worker string, slots uint32, first, n int) *fsmpb.Command {
 	return c
 }
 
-// TestFreeSlot_OnlyQueuesThatHaveATaskAreLookedAt: a shared slot that becomes free is looked for in those
-// of the worker's queues that have something for it, however many it serves.
+// When a shared slot becomes free, dispatch visits only those of the worker's queues that have a
+// task, however many it serves.
 func TestFreeSlot_OnlyQueuesThatHaveATaskAreLookedAt(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	r := h.Apply(sharing("w", 1, 0, 200),
@@ -37,8 +38,8 @@ func TestFreeSlot_OnlyQueuesThatHaveATaskAreLookedAt(t *testing.T) {
 	}
 }
 
-// BenchmarkManyQueues is a task's life in one of 10,000 queues, with 40 workers that serve 250 of them each:
-// entries of 50 tasks. One operation is one task.
+// BenchmarkManyQueues submits, leases and completes tasks across 10 or 10,000 queues. A worker
+// serves up to 250 queues, an entry has 50 tasks, and one operation is one task.
 func BenchmarkManyQueues(b *testing.B) {
 	for _, queues := range []int{10, 10_000} {
 		b.Run(fmt.Sprint("queues=", queues), func(b *testing.B) {
@@ -79,7 +80,7 @@ func BenchmarkManyQueues(b *testing.B) {
 	}
 }
 
-// queued is a graph of one task in a queue.
+// queued returns a graph of one task in the given queue.
 func queued(t testing.TB, queue string) *dag.Graph {
 	return fsmtest.Build(t, "one", func(b *dag.Builder) {
 		b.Output(b.Task("s", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{Queue: queue}}))

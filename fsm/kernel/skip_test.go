@@ -12,7 +12,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// runAll has a worker of all tasks give each the result [1,2], and returns the steps that ran, in order, each once.
+// completeTasks completes every granted task with the result [1,2]. It returns the steps that ran,
+// in order and without consecutive repeats.
 func runAll(h *fsmtest.Harness, r *kernel.Result) (ran []string) {
 	for n := 0; n < 100; n++ {
 		var next []kernel.Grant
@@ -69,7 +70,8 @@ func TestChoose_TakesOneWayAndSkipsTheOther(t *testing.T) {
 	}
 }
 
-// TestEnd_AJobThatEndsAsItBeginsIsCountedOnce: its only step is a map over an empty list. The harness compares the counts.
+// A job whose only step maps over an empty list finishes during its submission, and must be counted
+// once.
 func TestEnd_AJobThatEndsAsItBeginsIsCountedOnce(t *testing.T) {
 	g := fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })
 	h := fsmtest.NewHarness(t)
@@ -81,11 +83,11 @@ func TestEnd_AJobThatEndsAsItBeginsIsCountedOnce(t *testing.T) {
 	h.Replay(100)
 }
 
-// TestFinishUpgrade_CountsAnew what version 1 has counted twice.
+// An upgrade corrects the counters of jobs that cluster version 1 counted twice.
 func TestFinishUpgrade_CountsAnew(t *testing.T) {
 	empty := fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })
 	h := fsmtest.NewHarness(t)
-	h.M.Opts.CheckInvariants = false // they do not hold there
+	h.M.Opts.CheckInvariants = false // version 1 violates them
 	for _, name := range []string{"a", "b", "c"} {
 		h.Apply(fsmtest.Submit(name, empty, `[]`))
 	}
@@ -96,7 +98,7 @@ func TestFinishUpgrade_CountsAnew(t *testing.T) {
 	h.Apply()
 }
 
-// TestChoose_WhatCannotDecideFailsTheJob, and a retry decides anew.
+// A condition that cannot be evaluated fails the job. A retry evaluates it again.
 func TestChoose_WhatCannotDecideFailsTheJob(t *testing.T) {
 	g := fsmtest.Build(t, "w", func(b *dag.Builder) {
 		a := b.Task("a", dag.Step{Task: "t", Input: dag.Input()})

@@ -9,7 +9,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestStretch_ItemsThatHaveEndedAreGoneBeforeTheDiskKnows: for all that goes over the items of a map, and as on a replica that was restarted.
+// When a lease range completes, later commands of the same entry must not see its items, although
+// the store still has them. The outcome must be the same on a restarted replica.
 func TestStretch_ItemsThatHaveEndedAreGoneBeforeTheDiskKnows(t *testing.T) {
 	job := fsmtest.JobID("a")
 	for name, then := range map[string][]*fsmpb.Command{

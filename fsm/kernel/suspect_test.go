@@ -25,13 +25,15 @@ func oneTask(t *testing.T, task string, o dag.Options) *dag.Graph {
 	})
 }
 
+// isolating makes a session announce that it supports crash isolation.
 func isolating(open *fsmpb.Command) *fsmpb.Command {
 	open.GetOpenSession().Announce = &fsmpb.Announce{Isolate: true}
 	return open
 }
 
-// fleet simulates supervised workers. A task's input is its duration in milliseconds; a negative
-// one kills its worker after that long. Time moves only to what the machine or a task says is due.
+// fleet simulates workers that restart after a crash. A task's input is its duration in
+// milliseconds, and a task with a negative input crashes its worker after that long. The clock
+// jumps to the next timer or the next end of a task.
 type fleet struct {
 	h               *fsmtest.Harness
 	slots, prefetch int
@@ -72,7 +74,7 @@ func (f *fleet) start() uint64 {
 	return id
 }
 
-// kill loses a worker, and starts another.
+// kill crashes a worker, starts a replacement, and returns the new session.
 func (f *fleet) kill(session uint64) uint64 {
 	f.kills++
 	f.apply(fsmtest.Connected(session, false))
@@ -82,7 +84,7 @@ func (f *fleet) kill(session uint64) uint64 {
 	return f.start()
 }
 
-// run goes on until all jobs have finished or the time has come.
+// run simulates until all jobs have finished or the clock reaches untilMS.
 func (f *fleet) run(untilMS int64) {
 	for s := &f.h.M.State; s.JobsSucceeded+s.JobsFailed < s.JobsSubmitted; s = &f.h.M.State {
 		next, first := untilMS, -1
@@ -216,7 +218,8 @@ func TestSuspects_MassLossDoesNotDelayRecovery(t *testing.T) {
 	}
 }
 
-// A suspect that waits for its trial can be paused, canceled or run out of patience.
+// A task suspected of a crash can be paused or canceled while it waits to run in isolation, and its
+// wait times out after a minute.
 func TestSuspects_WaitingForATrial(t *testing.T) {
 	f := fleet{h: atLatestVersion(t), slots: 20}
 	session := f.start()

@@ -19,7 +19,7 @@ import (
 
 const hourMS = 3_600_000
 
-// newHarness2 is a machine whose cluster has two times.
+// newTwoClockHarness returns a harness whose entries carry both elapsed time and wall-clock time.
 func newHarness2(t testing.TB) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
 	h.Now = 1_000 * hourMS
@@ -34,7 +34,7 @@ func timed(t testing.TB, job string, change func(*fsmpb.SubmitJob, *fsmpb.JobOpt
 	return fsmtest.WithOptions(c, &o)
 }
 
-// TestWall_WhatWaitsForElapsedTimeIsNotMoved when all clocks are set: starts, retries and limits take as long as they were said to.
+// Stepping the wall clock does not move a start time or deadline that was given as a duration.
 func TestWall_WhatWaitsForElapsedTimeIsNotMoved(t *testing.T) {
 	for _, jump := range []int64{2 * hourMS, -2 * hourMS} {
 		h := newHarness2(t)
@@ -51,7 +51,8 @@ func TestWall_WhatWaitsForElapsedTimeIsNotMoved(t *testing.T) {
 	}
 }
 
-// TestWall_ADateGoesByTheWallClock, whichever way it is set, and so do the limits that count from it.
+// A start date follows the wall clock when that is stepped in either direction, and so do the
+// deadlines that count from it.
 func TestWall_ADateGoesByTheWallClock(t *testing.T) {
 	for _, test := range []struct{ jump, after int64 }{
 		{0, 3 * hourMS}, {2 * hourMS, hourMS}, {-2 * hourMS, 5 * hourMS}, {4 * hourMS, 0},
@@ -69,7 +70,7 @@ func TestWall_ADateGoesByTheWallClock(t *testing.T) {
 		if after := h.Granted("at", 6*hourMS); after != test.after {
 			t.Errorf("clocks set by %d: the job started after %d ms, want %d", test.jump, after, test.after)
 		}
-		h.Ahead = -10 * hourMS // its time has come, and does not go again
+		h.Ahead = -10 * hourMS // stepping back does not affect a job that has started
 		h.Now += 59_000
 		h.Apply()
 		if j := h.Job(fsmtest.JobID("at")); j.State != record.JobRunning {
@@ -83,7 +84,7 @@ func TestWall_ADateGoesByTheWallClock(t *testing.T) {
 	}
 }
 
-// TestWall_StartBy: a job that has to start by a date expires when the wall clock is there.
+// A job that must start by a date expires when the wall clock reaches it.
 func TestWall_StartBy(t *testing.T) {
 	h := newHarness2(t)
 	h.Apply(timed(t, "a", func(_ *fsmpb.SubmitJob, o *fsmpb.JobOptions) { o.StartByMs = h.Now + 3*hourMS }))
@@ -98,7 +99,8 @@ func TestWall_StartBy(t *testing.T) {
 	}
 }
 
-// TestWall_TimersOfVersion1GoOn: what was set when there was one time fires, once, and can be taken back.
+// Timers set at cluster version 1, which had a single clock, fire once after the upgrade and can
+// still be canceled.
 func TestWall_TimersOfVersion1GoOn(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	cron := func(name string) *fsmpb.Command {
@@ -125,7 +127,7 @@ func TestWall_TimersOfVersion1GoOn(t *testing.T) {
 	h.Replay(3)
 }
 
-// TestSchedule_AnIntervalGoesByElapsedTime: no clock makes it tick sooner, later or twice.
+// Stepping the wall clock never makes an interval schedule run early, late or twice.
 func TestSchedule_AnIntervalGoesByElapsedTime(t *testing.T) {
 	h := newHarness2(t)
 	h.Apply(fsmtest.Every(t, "s", 60_000, func(c *fsmpb.SetSchedule) {
@@ -148,8 +150,9 @@ func TestSchedule_AnIntervalGoesByElapsedTime(t *testing.T) {
 	}
 }
 
-// TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs: the wall clock is set in both directions, as often as it likes, and jobs are purged
-// at once, so that nothing but the schedule knows what was. While time passes, each tick that had no job gets one.
+// This test steps the wall clock back and forth at random, and purges jobs at once, so that only
+// the schedule remembers its past runs. No scheduled time may get two jobs, and each one that the
+// clock passes normally must get one.
 func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
@@ -161,7 +164,7 @@ func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 			c.Cron, c.Overlap, c.RetainMs = "* * * * *", fsmpb.Overlap_OVERLAP_ALLOW, 1
 			c.Missed, c.MissedMax = fsmpb.Missed(rapid.IntRange(0, 1).Draw(rt, "missed")), 3
 		}), fsmtest.OpenWorker("w", 1000, "t"))
-		made := map[int64]bool{h.Now: true} // the first tick is after the schedule was made
+		made := map[int64]bool{h.Now: true} // the first run comes after the schedule's creation
 		entry := func() (fired []int64) {
 			var done []*fsmpb.Command
 			for _, g := range h.Apply().Grants {
@@ -201,7 +204,8 @@ func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 	})
 }
 
-// TestSchedule_ManyHearThatTheClockWasSetBack, in pieces.
+// When the wall clock is stepped back, all schedules adjust, even if there are too many for one
+// entry.
 func TestSchedule_ManyHearThatTheClockWasSetBack(t *testing.T) {
 	h := newHarness2(t)
 	h.M.Opts.CheckInvariants = false
@@ -236,7 +240,8 @@ func TestSchedule_ManyHearThatTheClockWasSetBack(t *testing.T) {
 	}
 }
 
-// TestWall_EveryTimeThatIsShownIsAWallTime looks through all that views tell for times of the other kind.
+// TestWall_EveryTimeThatIsShownIsAWallTime searches the results of all views for timestamps that
+// are on the elapsed-time clock.
 func TestWall_EveryTimeThatIsShownIsAWallTime(t *testing.T) {
 	h := newHarness2(t)
 	const years = 10 * 365 * 24 * hourMS

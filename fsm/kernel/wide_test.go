@@ -12,11 +12,12 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// TestWide_AStepMayWaitForThousands: a join of 5,000 steps runs from version 2 on, and no entry of it holds others up.
+// From cluster version 2 on, a step may depend on 5,000 others, and no entry of such a job is
+// expensive.
 func TestWide_AStepMayWaitForThousands(t *testing.T) {
 	const others = 5000
 	h := fsmtest.NewHarness(t)
-	h.M.Opts.CheckInvariants = false // after each of the thousands of entries
+	h.M.Opts.CheckInvariants = false // too slow for so many steps
 	h.Apply(fsmtest.OpenWorker("w", 500, "t", "last"))
 	c := fsmtest.Submit("a", fsmtest.Build(t, "wide", func(b *dag.Builder) {
 		last := dag.Step{Task: "last", Input: dag.Input()}

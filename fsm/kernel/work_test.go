@@ -10,7 +10,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestWork_CountsWhatAnEntryCausesToBeDone: each count grows with what it counts, and by about as much.
+// Each counter of Work is at least the amount of work that it measures, and at most ten times that.
 func TestWork_CountsWhatAnEntryCausesToBeDone(t *testing.T) {
 	wide := func(steps int) *dag.Graph {
 		return fsmtest.Build(t, "wide", func(b *dag.Builder) {

@@ -79,7 +79,7 @@ func (g *generator) report(l *lease) action {
 	return a
 }
 
-// command draws something to do about a job, mostly something that fits its state. It may return
+// command draws an operator's action on a job, usually one that fits the job's state. It may return
 // the zero action.
 func (g *generator) command(d *driver, j *job) action {
 	verbs := []string{"wait", "wait", "wait", "signal", "signal", "signal", "signal", "cancel", "cancel", "pause", "hold", "change", "change-step",

@@ -22,7 +22,7 @@ type node struct {
 	now   int64
 }
 
-// applied has the kinds of commands that were in an entry.
+// applied records the kinds of commands that any node has applied.
 var applied = map[string]bool{}
 
 func must[T any](v T, err error) T {

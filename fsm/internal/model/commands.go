@@ -26,7 +26,7 @@ func (w *world) apply(c *Command) {
 		switch c.Verb {
 		case "note":
 		case "save":
-			if t := l.task; c.Accepted { // that ends a speculative copy
+			if t := l.task; c.Accepted { // a checkpoint revokes the item's other, speculative attempt
 				t.saved, t.unknown, t.leases = true, t.unknown || len(t.leases) > 1, []*lease{l}
 			}
 		default:
@@ -98,10 +98,11 @@ func (w *world) apply(c *Command) {
 			w.pause(j)
 		}
 	case "hold":
-		// A retry skips at once what it knows will be skipped.
+		// A retried job skips a step at once if it is certain not to run, so a pause before it may
+		// be rejected.
 		mayRun := s != nil && (!j.retried || s.When == nil && j.allPossible(s.reads()))
 		if accepted(!j.ended() && mayRun && s.state == blocked && !s.inherited && s.Kind != dag.StepSome, !j.ended()) && !slices.Contains(j.held, c.Step) {
-			if s.state == active && w.choose(j, 2) == 0 == !s.began { // it waits for its first worker
+			if s.state == active && w.choose(j, 2) == 0 == !s.began { // the step is queued, and may count as not yet begun
 				w.pause(j)
 			} else {
 				j.held = append(j.held, c.Step)

@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// command is a command of the log, and what it is to the model.
+// command is a log command together with its equivalent in the model.
 type command struct {
 	entry    *fsmpb.Command
 	model    []model.Command
@@ -25,7 +25,7 @@ type command struct {
 	idle     func(*model.Round)  // called at the end of the round
 }
 
-// alone are the verbs that do not share a log entry.
+// alone is the set of verbs that need a log entry of their own.
 var alone = map[string]bool{"wait": true, "restart": true, "drop-caches": true, "snapshot": true, "fork": true, "redrive": true, "submit": true, "submit-signal": true, "lose": true, "ok-items": true}
 
 func one(c *fsmpb.Command, m model.Command) []command {
@@ -117,7 +117,7 @@ func (d *driver) submit(a action, m model.Command) []command {
 	return all
 }
 
-// report returns what a worker says about a lease.
+// report returns a worker's commands for an action on a lease.
 func (d *driver) report(l *lease, a action, m model.Command) []command {
 	g := l.grant
 	m.Lease, m.N = l.Lease, 0
@@ -169,7 +169,7 @@ func (d *driver) report(l *lease, a action, m model.Command) []command {
 
 func (d *driver) complete(l *lease, a action) []command {
 	if l.step.Options.Partial() {
-		a.Verb = "ok" // the item that is enough ends the leases of those after it
+		a.Verb = "ok" // an item that gives the map enough results revokes the later leases
 	}
 	var c command
 	var docs []string
@@ -205,7 +205,7 @@ func (d *driver) lose(session uint64) []command {
 	return []command{lost, {entry: d.openWorker(i), answered: func(a kernel.Answer) { d.workers[i] = a.Session }}}
 }
 
-// manage returns what an operator says about a job.
+// manage returns an operator's commands for an action on a job.
 func (d *driver) manage(j *job, a action, m model.Command) []command {
 	id := j.id
 	switch a.Verb {
@@ -297,7 +297,8 @@ func (d *driver) fork(j *job, a action, m model.Command) []command {
 	defer v.Close()
 	f, err := v.Fork(j.id, a.Step, input, results)
 	if refusal := new(kernel.Refusal); errors.As(err, &refusal) || errors.Is(err, kernel.ErrNotFound) {
-		return one(fsmtest.Retry(d.newID()), m) // stands in for it: rejected, and without an effect
+		// Stand in for the rejected fork with a command that is also rejected and has no effect.
+		return one(fsmtest.Retry(d.newID()), m)
 	}
 	check(err)
 	id := d.newID()

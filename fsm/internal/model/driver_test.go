@@ -19,7 +19,7 @@ import (
 
 const (
 	epoch = 1_800_000_000_000
-	// batch is how many histories share a node. Each has a span of time to itself.
+	// batch is the number of histories that share a node. Each gets its own span of time.
 	batch = 16
 	span  = 140 * unit
 )
@@ -36,10 +36,10 @@ type driver struct {
 	leases     []*lease
 	workers    [3]uint64 // sessions; the first has the version v1
 	clock      int64     // in whole units
-	serial     int       // makes values and ids unique
-	invariants bool      // are checked after every entry
-	maxReplays int       // of the model
-	partly     bool      // the model did not judge all of the history
+	serial     int       // makes values and IDs unique
+	invariants bool      // check the invariants after every entry
+	maxReplays int       // limit for model.Check
+	partly     bool      // the model could judge only a part of the history
 	used       map[string]bool
 }
 
@@ -51,7 +51,7 @@ type job struct {
 	view                *view.JobView
 	parent, compensates *job
 	detached, purged    bool
-	retriedAlone        bool // a child job, and not through its parent
+	retriedAlone        bool // a child job that was retried directly, not through its parent
 	forked              bool
 }
 
@@ -186,7 +186,8 @@ func (d *driver) perform(actions []action) {
 			c.answered(r.Answers[i])
 		}
 	}
-	// Compensation polls while a worker holds on to a task, so a timer that changes nothing ends the round.
+	// Compensation polls while a worker still holds a task, so a timer that changes nothing ends
+	// the round.
 	for ticks, waited := 0, false; ; ticks++ {
 		d.observe(round, r)
 		soon := r.NextDueMS != 0 && r.NextDueMS <= d.now+300
@@ -368,7 +369,7 @@ func (d *driver) finish() {
 func (d *driver) obstacles(j *job) []action {
 	switch {
 	case j.state == "RUNNING" && j.parent == nil && j.compensates == nil && strings.Count(j.name, "'") > 5:
-		return []action{{Verb: "cancel", Job: j.name}} // each job of the key hands a signal on to the next
+		return []action{{Verb: "cancel", Job: j.name}} // ends an endless chain of jobs that pass a signal on
 	case j.state == "PAUSED":
 		return []action{{Verb: "resume", Job: j.name}}
 	case j.state == "RUNNING" && j.view.Version == model.VersionWithoutWorkers:
@@ -386,7 +387,8 @@ func (d *driver) obstacles(j *job) []action {
 	return nil
 }
 
-// sent reports whether one of the last rounds had this signal, so that time passes in between.
+// sent reports whether the signal was sent in the latest unbroken run of signal rounds. The driver
+// then lets time pass instead of repeating it.
 func (d *driver) sent(a action) bool {
 	for _, r := range slices.Backward(d.history) {
 		if len(r.Commands) != 1 || r.Commands[0].Verb != a.Verb {

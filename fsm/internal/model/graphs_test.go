@@ -26,7 +26,7 @@ func newGenerator(seed uint64) *generator {
 	return g
 }
 
-// uses reports whether this history has a feature, as two of three have.
+// uses reports whether this history uses a feature. Two of three histories do.
 func (g *generator) uses(feature string) bool {
 	on, drawn := g.on[feature]
 	if !drawn {
@@ -113,7 +113,8 @@ func (g *generator) race(w *dag.Graph, depth int, outermost bool) {
 
 func nextName(w *dag.Graph) string { return string(rune('a' + len(w.Steps))) }
 
-// field is a member of the value that a step has: see driver.value.
+// field returns an expression for a member of a step's value, or of the job's input if s is nil.
+// See driver.value for the members.
 func field(s *dag.Step, pointer string) dag.Expr {
 	switch {
 	case s == nil:
@@ -271,7 +272,7 @@ func (g *generator) attemptOptions(o *dag.Options) {
 		o.Queue, o.Priority = "other", uint8(g.IntN(11))
 	}
 	if !g.maybe("retry policy", 30) {
-		return // actions say when to try again
+		return // the actions then supply the retry delay
 	}
 	o.Retry = dag.Retry{FirstMS: unit, MaxAttempts: 1 + g.Uint32N(3), CrashLimit: g.Uint32N(3)}
 	switch r := &o.Retry; g.IntN(9) {

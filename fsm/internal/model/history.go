@@ -84,7 +84,8 @@ func differ(format string, args ...any) {
 	panic(&Difference{Rule: format, Text: fmt.Sprintf(format, args...)})
 }
 
-// unspecified ends a replay without a difference: a job was purged that others still need.
+// unspecified is the panic that ends a replay without a difference. The manual does not say what
+// happens after the purge of a job that other jobs still need.
 type unspecified struct{}
 
 func (w *world) replay(h History) (d *Difference) {
@@ -199,7 +200,8 @@ func (w *world) mayDispatch(s *step) bool {
 // find a free worker at once.
 const VersionWithoutWorkers = "v0"
 
-// compare checks the idle cluster: whatever may run does, and jobs are in the right states.
+// compare checks the cluster once it is idle: every task that may run is running, and every job is
+// in the expected state.
 func (w *world) compare(r *Round) {
 	for _, n := range r.Revoked {
 		w.explained++
@@ -213,7 +215,9 @@ func (w *world) compare(r *Round) {
 		}
 	}
 	var first *Difference
-	w.explained += 1000 // minus the differences, so that the search sees each one that it removes
+	// Each difference subtracts one from this, so that the search sees progress when it removes
+	// one.
+	w.explained += 1000
 	note := func(format string, args ...any) {
 		if w.explained--; first == nil {
 			first = &Difference{Rule: format, Text: fmt.Sprintf(format, args...)}

@@ -7,6 +7,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
+// world is the state of the model during one replay of a history.
 type world struct {
 	now          int64
 	jobs         []*job
@@ -15,16 +16,16 @@ type world struct {
 	signals      []*signal // all that were accepted, in order
 	pausedQueues map[string]bool
 	usedKeys     map[string]bool
-	standing     map[string]bool // keys of tasks with a compensation that has not run
+	standing     map[string]bool // idempotency keys of the tasks whose effects are not compensated
 	seen         map[string]JobState
 	graphs       map[string]*dag.Graph // decoded, by text; shared by all replays of a history
-	sequence     int                   // orders waits
-	changed      bool                  // by the current scan
+	sequence     int                   // orders the waits for signals
+	changed      bool                  // the current scan has changed something
 
-	round, explained   int            // how far the replay has come, and how far within that round
-	choices            map[point]int  // to make, where they are not the default
-	options            []option       // that were not taken so far
-	asked              map[string]int // points of each job in this round
+	round, explained   int            // progress: the current round, and the events matched in it
+	choices            map[point]int  // the choices of this replay that differ from the default
+	options            []option       // the alternatives that this replay has passed over
+	asked              map[string]int // choice points of each job so far in this round
 	flush              bool
 	overdue, postponed map[any]bool // see soon
 	lagging            map[any]bool // postponed after an earlier command of this round
@@ -55,22 +56,22 @@ type job struct {
 	progressed                    bool     // it has consumed a signal, or was sent a further one
 	parent                        *step
 	compensation, compensates     *job
-	origin                        *job           // the first of the jobs that handed their signals on to it
-	fixed                         map[string]any // decisions on which a result rests that a fork took over
+	origin                        *job           // the first job in the chain that passed its signals on to this one
+	fixed                         map[string]any // condition values behind the results that a fork inherited
 	retried                       bool
 	betweenRuns                   bool // it has continued as new, and the next run has not started
 	polls                         bool // a compensation job that has had to wait for a worker
-	lastPass                      bool // of a scan; see yields
+	lastPass                      bool // the scan's last pass, in which no step yields
 	paused, purged, begun         bool
-	endPostponed                  bool // while paused, it does not end
+	endPostponed                  bool // its end waits for a resume or a later entry
 	compensable                   bool
-	wasStuck                      bool // since it ended; that has released its unique key
-	unwind, unwound               bool // all its effects are to be compensated, and have been
-	reverted                      bool // that has changed something, so its result no longer stands
-	whole                         bool // of a compensation job: it is not just for the losers of races
+	wasStuck                      bool // its compensation failed after it ended, which released its unique key
+	unwind, unwound               bool // all its effects must be compensated; all have been
+	reverted                      bool // compensation has undone an effect, so its result is void
+	whole                         bool // a compensation job for a whole job, not just for race losers
 	held                          []string
 	startAt, startBy, startWithin int64
-	clockStart                    int64 // from which its timeout counts
+	clockStart                    int64 // when its timeout started
 	timeout, deadline, pausedAt   int64
 }
 
@@ -90,36 +91,36 @@ type step struct {
 	*dag.Step
 	job   *job
 	needs []*step
-	races []*step // whose region it is in, innermost first
+	races []*step // the races that alone need this step, innermost first
 	run
 	ownInput    *any
 	maxParallel uint32
 	tolerate    *int
 	unwound     bool  // a compensation job has covered it
-	examined    bool  // as a loser, for compensation
+	examined    bool  // a race loser that was already considered for compensation
 	lostTo      *step // the race that it lost
-	inherited   bool  // a fork took its result over
-	undoes      *step // in a compensation job
+	inherited   bool  // a fork has copied its result
+	undoes      *step // in a compensation job, the step that it compensates
 }
 
-// run is what a step forgets when it starts clean.
+// run is the part of a step that is reset when it starts over.
 type run struct {
 	state                      stepState
 	began, failed, compensated bool
 	dueAt, waitLimit           int64 // dueAt stays set after the delay has elapsed
-	// yielded reports that it let the other steps go first; see yields.
+	// yielded reports that the step has let the other steps go first; see yields.
 	yielded       bool
 	interrupted   bool // its signal returns to the buffer when the run ends
-	discardedThen int  // when the last task died
+	discardedThen int  // the number of discarded items when the last task died
 	waitingSince  int
 	tasks         []*task
-	earlier       []*task    // of a fold that starts over, with the same keys
-	afterMap      bool       // such a fold waits for the whole of a map that has finished items
+	earlier       []*task    // the tasks of a fold before it started over, whose keys are reused
+	afterMap      bool       // a restarted fold that waits for its whole map instead of streaming
 	winners       []dag.Expr // of a race
 	items         []any
 	result        any
 	signal        *signal
-	last          *task // that died
+	last          *task // the task that died last
 }
 
 type taskState int
@@ -128,7 +129,7 @@ const (
 	ready taskState = iota
 	running
 	backoff
-	waiting // a node of a fold, for its values
+	waiting // a fold node that waits for its inputs
 	ok
 	dead
 	discarded
@@ -149,7 +150,7 @@ type task struct {
 	child                      *job
 	settling                   bool    // its child job failed, and the step waits for the compensation
 	reopen                     bool    // its child job was compensated
-	parts                      []*task // a node of a fold takes their results
+	parts                      []*task // for a fold node, the tasks whose results it combines
 	undoes                     *task
 }
 
@@ -187,8 +188,8 @@ func (s *step) count(state taskState) (n int) {
 	return n
 }
 
-// merging counts the running nodes of a fold that combine the results of other nodes. They start
-// whatever the step's limit, and a leaf that was admitted at the same moment still runs.
+// merging counts the running fold nodes that combine the results of other nodes. They start
+// regardless of the step's parallelism, and do not displace a leaf admitted at the same moment.
 func (s *step) merging() (n int) {
 	for _, t := range s.tasks {
 		if t.state == running && s.Kind == dag.StepFold && t.shard>>48 > 1 {
@@ -262,7 +263,8 @@ func (w *world) settle(withinEntry bool) {
 	}
 }
 
-// soon reports whether something that may take another entry happens now.
+// soon reports whether an event that the cluster may defer to a later entry happens now. what
+// identifies the event, and usuallyLater selects the default choice.
 func (w *world) soon(j *job, what any, usuallyLater bool) bool {
 	if _, asked := w.postponed[what]; !asked && !w.flush {
 		w.postponed[what] = (w.choose(j, 2) == 0) == ((usuallyLater || w.lagging[what]) && !w.overdue[what])
@@ -308,7 +310,7 @@ func (w *world) advanceJob(j *job) {
 		return
 	}
 	again := j.graph.Again
-	j.endPostponed = j.endPostponed || j.paused && w.choose(j, 2) == 1 // a loser that was held up
+	j.endPostponed = j.endPostponed || j.paused && w.choose(j, 2) == 1 // the pause may have held up a race loser
 	if j.paused && (again != nil || j.endPostponed && w.staysPaused(j)) || j.endPostponed && !w.soon(j, &j.endPostponed, true) {
 		return
 	}
@@ -354,9 +356,9 @@ func (w *world) advanceSteps(j *job) {
 	w.changed = changed
 }
 
-// yields reports whether a step that is ready lets the others go first. Of a held step and a step
-// with child jobs that become ready together, either may be first; so may a map and a race that
-// needs several values and fails at once.
+// yields reports whether a ready step lets the other steps go first. The order is unspecified
+// between a step that the job pauses before and a step with child jobs, and between a map and a
+// quorum race that fails at once.
 func (w *world) yields(s *step) bool {
 	j := s.job
 	held := len(j.held) > 0 && (s.hasChildren() || slices.Contains(j.held, s.Name))

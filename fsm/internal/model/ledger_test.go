@@ -14,13 +14,13 @@ import (
 // the ledger's rules need no model: they follow the values from task to task.
 type ledger struct {
 	effects []*effect
-	sources map[string][]*effect // of each value that a task returned
+	sources map[string][]*effect // the effects that each returned value derives from
 }
 
 type effect struct {
 	*lease
-	runs           []uint64  // of its job and that job's ancestors, which continue-as-new counts
-	sources        []*effect // of its input
+	runs           []uint64  // run numbers (continue-as-new) of its job and of that job's ancestors
+	sources        []*effect // the effects that its input derives from
 	stands, undone bool
 }
 
@@ -55,8 +55,9 @@ func (b *ledger) sourcesOf(v any) (all []*effect) {
 	return all
 }
 
-// scope lists the jobs whose failure compensates an effect: its own job and that job's ancestors,
-// as far as they are attached, still in the same run, and were not left behind by an operator.
+// scope lists the jobs whose failure compensates an effect: its own job and that job's ancestors.
+// It stops above a job that is detached or was retried directly, and at one that was purged or has
+// continued as new.
 func (e *effect) scope() (jobs []*job) {
 	for j := e.job; j != nil && !j.purged && j.view.Run == e.runs[len(jobs)]; j = j.parent {
 		if jobs = append(jobs, j); j.detached || j.retriedAlone {
@@ -124,7 +125,8 @@ func (b *ledger) complete(l *lease, token string) {
 	b.sources[token] = sources
 }
 
-// balance checks the effects when all jobs have ended. allowed is what the model lets stand.
+// balance checks the effects after all jobs have ended. allowed has the keys of the effects that
+// the model leaves uncompensated.
 func (b *ledger) balance(d *driver, allowed map[string]bool) {
 	count := map[string]uint64{}
 	for i, e := range b.effects {

@@ -134,7 +134,7 @@ func TestHistories(t *testing.T) {
 		}
 		g := newGenerator(seed)
 		d := newDriver(n, g.script)
-		d.invariants = seed%batch == 0 // they read the whole store, which is smallest then
+		d.invariants = seed%batch == 0 // a check reads the whole store, which is smallest then
 		found := run(d, func() { g.play(d) })
 		if rounds += len(d.history); found != nil || (seed+1)%batch == 0 {
 			n.Close()

@@ -6,7 +6,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// findRegions notes for each step the races that all its paths to the job's end lead through.
+// findRegions records, for each step, the races through which all its paths to the job's end lead.
 func (j *job) findRegions() {
 	ends := []dag.Expr{j.graph.Output}
 	if again := j.graph.Again; again != nil {
@@ -85,8 +85,8 @@ func (j *job) ancestors(exprs ...dag.Expr) []*step {
 	return all
 }
 
-// guard is the wait for a signal with which the i-th branch of a race begins, if it has no other.
-// Once enough guards have their signal, the race takes no more signals.
+// guard returns the signal wait that starts the i-th branch of a race, or nil unless that is the
+// branch's only such wait. Once enough guards have their signal, the race takes no more signals.
 func (s *step) guard(i int) (guard *step) {
 	j := s.job
 	if s.Options.LetRun || !slices.ContainsFunc(j.steps, func(d *step) bool { return d.Kind == dag.StepSignal }) {
@@ -122,8 +122,9 @@ func (s *step) closed() bool {
 
 func (j *job) notLacking(e dag.Expr) bool { return !j.lacks(e) }
 
-// passOver drops a failed step if a race around it has finished or can still succeed. If only steps
-// that are yet to be skipped hide that it cannot, the job may fail now or when they are.
+// passOver drops a failed step, and reports true, if an enclosing race has finished or can still
+// succeed. If the race is doomed only by steps that are yet to be skipped, the job may fail now or
+// when they are skipped.
 func (w *world) passOver(s *step) bool {
 	j, before := s.job, s.state
 	s.state, s.failed = dropped, true
@@ -150,7 +151,8 @@ func (w *world) advanceRace(s *step) {
 	}
 	chosen := !slices.ContainsFunc(s.openSubjects(), j.lacks) && s.decide()
 	failure := slices.ContainsFunc(j.steps, func(d *step) bool { return d.failed && d.races[0] == s })
-	gradually := chosen && s.need() > 1 && !failure && j.lacks(s.Input) && w.choose(j, 2) == 0 // too few values came before none
+	// The race may have noticed that it has too few values before it noticed that it has none.
+	gradually := chosen && s.need() > 1 && !failure && j.lacks(s.Input) && w.choose(j, 2) == 0
 	if gradually || j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
 		if w.fail(s); s.done() {
 			w.cancelLosers(s, nil)
@@ -162,7 +164,7 @@ func (w *world) advanceRace(s *step) {
 		w.cancelLosers(s, nil)
 		return
 	}
-	for len(there) > s.need() { // they came at the same moment
+	for len(there) > s.need() { // more branches than needed finished at the same moment
 		i := len(there) - 1 - w.choose(j, len(there))
 		there = slices.Delete(there, i, i+1)
 	}
@@ -178,7 +180,7 @@ func (w *world) advanceRace(s *step) {
 	w.cancelLosers(s, winners)
 }
 
-// cancelLosers ends what only a finished race needed, and marks it for compensation.
+// cancelLosers drops the steps that only a finished race needed, and marks them for compensation.
 func (w *world) cancelLosers(s *step, winners []dag.Expr) {
 	j := s.job
 	if s.Options.LetRun && s.state == succeeded {

@@ -8,11 +8,11 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// rerun applies the rule for running again. It returns the steps that come after a result that is
-// replaced, which start clean, and those that stay as they are. All others resume. given
-// has the results that a fork replaces.
+// rerun decides what a retry or a fork runs again. stale steps depend on a replaced result and
+// start over, kept steps stay as they are, and all others resume. given has the results that a fork
+// replaces, and from the steps at which it starts.
 func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]bool) {
-	out := map[*step]bool{} // losers of races that are kept, and failures that others went on without
+	out := map[*step]bool{} // race losers that stay lost because their race is kept
 	for _, s := range j.steps {
 		out[s] = s.lostTo != nil
 	}
@@ -86,7 +86,7 @@ func (w *world) retry(j *job) {
 		case s.compensated && !s.hasChildren() || clean[m]:
 			s.run, clean[s] = run{dueAt: s.dueAt}, true
 		}
-		if m != nil && s.tasks != nil && s.state > succeeded { // a race went on without this fold
+		if m != nil && s.tasks != nil && s.state > succeeded { // a race has dropped this fold
 			s.earlier, s.tasks = append(s.earlier, s.tasks...), nil
 		}
 		if m != nil && s.tasks == nil {
@@ -108,7 +108,7 @@ func (w *world) retry(j *job) {
 	}
 }
 
-// fork starts a job that takes over the results that a retry from the step would keep.
+// fork starts a job that inherits the results that a rerun from c.Step would keep.
 func (w *world) fork(old *job, c *Command) {
 	j := w.newJob(c.Name, old.graph, old.input)
 	j.version, j.queue, j.timeout = old.version, old.queue, old.timeout
@@ -132,12 +132,14 @@ func (w *world) fork(old *job, c *Command) {
 				reopened = append(reopened, asking...)
 			}
 		}
-		if len(reopened) > 1 && (w.choose(j, 2) == 0) == (c.Value != nil || c.Results != nil) { // it may not change
+		// The manual allows the other steps with the same condition to be rerun or kept.
+		if len(reopened) > 1 && (w.choose(j, 2) == 0) == (c.Value != nil || c.Results != nil) {
 			stale, kept = old.rerun(c.Results, reopened...)
 		}
 		old.reopenDecisions(stale, j.decisions)
 		for _, s := range old.steps {
-			for _, on := range s.When { // a decision that no result rests on may be kept or made again
+			// A decision that no result depends on may be kept or made again.
+			for _, on := range s.When {
 				key := string(text(on.Of))
 				value, decided := old.decisions[key]
 				if !decided || slices.ContainsFunc(old.steps, func(d *step) bool { return d.asks(on) && d.began }) || w.choose(j, 2) == 0 {
@@ -190,7 +192,7 @@ func (w *world) fork(old *job, c *Command) {
 		}
 		for _, d := range s.needs {
 			if _, given := c.Results[d.Name]; given && s.Kind != dag.StepSome {
-				s.needs = append(s.needs, d.needs...) // what comes before a given result still comes first
+				s.needs = append(s.needs, d.needs...) // preserves the order across a replaced step
 			}
 		}
 	}

@@ -22,7 +22,7 @@ import (
 // The first workflow is submitted. A step with child jobs names a later one as its task. An action
 // with a plus shares the log entry of the one before it.
 type script struct {
-	Seed      uint64 // decides the ids of jobs and the date
+	Seed      uint64 // determines the job IDs and the start time
 	Workflows []*dag.Graph
 	Actions   []action
 }

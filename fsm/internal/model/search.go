@@ -43,18 +43,18 @@ func (w *world) choose(j *job, n int) int {
 	return chosen
 }
 
-// candidate is a replay that was made, with the options that are still to be tried on top of it.
+// candidate is a finished replay, with the alternative choices that remain to be tried from it.
 type candidate struct {
 	choices          map[point]int
 	options          []option // the most promising last
 	round, explained int
-	detours          int // choices that have not explained more yet
+	detours          int // changed choices since the last progress
 }
 
-// Check returns the idempotency keys of the effects that may stand at the end of h, or else the
-// difference of the replay that explained the most. It changes one choice at a time, always in the
-// best replay so far, and gives up after maxReplays, with a difference. Both results are nil if the
-// model followed h only up to the purge of a job that others still need.
+// Check replays h on the model. It returns the idempotency keys of the effects that may remain
+// uncompensated, or else the difference of the replay that got furthest. It searches best-first,
+// changing one choice at a time, and gives up with a difference after maxReplays. Both results are
+// nil if the model could follow h only up to the purge of a job that others still need.
 func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) {
 	graphs, tried := map[string]*dag.Graph{}, map[string]bool{}
 	var all []*candidate
@@ -72,8 +72,8 @@ func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) 
 		} else {
 			c.detours = from.detours + 1
 		}
-		// The cost mixes the two ways to go on: a choice in an earlier round, and several choices
-		// that explain something only together. It is highest for replays that explain less.
+		// The cost balances two directions of search: changing a choice in an earlier round, and
+		// combining several choices that help only together. Replays that got less far cost more.
 		cost := func(c *candidate) int {
 			return 3*c.detours + min(best.round-c.options[len(c.options)-1].round, 5) + 2*min(best.round-c.round, 2) + min(progress(best, c), 1)
 		}

@@ -70,7 +70,7 @@ func (w *world) signalTimedOut(s *step) {
 	}
 }
 
-// handOverSignals starts the next job of a unique key with the signals that its job has left.
+// handOverSignals passes a finished job's unconsumed signals to a new job with the same unique key.
 func (w *world) handOverSignals(j *job) {
 	var next *job
 	for _, sent := range w.signals {

@@ -39,7 +39,7 @@ func (w *world) advanceStep(s *step) {
 			s.dueAt = w.now + s.Options.DelayMS
 			if s.Until != nil {
 				date, _ := j.eval(*s.Until).(string)
-				at, _ := time.Parse(time.RFC3339, date) // null is no date, and long ago
+				at, _ := time.Parse(time.RFC3339, date) // null parses as the zero time, which is in the past
 				s.dueAt = max(w.now, at.UnixMilli())
 			}
 		}
@@ -117,7 +117,7 @@ func (s *step) streamsFrom() *step {
 	return nil
 }
 
-// reach pauses a job that is held before the step.
+// reach pauses the job if it was told to pause before this step.
 func (w *world) reach(s *step) {
 	if j := s.job; slices.Contains(j.held, s.Name) {
 		j.held = slices.DeleteFunc(j.held, func(name string) bool { return name == s.Name })
@@ -229,7 +229,7 @@ func (w *world) advanceFold(s *step) {
 	}
 }
 
-// collect ends a step when its tasks or child jobs decide it.
+// collect finishes or fails a step once the outcomes of its tasks or child jobs determine its own.
 func (w *world) collect(s *step) {
 	o, n := s.Options, len(s.tasks)
 	need := n
@@ -268,7 +268,7 @@ func (s *step) die(t *task) {
 	s.last, s.discardedThen = t, s.count(discarded)
 }
 
-// fail fails the job by a step, unless a race can do without the step.
+// fail fails a step, and with it the job unless an enclosing race can do without the step.
 func (w *world) fail(s *step) {
 	if s.last != nil {
 		s.last.fatal = true
@@ -379,7 +379,7 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 	permanent := c.Verb == "die" || slices.Contains(policy.PermanentOn, c.Name)
 	discard := c.Verb == "discard" || slices.Contains(policy.DiscardOn, c.Name)
 	if len(t.leases) > 0 && !permanent && !discard {
-		return // the item goes on with its other attempt
+		return // the item's other attempt continues
 	}
 	t.unknown, t.leases = t.unknown || len(t.leases) > 0, nil
 	switch {

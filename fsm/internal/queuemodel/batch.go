@@ -2,7 +2,7 @@ package queuemodel
 
 import "slices"
 
-// Batch has the state of each job that it waits for, by ID.
+// Batch is a batch of jobs. Members maps the ID of each job that it waits for to that job's state.
 type Batch struct {
 	Members map[string]string
 	Closed  bool
@@ -49,7 +49,7 @@ func (c *Cluster) count(j *Job) {
 	}
 }
 
-// answer returns an existing job for a submission, whose batch then waits for that job.
+// answer answers a submission with an existing job, and adds that job to the submission's batch.
 func (c *Cluster) answer(s Submission, id string) Answer {
 	b, j := c.Batches[s.Batch], c.Jobs[id]
 	switch {

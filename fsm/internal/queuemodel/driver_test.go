@@ -145,7 +145,7 @@ func (d *driver) do(o op) {
 	}
 }
 
-// deleteNamespace must leave the state machine like a new model.
+// deleteNamespace deletes the namespace and resets the model, which the machine must then match.
 func (d *driver) deleteNamespace() {
 	d.h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_DeleteNamespace{DeleteNamespace: &fsmpb.DeleteNamespace{Name: "default"}}})
 	for range 15 {

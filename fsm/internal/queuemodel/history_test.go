@@ -28,7 +28,7 @@ func generate(seed uint64) (ops []op) {
 	r := rand.New(rand.NewPCG(seed, 1))
 	pick := func(from ...string) string { return from[r.IntN(len(from))] }
 	all := []string{"", "unique", "until-start", "reject", "replace", "throttle", "debounce", "keep-latest"}
-	modes := []string{pick(all...), pick(all...)} // few, so that submissions meet
+	modes := []string{pick(all...), pick(all...)} // only two, so that submissions collide
 	for range 80 {
 		o := op{N: r.IntN(4), Last: r.IntN(3) > 0, Verb: pick("submit", "submit", "submit", "submit", "submit", "submit",
 			"succeed", "succeed", "fail", "release", "cancel", "cancel", "retry", "retry", "purge", "purge", "purge", "change", "tick", "tick",

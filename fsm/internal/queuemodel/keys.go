@@ -20,7 +20,8 @@ type Submission struct {
 	Mode                  Mode
 }
 
-// Answer names the job that stands for a submission, or none if it was rejected.
+// Answer names the job that a submission created or was merged into. Job is empty if it was
+// rejected.
 type Answer struct {
 	Job      string
 	Existing bool
@@ -35,7 +36,7 @@ type uniqueKey struct {
 	holder, next *Job
 	until        int
 	started      bool
-	stopping     bool // the holder has ended, and its worker has not let go yet
+	stopping     bool // the holder has ended, but its task still runs on a worker
 	merged       []string
 }
 
@@ -68,7 +69,7 @@ func (c *Cluster) Submit(s Submission) Answer {
 		return c.create(s, replaced)
 	}
 	now := c.Jobs[k.holder.ID]
-	if s.Mode == Reject || now != nil && now.Mode != s.Mode { // or another job has the holder's ID
+	if s.Mode == Reject || now != nil && now.Mode != s.Mode { // the second case: another job has reused the holder's ID
 		return Answer{}
 	}
 	if s.Mode == Debounce {
@@ -132,7 +133,8 @@ func (c *Cluster) remember(s Submission, job string) {
 	}
 }
 
-// rememberMerged lets the latest debounced job stand for every submission that was ever merged.
+// rememberMerged records that the key's holder answers for every debounced submission merged so
+// far.
 func (c *Cluster) rememberMerged(k *uniqueKey) {
 	for _, id := range k.merged {
 		c.merged[id] = ""

@@ -1,7 +1,9 @@
-// Package queuemodel is a naive model of what the manual says about keys, batches, quotas,
-// concurrency limits, pauses and purges, for jobs of one task, and about a schedule with a
-// rate limit. It imports nothing from the state
-// machine, against which its tests run random histories.
+// Package queuemodel is a naive reference model of the manual's rules for idempotency keys, unique
+// keys, batches, quotas, concurrency limits, pauses and purges ([Cluster]), and for a schedule
+// under a rate limit ([Schedule]). Every job has one task.
+//
+// The model imports nothing from the state machine. Its tests apply random histories to both, and
+// compare them after every log entry.
 package queuemodel
 
 import (
@@ -46,7 +48,7 @@ type Cluster struct {
 	now        int
 	idempotent map[string]*idempotencyKey
 	unique     map[Mode]*uniqueKey // one key for each mode
-	merged     map[string]string   // debounced submission to the job that stands for it
+	merged     map[string]string   // the job that each debounced submission was merged into
 }
 
 // New returns a cluster with open batches and no jobs.
@@ -104,7 +106,8 @@ func (c *Cluster) Start(id, tenant string) error {
 	return nil
 }
 
-// Report ends the nth attempt with a state. Running stands for a release.
+// Report ends the nth attempt and gives its job that state. Running means that the task was
+// released.
 func (c *Cluster) Report(n int, state string) {
 	a := c.Attempts[n]
 	c.Attempts = slices.Delete(c.Attempts, n, n+1)
@@ -129,7 +132,7 @@ func (c *Cluster) Cancel(id string) {
 	}
 }
 
-// Retry runs a failed or canceled job again if it can have its key.
+// Retry runs a failed or canceled job again, if it can reacquire its unique key.
 func (c *Cluster) Retry(id string) {
 	if j := c.Jobs[id]; j != nil && (j.State == Failure || j.State == Canceled) && c.retakeKey(j) {
 		j.State = Running

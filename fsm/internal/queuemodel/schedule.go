@@ -2,7 +2,7 @@ package queuemodel
 
 import "slices"
 
-// Run is the job of one scheduled run. Whether its task is its own or a child's makes no difference.
+// Run is the job of one scheduled run. Its task may be its own or that of a child job.
 type Run struct {
 	AtMS     int64
 	finished bool
@@ -13,7 +13,7 @@ type Run struct {
 type Schedule struct {
 	Overlap        string // skip, queue-one, cancel-old or allow
 	RateMS         int64
-	Paused         bool // the queue
+	Paused         bool // the queue is paused
 	Runs           []*Run
 	Fired, Skipped uint64
 
@@ -24,7 +24,7 @@ func (s *Schedule) busy() bool {
 	return slices.ContainsFunc(s.Runs, func(r *Run) bool { return !r.finished || r.held })
 }
 
-// Due decides on a scheduled run.
+// Due applies the overlap policy to a run that has become due.
 func (s *Schedule) Due(atMS int64) {
 	if s.Overlap == "cancel-old" {
 		for _, r := range s.Runs {
@@ -50,10 +50,10 @@ func (s *Schedule) fire(atMS int64) {
 	s.Fired++
 }
 
-// Finish ends a run's job. Its worker, if any, has not let go yet.
+// Finish ends a run's job. A worker may still hold its task.
 func (r *Run) Finish() { r.finished = true }
 
-// LetGo ends a run's attempt.
+// LetGo records that the worker has returned the run's task.
 func (r *Run) LetGo() { r.held = false }
 
 // Dispatch returns the runs whose tasks start once the cluster is idle, in order.

@@ -14,7 +14,7 @@ const maxSublevels = 24
 // compaction that has no room on the disk, and so forever: only the deletions of later commits can
 // make its output small enough.
 type backpressure struct {
-	changed chan struct{} // capacity 1: a flush or a compaction has ended since the last look
+	changed chan struct{} // capacity 1; signals that a flush or a compaction has ended
 	noRoom  atomic.Bool   // the last compaction was aborted for lack of disk space
 
 	// onStuck is called when a compaction is aborted right after another one.

@@ -34,8 +34,9 @@ func (d compactionDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{TotalBytes: 8 << 30, AvailBytes: 4 << 30}, nil
 }
 
-// inBubble runs a test under virtual time. Pebble pools objects with channels, which must not
-// cross the bubble's border, and a pool empties in two collections.
+// inBubble runs a test under synctest's virtual time. Pebble pools objects that contain channels,
+// which must not enter or leave the bubble, so two garbage collections empty the pools before and
+// after.
 func inBubble(t *testing.T, d func() compactionDisk, test func(*testing.T, *Store, compactionDisk)) {
 	emptyPools := func() { runtime.GC(); runtime.GC() }
 	emptyPools()

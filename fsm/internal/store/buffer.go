@@ -18,13 +18,14 @@ type Buffer struct {
 	ranges  [][2][]byte
 	bytes   int
 
-	// Changes and their keys are cut from larger blocks. Singly they were a fifth of all allocations.
+	// Changes and their keys are carved from larger blocks. Allocated one by one, they would be a
+	// fifth of all allocations.
 	spare []Change
 	keys  strings.Builder
 
 	scans  int                  // calls of Between
 	sorted ordered.Set[*Change] // nil until scans exceeds maxLinearScans
-	nextUp int                  // the first change in order that is not in sorted
+	nextUp int                  // index in order of the first change that sorted lacks
 }
 
 // Change is the last write to a key.
@@ -111,8 +112,8 @@ func (b *Buffer) newChange(key []byte) *Change {
 	return c
 }
 
-// maxLinearScans is how often Between searches the changes linearly before it sorts them. Most
-// buffers are asked a few times, but thousands of lanes can each ask once.
+// maxLinearScans is how many calls of Between search the changes linearly before it builds a sorted
+// index. Most buffers get only a few calls, but thousands of lanes may each make one.
 const maxLinearScans = 32
 
 // Between returns the changes in [low, high) that are not deletions, in key order: all of them, or
@@ -147,8 +148,8 @@ func (b *Buffer) betweenSorted(low, high []byte, limit int) (found []*Change, vi
 	return found, visits
 }
 
-// Reset empties the buffer. It keeps the map, whose regrowth was a tenth of a submission's cost,
-// unless the map holds more than maxKeys.
+// Reset empties the buffer. It reuses the map unless that holds more than maxKeys, because growing
+// a new one would be a tenth of a submission's cost.
 func (b *Buffer) Reset(maxKeys int) {
 	changes := b.changes
 	if len(changes) > maxKeys {

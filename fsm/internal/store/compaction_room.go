@@ -12,7 +12,7 @@ import (
 const (
 	// compactionWrites is the category under which Pebble creates the output of a compaction.
 	compactionWrites vfs.DiskWriteCategory = "pebble-compaction"
-	// roomCheckBytes is how much a compaction writes between two looks at the free space.
+	// roomCheckBytes is how much a compaction writes between two checks of the free space.
 	roomCheckBytes = 1 << 20
 	// abortedPause delays the compaction after an aborted one, which Pebble would repeat at once.
 	abortedPause = 2 * time.Second
@@ -24,11 +24,13 @@ const (
 // Pebble runs one compaction at a time, so one counter describes it.
 type compactionRoom struct {
 	written atomic.Uint64 // by the running compaction
-	aborted atomic.Bool   // the previous compaction
+	aborted atomic.Bool   // whether the previous compaction was aborted
 }
 
-// use counts n bytes of output for the named table. Below the floor a compaction may still take half
-// of what was free: one that drops much and writes little is the only way to make room.
+// use counts n bytes of output for the named table, and returns ErrNoRoom if the compaction must
+// stop. A reserve of 512 MiB or a tenth of the disk normally stays free. A compaction may still use
+// half of the space that was free at its start, because one that drops much and writes little is
+// the only way to make room.
 func (c *compactionRoom) use(fs vfs.FS, name string, n int) error {
 	written := c.written.Add(uint64(n))
 	if written/roomCheckBytes == (written-uint64(n))/roomCheckBytes {

@@ -11,12 +11,12 @@ import (
 const (
 	// paceBytes is how much of a table is written between two pauses.
 	paceBytes = 32 << 10
-	// paceFactor is a pause as a multiple of the work before it, so that flushes and compactions
-	// each use a third of a CPU.
+	// paceFactor is the length of a pause relative to the work before it, so that flushes and
+	// compactions each use a third of a CPU.
 	paceFactor = 2
 	maxPause   = 20 * time.Millisecond
-	// maxDebt is the size of level 0 from which there are no pauses: about what eight memtables
-	// leave there. Commits wait at maxSublevels.
+	// maxDebt is the size of level 0 above which pacing stops: about the output of eight memtables.
+	// Commits block only later, at maxSublevels.
 	maxDebt = 256 << 20
 )
 

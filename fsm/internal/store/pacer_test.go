@@ -10,12 +10,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// paused is a clock that a pause moves on, as work does.
+// fakeClock advances when the pacer sleeps or reads it, and records the pauses.
 type paused struct {
 	mu    sync.Mutex
 	now   time.Duration
 	slept []time.Duration
-	then  func() // during a pause; nil: nothing
+	then  func() // called during each pause, if not nil
 }
 
 func (p *paused) sleep(d time.Duration) {
@@ -28,7 +28,7 @@ func (p *paused) sleep(d time.Duration) {
 	}
 }
 
-// uptime makes each piece of a table take a millisecond.
+// uptime advances the clock by half a millisecond, which simulates the work between two calls.
 func (p *paused) uptime() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -44,7 +44,7 @@ func (p *paused) take() []time.Duration {
 	return slept
 }
 
-// TestPacer_TablesAreWrittenWithPausesUnlessTheStoreIsBehind writes tables of a megabyte through Pebble.
+// This test flushes tables of 1 MiB through Pebble and counts the pauses.
 func TestPacer_TablesAreWrittenWithPausesUnlessTheStoreIsBehind(t *testing.T) {
 	var clock paused
 	s, err := Open(vfs.NewMem(), "state", Options{Sleep: clock.sleep, Uptime: clock.uptime})
@@ -117,7 +117,7 @@ func TestPacer_TablesAreWrittenWithPausesUnlessTheStoreIsBehind(t *testing.T) {
 	}
 }
 
-// TestPacer_APauseIsShort: a machine that stands still for a second does not make the store stand still for two.
+// After the process stalls for a second, the pacer pauses for maxPause and not for two seconds.
 func TestPacer_APauseIsShort(t *testing.T) {
 	var clock paused
 	p := &pacer{FS: vfs.NewMem(), memtable: DefaultMemtableBytes, sleep: clock.sleep, uptime: clock.uptime}

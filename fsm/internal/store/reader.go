@@ -13,7 +13,7 @@ import (
 // panic with record.Fault.
 type Reader struct {
 	from    source
-	readers *Readers // nil: Close does not abort it
+	readers *Readers // if nil, closing the store does not abort this reader
 }
 
 // Iterator is the part of Pebble's iterator that the state machine uses.
@@ -45,7 +45,8 @@ func (p pebbleSource) iterate(low, high []byte) (Iterator, error) {
 	return p.r.NewIter(&pebble.IterOptions{LowerBound: low, UpperBound: high})
 }
 
-// WriterReader returns a reader for the goroutine that commits, which never runs beside Close.
+// WriterReader returns a reader for the goroutine that commits, which never runs concurrently with
+// Close.
 func (s *Store) WriterReader() Reader { return Reader{from: pebbleSource{pebbleOf(s)}} }
 
 // Reader returns a reader for use between Readers.Enter and Readers.Leave.
@@ -57,8 +58,8 @@ type Snapshot struct {
 	snapshot io.Closer // nil if the store was closed
 }
 
-// Snapshot opens a snapshot and enters the readers. If the store is closed it returns ErrClosed, and
-// a snapshot whose every read fails with it.
+// Snapshot opens a snapshot, which counts as a reader until it is closed. If the store is closed,
+// it returns ErrClosed and a snapshot whose every read fails with that error.
 func (s *Store) Snapshot() (Snapshot, error) {
 	if err := s.Readers.Enter(); err != nil {
 		return Snapshot{Reader: Reader{readers: s.Readers}}, err
@@ -67,7 +68,7 @@ func (s *Store) Snapshot() (Snapshot, error) {
 	return Snapshot{Reader{pebbleSource{snapshot}, s.Readers}, snapshot}, nil
 }
 
-// Close releases the snapshot and leaves the readers.
+// Close releases the snapshot and ends its read.
 func (s Snapshot) Close() error {
 	if s.snapshot == nil {
 		return nil
@@ -79,7 +80,8 @@ func (s Snapshot) Close() error {
 // Uninterrupted returns a reader that Close waits for instead of aborting it.
 func (r Reader) Uninterrupted() Reader { return Reader{from: r.from} }
 
-// Borrow returns a value that is valid until the closer is closed, or a nil closer.
+// Borrow returns a value that is valid until the closer is closed. The closer is nil if the key is
+// absent.
 func (r Reader) Borrow(key []byte) ([]byte, io.Closer) {
 	r.readers.abortIfClosing()
 	value, closer, err := r.from.get(key)

@@ -7,15 +7,16 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Readers counts the goroutines that read beside the writer, because Pebble ends the process if it
-// is closed under one of them. Entering and leaving cost one atomic addition each, since every
-// dispatched task reads its input. A reader that arrives during Close is rejected, not blocked: it
-// may be inside another read already.
+// Readers counts the goroutines that read concurrently with the writer, because Pebble exits the
+// process if it is closed during a read. Enter and Leave cost one atomic addition each, since every
+// dispatched task reads its input. A reader that arrives during Close is rejected and not blocked,
+// because it may already be inside another read.
 type Readers struct {
 	count atomic.Int64  // negative once the store is closing
 	empty chan struct{} // signaled when the last reader leaves a closing store
 }
 
+// closing is added to the count when the store starts to close.
 const closing = math.MinInt64 / 2
 
 func newReaders() *Readers { return &Readers{empty: make(chan struct{}, 1)} }

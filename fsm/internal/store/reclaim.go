@@ -18,7 +18,7 @@ const (
 	normalLive, urgentLive = 0.4, 0.8
 	// rewriteBytes is the most live data that one compaction should rewrite.
 	rewriteBytes = 64 << 20
-	// flushSkipped is after how many skipped entries a flush costs less than further scans.
+	// flushSkipped is the number of skipped entries at which a flush costs less than further scans.
 	flushSkipped = 1 << 20
 	// samplingPause is the pause after sampling, as a multiple of the time that it took.
 	samplingPause = 50
@@ -26,12 +26,13 @@ const (
 	longestSamplingPause = 45 * time.Second
 )
 
-// reclaimer is what Reclaim remembers between calls.
+// reclaimer is what Reclaim remembers between calls. index, garbage and urgent describe the last
+// pass that freed next to nothing, so that it is not repeated under the same conditions.
 type reclaimer struct {
 	written  uint64        // CommittedBytes at the previous call
-	index    uint64        // applied when a pass last found nothing to do,
-	garbage  uint64        // under this Policy.MinGarbage
-	urgent   bool          // and this urgency
+	index    uint64        // its applied log index
+	garbage  uint64        // its Policy.MinGarbage
+	urgent   bool          // its Pressure.Urgent
 	resumeAt time.Duration // uptime before which no pass starts
 }
 

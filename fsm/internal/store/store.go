@@ -105,8 +105,8 @@ func (s *Store) Commit(b *Buffer) error {
 	return batch.Close()
 }
 
-// Flush makes every commit durable, or returns the first background error: Pebble itself retries a
-// failed flush forever. The caller must be a reader.
+// Flush makes every commit durable, or returns the first background error, since Pebble itself
+// retries a failed flush forever. The caller must have called Readers.Enter.
 func (s *Store) Flush() error {
 	done, err := pebbleOf(s).AsyncFlush()
 	if err != nil {
@@ -122,7 +122,8 @@ func (s *Store) Flush() error {
 // CommittedBytes is the size of all batches since the store was opened.
 func (s *Store) CommittedBytes() uint64 { return s.pacer.written.Load() }
 
-// TableWrites counts the completed writes to tables. While it grows, the disk does not hang.
+// TableWrites counts the completed writes to tables. A growing count shows that the disk is not
+// hung.
 func (s *Store) TableWrites() uint64 { return s.pacer.writes.Load() }
 
 // DiskBytes is the approximate size of all files of the store, or 0 when it is closed.
