@@ -150,9 +150,13 @@ func TestView_BoundToStopsInTime(t *testing.T) {
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
 	chain := fsmtest.Chain(t, 1)
 	h.Apply(submitTo(t, "job 0", "v1", chain))
+	h.M.Opts.CheckInvariants = false // too slow for so many jobs; checked once below
 	for i := range 600 {
 		name := fmt.Sprint("ended ", i)
 		h.Apply(submitTo(t, name, "", chain), fsmtest.Cancel(fsmtest.JobID(name)))
+	}
+	if err := h.M.Check(); err != nil {
+		t.Fatal(err)
 	}
 	v := h.M.View()
 	defer v.Close()

@@ -689,7 +689,11 @@ func TestBudget_EveryCommand(t *testing.T) {
 // interleaved.
 func TestBudget_MixedCommands(t *testing.T) {
 	names := slices.Sorted(maps.Keys(scenes))
-	for seed := range uint64(8) {
+	seeds := uint64(2)
+	if fullRun {
+		seeds = 8
+	}
+	for seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 0))
 		var mix []string
 		for range 4 {

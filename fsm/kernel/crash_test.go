@@ -20,8 +20,14 @@ import (
 // after the last Flush, and the rest of the log must lead to the usual hash. Pebble's own log is
 // disabled; see docs/decisions/0038-what-the-state-writes.md.
 func TestCrash_StateIsAPrefixOfTheLog(t *testing.T) {
-	for seed := range uint64(80) {
-		crashOnce(t, seed)
+	seeds := uint64(30)
+	if fullRun {
+		seeds = 80
+	}
+	log := crashLog(t)
+	hashes := hashAfterEach(t, log)
+	for seed := range seeds {
+		crashOnce(t, seed, log, hashes)
 	}
 }
 
@@ -62,7 +68,7 @@ func TestOpen_ADirectoryWithPebblesOwnLog(t *testing.T) {
 	}
 }
 
-func crashOnce(t *testing.T, seed uint64) {
+func crashOnce(t *testing.T, seed uint64, log []kernel.LogEntry, hashes []string) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	fs := vfs.NewCrashableMem()
 	open := func(fs vfs.FS) *fsm.Machine {
@@ -75,8 +81,6 @@ func crashOnce(t *testing.T, seed uint64) {
 	if err := fs.MkdirAll("state", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	log := crashLog(t)
-	hashes := hashAfterEach(t, log)
 	m := open(fs)
 	var promised uint64
 	crashAt := 1 + rng.IntN(len(log)-1)

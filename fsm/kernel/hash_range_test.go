@@ -18,10 +18,14 @@ func hashRange(from []byte, maxBytes uint64) *fsmpb.Command {
 // rangeHashes submits 40 jobs, calls damage, and returns the hashes of all ranges of the state.
 func rangeHashes(t *testing.T, damage func(*fsmtest.Harness)) (hashes []string) {
 	h := fsmtest.NewHarness(t)
+	h.M.Opts.CheckInvariants = false
 	for i := range 40 {
 		h.Apply(fsmtest.Submit(fmt.Sprint(i), fsmtest.Chain(t, 1), "1"))
 	}
-	h.M.Opts.CheckInvariants = false
+	h.M.Settle()
+	if err := h.M.Check(); err != nil {
+		t.Fatal(err)
+	}
 	damage(h)
 	var from []byte
 	h.M.Opts.OnRangeHash = func(r kernel.HashResult, next []byte) { hashes, from = append(hashes, r.Hash), next }

@@ -10,6 +10,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -27,7 +28,7 @@ const (
 // TestLimits_AreNeverExceededInAnyWindow checks guarantee 10 against the start times of all
 // attempts, across clock jumps, lost workers, restarts and restores.
 func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		defer func() { s.H.M.Close() }()
 		l := fsmtest.DrawLimit(rt)

@@ -2,6 +2,7 @@ package kernel_test
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -12,6 +13,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/view"
 )
+
+// fullRun makes slow tests run all their seeds and cases.
+var fullRun = os.Getenv("FANFOLD_TEST_FULL") != ""
 
 func TestChain_OneEntryAStep(t *testing.T) {
 	h := fsmtest.NewHarness(t)

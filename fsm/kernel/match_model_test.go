@@ -14,6 +14,7 @@ import (
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 )
@@ -455,7 +456,7 @@ func (d *duel) maybeFlush(t *rapid.T) {
 // implements docs/internals/scheduling.md. It compares every grant, in order, across random
 // commands, clock jumps, restarts and snapshot restores.
 func TestMatch_GrantsEqualTheNaiveModel(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
 		d := &duel{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
 		defer func() { d.s.H.M.Close() }()
 		defer func(was int) { kernel.IndexedClasses = was }(kernel.IndexedClasses)

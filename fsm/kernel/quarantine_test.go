@@ -422,14 +422,15 @@ func TestQuarantine_APartThatPanicsIsOmitted(t *testing.T) {
 }
 
 func TestQuarantine_AnEndlessLoopIsStopped(t *testing.T) {
+	bad := fsmtest.JobID("bad")
 	for name, turn := range map[string]func(*kernel.Tx){
 		"checks its budget": func(t *kernel.Tx) { t.Spent() },
-		"loads a job":       func(t *kernel.Tx) { t.Job(fsmtest.JobID("bad")) },
+		"loads a job":       func(t *kernel.Tx) { t.Job(bad) },
 		"spends":            func(t *kernel.Tx) { t.Spend(1000) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBuggy(t, func(m *kernel.Machine, op string, job record.JobID) {
-				for op == "dispatch" && job == fsmtest.JobID("bad") {
+				for op == "dispatch" && job == bad {
 					turn(m.Current())
 				}
 			})

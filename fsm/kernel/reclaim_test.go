@@ -81,6 +81,9 @@ func TestReclaim_ReturnsTheSpaceOfPurgedJobs(t *testing.T) {
 	}{
 		{"all", 20_000, 10}, {"most", 20_000, 8}, {"all blobs", 400_000, 10}, {"most blobs", 400_000, 9},
 	} {
+		if c.tenths == 10 && !fullRun { // a partial purge is the harder case
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			s := newStoredJobs(t, c.inputBytes)
 			if stored, kept := s.M.Usage(); stored < 39e6 || kept < 40e6 || kept > 41e6 {

@@ -11,6 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/dead"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
+	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
@@ -154,7 +155,7 @@ func TestSchedule_AnIntervalGoesByElapsedTime(t *testing.T) {
 // the schedule remembers its past runs. No scheduled time may get two jobs, and each one that the
 // clock passes normally must get one.
 func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)
 		h := s.H
 		defer func() { s.H.M.Close() }()

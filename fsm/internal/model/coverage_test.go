@@ -33,7 +33,7 @@ func TestGenerator_ProducesEveryKindOptionAndCommand(t *testing.T) {
 		}
 	}
 	clear(applied)
-	for first := uint64(0); first < 600; first += batch {
+	for first := uint64(0); first < amount(160, 600); first += batch {
 		n := newNode()
 		for seed := first; seed < first+batch; seed++ {
 			g := newGenerator(seed)

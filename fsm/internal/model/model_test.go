@@ -14,12 +14,24 @@ import (
 	"github.com/fanfold/fanfold/fsm/internal/model"
 )
 
+// fullRun makes slow tests run all their seeds and cases.
+var fullRun = os.Getenv("FANFOLD_TEST_FULL") != ""
+
 var (
-	histories = flag.Uint64("histories", 1500, "how many histories TestHistories generates")
+	histories = flag.Uint64("histories", amount(400, 1500), "how many histories TestHistories generates")
 	firstSeed = flag.Uint64("seed", 0, "the seed of the first history")
 	failures  = flag.Int("failures", 1, "how many differences TestHistories reports before it stops")
 )
 
+// amount returns a number of histories for the default run or for a full one.
+func amount(quick, full uint64) uint64 {
+	if fullRun {
+		return full
+	}
+	return quick
+}
+
+// variable matches the IDs and numbers in a panic's text, which differ between equal faults.
 var variable = regexp.MustCompile(`[0-9A-Z]{26}|[0-9a-f]{16,}|\d+`)
 
 // run plays a history, and returns its first difference from the model. A panic of the state

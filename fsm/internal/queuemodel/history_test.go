@@ -1,6 +1,7 @@
 package queuemodel_test
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -11,9 +12,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
+const defaultHistories = 200
+
 var (
 	seed      = flag.Uint64("seed", 0, "first seed")
-	histories = flag.Uint64("histories", 200, "number of histories")
+	histories = flag.Uint64("histories", 0, "number of histories (default 200), of which TestSchedules runs a fifth")
 )
 
 // op is a command. Unless it is the last of its entry, the next one shares the entry.
@@ -44,7 +47,7 @@ func generate(seed uint64) (ops []op) {
 }
 
 func TestHistories(t *testing.T) {
-	for s := *seed; s < *seed+*histories; s++ {
+	for s := *seed; s < *seed+cmp.Or(*histories, defaultHistories); s++ {
 		ops := generate(s)
 		if run(t, ops, kernel.Version, s%16 == 0) == nil {
 			continue

@@ -1,8 +1,10 @@
 package queuemodel_test
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"testing"
 
@@ -98,7 +100,11 @@ func runSchedule(t *testing.T, seed uint64, version uint32) error {
 }
 
 func TestSchedules(t *testing.T) {
-	for s := *seed; s < *seed+*histories/5; s++ {
+	n := uint64(2 * len(overlaps))
+	if *histories != 0 || os.Getenv("FANFOLD_TEST_FULL") != "" {
+		n = cmp.Or(*histories, defaultHistories) / 5
+	}
+	for s := *seed; s < *seed+n; s++ {
 		if err := runSchedule(t, s, kernel.Version); err != nil {
 			t.Fatalf("seed %d: %v", s, err)
 		}

@@ -2,12 +2,15 @@ package store
 
 import (
 	"maps"
+	"os"
 	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/fanfold/fanfold/fsm/internal/fixedseed"
 )
 
 func TestBuffer_MatchesAMap(t *testing.T) {
@@ -17,7 +20,7 @@ func TestBuffer_MatchesAMap(t *testing.T) {
 	}
 	defer s.Close()
 	stored := map[string]string{}
-	rapid.Check(t, func(t *rapid.T) {
+	fixedseed.Check(t, os.Getenv("FANFOLD_TEST_FULL") != "", func(t *rapid.T) {
 		var b Buffer
 		want, buffered := maps.Clone(stored), map[string]bool{}
 		key := func() []byte {
