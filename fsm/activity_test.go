@@ -47,7 +47,8 @@ func (o *monitor) check(t *rapid.T, m *fsm.Machine) {
 	}
 	changed, _ := o.feed.Take()
 	for _, id := range changed {
-		if delete(o.jobs, id); all[id] != "" {
+		delete(o.jobs, id)
+		if all[id] != "" {
 			o.jobs[id] = all[id]
 		}
 	}

@@ -290,7 +290,8 @@ func TestExplain_AnUndoneJobByTheStepThatDied(t *testing.T) {
 		if g.Step == "last" {
 			c = fsmtest.Failure(g, "no", true)
 		}
-		if r = h.Apply(c); len(r.Grants) == 0 {
+		r = h.Apply(c)
+		if len(r.Grants) == 0 {
 			h.Now += 1000 // compensation waits until no task of the job runs
 			r = h.Apply()
 		}

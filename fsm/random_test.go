@@ -97,13 +97,13 @@ func randomCommands(t *testing.T, first ...*fsmpb.Command) {
 func TestRandomCommands_Stretches(t *testing.T) {
 	defer func(was uint32) { kernel.StretchPart = was }(kernel.StretchPart)
 	kernel.StretchPart = 1
-	t.Run("", randomStretches)
+	t.Run("", randomLeaseRanges)
 	defer func(was int) { kernel.EntryCost = was }(kernel.EntryCost)
 	kernel.EntryCost = 60 // entries run out of budget in the middle of their work
-	t.Run("small budget", randomStretches)
+	t.Run("small budget", randomLeaseRanges)
 }
 
-func randomStretches(t *testing.T) {
+func randomLeaseRanges(t *testing.T) {
 	joined := 0
 	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
 		s := fsmtest.NewScript(t, rt)

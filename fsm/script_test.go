@@ -12,9 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/kernel"
 )
 
-// TestScripts runs testdata/scripts, one file a command: each directive is one entry of the log (or a
-// look at the state), and below it is what it answered and what became of it. Regenerate with
-// `go test ./fsm -run Scripts -rewrite`; read the diff, and commit only what you can explain.
+// TestScripts runs testdata/scripts, one file per command: each directive applies one log
+// entry or prints a part of the state, and is followed by its expected output. Regenerate the output
+// with `go test ./fsm -run Scripts -rewrite`, and review the diff.
 //
 //	graph NAME            the JSON of a graph, or its two-line text form
 //	submit JOB graph= input= [key=] [delay=]     open NAME slots= tasks=a,b     close SESSION [lost]
@@ -34,7 +34,7 @@ import (
 //	unschedule NAME | pause NAME | resume NAME | trigger NAME job= | backfill NAME from= to=  (times: from now)
 //	dump | ticks NAME | result JOB | reopen | hash
 //
-// Every kind of command has to be in some script.
+// Every command must occur in some script. A new one needs no directive of its own: use "do".
 func TestScripts(t *testing.T) {
 	seen := make(map[protoreflect.Name]bool)
 	ran := 0
@@ -46,7 +46,7 @@ func TestScripts(t *testing.T) {
 	})
 	files, err := os.ReadDir("testdata/scripts")
 	if err != nil || ran < len(files) {
-		return // -run has chosen some
+		return // -run has selected only some scripts
 	}
 	for kinds, i := fsmtest.CommandKind.Fields(), 0; i < kinds.Len(); i++ {
 		if name := kinds.Get(i).Name(); !seen[name] {

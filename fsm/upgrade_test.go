@@ -107,10 +107,10 @@ func TestUpgrade_JobsInFlightFinishCorrectly(t *testing.T) {
 			for at, more := 0, true; more; at++ {
 				t.Run(fmt.Sprint("after entry ", at), func(t *testing.T) {
 					more = false
-					u := &upgradeRun{Harness: fsmtest.NewHarness(t), inFlight: job, before: at, standing: map[string]bool{}, void: map[string]bool{}}
+					u := &upgradeRun{Harness: fsmtest.NewHarness(t), inFlight: job, before: at, standing: map[string]bool{}, compensated: map[string]bool{}}
 					u.run()
 					more = u.before <= 0
-					u.judge()
+					u.checkResult()
 				})
 			}
 		})
@@ -120,11 +120,11 @@ func TestUpgrade_JobsInFlightFinishCorrectly(t *testing.T) {
 type upgradeRun struct {
 	*fsmtest.Harness
 	inFlight
-	before         int // entries that remain until the upgrade
-	granted        []kernel.Grant
-	standing, void map[string]bool // keys of effects that are in force, and that were compensated
-	lastList       []string
-	listed, seen   int
+	before                int // entries that remain until the upgrade
+	granted               []kernel.Grant
+	standing, compensated map[string]bool // keys of effects that are in force, and that were compensated
+	lastList              []string
+	listed, seen          int
 }
 
 var tokens = regexp.MustCompile(`"([eis]:[^"]+)"`)
@@ -204,7 +204,7 @@ func (u *upgradeRun) work(g kernel.Grant) *fsmpb.Command {
 			u.T.Fatal(err)
 		}
 		delete(u.standing, "e:"+undo.Key)
-		u.void["e:"+undo.Key] = true
+		u.compensated["e:"+undo.Key] = true
 		return fsmtest.Complete(g, `true`)
 	}
 	if step, _, _ := strings.Cut(u.fails, "#"); g.Step == step {
@@ -222,13 +222,14 @@ func (u *upgradeRun) work(g kernel.Grant) *fsmpb.Command {
 		if g.Undone > 0 {
 			key += fmt.Sprint("/", g.Undone)
 		}
-		if !u.void[key] {
+		if !u.compensated[key] {
 			u.standing[key] = true
 		}
 		result = append(have, key)
 	case "list":
 		var items [][]string
-		for u.lastList = nil; len(items) < 3; u.listed++ {
+		u.lastList = nil
+		for ; len(items) < 3; u.listed++ {
 			u.lastList = append(u.lastList, fmt.Sprint("i:", u.listed))
 			items = append(items, append(slices.Clone(have), u.lastList[len(items)]))
 		}
@@ -241,7 +242,7 @@ func (u *upgradeRun) work(g kernel.Grant) *fsmpb.Command {
 	return fsmtest.Complete(g, string(doc))
 }
 
-func (u *upgradeRun) judge() {
+func (u *upgradeRun) checkResult() {
 	id := fsmtest.JobID("a")
 	if state := u.Job(id).State; state != record.JobSuccess {
 		u.T.Fatalf("the job is %s\n%s", state, u.M.Dump())

@@ -62,9 +62,9 @@ func (h *Harness) Batch(name string) *batches.BatchView {
 	return b
 }
 
-// calls lists the batch callbacks that the last entry dispatched, each formatted as
+// callbacks lists the batch callbacks that the last entry dispatched, each formatted as
 // "event:succeeded/failed/canceled of total".
-func (h *Harness) calls() (all []string) {
+func (h *Harness) callbacks() (all []string) {
 	for _, g := range h.Last.Grants {
 		if g.Kind == "t" {
 			continue
@@ -86,7 +86,7 @@ func (h *Harness) calls() (all []string) {
 // written as "event:succeeded/failed/canceled of total".
 func (h *Harness) Called(want ...string) {
 	h.T.Helper()
-	if got := h.calls(); fmt.Sprint(got) != fmt.Sprint(want) {
+	if got := h.callbacks(); fmt.Sprint(got) != fmt.Sprint(want) {
 		h.T.Fatalf("callbacks %q, want %q", got, want)
 	}
 }

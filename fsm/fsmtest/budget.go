@@ -11,8 +11,8 @@ import (
 // maxEntryMicros is the most that Work may report for one entry. It is higher because Work counts
 // slightly differently, and because the operation that exceeds the budget still completes.
 const (
-	testCost   = 10_000
-	mostMicros = 5 * testCost
+	testCost       = 10_000
+	maxEntryMicros = 5 * testCost
 )
 
 // Load is a Harness with a small work budget that records the most expensive entry.
@@ -78,8 +78,8 @@ func (l *Load) Wait(ms int64) {
 // broken. It then resets Worst and Ticks.
 func (l *Load) Judge(what string) {
 	l.T.Helper()
-	if l.Worst.Micros() > mostMicros {
-		l.T.Errorf("%s: one entry has cost %d, and %d are allowed: %+v", what, l.Worst.Micros(), mostMicros, l.Worst)
+	if l.Worst.Micros() > maxEntryMicros {
+		l.T.Errorf("%s: one entry has cost %d, and %d are allowed: %+v", what, l.Worst.Micros(), maxEntryMicros, l.Worst)
 	}
 	if err := l.M.Check(); err != nil {
 		l.T.Errorf("%s: %v", what, err)

@@ -52,7 +52,8 @@ func (h *Harness) Run(t *testing.T, r *kernel.Result, work func(g kernel.Grant, 
 		for _, g := range r.Grants {
 			cmds = append(cmds, work(g, h.Input(g)))
 		}
-		if r = h.Apply(cmds...); n > 10_000 {
+		r = h.Apply(cmds...)
+		if n > 10_000 {
 			t.Fatal("no end")
 		}
 		for i, a := range r.Answers {

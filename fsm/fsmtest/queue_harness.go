@@ -96,8 +96,8 @@ func (s *Script) dropRetired() {
 	})
 }
 
-// setBoundsOf parses the directive setqueue.
-func setBoundsOf(d *datadriven.TestData, queue string) *fsmpb.Command {
+// parseSetQueue parses the directive setqueue.
+func parseSetQueue(d *datadriven.TestData, queue string) *fsmpb.Command {
 	c := &fsmpb.SetQueue{Queue: queue}
 	numbers := func(name string) (n [3]int64, ok bool) {
 		parts := strings.Split(arg(d, name), ",")
@@ -117,15 +117,15 @@ func setBoundsOf(d *datadriven.TestData, queue string) *fsmpb.Command {
 	return SetQ(c)
 }
 
-// queueCommand parses a directive about queues. It returns nil for any other directive.
-func queueCommand(d *datadriven.TestData, who string) *fsmpb.Command {
+// parseQueueCommand parses a directive about queues. It returns nil for any other directive.
+func parseQueueCommand(d *datadriven.TestData, who string) *fsmpb.Command {
 	switch d.Cmd {
 	case "pausequeue":
 		return PauseQ(who)
 	case "resumequeue":
 		return ResumeQ(who)
 	case "setqueue":
-		return setBoundsOf(d, who)
+		return parseSetQueue(d, who)
 	case "drainqueue":
 		return DrainQ(who)
 	case "undrainqueue":

@@ -20,17 +20,17 @@ import (
 // Script tracks a random history on a Harness. Its methods that take a *rapid.T are actions for
 // rapid's T.Repeat: each draws and applies commands, or skips if it has nothing to act on.
 type Script struct {
-	H      *Harness
-	jobs   []record.JobID
-	live   []uint64                // open sessions
-	Held   []kernel.Grant          // leases that workers hold
-	old    []kernel.Grant          // leases that have ended
-	fences map[string]record.Fence // the newest fence of each task
-	ended  map[record.JobID]record.JobState
-	over   []kernel.Grant // leases revoked by a timeout, which still occupy a slot
-	purged []string       // names of purged jobs, which Submit may reuse
-	names  map[record.JobID]string
-	N      int
+	H           *Harness
+	jobs        []record.JobID
+	sessions    []uint64                // open sessions
+	Held        []kernel.Grant          // leases that workers hold
+	endedLeases []kernel.Grant          // leases that have ended
+	fences      map[string]record.Fence // the newest fence of each task
+	ended       map[record.JobID]record.JobState
+	timedOut    []kernel.Grant // leases revoked by a timeout, which still occupy a slot
+	purged      []string       // names of purged jobs, which Submit may reuse
+	names       map[record.JobID]string
+	N           int
 
 	Shapes []*dag.Graph // graphs that Submit draws from; nil means all
 	Copies int          // speculative leases granted so far
@@ -100,7 +100,7 @@ func Early(t testing.TB) *dag.Graph {
 
 // withSlow returns the graphs that Submit draws from: Shapes if that is set, and otherwise shapes
 // plus Slow if the cluster version supports it.
-func (s *Script) slowToo(shapes []*dag.Graph) []*dag.Graph {
+func (s *Script) withSlow(shapes []*dag.Graph) []*dag.Graph {
 	switch {
 	case s.Shapes != nil:
 		return s.Shapes
@@ -115,7 +115,7 @@ func (s *Script) slowToo(shapes []*dag.Graph) []*dag.Graph {
 func (s *Script) ShortItems(rt *rapid.T) {
 	s.Apply(kernel.FinishUpgrade(kernel.Version))
 	worker := s.Apply(OpenWorker("short", 2, "t", "u", "sum")).Answers[0].Session
-	s.live = append(s.live, worker)
+	s.sessions = append(s.sessions, worker)
 	s.Apply(Prefetch(worker, "default", 9))
 	s.Shapes = []*dag.Graph{MapFold(s.H.T, 3, dag.Options{Retry: dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}})}
 	s.Shapes = append(s.Shapes, Build(s.H.T, "two-folds", func(b *dag.Builder) {
@@ -140,7 +140,7 @@ func (s *Script) ShortItems(rt *rapid.T) {
 func (s *Script) SlowItems() {
 	s.Apply(kernel.FinishUpgrade(kernel.Version))
 	for _, name := range []string{"slow1", "slow2"} {
-		s.live = append(s.live, s.Apply(OpenWorker(name, 4, "t", "sum")).Answers[0].Session)
+		s.sessions = append(s.sessions, s.Apply(OpenWorker(name, 4, "t", "sum")).Answers[0].Session)
 	}
 	s.Shapes = []*dag.Graph{Slow(s.H.T)}
 	s.jobs = append(s.jobs, JobID("slow"))
@@ -319,7 +319,7 @@ func (s *Script) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 			s.H.T.Fatalf("grant %d of entry %d has fence %s", i, r.Index, g.Fence)
 		}
 		if old := s.fences[g.Task.String()]; g.Fence.Compare(old) <= 0 {
-			s.H.T.Fatalf("task %s: fence %s after %s (law 2)", g.Task, g.Fence, old)
+			s.H.T.Fatalf("task %s: fence %s after %s (guarantee 2)", g.Task, g.Fence, old)
 		}
 		s.fences[g.Task.String()] = g.Fence
 		if b := s.H.M.Disk.Get(record.KeyTask(g.Task)); b != nil && kernel.DecodeTask(b).Fence != g.Fence {
@@ -331,13 +331,13 @@ func (s *Script) Apply(cmds ...*fsmpb.Command) *kernel.Result {
 	for _, f := range r.Finished {
 		s.ended[f.Job] = f.State
 	}
-	s.timedOut(r)
-	s.follow(r)
+	s.forgetTimedOut(r)
+	s.syncJobs(r)
 	for _, id := range r.ClosedSessions {
-		s.live = slices.DeleteFunc(s.live, func(x uint64) bool { return x == id })
+		s.sessions = slices.DeleteFunc(s.sessions, func(x uint64) bool { return x == id })
 		s.Held = slices.DeleteFunc(s.Held, func(g kernel.Grant) bool {
 			if g.Session == id {
-				s.old = append(s.old, g)
+				s.endedLeases = append(s.endedLeases, g)
 			}
 			return g.Session == id
 		})
@@ -372,14 +372,14 @@ func (s *Script) Submit(t *rapid.T) {
 	if s.H.M.Version() >= kernel.Version3 {
 		shapes = append(shapes, Delayed(s.H.T), Choosing(s.H.T), Listening(s.H.T), Saga(s.H.T), Family(s.H.T), Racing(s.H.T), Restless(s.H.T), Crowd(s.H.T), Early(s.H.T))
 	}
-	g := rapid.SampledFrom(s.slowToo(shapes)).Draw(t, "graph")
+	g := rapid.SampledFrom(s.withSlow(shapes)).Draw(t, "graph")
 	in := rapid.SampledFrom([]string{`[]`, `[1]`, `[1,2,3,4,5]`, `[[1],[2,3],[],[4]]`, `{"no":"list"}`}).Draw(t, "input")
 	c := Submit(name, g, in)
 	if rapid.IntRange(0, 5).Draw(t, "later") == 0 {
 		c.GetSubmitJob().NotBeforeMs = s.H.Wall() + 700
 	}
-	s.limit(t, c.GetSubmitJob())
-	s.partition(t, c)
+	s.drawTimeouts(t, c.GetSubmitJob())
+	s.drawPartition(t, c)
 	if r := s.Apply(c); r.Answers[0].Refusal != nil {
 		t.Fatal(r.Answers[0].Refusal)
 	}
@@ -388,7 +388,7 @@ func (s *Script) Submit(t *rapid.T) {
 
 // Open opens a session, unless four are open.
 func (s *Script) Open(t *rapid.T) {
-	if len(s.live) > 3 {
+	if len(s.sessions) > 3 {
 		t.Skip()
 	}
 	s.N++
@@ -401,40 +401,40 @@ func (s *Script) Open(t *rapid.T) {
 		c.GetOpenSession().Version = rapid.SampledFrom([]string{"", "v1", "v2"}).Draw(t, "version")
 	}
 	r := s.Apply(c)
-	s.live = append(s.live, r.Answers[0].Session)
+	s.sessions = append(s.sessions, r.Answers[0].Session)
 }
 
 // Close closes a session, either gracefully or as lost.
 func (s *Script) Close(t *rapid.T) {
-	if len(s.live) == 0 {
+	if len(s.sessions) == 0 {
 		t.Skip()
 	}
-	s.Apply(CloseWorker(rapid.SampledFrom(s.live).Draw(t, "session"), rapid.Bool().Draw(t, "lost")))
+	s.Apply(CloseWorker(rapid.SampledFrom(s.sessions).Draw(t, "session"), rapid.Bool().Draw(t, "lost")))
 }
 
 // Drain drains a session.
 func (s *Script) Drain(t *rapid.T) {
-	if len(s.live) == 0 {
+	if len(s.sessions) == 0 {
 		t.Skip()
 	}
-	id := rapid.SampledFrom(s.live).Draw(t, "session")
+	id := rapid.SampledFrom(s.sessions).Draw(t, "session")
 	s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_DrainSession{DrainSession: &fsmpb.DrainSession{Session: id}}})
 }
 
 // Away marks a session as connected or disconnected.
 func (s *Script) Away(t *rapid.T) {
-	if len(s.live) == 0 || s.H.M.Version() < kernel.Version2 {
+	if len(s.sessions) == 0 || s.H.M.Version() < kernel.Version2 {
 		t.Skip()
 	}
-	s.Apply(Connected(rapid.SampledFrom(s.live).Draw(t, "session"), rapid.Bool().Draw(t, "connected")))
+	s.Apply(Connected(rapid.SampledFrom(s.sessions).Draw(t, "session"), rapid.Bool().Draw(t, "connected")))
 }
 
 // Prefetch changes how many tasks a session may prefetch.
 func (s *Script) Prefetch(t *rapid.T) {
-	if len(s.live) == 0 {
+	if len(s.sessions) == 0 {
 		t.Skip()
 	}
-	s.Apply(Prefetch(rapid.SampledFrom(s.live).Draw(t, "session"), rapid.SampledFrom([]string{"default", "q", "slow"}).Draw(t, "queue"), rapid.IntRange(0, 4).Draw(t, "tasks")))
+	s.Apply(Prefetch(rapid.SampledFrom(s.sessions).Draw(t, "session"), rapid.SampledFrom([]string{"default", "q", "slow"}).Draw(t, "queue"), rapid.IntRange(0, 4).Draw(t, "tasks")))
 }
 
 // Report completes, fails or releases up to six leases in one entry.
@@ -448,7 +448,7 @@ func (s *Script) Report(t *rapid.T) {
 		i := rapid.IntRange(0, len(s.Held)-1).Draw(t, "lease")
 		g := s.Held[i]
 		s.Held = slices.Delete(s.Held, i, i+1)
-		s.old = append(s.old, g)
+		s.endedLeases = append(s.endedLeases, g)
 		switch rapid.IntRange(0, 11).Draw(t, "how") {
 		case 10:
 			cmds = append(cmds, failureOf(g, "Unwanted"))
@@ -521,16 +521,16 @@ func (s *Script) Together(t *rapid.T) {
 	s.Held = slices.DeleteFunc(s.Held, func(g kernel.Grant) bool {
 		return slices.ContainsFunc(all, func(x kernel.Grant) bool { return x.Fence == g.Fence })
 	})
-	s.old = append(s.old, all...)
+	s.endedLeases = append(s.endedLeases, all...)
 }
 
 // Zombie reports a result under a lease that has ended, and checks that it is not accepted.
 func (s *Script) Zombie(t *rapid.T) {
-	if len(s.old) == 0 {
+	if len(s.endedLeases) == 0 {
 		t.Skip()
 	}
 	before := s.H.M.State.Completions
-	s.Apply(Complete(rapid.SampledFrom(s.old).Draw(t, "lease"), `"zombie"`))
+	s.Apply(Complete(rapid.SampledFrom(s.endedLeases).Draw(t, "lease"), `"zombie"`))
 	if s.H.M.State.Completions != before {
 		t.Fatal("a result was accepted under a lease that is over")
 	}
@@ -621,10 +621,10 @@ func (s *Script) Check(t *rapid.T) {
 	for _, id := range s.jobs {
 		_, st, err := v.JobHead(id)
 		if err != nil {
-			t.Fatalf("job %s is lost: %v (law 1)", id, err)
+			t.Fatalf("job %s is lost: %v (guarantee 1)", id, err)
 		}
 		if want, ok := s.ended[id]; ok && st != want {
-			t.Fatalf("job %s went from %s to %s (law 3)", id, want, st)
+			t.Fatalf("job %s went from %s to %s (guarantee 3)", id, want, st)
 		}
 	}
 }
@@ -633,11 +633,11 @@ func (s *Script) Check(t *rapid.T) {
 // have finished. It fails if some never do (guarantees 1 and 7).
 func (s *Script) Settle(t *rapid.T) {
 	// No wall-clock date that the history has used lies beyond this offset.
-	s.H.Ahead = farthest
+	s.H.Ahead = maxClockOffset
 	for _, name := range s.schedules {
 		s.Apply(Unschedule(name))
 	}
-	s.unlimit()
+	s.removeLimits()
 	s.Apply(OpenWorker("last", 50, "t", "u", "sum"))
 	if s.H.M.Version() >= kernel.Version3 {
 		for _, version := range []string{"v1", "v2"} {

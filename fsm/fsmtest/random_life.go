@@ -13,7 +13,7 @@ import (
 )
 
 // drawTimeouts gives some submissions a start deadline or a timeout.
-func (s *Script) limit(t *rapid.T, c *fsmpb.SubmitJob) {
+func (s *Script) drawTimeouts(t *rapid.T, c *fsmpb.SubmitJob) {
 	o := new(fsmpb.JobOptions)
 	switch rapid.IntRange(0, 9).Draw(t, "limit") {
 	case 0:
@@ -36,12 +36,12 @@ func failureOf(g kernel.Grant, errorType string) *fsmpb.Command {
 
 // forgetTimedOut moves the leases that a timeout has revoked out of Held. Reports under them are
 // stale.
-func (s *Script) timedOut(r *kernel.Result) {
+func (s *Script) forgetTimedOut(r *kernel.Result) {
 	for _, v := range r.Revokes {
 		if v.Cause == kernel.CauseTimeout {
 			s.Held = slices.DeleteFunc(s.Held, func(g kernel.Grant) bool {
 				if g.Fence == v.Fence {
-					s.over = append(s.over, g)
+					s.timedOut = append(s.timedOut, g)
 				}
 				return g.Fence == v.Fence
 			})
@@ -52,9 +52,9 @@ func (s *Script) timedOut(r *kernel.Result) {
 // Silent reports a missed heartbeat for a lease. Before that it returns a result under a lease that
 // has already timed out, if there is one, and checks that it is rejected as stale.
 func (s *Script) Silent(t *rapid.T) {
-	if len(s.over) > 0 {
-		g := s.over[0]
-		s.over = s.over[1:]
+	if len(s.timedOut) > 0 {
+		g := s.timedOut[0]
+		s.timedOut = s.timedOut[1:]
 		if r := s.Apply(Complete(g, `"late"`)); r.Answers[0].Refusal == nil || r.Answers[0].Refusal.Code != kernel.CodeStale {
 			t.Fatalf("a result under a withdrawn lease: %+v", r.Answers[0])
 		}
@@ -98,7 +98,7 @@ func (s *Script) Discard(t *rapid.T) {
 
 // syncJobs updates the script's record of the jobs that an entry has purged or retried, which a
 // redrive does without a command for each job.
-func (s *Script) follow(r *kernel.Result) {
+func (s *Script) syncJobs(r *kernel.Result) {
 	s.jobs = slices.DeleteFunc(s.jobs, func(id record.JobID) bool {
 		j := s.H.M.Disk.Get(record.KeyJob(id))
 		if j == nil {

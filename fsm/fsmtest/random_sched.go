@@ -13,7 +13,7 @@ import (
 // TestMatch_GrantsEqualTheNaiveModel does.
 
 // drawPartition gives some submissions a fairness key and a priority.
-func (s *Script) partition(t *rapid.T, c *fsmpb.Command) {
+func (s *Script) drawPartition(t *rapid.T, c *fsmpb.Command) {
 	if name := rapid.SampledFrom([]string{"", "", "x", "y"}).Draw(t, "partition"); name != "" {
 		o := new(fsmpb.JobOptions)
 		if err := proto.Unmarshal(c.GetSubmitJob().Options, o); err != nil {
@@ -87,16 +87,16 @@ func (s *Script) Space(t *rapid.T) {
 	if s.H.M.Version() < kernel.Version2 {
 		t.Skip()
 	}
-	s.Apply(slots(uint64(rapid.IntRange(0, 3).Draw(t, "slots"))))
+	s.Apply(setNamespaceSlots(uint64(rapid.IntRange(0, 3).Draw(t, "slots"))))
 }
 
-func slots(n uint64) *fsmpb.Command {
+func setNamespaceSlots(n uint64) *fsmpb.Command {
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetNamespace{SetNamespace: &fsmpb.SetNamespace{Name: "default", Slots: &n}}}
 }
 
 // removeLimits removes all limits.
-func (s *Script) unlimit() {
-	s.Apply(slots(0)) // rejected at cluster version 1
+func (s *Script) removeLimits() {
+	s.Apply(setNamespaceSlots(0)) // rejected at cluster version 1
 	v := s.H.M.View()
 	all, err := v.Limits("")
 	if err != nil {

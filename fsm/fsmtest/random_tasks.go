@@ -52,10 +52,10 @@ func (s *Script) Log(t *rapid.T) {
 
 // anyLease draws a live or an ended lease. ok is false if there is none of the drawn kind.
 func (s *Script) anyLease(t *rapid.T) (g kernel.Grant, live, ok bool) {
-	live = len(s.old) == 0 || rapid.IntRange(0, 4).Draw(t, "over") > 0
+	live = len(s.endedLeases) == 0 || rapid.IntRange(0, 4).Draw(t, "over") > 0
 	from := s.Held
 	if !live {
-		from = s.old
+		from = s.endedLeases
 	}
 	if len(from) == 0 {
 		return g, live, false

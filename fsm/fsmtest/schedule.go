@@ -85,7 +85,9 @@ func (r *Runner) schedule(t *testing.T, d *datadriven.TestData, who string) *fsm
 		c.Overlap = fsmpb.Overlap(fsmpb.Overlap_value["OVERLAP_"+arg(d, "overlap")])
 		c.MissedMax = uint32(number(d, "max"))
 		c.StartMs, c.EndMs = at("start"), at("end")
-		c.JitterMs, c.LateMs, c.Paused = number(d, "jitter"), number(d, "late"), arg(d, "paused") != ""
+		c.JitterMs = number(d, "jitter")
+		c.LateMs = number(d, "late")
+		c.Paused = arg(d, "paused") != ""
 		if in := strings.TrimSpace(d.Input); in != "" {
 			c.Input = Inline(in)
 		}
@@ -153,7 +155,9 @@ func (s *Script) Schedule(t *rapid.T) {
 			if rapid.Bool().Draw(t, "cron") {
 				c.EveryMs, c.Cron = 0, rapid.SampledFrom([]string{"*/7 * * * * *", "*/7 * 0-23 * * *"}).Draw(t, "expression")
 				if rapid.Bool().Draw(t, "zoned") {
-					c.Zone, c.ZoneRelease, c.ZoneData = "Land/City", "2026", RulesOf(s.H.T, rapid.SampledFrom(randomZones).Draw(t, "of the node"))
+					c.Zone = "Land/City"
+					c.ZoneRelease = "2026"
+					c.ZoneData = RulesOf(s.H.T, rapid.SampledFrom(randomZones).Draw(t, "of the node"))
 				}
 			}
 			if rapid.IntRange(0, 3).Draw(t, "ends") == 0 {

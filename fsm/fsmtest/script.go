@@ -48,9 +48,9 @@ func (r *Runner) Step(t *testing.T, d *datadriven.TestData) string {
 	case "result":
 		return r.H.Result(JobID(d.CmdArgs[0].Key)) + "\n"
 	case "saved", "logs":
-		return r.look(t, d)
+		return r.printTaskData(t, d)
 	case "limits", "batch", "dead", "redrives":
-		return r.lookAt(t, d)
+		return r.printView(t, d)
 	case "ticks":
 		return r.ticks(d.CmdArgs[0].Key)
 	case "reopen":
@@ -116,7 +116,7 @@ func (r *Runner) command(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 		c.GetOpenSession().Version = arg(d, "version")
 		return c
 	case "do":
-		return r.any(t, d)
+		return r.anyCommand(t, d)
 	case "close":
 		n, _ := strconv.ParseUint(who, 10, 64)
 		return CloseWorker(n, arg(d, "lost") != "")
@@ -145,7 +145,8 @@ func (r *Runner) command(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 		c := Signal(id, "", arg(d, "key"), strings.TrimSpace(d.Input))
 		s := c.GetSendSignal()
 		s.Name = arg(d, "name")
-		if s.Subject = arg(d, "about"); s.Subject != "" {
+		s.Subject = arg(d, "about")
+		if s.Subject != "" {
 			s.Job = nil
 		}
 		return c
@@ -166,7 +167,7 @@ func (r *Runner) command(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 	case "complete", "fail", "release", "save", "log", "silent":
 		return r.report(t, d, who)
 	}
-	if c := queueCommand(d, who); c != nil {
+	if c := parseQueueCommand(d, who); c != nil {
 		return c
 	}
 	t.Fatalf("%s: unknown directive %s", d.Pos, d.Cmd)
@@ -236,7 +237,7 @@ func (r *Runner) show(res *kernel.Result) string {
 	for _, g := range res.Grants {
 		name := fmt.Sprintf("%s/%s/%d", r.Names[g.Task.Job.String()], g.Step, g.Task.Shard)
 		r.Grants[name] = append(r.Grants[name], g)
-		fmt.Fprintf(&b, "grant %s to %d fence %s attempt %d crashes %d input %s\n", name, g.Session, g.Fence, g.Attempt, g.Crashes, short(r.H.Input(g)))
+		fmt.Fprintf(&b, "grant %s to %d fence %s attempt %d crashes %d input %s\n", name, g.Session, g.Fence, g.Attempt, g.Crashes, abbreviate(r.H.Input(g)))
 	}
 	for _, v := range res.Revokes {
 		fmt.Fprintf(&b, "revoke %s of %d: %s\n", v.Fence, v.Session, v.Cause)
@@ -250,7 +251,7 @@ func (r *Runner) show(res *kernel.Result) string {
 	return r.pretty(b.String())
 }
 
-func short(doc string) string {
+func abbreviate(doc string) string {
 	if len(doc) > 60 {
 		return fmt.Sprintf("%s... (%d bytes)", doc[:40], len(doc))
 	}

@@ -21,7 +21,7 @@ var scriptName = regexp.MustCompile(`[@$]\w+`)
 
 // anyCommand parses any command from protobuf text, in which @NAME stands for an ID and $NAME for a
 // graph.
-func (r *Runner) any(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
+func (r *Runner) anyCommand(t *testing.T, d *datadriven.TestData) *fsmpb.Command {
 	text := scriptName.ReplaceAllStringFunc(d.Input, func(s string) string {
 		name, raw := s[1:], []byte(nil)
 		if s[0] == '$' {
@@ -74,7 +74,9 @@ func jobOptions(t *testing.T, d *datadriven.TestData) []byte {
 func sharedSlots(d *datadriven.TestData, c *fsmpb.Command) *fsmpb.Command {
 	if n := number(d, "shared"); n > 0 {
 		o := c.GetOpenSession()
-		o.Slots, o.Strict, o.Queues = uint32(n), arg(d, "strict") != "", nil
+		o.Slots = uint32(n)
+		o.Strict = arg(d, "strict") != ""
+		o.Queues = nil
 		for _, q := range strings.Split(arg(d, "queues"), ",") {
 			name, weight, _ := strings.Cut(q, "/")
 			w, _ := strconv.Atoi(weight)
@@ -102,7 +104,7 @@ func (r *Runner) nameCallbacks() {
 }
 
 // printView prints the limits, a batch, the dead-letter queue or the redrives.
-func (r *Runner) lookAt(t *testing.T, d *datadriven.TestData) string {
+func (r *Runner) printView(t *testing.T, d *datadriven.TestData) string {
 	v := r.H.M.View()
 	defer v.Close()
 	var b strings.Builder

@@ -32,7 +32,7 @@ func saveOrLog(d *datadriven.TestData, g kernel.Grant) *fsmpb.Command {
 }
 
 // printTaskData prints the checkpoints of a task or the log of a job.
-func (r *Runner) look(t *testing.T, d *datadriven.TestData) string {
+func (r *Runner) printTaskData(t *testing.T, d *datadriven.TestData) string {
 	v := r.H.M.View()
 	defer v.Close()
 	id := JobID(d.CmdArgs[0].Key)
@@ -43,7 +43,7 @@ func (r *Runner) look(t *testing.T, d *datadriven.TestData) string {
 			return err.Error() + "\n"
 		}
 		for _, l := range p.Lines {
-			fmt.Fprintf(&b, "%s/%d attempt %d at %d level %d: %s\n", l.Step, l.Shard, l.Attempt, l.TimeMS, l.Level, short(l.Text))
+			fmt.Fprintf(&b, "%s/%d attempt %d at %d level %d: %s\n", l.Step, l.Shard, l.Attempt, l.TimeMS, l.Level, abbreviate(l.Text))
 		}
 		fmt.Fprintf(&b, "next %d more %v ended %v dropped %d\n", p.Next, p.More, p.Ended, p.Dropped)
 		return b.String()
@@ -58,7 +58,7 @@ func (r *Runner) look(t *testing.T, d *datadriven.TestData) string {
 		t.Fatal(err)
 	}
 	for _, s := range all {
-		fmt.Fprintf(&b, "slot %d %q: %s\n", s.Slot, s.Name, short(string(s.Data)))
+		fmt.Fprintf(&b, "slot %d %q: %s\n", s.Slot, s.Name, abbreviate(string(s.Data)))
 	}
 	if len(all) == 0 {
 		return "nothing\n"

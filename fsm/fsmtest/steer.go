@@ -63,7 +63,7 @@ func ChangeInput(job record.JobID, step, input string) *fsmpb.Command {
 
 // Tell sets an attribute and publishes a value, under a lease that may have ended.
 func (s *Script) Tell(t *rapid.T) {
-	held := append(slices.Clone(s.Held), s.old...)
+	held := append(slices.Clone(s.Held), s.endedLeases...)
 	if len(held) == 0 || s.H.M.Version() < kernel.Version3 {
 		t.Skip()
 	}

@@ -3,7 +3,7 @@ package fsmtest
 import "pgregory.net/rapid"
 
 // maxClockOffset is the largest offset of the wall clock in random histories, in milliseconds.
-const farthest = 200_000
+const maxClockOffset = 200_000
 
 // Granted applies one entry a minute for up to d milliseconds. It returns the milliseconds that
 // passed until a task of the named job was granted, or -1 if none was.
@@ -20,6 +20,6 @@ func (h *Harness) Granted(job string, d int64) int64 {
 
 // Clocks steps the cluster's wall clock forward or back.
 func (s *Script) Clocks(t *rapid.T) {
-	s.H.Ahead = rapid.SampledFrom([]int64{0, 3000, -3000, farthest, -farthest}).Draw(t, "ahead")
+	s.H.Ahead = rapid.SampledFrom([]int64{0, 3000, -3000, maxClockOffset, -maxClockOffset}).Draw(t, "ahead")
 	s.Apply()
 }

@@ -41,7 +41,8 @@ func TestRetain_ForEverIsNotAtOnce(t *testing.T) {
 		t.Errorf("the job is removed at %d, now is %d", r.NextDueMS, h.Now)
 	}
 	h.Now += 1000
-	if h.Apply(); h.M.State.JobsPurged != 0 {
+	h.Apply()
+	if h.M.State.JobsPurged != 0 {
 		t.Error("the job was removed")
 	}
 }
@@ -79,7 +80,7 @@ func TestRetryJob_TypesThatHaveChangedAreRefused(t *testing.T) {
 
 func TestSubmitJob_AnotherBlobUnderTheSameIdIsAConflict(t *testing.T) {
 	h := fsmtest.NewHarness(t)
-	doc := append([]byte("["), make600k()...)
+	doc := append([]byte("["), largeNumber()...)
 	up, v := fsmtest.Upload("one", append(doc, ']'))
 	c := fsmtest.Submit("a", fsmtest.Chain(t, 1), "")
 	c.GetSubmitJob().Input = v

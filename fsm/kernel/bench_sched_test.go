@@ -50,7 +50,7 @@ func BenchmarkFeatures(b *testing.B) {
 		{"plain", nil, plain},
 		{"rate", wide(rateLimit, queues.LimitNMax, false), plain},
 		{"window", wide(windowLimit, queues.LimitWindowMax, true), partitions(1000)},
-		{"concurrency", wide(concurrently, queues.LimitNMax, false), plain},
+		{"concurrency", wide(concurrencyLimit, queues.LimitNMax, false), plain},
 		{"priorities", nil, with(func(i int) *fsmpb.JobOptions { return &fsmpb.JobOptions{Priority: uint32(1 + i%10)} })},
 		{"partitions=10", nil, partitions(10)},
 		{"partitions=1000", nil, partitions(1000)},

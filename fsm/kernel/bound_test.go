@@ -50,7 +50,8 @@ func TestBindJob_OnlyWorkersOfTheVersionGetTasks(t *testing.T) {
 		t.Fatalf("the old version began %s", granted(r))
 	}
 	first := r.Grants[0]
-	if r = h.Apply(fsmtest.Bind(job, "v2"), fsmtest.Complete(first, `1`)); len(r.Grants) != 1 || r.Grants[0].Session == first.Session {
+	r = h.Apply(fsmtest.Bind(job, "v2"), fsmtest.Complete(first, `1`))
+	if len(r.Grants) != 1 || r.Grants[0].Session == first.Session {
 		t.Errorf("after the job was bound to another version, %+v", r.Grants)
 	}
 	if j := h.Job(job); j.Version != "v2" || j.State != record.JobRunning {
@@ -135,7 +136,8 @@ func TestChangeInput_IsThatOfWhatBeginsLater(t *testing.T) {
 	h.Refused(fsmtest.ChangeInput(job, "", `3`), kernel.CodeConflict)
 	h.Refused(fsmtest.ChangeInput(list, "", `[3]`), kernel.CodeConflict)
 	h.Refused(fsmtest.ChangeInput(job, "none", `3`), kernel.CodeNotFound)
-	if r = h.Apply(fsmtest.Complete(r.Grants[0], `1`)); len(r.Grants) != 1 || h.Input(r.Grants[0]) != `"other"` {
+	r = h.Apply(fsmtest.Complete(r.Grants[0], `1`))
+	if len(r.Grants) != 1 || h.Input(r.Grants[0]) != `"other"` {
 		t.Errorf("the second step has %s", h.Input(r.Grants[0]))
 	}
 	h.Apply(fsmtest.Complete(r.Grants[0], `1`))

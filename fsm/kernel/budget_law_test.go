@@ -25,17 +25,17 @@ import (
 // as expensive as possible. The budget and the sizes are a hundredth of the real ones.
 
 const (
-	lawCost = 2000 // the budget of an entry
+	scenarioBudget = 2000 // the budget of an entry
 	// maxEntryCost is the most that an entry may cost. Timers, commands and grants have one budget
 	// each, and worker reports are applied regardless. Most entries use only part of these, which
 	// leaves room for the operations that overrun a budget.
-	lawMost  = 4 * lawCost
-	lawSteps = 50
-	lawJobs  = 100 // with scenarioSteps each, they exceed ten budgets
+	maxEntryCost  = 4 * scenarioBudget
+	scenarioSteps = 50
+	scenarioJobs  = 100 // with scenarioSteps each, they exceed ten budgets
 	// commandsPerEntry limits an entry, because worker reports are applied even beyond the budget.
-	lawCommands = 100
+	commandsPerEntry = 100
 	// scenarioSlots is the size of a worker. When it is lost, one entry requeues all of its tasks.
-	lawSlots = 200
+	scenarioSlots = 200
 )
 
 // charged converts an entry's work to the units of the budget.
@@ -44,25 +44,25 @@ func charged(w kernel.Work) int {
 }
 
 // scenario prepares a state, and returns commands that are expensive in that state.
-type scene func(w *scenery) []*fsmpb.Command
+type scenario func(w *fixture) []*fsmpb.Command
 
 // fixture builds the state of a scenario. It appends n to all names, so that several scenarios can
 // share a machine.
-type scenery struct {
+type fixture struct {
 	*fsmtest.Load
 	n         int
 	schedules []string
 }
 
-func (w *scenery) name(s string) string { return fmt.Sprint(s, w.n) }
+func (w *fixture) name(s string) string { return fmt.Sprint(s, w.n) }
 
 // all applies commands in as few entries as the budget allows, and proposes deferred ones again as
 // the leader does. Afterwards w.Grants holds the resulting grants.
-func (w *scenery) all(cmds ...*fsmpb.Command) {
+func (w *fixture) all(cmds ...*fsmpb.Command) {
 	w.T.Helper()
 	w.Grants = nil
 	for len(cmds) > 0 {
-		n := min(len(cmds), lawCommands)
+		n := min(len(cmds), commandsPerEntry)
 		r := w.Do(cmds[:n]...)
 		var left []*fsmpb.Command
 		for i, a := range r.Answers {
@@ -81,16 +81,16 @@ func (w *scenery) all(cmds ...*fsmpb.Command) {
 }
 
 // jobs submits jobs of many parallel steps. If change is not nil, it edits each submission.
-func (w *scenery) jobs(change func(i int, c *fsmpb.SubmitJob)) (ids []record.JobID) {
+func (w *fixture) jobs(change func(i int, c *fsmpb.SubmitJob)) (ids []record.JobID) {
 	var cmds []*fsmpb.Command
 	graph := fsmtest.Build(w.T, w.name("wide"), func(b *dag.Builder) {
 		first := b.Task("first", dag.Step{Task: w.name("first"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q"), HeartbeatMS: 60_000}})
-		for i := range lawSteps - 1 {
+		for i := range scenarioSteps - 1 {
 			b.Task(fmt.Sprint("s", i), dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q")}})
 		}
 		b.Output(first)
 	})
-	for i := range lawJobs {
+	for i := range scenarioJobs {
 		name := fmt.Sprint(w.name("job"), "-", i)
 		c := fsmtest.Submit(name, graph, `1`)
 		if change != nil {
@@ -103,7 +103,7 @@ func (w *scenery) jobs(change func(i int, c *fsmpb.SubmitJob)) (ids []record.Job
 	return ids
 }
 
-func (w *scenery) worker(slots uint32, kinds ...string) {
+func (w *fixture) worker(slots uint32, kinds ...string) {
 	c := fsmtest.OpenWorker(w.name("w")+strings.Join(kinds, ","), slots)
 	o := c.GetOpenSession()
 	o.Queues = []*fsmpb.QueueSlots{{Queue: w.name("q"), Slots: slots}}
@@ -114,24 +114,24 @@ func (w *scenery) worker(slots uint32, kinds ...string) {
 }
 
 // startedJobs submits jobs and leases the first step of each.
-func (w *scenery) begun() (ids []record.JobID, grants []kernel.Grant) {
+func (w *fixture) startedJobs() (ids []record.JobID, grants []kernel.Grant) {
 	ids = w.jobs(nil)
-	w.worker(lawJobs, "first")
-	if len(w.Grants) != lawJobs {
-		w.T.Fatalf("%d leases, not %d", len(w.Grants), lawJobs)
+	w.worker(scenarioJobs, "first")
+	if len(w.Grants) != scenarioJobs {
+		w.T.Fatalf("%d leases, not %d", len(w.Grants), scenarioJobs)
 	}
 	return ids, w.Grants
 }
 
 // failedJobs returns jobs that are in the dead-letter queue.
-func (w *scenery) dead() []record.JobID {
-	ids, grants := w.begun()
+func (w *fixture) failedJobs() []record.JobID {
+	ids, grants := w.startedJobs()
 	w.all(each(grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) })...)
 	w.Wait(100)
 	return ids
 }
 
-func (w *scenery) batch() string {
+func (w *fixture) batch() string {
 	name := w.name("batch")
 	w.all(fsmtest.CreateBatchCmd(&fsmpb.CreateBatch{Batch: fsmtest.NewBatch(w.T, name).Batch, Namespace: "default"}))
 	w.jobs(func(_ int, c *fsmpb.SubmitJob) {
@@ -149,26 +149,28 @@ func each[T any](all []T, f func(T) *fsmpb.Command) (cmds []*fsmpb.Command) {
 }
 
 // longList returns a list with few items but many bytes.
-func long() string { return `["` + strings.Repeat("x", 64<<10) + `",2,3]` }
+func longList() string { return `["` + strings.Repeat("x", 64<<10) + `",2,3]` }
 
-func (w *scenery) schedule(ms int64) string {
+func (w *fixture) schedule(ms int64) string {
 	name := fmt.Sprint(w.name("schedule"), "-", len(w.schedules))
 	g := wide(w.T, w.name("maps"), 5, func(b *dag.Builder, step string) {
 		b.Map(step, dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q")}})
 	})
 	w.all(fsmtest.Every(w.T, name, ms, func(c *fsmpb.SetSchedule) {
-		c.Graph, c.Input, c.Overlap = dag.Encode(g), fsmtest.Inline(long()), fsmpb.Overlap_OVERLAP_ALLOW
+		c.Graph = dag.Encode(g)
+		c.Input = fsmtest.Inline(longList())
+		c.Overlap = fsmpb.Overlap_OVERLAP_ALLOW
 	}))
 	w.schedules = append(w.schedules, name)
 	return name
 }
 
 // deliveries creates an endpoint with many failed deliveries, and returns its name.
-func (w *scenery) deliveries() string {
+func (w *fixture) deliveries() string {
 	name := w.name("endpoint")
 	w.all(fsmtest.SetEndpoint(name))
 	var cmds []*fsmpb.Command
-	for range 5 * lawJobs {
+	for range 5 * scenarioJobs {
 		cmds = append(cmds, fsmtest.ChangeHook(fsmtest.EndpointName("default", name), fsmpb.WebhookChange_WEBHOOK_CHANGE_TEST))
 	}
 	w.all(cmds...)
@@ -179,7 +181,7 @@ func (w *scenery) deliveries() string {
 
 // partitions submits tasks with a thousand fairness keys, and returns the limit that holds them
 // back.
-func (w *scenery) partitions() *fsmpb.Limit {
+func (w *fixture) partitions() *fsmpb.Limit {
 	l := &fsmpb.Limit{Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: w.name("q"), PerPartition: true,
 		Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 1, PeriodMs: 3_600_000}
 	w.all(fsmtest.SetLimitOf(l))
@@ -187,16 +189,16 @@ func (w *scenery) partitions() *fsmpb.Limit {
 		b.Output(b.Task("s", dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q")}}))
 	})
 	var cmds []*fsmpb.Command
-	for i := range 2 * 10 * lawJobs {
+	for i := range 2 * 10 * scenarioJobs {
 		cmds = append(cmds, fsmtest.With(fsmtest.Submit(fmt.Sprint(w.name("p"), "-", i), g, `1`), &fsmpb.JobOptions{Partition: fmt.Sprint("p", i/2)}))
 	}
 	w.all(cmds...)
-	w.worker(lawSlots, "t")
+	w.worker(scenarioSlots, "t")
 	return l
 }
 
-func (w *scenery) redrive() *fsmpb.Command {
-	w.dead()
+func (w *fixture) redrive() *fsmpb.Command {
+	w.failedJobs()
 	id := fsmtest.JobID(w.name("redrive"))
 	return &fsmpb.Command{Kind: &fsmpb.Command_StartRedrive{StartRedrive: &fsmpb.StartRedrive{Id: id[:], Namespace: "default", Jobs: 1000, PeriodMs: 100}}}
 }
@@ -204,17 +206,17 @@ func (w *scenery) redrive() *fsmpb.Command {
 func one(c *fsmpb.Command) []*fsmpb.Command { return []*fsmpb.Command{c} }
 
 // scenarios has the scenario of each command, keyed by its field name in fsmpb.Command.
-var scenes = withSamples(map[string]scene{
-	"submit_job": func(w *scenery) (cmds []*fsmpb.Command) {
-		list := long()
-		for i := range lawJobs {
+var scenarios = withSamples(map[string]scenario{
+	"submit_job": func(w *fixture) (cmds []*fsmpb.Command) {
+		list := longList()
+		for i := range scenarioJobs {
 			g := fsmtest.Build(w.T, w.name("all"), func(b *dag.Builder) {
 				o := dag.Options{Queue: w.name("q")}
 				m := b.Map("m", dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q"), MaxParallel: 5}})
 				for i := range 20 {
 					b.Fold(fmt.Sprint("f", i), dag.Step{Task: w.name("t"), Input: m, Options: dag.Options{Queue: w.name("q"), FanIn: 1000}})
 				}
-				for i := range lawSteps {
+				for i := range scenarioSteps {
 					b.Task(fmt.Sprint("p", i), dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: o.Queue, PartitionBy: fmt.Sprint("/", i)}})
 				}
 				b.Output(dag.Result("p0"))
@@ -226,36 +228,36 @@ var scenes = withSamples(map[string]scene{
 		}
 		return cmds
 	},
-	"pause_job": func(w *scenery) []*fsmpb.Command {
+	"pause_job": func(w *fixture) []*fsmpb.Command {
 		ids := w.jobs(nil)
 		w.all(each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Pause(id, "") })...)
 		return each(ids, fsmtest.Resume)
 	},
-	"bind_job": func(w *scenery) []*fsmpb.Command {
+	"bind_job": func(w *fixture) []*fsmpb.Command {
 		ids := w.jobs(nil)
 		w.all(each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Bind(id, "v1") })...)
 		return each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Bind(id, "") })
 	},
-	"set_map": func(w *scenery) []*fsmpb.Command {
+	"set_map": func(w *fixture) []*fsmpb.Command {
 		g := fsmtest.Build(w.T, w.name("maps"), func(b *dag.Builder) {
 			b.Output(b.Map("m", dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q"), MaxParallel: 1}}))
 		})
 		var jobs, sets []*fsmpb.Command
-		for i := range lawJobs {
+		for i := range scenarioJobs {
 			name := fmt.Sprint(w.name("maps"), "-", i)
-			jobs, sets = append(jobs, fsmtest.Submit(name, g, long())), append(sets, fsmtest.SetMap(fsmtest.JobID(name), "m", dag.MaxParallel, 1))
+			jobs, sets = append(jobs, fsmtest.Submit(name, g, longList())), append(sets, fsmtest.SetMap(fsmtest.JobID(name), "m", dag.MaxParallel, 1))
 		}
 		w.all(jobs...)
 		return sets
 	},
-	"retry_job": func(w *scenery) []*fsmpb.Command { return each(w.dead(), fsmtest.Retry) },
-	"start_job": func(w *scenery) []*fsmpb.Command {
+	"retry_job": func(w *fixture) []*fsmpb.Command { return each(w.failedJobs(), fsmtest.Retry) },
+	"start_job": func(w *fixture) []*fsmpb.Command {
 		return each(w.jobs(func(_ int, c *fsmpb.SubmitJob) { c.NotBeforeMs = w.Wall() + 1_000_000 }), func(id record.JobID) *fsmpb.Command { return fsmtest.Start(id, 0, 0) })
 	},
-	"send_signal": func(w *scenery) []*fsmpb.Command {
+	"send_signal": func(w *fixture) []*fsmpb.Command {
 		return each(w.listening(), func(id record.JobID) *fsmpb.Command { return fsmtest.Signal(id, "", "k", `1`) })
 	},
-	"create_link": func(w *scenery) []*fsmpb.Command {
+	"create_link": func(w *fixture) []*fsmpb.Command {
 		ids := w.listening()
 		for i := range 100 { // the maximum per job; they expire, so the next link evicts them
 			w.all(each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Link(id, fmt.Sprint(i), w.Wall()+1) })...)
@@ -263,26 +265,26 @@ var scenes = withSamples(map[string]scene{
 		w.Now += 10
 		return each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Link(id, "new", w.Wall()+30_000) })
 	},
-	"use_link": func(w *scenery) []*fsmpb.Command {
+	"use_link": func(w *fixture) []*fsmpb.Command {
 		ids := w.listening()
 		w.all(each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.Link(id, "s", w.Wall()+30_000) })...)
 		return each(ids, func(id record.JobID) *fsmpb.Command { return fsmtest.UseLink(id, "s", 1) })
 	},
-	"purge_job": func(w *scenery) []*fsmpb.Command {
+	"purge_job": func(w *fixture) []*fsmpb.Command {
 		ids := w.jobs(nil)
 		w.all(each(ids, fsmtest.Cancel)...)
 		return each(ids, fsmtest.Purge)
 	},
-	"start_redrive": func(w *scenery) []*fsmpb.Command { return one(w.redrive()) },
-	"stop_redrive": func(w *scenery) []*fsmpb.Command {
+	"start_redrive": func(w *fixture) []*fsmpb.Command { return one(w.redrive()) },
+	"stop_redrive": func(w *fixture) []*fsmpb.Command {
 		w.all(w.redrive())
 		id := fsmtest.JobID(w.name("redrive"))
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_StopRedrive{StopRedrive: &fsmpb.StopRedrive{Id: id[:], Namespace: "default"}}})
 	},
 
-	"open_session": func(w *scenery) []*fsmpb.Command {
+	"open_session": func(w *fixture) []*fsmpb.Command {
 		w.jobs(nil)
-		c := fsmtest.OpenWorker(w.name("w"), lawSlots)
+		c := fsmtest.OpenWorker(w.name("w"), scenarioSlots)
 		o := c.GetOpenSession()
 		o.Queues[0].Queue = w.name("q")
 		for i := range 1000 {
@@ -291,24 +293,24 @@ var scenes = withSamples(map[string]scene{
 		o.Kinds = append(o.Kinds, &fsmpb.TaskKind{Name: w.name("t")})
 		return one(c)
 	},
-	"close_session": func(w *scenery) (cmds []*fsmpb.Command) {
-		_, grants := w.begun()
-		w.worker(lawSlots, "t")
+	"close_session": func(w *fixture) (cmds []*fsmpb.Command) {
+		_, grants := w.startedJobs()
+		w.worker(scenarioSlots, "t")
 		return []*fsmpb.Command{fsmtest.CloseWorker(grants[0].Session, true), fsmtest.CloseWorker(w.Grants[0].Session, false)}
 	},
-	"drain_session": func(w *scenery) []*fsmpb.Command {
-		_, grants := w.begun()
+	"drain_session": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_DrainSession{DrainSession: &fsmpb.DrainSession{Session: grants[0].Session}}})
 	},
-	"set_prefetch": func(w *scenery) []*fsmpb.Command {
+	"set_prefetch": func(w *fixture) []*fsmpb.Command {
 		w.jobs(nil)
 		w.worker(1, "t")
-		return one(fsmtest.Prefetch(w.Grants[0].Session, w.name("q"), lawSlots))
+		return one(fsmtest.Prefetch(w.Grants[0].Session, w.name("q"), scenarioSlots))
 	},
-	"announce": func(w *scenery) []*fsmpb.Command {
+	"announce": func(w *fixture) []*fsmpb.Command {
 		w.jobs(nil)
 		announce, tasks := new(fsmpb.Announce), []string{"t"}
-		for i := range lawSteps {
+		for i := range scenarioSteps {
 			tasks = append(tasks, fmt.Sprint("declared", i, "-"))
 		}
 		for _, task := range tasks {
@@ -322,23 +324,23 @@ var scenes = withSamples(map[string]scene{
 		announce.Session = w.Do(c).Answers[0].Session
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_Announce{Announce: announce}})
 	},
-	"set_connected": func(w *scenery) []*fsmpb.Command {
-		w.worker(lawSlots, "t")
+	"set_connected": func(w *fixture) []*fsmpb.Command {
+		w.worker(scenarioSlots, "t")
 		session := w.Last.Answers[0].Session
 		w.all(fsmtest.Connected(session, false))
 		w.jobs(nil)
 		return one(fsmtest.Connected(session, true))
 	},
-	"complete_task": func(w *scenery) []*fsmpb.Command {
+	"complete_task": func(w *fixture) []*fsmpb.Command {
 		return w.gates(func(g kernel.Grant) *fsmpb.Command { return fsmtest.Complete(g, `1`) })
 	},
-	"complete_items": func(w *scenery) (cmds []*fsmpb.Command) {
+	"complete_items": func(w *fixture) (cmds []*fsmpb.Command) {
 		g := fsmtest.Build(w.T, w.name("maps"), func(b *dag.Builder) {
 			m := b.Map("m", dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q")}})
 			b.Output(b.Fold("f", dag.Step{Task: w.name("sum"), Input: m, Options: dag.Options{FanIn: 2, Queue: w.name("q")}}))
 		})
 		w.worker(1, "t")
-		w.all(fsmtest.Prefetch(w.Last.Answers[0].Session, w.name("q"), lawSlots))
+		w.all(fsmtest.Prefetch(w.Last.Answers[0].Session, w.name("q"), scenarioSlots))
 		w.all(fsmtest.Submit(w.name("maps"), g, "[1"+strings.Repeat(",2", 2000)+"]"))
 		for _, g := range w.Grants {
 			if n := w.Stretches[g.Fence]; n > 0 {
@@ -347,37 +349,37 @@ var scenes = withSamples(map[string]scene{
 		}
 		return cmds
 	},
-	"fail_task": func(w *scenery) []*fsmpb.Command {
-		_, grants := w.begun()
+	"fail_task": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
 		return each(grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.Failure(g, "dead", true) })
 	},
-	"release_task": func(w *scenery) []*fsmpb.Command {
-		_, grants := w.begun()
+	"release_task": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
 		return each(grants, fsmtest.Release)
 	},
-	"time_out_task": func(w *scenery) []*fsmpb.Command {
-		_, grants := w.begun()
+	"time_out_task": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
 		return each(grants, func(g kernel.Grant) *fsmpb.Command {
 			return &fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{TimeOutTask: &fsmpb.TimeOutTask{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()}}}
 		})
 	},
-	"save_task": func(w *scenery) []*fsmpb.Command {
-		_, grants := w.begun()
+	"save_task": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
 		return each(grants, func(g kernel.Grant) *fsmpb.Command {
 			return fsmtest.Save(g, 0, "", 1, `"`+strings.Repeat("x", 2000)+`"`)
 		})
 	},
-	"tell_job": func(w *scenery) []*fsmpb.Command {
-		_, grants := w.begun()
+	"tell_job": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
 		return each(grants, func(g kernel.Grant) *fsmpb.Command {
 			return fsmtest.Tell(g, map[string]string{"a": strings.Repeat("x", 4000)}, "v", `"`+strings.Repeat("x", 60_000)+`"`)
 		})
 	},
-	"log_task": func(w *scenery) []*fsmpb.Command {
-		_, grants := w.begun()
+	"log_task": func(w *fixture) []*fsmpb.Command {
+		_, grants := w.startedJobs()
 		return each(grants, func(g kernel.Grant) *fsmpb.Command { return fsmtest.LogLines(g, strings.Repeat("x", 2000)) })
 	},
-	"put_chunk": func(w *scenery) (cmds []*fsmpb.Command) { // uploads that no job uses
+	"put_chunk": func(w *fixture) (cmds []*fsmpb.Command) { // uploads that no job uses
 		for i := range 10 {
 			chunks, _ := fsmtest.Upload(fmt.Sprint(w.name("blob"), i), []byte(`["`+strings.Repeat("x", 1<<20)+`"]`))
 			w.all(chunks...)
@@ -386,168 +388,172 @@ var scenes = withSamples(map[string]scene{
 		return cmds
 	},
 
-	"set_queue": func(w *scenery) []*fsmpb.Command { // retention indexes the finished jobs, and purges all but one
+	"set_queue": func(w *fixture) []*fsmpb.Command { // retention indexes the finished jobs, and purges all but one
 		w.all(each(w.jobs(nil), fsmtest.Cancel)...)
 		keep := &fsmpb.Retention{Count: 1}
 		return one(fsmtest.SetQ(&fsmpb.SetQueue{Queue: w.name("q"), Success: keep, Failure: keep, Canceled: keep}))
 	},
-	"pause_queue": func(w *scenery) []*fsmpb.Command {
+	"pause_queue": func(w *fixture) []*fsmpb.Command {
 		w.jobs(nil)
 		return []*fsmpb.Command{fsmtest.PauseQ(w.name("q")), fsmtest.ResumeQ(w.name("q"))}
 	},
-	"resume_queue": func(w *scenery) []*fsmpb.Command {
+	"resume_queue": func(w *fixture) []*fsmpb.Command {
 		w.all(fsmtest.SetQ(&fsmpb.SetQueue{Queue: w.name("q")}), fsmtest.PauseQ(w.name("q")))
 		w.jobs(nil)
-		w.worker(lawSlots, "t")
+		w.worker(scenarioSlots, "t")
 		return one(fsmtest.ResumeQ(w.name("q")))
 	},
-	"drain_queue": func(w *scenery) []*fsmpb.Command {
+	"drain_queue": func(w *fixture) []*fsmpb.Command {
 		w.jobs(nil)
 		return []*fsmpb.Command{fsmtest.DrainQ(w.name("q")), fsmtest.UndrainQ(w.name("q"))}
 	},
-	"undrain_queue": func(w *scenery) []*fsmpb.Command {
+	"undrain_queue": func(w *fixture) []*fsmpb.Command {
 		w.jobs(nil)
 		return []*fsmpb.Command{fsmtest.DrainQ(w.name("q")), fsmtest.UndrainQ(w.name("q"))}
 	},
-	"purge_queue": func(w *scenery) []*fsmpb.Command { w.jobs(nil); return one(fsmtest.PurgeQ(w.name("q"))) },
-	"set_limit": func(w *scenery) []*fsmpb.Command {
+	"purge_queue": func(w *fixture) []*fsmpb.Command { w.jobs(nil); return one(fsmtest.PurgeQ(w.name("q"))) },
+	"set_limit": func(w *fixture) []*fsmpb.Command {
 		l := w.partitions()
 		l.N = 1_000_000
 		return one(fsmtest.SetLimitOf(l))
 	},
-	"delete_limit": func(w *scenery) []*fsmpb.Command { return one(fsmtest.DeleteLimitOf(w.partitions())) },
-	"set_budget": func(w *scenery) []*fsmpb.Command {
+	"delete_limit": func(w *fixture) []*fsmpb.Command { return one(fsmtest.DeleteLimitOf(w.partitions())) },
+	"set_budget": func(w *fixture) []*fsmpb.Command {
 		w.jobs(nil)
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Budget: &fsmpb.Budget{Jobs: 1 << 40}}}})
 	},
 
-	"set_schedule": func(w *scenery) []*fsmpb.Command { // many schedules that are due in the same minute
-		for range lawJobs {
+	"set_schedule": func(w *fixture) []*fsmpb.Command { // many schedules that are due in the same minute
+		for range scenarioJobs {
 			w.schedule(60_000)
 		}
 		w.Wait(61_000)
 		return one(fsmtest.Every(w.T, w.schedules[0], 30_000, nil))
 	},
-	"delete_schedule": func(w *scenery) []*fsmpb.Command {
+	"delete_schedule": func(w *fixture) []*fsmpb.Command {
 		name := w.schedule(1000)
 		w.Wait(20_000)
 		w.schedules = w.schedules[:0]
 		return one(fsmtest.Unschedule(name))
 	},
-	"pause_schedule": func(w *scenery) []*fsmpb.Command { return one(fsmtest.PauseOf(w.schedule(60_000), false)) },
-	"trigger_schedule": func(w *scenery) (cmds []*fsmpb.Command) {
+	"pause_schedule": func(w *fixture) []*fsmpb.Command { return one(fsmtest.PauseOf(w.schedule(60_000), false)) },
+	"trigger_schedule": func(w *fixture) (cmds []*fsmpb.Command) {
 		name := w.schedule(3_600_000)
-		for i := range lawJobs {
+		for i := range scenarioJobs {
 			cmds = append(cmds, fsmtest.Trigger(name, fmt.Sprint(w.name("triggered"), "-", i)))
 		}
 		return cmds
 	},
-	"backfill_schedule": func(w *scenery) []*fsmpb.Command {
+	"backfill_schedule": func(w *fixture) []*fsmpb.Command {
 		name := w.schedule(3_600_000)
 		w.Now += 50 * 3_600_000
 		w.all(fsmtest.PauseOf(name, false))
 		return one(fsmtest.Backfill(name, 1, w.Wall()))
 	},
 
-	"create_batch": func(w *scenery) []*fsmpb.Command {
+	"create_batch": func(w *fixture) []*fsmpb.Command {
 		return one(fsmtest.CreateBatchCmd(fsmtest.NewBatch(w.T, w.name("batch"))))
 	},
-	"close_batch": func(w *scenery) []*fsmpb.Command { return one(fsmtest.CloseBatchCmd(w.batch())) },
-	"reopen_batch": func(w *scenery) []*fsmpb.Command {
+	"close_batch": func(w *fixture) []*fsmpb.Command { return one(fsmtest.CloseBatchCmd(w.batch())) },
+	"reopen_batch": func(w *fixture) []*fsmpb.Command {
 		name := w.batch()
 		return []*fsmpb.Command{fsmtest.CloseBatchCmd(name), fsmtest.ReopenBatchCmd(name)}
 	},
-	"cancel_batch": func(w *scenery) []*fsmpb.Command { return one(fsmtest.CancelBatchCmd(w.batch())) },
-	"purge_batch": func(w *scenery) []*fsmpb.Command {
+	"cancel_batch": func(w *fixture) []*fsmpb.Command { return one(fsmtest.CancelBatchCmd(w.batch())) },
+	"purge_batch": func(w *fixture) []*fsmpb.Command {
 		name := w.batch()
 		w.all(fsmtest.CancelBatchCmd(name))
 		w.Wait(1000)
 		return one(fsmtest.PurgeBatchCmd(name))
 	},
 
-	"set_webhook": func(w *scenery) []*fsmpb.Command { return one(fsmtest.SetEndpoint(w.name("e"))) },
-	"change_webhook": func(w *scenery) []*fsmpb.Command {
+	"set_webhook": func(w *fixture) []*fsmpb.Command { return one(fsmtest.SetEndpoint(w.name("e"))) },
+	"change_webhook": func(w *fixture) []*fsmpb.Command {
 		return one(fsmtest.ChangeHook(fsmtest.EndpointName("default", w.deliveries()), fsmpb.WebhookChange_WEBHOOK_CHANGE_DELETE))
 	},
-	"receive_webhook": func(w *scenery) (cmds []*fsmpb.Command) {
-		g := wide(w.T, w.name("hook"), lawSteps, func(b *dag.Builder, step string) {
+	"receive_webhook": func(w *fixture) (cmds []*fsmpb.Command) {
+		g := wide(w.T, w.name("hook"), scenarioSteps, func(b *dag.Builder, step string) {
 			b.Task(step, dag.Step{Task: w.name("t"), Input: dag.Input(), Options: dag.Options{Queue: w.name("q")}})
 		})
 		w.all(fsmtest.SetSource(w.name("source"), g, "secret"))
-		for i := range lawJobs {
+		for i := range scenarioJobs {
 			cmds = append(cmds, fsmtest.Receive(w.name("source"), fmt.Sprint(i), fmt.Sprint(w.name("received"), "-", i)))
 		}
 		return cmds
 	},
-	"report_delivery": func(w *scenery) []*fsmpb.Command {
+	"report_delivery": func(w *fixture) []*fsmpb.Command {
 		name := w.name("endpoint")
 		w.all(fsmtest.SetEndpoint(name))
 		w.all(each(w.jobs(nil), fsmtest.Cancel)...)
 		return each(w.Harness.Deliveries(name), func(d *webhooks.DeliveryView) *fsmpb.Command { return fsmtest.ReportOf(d, 200, 0) })
 	},
-	"replay_delivery": func(w *scenery) []*fsmpb.Command {
+	"replay_delivery": func(w *fixture) []*fsmpb.Command {
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_ReplayDelivery{ReplayDelivery: &fsmpb.ReplayDelivery{Namespace: "default", Endpoint: w.deliveries()}}})
 	},
 
-	"set_token": func(w *scenery) (cmds []*fsmpb.Command) {
-		for i := range lawJobs {
+	"set_token": func(w *fixture) (cmds []*fsmpb.Command) {
+		for i := range scenarioJobs {
 			sum := sha256.Sum256([]byte(fmt.Sprint(w.name("token"), i)))
 			cmds = append(cmds, &fsmpb.Command{Kind: &fsmpb.Command_SetToken{SetToken: &fsmpb.SetToken{Name: fmt.Sprint(w.name("token"), i), Sha256: sum[:], Role: 5}}})
 		}
 		return cmds
 	},
-	"delete_token": func(w *scenery) []*fsmpb.Command {
+	"delete_token": func(w *fixture) []*fsmpb.Command {
 		for _, name := range []string{w.name("root"), w.name("token")} {
 			sum := sha256.Sum256([]byte(name))
 			w.all(&fsmpb.Command{Kind: &fsmpb.Command_SetToken{SetToken: &fsmpb.SetToken{Name: name, Sha256: sum[:], Role: 5}}})
 		}
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_DeleteToken{DeleteToken: &fsmpb.DeleteToken{Name: w.name("token")}}})
 	},
-	"set_node_removed": func(w *scenery) []*fsmpb.Command {
+	"set_node_removed": func(w *fixture) []*fsmpb.Command {
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_SetNodeRemoved{SetNodeRemoved: &fsmpb.SetNodeRemoved{Node: w.name("node"), Removed: true}}})
 	},
-	"note": func(*scenery) (cmds []*fsmpb.Command) {
-		for range lawJobs {
+	"note": func(*fixture) (cmds []*fsmpb.Command) {
+		for range scenarioJobs {
 			cmds = append(cmds, &fsmpb.Command{Kind: &fsmpb.Command_Note{Note: &fsmpb.Note{}}, By: &fsmpb.Deed{What: strings.Repeat("x", 10_000)}})
 		}
 		return cmds
 	},
-	"set_namespace": func(w *scenery) (cmds []*fsmpb.Command) {
-		for i := range lawJobs {
+	"set_namespace": func(w *fixture) (cmds []*fsmpb.Command) {
+		for i := range scenarioJobs {
 			jobs := uint64(i + 1)
 			cmds = append(cmds, &fsmpb.Command{Kind: &fsmpb.Command_SetNamespace{SetNamespace: &fsmpb.SetNamespace{Name: fmt.Sprint(w.name("ns"), i), Jobs: &jobs, Slots: &jobs}}})
 		}
 		return cmds
 	},
-	"delete_namespace": func(w *scenery) []*fsmpb.Command {
+	"delete_namespace": func(w *fixture) []*fsmpb.Command {
 		w.jobs(func(_ int, c *fsmpb.SubmitJob) { c.Namespace = w.name("ns") })
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_DeleteNamespace{DeleteNamespace: &fsmpb.DeleteNamespace{Name: w.name("ns")}}})
 	},
-	"hash_state": func(w *scenery) []*fsmpb.Command { return one(fsmtest.HashNow()) },
-	"init_cluster": func(w *scenery) []*fsmpb.Command {
+	"hash_state": func(w *fixture) []*fsmpb.Command { return one(fsmtest.HashNow()) },
+	"init_cluster": func(w *fixture) []*fsmpb.Command {
 		return one(&fsmpb.Command{Kind: &fsmpb.Command_InitCluster{InitCluster: &fsmpb.InitCluster{Id: make([]byte, 16)}}})
 	},
-	"set_zones": func(w *scenery) []*fsmpb.Command {
-		for i := range 5 * lawJobs { // schedules whose next run is years away
+	"set_zones": func(w *fixture) []*fsmpb.Command {
+		for i := range 5 * scenarioJobs { // schedules whose next run is years away
 			w.all(fsmtest.Every(w.T, fmt.Sprint(w.name("zoned"), "-", i), 0, func(c *fsmpb.SetSchedule) {
-				c.Cron, c.Zone, c.ZoneData, c.ZoneRelease, c.Input = "0 6 29 2 *", "Europe/Berlin", fsmtest.RulesOf(w.T, "Europe/Berlin"), "2020a", fsmtest.Inline(long())
+				c.Cron = "0 6 29 2 *"
+				c.Zone = "Europe/Berlin"
+				c.ZoneData = fsmtest.RulesOf(w.T, "Europe/Berlin")
+				c.ZoneRelease = "2020a"
+				c.Input = fsmtest.Inline(longList())
 			}))
 		}
 		return one(fsmtest.SetZone("Europe/Berlin", "2020b", fsmtest.RulesOf(w.T, "Europe/Athens")))
 	},
-	"finish_upgrade": func(w *scenery) []*fsmpb.Command { return one(kernel.FinishUpgrade(kernel.Version)) },
+	"finish_upgrade": func(w *fixture) []*fsmpb.Command { return one(kernel.FinishUpgrade(kernel.Version)) },
 })
 
 // withSamples adds a scenario for each job command of the samples table that has no hand-written
 // one. It applies the command to many large jobs.
-func withSamples(byKind map[string]scene) map[string]scene {
+func withSamples(byKind map[string]scenario) map[string]scenario {
 	for _, row := range samples.JobCommands() {
 		if byKind[row.Kind()] != nil {
 			continue
 		}
-		byKind[row.Kind()] = func(w *scenery) []*fsmpb.Command {
+		byKind[row.Kind()] = func(w *fixture) []*fsmpb.Command {
 			if row.Target == samples.FailedJob {
-				return each(w.dead(), row.For)
+				return each(w.failedJobs(), row.For)
 			}
 			return each(w.jobs(nil), row.For)
 		}
@@ -557,26 +563,26 @@ func withSamples(byKind map[string]scene) map[string]scene {
 
 // gates leases one step of each of many jobs, on which all other steps of that job wait. It returns
 // the reports that end builds for those leases.
-func (w *scenery) gates(end func(kernel.Grant) *fsmpb.Command) []*fsmpb.Command {
+func (w *fixture) gates(end func(kernel.Grant) *fsmpb.Command) []*fsmpb.Command {
 	g := fsmtest.Build(w.T, w.name("gate"), func(b *dag.Builder) {
 		o := dag.Options{Queue: w.name("q")}
 		b.Output(b.Task("gate", dag.Step{Task: w.name("gate"), Input: dag.Input(), Options: o}))
-		for i := range lawSteps {
+		for i := range scenarioSteps {
 			b.Task(fmt.Sprint("s", i), dag.Step{Task: w.name("t"), Input: dag.Input(), After: []string{"gate"}, Options: o})
 		}
 	})
 	var cmds []*fsmpb.Command
-	for i := range lawJobs {
+	for i := range scenarioJobs {
 		cmds = append(cmds, fsmtest.Submit(fmt.Sprint(w.name("gate"), "-", i), g, `1`))
 	}
 	w.all(cmds...)
-	w.worker(lawJobs, "gate")
+	w.worker(scenarioJobs, "gate")
 	return each(w.Grants, end)
 }
 
 // finish checks that all accepted work ends: it runs every remaining task, lets the retention
 // period pass, and expects every job to be purged.
-func (w *scenery) finish(all ...*scenery) {
+func (w *fixture) finish(all ...*fixture) {
 	w.T.Helper()
 	var cmds []*fsmpb.Command
 	for _, s := range all {
@@ -595,9 +601,9 @@ func (w *scenery) finish(all ...*scenery) {
 		}
 	}
 	w.all(cmds...)
-	c := fsmtest.OpenWorker("end", lawSlots, "end")
+	c := fsmtest.OpenWorker("end", scenarioSlots, "end")
 	o := c.GetOpenSession()
-	o.Slots, o.Queues = lawSlots, []*fsmpb.QueueSlots{{Queue: "end", Slots: 1}}
+	o.Slots, o.Queues = scenarioSlots, []*fsmpb.QueueSlots{{Queue: "end", Slots: 1}}
 	for _, q := range w.M.Names.Queues {
 		if q != nil {
 			o.Queues = append(o.Queues, &fsmpb.QueueSlots{Queue: q.Name, Slots: 1})
@@ -628,36 +634,36 @@ func (w *scenery) finish(all ...*scenery) {
 }
 
 // listening submits jobs that wait for a signal, which then starts many steps.
-func (w *scenery) listening() (ids []record.JobID) {
+func (w *fixture) listening() (ids []record.JobID) {
 	g := fsmtest.Build(w.T, w.name("listens"), func(b *dag.Builder) {
 		o := dag.Options{Queue: w.name("q")}
 		s := b.Signal("s", dag.Step{Task: "go", Input: dag.Input(), Options: dag.Options{Queue: o.Queue, WithinMS: 60_000}})
-		for i := range lawSteps {
+		for i := range scenarioSteps {
 			b.Task(fmt.Sprint("p", i), dag.Step{Task: w.name("t"), Input: s, Options: o, When: []dag.Condition{{Of: dag.Pick(s, "/value"), Is: []dag.Raw{dag.Raw("1")}}}})
 		}
 		b.Map("m", dag.Step{Task: w.name("t"), Input: dag.Input(), After: []string{"s"}, Options: o})
 		b.Output(s)
 	})
 	var jobs []*fsmpb.Command
-	for i := range lawJobs {
+	for i := range scenarioJobs {
 		name := fmt.Sprint(w.name("listens"), "-", i)
-		jobs, ids = append(jobs, fsmtest.Submit(name, g, long())), append(ids, fsmtest.JobID(name))
+		jobs, ids = append(jobs, fsmtest.Submit(name, g, longList())), append(ids, fsmtest.JobID(name))
 	}
 	w.all(jobs...)
 	return ids
 }
 
 // checkCost fails the test if any entry has cost too much.
-func (w *scenery) lawful() {
+func (w *fixture) checkCost() {
 	w.T.Helper()
-	if took := charged(w.Worst); took > lawMost {
-		w.T.Errorf("an entry has taken %d, and %d are allowed: %+v", took, lawMost, w.Worst)
+	if took := charged(w.Worst); took > maxEntryCost {
+		w.T.Errorf("an entry has taken %d, and %d are allowed: %+v", took, maxEntryCost, w.Worst)
 	}
 }
 
-func newScenery(t *testing.T) *scenery {
-	w := &scenery{Load: fsmtest.NewLoad(t)}
-	kernel.EntryCost = lawCost
+func newFixture(t *testing.T) *fixture {
+	w := &fixture{Load: fsmtest.NewLoad(t)}
+	kernel.EntryCost = scenarioBudget
 	w.Measure = charged
 	return w
 }
@@ -668,19 +674,19 @@ func TestBudget_EveryCommand(t *testing.T) {
 	for i := range kinds.Len() {
 		kind := kinds.Get(i)
 		t.Run(string(kind.Name()), func(t *testing.T) {
-			set := scenes[string(kind.Name())]
+			set := scenarios[string(kind.Name())]
 			if set == nil {
 				t.Fatal("the command has no scenario: give its row in fsm/internal/samples a Target, or write one")
 			}
-			w := newScenery(t)
+			w := newFixture(t)
 			cmds := set(w)
 			if !slices.ContainsFunc(cmds, func(c *fsmpb.Command) bool { return c.ProtoReflect().Has(kind) }) {
-				t.Fatal("the scene is of another command")
+				t.Fatal("the scenario is of another command")
 			}
 			w.M.Forget()
 			w.all(cmds...)
 			w.finish(w)
-			w.lawful()
+			w.checkCost()
 		})
 	}
 }
@@ -688,7 +694,7 @@ func TestBudget_EveryCommand(t *testing.T) {
 // TestBudget_MixedCommands runs four random scenarios on one machine, with their commands
 // interleaved.
 func TestBudget_MixedCommands(t *testing.T) {
-	names := slices.Sorted(maps.Keys(scenes))
+	names := slices.Sorted(maps.Keys(scenarios))
 	seeds := uint64(2)
 	if fullRun {
 		seeds = 8
@@ -700,21 +706,21 @@ func TestBudget_MixedCommands(t *testing.T) {
 			mix = append(mix, names[r.IntN(len(names))])
 		}
 		t.Run(strings.Join(mix, " "), func(t *testing.T) {
-			w := newScenery(t)
+			w := newFixture(t)
 			w.Mixed = true
-			var all []*scenery
+			var all []*fixture
 			var cmds []*fsmpb.Command
 			for n, name := range mix {
-				s := &scenery{Load: w.Load, n: n}
+				s := &fixture{Load: w.Load, n: n}
 				all = append(all, s)
-				for _, c := range scenes[name](s) {
+				for _, c := range scenarios[name](s) {
 					cmds = slices.Insert(cmds, r.IntN(len(cmds)+1), c)
 				}
 			}
 			w.M.Forget()
 			w.all(cmds...)
 			w.finish(all...)
-			w.lawful()
+			w.checkCost()
 		})
 	}
 }

@@ -162,7 +162,8 @@ func TestGolden_ValuesApart(t *testing.T) {
 		t.Errorf("results %s", got)
 	}
 	for _, name := range []string{"ended", "leased", "waits"} {
-		if h.Apply(fsmtest.Purge(fsmtest.JobID(name))); h.Own(name) != 0 {
+		h.Apply(fsmtest.Purge(fsmtest.JobID(name)))
+		if h.Own(name) != 0 {
 			t.Errorf("job %s leaves %d keys", name, h.Own(name))
 		}
 	}

@@ -19,14 +19,14 @@ import (
 )
 
 // buffering returns a harness whose machine buffers writes across entries, as in production.
-func lazy(t *testing.T) *fsmtest.Harness {
+func buffering(t *testing.T) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
 	return h
 }
 
 func TestBehind_WhoReadsSeesAllThatWasApplied(t *testing.T) {
-	h := lazy(t)
+	h := buffering(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"))
 	reads := map[string]func(job string) error{
 		"a job's head": func(job string) error { _, _, err := h.M.JobHead(fsmtest.JobID(job)); return err },
@@ -56,7 +56,7 @@ func TestBehind_WhoReadsSeesAllThatWasApplied(t *testing.T) {
 }
 
 func TestBehind_AFlushPromisesWhatItHasWritten(t *testing.T) {
-	h := lazy(t)
+	h := buffering(t)
 	h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 1), "1"))
 	w, err := h.M.Flush()
 	if err != nil || w.Index != h.Index {
@@ -74,7 +74,7 @@ func TestBehind_AFlushPromisesWhatItHasWritten(t *testing.T) {
 // A task that is submitted, leased and completed between two commits writes neither a queue entry
 // nor a lease, not even as tombstones.
 func TestBehind_WhatComesAndGoesIsNeverWritten(t *testing.T) {
-	h := lazy(t)
+	h := buffering(t)
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"))
 	h.M.Settle()
 	r := h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 1), "1"))
@@ -132,7 +132,8 @@ func TestBehind_TheAnswersDoNotWaitForTheStore(t *testing.T) {
 	if !m.Behind() {
 		t.Error("everything is written")
 	}
-	if m.Settle(); m.Behind() {
+	m.Settle()
+	if m.Behind() {
 		t.Error("Settle has left something")
 	}
 	for apply(); m.Behind(); apply() {
@@ -168,7 +169,8 @@ func TestBehind_ManyLeasesWaitLonger(t *testing.T) {
 		apply(fsmtest.OpenWorker("w", slots, "t", "sum"))
 		grants := apply(fsmtest.Submit("map", fsmtest.MapFold(t, 16, dag.Options{}), "["+strings.Repeat("1,", 20_000)+"1]")).Grants
 		m.Settle()
-		for full = false; !full; n++ {
+		full = false
+		for ; !full; n++ {
 			grants = append(grants[1:], apply(fsmtest.Complete(grants[0], "1")).Grants...)
 		}
 		return n
@@ -179,7 +181,7 @@ func TestBehind_ManyLeasesWaitLonger(t *testing.T) {
 }
 
 func TestBehind_BatchesAreSmallWhileSeveralNamespacesWork(t *testing.T) {
-	h := lazy(t)
+	h := buffering(t)
 	graph, jobs := fsmtest.Chain(t, 1), 0
 	submit := func(namespace string) {
 		jobs++
@@ -189,17 +191,17 @@ func TestBehind_BatchesAreSmallWhileSeveralNamespacesWork(t *testing.T) {
 	}
 	batch := func() int {
 		before := jobs
-		for submit("loud"); h.M.Behind(); {
-			submit("loud")
+		for submit("noisy"); h.M.Behind(); {
+			submit("noisy")
 		}
 		return jobs - before
 	}
 	alone := batch()
-	submit("calm")
+	submit("quiet")
 	h.M.Settle()
 	beside := batch()
 	for range 100 {
-		submit("loud")
+		submit("noisy")
 		h.M.Settle()
 	}
 	if again := batch(); beside > alone/10 || again < alone*9/10 {

@@ -140,7 +140,8 @@ func retriedItems(list dag.Expr, input string, itemBytes int) func(*workload, in
 			if want := itemOf(int(g.Task.Shard), itemBytes); in != want {
 				w.T.Fatalf("%s has the input %.20s, want %.20s", g.Task, in, want)
 			}
-			if failures++; failures <= 2*n {
+			failures++
+			if failures <= 2*n {
 				return fsmtest.Failure(g, "no", false)
 			}
 			return succeed(g, in)
@@ -245,7 +246,8 @@ func (w *workload) each(n int, command func(i int) *fsmpb.Command) {
 	w.T.Helper()
 	var cmds []*fsmpb.Command
 	for i := range n {
-		if cmds = append(cmds, command(i)); len(cmds) == 10 || i == n-1 {
+		cmds = append(cmds, command(i))
+		if len(cmds) == 10 || i == n-1 {
 			w.do(cmds...)
 			cmds = nil
 		}
@@ -277,7 +279,8 @@ func (w *workload) work(tasks int, run func(g kernel.Grant, input string) *fsmpb
 	w.T.Helper()
 	w.do(fsmtest.OpenWorker("w", 8, kinds...))
 	for done, retried := 0, false; done < tasks; {
-		if w.wait(60_000); len(w.grants) == 0 && !retried {
+		w.wait(60_000)
+		if len(w.grants) == 0 && !retried {
 			w.do(fsmtest.Retry(fsmtest.JobID("j")))
 			retried = true
 			continue

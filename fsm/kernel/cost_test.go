@@ -44,7 +44,7 @@ var costs = map[string]cost{
 func TestCost_NothingHasBecomeDearer(t *testing.T) {
 	got := map[string]cost{
 		"submit":            costOfSubmit(t, func(*fsmpb.SubmitJob) {}),
-		"submit, bounded":   costOfSubmit(t, func(*fsmpb.SubmitJob) {}, kernel.FinishUpgrade(kernel.Version), bounded()),
+		"submit, bounded":   costOfSubmit(t, func(*fsmpb.SubmitJob) {}, kernel.FinishUpgrade(kernel.Version), setAllQuotas()),
 		"submit, with keys": costOfSubmit(t, func(c *fsmpb.SubmitJob) { c.Key = fmt.Sprintf("key-%x", c.Job[8:]) }),
 		"complete, next":    costOfChain(t, 1),
 		"step of a chain":   costOfChain(t, 10),
@@ -116,7 +116,7 @@ func (x *meter) reset() { x.cost, x.mallocs = cost{}, 0 }
 
 const costRounds = 10
 
-func bounded() *fsmpb.Command {
+func setAllQuotas() *fsmpb.Command {
 	n, bytes := uint64(1_000_000), uint64(1<<40)
 	return &fsmpb.Command{Kind: &fsmpb.Command_SetNamespace{SetNamespace: &fsmpb.SetNamespace{Name: "default", Jobs: &n, Bytes: &bytes, Slots: &n, Rate: &fsmpb.Rate{N: n, PeriodMs: 1000}}}}
 }

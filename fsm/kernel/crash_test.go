@@ -124,7 +124,7 @@ func crashOnce(t *testing.T, seed uint64, log []kernel.LogEntry, hashes []string
 func crashLog(t *testing.T) []kernel.LogEntry {
 	h := fsmtest.NewHarness(t)
 	h.M.Opts.CheckInvariants = false
-	up, v := fsmtest.Upload("big", make600k())
+	up, v := fsmtest.Upload("big", largeNumber())
 	h.Apply(fsmtest.OpenWorker("w", 3, "t", "u", "sum"))
 	for i := range 6 {
 		c := fsmtest.Submit(fmt.Sprint("j", i), fsmtest.Graphs(t)[i%6], `[1,2,3]`)
@@ -156,7 +156,7 @@ func crashLog(t *testing.T) []kernel.LogEntry {
 	return h.Log
 }
 
-func make600k() []byte {
+func largeNumber() []byte {
 	b := make([]byte, 600_000)
 	for i := range b {
 		b[i] = '1'

@@ -93,7 +93,8 @@ func TestDelay_UntilADate(t *testing.T) {
 		if want > 0 {
 			h.Reopen()
 			h.Apply(fsmtest.Cancel(fsmtest.JobID("a")))
-			if r = h.Apply(fsmtest.Retry(fsmtest.JobID("a"))); len(r.Grants) > 0 {
+			r = h.Apply(fsmtest.Retry(fsmtest.JobID("a")))
+			if len(r.Grants) > 0 {
 				t.Errorf("%s: a retry does not wait for the date", date)
 			}
 			h.Now = r.NextDueMS

@@ -20,9 +20,9 @@ func queueLimit(kind fsmpb.LimitKind, n uint64, period int64, per bool) *fsmpb.L
 }
 
 const (
-	rateLimit    = fsmpb.LimitKind_LIMIT_KIND_RATE
-	windowLimit  = fsmpb.LimitKind_LIMIT_KIND_WINDOW
-	concurrently = fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY
+	rateLimit        = fsmpb.LimitKind_LIMIT_KIND_RATE
+	windowLimit      = fsmpb.LimitKind_LIMIT_KIND_WINDOW
+	concurrencyLimit = fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY
 )
 
 // TestLimits_AreNeverExceededInAnyWindow checks guarantee 10 against the start times of all
@@ -46,7 +46,7 @@ func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
 				}
 				starts[p] = append(starts[p], s.H.Now)
 			}
-			if l.Kind != concurrently {
+			if l.Kind != concurrencyLimit {
 				return
 			}
 			held := make(map[string]uint64)
@@ -56,7 +56,8 @@ func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
 					if l.PerPartition {
 						p = parts[g.Task.Job]
 					}
-					if held[p]++; held[p] > l.N {
+					held[p]++
+					if held[p] > l.N {
 						rt.Fatalf("%d leases in %q, the limit is %d", held[p], p, l.N)
 					}
 				}
@@ -104,13 +105,13 @@ func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
 			"snapshot": s.Snapshot,
 		})
 		for part, times := range starts {
-			within(rt, l, part, times)
+			checkWindows(rt, l, part, times)
 		}
 	})
 }
 
 // checkWindows checks a rate or window limit over every interval between two start times.
-func within(t *rapid.T, l *fsmpb.Limit, part string, times []int64) {
+func checkWindows(t *rapid.T, l *fsmpb.Limit, part string, times []int64) {
 	for i := range times {
 		for k := i; k < len(times); k++ {
 			n, span := uint64(k-i+1), times[k]-times[i]
@@ -285,7 +286,8 @@ func TestSetLimit_ARaisedRateHoldsAtOnce(t *testing.T) {
 			t.Fatalf("granted %v, due in %d", got, r.NextDueMS-h.Now)
 		}
 		h.Now += 10
-		if r = h.Apply(fsmtest.SetLimitOf(queueLimit(rateLimit, 10, 1000, part != ""))); len(r.Grants) > 0 || r.NextDueMS != h.Now+100 {
+		r = h.Apply(fsmtest.SetLimitOf(queueLimit(rateLimit, 10, 1000, part != "")))
+		if len(r.Grants) > 0 || r.NextDueMS != h.Now+100 {
 			t.Fatalf("granted %v, due in %d, want 100", r.Grants, r.NextDueMS-h.Now)
 		}
 		h.Reopen()

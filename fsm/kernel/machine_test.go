@@ -148,7 +148,8 @@ func TestFailTask_RetriesThenDies(t *testing.T) {
 			t.Fatalf("after attempt %d: due %d, now %d", attempt, r.NextDueMS, h.Now)
 		}
 		h.Now = r.NextDueMS - 1
-		if r = h.Apply(); len(r.Grants) != 0 {
+		r = h.Apply()
+		if len(r.Grants) != 0 {
 			t.Fatal("granted before its backoff was over")
 		}
 		h.Now++
@@ -159,7 +160,8 @@ func TestFailTask_RetriesThenDies(t *testing.T) {
 		t.Fatalf("%+v", j)
 	}
 	h.Replay(2)
-	if r = h.Apply(fsmtest.Retry(fsmtest.JobID("a"))); len(r.Grants) != 1 || r.Grants[0].Attempt != 1 {
+	r = h.Apply(fsmtest.Retry(fsmtest.JobID("a")))
+	if len(r.Grants) != 1 || r.Grants[0].Attempt != 1 {
 		t.Fatalf("retried: %+v", r)
 	}
 	h.Run(t, r, fsmtest.Work)

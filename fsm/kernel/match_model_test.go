@@ -48,7 +48,7 @@ type naiveTask struct {
 	order      int   // sequence number of its place in the queue
 	since      int64
 	waiting    bool
-	exact      bool  // something depends on its start time, so it must not be prefetched
+	noPrefetch bool  // something depends on its start time, so it must not be prefetched
 	due        int64 // end of its retry backoff, or 0
 }
 
@@ -69,7 +69,7 @@ type naiveSession struct {
 	away     bool
 	pass     uint64
 	passes   []uint64
-	ahead    []uint64 // prefetch allowance per queue
+	prefetch []uint64 // prefetch allowance per queue
 	leases   []*naiveLease
 }
 
@@ -128,7 +128,7 @@ func (n *naive) room(l *naiveLimit, part string) bool {
 }
 
 // recordStart counts a start against a limit.
-func (n *naive) took(l *naiveLimit, part string) {
+func (n *naive) recordStart(l *naiveLimit, part string) {
 	key := l.key(part)
 	l.times[key] = append(l.times[key], n.now)
 	at := big.NewRat(n.now, 1)
@@ -225,7 +225,7 @@ func (n *naive) grant(t *naiveTask, s *naiveSession) string {
 	}
 	for _, l := range n.limits {
 		if l.on(t.q.name, t.kind) {
-			n.took(l, t.part)
+			n.recordStart(l, t.part)
 		}
 	}
 	s.leases = append(s.leases, &naiveLease{task: t})
@@ -254,16 +254,16 @@ func (s *naiveSession) free(q string) uint64 {
 	case s.shared > 0:
 		return s.shared - min(s.shared, uint64(len(s.leases)))
 	}
-	return s.slots[i] + s.ahead[i] - min(s.slots[i]+s.ahead[i], s.used(q))
+	return s.slots[i] + s.prefetch[i] - min(s.slots[i]+s.prefetch[i], s.used(q))
 }
 
 func (t *naiveTask) suits(s *naiveSession) bool { return slices.Contains(s.kinds, t.kind) }
 
 // mayPrefetch reports whether a queue's tasks may wait in workers. They may not if a limit or a
 // deadline depends on when one of them starts.
-func (n *naive) ahead(q *naiveQueue) bool {
+func (n *naive) mayPrefetch(q *naiveQueue) bool {
 	return !slices.ContainsFunc(n.tasks, func(t *naiveTask) bool {
-		return t.q == q && t.waiting && (t.exact || slices.ContainsFunc(n.limits, func(l *naiveLimit) bool { return l.on(q.name, t.kind) }))
+		return t.q == q && t.waiting && (t.noPrefetch || slices.ContainsFunc(n.limits, func(l *naiveLimit) bool { return l.on(q.name, t.kind) }))
 	})
 }
 
@@ -298,12 +298,12 @@ func (n *naive) matchOwn() (grants []string) {
 		for _, q := range n.queues {
 			var own []*naiveSession
 			for _, s := range n.sessions {
-				if s.shared == 0 && s.free(q.name) > 0 && (s.idle(q.name) > 0 || n.ahead(q)) {
+				if s.shared == 0 && s.free(q.name) > 0 && (s.idle(q.name) > 0 || n.mayPrefetch(q)) {
 					own = append(own, s)
 				}
 			}
 			t := n.first(q, own)
-			if t != nil && (best == nil || n.joint() && cmp.Or(cmp.Compare(t.rank(), best.rank()), cmp.Compare(t.order, best.order)) < 0) {
+			if t != nil && (best == nil || n.hasTaskLimit() && cmp.Or(cmp.Compare(t.rank(), best.rank()), cmp.Compare(t.order, best.order)) < 0) {
 				best, takers = t, own
 			}
 		}
@@ -342,7 +342,7 @@ func (n *naive) matchShared() (grants []string) {
 }
 
 // hasTaskLimit reports whether queues compete for a limit on a task type.
-func (n *naive) joint() bool {
+func (n *naive) hasTaskLimit() bool {
 	return slices.ContainsFunc(n.limits, func(l *naiveLimit) bool { return l.l.Scope == fsmpb.LimitScope_LIMIT_SCOPE_TASK })
 }
 
@@ -402,7 +402,7 @@ func (n *naive) forget() {
 }
 
 // lockstep applies the same commands to the machine and to the model.
-type duel struct {
+type lockstep struct {
 	s      *fsmtest.Script
 	m      *naive
 	n      int
@@ -410,12 +410,12 @@ type duel struct {
 	effect []func(a kernel.Answer)
 }
 
-func (d *duel) add(c *fsmpb.Command, effect func(a kernel.Answer)) {
+func (d *lockstep) add(c *fsmpb.Command, effect func(a kernel.Answer)) {
 	d.cmds, d.effect = append(d.cmds, c), append(d.effect, effect)
 }
 
 // flush applies the added commands as one entry, and compares the grants.
-func (d *duel) flush(t *rapid.T) {
+func (d *lockstep) flush(t *rapid.T) {
 	h := d.s.H
 	d.m.now = h.Now
 	r := h.Apply(d.cmds...)
@@ -446,7 +446,7 @@ func (d *duel) flush(t *rapid.T) {
 	d.m.forget()
 }
 
-func (d *duel) maybeFlush(t *rapid.T) {
+func (d *lockstep) maybeFlush(t *rapid.T) {
 	if rapid.IntRange(0, 2).Draw(t, "together") > 0 {
 		d.flush(t)
 	}
@@ -457,7 +457,7 @@ func (d *duel) maybeFlush(t *rapid.T) {
 // commands, clock jumps, restarts and snapshot restores.
 func TestMatch_GrantsEqualTheNaiveModel(t *testing.T) {
 	fixedseed.Check(t, fullRun, func(rt *rapid.T) {
-		d := &duel{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
+		d := &lockstep{s: fsmtest.NewScript(t, rt), m: &naive{pauses: make(map[[2]string]int64)}}
 		defer func() { d.s.H.M.Close() }()
 		defer func(was int) { kernel.IndexedClasses = was }(kernel.IndexedClasses)
 		kernel.IndexedClasses = rapid.SampledFrom([]int{0, 3, kernel.IndexedClasses}).Draw(rt, "classes without an index")
@@ -479,13 +479,13 @@ func TestMatch_GrantsEqualTheNaiveModel(t *testing.T) {
 	})
 }
 
-func (d *duel) time(t *rapid.T) {
+func (d *lockstep) time(t *rapid.T) {
 	d.flush(t)
 	d.s.H.Now += rapid.SampledFrom([]int64{1, 100, 100, 200, 300, 400, 1000, 5000}).Draw(t, "ms")
 	d.flush(t)
 }
 
-func (d *duel) submit(t *rapid.T) {
+func (d *lockstep) submit(t *rapid.T) {
 	for range rapid.IntRange(1, 8).Draw(t, "jobs") {
 		d.n++
 		name := fmt.Sprint("job", d.n)
@@ -499,7 +499,8 @@ func (d *duel) submit(t *rapid.T) {
 			step.Options.PartitionBy, step.Options.Priority = "/p", uint8(task.prio+1)
 			input, o = fmt.Sprintf(`{"p":%q}`, task.part), &fsmpb.JobOptions{Partition: "w"}
 		}
-		switch task.exact = true; rapid.IntRange(0, 9).Draw(t, "start") {
+		task.noPrefetch = true
+		switch rapid.IntRange(0, 9).Draw(t, "start") {
 		case 0:
 			step.Options.QueueWaitMS = 1 << 36
 		case 1:
@@ -507,7 +508,7 @@ func (d *duel) submit(t *rapid.T) {
 		case 2:
 			o.Unique = &fsmpb.Unique{Key: name, Scope: fsmpb.Unique_UNTIL_START}
 		default:
-			task.exact = false
+			task.noPrefetch = false
 		}
 		c := fsmtest.Submit(name, fsmtest.Build(d.s.H.T, "one", func(b *dag.Builder) { b.Output(b.Task("s", step)) }), input)
 		c.GetSubmitJob().Options, _ = proto.Marshal(o)
@@ -519,7 +520,7 @@ func (d *duel) submit(t *rapid.T) {
 	d.maybeFlush(t)
 }
 
-func (d *duel) open(t *rapid.T) {
+func (d *lockstep) open(t *rapid.T) {
 	d.flush(t)
 	if len(d.m.sessions) > 4 {
 		t.Skip()
@@ -537,7 +538,9 @@ func (d *duel) open(t *rapid.T) {
 	o.Queues = nil
 	for _, q := range s.queues {
 		n := rapid.IntRange(1, 3).Draw(t, "slots")
-		s.slots, s.passes, s.ahead = append(s.slots, uint64(n)), append(s.passes, 0), append(s.ahead, 0)
+		s.slots = append(s.slots, uint64(n))
+		s.passes = append(s.passes, 0)
+		s.prefetch = append(s.prefetch, 0)
 		o.Queues = append(o.Queues, &fsmpb.QueueSlots{Queue: q, Slots: uint32(n)})
 	}
 	d.add(c, func(a kernel.Answer) {
@@ -547,11 +550,11 @@ func (d *duel) open(t *rapid.T) {
 	d.flush(t)
 }
 
-func (d *duel) drop(s *naiveSession, l *naiveLease) {
+func (d *lockstep) drop(s *naiveSession, l *naiveLease) {
 	s.leases = slices.DeleteFunc(s.leases, func(x *naiveLease) bool { return x == l })
 }
 
-func (d *duel) close(t *rapid.T) {
+func (d *lockstep) close(t *rapid.T) {
 	d.flush(t)
 	if len(d.m.sessions) == 0 || rapid.IntRange(0, 2).Draw(t, "rarely") > 0 {
 		t.Skip()
@@ -571,7 +574,7 @@ func (d *duel) close(t *rapid.T) {
 	d.flush(t)
 }
 
-func (d *duel) drain(t *rapid.T) {
+func (d *lockstep) drain(t *rapid.T) {
 	if len(d.m.sessions) == 0 || rapid.IntRange(0, 3).Draw(t, "rarely") > 0 {
 		t.Skip()
 	}
@@ -581,7 +584,7 @@ func (d *duel) drain(t *rapid.T) {
 	d.flush(t)
 }
 
-func (d *duel) away(t *rapid.T) {
+func (d *lockstep) away(t *rapid.T) {
 	if len(d.m.sessions) == 0 || rapid.Bool().Draw(t, "rarely") {
 		t.Skip()
 	}
@@ -592,7 +595,7 @@ func (d *duel) away(t *rapid.T) {
 	d.flush(t)
 }
 
-func (d *duel) prefetch(t *rapid.T) {
+func (d *lockstep) prefetch(t *rapid.T) {
 	if len(d.m.sessions) == 0 {
 		t.Skip()
 	}
@@ -605,13 +608,13 @@ func (d *duel) prefetch(t *rapid.T) {
 	n := rapid.IntRange(0, 3).Draw(t, "tasks")
 	d.add(fsmtest.Prefetch(s.id, s.queues[i], n), func(a kernel.Answer) {
 		if a.Refusal == nil {
-			s.ahead[i] = uint64(n)
+			s.prefetch[i] = uint64(n)
 		}
 	})
 	d.flush(t)
 }
 
-func (d *duel) report(t *rapid.T) {
+func (d *lockstep) report(t *rapid.T) {
 	d.flush(t)
 	type held struct {
 		s *naiveSession
@@ -664,7 +667,7 @@ func (d *duel) report(t *rapid.T) {
 	d.flush(t)
 }
 
-func (d *duel) cancel(t *rapid.T) {
+func (d *lockstep) cancel(t *rapid.T) {
 	d.flush(t)
 	if len(d.m.tasks) == 0 {
 		t.Skip()
@@ -682,7 +685,7 @@ func (d *duel) cancel(t *rapid.T) {
 	d.flush(t)
 }
 
-func (d *duel) setQueue(t *rapid.T) {
+func (d *lockstep) setQueue(t *rapid.T) {
 	q := rapid.SampledFrom(d.m.queues).Draw(t, "queue")
 	c := &fsmpb.SetQueue{Namespace: "default", Queue: q.name}
 	part, w := rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "partition"), rapid.IntRange(0, 4).Draw(t, "weight")
@@ -699,7 +702,7 @@ func (d *duel) setQueue(t *rapid.T) {
 	d.maybeFlush(t)
 }
 
-func (d *duel) pause(t *rapid.T) {
+func (d *lockstep) pause(t *rapid.T) {
 	q := rapid.SampledFrom(d.m.queues).Draw(t, "queue")
 	c := &fsmpb.Command{Kind: &fsmpb.Command_PauseQueue{PauseQueue: &fsmpb.PauseQueue{Namespace: "default", Queue: q.name}}}
 	paused := rapid.IntRange(0, 2).Draw(t, "paused") == 0
@@ -713,7 +716,7 @@ func (d *duel) pause(t *rapid.T) {
 // setLimit sets a limit. It avoids two cases in which the model would differ: a window's period
 // never changes, because the machine forgets starts outside it, and n divides a rate's period,
 // because the machine rounds when n changes.
-func (d *duel) setLimit(t *rapid.T) {
+func (d *lockstep) setLimit(t *rapid.T) {
 	if len(d.m.limits) > 3 {
 		t.Skip()
 	}
@@ -742,13 +745,13 @@ func (d *duel) setLimit(t *rapid.T) {
 	d.maybeFlush(t)
 }
 
-func (d *duel) limit(l *fsmpb.Limit) int {
+func (d *lockstep) limit(l *fsmpb.Limit) int {
 	return slices.IndexFunc(d.m.limits, func(x *naiveLimit) bool {
 		return x.l.Scope == l.Scope && x.l.Name == l.Name && x.l.Kind == l.Kind && x.l.PerPartition == l.PerPartition
 	})
 }
 
-func (d *duel) deleteLimit(t *rapid.T) {
+func (d *lockstep) deleteLimit(t *rapid.T) {
 	d.flush(t)
 	if len(d.m.limits) == 0 {
 		t.Skip()

@@ -11,7 +11,7 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-func pausing(t *testing.T, slots uint32) *fsmtest.Harness {
+func harnessWithWorker(t *testing.T, slots uint32) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", slots, "t", "u", "sum"))
 	return h
@@ -27,7 +27,7 @@ func granted(r *kernel.Result) string {
 }
 
 func TestPauseJob_NothingBegins_AndWhatRunsEnds(t *testing.T) {
-	h, job := pausing(t, 2), fsmtest.JobID("a")
+	h, job := harnessWithWorker(t, 2), fsmtest.JobID("a")
 	r := h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, dag.Options{MaxParallel: 2, Retry: dag.Retry{MaxAttempts: 2, FirstMS: 100, CrashLimit: 2}}), `[1,2,3]`))
 	first, second := r.Grants[0], r.Grants[1]
 	h.Apply(fsmtest.Pause(job, ""), fsmtest.Pause(job, ""))
@@ -56,7 +56,7 @@ func TestPauseJob_NothingBegins_AndWhatRunsEnds(t *testing.T) {
 }
 
 func TestPauseJob_BeforeAStep(t *testing.T) {
-	h, job := pausing(t, 9), fsmtest.JobID("a")
+	h, job := harnessWithWorker(t, 9), fsmtest.JobID("a")
 	r := h.Apply(fsmtest.Submit("a", fsmtest.Family(t), `1`), fsmtest.Pause(job, "job"), fsmtest.Pause(job, "b"))
 	r = h.Apply(fsmtest.Complete(r.Grants[0], `1`))
 	if granted(r) != "" || h.Job(job).Halt.At != "job" {
@@ -64,7 +64,8 @@ func TestPauseJob_BeforeAStep(t *testing.T) {
 	}
 	h.Refused(fsmtest.Pause(job, "a"), kernel.CodeConflict)
 	h.Refused(fsmtest.Pause(job, "none"), kernel.CodeNotFound)
-	if r = h.Apply(fsmtest.Resume(job)); granted(r) != "middle/a" {
+	r = h.Apply(fsmtest.Resume(job))
+	if granted(r) != "middle/a" {
 		t.Fatalf("resumed with %s", granted(r))
 	}
 	for len(r.Grants) > 0 {
@@ -81,7 +82,7 @@ func TestPauseJob_BeforeAStep(t *testing.T) {
 }
 
 func TestPauseJob_TimeLimitsStandStill(t *testing.T) {
-	h, job := pausing(t, 9), fsmtest.JobID("a")
+	h, job := harnessWithWorker(t, 9), fsmtest.JobID("a")
 	c := fsmtest.Submit("a", fsmtest.Listening(t), `[1]`)
 	c.GetSubmitJob().Options = []byte{0x60, 0x88, 0x27} // timeout_ms: 5000
 	h.Apply(c)

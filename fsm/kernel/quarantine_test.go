@@ -85,7 +85,8 @@ func (b *buggy) finish(want ...string) {
 			if _, err := m.Apply(entries); err != nil {
 				b.T.Fatal(err)
 			}
-			if calls++; replica.restartEvery > 0 && calls%replica.restartEvery == 0 {
+			calls++
+			if replica.restartEvery > 0 && calls%replica.restartEvery == 0 {
 				if err := m.Close(); err != nil {
 					b.T.Fatal(err)
 				}
@@ -117,7 +118,7 @@ func (b *buggy) wantQuarantined(job string) {
 }
 
 // incidentFor formats an incident about a job as buggy records it.
-func about(operation, action, job string) string {
+func incidentFor(operation, action, job string) string {
 	return fmt.Sprintf("%s: %s job %s", operation, action, fsmtest.JobID(job))
 }
 
@@ -168,7 +169,7 @@ func TestQuarantine_ACommandCostsItsJob(t *testing.T) {
 	if err := errors.Join(err, v.Close()); err != nil || all.Total[kernel.ActionQuarantined] != 1 || len(all.Recent) != 1 || all.Recent[0].Index != r.Index {
 		t.Errorf("the stored incidents are %+v (%v)", all, err)
 	}
-	b.finish(about("CompleteTask", "quarantined", "bad"))
+	b.finish(incidentFor("CompleteTask", "quarantined", "bad"))
 
 	b.bugs = nil // as after an upgrade that fixes the bug
 	b.Run(t, b.Apply(fsmtest.Retry(fsmtest.JobID("bad"))), fsmtest.Work)
@@ -188,7 +189,7 @@ func TestQuarantine_ATimerCostsItsJob(t *testing.T) {
 	for _, job := range []string{"a", "z", "new"} {
 		b.wantState(job, record.JobSuccess)
 	}
-	b.finish(about("retry timer", "quarantined", "bad"))
+	b.finish(incidentFor("retry timer", "quarantined", "bad"))
 }
 
 // Quarantining many faulty jobs at the head of a queue is spread over several entries.
@@ -196,7 +197,7 @@ func TestQuarantine_DispatchCostsItsJob(t *testing.T) {
 	var bad, want []string
 	for i := range 11 {
 		bad = append(bad, fmt.Sprint("bad", i))
-		want = append(want, about("dispatch", "quarantined", bad[i]))
+		want = append(want, incidentFor("dispatch", "quarantined", bad[i]))
 	}
 	b := newBuggy(t, panicsIn("dispatch", bad...))
 	b.Apply(submitChains(t, 2, slices.Concat([]string{"first"}, bad, []string{"last"})...)...)
@@ -228,7 +229,7 @@ func TestQuarantine_AMapWithPrefetchedItems(t *testing.T) {
 		wantRefusal(t, b.Apply(fsmtest.Complete(g, `1`)).Answers[0], kernel.CodeCanceled)
 	}
 	b.wantQuarantined("bad")
-	b.finish(about("CompleteItems", "quarantined", "bad"))
+	b.finish(incidentFor("CompleteItems", "quarantined", "bad"))
 }
 
 func TestQuarantine_ACommandOfNoJobIsRejected(t *testing.T) {
@@ -279,7 +280,7 @@ func TestQuarantine_AFinishedJobKeepsItsOutcome(t *testing.T) {
 	if err := b.M.Check(); err != nil {
 		t.Error(err)
 	}
-	b.finish(about("retry timer", "dropped", "done"))
+	b.finish(incidentFor("retry timer", "dropped", "done"))
 }
 
 // damages returns a bug that changes the first step of the named jobs whenever a LogTask is
@@ -314,7 +315,7 @@ func TestQuarantine_ASessionWithDamagedJobsCloses(t *testing.T) {
 	var want []string
 	for _, job := range slices.Backward(bad) {
 		b.wantQuarantined(job)
-		want = append(want, about("CloseSession", "quarantined", job))
+		want = append(want, incidentFor("CloseSession", "quarantined", job))
 	}
 	for _, job := range []string{"a", "m", "z"} {
 		b.wantState(job, record.JobSuccess)
@@ -362,9 +363,9 @@ func TestQuarantine_DamagedRecordsAreTornDown(t *testing.T) {
 				if a := b.Apply(fsmtest.Purge(fsmtest.JobID("bad"))).Answers[0]; a.Refusal != nil {
 					t.Error(a.Refusal)
 				}
-				want := []string{about("CancelJob", "quarantined", "bad")}
+				want := []string{incidentFor("CancelJob", "quarantined", "bad")}
 				if really == record.TaskPending && claimed == record.TaskSuccess { // no record points to its queue entry
-					want = append(want, about("dispatch", "dropped", "bad"))
+					want = append(want, incidentFor("dispatch", "dropped", "bad"))
 				}
 				b.finish(want...)
 			})

@@ -66,7 +66,8 @@ func TestRace_GoesOnWithEnough(t *testing.T) {
 				t.Errorf("%s\nwant %s", got, c.states)
 			}
 			if c.result == "" {
-				if r = h.Apply(fsmtest.Retry(j.ID)); len(r.Grants) != 3 {
+				r = h.Apply(fsmtest.Retry(j.ID))
+				if len(r.Grants) != 3 {
 					t.Errorf("a retry grants %d tasks", len(r.Grants))
 				}
 			} else if out := h.Result(j.ID); out != c.result {

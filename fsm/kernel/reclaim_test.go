@@ -154,7 +154,8 @@ func TestReclaim_BoundsTheScansOfContinueAsNewWithAMap(t *testing.T) {
 		}
 	}
 	// Without flushes, the second half skips three times as much as the first.
-	if t.Log(skipped); skipped[1] > skipped[0]*3/2 {
+	t.Log(skipped)
+	if skipped[1] > skipped[0]*3/2 {
 		t.Errorf("skipped %d entries in the first half of the runs, and %d in the second", skipped[0], skipped[1])
 	}
 }

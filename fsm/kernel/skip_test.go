@@ -14,7 +14,7 @@ import (
 
 // completeTasks completes every granted task with the result [1,2]. It returns the steps that ran,
 // in order and without consecutive repeats.
-func runAll(h *fsmtest.Harness, r *kernel.Result) (ran []string) {
+func completeTasks(h *fsmtest.Harness, r *kernel.Result) (ran []string) {
 	for n := 0; n < 100; n++ {
 		var next []kernel.Grant
 		for _, g := range r.Grants {
@@ -47,7 +47,7 @@ func TestChoose_TakesOneWayAndSkipsTheOther(t *testing.T) {
 	} {
 		h := fsmtest.NewHarness(t)
 		h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t", "u", "sum"))
-		ran := runAll(h, h.Apply(fsmtest.Submit("a", fsmtest.Choosing(t), input)))
+		ran := completeTasks(h, h.Apply(fsmtest.Submit("a", fsmtest.Choosing(t), input)))
 		if diff := cmp.Diff(want.ran, ran); diff != "" {
 			t.Error(input, diff)
 		}
@@ -106,7 +106,7 @@ func TestChoose_WhatCannotDecideFailsTheJob(t *testing.T) {
 	})
 	h := fsmtest.NewHarness(t)
 	h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t"))
-	runAll(h, h.Apply(fsmtest.Submit("a", g, `1`)))
+	completeTasks(h, h.Apply(fsmtest.Submit("a", g, `1`)))
 	if j := h.Job(fsmtest.JobID("a")); j.State != record.JobFailure || j.Steps[1].State != record.TaskDead || j.Error.Err.Type != "fanfold.BadCondition" {
 		t.Fatalf("job is %s with %+v", j.State, j.Error)
 	}

@@ -96,8 +96,10 @@ func (f *fleet) run(untilMS int64) {
 				next, first = r.endMS, i
 			}
 		}
-		if f.h.Now = max(f.h.Now, next); first < 0 {
-			if f.apply(); next == untilMS {
+		f.h.Now = max(f.h.Now, next)
+		if first < 0 {
+			f.apply()
+			if next == untilMS {
 				return
 			}
 		} else if r := f.runs[first]; r.poison {
@@ -181,7 +183,8 @@ func TestSuspects_OldWorkersKeepTheirCounting(t *testing.T) {
 	f := fleet{h: atLatestVersion(t), slots: 4, old: true}
 	f.start()
 	f.submit(oneTask(t, "t", dag.Options{}), 4_000, 4_000, 4_000, -500)
-	if f.run(f.h.Now + 3_600_000); f.h.M.State.JobsFailed != 4 || f.kills != 3 {
+	f.run(f.h.Now + 3_600_000)
+	if f.h.M.State.JobsFailed != 4 || f.kills != 3 {
 		t.Errorf("%d jobs failed after %d kills", f.h.M.State.JobsFailed, f.kills)
 	}
 }
@@ -212,7 +215,8 @@ func TestSuspects_MassLossDoesNotDelayRecovery(t *testing.T) {
 		for i, s := range sessions {
 			sessions[i] = f.kill(s)
 		}
-		if f.run(f.h.Now + 1_000); len(f.runs) != 30 {
+		f.run(f.h.Now + 1_000)
+		if len(f.runs) != 30 {
 			t.Errorf("%d of 30 tasks run a second after loss %d", len(f.runs), round+1)
 		}
 	}
@@ -225,7 +229,8 @@ func TestSuspects_WaitingForATrial(t *testing.T) {
 	session := f.start()
 	f.submit(oneTask(t, "t", dag.Options{Retry: dag.Retry{CrashLimit: 2}}), slices.Repeat([]int{600_000}, 20)...)
 	f.kill(session)
-	if f.run(f.h.Now + 1_000); len(f.runs) != 1 {
+	f.run(f.h.Now + 1_000)
+	if len(f.runs) != 1 {
 		t.Fatalf("%d suspects run at once", len(f.runs))
 	}
 	waiting := slices.DeleteFunc([]record.JobID{fsmtest.JobID("j17"), fsmtest.JobID("j18"), fsmtest.JobID("j19")},
@@ -235,7 +240,8 @@ func TestSuspects_WaitingForATrial(t *testing.T) {
 	}
 	f.apply(pause(false), fsmtest.Cancel(waiting[1]))
 	f.apply(pause(true))
-	if f.run(f.h.Now + 66_000); len(f.runs) != 19 {
+	f.run(f.h.Now + 66_000)
+	if len(f.runs) != 19 {
 		t.Errorf("%d of 19 suspects run after a minute", len(f.runs))
 	}
 	f.h.Replay(5)

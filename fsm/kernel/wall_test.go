@@ -21,7 +21,7 @@ import (
 const hourMS = 3_600_000
 
 // newTwoClockHarness returns a harness whose entries carry both elapsed time and wall-clock time.
-func newHarness2(t testing.TB) *fsmtest.Harness {
+func newTwoClockHarness(t testing.TB) *fsmtest.Harness {
 	h := fsmtest.NewHarness(t)
 	h.Now = 1_000 * hourMS
 	h.Apply(kernel.FinishUpgrade(kernel.Version))
@@ -38,7 +38,7 @@ func timed(t testing.TB, job string, change func(*fsmpb.SubmitJob, *fsmpb.JobOpt
 // Stepping the wall clock does not move a start time or deadline that was given as a duration.
 func TestWall_WhatWaitsForElapsedTimeIsNotMoved(t *testing.T) {
 	for _, jump := range []int64{2 * hourMS, -2 * hourMS} {
-		h := newHarness2(t)
+		h := newTwoClockHarness(t)
 		h.Apply(fsmtest.OpenWorker("w", 10, "t"))
 		h.Apply(timed(t, "in", func(_ *fsmpb.SubmitJob, o *fsmpb.JobOptions) { o.StartInMs = 1_800_000 }))
 		h.Apply(timed(t, "before", func(_ *fsmpb.SubmitJob, o *fsmpb.JobOptions) { o.StartInMs, o.StartWithinMs = 1_800_000, 1000 }))
@@ -58,11 +58,13 @@ func TestWall_ADateGoesByTheWallClock(t *testing.T) {
 	for _, test := range []struct{ jump, after int64 }{
 		{0, 3 * hourMS}, {2 * hourMS, hourMS}, {-2 * hourMS, 5 * hourMS}, {4 * hourMS, 0},
 	} {
-		h := newHarness2(t)
+		h := newTwoClockHarness(t)
 		h.Apply(fsmtest.OpenWorker("w", 10, "t"))
 		at := h.Now + 3*hourMS
 		h.Apply(timed(t, "at", func(c *fsmpb.SubmitJob, o *fsmpb.JobOptions) {
-			c.NotBeforeMs, o.StartWithinMs, o.TimeoutMs = at, 1000, 60_000
+			c.NotBeforeMs = at
+			o.StartWithinMs = 1000
+			o.TimeoutMs = 60_000
 		}))
 		h.Apply(timed(t, "canceled", func(c *fsmpb.SubmitJob, _ *fsmpb.JobOptions) { c.NotBeforeMs = at }))
 		h.Apply(fsmtest.Cancel(fsmtest.JobID("canceled")))
@@ -87,15 +89,17 @@ func TestWall_ADateGoesByTheWallClock(t *testing.T) {
 
 // A job that must start by a date expires when the wall clock reaches it.
 func TestWall_StartBy(t *testing.T) {
-	h := newHarness2(t)
+	h := newTwoClockHarness(t)
 	h.Apply(timed(t, "a", func(_ *fsmpb.SubmitJob, o *fsmpb.JobOptions) { o.StartByMs = h.Now + 3*hourMS }))
 	h.Ahead = 2 * hourMS
 	h.Now += hourMS - 1
-	if h.Apply(); h.Job(fsmtest.JobID("a")).State != record.JobRunning {
+	h.Apply()
+	if h.Job(fsmtest.JobID("a")).State != record.JobRunning {
 		t.Errorf("too early: %+v", h.Job(fsmtest.JobID("a")))
 	}
 	h.Now++
-	if h.Apply(); h.Job(fsmtest.JobID("a")).State != record.JobCanceled {
+	h.Apply()
+	if h.Job(fsmtest.JobID("a")).State != record.JobCanceled {
 		t.Errorf("too late: %+v", h.Job(fsmtest.JobID("a")))
 	}
 }
@@ -130,7 +134,7 @@ func TestWall_TimersOfVersion1GoOn(t *testing.T) {
 
 // Stepping the wall clock never makes an interval schedule run early, late or twice.
 func TestSchedule_AnIntervalGoesByElapsedTime(t *testing.T) {
-	h := newHarness2(t)
+	h := newTwoClockHarness(t)
 	h.Apply(fsmtest.Every(t, "s", 60_000, func(c *fsmpb.SetSchedule) {
 		c.Overlap, c.StartMs = fsmpb.Overlap_OVERLAP_ALLOW, h.Now+60_000
 	}))
@@ -162,7 +166,9 @@ func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 		h.Now = 1000 * hourMS
 		h.Apply(kernel.FinishUpgrade(kernel.Version))
 		h.Apply(fsmtest.Every(t, "s", 0, func(c *fsmpb.SetSchedule) {
-			c.Cron, c.Overlap, c.RetainMs = "* * * * *", fsmpb.Overlap_OVERLAP_ALLOW, 1
+			c.Cron = "* * * * *"
+			c.Overlap = fsmpb.Overlap_OVERLAP_ALLOW
+			c.RetainMs = 1
 			c.Missed, c.MissedMax = fsmpb.Missed(rapid.IntRange(0, 1).Draw(rt, "missed")), 3
 		}), fsmtest.OpenWorker("w", 1000, "t"))
 		made := map[int64]bool{h.Now: true} // the first run comes after the schedule's creation
@@ -170,7 +176,7 @@ func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 			var done []*fsmpb.Command
 			for _, g := range h.Apply().Grants {
 				if made[g.TickMS] {
-					rt.Fatalf("tick %d has two jobs (law 8)", g.TickMS)
+					rt.Fatalf("tick %d has two jobs (guarantee 8)", g.TickMS)
 				}
 				made[g.TickMS] = true
 				fired = append(fired, g.TickMS)
@@ -181,7 +187,7 @@ func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 			}
 			return fired
 		}
-		leaps := 0
+		clockSteps := 0
 		rt.Repeat(map[string]func(*rapid.T){
 			"minutes": func(rt *rapid.T) {
 				for range rapid.IntRange(1, 5).Draw(rt, "n") {
@@ -189,14 +195,14 @@ func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 					wall := h.Now + h.Ahead
 					due := wall - wall%60_000
 					known := made[due]
-					if fired := entry(); !known && leaps <= schedules.PassesMax && !slices.Contains(fired, due) {
+					if fired := entry(); !known && clockSteps <= schedules.PassesMax && !slices.Contains(fired, due) {
 						rt.Fatalf("tick %d has no job; fired %v, schedule %+v", due, fired, h.Schedule("s"))
 					}
 				}
 			},
 			"set": func(rt *rapid.T) {
 				h.Ahead += rapid.SampledFrom([]int64{1, -1, 2, -2, 17, -17, 120, -120}).Draw(rt, "by") * 60_000
-				leaps++
+				clockSteps++
 				entry()
 			},
 			"reopen": func(*rapid.T) { h.Reopen() },
@@ -208,7 +214,7 @@ func TestSchedule_ACronFollowsTheClocksAndNoTickHasTwoJobs(t *testing.T) {
 // When the wall clock is stepped back, all schedules adjust, even if there are too many for one
 // entry.
 func TestSchedule_ManyHearThatTheClockWasSetBack(t *testing.T) {
-	h := newHarness2(t)
+	h := newTwoClockHarness(t)
 	h.M.Opts.CheckInvariants = false
 	const n = 2*schedules.SetBackMax + 10
 	var cmds []*fsmpb.Command
@@ -244,7 +250,7 @@ func TestSchedule_ManyHearThatTheClockWasSetBack(t *testing.T) {
 // TestWall_EveryTimeThatIsShownIsAWallTime searches the results of all views for timestamps that
 // are on the elapsed-time clock.
 func TestWall_EveryTimeThatIsShownIsAWallTime(t *testing.T) {
-	h := newHarness2(t)
+	h := newTwoClockHarness(t)
 	const years = 10 * 365 * 24 * hourMS
 	h.Ahead = years
 	h.Apply(fsmtest.OpenWorker("w", 2, "t"), fsmtest.Every(t, "every", 60_000, nil), fsmtest.Every(t, "cron", 0, func(c *fsmpb.SetSchedule) { c.Cron = "* * * * *" }))
@@ -297,7 +303,8 @@ func TestWall_EveryTimeThatIsShownIsAWallTime(t *testing.T) {
 				t.Fatalf("%s: %v", path, err)
 			}
 			before := seen
-			if look(path, reflect.ValueOf(x)); seen == before {
+			look(path, reflect.ValueOf(x))
+			if seen == before {
 				t.Errorf("%s shows no time", path)
 			}
 		}

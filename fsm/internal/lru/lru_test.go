@@ -34,7 +34,8 @@ func TestCache_EqualsAList(t *testing.T) {
 			order = []int{key}
 			total := sizes[key]
 			for _, k := range others {
-				if total += sizes[k]; total <= limit {
+				total += sizes[k]
+				if total <= limit {
 					order = append(order, k)
 				}
 			}

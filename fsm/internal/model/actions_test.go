@@ -36,7 +36,8 @@ func (g *generator) play(d *driver) {
 		entry = []action{g.action(d)}
 		for !alone[entry[len(entry)-1].Verb] && g.maybe("joined", 25) {
 			a := g.action(d)
-			if a.Joined = true; !alone[a.Verb] {
+			a.Joined = true
+			if !alone[a.Verb] {
 				entry = append(entry, a)
 			}
 		}
@@ -108,10 +109,12 @@ func (g *generator) command(d *driver, j *job) action {
 	case "pause-queue", "resume-queue":
 		a.Job, a.Name = "", pick(g, "default", "other")
 	case "signal", "publish", "answer", "submit-signal":
-		if a.Name = g.signalName(j.workflow); a.Name == "" || a.Verb == "submit-signal" && d.script.Actions[0].Verb != a.Verb {
+		a.Name = g.signalName(j.workflow)
+		if a.Name == "" || a.Verb == "submit-signal" && d.script.Actions[0].Verb != a.Verb {
 			return action{}
 		}
-		if withValue(); a.Verb == "signal" && g.IntN(4) == 0 {
+		withValue()
+		if a.Verb == "signal" && g.IntN(4) == 0 {
 			a.Key = "k"
 		}
 	case "hold":
@@ -121,7 +124,8 @@ func (g *generator) command(d *driver, j *job) action {
 	case "change-step":
 		a.Step = step.Name
 	case "set-parallel", "set-tolerate":
-		if a.Step, a.N = step.Name, 1+g.Int64N(3); step.Kind != dag.StepMap {
+		a.Step, a.N = step.Name, 1+g.Int64N(3)
+		if step.Kind != dag.StepMap {
 			return action{}
 		}
 	case "bind":

@@ -27,10 +27,13 @@ func (w *world) apply(c *Command) {
 		case "note":
 		case "save":
 			if t := l.task; c.Accepted { // a checkpoint revokes the item's other, speculative attempt
-				t.saved, t.unknown, t.leases = true, t.unknown || len(t.leases) > 1, []*lease{l}
+				t.saved = true
+				t.unknown = t.unknown || len(t.leases) > 1
+				t.leases = []*lease{l}
 			}
 		default:
-			if l.returned = c.Verb != "silent"; live {
+			l.returned = c.Verb != "silent"
+			if live {
 				w.attemptEnded(l, c)
 			}
 		}
@@ -101,11 +104,11 @@ func (w *world) apply(c *Command) {
 		// A retried job skips a step at once if it is certain not to run, so a pause before it may
 		// be rejected.
 		mayRun := s != nil && (!j.retried || s.When == nil && j.allPossible(s.reads()))
-		if accepted(!j.ended() && mayRun && s.state == blocked && !s.inherited && s.Kind != dag.StepSome, !j.ended()) && !slices.Contains(j.held, c.Step) {
+		if accepted(!j.ended() && mayRun && s.state == blocked && !s.inherited && s.Kind != dag.StepSome, !j.ended()) && !slices.Contains(j.pauseBefore, c.Step) {
 			if s.state == active && w.choose(j, 2) == 0 == !s.began { // the step is queued, and may count as not yet begun
 				w.pause(j)
 			} else {
-				j.held = append(j.held, c.Step)
+				j.pauseBefore = append(j.pauseBefore, c.Step)
 			}
 		}
 	case "resume":
@@ -114,10 +117,12 @@ func (w *world) apply(c *Command) {
 		}
 	case "start":
 		if accepted(!j.ended() && j.startAt != 0, true) && !j.ended() && j.startAt != 0 {
-			if j.startAt = w.now + c.N; j.startBy != 0 {
+			j.startAt = w.now + c.N
+			if j.startBy != 0 {
 				j.startBy = j.startAt + j.startWithin
 			}
-			if w.startClock(j); c.N == 0 {
+			w.startClock(j)
+			if c.N == 0 {
 				j.startAt = 0
 			}
 		}
@@ -149,7 +154,9 @@ func (w *world) apply(c *Command) {
 
 func (w *world) submit(o *Submission, input any) *job {
 	j := w.newJob(w.unused("A"), o.Graph, input)
-	j.version, j.timeout, j.startWithin = o.Version, o.TimeoutMS, o.StartWithinMS
+	j.version = o.Version
+	j.timeout = o.TimeoutMS
+	j.startWithin = o.StartWithinMS
 	if o.StartInMS > 0 {
 		j.startAt = w.now + o.StartInMS
 	}
@@ -168,10 +175,11 @@ func (w *world) pause(j *job) {
 
 func (w *world) resume(j *job) {
 	if !j.paused {
-		j.held = nil
+		j.pauseBefore = nil
 		return
 	}
-	if j.paused = false; j.deadline != 0 {
+	j.paused = false
+	if j.deadline != 0 {
 		j.deadline += max(0, w.now-max(j.pausedAt, j.clockStart))
 	}
 	for _, s := range j.steps {

@@ -150,7 +150,9 @@ func (d *driver) report(l *lease, a action, m model.Command) []command {
 	l.returned = true
 	c := fsmtest.Failure(g, "failed", a.Verb == "die")
 	f := c.GetFailTask()
-	f.Discard, f.Snooze, f.Timeout = a.Verb == "discard", a.Verb == "snooze", a.Verb == "timeout"
+	f.Discard = a.Verb == "discard"
+	f.Snooze = a.Verb == "snooze"
+	f.Timeout = a.Verb == "timeout"
 	if a.Name != "" {
 		f.Error.Type = a.Name
 	}
@@ -185,7 +187,8 @@ func (d *driver) complete(l *lease, a action) []command {
 			break
 		}
 	}
-	if c.entry = fsmtest.Complete(l.grant, docs[0]); a.Verb == "ok-items" && l.step.Kind == dag.StepMap && !l.revoked {
+	c.entry = fsmtest.Complete(l.grant, docs[0])
+	if a.Verb == "ok-items" && l.step.Kind == dag.StepMap && !l.revoked {
 		c.entry = fsmtest.Together(l.grant, docs...)
 	}
 	return []command{c}

@@ -87,7 +87,8 @@ func (w *world) compensate(j *job) {
 			return
 		}
 		for _, s := range c.steps {
-			if s.undoes.unwound = true; s.undoes.Finally {
+			s.undoes.unwound = true
+			if s.undoes.Finally {
 				s.undoes.state = succeeded
 				continue
 			}
@@ -121,10 +122,14 @@ func (w *world) compensate(j *job) {
 	for _, s := range steps {
 		d := dag.Step{Name: s.Name, Kind: compensateChildren, After: after}
 		if s.Undo != nil {
-			d.Kind, d.Task, d.Options = s.Kind, s.Undo.Task, s.Undo.Options
+			d.Kind = s.Kind
+			d.Task = s.Undo.Task
+			d.Options = s.Undo.Options
 		}
 		if s.Finally {
-			d.Kind, d.Task, d.Options = s.Kind, s.Task, s.Options
+			d.Kind = s.Kind
+			d.Task = s.Task
+			d.Options = s.Options
 			g.Steps = append(g.Steps, d)
 			continue
 		}
@@ -132,7 +137,11 @@ func (w *world) compensate(j *job) {
 		g.Steps, after = append(g.Steps, d), []string{s.Name}
 	}
 	c := w.newJob(j.name+"!", g, nil)
-	c.compensates, c.whole, c.version, c.queue, j.compensation = j, j.unwind, j.version, j.queue, c
+	c.compensates = j
+	c.whole = j.unwind
+	c.version = j.version
+	c.queue = j.queue
+	j.compensation = c
 	for i, s := range c.steps {
 		s.undoes = steps[i]
 		if f := steps[i]; f.Finally {

@@ -27,20 +27,20 @@ const (
 // driver performs actions on a node, and records what workers and operators see.
 type driver struct {
 	*node
-	script     *script
-	graph      *dag.Graph // as submitted
-	history    model.History
-	ledger     ledger
-	jobs       []*job
-	byID       map[record.JobID]*job
-	leases     []*lease
-	workers    [3]uint64 // sessions; the first has the version v1
-	clock      int64     // in whole units
-	serial     int       // makes values and IDs unique
-	invariants bool      // check the invariants after every entry
-	maxReplays int       // limit for model.Check
-	partly     bool      // the model could judge only a part of the history
-	used       map[string]bool
+	script       *script
+	graph        *dag.Graph // as submitted
+	history      model.History
+	ledger       ledger
+	jobs         []*job
+	byID         map[record.JobID]*job
+	leases       []*lease
+	workers      [3]uint64 // sessions; the first has the version v1
+	clock        int64     // in whole units
+	serial       int       // makes values and IDs unique
+	invariants   bool      // check the invariants after every entry
+	maxReplays   int       // limit for model.Check
+	partlyJudged bool      // the model could judge only a part of the history
+	used         map[string]bool
 }
 
 // job is what the driver knows of a job.
@@ -74,7 +74,8 @@ func (d *driver) openWorker(i int) *fsmpb.Command {
 	d.serial++
 	c := fsmtest.OpenWorker(fmt.Sprint(d.script.Seed, ".", d.serial), 500, "do", "merge", "book", "unbook")
 	o := c.GetOpenSession()
-	if o.Queues = append(o.Queues, &fsmpb.QueueSlots{Queue: "other", Slots: 500}); i == 0 {
+	o.Queues = append(o.Queues, &fsmpb.QueueSlots{Queue: "other", Slots: 500})
+	if i == 0 {
 		o.Version = "v1"
 	}
 	return c
@@ -238,7 +239,8 @@ func (d *driver) observe(round *model.Round, r *kernel.Result) {
 			if j == nil {
 				j = d.discover(seen, look)
 			}
-			if j.view = seen; j.state != seen.State.String() || seen.State == record.JobSuccess {
+			j.view = seen
+			if j.state != seen.State.String() || seen.State == record.JobSuccess {
 				j.state = seen.State.String()
 				state := model.JobState{Job: j.name, State: j.state}
 				if seen.State == record.JobSuccess {
@@ -291,7 +293,9 @@ func (d *driver) discover(seen *view.JobView, look func(record.JobID) *job) *job
 		name += fmt.Sprintf("[%d]", seen.PartItem-1)
 	}
 	j := d.add(seen.ID, d.unused(name), d.script.workflow(seen.Workflow))
-	j.parent, j.detached, j.forked = parent, parent.step(seen.PartStep).Options.Detached, parent.forked
+	j.parent = parent
+	j.detached = parent.step(seen.PartStep).Options.Detached
+	j.forked = parent.forked
 	return j
 }
 

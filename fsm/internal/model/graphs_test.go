@@ -64,7 +64,11 @@ func (g *generator) workflow(depth int) *dag.Graph {
 	for others := slices.Clip(w.Steps); g.maybe("finally", 20); {
 		g.step(w, depth, dag.StepTask, others)
 		s := &w.Steps[len(w.Steps)-1]
-		s.Finally, s.Task, s.Undo, s.Until, s.Options.DelayMS = true, "do", nil, nil, 0
+		s.Finally = true
+		s.Task = "do"
+		s.Undo = nil
+		s.Until = nil
+		s.Options.DelayMS = 0
 	}
 	return w
 }
@@ -210,11 +214,13 @@ func (g *generator) step(w *dag.Graph, depth int, kind dag.StepKind, from []dag.
 		if n := len(w.Steps); n > 0 && w.Steps[n-1].Kind == dag.StepMap && g.IntN(2) == 0 {
 			s.Input = dag.Result(w.Steps[n-1].Name)
 		}
-		if o.FanIn = pick[uint32](g, 2, 2, 3, 0); g.IntN(2) == 0 {
+		o.FanIn = pick[uint32](g, 2, 2, 3, 0)
+		if g.IntN(2) == 0 {
 			s.Merge, s.MergeTypes = "merge", "types"
 		}
 	case dag.StepSignal:
-		if s.Task = pick(g, "x", "y"); g.maybe("within", 35) {
+		s.Task = pick(g, "x", "y")
+		if g.maybe("within", 35) {
 			o.WithinMS, o.LateFails = g.duration(), g.IntN(3) == 0
 		}
 		if g.maybe("subject", 20) {
@@ -222,7 +228,8 @@ func (g *generator) step(w *dag.Graph, depth int, kind dag.StepKind, from []dag.
 		}
 	default:
 		s.Task, o.Detached = g.workflow(depth+1).Name, g.maybe("detached", 15)
-		if o.Settled = g.maybe("settled", 15); !o.Settled && kind == dag.StepJobs && g.maybe("tolerate", 25) {
+		o.Settled = g.maybe("settled", 15)
+		if !o.Settled && kind == dag.StepJobs && g.maybe("tolerate", 25) {
 			o.Tolerate, o.TolerateMilli = g.Uint64N(2), 400
 		}
 		if g.maybe("job timeout", 12) {
@@ -283,7 +290,9 @@ func (g *generator) attemptOptions(o *dag.Options) {
 	case 2, 3:
 		o.HeartbeatMS = unit
 	case 4:
-		r.FactorMilli, r.CapMS, r.JitterPercent = 3000, 2*unit, -1
+		r.FactorMilli = 3000
+		r.CapMS = 2 * unit
+		r.JitterPercent = -1
 	case 5:
 		r.DeadlineMS, r.JitterPercent = unit*3/2, -1
 	case 6:

@@ -137,7 +137,8 @@ func (w *world) grant(g *Grant) {
 	s, t := w.runnable(g)
 	if t == nil {
 		w.finishRound()
-		if s, t = w.runnable(g); t == nil {
+		s, t = w.runnable(g)
+		if t == nil {
 			differ("%s %s[%d] runs, but may not", g.Job, g.Step, g.Shard)
 		}
 	}
@@ -159,7 +160,11 @@ func (w *world) grant(g *Grant) {
 		differ("%s %s[%d] has the key %s again, want a new one", g.Job, g.Step, g.Shard, g.Key)
 	}
 	w.usedKeys[g.Key] = true
-	t.key, t.input, t.state, t.queueLimit, s.began = g.Key, input, running, 0, true
+	t.key = g.Key
+	t.input = input
+	t.state = running
+	t.queueLimit = 0
+	s.began = true
 	t.firstAt = cmp.Or(t.firstAt, w.now)
 	j.startBy = 0
 	l := &lease{step: s, task: t, grantedAt: w.now}
@@ -205,7 +210,8 @@ const VersionWithoutWorkers = "v0"
 func (w *world) compare(r *Round) {
 	for _, n := range r.Revoked {
 		w.explained++
-		if w.leases[n].revoked = true; w.leases[n].live() {
+		w.leases[n].revoked = true
+		if w.leases[n].live() {
 			differ("the attempt of %s %s is revoked, but is still needed", w.leases[n].step.job.name, w.leases[n].step.Name)
 		}
 	}
@@ -219,7 +225,8 @@ func (w *world) compare(r *Round) {
 	// one.
 	w.explained += 1000
 	note := func(format string, args ...any) {
-		if w.explained--; first == nil {
+		w.explained--
+		if first == nil {
 			first = &Difference{Rule: format, Text: fmt.Sprintf(format, args...)}
 		}
 	}

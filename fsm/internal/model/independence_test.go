@@ -24,7 +24,8 @@ func TestModel_UsesOnlyTheDataTypesOfDag(t *testing.T) {
 	exports := map[string]string{}
 	for line := range strings.Lines(string(listed)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if exports[path] = file; strings.HasPrefix(path, "github.com/") && path != dag && !strings.HasSuffix(path, "/model") {
+		exports[path] = file
+		if strings.HasPrefix(path, "github.com/") && path != dag && !strings.HasSuffix(path, "/model") {
 			t.Errorf("the model depends on %s", path)
 		}
 	}
@@ -43,7 +44,8 @@ func TestModel_UsesOnlyTheDataTypesOfDag(t *testing.T) {
 	uses := 0
 	for id, object := range info.Uses {
 		if object.Pkg() != nil && object.Pkg().Path() == dag {
-			if uses++; isFunc(object) {
+			uses++
+			if isFunc(object) {
 				t.Errorf("%s: the model calls %s", fset.Position(id.Pos()), object)
 			}
 		}

@@ -69,7 +69,7 @@ type job struct {
 	unwind, unwound               bool // all its effects must be compensated; all have been
 	reverted                      bool // compensation has undone an effect, so its result is void
 	whole                         bool // a compensation job for a whole job, not just for race losers
-	held                          []string
+	pauseBefore                   []string
 	startAt, startBy, startWithin int64
 	clockStart                    int64 // when its timeout started
 	timeout, deadline, pausedAt   int64
@@ -241,7 +241,9 @@ func (w *world) newJob(name string, g *dag.Graph, input any) *job {
 	}
 	j.compensable = w.compensable(g)
 	j.findRegions()
-	w.jobs, w.byName[name], w.changed = append(w.jobs, j), j, true
+	w.jobs = append(w.jobs, j)
+	w.byName[name] = j
+	w.changed = true
 	return j
 }
 
@@ -252,7 +254,8 @@ func (w *world) settle(withinEntry bool) {
 	w.flush = !withinEntry
 	clear(w.postponed)
 	for scans := 0; scans == 0 || w.changed; scans++ {
-		if w.changed = false; scans > 10_000 {
+		w.changed = false
+		if scans > 10_000 {
 			differ("the model does not become idle")
 		}
 		for i := 0; i < len(w.jobs); i++ {
@@ -287,7 +290,8 @@ func (w *world) advanceJob(j *job) {
 	}
 	if j.compensates != nil && !j.begun {
 		held := w.workerHolds(j.compensates)
-		if j.polls = j.polls || held; held || j.polls && !w.soon(j, &j.polls, true) {
+		j.polls = j.polls || held
+		if held || j.polls && !w.soon(j, &j.polls, true) {
 			return
 		}
 		j.polls = false
@@ -296,8 +300,9 @@ func (w *world) advanceJob(j *job) {
 		return
 	}
 	j.begun, j.betweenRuns = true, false
-	mayYield := len(j.held) > 0 || j.hasQuorumRace()
-	if w.advanceSteps(j); mayYield {
+	mayYield := len(j.pauseBefore) > 0 || j.hasQuorumRace()
+	w.advanceSteps(j)
+	if mayYield {
 		j.lastPass = true
 		w.advanceSteps(j)
 		j.lastPass = false
@@ -317,7 +322,9 @@ func (w *world) advanceJob(j *job) {
 	consumed := false
 	for _, s := range j.steps {
 		if s.interrupted {
-			s.signal.taken, s.signal, s.interrupted = false, nil, false
+			s.signal.taken = false
+			s.signal = nil
+			s.interrupted = false
 		}
 		consumed = consumed || s.signal != nil
 	}
@@ -333,7 +340,9 @@ func (w *world) advanceJob(j *job) {
 		w.end(j, "FAILURE")
 	} else {
 		j.betweenRuns = !consumed
-		j.input, j.compensation, w.changed = j.eval(again.Input), nil, true
+		j.input = j.eval(again.Input)
+		j.compensation = nil
+		w.changed = true
 		for _, s := range j.steps {
 			*s = step{Step: s.Step, job: j, needs: s.needs, races: s.races}
 		}
@@ -345,13 +354,15 @@ func (w *world) advanceJob(j *job) {
 
 func (w *world) advanceSteps(j *job) {
 	changed := w.changed
-	for w.changed = true; w.changed; changed = changed || w.changed {
+	for again := true; again; {
 		w.changed = false
 		for _, s := range j.steps {
 			if !j.ended() && !s.done() {
 				w.advanceStep(s)
 			}
 		}
+		again = w.changed
+		changed = changed || again
 	}
 	w.changed = changed
 }
@@ -361,7 +372,7 @@ func (w *world) advanceSteps(j *job) {
 // quorum race that fails at once.
 func (w *world) yields(s *step) bool {
 	j := s.job
-	held := len(j.held) > 0 && (s.hasChildren() || slices.Contains(j.held, s.Name))
+	held := len(j.pauseBefore) > 0 && (s.hasChildren() || slices.Contains(j.pauseBefore, s.Name))
 	if j.lastPass || !held && !(s.hasItems() && j.hasQuorumRace()) {
 		return false
 	}
@@ -390,7 +401,11 @@ func (w *world) end(j *job, state string) {
 	if j.ended() {
 		return
 	}
-	j.state, j.unwind, j.paused, j.held, w.changed = state, state != "SUCCESS", false, nil, true
+	j.state = state
+	j.unwind = state != "SUCCESS"
+	j.paused = false
+	j.pauseBefore = nil
+	w.changed = true
 	for _, s := range j.steps {
 		w.stop(s)
 	}

@@ -60,7 +60,8 @@ func (b *ledger) sourcesOf(v any) (all []*effect) {
 // continued as new.
 func (e *effect) scope() (jobs []*job) {
 	for j := e.job; j != nil && !j.purged && j.view.Run == e.runs[len(jobs)]; j = j.parent {
-		if jobs = append(jobs, j); j.detached || j.retriedAlone {
+		jobs = append(jobs, j)
+		if j.detached || j.retriedAlone {
 			break
 		}
 	}

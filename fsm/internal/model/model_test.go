@@ -75,7 +75,7 @@ func run(d *driver, play func()) *model.Difference {
 		if standing != nil {
 			d.ledger.balance(d, standing)
 		}
-		d.partly = standing == nil
+		d.partlyJudged = standing == nil
 		d.clear()
 	})
 }
@@ -139,7 +139,7 @@ const saveScript = "save this script in testdata to keep it as a test:"
 func TestHistories(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small
 	var n *node
-	failed, partly, rounds := 0, 0, 0
+	failed, partlyJudged, rounds := 0, 0, 0
 	for seed := *firstSeed; seed < *firstSeed+*histories && failed < *failures; seed++ {
 		if n == nil {
 			n = newNode()
@@ -148,12 +148,13 @@ func TestHistories(t *testing.T) {
 		d := newDriver(n, g.script)
 		d.invariants = seed%batch == 0 // a check reads the whole store, which is smallest then
 		found := run(d, func() { g.play(d) })
-		if rounds += len(d.history); found != nil || (seed+1)%batch == 0 {
+		rounds += len(d.history)
+		if found != nil || (seed+1)%batch == 0 {
 			n.Close()
 			n = nil
 		}
-		if d.partly {
-			partly++
+		if d.partlyJudged {
+			partlyJudged++
 		}
 		if found == nil {
 			continue
@@ -164,7 +165,9 @@ func TestHistories(t *testing.T) {
 			if _, again := replay(s, invariants, 30); again != nil {
 				small := shrink(s, again.Rule, invariants)
 				if sd, still := replay(small, true, d.maxReplays); still != nil {
-					s, d, found = small, sd, still
+					s = small
+					d = sd
+					found = still
 				}
 				break
 			}
@@ -174,7 +177,7 @@ func TestHistories(t *testing.T) {
 	if n != nil {
 		n.Close()
 	}
-	t.Logf("%d rounds, %d histories with a difference, %d judged only up to a purge", rounds, failed, partly)
+	t.Logf("%d rounds, %d histories with a difference, %d judged only up to a purge", rounds, failed, partlyJudged)
 }
 
 // TestScripts replays the histories that once showed a fault.

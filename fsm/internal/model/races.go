@@ -122,10 +122,10 @@ func (s *step) closed() bool {
 
 func (j *job) notLacking(e dag.Expr) bool { return !j.lacks(e) }
 
-// passOver drops a failed step, and reports true, if an enclosing race has finished or can still
+// dropInRace drops a failed step, and reports true, if an enclosing race has finished or can still
 // succeed. If the race is doomed only by steps that are yet to be skipped, the job may fail now or
 // when they are skipped.
-func (w *world) passOver(s *step) bool {
+func (w *world) dropInRace(s *step) bool {
 	j, before := s.job, s.state
 	s.state, s.failed = dropped, true
 	spared := func(possible func(dag.Expr) bool) bool {
@@ -154,7 +154,8 @@ func (w *world) advanceRace(s *step) {
 	// The race may have noticed that it has too few values before it noticed that it has none.
 	gradually := chosen && s.need() > 1 && !failure && j.lacks(s.Input) && w.choose(j, 2) == 0
 	if gradually || j.lacks(s.Input) && failure || !j.lacks(s.Input) && chosen && len(there) < s.need() {
-		if w.fail(s); s.done() {
+		w.fail(s)
+		if s.done() {
 			w.cancelLosers(s, nil)
 		}
 		return
@@ -168,7 +169,7 @@ func (w *world) advanceRace(s *step) {
 		i := len(there) - 1 - w.choose(j, len(there))
 		there = slices.Delete(there, i, i+1)
 	}
-	w.reach(s)
+	w.pauseIfRequested(s)
 	var values, of []any
 	var winners []dag.Expr
 	for _, i := range there {

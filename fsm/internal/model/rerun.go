@@ -17,7 +17,9 @@ func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]
 		out[s] = s.lostTo != nil
 	}
 	for again := true; again; {
-		stale, kept, again = map[*step]bool{}, map[*step]bool{}, false
+		stale = map[*step]bool{}
+		kept = map[*step]bool{}
+		again = false
 		for _, s := range j.steps {
 			stale[s] = slices.Contains(from, s) || !s.inherited && slices.ContainsFunc(s.needs, func(d *step) bool {
 				return stale[d] || d.state == succeeded && d.compensated && !out[d]
@@ -62,7 +64,11 @@ func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]
 
 func (w *world) retry(j *job) {
 	stale, kept := j.rerun(nil)
-	j.state, j.unwind, j.begun, j.startBy, w.changed = "RUNNING", false, false, 0, true
+	j.state = "RUNNING"
+	j.unwind = false
+	j.begun = false
+	j.startBy = 0
+	w.changed = true
 	j.unwound, j.reverted, j.endPostponed, j.wasStuck = false, false, false, false
 	j.retried = true
 	w.startClock(j)
@@ -104,14 +110,22 @@ func (w *world) retry(j *job) {
 				t.attempts, t.crashes, t.firstAt = 0, 0, 0
 			}
 		}
-		s.state, s.failed, s.compensated, s.unwound, s.examined, s.lostTo, s.last = blocked, false, false, false, false, nil, nil
+		s.state = blocked
+		s.failed = false
+		s.compensated = false
+		s.unwound = false
+		s.examined = false
+		s.lostTo = nil
+		s.last = nil
 	}
 }
 
 // fork starts a job that inherits the results that a rerun from c.Step would keep.
 func (w *world) fork(old *job, c *Command) {
 	j := w.newJob(c.Name, old.graph, old.input)
-	j.version, j.queue, j.timeout = old.version, old.queue, old.timeout
+	j.version = old.version
+	j.queue = old.queue
+	j.timeout = old.timeout
 	w.startClock(j)
 	if c.Value != nil {
 		j.input = c.Value
@@ -126,7 +140,7 @@ func (w *world) fork(old *job, c *Command) {
 		j.decisions = maps.Clone(old.decisions)
 		reopened := []*step{from}
 		for _, on := range from.When {
-			asking := slices.DeleteFunc(slices.Clone(old.steps), func(s *step) bool { return !s.asks(on) || s.inherited })
+			asking := slices.DeleteFunc(slices.Clone(old.steps), func(s *step) bool { return !s.hasCondition(on) || s.inherited })
 			if !slices.ContainsFunc(asking, func(s *step) bool { return s.state == succeeded && kept[s] }) {
 				delete(j.decisions, string(text(on.Of)))
 				reopened = append(reopened, asking...)
@@ -142,7 +156,7 @@ func (w *world) fork(old *job, c *Command) {
 			for _, on := range s.When {
 				key := string(text(on.Of))
 				value, decided := old.decisions[key]
-				if !decided || slices.ContainsFunc(old.steps, func(d *step) bool { return d.asks(on) && d.began }) || w.choose(j, 2) == 0 {
+				if !decided || slices.ContainsFunc(old.steps, func(d *step) bool { return d.hasCondition(on) && d.began }) || w.choose(j, 2) == 0 {
 					continue
 				}
 				if _, stays := j.decisions[key]; stays {
@@ -158,7 +172,9 @@ func (w *world) fork(old *job, c *Command) {
 		result, given := c.Results[s.Name]
 		switch {
 		case given:
-			s.state, s.result, s.inherited = succeeded, result, true
+			s.state = succeeded
+			s.result = result
+			s.inherited = true
 		case c.Step == "" && !o.inherited:
 		case !kept[o] && slices.ContainsFunc(o.races, func(race *step) bool { return kept[race] && race.state == succeeded }):
 			s.state, s.inherited = dropped, true // a loser that was left running
@@ -167,7 +183,9 @@ func (w *world) fork(old *job, c *Command) {
 			if o.owed() != nil && (!old.ended() || old.unwind && (old.compensating() || old.stuck())) && o.lostTo == nil {
 				differ("the fork of %s takes over %s, which may be compensated", old.name, s.Name)
 			}
-			s.state, s.result, s.inherited = o.state, o.result, true
+			s.state = o.state
+			s.result = o.result
+			s.inherited = true
 			if o.compensated || o.state != succeeded {
 				s.state = dropped
 			}
@@ -197,14 +215,15 @@ func (w *world) fork(old *job, c *Command) {
 		}
 	}
 	for _, s := range j.steps {
-		if s.races = nil; s.inherited {
+		s.races = nil
+		if s.inherited {
 			s.needs = nil
 		}
 	}
 	j.findRegions()
 }
 
-func (s *step) asks(on dag.Condition) bool {
+func (s *step) hasCondition(on dag.Condition) bool {
 	return slices.ContainsFunc(s.When, func(c dag.Condition) bool { return reflect.DeepEqual(c.Of, on.Of) })
 }
 
@@ -212,7 +231,7 @@ func (s *step) asks(on dag.Condition) bool {
 func (j *job) reopenDecisions(stale map[*step]bool, decisions map[string]any) {
 	for _, s := range j.steps {
 		for _, on := range s.When {
-			if !slices.ContainsFunc(j.steps, func(d *step) bool { return d.asks(on) && !stale[d] && !(d.inherited && d.state == succeeded) }) {
+			if !slices.ContainsFunc(j.steps, func(d *step) bool { return d.hasCondition(on) && !stale[d] && !(d.inherited && d.state == succeeded) }) {
 				delete(decisions, string(text(on.Of)))
 			}
 		}

@@ -96,7 +96,8 @@ func parseScript(text string) (*script, error) {
 			err = json.Unmarshal([]byte(rest), &g.Steps[len(g.Steps)-1])
 		default:
 			var a action
-			if a.Verb, a.Joined = strings.CutPrefix(verb, "+"); rest != "" {
+			a.Verb, a.Joined = strings.CutPrefix(verb, "+")
+			if rest != "" {
 				err = json.Unmarshal([]byte(rest), &a)
 			}
 			s.Actions = append(s.Actions, a)

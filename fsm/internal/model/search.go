@@ -67,7 +67,8 @@ func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) 
 			return w.standing, nil
 		}
 		c := &candidate{choices: choices, options: w.options, round: w.round, explained: w.explained}
-		if all = append(all, c); best == nil || progress(c, best) > 0 {
+		all = append(all, c)
+		if best == nil || progress(c, best) > 0 {
 			best, d = c, found
 		} else {
 			c.detours = from.detours + 1
@@ -77,7 +78,8 @@ func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) 
 		cost := func(c *candidate) int {
 			return 3*c.detours + min(best.round-c.options[len(c.options)-1].round, 5) + 2*min(best.round-c.round, 2) + min(progress(best, c), 1)
 		}
-		for choices = nil; choices == nil; {
+		choices = nil
+		for choices == nil {
 			open := slices.DeleteFunc(slices.Clone(all), func(c *candidate) bool { return len(c.options) == 0 })
 			if len(open) == 0 {
 				return nil, d
@@ -94,7 +96,8 @@ func (c *candidate) next(tried map[string]bool) map[point]int {
 	o := c.options[len(c.options)-1]
 	c.options = c.options[:len(c.options)-1]
 	choices := maps.Clone(c.choices)
-	if choices[o.point] = o.choice; o.choice == 0 {
+	choices[o.point] = o.choice
+	if o.choice == 0 {
 		delete(choices, o.point)
 	}
 	var parts []string

@@ -71,7 +71,12 @@ var simplerSteps = []func(s *dag.Step){
 	func(s *dag.Step) { s.Options, s.Types = dag.Options{}, "" },
 	func(s *dag.Step) {
 		o := &s.Options
-		o.Queue, o.Priority, o.Retry, o.TimeoutMS, o.HardTimeoutMS, o.HeartbeatMS = "", 0, dag.Retry{}, 0, 0, 0
+		o.Queue = ""
+		o.Priority = 0
+		o.Retry = dag.Retry{}
+		o.TimeoutMS = 0
+		o.HardTimeoutMS = 0
+		o.HeartbeatMS = 0
 	},
 	func(s *dag.Step) { s.Options.DelayMS, s.Until = 0, nil },
 	func(s *dag.Step) { s.Options.MaxParallel, s.Types, s.Merge, s.MergeTypes = 0, "", "", "" },

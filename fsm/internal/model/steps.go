@@ -11,7 +11,9 @@ import (
 
 func (w *world) finish(s *step, state stepState, result any) {
 	w.stop(s)
-	s.state, s.result, w.changed = state, result, true
+	s.state = state
+	s.result = result
+	w.changed = true
 }
 
 func (w *world) advanceStep(s *step) {
@@ -43,7 +45,8 @@ func (w *world) advanceStep(s *step) {
 				s.dueAt = max(w.now, at.UnixMilli())
 			}
 		}
-		if s.state, w.changed = delayed, true; s.dueAt <= w.now {
+		s.state, w.changed = delayed, true
+		if s.dueAt <= w.now {
 			w.activate(s)
 		}
 	}
@@ -117,10 +120,10 @@ func (s *step) streamsFrom() *step {
 	return nil
 }
 
-// reach pauses the job if it was told to pause before this step.
-func (w *world) reach(s *step) {
-	if j := s.job; slices.Contains(j.held, s.Name) {
-		j.held = slices.DeleteFunc(j.held, func(name string) bool { return name == s.Name })
+// pauseIfRequested pauses the job if it was told to pause before this step.
+func (w *world) pauseIfRequested(s *step) {
+	if j := s.job; slices.Contains(j.pauseBefore, s.Name) {
+		j.pauseBefore = slices.DeleteFunc(j.pauseBefore, func(name string) bool { return name == s.Name })
 		w.pause(j)
 	}
 }
@@ -128,7 +131,8 @@ func (w *world) reach(s *step) {
 // activate begins a step, or resumes it with the tasks that it has.
 func (w *world) activate(s *step) {
 	s.state, w.changed = active, true
-	if w.reach(s); s.hasChildren() {
+	w.pauseIfRequested(s)
+	if s.hasChildren() {
 		if s.job.paused {
 			s.state = heldBack
 			return
@@ -219,7 +223,9 @@ func (w *world) advanceFold(s *step) {
 			return p.state < ok || p.state == discarded && !leaf || p.state == dead && (!leaf || p.fatal || m.Options.RunAll)
 		}
 		if t.state == waiting && !slices.ContainsFunc(t.parts, missing) {
-			t.state, t.input, w.changed = ready, results(t.parts, leaf && m.Options.Settled), true
+			t.state = ready
+			t.input = results(t.parts, leaf && m.Options.Settled)
+			w.changed = true
 		}
 	}
 	if root := s.tasks[len(s.tasks)-1]; s.count(dead) > 0 {
@@ -273,7 +279,8 @@ func (w *world) fail(s *step) {
 	if s.last != nil {
 		s.last.fatal = true
 	}
-	if w.stop(s); !w.passOver(s) {
+	w.stop(s)
+	if !w.dropInRace(s) {
 		w.end(s.job, "FAILURE")
 	}
 	w.changed = true
@@ -301,14 +308,17 @@ func (w *world) advanceChildren(s *step) {
 		case t.state != running:
 		case s.undoes != nil:
 			if earlier := slices.IndexFunc(s.tasks, func(o *task) bool { return o.state == running }); s.tasks[earlier] == t && !c.compensating() && w.soon(s.job, s.tasks[0], true) {
-				if t.state = ok; c.stuck() {
+				t.state = ok
+				if c.stuck() {
 					s.die(t)
 				}
 				w.changed = true
 			}
 		case !c.ended() || s.job.paused || !w.soon(s.job, t, false):
 		case c.state == "SUCCESS":
-			t.state, t.result, w.changed = ok, c.result, true
+			t.state = ok
+			t.result = c.result
+			w.changed = true
 		default:
 			s.die(t)
 			t.settling, w.changed = c.compensating() && !c.wasStuck, true
@@ -320,7 +330,8 @@ func (w *world) advanceChildren(s *step) {
 			return
 		}
 		if t.state == ready && !s.job.paused && s.count(running)+s.unsettled() < s.parallel() && w.soon(s.job, s, s.Kind == dag.StepJobs || s.undoes != nil) {
-			if w.startChild(s, t); s.state == active && !s.job.ended() && s.undoes == nil && t.child.ended() && w.choose(s.job, 2) == 0 {
+			w.startChild(s, t)
+			if s.state == active && !s.job.ended() && s.undoes == nil && t.child.ended() && w.choose(s.job, 2) == 0 {
 				w.advanceChildren(s) // it has ended before the next one starts
 				return
 			}
@@ -330,11 +341,15 @@ func (w *world) advanceChildren(s *step) {
 
 func (w *world) startChild(s *step, t *task) {
 	j, c := s.job, t.child
-	t.state, s.began, j.startBy, w.changed = running, true, 0, true
+	t.state = running
+	s.began = true
+	j.startBy = 0
+	w.changed = true
 	switch {
 	case s.undoes != nil:
 		w.end(c, "CANCELED")
-		if c.unwind = true; c.stuck() && j.retried {
+		c.unwind = true
+		if c.stuck() && j.retried {
 			w.retry(c.compensation)
 		}
 		return
@@ -353,13 +368,19 @@ func (w *world) startChild(s *step, t *task) {
 	name, graph, input := j.name+"/"+s.Name, s.Graph, t.input
 	if s.Kind == dag.StepJobs {
 		name += fmt.Sprintf("[%d]", t.shard)
-	} else if input = j.eval(s.Input); s.Kind == dag.StepExpand {
+	} else {
+		input = j.eval(s.Input)
+	}
+	if s.Kind == dag.StepExpand {
 		plan := input.(map[string]any)
 		graph, input = text(plan["graph"]), plan["input"]
 	}
 	t.child = w.newJob(w.unused(name), w.graph(graph), input)
 	c = t.child
-	c.parent, c.version, c.queue, c.timeout = s, j.version, cmp.Or(s.Options.PlanQueue, j.queue), s.Options.JobTimeoutMS
+	c.parent = s
+	c.version = j.version
+	c.queue = cmp.Or(s.Options.PlanQueue, j.queue)
+	c.timeout = s.Options.JobTimeoutMS
 	w.startClock(c)
 	w.advanceJob(c)
 }
@@ -370,7 +391,10 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 	t.leases = slices.DeleteFunc(t.leases, func(x *lease) bool { return x == l })
 	t.unknown = t.unknown || c.Verb == "lost" || c.Verb == "silent" || c.Verb == "timeout" || c.Verb == "release"
 	if c.Verb == "ok" {
-		t.state, t.result, t.leases, t.saved = ok, c.Value, nil, false
+		t.state = ok
+		t.result = c.Value
+		t.leases = nil
+		t.saved = false
 		if t.undoes != nil {
 			delete(w.standing, t.undoes.key)
 		}
@@ -384,7 +408,8 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 	t.unknown, t.leases = t.unknown || len(t.leases) > 0, nil
 	switch {
 	case c.Verb == "release":
-		if t.state = ready; t.firstAt == l.grantedAt {
+		t.state = ready
+		if t.firstAt == l.grantedAt {
 			t.firstAt = 0
 		}
 	case c.Verb == "snooze":
@@ -395,12 +420,15 @@ func (w *world) attemptEnded(l *lease, c *Command) {
 		}
 	case c.Verb == "lost":
 		t.crashes++
-		if t.state = ready; t.crashes >= cmp.Or(policy.CrashLimit, 3) {
+		t.state = ready
+		if t.crashes >= cmp.Or(policy.CrashLimit, 3) {
 			s.die(t)
 		}
 	case discard:
-		if t.state = discarded; s.Kind != dag.StepMap {
-			if w.stop(s); !w.passOver(s) {
+		t.state = discarded
+		if s.Kind != dag.StepMap {
+			w.stop(s)
+			if !w.dropInRace(s) {
 				w.end(s.job, "CANCELED")
 			}
 		}

@@ -57,7 +57,8 @@ func run(t *testing.T, ops []op, version uint32, invariants bool) error {
 				return err
 			}
 		}
-		if d.do(o); o.Last {
+		d.do(o)
+		if o.Last {
 			if err := d.flush(); err != nil {
 				return err
 			}

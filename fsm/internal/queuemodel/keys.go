@@ -160,7 +160,8 @@ func (c *Cluster) mergedInto(id string, k *uniqueKey) string {
 
 func (c *Cluster) release(mode Mode) {
 	next := c.unique[mode].next
-	if delete(c.unique, mode); next != nil {
+	delete(c.unique, mode)
+	if next != nil {
 		c.unique[mode] = &uniqueKey{holder: next}
 	}
 }

@@ -99,7 +99,8 @@ func (c *Cluster) Start(id, tenant string) error {
 	}
 	c.Attempts = append(c.Attempts, &Attempt{ID: id, Tenant: tenant})
 	if k := c.unique[j.Mode]; k != nil && k.holder == j {
-		if k.started = true; j.Mode == UntilStart {
+		k.started = true
+		if j.Mode == UntilStart {
 			c.release(j.Mode)
 		}
 	}

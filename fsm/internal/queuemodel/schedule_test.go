@@ -62,7 +62,8 @@ func runSchedule(t *testing.T, seed uint64, version uint32) error {
 			m.Due(h.Now)
 		case len(held) > 0 && (verb == "succeed" || verb == "fail" || verb == "release"):
 			n := r.IntN(len(held))
-			if held[n].LetGo(); verb != "release" {
+			held[n].LetGo()
+			if verb != "release" {
 				held[n].Finish()
 			}
 			entry = append(entry, map[string]*fsmpb.Command{"succeed": fsmtest.Complete(grants[n], `1`), "fail": fsmtest.Failure(grants[n], "no", true), "release": fsmtest.Release(grants[n])}[verb])

@@ -82,7 +82,9 @@ func appendRange(ranges []Range, r Range, maxRewrite uint64) []Range {
 	if !bytes.Equal(last.End, r.Start) || last.Live+r.Live > maxRewrite || last.Bytes+r.Bytes > maxRangeBytes {
 		return append(ranges, r)
 	}
-	last.End, last.Bytes, last.Live = r.End, last.Bytes+r.Bytes, last.Live+r.Live
+	last.End = r.End
+	last.Bytes = last.Bytes + r.Bytes
+	last.Live = last.Live + r.Live
 	return ranges
 }
 

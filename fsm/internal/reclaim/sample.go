@@ -61,7 +61,8 @@ func liveFraction(ctx context.Context, db *pebble.DB, span Range) (float64, erro
 	live, end := 0, span.End
 	for ok := it.First(); ok; ok = it.Next() {
 		value := it.LazyValue()
-		if live += len(it.Key()) + keyTrailer + value.Len(); live >= sampleBytes {
+		live += len(it.Key()) + keyTrailer + value.Len()
+		if live >= sampleBytes {
 			end = successor(it.Key())
 			break
 		}

@@ -119,7 +119,8 @@ const maxLinearScans = 32
 // Between returns the changes in [low, high) that are not deletions, in key order: all of them, or
 // at least limit if that is not 0. visits is a measure of its cost.
 func (b *Buffer) Between(low, high []byte, limit int) (found []*Change, visits int) {
-	if b.scans++; b.scans <= maxLinearScans {
+	b.scans++
+	if b.scans <= maxLinearScans {
 		for _, c := range b.order {
 			if !c.Deleted && c.Key >= string(low) && c.Key < string(high) {
 				found = append(found, c)

@@ -129,7 +129,8 @@ func (q *hashQueue) push(h queuedHash) (dropped []queuedHash, start bool) {
 func (q *hashQueue) pop() (h queuedHash, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.running = len(q.waiting) > 0; !q.running {
+	q.running = len(q.waiting) > 0
+	if !q.running {
 		return h, false
 	}
 	h, q.waiting = q.waiting[0], q.waiting[1:]

@@ -80,7 +80,8 @@ func (l eventLog) Fatalf(format string, args ...any) {
 func (l eventLog) fail(exitCode int, reason string, err error) (fatal bool) {
 	h := l.health
 	h.once.Do(func() { h.err = err; close(h.failed) })
-	if fatal = h.live.Load(); fatal {
+	fatal = h.live.Load()
+	if fatal {
 		l.opts.OnFatal(exitCode, reason)
 	}
 	return fatal

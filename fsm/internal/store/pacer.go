@@ -93,7 +93,8 @@ func (f *pacedFile) Write(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if f.bytes += len(b); p.sleep != nil && f.bytes >= paceBytes {
+	f.bytes += len(b)
+	if p.sleep != nil && f.bytes >= paceBytes {
 		f.bytes = 0
 		if !p.urgent() {
 			p.sleep(min(paceFactor*(p.uptime()-f.resumed), maxPause))

@@ -11,32 +11,32 @@ import (
 )
 
 // fakeClock advances when the pacer sleeps or reads it, and records the pauses.
-type paused struct {
-	mu    sync.Mutex
-	now   time.Duration
-	slept []time.Duration
-	then  func() // called during each pause, if not nil
+type fakeClock struct {
+	mu      sync.Mutex
+	now     time.Duration
+	slept   []time.Duration
+	onSleep func() // called during each pause, if not nil
 }
 
-func (p *paused) sleep(d time.Duration) {
+func (p *fakeClock) sleep(d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.now += d
 	p.slept = append(p.slept, d)
-	if p.then != nil {
-		p.then()
+	if p.onSleep != nil {
+		p.onSleep()
 	}
 }
 
 // uptime advances the clock by half a millisecond, which simulates the work between two calls.
-func (p *paused) uptime() time.Duration {
+func (p *fakeClock) uptime() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.now += time.Millisecond / 2
 	return p.now
 }
 
-func (p *paused) take() []time.Duration {
+func (p *fakeClock) take() []time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	slept := p.slept
@@ -46,7 +46,7 @@ func (p *paused) take() []time.Duration {
 
 // This test flushes tables of 1 MiB through Pebble and counts the pauses.
 func TestPacer_TablesAreWrittenWithPausesUnlessTheStoreIsBehind(t *testing.T) {
-	var clock paused
+	var clock fakeClock
 	s, err := Open(vfs.NewMem(), "state", Options{Sleep: clock.sleep, Uptime: clock.uptime})
 	if err != nil {
 		t.Fatal(err)
@@ -98,12 +98,12 @@ func TestPacer_TablesAreWrittenWithPausesUnlessTheStoreIsBehind(t *testing.T) {
 		}
 		behind.of.Add(-behind.n)
 	}
-	clock.then = func() { p.wrote(DefaultMemtableBytes*3/4 + 1) } // while the table is written
+	clock.onSleep = func() { p.wrote(DefaultMemtableBytes*3/4 + 1) } // while the table is written
 	flush()
 	if slept := clock.take(); len(slept) != 1 {
 		t.Errorf("the next memtable is nearly full: %d pauses, want the one before", len(slept))
 	}
-	clock.then = nil
+	clock.onSleep = nil
 	p.closing.Store(true)
 	flush()
 	if slept := clock.take(); len(slept) != 0 {
@@ -119,7 +119,7 @@ func TestPacer_TablesAreWrittenWithPausesUnlessTheStoreIsBehind(t *testing.T) {
 
 // After the process stalls for a second, the pacer pauses for maxPause and not for two seconds.
 func TestPacer_APauseIsShort(t *testing.T) {
-	var clock paused
+	var clock fakeClock
 	p := &pacer{FS: vfs.NewMem(), memtable: DefaultMemtableBytes, sleep: clock.sleep, uptime: clock.uptime}
 	f, err := p.Create("000001.sst", "")
 	if err != nil {

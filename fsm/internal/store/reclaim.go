@@ -90,7 +90,9 @@ func (s *Store) Reclaim(ctx context.Context, p Pressure, commit func()) error {
 		err = s.compact(ctx, ranges)
 	}
 	if err == nil && s.TableBytes()+policy.MinGarbage/4 > stored {
-		r.index, r.garbage, r.urgent = p.Index, policy.MinGarbage, p.Urgent
+		r.index = p.Index
+		r.garbage = policy.MinGarbage
+		r.urgent = p.Urgent
 	}
 	if s.open.Err() != nil {
 		return ErrClosed

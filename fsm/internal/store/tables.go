@@ -53,7 +53,8 @@ func (t *tableWriter) put(key, value []byte) error {
 	if err := t.open.Set(key, value); err != nil {
 		return err
 	}
-	if t.bytes += len(key) + len(value); t.bytes >= tableBytes {
+	t.bytes += len(key) + len(value)
+	if t.bytes >= tableBytes {
 		return t.closeTable()
 	}
 	return nil
