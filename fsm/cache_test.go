@@ -42,7 +42,8 @@ func runUntilIdle(h *fsmtest.Harness, r *kernel.Result, work func(kernel.Grant) 
 
 // A compensated step returns another list when it runs again. The list comes from a task or a map.
 func TestCache_RetryDoesNotReadThePreviousList(t *testing.T) {
-	for name, add := range map[string]func(*dag.Builder, string, dag.Step) dag.Expr{"task": (*dag.Builder).Task, "map": (*dag.Builder).Map} {
+	for name, add := range map[string]func(*dag.Builder, string,
+		dag.Step) dag.Expr{"task": (*dag.Builder).Task, "map": (*dag.Builder).Map} {
 		t.Run(name, func(t *testing.T) {
 			forCacheVersions(t, func(t *testing.T, h *fsmtest.Harness) {
 				g := fsmtest.Build(t, "list", func(b *dag.Builder) {
@@ -71,6 +72,8 @@ func TestCache_FlattenedListCostsTheSame(t *testing.T) {
 			lists := b.Map("lists", dag.Step{Task: "t", Input: dag.Input()})
 			b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Flatten(lists)}))
 		})
-		runUntilIdle(h, h.Apply(fsmtest.Submit("a", g, `[1,2]`)), func(g kernel.Grant) *fsmpb.Command { return fsmtest.Complete(g, `[1,2,3]`) })
+		runUntilIdle(h, h.Apply(fsmtest.Submit("a", g, `[1,2]`)), func(g kernel.Grant) *fsmpb.Command {
+			return fsmtest.Complete(g, `[1,2,3]`)
+		})
 	})
 }

@@ -140,33 +140,3 @@ func TestGolden_Snapshot(t *testing.T) {
 		return out.String()
 	})
 }
-
-// TestRestoreSnapshot_DamageIsRefused flips bits throughout a snapshot, and truncates it at several
-// lengths.
-func TestRestoreSnapshot_DamageIsRefused(t *testing.T) {
-	h := fsmtest.NewHarness(t)
-	h.Apply(fsmtest.OpenWorker("w", 1, "t"), fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`))
-	var buf bytes.Buffer
-	if _, err := h.M.WriteSnapshot(&buf); err != nil {
-		t.Fatal(err)
-	}
-	good := buf.Bytes()
-	try := func(what string, b []byte) {
-		t.Helper()
-		fs := vfs.NewMem()
-		if _, err := fsm.RestoreSnapshot(fs, "x", bytes.NewReader(b), kernel.Options{}); err == nil {
-			t.Errorf("%s was accepted", what)
-		}
-		if _, err := fs.Stat("x"); err == nil {
-			t.Errorf("%s left a directory", what)
-		}
-	}
-	for i := 0; i < len(good); i += 7 {
-		bad := bytes.Clone(good)
-		bad[i] ^= 0x40
-		try(fmt.Sprintf("a flipped bit at %d of %d", i, len(good)), bad)
-	}
-	for _, n := range []int{0, 5, 8, 20, len(good) / 2, len(good) - 1} {
-		try(fmt.Sprintf("a snapshot cut to %d bytes", n), good[:n])
-	}
-}

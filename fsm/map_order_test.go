@@ -36,7 +36,8 @@ func TestMapOrder_StateMachine(t *testing.T) {
 	packages, imports := listPackages(t, "./...", "../dag/...")
 	checked := 0
 	for _, p := range packages {
-		if p.DepOnly || slices.ContainsFunc(notReplicated, func(s string) bool { return strings.Contains(p.ImportPath+"/", "/"+s+"/") }) {
+		if p.DepOnly || slices.ContainsFunc(notReplicated,
+			func(s string) bool { return strings.Contains(p.ImportPath+"/", "/"+s+"/") }) {
 			continue
 		}
 		sources := make(map[string]any)
@@ -104,7 +105,9 @@ type listedPackage struct {
 
 // listPackages returns the packages with their dependencies, and an importer for all of them.
 func listPackages(t *testing.T, patterns ...string) ([]listedPackage, types.Importer) {
-	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,DepOnly"}, patterns...)...)
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{
+		"list", "-export", "-deps", "-json=ImportPath,Dir,Export,GoFiles,DepOnly",
+	}, patterns...)...)
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {
@@ -119,7 +122,8 @@ func listPackages(t *testing.T, patterns ...string) ([]listedPackage, types.Impo
 		}
 		packages, exports[p.ImportPath] = append(packages, p), p.Export
 	}
-	return packages, importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
+	return packages, importer.ForCompiler(token.NewFileSet(), "gc",
+		func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
 }
 
 // checkMapOrder type-checks one package and returns its problems. sources maps file names to their
@@ -150,7 +154,8 @@ func checkMapOrder(t *testing.T, imports types.Importer, path string, sources ma
 			line := set.Position(at).Line
 			used[line] = true
 			if reason, marked := reasons[line]; !marked {
-				report(line, fmt.Sprintf("%s has no defined order: sort the keys, or explain why that is safe with `// %s <reason>`", what, orderMarker))
+				report(line, fmt.Sprintf("%s has no defined order: sort the keys, "+
+					"or explain why that is safe with `// %s <reason>`", what, orderMarker))
 			} else if reason == "" {
 				report(line, "the marker needs a reason")
 			}

@@ -24,7 +24,8 @@ func TestQueueRules(t *testing.T) {
 	})
 	worker := fsmtest.OpenWorker("w", 5, "t")
 	onePerTenant := &fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: &fsmpb.Limit{
-		Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "t", PerPartition: true, Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 1,
+		Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "t", PerPartition: true,
+		Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 1,
 	}}}}
 	wipe := &fsmpb.Command{Kind: &fsmpb.Command_DeleteNamespace{DeleteNamespace: &fsmpb.DeleteNamespace{Name: "default"}}}
 	debounce := &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_DEBOUNCE, PeriodMs: 1000}
@@ -74,7 +75,9 @@ func TestQueueRules(t *testing.T) {
 		},
 		"debounce ignores headers": func(h *fsmtest.Harness) bool {
 			traced := func(job string) *fsmpb.Command {
-				return fsmtest.With(fsmtest.Submit(job, one, `1`), &fsmpb.JobOptions{Unique: debounce, Headers: map[string]string{"traceparent": job}})
+				return fsmtest.With(fsmtest.Submit(job, one, `1`), &fsmpb.JobOptions{
+					Unique: debounce, Headers: map[string]string{"traceparent": job},
+				})
 			}
 			return h.Apply(traced("a"), traced("b")).Answers[1].Job == a
 		},
@@ -85,7 +88,8 @@ func TestQueueRules(t *testing.T) {
 		},
 		"duplicates bypass a quota": func(h *fsmtest.Harness) bool {
 			u := &fsmpb.Unique{Key: "k"}
-			h.Apply(keyed("a", one, `1`, u), keyed("b", one, `1`, debounce), fsmtest.SetQ(&fsmpb.SetQueue{Queue: "default", Budget: &fsmpb.Budget{Jobs: 2}}))
+			h.Apply(keyed("a", one, `1`, u), keyed("b", one, `1`, debounce),
+				fsmtest.SetQ(&fsmpb.SetQueue{Queue: "default", Budget: &fsmpb.Budget{Jobs: 2}}))
 			h.Refused(keyed("c", one, `1`, &fsmpb.Unique{Key: "other"}), kernel.CodeOverBudget)
 			return h.Answer(keyed("c", one, `1`, u)).Existing && h.Answer(keyed("d", one, `2`, debounce)).Existing
 		},
@@ -127,20 +131,23 @@ func TestQueueRules(t *testing.T) {
 		},
 		"a deletion frees keys whose jobs were purged": func(h *fsmtest.Harness) bool {
 			throttle := &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_THROTTLE, PeriodMs: 3_600_000}
-			h.Apply(idempotent(fsmtest.Submit("a", one, `1`)), keyed("b", one, `1`, throttle), fsmtest.Cancel(a), fsmtest.Cancel(b), fsmtest.Purge(a), fsmtest.Purge(b), wipe)
+			h.Apply(idempotent(fsmtest.Submit("a", one, `1`)), keyed("b", one, `1`, throttle), fsmtest.Cancel(a),
+				fsmtest.Cancel(b), fsmtest.Purge(a), fsmtest.Purge(b), wipe)
 			wait(h, 10)
 			r := h.Apply(idempotent(fsmtest.Submit("c", one, `1`)), keyed("d", one, `1`, throttle))
 			return !r.Answers[0].Existing && !r.Answers[1].Existing
 		},
 		"a batch waits for the job that answers": func(h *fsmtest.Harness) bool {
-			g := h.Apply(worker, idempotent(fsmtest.Submit("a", one, `1`)), batch, idempotent(member("b", nil)), fsmtest.CloseBatchCmd("batch")).Grants[0]
+			g := h.Apply(worker, idempotent(fsmtest.Submit("a", one, `1`)), batch,
+				idempotent(member("b", nil)), fsmtest.CloseBatchCmd("batch")).Grants[0]
 			waited := h.Batch("batch").State == record.BatchClosed
 			h.Apply(fsmtest.Complete(g, `1`))
 			return waited && h.Batch("batch").State == record.BatchSuccess
 		},
 		"a batch counts a purged job that failed": func(h *fsmtest.Harness) bool {
 			g := h.Apply(worker, idempotent(fsmtest.Submit("a", one, `1`))).Grants[0]
-			h.Apply(fsmtest.Failure(g, "no", true), fsmtest.Purge(a), batch, idempotent(member("b", nil)), fsmtest.CloseBatchCmd("batch"))
+			h.Apply(fsmtest.Failure(g, "no", true), fsmtest.Purge(a), batch,
+				idempotent(member("b", nil)), fsmtest.CloseBatchCmd("batch"))
 			return h.Batch("batch").State == record.BatchComplete
 		},
 		"a superseded job does not fail its batch": func(h *fsmtest.Harness) bool {
@@ -182,7 +189,9 @@ func TestQueueRules(t *testing.T) {
 		},
 		"child jobs keep to a quota": func(h *fsmtest.Harness) bool {
 			each := fsmtest.Build(t, "each", func(b *dag.Builder) { b.Output(b.Jobs("c", one, dag.Step{Input: dag.Input()})) })
-			h.Apply(worker, &fsmpb.Command{Kind: &fsmpb.Command_SetBudget{SetBudget: &fsmpb.SetBudget{Budget: &fsmpb.Budget{Jobs: 3}}}})
+			h.Apply(worker, &fsmpb.Command{Kind: &fsmpb.Command_SetBudget{
+				SetBudget: &fsmpb.SetBudget{Budget: &fsmpb.Budget{Jobs: 3}},
+			}})
 			running, most := append(h.Apply(fsmtest.Submit("a", each, `[1,2,3,4]`)).Grants, wait(h, 2)...), 0
 			for len(running) > 0 {
 				most = max(most, len(running))
@@ -202,9 +211,12 @@ func TestQueueRules(t *testing.T) {
 		},
 		"a derived key follows the input": func(h *fsmtest.Harness) bool {
 			derived := func(job, input string) *fsmpb.Command {
-				return keyed(job, one, input, &fsmpb.Unique{Derived: true, Key: inputkey.OfBytes([]byte(input)), ByValue: inputkey.OfValue([]byte(input))})
+				return keyed(job, one, input, &fsmpb.Unique{
+					Derived: true, Key: inputkey.OfBytes([]byte(input)), ByValue: inputkey.OfValue([]byte(input)),
+				})
 			}
-			r := h.Apply(derived("a", `7`), fsmtest.ChangeInput(a, "", `8`), derived("b", `7`), derived("c", `8`), fsmtest.ChangeInput(a, "", `7`))
+			r := h.Apply(derived("a", `7`), fsmtest.ChangeInput(a, "", `8`), derived("b", `7`),
+				derived("c", `8`), fsmtest.ChangeInput(a, "", `7`))
 			return !r.Answers[2].Existing && r.Answers[3].Job == a && r.Answers[4].Refusal != nil
 		},
 		"an unreadable input has its job's fairness key": func(h *fsmtest.Harness) bool {
@@ -227,19 +239,24 @@ func TestQueueRules(t *testing.T) {
 			return len(h.Apply().Finished) == 0
 		},
 		"a snooze keeps to the retry deadline": func(h *fsmtest.Harness) bool {
-			g := h.Apply(worker, fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000}}), `1`)).Grants[0]
+			g := h.Apply(worker,
+				fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000}}), `1`)).Grants[0]
 			snooze := fsmtest.Failure(g, "later", false)
 			snooze.GetFailTask().Snooze, snooze.GetFailTask().RetryAfterMs = true, 4000
 			return h.Answer(snooze).State == record.JobFailure
 		},
 		"a retry keeps to its deadline behind a paused queue": func(h *fsmtest.Harness) bool {
-			g := h.Apply(worker, fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000, FirstMS: 100}}), `1`)).Grants[0]
+			g := h.Apply(worker,
+				fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000, FirstMS: 100}}),
+					`1`)).Grants[0]
 			h.Apply(fsmtest.PauseQ("default"), fsmtest.Failure(g, "no", false))
 			wait(h, 1100)
 			return h.State("a") == record.JobFailure && strings.Contains(h.AttemptText(a, 1), "retry deadline")
 		},
 		"a retry keeps to its deadline in a paused job": func(h *fsmtest.Harness) bool {
-			g := h.Apply(worker, fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000, FirstMS: 100}}), `1`)).Grants[0]
+			g := h.Apply(worker,
+				fsmtest.Submit("a", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{DeadlineMS: 1000, FirstMS: 100}}),
+					`1`)).Grants[0]
 			h.Apply(fsmtest.Pause(a, ""), fsmtest.Failure(g, "no", false))
 			wait(h, 1100)
 			return len(h.Apply(fsmtest.Resume(a)).Grants) == 0 && h.State("a") == record.JobFailure

@@ -40,7 +40,10 @@ func TestScripts(t *testing.T) {
 	ran := 0
 	datadriven.Walk(t, "testdata/scripts", func(t *testing.T, path string) {
 		ran++
-		r := &fsmtest.Runner{H: fsmtest.NewHarness(t), Graphs: make(map[string]*dag.Graph), Grants: make(map[string][]kernel.Grant), Names: make(map[string]string), Seen: seen}
+		r := &fsmtest.Runner{
+			H: fsmtest.NewHarness(t), Graphs: make(map[string]*dag.Graph), Grants: make(map[string][]kernel.Grant),
+			Names: make(map[string]string), Seen: seen,
+		}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string { return r.Step(t, d) })
 		r.H.Replay(3)
 	})

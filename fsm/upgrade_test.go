@@ -76,7 +76,10 @@ func inFlightJobs(t *testing.T) map[string]inFlight {
 	loop := fsmtest.Build(t, "loop", func(b *dag.Builder) {
 		signal := b.Signal("next", dag.Step{Task: "go", Input: in})
 		state := b.Task("apply", pass(both(in, signal)))
-		b.Again(dag.Again{When: []dag.Condition{{Of: dag.Pick(signal, "/value"), Is: []dag.Raw{dag.Raw(`"s:4"`)}, Not: true}}, Input: state})
+		b.Again(dag.Again{
+			When:  []dag.Condition{{Of: dag.Pick(signal, "/value"), Is: []dag.Raw{dag.Raw(`"s:4"`)}, Not: true}},
+			Input: state,
+		})
 		b.Output(state)
 	})
 	return map[string]inFlight{
@@ -107,7 +110,10 @@ func TestUpgrade_JobsInFlightFinishCorrectly(t *testing.T) {
 			for at, more := 0, true; more; at++ {
 				t.Run(fmt.Sprint("after entry ", at), func(t *testing.T) {
 					more = false
-					u := &upgradeRun{Harness: fsmtest.NewHarness(t), inFlight: job, before: at, standing: map[string]bool{}, compensated: map[string]bool{}}
+					u := &upgradeRun{
+						Harness: fsmtest.NewHarness(t), inFlight: job, before: at,
+						standing: map[string]bool{}, compensated: map[string]bool{},
+					}
 					u.run()
 					more = u.before <= 0
 					u.checkResult()
@@ -157,7 +163,8 @@ func (u *upgradeRun) upgrade() {
 
 func (u *upgradeRun) run() {
 	id := fsmtest.JobID("a")
-	u.apply(kernel.FinishUpgrade(kernel.Version4), fsmtest.OpenWorker("w", 3, "effect", "compensate", "pass", "list"), fsmtest.Submit("a", u.graph, `[]`))
+	u.apply(kernel.FinishUpgrade(kernel.Version4), fsmtest.OpenWorker("w", 3, "effect", "compensate", "pass", "list"),
+		fsmtest.Submit("a", u.graph, `[]`))
 	for n := range u.signals {
 		u.apply(fsmtest.Signal(id, "", "", fmt.Sprintf(`"s:%d"`, n+1)))
 	}

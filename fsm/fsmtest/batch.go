@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/batches"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
@@ -18,7 +20,10 @@ func NewBatch(t testing.TB, name string) *fsmpb.CreateBatch {
 		g := Build(t, task, func(b *dag.Builder) { b.Output(b.Task("s", dag.Step{Task: task, Input: dag.Input()})) })
 		return &fsmpb.BatchCallback{Graph: dag.Encode(g), Data: []byte(`{"my":"data"}`)}
 	}
-	return &fsmpb.CreateBatch{Batch: id[:], Namespace: "default", Name: name, OnSuccess: cb("success"), OnComplete: cb("complete"), OnDeath: cb("death")}
+	return &fsmpb.CreateBatch{
+		Batch: id[:], Namespace: "default", Name: name, OnSuccess: cb("success"),
+		OnComplete: cb("complete"), OnDeath: cb("death"),
+	}
 }
 
 // CreateBatchCmd wraps c in a command.
@@ -93,3 +98,24 @@ func (h *Harness) Called(want ...string) {
 
 // newBatchGraph returns a callback graph that the workers of the random tests can run.
 func newBatchGraph(t testing.TB) []byte { return dag.Encode(Chain(t, 1)) }
+
+// Batch creates, closes, reopens, cancels or purges one of two batches.
+func (s *Script) Batch(t *rapid.T) {
+	name := rapid.SampledFrom([]string{"B1", "B2"}).Draw(t, "batch")
+	c := NewBatch(s.H.T, name)
+	for _, cb := range []*fsmpb.BatchCallback{c.OnSuccess, c.OnComplete, c.OnDeath} {
+		cb.Graph = newBatchGraph(s.H.T)
+	}
+	if name == "B2" {
+		c.ExpiresMs, c.RetainMs = 60_000_000, 500
+	}
+	cmd := rapid.SampledFrom([]*fsmpb.Command{
+		CreateBatchCmd(c), CreateBatchCmd(c), CloseBatchCmd(name), CloseBatchCmd(name),
+		ReopenBatchCmd(name), CancelBatchCmd(name), PurgeBatchCmd(name),
+	}).Draw(t, "command")
+	made := s.H.M.State.BatchCallbacks
+	s.Apply(cmd)
+	if n := s.H.M.State.BatchCallbacks - made; n > 3 {
+		t.Fatalf("%d callbacks", n)
+	}
+}

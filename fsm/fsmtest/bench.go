@@ -14,7 +14,9 @@ func BenchSubmits(n int, graph []byte) []*fsmpb.Command {
 	for i := range cmds {
 		benchID++
 		id := binary.BigEndian.AppendUint64(make([]byte, 8, 16), benchID)
-		cmds[i] = &fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{Job: id, Namespace: "default", Graph: graph, Input: Inline(in)}}}
+		cmds[i] = &fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{
+			SubmitJob: &fsmpb.SubmitJob{Job: id, Namespace: "default", Graph: graph, Input: Inline(in)},
+		}}
 	}
 	return cmds
 }

@@ -2,19 +2,17 @@ package fsmtest
 
 import (
 	"bytes"
-	"crypto/sha256"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/view"
 )
 
 // Harness drives a machine one log entry at a time, and keeps the log for replays. Now is the time
@@ -145,192 +143,104 @@ func (h *Harness) Replay(n int) {
 		h.T.Fatalf("replay, %d entries a call: %v", n, err)
 	}
 	if got, _ := m.Hash(); got != want {
-		h.T.Fatalf("replay of %d entries, %d a call: hash %s, want %s\n--- replay\n%s--- original\n%s", len(h.Log), n, got, want, m.Dump(), h.M.Dump())
+		h.T.Fatalf("replay of %d entries, %d a call: hash %s, want %s\n--- replay\n%s--- original\n%s",
+			len(h.Log), n, got, want, m.Dump(), h.M.Dump())
 	}
 }
 
-// JobID derives an ID from a name. Tests also use it for batches and other objects.
-func JobID(name string) record.JobID {
-	s := sha256.Sum256([]byte(name))
-	return record.JobID(s[:16])
-}
-
-// Submit returns the submission of the named job with a JSON input.
-func Submit(job string, g *dag.Graph, input string) *fsmpb.Command {
-	id := JobID(job)
-	return &fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: &fsmpb.SubmitJob{
-		Job: id[:], Namespace: "default", Graph: dag.Encode(g), Input: Inline(input),
-	}}}
-}
-
-// Inline returns a JSON document as an inline value.
-func Inline(doc string) *fsmpb.Value { return &fsmpb.Value{Inline: []byte(doc)} }
-
-// OpenWorker returns the command that opens a session on the queue "default" for the given task
-// types.
-func OpenWorker(name string, slots uint32, kinds ...string) *fsmpb.Command {
-	o := &fsmpb.OpenSession{Namespace: "default", Worker: name, TtlMs: 10_000, Nonce: make([]byte, 16)}
-	s := sha256.Sum256([]byte(name))
-	copy(o.Nonce, s[:])
-	o.Queues = []*fsmpb.QueueSlots{{Queue: "default", Slots: slots}}
-	for _, k := range kinds {
-		o.Kinds = append(o.Kinds, &fsmpb.TaskKind{Name: k})
+// Run acts as a worker until nothing more is granted. It reports all grants of r in one entry, with
+// the commands that work returns, and repeats with that entry's result.
+func (h *Harness) Run(t *testing.T, r *kernel.Result, work func(g kernel.Grant, in string) *fsmpb.Command) {
+	t.Helper()
+	for n := 0; len(r.Grants) > 0 || r.More; n++ {
+		var cmds []*fsmpb.Command
+		for _, g := range r.Grants {
+			cmds = append(cmds, work(g, h.Input(g)))
+		}
+		r = h.Apply(cmds...)
+		if n > 10_000 {
+			t.Fatal("no end")
+		}
+		for i, a := range r.Answers {
+			if a.Refusal != nil && a.Refusal.Code != kernel.CodeCanceled {
+				t.Fatalf("%v: %v", cmds[i], a.Refusal)
+			}
+		}
 	}
-	return &fsmpb.Command{Kind: &fsmpb.Command_OpenSession{OpenSession: o}}
 }
 
-// CloseWorker returns the command that closes a session. If lost is set, the worker has crashed.
-func CloseWorker(session uint64, lost bool) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_CloseSession{CloseSession: &fsmpb.CloseSession{Session: session, Lost: lost}}}
-}
-
-// Prefetch returns the command that lets a session lease that many tasks of a queue beyond its
-// slots.
-func Prefetch(session uint64, queue string, tasks int) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_SetPrefetch{SetPrefetch: &fsmpb.SetPrefetch{Session: session, Queue: queue, Tasks: uint32(tasks)}}}
-}
-
-// Connected returns the command that marks a session as connected or disconnected.
-func Connected(session uint64, is bool) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_SetConnected{SetConnected: &fsmpb.SetConnected{Session: session, Connected: is}}}
-}
-
-// Complete returns the report that a leased task succeeded with the result doc.
-func Complete(g kernel.Grant, doc string) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_CompleteTask{CompleteTask: &fsmpb.CompleteTask{
-		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Result: Inline(doc),
-	}}}
-}
-
-// Together returns one report with the results of consecutive map items, starting at g.
-func Together(g kernel.Grant, docs ...string) *fsmpb.Command {
-	c := &fsmpb.CompleteItems{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()}
-	for _, doc := range docs {
-		c.Results = append(c.Results, []byte(doc))
+func sum(in string) string {
+	n := 0
+	for _, f := range strings.FieldsFunc(in, func(r rune) bool { return strings.ContainsRune("[],", r) }) {
+		var x int
+		fmt.Sscan(f, &x)
+		n += x
 	}
-	return &fsmpb.Command{Kind: &fsmpb.Command_CompleteItems{CompleteItems: c}}
+	return fmt.Sprint(n)
 }
 
-// Failure returns the report that a leased task failed. A permanent failure is not retried.
-func Failure(g kernel.Grant, msg string, permanent bool) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_FailTask{FailTask: &fsmpb.FailTask{
-		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Permanent: permanent,
-		Error: &fsmpb.Error{Type: "test", Message: msg},
-	}}}
-}
-
-// Release returns the command that puts a leased task back in its queue.
-func Release(g kernel.Grant) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_ReleaseTask{ReleaseTask: &fsmpb.ReleaseTask{
-		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(),
-	}}}
-}
-
-// Save returns the command that stores doc as a checkpoint of a leased task.
-func Save(g kernel.Grant, slot uint32, name string, seq uint64, doc string) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_SaveTask{SaveTask: &fsmpb.SaveTask{
-		Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto(), Slot: slot, Name: name, Seq: seq, Data: []byte(doc),
-	}}}
-}
-
-// LogLines returns the command that appends lines to the log of a leased task.
-func LogLines(g kernel.Grant, texts ...string) *fsmpb.Command {
-	l := &fsmpb.TaskLines{Fence: g.Fence.Proto(), Task: g.Task.Proto()}
-	for i, text := range texts {
-		l.Lines = append(l.Lines, &fsmpb.LogLine{TimeMs: int64(1000 + i), Level: int32(4 * i), Text: text})
+// Work is the usual work function for Run. The task "sum" adds up a list of numbers, and any other
+// task returns its input.
+func Work(g kernel.Grant, in string) *fsmpb.Command {
+	if g.Kind == "sum" {
+		return Complete(g, sum(in))
 	}
-	return &fsmpb.Command{Kind: &fsmpb.Command_LogTask{LogTask: &fsmpb.LogTask{Session: g.Session, Tasks: []*fsmpb.TaskLines{l}}}}
+	return Complete(g, in)
 }
 
-// Cancel returns the command that cancels a job.
-func Cancel(job record.JobID) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_CancelJob{CancelJob: &fsmpb.CancelJob{Job: job[:], Reason: "test"}}}
-}
-
-// Start returns the command that moves a job's start to the wall time at, or to in milliseconds
-// from now. If both are 0, the job starts at once.
-func Start(job record.JobID, at, in int64) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: job[:], NotBeforeMs: at, StartInMs: in}}}
-}
-
-// RetryNow returns the command that skips the retry backoffs of a job's tasks.
-func RetryNow(job record.JobID) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_StartJob{StartJob: &fsmpb.StartJob{Job: job[:], Retries: true}}}
-}
-
-// Retry returns the command that retries a failed or canceled job.
-func Retry(job record.JobID) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_RetryJob{RetryJob: &fsmpb.RetryJob{Job: job[:]}}}
-}
-
-// Purge returns the command that deletes a finished job.
-func Purge(job record.JobID) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_PurgeJob{PurgeJob: &fsmpb.PurgeJob{Job: job[:]}}}
-}
-
-// HashNow returns the command that hashes the whole state. The result appears in Harness.Hash.
-func HashNow() *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_HashState{HashState: &fsmpb.HashState{}}}
-}
-
-func chunk(blob [16]byte, n uint32, data []byte) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_PutChunk{PutChunk: &fsmpb.PutChunk{Blob: blob[:], Index: n, Data: data}}}
-}
-
-// Upload returns the commands that store doc in chunks, and the value that refers to the blob.
-func Upload(name string, doc []byte) ([]*fsmpb.Command, *fsmpb.Value) {
-	s := sha256.Sum256([]byte(name))
-	id := [16]byte(s[:16])
-	var cmds []*fsmpb.Command
-	var sums []byte
-	for n := 0; n*kernel.ChunkBytes < len(doc); n++ {
-		part := doc[n*kernel.ChunkBytes : min((n+1)*kernel.ChunkBytes, len(doc))]
-		cmds = append(cmds, chunk(id, uint32(n), part))
-		sum := sha256.Sum256(part)
-		sums = append(sums, sum[:]...)
+// Granted applies one entry a minute for up to d milliseconds. It returns the milliseconds that
+// passed until a task of the named job was granted, or -1 if none was.
+func (h *Harness) Granted(job string, d int64) int64 {
+	for begin := h.Now; h.Now <= begin+d; h.Now += 60_000 {
+		for _, g := range h.Apply().Grants {
+			if g.Task.Job == JobID(job) {
+				return h.Now - begin
+			}
+		}
 	}
-	sum := sha256.Sum256(sums)
-	return cmds, &fsmpb.Value{Blob: &fsmpb.Blob{Id: id[:], Size: uint64(len(doc)), Sha256: sum[:]}}
+	return -1
 }
 
-// Input returns the input of a leased task. It fails the test unless all three ways to read an
-// input agree.
-func (h *Harness) Input(g kernel.Grant) string {
+// Answer applies one command and returns its answer.
+func (h *Harness) Answer(c *fsmpb.Command) kernel.Answer {
 	h.T.Helper()
-	doc, large, err := h.M.TaskInputBytes(g.Task, 64<<20)
-	if err != nil || large {
-		h.T.Fatalf("input of %s: large %v, %v", g.Task, large, err)
-	}
-	many := []kernel.Grant{g, g, g, g}
-	if err := h.M.LoadInputs(many, 64<<20); err != nil || many[3].Input != nil && string(many[3].Input) != string(doc) {
-		h.T.Fatalf("inputs of %s: %s (%v), the state has %s", g.Task, many[3].Input, err, doc)
-	}
-	if of, _, err := h.M.GrantInput(&g, 64<<20); err != nil || string(of) != string(doc) {
-		h.T.Fatalf("input of %s: the grant has %s (%v), the state %s", g.Task, of, err, doc)
-	}
-	return string(doc)
+	return h.Apply(c).Answers[0]
 }
 
-// Job reads a job, which must exist.
-func (h *Harness) Job(id record.JobID) *view.JobView {
+// Refused applies c and fails the test unless it is rejected with code.
+func (h *Harness) Refused(c *fsmpb.Command, code kernel.Code) {
 	h.T.Helper()
-	v := h.M.View()
-	defer v.Close()
-	j, err := v.Job(id)
-	if err != nil {
-		h.T.Fatal(err)
+	if a := h.Answer(c); a.Refusal == nil || a.Refusal.Code != code {
+		h.T.Fatalf("answered %+v, want %s", a, code)
 	}
-	return j
 }
 
-// Result reads the result of a job, which must have one.
-func (h *Harness) Result(id record.JobID) string {
+// Existing applies a submission and fails the test unless the answer is the existing job of that
+// name.
+func (h *Harness) Existing(c *fsmpb.Command, job string) {
 	h.T.Helper()
-	v := h.M.View()
-	defer v.Close()
-	var b strings.Builder
-	if err := v.JobResult(&b, id); err != nil {
-		h.T.Fatal(err)
+	if a := h.Answer(c); !a.Existing || a.Job != JobID(job) {
+		h.T.Fatalf("answered %+v, want the existing job %s", a, job)
 	}
-	return b.String()
+}
+
+// Created applies a submission and fails the test unless it creates a job.
+func (h *Harness) Created(c *fsmpb.Command) *kernel.Result {
+	h.T.Helper()
+	r := h.Apply(c)
+	if a := r.Answers[0]; a.Existing || a.Refusal != nil {
+		h.T.Fatalf("answered %+v, want a new job", a)
+	}
+	return r
+}
+
+// Accepted fails the test if any command of r was rejected. It returns r.
+func (h *Harness) Accepted(r *kernel.Result) *kernel.Result {
+	h.T.Helper()
+	for _, a := range r.Answers {
+		if a.Refusal != nil {
+			h.T.Fatal(a.Refusal)
+		}
+	}
+	return r
 }

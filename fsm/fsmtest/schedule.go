@@ -2,16 +2,20 @@ package fsmtest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
 	"pgregory.net/rapid"
 
+	"github.com/fanfold/fanfold/cluster/zones"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/kernel"
+	"github.com/fanfold/fanfold/fsm/record"
 	"github.com/fanfold/fanfold/fsm/schedules"
+	"github.com/fanfold/fanfold/fsm/view"
 )
 
 // Every returns the command that sets a schedule with an interval of ms milliseconds. If change is
@@ -26,7 +30,9 @@ func Every(t testing.TB, name string, ms int64, change func(*fsmpb.SetSchedule))
 
 // PauseOf returns the command that pauses or resumes a schedule.
 func PauseOf(name string, resume bool) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_PauseSchedule{PauseSchedule: &fsmpb.PauseSchedule{Namespace: "default", Name: name, Resume: resume, Note: "test"}}}
+	return &fsmpb.Command{Kind: &fsmpb.Command_PauseSchedule{
+		PauseSchedule: &fsmpb.PauseSchedule{Namespace: "default", Name: name, Resume: resume, Note: "test"},
+	}}
 }
 
 // Unschedule returns the command that deletes a schedule.
@@ -37,12 +43,16 @@ func Unschedule(name string) *fsmpb.Command {
 // Trigger returns the command that runs a schedule now, as the named job.
 func Trigger(name, job string) *fsmpb.Command {
 	id := JobID(job)
-	return &fsmpb.Command{Kind: &fsmpb.Command_TriggerSchedule{TriggerSchedule: &fsmpb.TriggerSchedule{Namespace: "default", Name: name, Job: id[:]}}}
+	return &fsmpb.Command{Kind: &fsmpb.Command_TriggerSchedule{
+		TriggerSchedule: &fsmpb.TriggerSchedule{Namespace: "default", Name: name, Job: id[:]},
+	}}
 }
 
 // Backfill returns the command that creates a schedule's runs between two times.
 func Backfill(name string, from, to int64) *fsmpb.Command {
-	return &fsmpb.Command{Kind: &fsmpb.Command_BackfillSchedule{BackfillSchedule: &fsmpb.BackfillSchedule{Namespace: "default", Name: name, FromMs: from, ToMs: to}}}
+	return &fsmpb.Command{Kind: &fsmpb.Command_BackfillSchedule{
+		BackfillSchedule: &fsmpb.BackfillSchedule{Namespace: "default", Name: name, FromMs: from, ToMs: to},
+	}}
 }
 
 // Schedule reads a schedule, which must exist.
@@ -117,7 +127,8 @@ func (r *Runner) ticks(name string) string {
 		}
 		return fmt.Sprint(ms - begin)
 	}
-	fmt.Fprintf(&b, "next %s due %s last %s waiting %s running %d\n", rel(s.NextTickMS), rel(s.NextDueMS), rel(s.LastTickMS), rel(s.WaitingTickMS), s.Running)
+	fmt.Fprintf(&b, "next %s due %s last %s waiting %s running %d\n", rel(s.NextTickMS),
+		rel(s.NextDueMS), rel(s.LastTickMS), rel(s.WaitingTickMS), s.Running)
 	for _, k := range s.Recent {
 		fmt.Fprintf(&b, "tick %s at %s %s %s\n", rel(k.TickMS), rel(k.AtMS), k.Outcome, k.Reason)
 	}
@@ -165,4 +176,39 @@ func (s *Script) Schedule(t *rapid.T) {
 			}
 		}))
 	}
+}
+
+// TicksMade returns the scheduled times of a schedule's jobs, in ascending order.
+func (h *Harness) TicksMade(name string) (ticks []int64) {
+	v := h.M.View()
+	defer v.Close()
+	jobs, _, err := v.Jobs(view.JobFilter{}, record.JobID{}, 100_000)
+	if err != nil {
+		h.T.Fatal(err)
+	}
+	for _, j := range jobs {
+		if j.Schedule == name {
+			ticks = append(ticks, j.TickMS)
+		}
+	}
+	slices.Sort(ticks)
+	return ticks
+}
+
+// RulesOf returns the rules of a time zone from this binary's database. To simulate a newer release
+// of a zone, tests pass the rules of a different one.
+func RulesOf(t testing.TB, zone string) []byte {
+	t.Helper()
+	data, err := zones.Load(zone)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+// SetZone returns the command that stores a release of a time zone's rules.
+func SetZone(name, release string, data []byte) *fsmpb.Command {
+	return &fsmpb.Command{Kind: &fsmpb.Command_SetZones{SetZones: &fsmpb.SetZones{
+		Zones: []*fsmpb.ZoneRules{{Name: name, Release: release, Data: data}},
+	}}}
 }

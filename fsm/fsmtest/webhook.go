@@ -13,7 +13,6 @@ import (
 
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/fsm/fsmpb"
-	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/webhooks"
 )
 
@@ -39,7 +38,10 @@ func SecretOf(word string) []byte {
 
 // SetSource returns the command that sets a webhook source, whose messages start jobs of g.
 func SetSource(name string, g *dag.Graph, secrets ...string) *fsmpb.Command {
-	c := &fsmpb.SetWebhook{Name: sourceName("default", name), Source: &fsmpb.WebhookSource{Scheme: webhooks.SchemeStandard, Graph: dag.Encode(g)}}
+	c := &fsmpb.SetWebhook{
+		Name:   sourceName("default", name),
+		Source: &fsmpb.WebhookSource{Scheme: webhooks.SchemeStandard, Graph: dag.Encode(g)},
+	}
 	for _, s := range secrets {
 		c.Secrets = append(c.Secrets, SecretOf(s))
 	}
@@ -84,17 +86,6 @@ func (h *Harness) Deliveries(endpoint string) []*webhooks.DeliveryView {
 	return all
 }
 
-// Accepted fails the test if any command of r was rejected. It returns r.
-func (h *Harness) Accepted(r *kernel.Result) *kernel.Result {
-	h.T.Helper()
-	for _, a := range r.Answers {
-		if a.Refusal != nil {
-			h.T.Fatal(a.Refusal)
-		}
-	}
-	return r
-}
-
 // Endpoint reads an endpoint.
 func (h *Harness) Endpoint(name string) *webhooks.EndpointView {
 	h.T.Helper()
@@ -133,7 +124,9 @@ func (s *Script) Webhook(t *rapid.T) {
 			s.jobs = append(s.jobs, a.Job)
 		}
 	case 5:
-		s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_ReplayDelivery{ReplayDelivery: &fsmpb.ReplayDelivery{Namespace: "default", Endpoint: name}}})
+		s.Apply(&fsmpb.Command{Kind: &fsmpb.Command_ReplayDelivery{
+			ReplayDelivery: &fsmpb.ReplayDelivery{Namespace: "default", Endpoint: name},
+		}})
 	case 6:
 		s.H.Now += 300_000
 		s.Apply()
@@ -147,7 +140,9 @@ func (s *Script) Webhook(t *rapid.T) {
 		d := rapid.SampledFrom(all).Draw(t, "delivery")
 		c := ReportOf(d, rapid.SampledFrom([]uint32{200, 204, 500, 0, 429, 410}).Draw(t, "status"), 0)
 		if rapid.Bool().Draw(t, "replay") {
-			c = &fsmpb.Command{Kind: &fsmpb.Command_ReplayDelivery{ReplayDelivery: &fsmpb.ReplayDelivery{Namespace: "default", Delivery: d.Ref.Proto()}}}
+			c = &fsmpb.Command{Kind: &fsmpb.Command_ReplayDelivery{
+				ReplayDelivery: &fsmpb.ReplayDelivery{Namespace: "default", Delivery: d.Ref.Proto()},
+			}}
 		}
 		s.Apply(c)
 	}

@@ -2,6 +2,7 @@ package kernel_test
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 
@@ -18,7 +19,8 @@ import (
 func TestAttempts_HowEachEndedIsKept(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")
-	r := h.Apply(fsmtest.OpenWorker("a", 1, "t"), fsmtest.Submit("j", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{FirstMS: 100, JitterPercent: -1}}), `1`))
+	r := h.Apply(fsmtest.OpenWorker("a", 1, "t"),
+		fsmtest.Submit("j", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{FirstMS: 100, JitterPercent: -1}}), `1`))
 	h.Now += 7
 	h.Apply(fsmtest.Failure(r.Grants[0], "boom", false))
 	h.Now += 100
@@ -49,14 +51,18 @@ s/0 #2 SUCCESS by "b" of 2, 5 ms
 func TestAttempts_AreBounded(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")
-	r := h.Apply(fsmtest.OpenWorker("a", 1, "t"), fsmtest.Submit("j", fsmtest.OneStep(t, dag.Options{Retry: dag.Retry{MaxAttempts: 100, FirstMS: 1, CapMS: 1, JitterPercent: -1}}), `1`))
+	r := h.Apply(fsmtest.OpenWorker("a", 1, "t"),
+		fsmtest.Submit("j", fsmtest.OneStep(t, dag.Options{
+			Retry: dag.Retry{MaxAttempts: 100, FirstMS: 1, CapMS: 1, JitterPercent: -1},
+		}), `1`))
 	for n := range 100 {
 		h.Apply(fsmtest.Failure(r.Grants[0], fmt.Sprint("no ", n+1), false))
 		h.Now++
 		r = h.Apply()
 	}
 	lines := strings.Split(strings.TrimSpace(h.AttemptText(id, 10)), "\n")
-	if len(lines) != kernel.AttemptsKept || !strings.HasSuffix(lines[0], "no 1") || !strings.HasSuffix(lines[1], "no 70") || !strings.HasSuffix(lines[31], "no 100") {
+	if len(lines) != kernel.AttemptsKept || !strings.HasSuffix(lines[0], "no 1") ||
+		!strings.HasSuffix(lines[1], "no 70") || !strings.HasSuffix(lines[31], "no 100") {
 		t.Errorf("%d attempts:\n%s", len(lines), strings.Join(lines, "\n"))
 	}
 	if e := h.Job(id).Error; e == nil || e.Err.Message != "no 100" {
@@ -94,7 +100,8 @@ m/1 #1 SUCCESS by "a" of 1, 0 ms
 	v := h.M.View()
 	defer v.Close()
 	shard := uint64(1)
-	if all, _, err := v.Attempts(id, view.AttemptFilter{Step: "m", Shard: &shard}, view.AttemptToken{}, 10); err != nil || len(all) != 1 || all[0].Why != kernel.EndSuccess {
+	if all, _, err := v.Attempts(id, view.AttemptFilter{Step: "m", Shard: &shard}, view.AttemptToken{},
+		10); err != nil || len(all) != 1 || all[0].Why != kernel.EndSuccess {
 		t.Errorf("attempts of item 1: %v, %v", all, err)
 	}
 	if _, _, err := v.Attempts(id, view.AttemptFilter{Step: "none"}, view.AttemptToken{}, 10); err != kernel.ErrNotFound {
@@ -117,7 +124,8 @@ func TestAttempts_ReportedAgain(t *testing.T) {
 func TestAttempts_AJobOutOfTimeSaysSo(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	id := fsmtest.JobID("j")
-	r := h.Apply(fsmtest.OpenWorker("a", 1, "t"), fsmtest.WithOptions(fsmtest.Submit("j", fsmtest.OneStep(t, dag.Options{}), `1`), &fsmpb.JobOptions{TimeoutMs: 500}))
+	r := h.Apply(fsmtest.OpenWorker("a", 1, "t"),
+		fsmtest.WithOptions(fsmtest.Submit("j", fsmtest.OneStep(t, dag.Options{}), `1`), &fsmpb.JobOptions{TimeoutMs: 500}))
 	g := r.Grants[0]
 	h.Now += 500
 	r = h.Apply()
@@ -138,7 +146,8 @@ func TestAttempts_AJobOutOfTimeSaysSo(t *testing.T) {
 	if err != nil || len(e.Reasons) == 0 || !strings.HasSuffix(e.Reasons[0].Text, why) {
 		t.Errorf("explained as %+v, %v", e.Reasons, err)
 	}
-	if a := h.Apply(fsmtest.Save(g, 0, "", 1, `1`)).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeCanceled || !strings.Contains(a.Refusal.Message, why) {
+	if a := h.Apply(fsmtest.Save(g, 0, "", 1, `1`)).Answers[0]; a.Refusal == nil ||
+		a.Refusal.Code != kernel.CodeCanceled || !strings.Contains(a.Refusal.Message, why) {
 		t.Errorf("a late checkpoint is answered %+v", a)
 	}
 	h.Apply(fsmtest.Retry(id))
@@ -189,5 +198,42 @@ func TestAttempts_EachRetryOfTheJobIsARound(t *testing.T) {
 	h.Apply(fsmtest.Complete(g, `2`))
 	if got, want := strings.Join(rounds(), ", "), "1.1 ERROR, 2.1 ERROR, 3.1 SUCCESS"; got != want {
 		t.Errorf("attempts %q, want %q", got, want)
+	}
+}
+
+func TestFailTask_RetryInAThousandYearsIsNotAtOnce(t *testing.T) {
+	h := fsmtest.NewHarness(t)
+	h.Apply(fsmtest.OpenWorker("w", 2, "t"))
+	c := fsmtest.Failure(h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`)).Grants[0], "later", false)
+	c.GetFailTask().RetryAfterMs = math.MaxInt64
+	h.Apply(c)
+	h.Now += 1000
+	if r := h.Apply(); len(r.Grants) != 0 {
+		t.Error("the task was tried again at once")
+	}
+}
+
+func TestReleases_OnlyAnUnbrokenRunIsNoted(t *testing.T) {
+	h := fsmtest.NewHarness(t)
+	h.Apply(fsmtest.OpenWorker("w", 1, "t"))
+	r := h.Apply(fsmtest.Submit("job", fsmtest.Chain(t, 1), `1`))
+	almost := func() {
+		for range kernel.RepeatedReleases - 1 {
+			r = h.Apply(fsmtest.Release(r.Grants[0]))
+		}
+	}
+	almost()
+	h.Apply(fsmtest.Failure(r.Grants[0], "it ran", false))
+	h.Now += 3_600_000
+	r = h.Apply()
+	almost()
+	if got := h.M.ReleasedTasks(); len(got) > 0 {
+		t.Fatalf("noted too early: %v", got)
+	}
+	r = h.Apply(fsmtest.Release(r.Grants[0]))
+	h.Apply(fsmtest.Release(r.Grants[0]))
+	want := kernel.ReleasedTask{Job: fsmtest.JobID("job"), Step: "s0", AtMS: h.Now}
+	if got := h.M.ReleasedTasks(); len(got) != 1 || got[0] != want {
+		t.Errorf("noted %v, want %v", got, want)
 	}
 }

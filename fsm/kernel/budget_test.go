@@ -145,7 +145,8 @@ func TestBudget_FoldsOverOneMap(t *testing.T) {
 		}
 		r = l.Do(done...)
 	}
-	if j := l.Job(fsmtest.JobID("folds")); j.State != record.JobSuccess || len(inputs) != 1 || inputs["["+strings.Repeat("1,", items-1)+"1]"] != folds {
+	if j := l.Job(fsmtest.JobID("folds")); j.State != record.JobSuccess || len(inputs) != 1 ||
+		inputs["["+strings.Repeat("1,", items-1)+"1]"] != folds {
 		t.Errorf("the job is %s, and its folds had %d different inputs", j.State, len(inputs))
 	}
 	l.Judge("folds over one map")
@@ -201,5 +202,95 @@ func TestBudget_Schedules(t *testing.T) {
 	a := l.Do(fsmtest.Backfill("s0", l.Now-3_000_000, l.Now)).Answers[0]
 	if a.Made == 0 || a.NextMS == 0 {
 		t.Errorf("the backfill made %d jobs and goes on at %d", a.Made, a.NextMS)
+	}
+}
+
+// Each counter of Work is at least the amount of work that it measures, and at most ten times that.
+func TestWork_CountsWhatAnEntryCausesToBeDone(t *testing.T) {
+	wide := func(steps int) *dag.Graph {
+		return fsmtest.Build(t, "wide", func(b *dag.Builder) {
+			for i := range steps {
+				b.Task(fmt.Sprint("s", i), dag.Step{Task: "t", Input: dag.Input()})
+			}
+			b.Output(dag.Result("s0"))
+		})
+	}
+	long := "[" + strings.Repeat("1,", 50_000) + "1]"
+	h := fsmtest.NewHarness(t)
+	h.Apply(fsmtest.Submit("warm", wide(1), `1`), fsmtest.Submit("warm2", fsmtest.MapFold(t, 2, dag.Options{}), `[1]`))
+	for _, c := range []struct {
+		name  string
+		work  kernel.Work
+		count func(kernel.Work) int
+		least int
+	}{
+		{"steps of a graph", h.Apply(fsmtest.Submit("a", wide(1000), `1`)).Work, func(w kernel.Work) int { return w.Steps }, 1000},
+		{
+			"keys that are written", h.Apply(fsmtest.Submit("b", wide(1000), `1`)).Work,
+			func(w kernel.Work) int { return w.KeysWritten }, 1000,
+		},
+		{
+			"steps of a job that is canceled", h.Apply(fsmtest.Cancel(fsmtest.JobID("a"))).Work,
+			func(w kernel.Work) int { return w.Steps }, 1000,
+		},
+		{
+			"bytes of a list", h.Apply(fsmtest.Submit("c", fsmtest.MapFold(t, 2, dag.Options{}), long)).Work,
+			func(w kernel.Work) int { return w.BytesScanned }, len(long),
+		},
+		{
+			"bytes that are written", h.Apply(fsmtest.Submit("d", fsmtest.Chain(t, 1), long)).Work,
+			func(w kernel.Work) int { return w.BytesWritten }, len(long),
+		},
+	} {
+		if got := c.count(c.work); got < c.least || got > 10*c.least {
+			t.Errorf("%s: counted %d of %d: %+v", c.name, got, c.least, c.work)
+		}
+	}
+	if w := h.Apply(fsmtest.Submit("e", wide(1), `1`)).Work; w.Micros() > 100 || w.KeysWritten == 0 {
+		t.Errorf("a small job takes %+v", w)
+	}
+}
+
+// From cluster version 2 on, a step may depend on 5,000 others, and no entry of such a job is
+// expensive.
+func TestWide_AStepMayWaitForThousands(t *testing.T) {
+	const others = 5000
+	h := fsmtest.NewHarness(t)
+	h.M.Opts.CheckInvariants = false // too slow for so many steps
+	h.Apply(fsmtest.OpenWorker("w", 500, "t", "last"))
+	c := fsmtest.Submit("a", fsmtest.Build(t, "wide", func(b *dag.Builder) {
+		last := dag.Step{Task: "last", Input: dag.Input()}
+		for i := range others {
+			name := fmt.Sprint("s", i)
+			b.Task(name, dag.Step{Task: "t", Input: dag.Input()})
+			last.After = append(last.After, name)
+		}
+		b.Output(b.Task("last", last))
+	}), "1")
+	if r := h.Apply(c).Answers[0].Refusal; r == nil || !strings.Contains(r.Message, "cluster upgrade finish") {
+		t.Fatalf("version 1 answers %+v", r)
+	}
+	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	r := h.Apply(c)
+	if r.Answers[0].Refusal != nil {
+		t.Fatal(r.Answers[0].Refusal)
+	}
+	done := 0
+	for len(r.Grants) > 0 {
+		if m := r.Work.Micros(); m > 100_000 {
+			t.Errorf("an entry takes about %d us", m)
+		}
+		var reports []*fsmpb.Command
+		for _, g := range r.Grants {
+			if g.Kind == "last" && done != others {
+				t.Errorf("the last step began after %d of %d others", done, others)
+			}
+			reports = append(reports, fsmtest.Complete(g, "1"))
+		}
+		done += len(r.Grants)
+		r = h.Apply(reports...)
+	}
+	if j := h.Job(fsmtest.JobID("a")); j.State != record.JobSuccess || done != others+1 {
+		t.Errorf("%s after %d tasks", j.State, done)
 	}
 }

@@ -185,7 +185,9 @@ func TestFlush_OneThatFailsIsFatalWhateverThePath(t *testing.T) {
 	for _, dir := range []string{"data", "closed"} {
 		disk := onFullDisk(vfs.NewMem(), "")
 		var code atomic.Int64
-		m, err := fsm.Open(disk, dir, kernel.Options{Logger: slog.New(slog.DiscardHandler), OnFatal: func(c int, _ string) { code.Store(int64(c)) }})
+		m, err := fsm.Open(disk, dir, kernel.Options{
+			Logger: slog.New(slog.DiscardHandler), OnFatal: func(c int, _ string) { code.Store(int64(c)) },
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -208,7 +210,9 @@ func TestRestore_WithoutRoomIsAnError(t *testing.T) {
 	if _, err := h.M.WriteSnapshot(&snapshot); err != nil {
 		t.Fatal(err)
 	}
-	o := kernel.Options{Logger: slog.New(slog.DiscardHandler), OnFatal: func(code int, reason string) { t.Errorf("the process ends with %d: %s", code, reason) }}
+	o := kernel.Options{Logger: slog.New(slog.DiscardHandler), OnFatal: func(code int, reason string) {
+		t.Errorf("the process ends with %d: %s", code, reason)
+	}}
 	for _, pattern := range []string{"*.sst", "MANIFEST*"} {
 		disk := onFullDisk(vfs.NewMem(), pattern)
 		if _, _, err := fsm.Restore(disk, "state", strings.NewReader(snapshot.String()), o); !errors.Is(err, syscall.ENOSPC) {

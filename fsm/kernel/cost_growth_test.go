@@ -48,7 +48,8 @@ var workloads = []struct {
 		kinds := strings.Fields("a b c d e") // so that each lane fits its window
 		for round := range 2 {
 			w.each(n, func(i int) *fsmpb.Command {
-				return fsmtest.Submit(fmt.Sprint(round, "j", i), chainOf(w.T, fmt.Sprint("w", i), 1, func(_ int, s *dag.Step) { s.Task = kinds[i%len(kinds)] }), `1`)
+				return fsmtest.Submit(fmt.Sprint(round, "j", i),
+					chainOf(w.T, fmt.Sprint("w", i), 1, func(_ int, s *dag.Step) { s.Task = kinds[i%len(kinds)] }), `1`)
 			})
 		}
 		w.work(2*n, succeed, kinds...)
@@ -91,10 +92,16 @@ var workloads = []struct {
 		w.each(n, func(i int) *fsmpb.Command { return jobOfType(w, fmt.Sprint("orphan", i), "") })
 	}, noPartition)},
 	{"task types under limits", 100, taskTypes(func(w *workload, _ int) {
-		w.do(fsmtest.SetLimitOf(&fsmpb.Limit{Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 4}))
+		w.do(fsmtest.SetLimitOf(&fsmpb.Limit{
+			Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default",
+			Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 4,
+		}))
 	}, noPartition)},
 	{"task types of which one has a limit", 100, taskTypes(func(w *workload, _ int) {
-		w.do(fsmtest.SetLimitOf(&fsmpb.Limit{Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "k0", Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 1}))
+		w.do(fsmtest.SetLimitOf(&fsmpb.Limit{
+			Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "k0",
+			Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 1,
+		}))
 	}, noPartition)},
 	{"signals to one subject", 100, func(w *workload, n int) {
 		g := fsmtest.Build(w.T, "waits", func(b *dag.Builder) {
@@ -106,7 +113,8 @@ var workloads = []struct {
 	}},
 	{"one unique key", 100, func(w *workload, n int) {
 		w.each(n, func(i int) *fsmpb.Command {
-			return fsmtest.Unique(fsmtest.Submit(fmt.Sprint("j", i), fsmtest.Chain(w.T, 1), `1`), &fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_KEEP_LATEST})
+			return fsmtest.Unique(fsmtest.Submit(fmt.Sprint("j", i), fsmtest.Chain(w.T, 1), `1`),
+				&fsmpb.Unique{Key: "k", Mode: fsmpb.Unique_KEEP_LATEST})
 		})
 		w.work(1, succeed, "t")
 	}},
@@ -133,7 +141,9 @@ var workloads = []struct {
 func retriedItems(list dag.Expr, input string, itemBytes int) func(*workload, int) {
 	return func(w *workload, n int) {
 		w.submit("j", fsmtest.Build(w.T, "map", func(b *dag.Builder) {
-			b.Output(b.Map("m", dag.Step{Task: "t", Input: list, Options: dag.Options{RunAll: true, Retry: dag.Retry{MaxAttempts: 2}}}))
+			b.Output(b.Map("m", dag.Step{
+				Task: "t", Input: list, Options: dag.Options{RunAll: true, Retry: dag.Retry{MaxAttempts: 2}},
+			}))
 		}), fmt.Sprintf(input, listOf(n, itemBytes)))
 		failures := 0
 		w.work(3*n, func(g kernel.Grant, in string) *fsmpb.Command {

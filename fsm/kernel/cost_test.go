@@ -99,7 +99,8 @@ func (x *meter) apply(cmds ...*fsmpb.Command) *kernel.Result {
 	if err != nil {
 		x.t.Fatal(err)
 	}
-	result, keys, bytes := x.m.ApplyCounted(kernel.LogEntry{Index: x.index, Term: 1, Data: data}, entry, func() { runtime.ReadMemStats(&after) })
+	result, keys, bytes := x.m.ApplyCounted(kernel.LogEntry{Index: x.index, Term: 1, Data: data},
+		entry, func() { runtime.ReadMemStats(&after) })
 	x.log += len(data)
 	x.keys += float64(keys)
 	x.state += bytes
@@ -118,7 +119,9 @@ const costRounds = 10
 
 func setAllQuotas() *fsmpb.Command {
 	n, bytes := uint64(1_000_000), uint64(1<<40)
-	return &fsmpb.Command{Kind: &fsmpb.Command_SetNamespace{SetNamespace: &fsmpb.SetNamespace{Name: "default", Jobs: &n, Bytes: &bytes, Slots: &n, Rate: &fsmpb.Rate{N: n, PeriodMs: 1000}}}}
+	return &fsmpb.Command{Kind: &fsmpb.Command_SetNamespace{SetNamespace: &fsmpb.SetNamespace{
+		Name: "default", Jobs: &n, Bytes: &bytes, Slots: &n, Rate: &fsmpb.Rate{N: n, PeriodMs: 1000},
+	}}}
 }
 
 func costOfSubmit(t *testing.T, with func(*fsmpb.SubmitJob), before ...*fsmpb.Command) cost {

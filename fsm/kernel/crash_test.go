@@ -3,13 +3,13 @@ package kernel_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/fanfold/fanfold/fsm"
-	"github.com/fanfold/fanfold/fsm/entry"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
@@ -183,38 +183,44 @@ func hashAfterEach(t *testing.T, log []kernel.LogEntry) []string {
 	return hashes
 }
 
-// Raft may deliver entries again after a restart.
-func TestApply_SkipsWhatWasApplied(t *testing.T) {
-	h := fsmtest.NewHarness(t)
-	h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 1), `1`))
-	want, _ := h.M.Hash()
-	res, err := h.M.Apply(h.Log)
-	if err != nil || res[0] != nil {
-		t.Fatalf("%v %v", res, err)
-	}
-	if got, _ := h.M.Hash(); got != want {
-		t.Fatal("an entry was applied twice")
-	}
-}
-
-// A node must stop at an entry whose format or command it does not know.
-func TestApply_UnknownIsAFault(t *testing.T) {
-	for name, data := range map[string][]byte{
-		"format":  {2, 0},
-		"kind":    {entry.FormatEntry, 0x12, 3, 0xfa, 0x3f, 0},
-		"garbage": {entry.FormatEntry, 0xff},
-		"empty":   nil,
-	} {
-		h := fsmtest.NewHarness(t)
-		if _, err := h.M.Apply([]kernel.LogEntry{{Index: 1, Term: 1, Data: data}}); err == nil {
-			t.Errorf("%s was applied", name)
-		}
-	}
-}
-
 type quietLogger struct{}
 
 func (quietLogger) Infof(string, ...any)  {}
 func (quietLogger) Errorf(string, ...any) {}
 
 func (quietLogger) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+
+// powerCut checks, whenever Pebble creates the marker that names a manifest, that the manifest
+// would survive a power failure.
+type powerCut struct {
+	*vfs.MemFS
+	t       *testing.T
+	markers int
+}
+
+func (fs *powerCut) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if _, manifest, ok := strings.Cut(name, "marker.manifest."); ok {
+		fs.markers++
+		_, manifest, _ = strings.Cut(manifest, ".")
+		if _, err := fs.CrashClone(vfs.CrashCloneCfg{}).Stat(fs.PathJoin(fs.PathDir(name), manifest)); err != nil {
+			fs.t.Errorf("%s is named as the current manifest before its own name is on the disk: %v", manifest, err)
+		}
+	}
+	return fs.MemFS.Create(name, category)
+}
+
+func TestOpen_AManifestIsOnTheDiskBeforeItsMarker(t *testing.T) {
+	fs := &powerCut{MemFS: vfs.NewCrashableMem(), t: t}
+	for range 2 {
+		m, err := fsm.Open(fs, "state", kernel.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if fs.markers < 2 {
+		t.Errorf("%d manifests were made current by two starts", fs.markers)
+	}
+}

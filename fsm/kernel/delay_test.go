@@ -76,7 +76,8 @@ func TestDelay_UntilADate(t *testing.T) {
 			b.Output(b.Task("a", dag.Step{Task: "t", Input: dag.Input(), Until: &at}))
 		})
 	}
-	for date, want := range map[string]int64{"+1h": 3_600_000, "-1h": 0, "null": 0, "7": -1, `"soon"`: -1, `"9999-01-01T00:00:00Z"`: -1} {
+	for date, want := range map[string]int64{"+1h": 3_600_000, "-1h": 0, "null": 0,
+		"7": -1, `"soon"`: -1, `"9999-01-01T00:00:00Z"`: -1} {
 		h := fsmtest.NewHarness(t)
 		h.Apply(kernel.FinishUpgrade(kernel.Version), fsmtest.OpenWorker("w", 9, "t"))
 		begin := h.Now

@@ -16,7 +16,9 @@ import (
 )
 
 func queueLimit(kind fsmpb.LimitKind, n uint64, period int64, per bool) *fsmpb.Limit {
-	return &fsmpb.Limit{Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", Kind: kind, N: n, PeriodMs: period, PerPartition: per}
+	return &fsmpb.Limit{
+		Scope: fsmpb.LimitScope_LIMIT_SCOPE_QUEUE, Name: "default", Kind: kind, N: n, PeriodMs: period, PerPartition: per,
+	}
 }
 
 const (
@@ -70,7 +72,8 @@ func TestLimits_AreNeverExceededInAnyWindow(t *testing.T) {
 					name := fmt.Sprint("job", s.N)
 					part := rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "partition")
 					parts[fsmtest.JobID(name)] = part
-					note(s.Apply(fsmtest.Partitioned(s.H.T, name, part, dag.Options{Retry: dag.Retry{MaxAttempts: 100, CrashLimit: 100}})))
+					note(s.Apply(fsmtest.Partitioned(s.H.T, name, part,
+						dag.Options{Retry: dag.Retry{MaxAttempts: 100, CrashLimit: 100}})))
 				}
 			},
 			"end": func(t *rapid.T) {
@@ -119,7 +122,8 @@ func checkWindows(t *rapid.T, l *fsmpb.Limit, part string, times []int64) {
 			case l.Kind == windowLimit && span < l.PeriodMs && n > l.N:
 				t.Fatalf("%d attempts of %q in %d ms, the window allows %d in %d", n, part, span+1, l.N, l.PeriodMs)
 			case l.Kind == rateLimit && (n-max(1, l.Burst))*uint64(l.PeriodMs) > uint64(span)*l.N && n > max(1, l.Burst):
-				t.Fatalf("%d attempts of %q in %d ms, the rate allows %d in %d ms and a burst of %d", n, part, span, l.N, l.PeriodMs, l.Burst)
+				t.Fatalf("%d attempts of %q in %d ms, the rate allows %d in %d ms and a burst of %d",
+					n, part, span, l.N, l.PeriodMs, l.Burst)
 			}
 		}
 	}
@@ -142,7 +146,8 @@ func TestLimit_WakesInOrderAndSaysWhen(t *testing.T) {
 	for _, part := range []string{"", "p"} {
 		h := fsmtest.NewHarness(t)
 		h.Apply(fsmtest.SetLimitOf(queueLimit(rateLimit, 2, 1000, part != "")))
-		r := h.Apply(fsmtest.OpenWorker("w", 10, "t"), fsmtest.Partitioned(t, "a", part, dag.Options{}), fsmtest.Partitioned(t, "b", part, dag.Options{}), fsmtest.Partitioned(t, "c", part, dag.Options{}))
+		r := h.Apply(fsmtest.OpenWorker("w", 10, "t"), fsmtest.Partitioned(t, "a", part, dag.Options{}),
+			fsmtest.Partitioned(t, "b", part, dag.Options{}), fsmtest.Partitioned(t, "c", part, dag.Options{}))
 		if got := namesOf(r.Grants, "a", "b", "c"); !slices.Equal(got, []string{"a"}) || r.NextDueMS != h.Now+500 {
 			t.Fatalf("granted %v, due in %d", got, r.NextDueMS-h.Now)
 		}
@@ -157,11 +162,13 @@ func TestLimit_WakesInOrderAndSaysWhen(t *testing.T) {
 		}
 		v := h.M.View()
 		w, err := v.WhyNot(record.TaskRef{Job: fsmtest.JobID("c")})
-		if err != nil || w.State != record.TaskPending || w.Partition != part || len(w.Limits) != 1 || w.Limits[0].UntilMS != h.Now+500 || w.Ahead != 0 || w.Workers != 1 || w.Free != 8 {
+		if err != nil || w.State != record.TaskPending || w.Partition != part || len(w.Limits) != 1 ||
+			w.Limits[0].UntilMS != h.Now+500 || w.Ahead != 0 || w.Workers != 1 || w.Free != 8 {
 			t.Fatalf("why not: %+v, %v", w, err)
 		}
 		v.Close()
-		if r := h.Apply(fsmtest.DeleteLimitOf(queueLimit(rateLimit, 2, 1000, part != ""))); !slices.Equal(namesOf(r.Grants, "a", "b", "c"), []string{"c"}) {
+		if r := h.Apply(fsmtest.DeleteLimitOf(queueLimit(rateLimit, 2, 1000,
+			part != ""))); !slices.Equal(namesOf(r.Grants, "a", "b", "c"), []string{"c"}) {
 			t.Fatalf("after the limit is gone: %v", r.Grants)
 		}
 	}
@@ -190,98 +197,13 @@ func TestRateLimited_PausesTheKindInItsPartition(t *testing.T) {
 	}
 }
 
-// With a deep backlog, each fairness key gets slots in proportion to its weight, regardless of
-// which was submitted first.
-func TestPartitions_ShareByWeight(t *testing.T) {
-	h := fsmtest.NewHarness(t)
-	var cmds []*fsmpb.Command
-	for i := range 120 {
-		cmds = append(cmds, fsmtest.Partitioned(t, fmt.Sprint("x", i), "x", dag.Options{}))
-	}
-	h.Apply(cmds...)
-	cmds = []*fsmpb.Command{{Kind: &fsmpb.Command_SetQueue{SetQueue: &fsmpb.SetQueue{Namespace: "default", Queue: "default", Weights: map[string]uint32{"y": 3}}}}}
-	h.Now += 600_000 // the backlog of x is old
-	for i := range 120 {
-		cmds = append(cmds, fsmtest.Partitioned(t, fmt.Sprint("y", i), "y", dag.Options{}))
-	}
-	h.Apply(cmds...)
-	r := h.Apply(fsmtest.OpenWorker("w", 100, "t"))
-	y := 0
-	for _, g := range r.Grants {
-		for i := range 120 {
-			if g.Task.Job == fsmtest.JobID(fmt.Sprint("y", i)) {
-				y++
-			}
-		}
-	}
-	if len(r.Grants) != 100 || y < 74 || y > 76 {
-		t.Fatalf("%d grants, %d of them to the partition of weight 3 of 4", len(r.Grants), y)
-	}
-}
-
-// A submission with a new fairness key is rejected at the maximum number of keys, and accepted once
-// there is room.
-func TestPartitions_AboveTheBoundAreRefused(t *testing.T) {
-	defer func(n int) { kernel.PartitionsMax = n }(kernel.PartitionsMax)
-	kernel.PartitionsMax = 2
-	h := fsmtest.NewHarness(t)
-	r := h.Apply(fsmtest.OpenWorker("w", 1, "t"), fsmtest.Partitioned(t, "a", "x", dag.Options{}), fsmtest.Partitioned(t, "b", "y", dag.Options{}), fsmtest.Partitioned(t, "c", "z", dag.Options{}), fsmtest.Partitioned(t, "d", "", dag.Options{}))
-	if a := r.Answers[3]; a.Refusal == nil || a.Refusal.Code != kernel.CodeOverloaded || r.Answers[4].Refusal != nil {
-		t.Fatalf("the third partition: %+v, no partition: %+v", a, r.Answers[4])
-	}
-	h.Apply(fsmtest.Complete(r.Grants[0], `1`))
-	if a := h.Apply(fsmtest.Partitioned(t, "c", "z", dag.Options{})).Answers[0]; a.Refusal != nil {
-		t.Fatal(a.Refusal)
-	}
-}
-
-// Ageing lets an old task of low priority overtake newer urgent ones, so no task starves.
-func TestPriority_AnOldTaskGoesBeforeAMoreUrgentOne(t *testing.T) {
-	h := fsmtest.NewHarness(t)
-	h.Apply(fsmtest.Partitioned(t, "old", "", dag.Options{Priority: 10}))
-	h.Now += 9*kernel.DefaultAgeingMS - 1
-	h.Apply(fsmtest.Partitioned(t, "urgent", "", dag.Options{Priority: 1}))
-	h.Now += 2
-	h.Apply(fsmtest.Partitioned(t, "late", "", dag.Options{Priority: 1}))
-	r := h.Apply(fsmtest.OpenWorker("w", 2, "t"))
-	if got := namesOf(r.Grants, "old", "urgent", "late"); !slices.Equal(got, []string{"urgent", "old"}) {
-		t.Fatalf("granted %v", got)
-	}
-}
-
-// Queues share a worker's slots by weight. In strict mode, the queue with the greatest weight takes
-// all slots.
-func TestSharedSlots_QueuesTakeTurnsByWeight(t *testing.T) {
-	for strict, want := range map[bool]int{false: 25, true: 0} {
-		h := fsmtest.NewHarness(t)
-		var cmds []*fsmpb.Command
-		for i := range 200 {
-			cmds = append(cmds, fsmtest.Partitioned(t, fmt.Sprint("lo", i), "", dag.Options{Queue: "lo"}), fsmtest.Partitioned(t, fmt.Sprint("hi", i), "", dag.Options{Queue: "hi"}))
-		}
-		h.Apply(cmds...)
-		c := fsmtest.OpenWorker("w", 1, "t")
-		o := c.GetOpenSession()
-		o.Slots, o.Strict = 100, strict
-		o.Queues = []*fsmpb.QueueSlots{{Queue: "lo", Slots: 1}, {Queue: "hi", Slots: 3}}
-		r := h.Apply(c)
-		lo := 0
-		for _, g := range r.Grants {
-			if g.Queue == "lo" {
-				lo++
-			}
-		}
-		if len(r.Grants) != 100 || lo < want-1 || lo > want+1 {
-			t.Fatalf("strict %v: %d grants, %d of the lesser queue", strict, len(r.Grants), lo)
-		}
-	}
-}
-
 // When a rate is raised, tasks that already wait are released at the new rate.
 func TestSetLimit_ARaisedRateHoldsAtOnce(t *testing.T) {
 	for _, part := range []string{"", "p"} {
 		h := fsmtest.NewHarness(t)
 		h.Apply(fsmtest.SetLimitOf(queueLimit(rateLimit, 1, 3_600_000, part != "")))
-		r := h.Apply(fsmtest.OpenWorker("w", 10, "t"), fsmtest.Partitioned(t, "a", part, dag.Options{}), fsmtest.Partitioned(t, "b", part, dag.Options{}))
+		r := h.Apply(fsmtest.OpenWorker("w", 10, "t"), fsmtest.Partitioned(t, "a", part, dag.Options{}),
+			fsmtest.Partitioned(t, "b", part, dag.Options{}))
 		if got := namesOf(r.Grants, "a", "b"); !slices.Equal(got, []string{"a"}) || r.NextDueMS != h.Now+3_600_000 {
 			t.Fatalf("granted %v, due in %d", got, r.NextDueMS-h.Now)
 		}
@@ -297,4 +219,55 @@ func TestSetLimit_ARaisedRateHoldsAtOnce(t *testing.T) {
 		}
 		h.Replay(2)
 	}
+}
+
+// When a lease ends, dispatch visits the other queues of its task type only if the type's limit was
+// full, since only then can tasks be held back there. There may be very many such queues.
+func TestLimit_OnlyAFullOneHoldsOtherQueuesBack(t *testing.T) {
+	const queues = 1000
+	h := fsmtest.NewHarness(t)
+	in := func(queue string) *dag.Graph {
+		return fsmtest.Build(t, "in-"+queue, func(b *dag.Builder) {
+			b.Output(b.Task("s", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{Queue: queue}}))
+		})
+	}
+	worker := func(queue string, slots uint32) *fsmpb.Command {
+		c := fsmtest.OpenWorker("w-"+queue, slots, "t")
+		c.GetOpenSession().Queues[0].Queue = queue
+		return c
+	}
+	limit := func(n uint64) *fsmpb.Command {
+		return fsmtest.SetLimitOf(&fsmpb.Limit{
+			Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "t", Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: n,
+		})
+	}
+	h.M.Opts.CheckInvariants = false
+	var cmds []*fsmpb.Command
+	for i := range queues {
+		cmds = append(cmds, fsmtest.Submit(fmt.Sprint("far", i), in(fmt.Sprint("far", i)), `1`))
+	}
+	h.Accepted(h.Apply(cmds...))
+	h.Accepted(h.Apply(limit(3), worker("a", 3), worker("b", 3)))
+	for i := range 3 {
+		h.Accepted(h.Apply(fsmtest.Submit(fmt.Sprint("a", i), in("a"), `1`)))
+	}
+	held := h.M.Held()
+	if r := h.Accepted(h.Apply(fsmtest.Submit("b", in("b"), `1`))); len(held) != 3 || len(r.Grants) != 0 {
+		t.Fatalf("%d leases, and %d above the limit", len(held), len(r.Grants))
+	}
+
+	r := h.Accepted(h.Apply(fsmtest.Complete(held[0], `1`)))
+	if len(r.Grants) != 1 || r.Grants[0].Queue != "b" {
+		t.Fatalf("a place under a full limit has become free, and %+v was leased: it is for queue b", r.Grants)
+	}
+	if r.Work.Visits < queues {
+		t.Errorf("%d visits: the test does not see the other queues", r.Work.Visits)
+	}
+	h.Accepted(h.Apply(limit(4)))
+	if r := h.Accepted(h.Apply(fsmtest.Complete(held[1], `1`))); r.Work.Visits > queues/10 {
+		t.Errorf("%d visits for a lease under a limit that had room", r.Work.Visits)
+	}
+	h.M.Opts.CheckInvariants = true
+	h.Apply()
+	h.Replay(5)
 }

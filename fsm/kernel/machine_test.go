@@ -7,11 +7,9 @@ import (
 	"testing"
 
 	"github.com/fanfold/fanfold/dag"
-	"github.com/fanfold/fanfold/fsm/fsmpb"
 	"github.com/fanfold/fanfold/fsm/fsmtest"
 	"github.com/fanfold/fanfold/fsm/kernel"
 	"github.com/fanfold/fanfold/fsm/record"
-	"github.com/fanfold/fanfold/fsm/view"
 )
 
 // fullRun makes slow tests run all their seeds and cases.
@@ -41,62 +39,6 @@ func TestChain_OneEntryAStep(t *testing.T) {
 		t.Fatalf("finished %v, result %s", r.Finished, h.Result(fsmtest.JobID("a")))
 	}
 	h.Replay(3)
-}
-
-func TestMap_OneEntryMakesAMillion(t *testing.T) {
-	h := fsmtest.NewHarness(t)
-	doc := "[" + strings.Repeat("1,", 999_999) + "1]"
-	up, v := fsmtest.Upload("doc", []byte(doc))
-	for _, c := range up {
-		h.Apply(c)
-	}
-	before := h.Index
-	c := fsmtest.Submit("a", fsmtest.MapFold(t, 16, dag.Options{}), "")
-	c.GetSubmitJob().Input = v
-	if r := h.Apply(c); r.Answers[0].Refusal != nil {
-		t.Fatal(r.Answers[0].Refusal)
-	}
-	if h.Index != before+1 {
-		t.Fatalf("%d entries, want 1", h.Index-before)
-	}
-	if s := h.Job(fsmtest.JobID("a")).Steps[0]; s.Total != 1_000_000 || s.Pending != 1_000_000 {
-		t.Fatalf("map has %d items, %d pending; want a million", s.Total, s.Pending)
-	}
-	r := h.Apply(fsmtest.OpenWorker("w", 100, "t", "sum"))
-	if len(r.Grants) != 100 {
-		t.Fatalf("%d grants, want 100", len(r.Grants))
-	}
-}
-
-func TestMapFold_EveryItemOnce(t *testing.T) {
-	for _, n := range []int{0, 1, 2, 15, 16, 17, 33, 300} {
-		for _, over := range []string{"map", "list"} {
-			t.Run(fmt.Sprintf("%s of %d", over, n), func(t *testing.T) {
-				h := fsmtest.NewHarness(t)
-				g := fsmtest.MapFold(t, 4, dag.Options{MaxParallel: 7})
-				if over == "list" {
-					g = fsmtest.Build(t, "fold", func(b *dag.Builder) {
-						b.Output(b.Fold("f", dag.Step{Task: "sum", Input: dag.Input(), Options: dag.Options{FanIn: 4, MaxParallel: 5}}))
-					})
-				}
-				var items []string
-				want := 0
-				for i := range n {
-					items = append(items, fmt.Sprint(i))
-					want += i
-				}
-				h.Apply(fsmtest.OpenWorker("w", 10, "t", "sum"))
-				h.Run(t, h.Apply(fsmtest.Submit("a", g, "["+strings.Join(items, ",")+"]")), fsmtest.Work)
-				if j := h.Job(fsmtest.JobID("a")); j.State != record.JobSuccess {
-					t.Fatalf("%s\n%s", j.State, h.M.Dump())
-				}
-				if got := h.Result(fsmtest.JobID("a")); got != fmt.Sprint(want) {
-					t.Fatalf("sum %s, want %d", got, want)
-				}
-				h.Replay(5)
-			})
-		}
-	}
 }
 
 func TestCompleteTask_StaleFenceIsRefused(t *testing.T) {
@@ -132,7 +74,10 @@ func TestCompleteTask_StaleFenceIsRefused(t *testing.T) {
 func TestFailTask_RetriesThenDies(t *testing.T) {
 	h := fsmtest.NewHarness(t)
 	g := fsmtest.Build(t, "w", func(b *dag.Builder) {
-		b.Output(b.Task("s", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{Retry: dag.Retry{MaxAttempts: 3, FirstMS: 1000, JitterPercent: -1}}}))
+		b.Output(b.Task("s", dag.Step{
+			Task: "t", Input: dag.Input(),
+			Options: dag.Options{Retry: dag.Retry{MaxAttempts: 3, FirstMS: 1000, JitterPercent: -1}},
+		}))
 	})
 	h.Apply(fsmtest.OpenWorker("w", 1, "t"))
 	r := h.Apply(fsmtest.Submit("a", g, `1`))
@@ -180,7 +125,8 @@ func TestCrashLimit_TaskThatKillsItsWorkersDies(t *testing.T) {
 		}
 		h.Apply(fsmtest.CloseWorker(r.Answers[0].Session, true))
 	}
-	if j := h.Job(fsmtest.JobID("a")); j.State != record.JobFailure || j.Error.Err.Type != "fanfold.WorkerLost" || j.Steps[0].Attempts != 0 {
+	if j := h.Job(fsmtest.JobID("a")); j.State != record.JobFailure ||
+		j.Error.Err.Type != "fanfold.WorkerLost" || j.Steps[0].Attempts != 0 {
 		t.Fatalf("%+v", j)
 	}
 }
@@ -210,62 +156,12 @@ func TestCancelJob_NothingStartsAndSlotsComeBack(t *testing.T) {
 	if len(r.Grants) != 2 {
 		t.Fatalf("retried: %+v", r.Grants)
 	}
-	h.Run(t, h.Apply(fsmtest.Complete(h.GrantOfB(t), `1`), fsmtest.Work(r.Grants[0], h.Input(r.Grants[0])), fsmtest.Work(r.Grants[1], h.Input(r.Grants[1]))), fsmtest.Work)
+	h.Run(t, h.Apply(fsmtest.Complete(h.GrantOfB(t), `1`), fsmtest.Work(r.Grants[0], h.Input(r.Grants[0])),
+		fsmtest.Work(r.Grants[1], h.Input(r.Grants[1]))), fsmtest.Work)
 	if got := h.Result(fsmtest.JobID("a")); got != "21" {
 		t.Fatal(got)
 	}
 	h.Replay(4)
-}
-
-func TestMap_TolerateAndSettled(t *testing.T) {
-	bad := func(g kernel.Grant, in string) *fsmpb.Command {
-		if g.Kind == "t" && (in == "2" || in == "5") {
-			return fsmtest.Failure(g, "bad "+in, true)
-		}
-		return fsmtest.Work(g, in)
-	}
-	for name, c := range map[string]struct {
-		o    dag.Options
-		want string
-	}{
-		"tolerated": {dag.Options{Tolerate: 2}, "14"}, // 1+3+4+6
-		"one short": {dag.Options{Tolerate: 1}, ""},
-	} {
-		t.Run(name, func(t *testing.T) {
-			h := fsmtest.NewHarness(t)
-			h.Apply(fsmtest.OpenWorker("w", 2, "t", "sum"))
-			h.Run(t, h.Apply(fsmtest.Submit("a", fsmtest.MapFold(t, 2, c.o), `[1,2,3,4,5,6]`)), func(g kernel.Grant, in string) *fsmpb.Command { return bad(g, in) })
-			j := h.Job(fsmtest.JobID("a"))
-			if c.want == "" {
-				if j.State != record.JobFailure {
-					t.Fatal(j.State)
-				}
-				return
-			}
-			if j.State != record.JobSuccess || h.Result(fsmtest.JobID("a")) != c.want {
-				t.Fatalf("%s %s", j.State, h.Result(fsmtest.JobID("a")))
-			}
-			h.Replay(3)
-		})
-	}
-	h := fsmtest.NewHarness(t)
-	h.Apply(fsmtest.OpenWorker("w", 2, "t"))
-	g := fsmtest.Build(t, "settled", func(b *dag.Builder) {
-		b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{Settled: true}}))
-	})
-	h.Run(t, h.Apply(fsmtest.Submit("a", g, `[1,2,3]`)), bad)
-	want := `[{"value":1},{"error":{"type":"test","message":"bad 2"}},{"value":3}]`
-	if got := h.Result(fsmtest.JobID("a")); got != want {
-		t.Fatalf("got %s\nwant %s", got, want)
-	}
-	v := h.M.View()
-	defer v.Close()
-	for shard, why := range []view.Why{view.WhyDone, view.WhyDead, view.WhyDone} {
-		e, err := v.Explain(fsmtest.JobID("a"), "m", new(uint64(shard)))
-		if err != nil || len(e.Reasons) != 2 || e.Reasons[1].Why != why || strings.Contains(e.Reasons[1].Text, "bad 2") != (why == view.WhyDead) {
-			t.Errorf("item %d: %+v, %v", shard, e, err)
-		}
-	}
 }
 
 func TestPurgeJob_NothingIsLeft(t *testing.T) {
@@ -296,62 +192,6 @@ func TestPurgeJob_NothingIsLeft(t *testing.T) {
 		t.Fatalf("%+v", a)
 	}
 	h.Replay(100)
-}
-
-func TestSubmitJob_AgainChangesNothing(t *testing.T) {
-	h := fsmtest.NewHarness(t)
-	h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`))
-	if a := h.Apply(fsmtest.Submit("a", fsmtest.Chain(t, 2), `1`)).Answers[0]; !a.Existing || a.Job != fsmtest.JobID("a") {
-		t.Fatalf("%+v", a)
-	}
-	for _, c := range []*fsmpb.Command{fsmtest.Submit("a", fsmtest.Chain(t, 2), `2`), fsmtest.Submit("a", fsmtest.Chain(t, 3), `1`)} {
-		if a := h.Apply(c).Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeConflict {
-			t.Fatalf("%+v", a)
-		}
-	}
-	if h.M.State.JobsSubmitted != 1 {
-		t.Fatal(h.M.State.JobsSubmitted)
-	}
-}
-
-func TestTypes_MismatchIsRefusedAtVersion1(t *testing.T) {
-	h := fsmtest.NewHarness(t)
-	g := fsmtest.Build(t, "w", func(b *dag.Builder) {
-		b.Output(b.Task("s", dag.Step{Task: "t", Types: "int->int", Input: dag.Input()}))
-	})
-	h.Apply(fsmtest.Submit("a", g, `1`))
-	o := fsmtest.OpenWorker("w", 1, "t")
-	o.GetOpenSession().Kinds[0].Types = "string->int"
-	r := h.Apply(o)
-	if a := r.Answers[0]; a.Refusal == nil || a.Refusal.Code != kernel.CodeTypeMismatch {
-		t.Fatalf("%+v", a)
-	}
-	h.Apply(fsmtest.Cancel(fsmtest.JobID("a")))
-	if a := h.Apply(o).Answers[0]; a.Refusal != nil {
-		t.Fatalf("nobody uses the task any more: %v", a.Refusal)
-	}
-}
-
-// From cluster version 2 on, differing type fingerprints are accepted, because a fingerprint cannot
-// distinguish an extended type from an incompatible one.
-func TestTypes_AreNoRefusalFromVersion2(t *testing.T) {
-	h := fsmtest.NewHarness(t)
-	typed := func(types string) *dag.Graph {
-		return fsmtest.Build(t, "w", func(b *dag.Builder) {
-			b.Output(b.Task("s", dag.Step{Task: "t", Types: types, Input: dag.Input()}))
-		})
-	}
-	h.Apply(fsmtest.Submit("old", typed("old"), `1`), fsmtest.Cancel(fsmtest.JobID("old")))
-	h.Apply(kernel.FinishUpgrade(kernel.Version2), fsmtest.Submit("a", typed("a"), `1`))
-	o := fsmtest.OpenWorker("w", 3, "t")
-	o.GetOpenSession().Kinds[0].Types = "b"
-	for i, c := range []*fsmpb.Command{o, fsmtest.Submit("c", typed("c"), `1`), fsmtest.Retry(fsmtest.JobID("old"))} {
-		r := h.Apply(c)
-		if a := r.Answers[0]; a.Refusal != nil || len(r.Grants) != 1 {
-			t.Errorf("%d: %v, %d tasks begin", i, a.Refusal, len(r.Grants))
-		}
-	}
-	h.Replay(2)
 }
 
 func TestNotBefore_StartsWhenDue(t *testing.T) {
@@ -405,4 +245,80 @@ func TestLane_BacklogBeyondTheWindowKeepsItsOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Replay(64)
+}
+
+func TestTellJob_OfTheLeaseAlone(t *testing.T) {
+	h := fsmtest.NewHarness(t)
+	job := fsmtest.JobID("a")
+	r := h.Apply(kernel.FinishUpgrade(kernel.Version), workerOf("w", ""),
+		submitTo(t, "a", "v", fsmtest.Chain(t, 1)), fsmtest.Bind(job, ""))
+	g := r.Grants[0]
+	h.Apply(fsmtest.Tell(g, map[string]string{"b": "2", "a": "1"}, "place", `"Kiel"`),
+		fsmtest.Tell(g, map[string]string{"b": ""}, "place", `"Ulm"`))
+	j := h.Job(job)
+	v := h.M.View()
+	shown, err := v.Shown(job)
+	_ = v.Close()
+	if len(j.Attributes) != 1 || j.Attributes["a"] != "1" || err != nil || len(shown) != 1 || string(shown[0].Doc) != `"Ulm"` {
+		t.Errorf("attributes %v, shown %+v, %v", j.Attributes, shown, err)
+	}
+	many := map[string]string{}
+	for i := range kernel.AttributesMax {
+		many[fmt.Sprint(i)] = "x"
+	}
+	h.Refused(fsmtest.Tell(g, many, "", ""), kernel.CodeTooLarge)
+	h.Refused(fsmtest.Tell(g, map[string]string{"a b": "1"}, "", ""), kernel.CodeInvalid)
+	h.Refused(fsmtest.Tell(g, nil, "x", strings.Repeat("1", kernel.ShownMax+1)), kernel.CodeTooLarge)
+	for i := range kernel.ShownNames - 1 {
+		h.Apply(fsmtest.Tell(g, nil, fmt.Sprint(i), "1"))
+	}
+	h.Refused(fsmtest.Tell(g, nil, "more", "1"), kernel.CodeTooLarge)
+	h.Apply(fsmtest.Complete(g, `1`))
+	h.Refused(fsmtest.Tell(g, nil, "late", "1"), kernel.CodeStale)
+	h.Apply(fsmtest.Purge(job))
+	h.M.Disk.Scan([]byte{record.TagData}, []byte{record.TagData + 1}, func(k, _ []byte) bool {
+		t.Errorf("%x is left of the job", k)
+		return true
+	})
+	h.Replay(100)
+}
+
+func atLatestVersion(t *testing.T) *fsmtest.Harness {
+	h := fsmtest.NewHarness(t)
+	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	return h
+}
+
+func oneTask(t *testing.T, task string, o dag.Options) *dag.Graph {
+	return fsmtest.Build(t, task, func(b *dag.Builder) {
+		b.Output(b.Task(task, dag.Step{Task: task, Input: dag.Input(), Options: o}))
+	})
+}
+
+// A job whose only step maps over an empty list finishes during its submission, and must be counted
+// once.
+func TestEnd_AJobThatEndsAsItBeginsIsCountedOnce(t *testing.T) {
+	g := fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })
+	h := fsmtest.NewHarness(t)
+	h.Apply(kernel.FinishUpgrade(kernel.Version))
+	r := h.Apply(fsmtest.Submit("a", g, `[]`))
+	if n := h.M.State.JobsSucceeded; n != 1 || len(r.Finished) != 1 {
+		t.Errorf("%d jobs have succeeded, %d are reported", n, len(r.Finished))
+	}
+	h.Replay(100)
+}
+
+// An upgrade corrects the counters of jobs that cluster version 1 counted twice.
+func TestFinishUpgrade_CountsAnew(t *testing.T) {
+	empty := fsmtest.Build(t, "w", func(b *dag.Builder) { b.Output(b.Map("m", dag.Step{Task: "t", Input: dag.Input()})) })
+	h := fsmtest.NewHarness(t)
+	h.M.Opts.CheckInvariants = false // version 1 violates them
+	for _, name := range []string{"a", "b", "c"} {
+		h.Apply(fsmtest.Submit(name, empty, `[]`))
+	}
+	h.Apply(fsmtest.Submit("d", empty, `[1,2]`))
+	h.Apply(fsmtest.Purge(fsmtest.JobID("a")))
+	h.M.Opts.CheckInvariants = true
+	h.Apply(fsmtest.Purge(fsmtest.JobID("b")), kernel.FinishUpgrade(kernel.Version), fsmtest.Submit("e", empty, `[]`))
+	h.Apply()
 }

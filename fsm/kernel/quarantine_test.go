@@ -28,7 +28,8 @@ type bug func(m *kernel.Machine, operation string, job record.JobID)
 // none is named.
 func panicsIn(operation string, jobs ...string) bug {
 	return func(_ *kernel.Machine, op string, job record.JobID) {
-		if op == operation && (len(jobs) == 0 || slices.ContainsFunc(jobs, func(name string) bool { return fsmtest.JobID(name) == job })) {
+		if op == operation && (len(jobs) == 0 || slices.ContainsFunc(jobs,
+			func(name string) bool { return fsmtest.JobID(name) == job })) {
 			panic("planted")
 		}
 	}
@@ -94,7 +95,8 @@ func (b *buggy) finish(want ...string) {
 			}
 		}
 		if got, err := m.Hash(); err != nil || got != hash || !slices.Equal(incidents, want) {
-			b.T.Errorf("replica %+v differs (%v), incidents %q\n--- replica\n%s--- original\n%s", replica, err, incidents, m.Dump(), b.M.Dump())
+			b.T.Errorf("replica %+v differs (%v), incidents %q\n--- replica\n%s--- original\n%s",
+				replica, err, incidents, m.Dump(), b.M.Dump())
 		}
 		if err := m.Close(); err != nil {
 			b.T.Error(err)
@@ -112,7 +114,8 @@ func (b *buggy) wantState(job string, want record.JobState) {
 func (b *buggy) wantQuarantined(job string) {
 	b.T.Helper()
 	b.wantState(job, record.JobFailure)
-	if e := b.Job(fsmtest.JobID(job)).Error; e == nil || e.Err.GetType() != kernel.ErrorInternal || !strings.HasPrefix(e.Err.GetMessage(), "internal error: the job was quarantined") {
+	if e := b.Job(fsmtest.JobID(job)).Error; e == nil || e.Err.GetType() != kernel.ErrorInternal ||
+		!strings.HasPrefix(e.Err.GetMessage(), "internal error: the job was quarantined") {
 		b.T.Errorf("job %s has the error %v", job, e)
 	}
 }
@@ -166,7 +169,8 @@ func TestQuarantine_ACommandCostsItsJob(t *testing.T) {
 	}
 	v := b.M.View()
 	all, err := v.Incidents()
-	if err := errors.Join(err, v.Close()); err != nil || all.Total[kernel.ActionQuarantined] != 1 || len(all.Recent) != 1 || all.Recent[0].Index != r.Index {
+	if err := errors.Join(err, v.Close()); err != nil || all.Total[kernel.ActionQuarantined] != 1 ||
+		len(all.Recent) != 1 || all.Recent[0].Index != r.Index {
 		t.Errorf("the stored incidents are %+v (%v)", all, err)
 	}
 	b.finish(incidentFor("CompleteTask", "quarantined", "bad"))
@@ -474,7 +478,8 @@ func TestQuarantine_AFaultStillStopsTheMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.M.Apply([]kernel.LogEntry{{Index: b.Index + 1, Term: 1, Data: data}}); !errors.Is(err, disk) || len(b.incidents) > 0 {
+	if _, err := b.M.Apply([]kernel.LogEntry{{Index: b.Index + 1, Term: 1, Data: data}}); !errors.Is(err, disk) ||
+		len(b.incidents) > 0 {
 		t.Errorf("Apply returns %v, with the incidents %q", err, b.incidents)
 	}
 }

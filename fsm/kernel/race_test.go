@@ -33,10 +33,19 @@ func TestRace_GoesOnWithEnough(t *testing.T) {
 		result        string
 	}{
 		{"the first", "b1 b2", dag.Options{}, "SUCCESS SKIPPED SKIPPED SUCCESS SUCCESS SKIPPED SKIPPED", `{"values":["b2"],"of":[1]}`},
-		{"two of three", "c1 a1 c2 a2", dag.Options{Need: 2}, "SUCCESS SUCCESS SUCCESS SKIPPED SKIPPED SUCCESS SUCCESS", `{"values":["a2","c2"],"of":[0,2]}`},
-		{"one may fail", "-a1 b1 b2", dag.Options{}, "SUCCESS SKIPPED SKIPPED SUCCESS SUCCESS SKIPPED SKIPPED", `{"values":["b2"],"of":[1]}`},
+		{
+			"two of three", "c1 a1 c2 a2", dag.Options{Need: 2},
+			"SUCCESS SUCCESS SUCCESS SKIPPED SKIPPED SUCCESS SUCCESS", `{"values":["a2","c2"],"of":[0,2]}`,
+		},
+		{
+			"one may fail", "-a1 b1 b2", dag.Options{}, "SUCCESS SKIPPED SKIPPED SUCCESS SUCCESS SKIPPED SKIPPED",
+			`{"values":["b2"],"of":[1]}`,
+		},
 		{"too many fail", "-a1 b1 -b2", dag.Options{Need: 2}, "FAILURE SKIPPED SKIPPED SUCCESS DEAD CANCELED SKIPPED", ""},
-		{"the rest goes on", "b1 b2 a1 -a2 -c1", dag.Options{LetRun: true}, "SUCCESS SUCCESS SKIPPED SUCCESS SUCCESS SKIPPED SKIPPED", `{"values":["b2"],"of":[1]}`},
+		{
+			"the rest goes on", "b1 b2 a1 -a2 -c1", dag.Options{LetRun: true},
+			"SUCCESS SUCCESS SKIPPED SUCCESS SUCCESS SKIPPED SKIPPED", `{"values":["b2"],"of":[1]}`,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := fsmtest.NewHarness(t)

@@ -67,7 +67,8 @@ func (g *generator) action(d *driver) action {
 func (g *generator) report(l *lease) action {
 	a := action{Verb: "ok", Job: l.Job, Step: l.Step, Item: l.Shard}
 	if g.IntN(100) < 32 {
-		verb := pick(g, "die", "die", "die", "die", "die", "die", "fail", "fail", "timeout", "silent", "discard", "snooze", "release", "lose", "save", "tell", "log", "ok-items")
+		verb := pick(g, "die", "die", "die", "die", "die", "die", "fail", "fail", "timeout", "silent", "discard",
+			"snooze", "release", "lose", "save", "tell", "log", "ok-items")
 		if verb == "die" || g.uses(verb) {
 			a.Verb = verb
 		}
@@ -83,8 +84,10 @@ func (g *generator) report(l *lease) action {
 // command draws an operator's action on a job, usually one that fits the job's state. It may return
 // the zero action.
 func (g *generator) command(d *driver, j *job) action {
-	verbs := []string{"wait", "wait", "wait", "signal", "signal", "signal", "signal", "cancel", "cancel", "pause", "hold", "change", "change-step",
-		"set-parallel", "set-tolerate", "bind", "fork", "start", "pause-queue", "resume-queue", "publish", "answer", "submit-signal", "maintain"}
+	verbs := []string{"wait", "wait", "wait", "signal", "signal", "signal", "signal",
+		"cancel", "cancel", "pause", "hold", "change", "change-step",
+		"set-parallel", "set-tolerate", "bind", "fork", "start", "pause-queue", "resume-queue",
+		"publish", "answer", "submit-signal", "maintain"}
 	switch {
 	case g.IntN(20) == 0:
 		verbs = append(verbs, "retry", "resume", "purge", "discard-job")
@@ -93,7 +96,10 @@ func (g *generator) command(d *driver, j *job) action {
 	case j.state == "PAUSED":
 		verbs = append(verbs, slices.Repeat([]string{"resume"}, 10)...)
 	case j.state != "RUNNING":
-		verbs = []string{"retry", "retry", "retry", "retry", "retry", "retry", "retry", "redrive", "fork", "fork", "wait", "maintain", "set-tolerate", "submit-signal"}
+		verbs = []string{
+			"retry", "retry", "retry", "retry", "retry", "retry", "retry", "redrive", "fork",
+			"fork", "wait", "maintain", "set-tolerate", "submit-signal",
+		}
 	}
 	a := action{Verb: pick(g, verbs...), Job: j.name}
 	if a.Verb != "wait" && !g.uses(a.Verb) && (a.Verb != "retry" || !g.uses("more retry")) {
@@ -143,7 +149,8 @@ func (g *generator) command(d *driver, j *job) action {
 			a.Name = given.Name
 		}
 	}
-	if j.compensates != nil && !slices.Contains([]string{"", "retry", "cancel", "pause", "resume", "redrive", "bind"}, a.Verb) && a.Job != "" {
+	if j.compensates != nil && !slices.Contains([]string{"", "retry", "cancel", "pause", "resume", "redrive", "bind"},
+		a.Verb) && a.Job != "" {
 		return action{} // the steps of a compensation job are not specified
 	}
 	return a

@@ -104,7 +104,8 @@ func (w *world) apply(c *Command) {
 		// A retried job skips a step at once if it is certain not to run, so a pause before it may
 		// be rejected.
 		mayRun := s != nil && (!j.retried || s.When == nil && j.allPossible(s.reads()))
-		if accepted(!j.ended() && mayRun && s.state == blocked && !s.inherited && s.Kind != dag.StepSome, !j.ended()) && !slices.Contains(j.pauseBefore, c.Step) {
+		if accepted(!j.ended() && mayRun && s.state == blocked && !s.inherited && s.Kind != dag.StepSome,
+			!j.ended()) && !slices.Contains(j.pauseBefore, c.Step) {
 			if s.state == active && w.choose(j, 2) == 0 == !s.began { // the step is queued, and may count as not yet begun
 				w.pause(j)
 			} else {

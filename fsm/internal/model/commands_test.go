@@ -26,7 +26,10 @@ type command struct {
 }
 
 // alone is the set of verbs that need a log entry of their own.
-var alone = map[string]bool{"wait": true, "restart": true, "drop-caches": true, "snapshot": true, "fork": true, "redrive": true, "submit": true, "submit-signal": true, "lose": true, "ok-items": true}
+var alone = map[string]bool{
+	"wait": true, "restart": true, "drop-caches": true, "snapshot": true, "fork": true, "redrive": true,
+	"submit": true, "submit-signal": true, "lose": true, "ok-items": true,
+}
 
 func one(c *fsmpb.Command, m model.Command) []command {
 	return []command{{entry: c, model: []model.Command{m}}}
@@ -64,7 +67,9 @@ func (d *driver) translate(a action) []command {
 		d.restart(a.Verb == "snapshot")
 		return nil
 	case "pause-queue":
-		return one(&fsmpb.Command{Kind: &fsmpb.Command_PauseQueue{PauseQueue: &fsmpb.PauseQueue{Namespace: "default", Queue: a.Name}}}, m)
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_PauseQueue{
+			PauseQueue: &fsmpb.PauseQueue{Namespace: "default", Queue: a.Name},
+		}}, m)
 	case "resume-queue":
 		return one(resumeQueue(a.Name), m)
 	case "publish":
@@ -96,9 +101,13 @@ func (d *driver) holding(job, step string, item uint64) *lease {
 func (d *driver) submit(a action, m model.Command) []command {
 	id := d.newID()
 	m.Value = d.value(a)
-	m.Submit = &model.Submission{Graph: d.graph, StartInMS: a.Start * unit, StartWithinMS: a.Within * unit, TimeoutMS: a.Timeout * unit}
+	m.Submit = &model.Submission{
+		Graph: d.graph, StartInMS: a.Start * unit, StartWithinMS: a.Within * unit, TimeoutMS: a.Timeout * unit,
+	}
 	o := &fsmpb.JobOptions{StartInMs: a.Start * unit, StartWithinMs: a.Within * unit, TimeoutMs: a.Timeout * unit}
-	submit := &fsmpb.SubmitJob{Job: id[:], Namespace: "default", Graph: dag.Encode(d.graph), Input: &fsmpb.Value{Inline: encode(m.Value)}}
+	submit := &fsmpb.SubmitJob{
+		Job: id[:], Namespace: "default", Graph: dag.Encode(d.graph), Input: &fsmpb.Value{Inline: encode(m.Value)},
+	}
 	c := &fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: submit}}
 	if a.Verb == "submit" {
 		o.Version, m.Submit.Version = a.Name, a.Name
@@ -134,7 +143,9 @@ func (d *driver) report(l *lease, a action, m model.Command) []command {
 		if g.HeartbeatMS == 0 || l.revoked {
 			return nil
 		}
-		return one(&fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{TimeOutTask: &fsmpb.TimeOutTask{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()}}}, m)
+		return one(&fsmpb.Command{Kind: &fsmpb.Command_TimeOutTask{
+			TimeOutTask: &fsmpb.TimeOutTask{Session: g.Session, Fence: g.Fence.Proto(), Task: g.Task.Proto()},
+		}}, m)
 	case "lose":
 		return d.lose(g.Session)
 	case "ok", "ok-items":
@@ -182,7 +193,8 @@ func (d *driver) complete(l *lease, a action) []command {
 		c.model, docs = append(c.model, model.Command{Verb: "ok", Lease: next.Lease, Value: v}), append(docs, string(encode(v)))
 		prev := next
 		next = d.holding(l.Job, l.Step, prev.Shard+1)
-		if a.Verb == "ok" || next == nil || l.step.Kind != dag.StepMap || next.grant.Session != l.grant.Session || l.revoked || next.revoked ||
+		if a.Verb == "ok" || next == nil || l.step.Kind != dag.StepMap ||
+			next.grant.Session != l.grant.Session || l.revoked || next.revoked ||
 			next.grant.Fence != (record.Fence{Index: prev.grant.Fence.Index, Pos: prev.grant.Fence.Pos + 1}) {
 			break
 		}
@@ -253,7 +265,8 @@ func (d *driver) manage(j *job, a action, m model.Command) []command {
 	case "answer":
 		m.Verb, m.Value = "answer", d.value(a)
 		secret := sha256.Sum256(encode(m.Value))
-		link := &fsmpb.CreateLink{Namespace: "default", Job: id[:], Name: a.Name, Sha256: secret[:], Person: "ann", Asks: "?", UntilMs: d.now + unit,
+		link := &fsmpb.CreateLink{Namespace: "default", Job: id[:], Name: a.Name, Sha256: secret[:],
+			Person: "ann", Asks: "?", UntilMs: d.now + unit,
 			Answers: []*fsmpb.Choice{{Label: "Yes", Value: encode(m.Value)}}}
 		use := &fsmpb.Command{Kind: &fsmpb.Command_UseLink{UseLink: &fsmpb.UseLink{Job: id[:], Sha256: secret[:], Answer: 1}}}
 		return append([]command{{entry: &fsmpb.Command{Kind: &fsmpb.Command_CreateLink{CreateLink: link}}}}, one(use, m)...)
@@ -271,7 +284,9 @@ func (d *driver) redrive(j *job, m model.Command) []command {
 	id := d.newID()
 	filter := &fsmpb.DeadFilter{Workflow: j.view.Workflow, SinceMs: j.view.CreatedMS}
 	m.Verb = "retry"
-	all := one(&fsmpb.Command{Kind: &fsmpb.Command_StartRedrive{StartRedrive: &fsmpb.StartRedrive{Id: id[:], Namespace: "default", Filter: filter}}}, m)
+	all := one(&fsmpb.Command{Kind: &fsmpb.Command_StartRedrive{
+		StartRedrive: &fsmpb.StartRedrive{Id: id[:], Namespace: "default", Filter: filter},
+	}}, m)
 	all[0].idle = func(round *model.Round) {
 		v := d.View()
 		defer v.Close()
@@ -305,7 +320,10 @@ func (d *driver) fork(j *job, a action, m model.Command) []command {
 	}
 	check(err)
 	id := d.newID()
-	submit := &fsmpb.SubmitJob{Job: id[:], Namespace: "default", Graph: f.Graph, Input: &fsmpb.Value{Inline: f.Input}, Options: must(proto.Marshal(f.Options))}
+	submit := &fsmpb.SubmitJob{
+		Job: id[:], Namespace: "default", Graph: f.Graph, Input: &fsmpb.Value{Inline: f.Input},
+		Options: must(proto.Marshal(f.Options)),
+	}
 	all := one(&fsmpb.Command{Kind: &fsmpb.Command_SubmitJob{SubmitJob: submit}}, m)
 	all[0].answered = func(kernel.Answer) { d.add(id, m.Name, j.workflow).forked = true }
 	return all

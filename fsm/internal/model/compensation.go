@@ -25,7 +25,8 @@ func (s *step) owed() (tasks []*task) {
 	for _, t := range s.tasks {
 		c := t.child
 		if s.Undo != nil && (t.state == ok || t.unknown) ||
-			c != nil && c.compensable && (s.Kind == dag.StepJobs || c.state == "SUCCESS" || !c.ended() || c.compensating() || c.stuck()) {
+			c != nil && c.compensable &&
+				(s.Kind == dag.StepJobs || c.state == "SUCCESS" || !c.ended() || c.compensating() || c.stuck()) {
 			tasks = append(tasks, t)
 		}
 	}

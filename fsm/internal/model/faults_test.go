@@ -11,7 +11,8 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 )
 
-var restoreFaults = flag.Bool("faults", false, "build the state machine with each fault of testdata/faults, and expect TestHistories to fail")
+var restoreFaults = flag.Bool("faults", false,
+	"build the state machine with each fault of testdata/faults, and expect TestHistories to fail")
 
 // TestFaults shows that the full run notices faults that the state machine once had. A fault is
 // a txtar archive of pairs: a part named after a source file with a text that occurs there once, and

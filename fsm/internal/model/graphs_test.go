@@ -224,7 +224,8 @@ func (g *generator) step(w *dag.Graph, depth int, kind dag.StepKind, from []dag.
 			o.WithinMS, o.LateFails = g.duration(), g.IntN(3) == 0
 		}
 		if g.maybe("subject", 20) {
-			s.Input, o.Subject = dag.Object(dag.Field{Name: "id", Of: dag.Const(encode(g.script.subject()))}, dag.Field{Name: "of", Of: s.Input}), "/id"
+			s.Input, o.Subject = dag.Object(dag.Field{Name: "id", Of: dag.Const(encode(g.script.subject()))},
+				dag.Field{Name: "of", Of: s.Input}), "/id"
 		}
 	default:
 		s.Task, o.Detached = g.workflow(depth+1).Name, g.maybe("detached", 15)

@@ -36,7 +36,10 @@ func TestModel_UsesOnlyTheDataTypesOfDag(t *testing.T) {
 			files = append(files, must(parser.ParseFile(fset, name, nil, parser.SkipObjectResolution)))
 		}
 	}
-	config := types.Config{Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })}
+	config := types.Config{
+		Importer: importer.ForCompiler(fset, "gc",
+			func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }),
+	}
 	info := &types.Info{Uses: map[*ast.Ident]types.Object{}}
 	if _, err := config.Check("model", fset, files, info); err != nil {
 		t.Fatal(err)

@@ -488,7 +488,8 @@ func (w *world) timersOf(j *job, timer func(at *int64, fire func())) {
 func (w *world) retryTimersOf(j *job, timer func(at *int64, fire func())) {
 	for _, s := range j.steps {
 		for _, t := range s.tasks {
-			if deadline := s.Options.Retry.DeadlineMS; deadline > 0 && !j.paused && s.state == active && t.state == ready && t.firstAt != 0 {
+			if deadline := s.Options.Retry.DeadlineMS; deadline > 0 && !j.paused &&
+				s.state == active && t.state == ready && t.firstAt != 0 {
 				timer(new(t.firstAt+deadline+1), func() { s.die(t) })
 			}
 		}

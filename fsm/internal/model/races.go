@@ -204,7 +204,8 @@ func (w *world) cancelLosers(s *step, winners []dag.Expr) {
 	}
 	open := j.ancestors(slices.DeleteFunc(slices.Clone(s.Input.Any), func(e dag.Expr) bool { return !j.possible(e) })...)
 	for _, d := range j.steps {
-		if d.signal != nil && s.state == succeeded && slices.Contains(d.races, s) && slices.Contains(open, d) && !slices.Contains(j.ancestors(winners...), d) {
+		if d.signal != nil && s.state == succeeded && slices.Contains(d.races, s) &&
+			slices.Contains(open, d) && !slices.Contains(j.ancestors(winners...), d) {
 			d.interrupted = true
 		}
 		if slices.Contains(d.races, s) && !won[d] {

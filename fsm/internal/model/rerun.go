@@ -41,12 +41,15 @@ func (j *job) rerun(given map[string]any, from ...*step) (stale, kept map[*step]
 			if _, replaced := given[d.Name]; replaced && retryKeeps[s] {
 				return true
 			}
-			return d.Kind != dag.StepSome && d.streamsFrom() != s && !stale[d] && (!d.compensated || d.hasChildren()) && (d.state == succeeded || (d.began || d.tasks != nil) && d.Kind != dag.StepTask)
+			return d.Kind != dag.StepSome && d.streamsFrom() != s && !stale[d] &&
+				(!d.compensated || d.hasChildren()) &&
+				(d.state == succeeded || (d.began || d.tasks != nil) && d.Kind != dag.StepTask)
 		}
 		var passed func(s *step) bool
 		passed = func(s *step) bool {
 			return slices.ContainsFunc(j.dependents(s), func(d *step) bool {
-				return wentOn(d) || d.state > succeeded && !stale[d] && (d.Kind != dag.StepSome || slices.Contains(s.races, d)) && passed(d)
+				return wentOn(d) || d.state > succeeded && !stale[d] &&
+					(d.Kind != dag.StepSome || slices.Contains(s.races, d)) && passed(d)
 			})
 		}
 		if s.state == dropped && !stale[s] && passed(s) {
@@ -156,7 +159,8 @@ func (w *world) fork(old *job, c *Command) {
 			for _, on := range s.When {
 				key := string(text(on.Of))
 				value, decided := old.decisions[key]
-				if !decided || slices.ContainsFunc(old.steps, func(d *step) bool { return d.hasCondition(on) && d.began }) || w.choose(j, 2) == 0 {
+				if !decided || slices.ContainsFunc(old.steps,
+					func(d *step) bool { return d.hasCondition(on) && d.began }) || w.choose(j, 2) == 0 {
 					continue
 				}
 				if _, stays := j.decisions[key]; stays {
@@ -199,8 +203,12 @@ func (w *world) fork(old *job, c *Command) {
 	for i, s := range slices.Backward(j.steps) { // a skipped step that no remaining step needs is left out
 		o, next := old.steps[i], j.dependents(s)
 		remains := func(d *step) bool { return !d.inherited }
-		if c.Results != nil && o.state == skipped && !stale[o] && !s.inherited && len(next) > 0 && !slices.ContainsFunc(next, remains) &&
-			!slices.Contains(j.refs(j.graph.Output), s) && !slices.ContainsFunc(s.needs, func(d *step) bool { return stale[old.step(d.Name)] || remains(d) && old.step(d.Name).state != skipped }) {
+		if c.Results != nil && o.state == skipped && !stale[o] && !s.inherited &&
+			len(next) > 0 && !slices.ContainsFunc(next, remains) &&
+			!slices.Contains(j.refs(j.graph.Output), s) &&
+			!slices.ContainsFunc(s.needs, func(d *step) bool {
+				return stale[old.step(d.Name)] || remains(d) && old.step(d.Name).state != skipped
+			}) {
 			s.state, s.inherited = dropped, true
 		}
 	}
@@ -231,7 +239,8 @@ func (s *step) hasCondition(on dag.Condition) bool {
 func (j *job) reopenDecisions(stale map[*step]bool, decisions map[string]any) {
 	for _, s := range j.steps {
 		for _, on := range s.When {
-			if !slices.ContainsFunc(j.steps, func(d *step) bool { return d.hasCondition(on) && !stale[d] && !(d.inherited && d.state == succeeded) }) {
+			if !slices.ContainsFunc(j.steps,
+				func(d *step) bool { return d.hasCondition(on) && !stale[d] && !(d.inherited && d.state == succeeded) }) {
 				delete(decisions, string(text(on.Of)))
 			}
 		}

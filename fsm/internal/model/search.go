@@ -76,7 +76,8 @@ func Check(h History, maxReplays int) (standing map[string]bool, d *Difference) 
 		// The cost balances two directions of search: changing a choice in an earlier round, and
 		// combining several choices that help only together. Replays that got less far cost more.
 		cost := func(c *candidate) int {
-			return 3*c.detours + min(best.round-c.options[len(c.options)-1].round, 5) + 2*min(best.round-c.round, 2) + min(progress(best, c), 1)
+			return 3*c.detours + min(best.round-c.options[len(c.options)-1].round,
+				5) + 2*min(best.round-c.round, 2) + min(progress(best, c), 1)
 		}
 		choices = nil
 		for choices == nil {

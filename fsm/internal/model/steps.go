@@ -27,7 +27,8 @@ func (w *world) advanceStep(s *step) {
 		if m := s.streamsFrom(); m != nil && m.state == active {
 			needs = nil
 		}
-		if !allDone(needs) || s.Finally && (j.compensating() || slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.done() })) {
+		if !allDone(needs) || s.Finally &&
+			(j.compensating() || slices.ContainsFunc(j.steps, func(d *step) bool { return !d.Finally && !d.done() })) {
 			return
 		}
 		if slices.ContainsFunc(s.reads(), j.lacks) || !s.decide() {
@@ -111,7 +112,9 @@ func (s *step) decide() bool {
 
 // streamsFrom is the map whose results a fold takes as they come, if there is one.
 func (s *step) streamsFrom() *step {
-	if s.Kind != dag.StepFold || s.inherited || s.afterMap || s.Input.Op != dag.OpStep || slices.ContainsFunc(s.needs, func(d *step) bool { return d != s.needs[0] }) || len(s.When) > 0 || s.Until != nil || s.Options.DelayMS > 0 {
+	if s.Kind != dag.StepFold || s.inherited || s.afterMap || s.Input.Op != dag.OpStep ||
+		slices.ContainsFunc(s.needs, func(d *step) bool { return d != s.needs[0] }) ||
+		len(s.When) > 0 || s.Until != nil || s.Options.DelayMS > 0 {
 		return nil
 	}
 	if m := s.needs[0]; m.Kind == dag.StepMap && m.Options.Need == 0 && m.Options.NeedMilli == 0 && !m.inherited {
@@ -182,7 +185,9 @@ func (w *world) makeItems(s *step) {
 	for n, name := uint64(1), s.Task; n == 1 || len(level) > 1; n, name = n+1, cmp.Or(s.Merge, s.Task) {
 		var nodes []*task
 		for fanIn := int(cmp.Or(s.Options.FanIn, 16)); nodes == nil || len(level) > 0; level = level[min(fanIn, len(level)):] {
-			nodes = append(nodes, &task{state: waiting, name: name, shard: n<<48 | uint64(len(nodes)), parts: level[:min(fanIn, len(level))]})
+			nodes = append(nodes, &task{
+				state: waiting, name: name, shard: n<<48 | uint64(len(nodes)), parts: level[:min(fanIn, len(level))],
+			})
 		}
 		s.tasks, level = append(s.tasks, nodes...), nodes
 	}
@@ -307,7 +312,8 @@ func (w *world) advanceChildren(s *step) {
 			}
 		case t.state != running:
 		case s.undoes != nil:
-			if earlier := slices.IndexFunc(s.tasks, func(o *task) bool { return o.state == running }); s.tasks[earlier] == t && !c.compensating() && w.soon(s.job, s.tasks[0], true) {
+			if earlier := slices.IndexFunc(s.tasks,
+				func(o *task) bool { return o.state == running }); s.tasks[earlier] == t && !c.compensating() && w.soon(s.job, s.tasks[0], true) {
 				t.state = ok
 				if c.stuck() {
 					s.die(t)
@@ -329,7 +335,8 @@ func (w *world) advanceChildren(s *step) {
 		if s.state != active || s.job.ended() {
 			return
 		}
-		if t.state == ready && !s.job.paused && s.count(running)+s.unsettled() < s.parallel() && w.soon(s.job, s, s.Kind == dag.StepJobs || s.undoes != nil) {
+		if t.state == ready && !s.job.paused && s.count(running)+s.unsettled() < s.parallel() &&
+			w.soon(s.job, s, s.Kind == dag.StepJobs || s.undoes != nil) {
 			w.startChild(s, t)
 			if s.state == active && !s.job.ended() && s.undoes == nil && t.child.ended() && w.choose(s.job, 2) == 0 {
 				w.advanceChildren(s) // it has ended before the next one starts

@@ -73,7 +73,8 @@ func run(t *testing.T, ops []op, version uint32, invariants bool) error {
 func (d *driver) setUp() {
 	d.model, d.grants = queuemodel.New(batches...), nil
 	d.h.Apply(&fsmpb.Command{Kind: &fsmpb.Command_SetLimit{SetLimit: &fsmpb.SetLimit{Limit: &fsmpb.Limit{
-		Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "t", PerPartition: true, Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 1,
+		Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "t", PerPartition: true,
+		Kind: fsmpb.LimitKind_LIMIT_KIND_CONCURRENCY, N: 1,
 	}}}})
 	for _, name := range batches {
 		id := fsmtest.JobID(name)
@@ -101,8 +102,12 @@ func (d *driver) do(o op) {
 		n := o.N % len(d.grants)
 		g := d.grants[n]
 		d.grants = slices.Delete(d.grants, n, n+1)
-		d.model.Report(n, map[string]string{"succeed": queuemodel.Success, "fail": queuemodel.Failure, "release": queuemodel.Running}[o.Verb])
-		send(map[string]*fsmpb.Command{"succeed": fsmtest.Complete(g, `1`), "fail": fsmtest.Failure(g, "no", true), "release": fsmtest.Release(g)}[o.Verb])
+		d.model.Report(n, map[string]string{
+			"succeed": queuemodel.Success, "fail": queuemodel.Failure, "release": queuemodel.Running,
+		}[o.Verb])
+		send(map[string]*fsmpb.Command{
+			"succeed": fsmtest.Complete(g, `1`), "fail": fsmtest.Failure(g, "no", true), "release": fsmtest.Release(g),
+		}[o.Verb])
 	case "cancel":
 		d.model.Cancel(o.ID)
 		send(fsmtest.Cancel(id))
@@ -208,7 +213,8 @@ func (d *driver) flush() error {
 		}
 		m := d.model.Batches[name]
 		got := fmt.Sprint(b.State, b.Total, b.Succeeded, b.Failed, b.Canceled)
-		want := fmt.Sprint(m.State(), " ", len(m.Members), m.Count(queuemodel.Success), m.Count(queuemodel.Failure), m.Count(queuemodel.Canceled))
+		want := fmt.Sprint(m.State(), " ", len(m.Members), m.Count(queuemodel.Success),
+			m.Count(queuemodel.Failure), m.Count(queuemodel.Canceled))
 		if got != want {
 			return fmt.Errorf("batch %s is %s, want %s", name, got, want)
 		}

@@ -34,7 +34,8 @@ func generate(seed uint64) (ops []op) {
 	modes := []string{pick(all...), pick(all...)} // only two, so that submissions collide
 	for range 80 {
 		o := op{N: r.IntN(4), Last: r.IntN(3) > 0, Verb: pick("submit", "submit", "submit", "submit", "submit", "submit",
-			"succeed", "succeed", "fail", "release", "cancel", "cancel", "retry", "retry", "purge", "purge", "purge", "change", "tick", "tick",
+			"succeed", "succeed", "fail", "release", "cancel", "cancel", "retry", "retry",
+			"purge", "purge", "purge", "change", "tick", "tick",
 			pick("pause", "resume", "resume", "quota", "close", "purge-queue", "restart", pick("tick", "delete")))}
 		o.ID, o.Input = pick(ids...), pick("x", "x", "y")
 		if o.Verb == "submit" {

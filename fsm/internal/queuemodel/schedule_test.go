@@ -27,7 +27,10 @@ const (
 	ratePeriodMS = 2500
 )
 
-var overlaps = []fsmpb.Overlap{fsmpb.Overlap_OVERLAP_SKIP, fsmpb.Overlap_OVERLAP_QUEUE_ONE, fsmpb.Overlap_OVERLAP_CANCEL_OLD, fsmpb.Overlap_OVERLAP_ALLOW}
+var overlaps = []fsmpb.Overlap{
+	fsmpb.Overlap_OVERLAP_SKIP, fsmpb.Overlap_OVERLAP_QUEUE_ONE,
+	fsmpb.Overlap_OVERLAP_CANCEL_OLD, fsmpb.Overlap_OVERLAP_ALLOW,
+}
 
 func jobOf(r *queuemodel.Run) record.JobID { return schedules.TickJob("default", "s", r.AtMS) }
 
@@ -44,17 +47,24 @@ func runSchedule(t *testing.T, seed uint64, version uint32) error {
 		graph = fsmtest.Build(t, "parent", func(b *dag.Builder) { b.Output(b.Job("c", child, dag.Step{Input: dag.Input()})) })
 	}
 	h.Apply(kernel.FinishUpgrade(version), fsmtest.OpenWorker("w", 100, "t"),
-		fsmtest.Every(t, "s", scheduleStep*stepMS, func(c *fsmpb.SetSchedule) { c.Overlap, c.Graph = overlaps[seed%4], dag.Encode(graph) }))
+		fsmtest.Every(t, "s", scheduleStep*stepMS, func(c *fsmpb.SetSchedule) {
+			c.Overlap, c.Graph = overlaps[seed%4], dag.Encode(graph)
+		}))
 	if r.IntN(2) == 0 {
 		m.RateMS = ratePeriodMS
-		h.Apply(fsmtest.SetLimitOf(&fsmpb.Limit{Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "t", Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 1, PeriodMs: ratePeriodMS}))
+		h.Apply(fsmtest.SetLimitOf(&fsmpb.Limit{
+			Namespace: "default", Scope: fsmpb.LimitScope_LIMIT_SCOPE_TASK, Name: "t",
+			Kind: fsmpb.LimitKind_LIMIT_KIND_RATE, N: 1, PeriodMs: ratePeriodMS,
+		}))
 	}
 	var held []*queuemodel.Run
 	var grants []kernel.Grant
 	var script []string
 	for step := int64(1); step <= 80; step++ {
 		h.Now = start + step*stepMS
-		verb := []string{"succeed", "succeed", "fail", "release", "cancel", "purge", "pause", "resume", "resume", "restart", ""}[r.IntN(11)]
+		verb := []string{
+			"succeed", "succeed", "fail", "release", "cancel", "purge", "pause", "resume", "resume", "restart", "",
+		}[r.IntN(11)]
 		var entry []*fsmpb.Command
 		switch {
 		case step%scheduleStep == 0:
@@ -66,7 +76,10 @@ func runSchedule(t *testing.T, seed uint64, version uint32) error {
 			if verb != "release" {
 				held[n].Finish()
 			}
-			entry = append(entry, map[string]*fsmpb.Command{"succeed": fsmtest.Complete(grants[n], `1`), "fail": fsmtest.Failure(grants[n], "no", true), "release": fsmtest.Release(grants[n])}[verb])
+			entry = append(entry, map[string]*fsmpb.Command{
+				"succeed": fsmtest.Complete(grants[n], `1`), "fail": fsmtest.Failure(grants[n], "no", true),
+				"release": fsmtest.Release(grants[n]),
+			}[verb])
 			held, grants = slices.Delete(held, n, n+1), slices.Delete(grants, n, n+1)
 		case len(m.Runs) > 0 && (verb == "cancel" || verb == "purge"):
 			run := m.Runs[len(m.Runs)-1]

@@ -90,7 +90,8 @@ func restore(t *tableWriter, r *bufio.Reader, background func(func())) (w Snapsh
 	wantCount, wantHash := end.Uint(), end.Str()
 	end.End()
 	if count != wantCount || hash.sum() != wantHash {
-		return w, fmt.Errorf("%w (it has %d keys with hash %s, and says %d with %s)", ErrSnapshot, count, hash.sum(), wantCount, wantHash)
+		return w, fmt.Errorf("%w (it has %d keys with hash %s, and says %d with %s)",
+			ErrSnapshot, count, hash.sum(), wantCount, wantHash)
 	}
 	return w, t.putConfiguration()
 }

@@ -1,0 +1,93 @@
+package fsmtest
+
+import (
+	"testing"
+
+	"github.com/fanfold/fanfold/fsm/fsmpb"
+	"github.com/fanfold/fanfold/fsm/kernel"
+)
+
+// testCost is the work budget of an entry under Load, low enough for small jobs to exhaust it.
+// maxEntryMicros is the most that Work may report for one entry. It is higher because Work counts
+// slightly differently, and because the operation that exceeds the budget still completes.
+const (
+	testCost       = 10_000
+	maxEntryMicros = 5 * testCost
+)
+
+// Load is a Harness with a small work budget that records the most expensive entry.
+type Load struct {
+	*Harness
+	Worst   kernel.Work
+	Ticks   int            // entries that Wait has applied
+	Grants  []kernel.Grant // from every Do, until the caller clears them
+	Measure func(kernel.Work) int
+	Mixed   bool // Do tolerates rejections, because commands of several scenarios interfere
+}
+
+// NewLoad returns a Load at the latest cluster version. It lowers kernel.EntryCost until the test
+// ends.
+func NewLoad(t *testing.T) *Load {
+	was := kernel.EntryCost
+	kernel.EntryCost = testCost
+	t.Cleanup(func() { kernel.EntryCost = was })
+	l := &Load{Harness: NewHarness(t), Measure: kernel.Work.Micros}
+	l.M.Opts.CheckInvariants = false // they would dominate the run time; Judge checks them
+	l.Apply(kernel.FinishUpgrade(kernel.Version))
+	return l
+}
+
+// Do applies cmds as one entry and records its grants and its cost. A rejection fails the test
+// unless Mixed is set.
+func (l *Load) Do(cmds ...*fsmpb.Command) *kernel.Result {
+	l.T.Helper()
+	r := l.Apply(cmds...)
+	for i, a := range r.Answers {
+		if a.Refusal != nil && !l.Mixed {
+			l.T.Fatalf("command %d: %v", i, a.Refusal)
+		}
+	}
+	l.Grants = append(l.Grants, r.Grants...)
+	if l.Measure(r.Work) > l.Measure(l.Worst) {
+		l.Worst = r.Work
+	}
+	return r
+}
+
+// Wait advances the clock by ms. Like the leader's ticker, it applies an empty entry whenever a
+// timer is due or work is left over.
+func (l *Load) Wait(ms int64) {
+	l.T.Helper()
+	end := l.Now + ms
+	for {
+		due := l.Last.NextDueMS
+		if l.Last.More {
+			due = l.Now
+		}
+		if due == 0 || due > end {
+			break
+		}
+		l.Now = max(l.Now, due)
+		l.Do()
+		l.Ticks++
+	}
+	l.Now = end
+}
+
+// Judge fails the test if an entry since the previous call was too expensive or an invariant is
+// broken. It then resets Worst and Ticks.
+func (l *Load) Judge(what string) {
+	l.T.Helper()
+	if l.Worst.Micros() > maxEntryMicros {
+		l.T.Errorf("%s: one entry has cost %d, and %d are allowed: %+v", what, l.Worst.Micros(), maxEntryMicros, l.Worst)
+	}
+	if err := l.M.Check(); err != nil {
+		l.T.Errorf("%s: %v", what, err)
+	}
+	l.Worst, l.Ticks = kernel.Work{}, 0
+}
+
+// Ended returns the number of canceled jobs that the queue "default" retains.
+func (l *Load) Ended() uint64 {
+	return l.M.Names.Queues[l.M.Names.QueueIDs[[2]string{"default", "default"}]].Ended[2].Jobs
+}
