@@ -105,9 +105,13 @@ func inFlightJobs(t *testing.T) map[string]inFlight {
 // TestUpgrade_JobsInFlightFinishCorrectly raises the version before each entry of a job's life in
 // turn: mid-saga, mid-compensation, while it awaits its retry, with children running, and so on.
 func TestUpgrade_JobsInFlightFinishCorrectly(t *testing.T) {
+	stride := 2 // the default run upgrades before every second entry
+	if fullRun {
+		stride = 1
+	}
 	for name, job := range inFlightJobs(t) {
 		t.Run(name, func(t *testing.T) {
-			for at, more := 0, true; more; at++ {
+			for at, more := 0, true; more; at += stride {
 				t.Run(fmt.Sprint("after entry ", at), func(t *testing.T) {
 					more = false
 					u := &upgradeRun{

@@ -33,7 +33,8 @@ func GoldenChild() []byte { return samples.Encode(samples.ChildOptions) }
 // GoldenItem returns encoded job options with the fields of a child job for one item of a list.
 func GoldenItem() []byte { return samples.Encode(samples.ItemOptions) }
 
-// GoldenFork returns encoded job options with the fields of a fork, a pinned version and attributes.
+// GoldenFork returns encoded job options with the fields of a fork, a pinned version and
+// attributes.
 func GoldenFork() []byte { return samples.Encode(samples.ForkOptions) }
 
 // GoldenVersion5 returns encoded job options with the fields that cluster version 5 added.

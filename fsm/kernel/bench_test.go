@@ -17,8 +17,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/queues"
 )
 
-// The benchmarks apply entries of 500 commands to a machine on disk, as a follower does: no Raft, no
-// network. One operation is one task.
+// The benchmarks apply entries of 500 commands to a machine on disk, as a follower does: no Raft,
+// no network. One operation is one task.
 
 func benchMachine(b testing.TB) (*fsm.Machine, func(cmds ...*fsmpb.Command) *kernel.Result) {
 	m, err := fsm.Open(vfs.Default, b.TempDir(), kernel.Options{})

@@ -138,7 +138,8 @@ func TestHashRange_WholeStateTakesPrecedence(t *testing.T) {
 	}
 }
 
-// Nodes of different releases compare range hashes during a rolling upgrade, so the format is fixed.
+// Nodes of different releases compare range hashes during a rolling upgrade, so the format is
+// fixed.
 func TestHashRange_Golden(t *testing.T) {
 	hashes := rangeHashes(t, func(*fsmtest.Harness) {})
 	if got, want := fmt.Sprint(len(hashes), " ", hashes[3]),

@@ -35,7 +35,8 @@ func checkFixed(t *testing.T, property func(*rapid.T)) {
 	rapid.Check(t, property)
 }
 
-// chosen reports whether the command line has set a flag, or the environment has changed its default.
+// chosen reports whether the command line has set a flag, or the environment has changed its
+// default.
 func chosen(name, builtIn string) bool {
 	set := flag.Lookup(name).DefValue != builtIn
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == name })

@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"path/filepath"
 	"reflect"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,6 +26,7 @@ var notGenerated = map[string]string{
 }
 
 func TestGenerator_ProducesEveryKindOptionAndCommand(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // the heap is small
 	produced := map[string]bool{}
 	for seed := range uint64(2000) {
 		g := newGenerator(seed)
@@ -33,7 +35,7 @@ func TestGenerator_ProducesEveryKindOptionAndCommand(t *testing.T) {
 		}
 	}
 	clear(applied)
-	for first := uint64(0); first < amount(160, 600); first += batch {
+	for first := uint64(0); first < 600; first += batch {
 		n := newNode()
 		for seed := first; seed < first+batch; seed++ {
 			g := newGenerator(seed)

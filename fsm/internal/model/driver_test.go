@@ -156,7 +156,8 @@ func ambiguousInEntry(a action) bool {
 	return a.Verb == "start" || operator && strings.HasSuffix(a.Job, "!")
 }
 
-// perform applies actions in one log entry, and then entries without commands until the node is idle.
+// perform applies actions in one log entry, and then entries without commands until the node is
+// idle.
 func (d *driver) perform(actions []action) {
 	var commands []command
 	for _, a := range actions {

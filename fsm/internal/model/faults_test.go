@@ -14,8 +14,8 @@ import (
 var restoreFaults = flag.Bool("faults", false,
 	"build the state machine with each fault of testdata/faults, and expect TestHistories to fail")
 
-// TestFaults shows that the full run notices faults that the state machine once had. A fault is
-// a txtar archive of pairs: a part named after a source file with a text that occurs there once, and
+// TestFaults shows that the full run notices faults that the state machine once had. A fault is a
+// txtar archive of pairs: a part named after a source file with a text that occurs there once, and
 // a part named "with" that replaces it. Without -faults it only checks that the texts are there.
 func TestFaults(t *testing.T) {
 	root := must(filepath.Abs("../../.."))

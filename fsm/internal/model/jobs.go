@@ -384,8 +384,8 @@ func (j *job) hasQuorumRace() bool {
 	return slices.ContainsFunc(j.steps, func(s *step) bool { return s.Kind == dag.StepSome && s.need() > 1 && !s.done() })
 }
 
-// staysPaused reports whether a paused job with nothing left to do waits for its resumption. It ends
-// by itself if a child job that the pause had held back has lost a race.
+// staysPaused reports whether a paused job with nothing left to do waits for its resumption. It
+// ends by itself if a child job that the pause had held back has lost a race.
 func (w *world) staysPaused(j *job) bool {
 	return !slices.ContainsFunc(j.steps, func(s *step) bool { return s.hasChildren() && s.lostTo != nil }) || w.choose(j, 2) == 0
 }

@@ -23,7 +23,8 @@ type option struct {
 	choice int
 }
 
-// choose picks one of n behaviors of a job, or of the cluster if j is nil. The first is the default.
+// choose picks one of n behaviors of a job, or of the cluster if j is nil. The first is the
+// default.
 func (w *world) choose(j *job, n int) int {
 	if n < 2 {
 		return 0

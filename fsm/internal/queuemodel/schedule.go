@@ -9,7 +9,8 @@ type Run struct {
 	held     bool // a worker has its task, even if the job has finished
 }
 
-// Schedule is one schedule whose jobs have one task each, under a rate limit of one start in RateMS.
+// Schedule is one schedule whose jobs have one task each, under a rate limit of one start in
+// RateMS.
 type Schedule struct {
 	Overlap        string // skip, queue-one, cancel-old or allow
 	RateMS         int64

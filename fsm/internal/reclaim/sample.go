@@ -20,7 +20,8 @@ const (
 	keyTrailer = 8
 )
 
-// split divides the key space at table boundaries. A table counts toward the span in which it starts.
+// split divides the key space at table boundaries. A table counts toward the span in which it
+// starts.
 func split(db *pebble.DB) ([]Range, error) {
 	levels, err := db.SSTables()
 	if err != nil {

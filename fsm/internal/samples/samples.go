@@ -6,8 +6,8 @@
 //	{Target: RunningJob, NotModeled: "it only changes a label", Golden: &fsmpb.LabelJob{Job: id, Label: "l"}},
 //
 // The row feeds these tests:
-//   - TestGolden_Log in fsm pins its encoding, and TestGolden_LogHasEveryField fails while a command
-//     or a field has no row.
+//   - TestGolden_Log in fsm pins its encoding, and TestGolden_LogHasEveryField fails while a
+//     command or a field has no row.
 //   - TestRandomCommands in fsm applies it to random jobs.
 //   - TestBudget_EveryCommand in fsm/kernel applies it to many large jobs at once.
 //   - TestGenerator_ProducesEveryKindOptionAndCommand in fsm/internal/model accepts that the model

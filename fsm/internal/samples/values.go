@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Field values that several rows share. Their encoding is in the golden file, so they must not change.
+// Field values that several rows share. Their encoding is in the golden file, so they must not
+// change.
 var (
 	idHash    = sha256.Sum256([]byte("golden"))
 	id        = idHash[:16:16] // of any job, batch, blob or cluster

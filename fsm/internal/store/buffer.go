@@ -71,8 +71,8 @@ func (b *Buffer) Delete(key []byte) {
 	c.Value, c.Deleted = nil, true
 }
 
-// SetLast is a cheaper Set for just before Commit. It overrides earlier changes of the key, but Find
-// does not return it.
+// SetLast is a cheaper Set for just before Commit. It overrides earlier changes of the key, but
+// Find does not return it.
 func (b *Buffer) SetLast(key, value []byte) { b.newChange(key).Value = value }
 
 // DeletePrefix deletes all keys with a prefix by one range tombstone. Find does not report the keys

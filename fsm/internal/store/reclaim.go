@@ -49,8 +49,8 @@ func (s *Store) TableBytes() uint64 {
 // NoteSkipped counts the obsolete entries that a scan of the writer has passed.
 func (s *Store) NoteSkipped(entries int) { s.pacer.skipped.Add(int64(entries)) }
 
-// NeedsFlush reports whether scans keep passing old versions in the memtable. A flush keeps only the
-// newest version of a key.
+// NeedsFlush reports whether scans keep passing old versions in the memtable. A flush keeps only
+// the newest version of a key.
 func (s *Store) NeedsFlush() bool { return s.pacer.skipped.Load() >= flushSkipped }
 
 // Pressure is what Reclaim has to know about the state and the disk.
@@ -61,8 +61,8 @@ type Pressure struct {
 	Urgent    bool // the disk is nearly full
 }
 
-// Reclaim compacts the key ranges that hold mostly deleted data, if that is worth the work. Before it
-// samples the store it calls commit, which must write the pending changes. It returns when the
+// Reclaim compacts the key ranges that hold mostly deleted data, if that is worth the work. Before
+// it samples the store it calls commit, which must write the pending changes. It returns when the
 // compactions are done or keep failing for lack of room, ctx is done or the store closes.
 func (s *Store) Reclaim(ctx context.Context, p Pressure, commit func()) error {
 	r := &s.reclaimer

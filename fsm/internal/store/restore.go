@@ -15,11 +15,11 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// Restore builds a store from a snapshot stream in the new directory dir, verifies it, and passes it
-// to load. After an error, such as a full disk, it removes the directory.
+// Restore builds a store from a snapshot stream in the new directory dir, verifies it, and passes
+// it to load. After an error, such as a full disk, it removes the directory.
 //
-// The keys arrive in order, so they are written as tables that Pebble ingests. Committing them would
-// write each at least twice, and on a full disk Pebble would retry the flush forever.
+// The keys arrive in order, so they are written as tables that Pebble ingests. Committing them
+// would write each at least twice, and on a full disk Pebble would retry the flush forever.
 func Restore(fs vfs.FS, dir string, r io.Reader, o Options, load func(*Store) error) (meta SnapshotMeta, err error) {
 	s, po, err := open(fs, dir, o, false)
 	if err == nil {

@@ -12,8 +12,9 @@ import (
 	"github.com/fanfold/fanfold/fsm/record"
 )
 
-// A snapshot stream is a header, blocks of sorted keys, and a trailer. Each block has a CRC-32C, and
-// the trailer has the number of keys and the state hash. All are verified before the state is used.
+// A snapshot stream is a header, blocks of sorted keys, and a trailer. Each block has a CRC-32C,
+// and the trailer has the number of keys and the state hash. All are verified before the state is
+// used.
 //
 //	header   "FANFOLD" version, then as one block: index, term, configuration and its index
 //	block    length u32, CRC-32C u32, that many bytes: (key length, key, value length, value)*
@@ -42,7 +43,8 @@ func EncodeConfiguration(index uint64, configuration []byte) []byte {
 	return e
 }
 
-// Configuration returns the stored Raft configuration and its log index, which is 0 if there is none.
+// Configuration returns the stored Raft configuration and its log index, which is 0 if there is
+// none.
 func (r Reader) Configuration() (index uint64, configuration []byte) {
 	if b := r.Get(record.KeyConf()); b != nil {
 		return DecodeConfiguration(b)

@@ -1,6 +1,6 @@
 // Package store keeps the state machine's keys in Pebble: it buffers writes, serves concurrent
-// readers, paces flushes and compactions, reclaims space, and hashes, streams and restores the whole
-// key space. It knows nothing of jobs.
+// readers, paces flushes and compactions, reclaims space, and hashes, streams and restores the
+// whole key space. It knows nothing of jobs.
 //
 // Pebble's own log is disabled, because the Raft log has every write since the last Flush.
 //
@@ -82,7 +82,8 @@ func ReadClosed(fs vfs.FS, dir string, key []byte) (value []byte, err error) {
 	return Reader{from: pebbleSource{db}}.Get(key), nil
 }
 
-// Commit writes a buffer atomically. It waits for the disk only if flushes or compactions are behind.
+// Commit writes a buffer atomically. It waits for the disk only if flushes or compactions are
+// behind.
 func (s *Store) Commit(b *Buffer) error {
 	s.awaitCompactions()
 	batch := pebbleOf(s).NewBatch()
