@@ -148,7 +148,11 @@ func (s *submitSettings) checkUTF8() error {
 // The jobs are returned in the order of the inputs. A job that was not stored is nil, and the error
 // joins the reasons. If ctx has no deadline, the call fails after 30 s without progress.
 func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, Out], inputs []In, opts ...SubmitOption) ([]*Job[Out], error) {
-	ids, existing, err := submitInputs(ctx, c, u.definition(), len(inputs), func(i int) any { return inputs[i] }, opts)
+	graph, err := u.definition().encodedGraph()
+	if err != nil {
+		return nil, err
+	}
+	ids, existing, err := submitInputs(ctx, c, u.definition(), graph, len(inputs), func(i int) any { return inputs[i] }, opts)
 	jobs := make([]*Job[Out], len(ids))
 	for i, id := range ids {
 		if id != "" {
@@ -159,11 +163,9 @@ func SubmitBatch[In, Out any](ctx context.Context, c *Client, u Submittable[In, 
 }
 
 // submitInputs submits a job of u for each of n inputs, like submitAll.
-func submitInputs(ctx context.Context, c *Client, u definition, n int, input func(int) any, opts []SubmitOption) (ids []string, existing []bool, err error) {
-	graph, err := u.encodedGraph()
-	if err != nil {
-		return nil, nil, err
-	}
+func submitInputs(
+	ctx context.Context, c *Client, u definition, graph []byte, n int, input func(int) any, opts []SubmitOption,
+) (ids []string, existing []bool, err error) {
 	typ := u.inputType()
 	ids, existing, err = c.submitAll(ctx, n, append(u.submitDefaults(), opts...), func(i int) (RawJob, error) {
 		doc, err := jsontype.Marshal(typ, input(i))
