@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,8 +48,10 @@ func TestVersionGates_AreNamedInOnePlace(t *testing.T) {
 	bare := regexp.MustCompile(`\bVersion[2-9]\b[^(]|Since\(\d`)
 	root, _ := filepath.Glob("*.go")
 	features, _ := filepath.Glob("*/*.go")
-	for _, name := range append(root, features...) {
-		if name == filepath.Join("kernel", "compat.go") || filepath.Dir(name) == "fsmtest" || strings.HasSuffix(name, "_test.go") {
+	internal, _ := filepath.Glob("internal/*/*.go")
+	exempt := []string{"kernel/compat.go", "internal/meta/version.go"}
+	for _, name := range slices.Concat(root, features, internal) {
+		if slices.Contains(exempt, filepath.ToSlash(name)) || filepath.Dir(name) == "fsmtest" || strings.HasSuffix(name, "_test.go") {
 			continue
 		}
 		source, err := os.ReadFile(name)
