@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -30,7 +30,7 @@ func (a *app) audit() *cobra.Command {
 			if request.UntilMs, err = deadTime("--until", until); err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAudit, &request)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAudit, &request)
 			if err != nil {
 				return err
 			}
@@ -47,12 +47,12 @@ func (a *app) audit() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&request.Namespace, "namespace", "", "only events in this namespace (default: all namespaces and cluster-wide events)")
-	typed.NameVar(flags, &request.Who, "who", "", "only events by this user, token or certificate")
-	typed.NameVar(flags, &request.Call, "call", "", "only events of this API call, such as PauseQueue")
-	typed.NameVar(flags, &request.Text, "text", "", "search for this text in the changed object and the client address")
-	typed.NameVar(flags, &since, "since", "", "only events since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
-	typed.NameVar(flags, &until, "until", "", "only events before this time (same formats as --since)")
-	typed.CountVar(flags, &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of events to list")
+	userinput.NameVar(flags, &request.Who, "who", "", "only events by this user, token or certificate")
+	userinput.NameVar(flags, &request.Call, "call", "", "only events of this API call, such as PauseQueue")
+	userinput.NameVar(flags, &request.Text, "text", "", "search for this text in the changed object and the client address")
+	userinput.NameVar(flags, &since, "since", "", "only events since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NameVar(flags, &until, "until", "", "only events before this time (same formats as --since)")
+	userinput.CountVar(flags, &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of events to list")
 	flags.StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }

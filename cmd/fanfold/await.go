@@ -8,10 +8,10 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -21,7 +21,7 @@ import (
 const waitStepMS = 2000
 
 // awaitJob waits for the end of a job and prints its result. The job's failure is the error.
-func (a *app) awaitJob(ctx context.Context, client *remote.Client, namespace, id string) error {
+func (a *app) awaitJob(ctx context.Context, client *apiclient.Client, namespace, id string) error {
 	show, step := a.bars(), int64(waitStepMS)
 	if show != nil {
 		step = barStep.Milliseconds()
@@ -29,7 +29,7 @@ func (a *app) awaitJob(ctx context.Context, client *remote.Client, namespace, id
 	}
 	steps := tracker(client, namespace, id)
 	for {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
 			&apiv1.GetJobRequest{Id: id, Namespace: namespace, WaitMs: step, WithResult: true})
 		if err != nil {
 			return err
@@ -61,7 +61,7 @@ type jobEnd struct {
 }
 
 // printResult prints the result of an ended job and turns any other end into an error.
-func (a *app) printResult(ctx context.Context, client *remote.Client, answer *apiv1.GetJobResponse) error {
+func (a *app) printResult(ctx context.Context, client *apiclient.Client, answer *apiv1.GetJobResponse) error {
 	job := answer.GetJob()
 	end := jobEnd{ID: job.GetId(), State: job.GetState(), Error: job.GetError()}
 	if job.GetState() == "SUCCESS" {

@@ -14,10 +14,10 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/backupstore"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/vault"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/fsm"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -82,15 +82,15 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 	flags.StringVar(&f.disk, "data", "", "back up this data directory of a stopped node instead of a running cluster")
 	flags.StringVar(&f.files, "files", "", "also back up job files from this worker data store (FANFOLD_DATA)")
 	flags.BoolVar(&f.follow, "follow", false, "keep running, and back up changes continuously")
-	typed.LastingVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h", "interval between full backups, with --follow")
-	typed.CountVar(flags, &f.keep, "keep", 0, "omit the flag to keep all backups", "number of backups to retain in the directory")
+	userinput.LastingVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h", "interval between full backups, with --follow")
+	userinput.CountVar(flags, &f.keep, "keep", 0, "omit the flag to keep all backups", "number of backups to retain in the directory")
 	return cmd
 }
 
-func (a *app) takeBackup(ctx context.Context, to *vault.Vault, name string, f backupFlags) (err error) {
+func (a *app) takeBackup(ctx context.Context, to *backupstore.Vault, name string, f backupFlags) (err error) {
 	dated := name == ""
 	if dated {
-		name = vault.Dated()
+		name = backupstore.Dated()
 	}
 	var from string
 	var size int64
@@ -99,12 +99,12 @@ func (a *app) takeBackup(ctx context.Context, to *vault.Vault, name string, f ba
 			err = to.CopyFiles(ctx)
 		}
 	} else {
-		nodes := &vault.Nodes{Note: to.Note}
+		nodes := &backupstore.Nodes{Note: to.Note}
 		if nodes.Client, err = a.client(); err != nil {
 			return err
 		}
 		if f.follow {
-			return (&vault.Follower{Vault: to, From: nodes, Every: f.every, Keep: f.keep}).Run(ctx)
+			return (&backupstore.Follower{Vault: to, From: nodes, Every: f.every, Keep: f.keep}).Run(ctx)
 		}
 		var h backup.Header
 		h, size, err = to.Take(ctx, nodes, name)
@@ -127,12 +127,12 @@ func (a *app) takeBackup(ctx context.Context, to *vault.Vault, name string, f ba
 }
 
 // openVault opens where backups are, with their key and the store of jobs' files, if these are named.
-func (a *app) openVault(address, keyFile, files string) (v *vault.Vault, name string, err error) {
+func (a *app) openVault(address, keyFile, files string) (v *backupstore.Vault, name string, err error) {
 	secret, err := readSecret(keyFile)
 	if err != nil {
 		return nil, "", err
 	}
-	if v, name, err = vault.Open(address); err != nil {
+	if v, name, err = backupstore.Open(address); err != nil {
 		return nil, "", err
 	}
 	v.Key, v.Note = backup.NewKey(secret), log.New(a.err, "", 0).Printf
@@ -142,7 +142,7 @@ func (a *app) openVault(address, keyFile, files string) (v *vault.Vault, name st
 	return v, name, exit.With(exit.Usage, "", err)
 }
 
-func (a *app) backupOfDisk(ctx context.Context, data string, to *vault.Vault, name string) (from string, size int64, err error) {
+func (a *app) backupOfDisk(ctx context.Context, data string, to *backupstore.Vault, name string) (from string, size int64, err error) {
 	scratch, err := os.MkdirTemp(to.Dir, ".backup-*") // where there is room, unless it is a bucket
 	if err != nil {
 		return "", 0, err

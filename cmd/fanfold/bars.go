@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -27,7 +27,7 @@ func (a *app) bars() func(...progress.Bar) {
 }
 
 // upload sends a value, with a bar when it is large.
-func (a *app) upload(ctx context.Context, client *remote.Client, namespace string, document []byte) (*apiv1.Value, error) {
+func (a *app) upload(ctx context.Context, client *apiclient.Client, namespace string, document []byte) (*apiv1.Value, error) {
 	show := a.bars()
 	if show == nil || len(document) < uploadMin {
 		return client.Upload(ctx, namespace, document, func(int) {})
@@ -39,14 +39,14 @@ func (a *app) upload(ctx context.Context, client *remote.Client, namespace strin
 }
 
 // followRedrive waits for the end of a redrive. jobs is how many there were when it began; 0: not known.
-func (a *app) followRedrive(ctx context.Context, client *remote.Client, namespace, id string, jobs uint64) error {
+func (a *app) followRedrive(ctx context.Context, client *apiclient.Client, namespace, id string, jobs uint64) error {
 	show := a.bars()
 	if show == nil {
 		show = func(...progress.Bar) {}
 	}
 	defer show()
 	for {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListRedrives, &apiv1.ListRedrivesRequest{Namespace: namespace})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListRedrives, &apiv1.ListRedrivesRequest{Namespace: namespace})
 		if err != nil {
 			return err
 		}
@@ -71,8 +71,8 @@ func (a *app) followRedrive(ctx context.Context, client *remote.Client, namespac
 }
 
 // deadJobs counts what a filter selects; 0: too many to count.
-func deadJobs(ctx context.Context, client *remote.Client, namespace string, filter *apiv1.DeadFilter) (jobs uint64) {
-	answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListDeadGroups, &apiv1.ListDeadGroupsRequest{Namespace: namespace, Filter: filter})
+func deadJobs(ctx context.Context, client *apiclient.Client, namespace string, filter *apiv1.DeadFilter) (jobs uint64) {
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListDeadGroups, &apiv1.ListDeadGroupsRequest{Namespace: namespace, Filter: filter})
 	if err != nil || answer.GetPartial() {
 		return 0
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -23,8 +23,8 @@ func (a *app) batch() *cobra.Command {
 }
 
 // onBatch makes a command that takes one batch id.
-func (a *app) onBatch(use, short string, do func(cmd *cobra.Command, client *remote.Client, namespace, id string) error) *cobra.Command {
-	return a.onID(use, short, a.completeBatch(), func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+func (a *app) onBatch(use, short string, do func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error) *cobra.Command {
+	return a.onID(use, short, a.completeBatch(), func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		return do(cmd, client, f.namespace, id)
 	})
 }
@@ -64,12 +64,12 @@ func (a *app) batchCreate() *cobra.Command {
 			if expires > 0 {
 				request.ExpiresMs = time.Now().Add(expires).UnixMilli()
 			}
-			request.RetainMs = typed.Millis(retain)
+			request.RetainMs = userinput.Millis(retain)
 			client, err := a.client()
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateBatch, &request)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateBatch, &request)
 			if err != nil {
 				return err
 			}
@@ -77,7 +77,7 @@ func (a *app) batchCreate() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	typed.NameVar(flags, &request.Id, "id", "", "batch ID (a ULID); repeating the command with the same ID returns the same batch")
+	userinput.NameVar(flags, &request.Id, "id", "", "batch ID (a ULID); repeating the command with the same ID returns the same batch")
 	flags.StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
 	flags.StringVar(&request.Name, "name", "", "display name of the batch")
 	flags.StringVar(&success, "on-success", "", "task to run when all jobs have succeeded")
@@ -85,29 +85,29 @@ func (a *app) batchCreate() *cobra.Command {
 	flags.StringVar(&death, "on-death", "", "task to run when the first job fails")
 	flags.StringVar(&queue, "queue", "", `queue for the callback tasks (default "default")`)
 	flags.StringVar(&data, "data", "null", "data passed to the callbacks: JSON, @FILE, or - for stdin")
-	typed.SpanVar(flags, &expires, "expires-in", 0, "cancel unfinished jobs after this duration (default: never)")
-	typed.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default of one week", "retention period after the batch finishes (default 168h)")
+	userinput.SpanVar(flags, &expires, "expires-in", 0, "cancel unfinished jobs after this duration (default: never)")
+	userinput.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default of one week", "retention period after the batch finishes (default 168h)")
 	return cmd
 }
 
 func (a *app) batchClose() *cobra.Command {
-	return a.onBatch("close ID", "Close a batch to new jobs, so that it can complete", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CloseBatch, &apiv1.CloseBatchRequest{Id: id, Namespace: namespace})
+	return a.onBatch("close ID", "Close a batch to new jobs, so that it can complete", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CloseBatch, &apiv1.CloseBatchRequest{Id: id, Namespace: namespace})
 		return a.done(err, "batch %s is %s", id, answer.GetState())
 	})
 }
 
 func (a *app) batchReopen() *cobra.Command {
-	return a.onBatch("reopen ID", "Reopen a closed batch that still has unfinished jobs", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReopenBatch, &apiv1.ReopenBatchRequest{Id: id, Namespace: namespace})
+	return a.onBatch("reopen ID", "Reopen a closed batch that still has unfinished jobs", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReopenBatch, &apiv1.ReopenBatchRequest{Id: id, Namespace: namespace})
 		return a.done(err, "batch %s is %s", id, answer.GetState())
 	})
 }
 
 func (a *app) batchCancel() *cobra.Command {
 	var reason string
-	cmd := a.onBatch("cancel ID", "Cancel a batch's unfinished jobs", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelBatch, &apiv1.CancelBatchRequest{Id: id, Namespace: namespace, Reason: reason})
+	cmd := a.onBatch("cancel ID", "Cancel a batch's unfinished jobs", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelBatch, &apiv1.CancelBatchRequest{Id: id, Namespace: namespace, Reason: reason})
 		return a.done(err, "batch %s is %s", id, answer.GetState())
 	})
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the jobs")
@@ -115,15 +115,15 @@ func (a *app) batchCancel() *cobra.Command {
 }
 
 func (a *app) batchPurge() *cobra.Command {
-	return a.onBatch("purge ID", "Delete a finished batch, but not its jobs", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
-		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeBatch, &apiv1.PurgeBatchRequest{Id: id, Namespace: namespace})
+	return a.onBatch("purge ID", "Delete a finished batch, but not its jobs", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeBatch, &apiv1.PurgeBatchRequest{Id: id, Namespace: namespace})
 		return a.done(err, "batch %s deleted", id)
 	})
 }
 
 func (a *app) batchShow() *cobra.Command {
-	return a.onBatch("show ID", "Show a batch's state, job counts and callbacks", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBatch, &apiv1.GetBatchRequest{Id: id, Namespace: namespace})
+	return a.onBatch("show ID", "Show a batch's state, job counts and callbacks", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBatch, &apiv1.GetBatchRequest{Id: id, Namespace: namespace})
 		if err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func (a *app) batchList() *cobra.Command {
 				return err
 			}
 			request.State = strings.ToUpper(request.State)
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBatches, &request)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBatches, &request)
 			if err != nil {
 				return err
 			}
@@ -175,7 +175,7 @@ func (a *app) batchList() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
 	cmd.Flags().StringVar(&request.State, "state", "", "only batches in this state: OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED or EXPIRED")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of batches to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of batches to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	cmd.Flags().BoolVar(&request.Stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd
@@ -184,8 +184,8 @@ func (a *app) batchList() *cobra.Command {
 func (a *app) batchJobs() *cobra.Command {
 	var state, after string
 	var limit uint32
-	cmd := a.onBatch("jobs ID", "List a batch's jobs, oldest first", func(cmd *cobra.Command, client *remote.Client, namespace, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBatchJobs,
+	cmd := a.onBatch("jobs ID", "List a batch's jobs, oldest first", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBatchJobs,
 			&apiv1.ListBatchJobsRequest{Id: id, Namespace: namespace, State: strings.ToUpper(state), PageSize: limit, PageToken: after})
 		if err != nil {
 			return err
@@ -201,7 +201,7 @@ func (a *app) batchJobs() *cobra.Command {
 		})
 	})
 	cmd.Flags().StringVar(&state, "state", "", "only jobs in this state: RUNNING, SUCCESS, FAILURE or CANCELED")
-	typed.CountVar(cmd.Flags(), &limit, "limit", 100, "omit the flag for the default of 100", "maximum number of jobs to list")
+	userinput.CountVar(cmd.Flags(), &limit, "limit", 100, "omit the flag for the default of 100", "maximum number of jobs to list")
 	cmd.Flags().StringVar(&after, "after", "", "page token printed by the previous call")
 	return cmd
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/bench"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 )
 
 func (a *app) bench() *cobra.Command {
@@ -61,9 +61,9 @@ nodes. "all" runs every workload except neighbours, failover and backlog.`,
 	flags.IntVar(&config.Tasks, "tasks", 0, "number of tasks for drain (default 20000) or backlog (default 1000000)")
 	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
 	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
-	typed.LastingVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s", "how long to measure single submissions")
+	userinput.LastingVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s", "how long to measure single submissions")
 	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
-	typed.LastingVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay", "add this round-trip time to every connection, between nodes and from clients")
+	userinput.LastingVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay", "add this round-trip time to every connection, between nodes and from clients")
 	flags.StringVar(&config.Via, "via", "", "route clients and workers through a follower, or through an http load balancer that passes no streams")
 	flags.BoolVar(&config.TLS, "secure", false, "use TLS, with certificates generated for the run")
 	flags.BoolVar(&asJSON, "json", false, "same as -o json")

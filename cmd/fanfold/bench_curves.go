@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/bench"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 )
 
 func (a *app) benchCurves() *cobra.Command {
@@ -58,8 +58,8 @@ NAME.json to --dir. Points that fail or exceed the time limit are listed without
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&config.Nodes, "nodes", 0, "number of nodes (default: 1 or 3, depending on the curve)")
-	typed.SpanVar(flags, &config.For, "for", 5*time.Second, "how long to measure each point")
-	typed.SpanVar(flags, &config.Bound, "bound", 0, "time limit for each curve (default: depends on the curve)")
+	userinput.SpanVar(flags, &config.For, "for", 5*time.Second, "how long to measure each point")
+	userinput.SpanVar(flags, &config.Bound, "bound", 0, "time limit for each curve (default: depends on the curve)")
 	flags.Float64Var(&config.From, "from", 0, "smallest size (default: depends on the curve)")
 	flags.Float64Var(&config.To, "to", 0, "largest size (default: depends on the curve)")
 	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/databench"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/streaming"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
@@ -104,7 +104,7 @@ func (a *app) benchDataWorker() *cobra.Command {
 				ctx, cancel = child.WithParent(ctx)
 				defer cancel()
 			}
-			client, err := sdk.NewClient(sdk.ClientConfig{Addresses: remote.Addresses(a.address)})
+			client, err := sdk.NewClient(sdk.ClientConfig{Addresses: apiclient.Addresses(a.address)})
 			if err != nil {
 				return err
 			}

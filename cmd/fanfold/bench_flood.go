@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/bench"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -20,7 +20,7 @@ func benchFlood() *cobra.Command {
 				ctx, cancel = child.WithParent(ctx)
 				defer cancel()
 			}
-			return bench.Flood(ctx, args[0], remote.Addresses(args[1]), args[2])
+			return bench.Flood(ctx, args[0], apiclient.Addresses(args[1]), args[2])
 		},
 	}
 	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")

@@ -3,8 +3,8 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -25,10 +25,10 @@ quota are rejected with OVER_BUDGET.`,
 				if err != nil {
 					return err
 				}
-				_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetBudget, &apiv1.SetBudgetRequest{Budget: budget})
+				_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetBudget, &apiv1.SetBudgetRequest{Budget: budget})
 				return a.done(err, "cluster quota set to %s", budgetText(budget))
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBudget, &apiv1.GetBudgetRequest{})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBudget, &apiv1.GetBudgetRequest{})
 			if err != nil {
 				return err
 			}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -23,7 +23,7 @@ func (a *app) clusterAdd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.AddNode,
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.AddNode,
 				&apiv1.AddNodeRequest{Id: peer.id, RaftAddress: peer.raft, ApiAddress: peer.api})
 			return a.done(err, "node %s added", peer.id)
 		},
@@ -38,7 +38,7 @@ func (a *app) clusterRemove() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RemoveNode, &apiv1.RemoveNodeRequest{Id: args[0]})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RemoveNode, &apiv1.RemoveNodeRequest{Id: args[0]})
 			return a.done(err, "node %s removed", args[0])
 		},
 	}
@@ -56,7 +56,7 @@ func (a *app) clusterTransfer() *cobra.Command {
 			if len(args) == 1 {
 				request.To = args[0]
 			}
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.TransferLeadership, request)
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.TransferLeadership, request)
 			return a.done(err, "leadership transferred")
 		},
 	}

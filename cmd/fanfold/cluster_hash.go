@@ -9,9 +9,9 @@ import (
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -30,11 +30,11 @@ func (a *app) clusterHash() *cobra.Command {
 				return err
 			}
 			ctx := cmd.Context()
-			marker, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.HashState, &apiv1.HashStateRequest{})
+			marker, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.HashState, &apiv1.HashStateRequest{})
 			if err != nil {
 				return err
 			}
-			status, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
+			status, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
 			if err != nil {
 				return err
 			}

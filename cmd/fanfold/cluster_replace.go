@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -53,11 +53,11 @@ The command reports each step. It is idempotent: if it is interrupted, run it ag
 		},
 	}
 	cmd.Flags().StringVar(&by, "by", "", "ID or API address of the new node (required)")
-	typed.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
+	userinput.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
 	return cmd
 }
 
-func (a *app) replaceNode(ctx context.Context, client *remote.Client, old, by string) error {
+func (a *app) replaceNode(ctx context.Context, client *apiclient.Client, old, by string) error {
 	status, err := members(ctx, client)
 	if err != nil {
 		return err
@@ -87,8 +87,8 @@ func (a *app) replaceNode(ctx context.Context, client *remote.Client, old, by st
 	return a.removeNode(ctx, client, old)
 }
 
-func (a *app) removeNode(ctx context.Context, client *remote.Client, id string) error {
-	_, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.RemoveNode, &apiv1.RemoveNodeRequest{Id: id})
+func (a *app) removeNode(ctx context.Context, client *apiclient.Client, id string) error {
+	_, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.RemoveNode, &apiv1.RemoveNodeRequest{Id: id})
 	if code, _ := exit.Of(err); code == exit.NotFound { // the answer to a first call was lost
 		err = nil
 	}
@@ -96,7 +96,7 @@ func (a *app) removeNode(ctx context.Context, client *remote.Client, id string) 
 }
 
 // awaitNode waits until a node is a voter, and says what it waits for when that changes.
-func (a *app) awaitNode(ctx context.Context, client *remote.Client, by string) error {
+func (a *app) awaitNode(ctx context.Context, client *apiclient.Client, by string) error {
 	told := ""
 	tell := func(format string, args ...any) {
 		if text := fmt.Sprintf(format, args...); text != told {
@@ -108,7 +108,7 @@ func (a *app) awaitNode(ctx context.Context, client *remote.Client, by string) e
 		status, err := members(ctx, client)
 		node := nodeAt(status, by)
 		switch {
-		case err != nil && (ctx.Err() != nil || !remote.Passing(err)):
+		case err != nil && (ctx.Err() != nil || !apiclient.Passing(err)):
 			return err
 		case err != nil:
 			tell("no node is reachable; retrying")
@@ -141,8 +141,8 @@ func (a *app) passes() string {
 	return ""
 }
 
-func members(ctx context.Context, client *remote.Client) (*apiv1.ClusterStatusResponse, error) {
-	return remote.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: true})
+func members(ctx context.Context, client *apiclient.Client) (*apiv1.ClusterStatusResponse, error) {
+	return apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: true})
 }
 
 // nodeAt finds a member by its id or API address; nil: there is none.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -23,7 +23,7 @@ func (a *app) clusterUpgradeFinish() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.FinishUpgrade, &apiv1.FinishUpgradeRequest{})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.FinishUpgrade, &apiv1.FinishUpgradeRequest{})
 			return a.done(err, "the cluster is at version %d", answer.GetVersion())
 		},
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -20,7 +20,7 @@ const completeTime = time.Second
 type completion = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective)
 
 // completed makes a completion of one argument, or of a flag, of what the nodes know.
-func (a *app) completed(ask func(ctx context.Context, client *remote.Client, namespace string) ([]cobra.Completion, error)) completion {
+func (a *app) completed(ask func(ctx context.Context, client *apiclient.Client, namespace string) ([]cobra.Completion, error)) completion {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		client, err := a.client()
 		if err != nil || len(args) > 0 {
@@ -39,8 +39,8 @@ func (a *app) completed(ask func(ctx context.Context, client *remote.Client, nam
 
 // completeJob completes the ids of the newest jobs.
 func (a *app) completeJob() completion {
-	return a.completed(func(ctx context.Context, client *remote.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100})
+	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100})
 		for _, j := range answer.GetJobs() {
 			about := j.GetWorkflow() + " " + glance.State(j) + " " + output.Age(j.GetCreatedMs(), time.Now())
 			found = append(found, cobra.CompletionWithDesc(j.GetId(), output.Plain(about)))
@@ -51,8 +51,8 @@ func (a *app) completeJob() completion {
 
 // completeBatch completes the ids of the newest batches.
 func (a *app) completeBatch() completion {
-	return a.completed(func(ctx context.Context, client *remote.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListBatches, &apiv1.ListBatchesRequest{Namespace: namespace, PageSize: 100})
+	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListBatches, &apiv1.ListBatchesRequest{Namespace: namespace, PageSize: 100})
 		for _, b := range answer.GetBatches() {
 			found = append(found, cobra.CompletionWithDesc(b.GetId(), output.Plain(b.GetName()+" "+b.GetState())))
 		}
@@ -61,8 +61,8 @@ func (a *app) completeBatch() completion {
 }
 
 func (a *app) completeQueue() completion {
-	return a.completed(func(ctx context.Context, client *remote.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: namespace})
+	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: namespace})
 		for _, q := range answer.GetQueues() {
 			found = append(found, q.GetName())
 		}
@@ -71,8 +71,8 @@ func (a *app) completeQueue() completion {
 }
 
 func (a *app) completeSchedule() completion {
-	return a.completed(func(ctx context.Context, client *remote.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListSchedules, &apiv1.ListSchedulesRequest{Namespace: namespace})
+	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListSchedules, &apiv1.ListSchedulesRequest{Namespace: namespace})
 		for _, s := range answer.GetSchedules() {
 			found = append(found, s.GetSchedule().GetName())
 		}
@@ -82,8 +82,8 @@ func (a *app) completeSchedule() completion {
 
 // completeTask completes the tasks that connected workers offer.
 func (a *app) completeTask() completion {
-	return a.completed(func(ctx context.Context, client *remote.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
+	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
 		seen := map[string]bool{}
 		for _, w := range answer.GetWorkers() {
 			for _, t := range w.GetKinds() {
@@ -99,16 +99,16 @@ func (a *app) completeTask() completion {
 
 // completeSignal completes the signals that jobs wait for: one job of each workflow is asked, of those that run.
 func (a *app) completeSignal() completion {
-	return a.completed(func(ctx context.Context, client *remote.Client, namespace string) (found []cobra.Completion, err error) {
+	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		const most = 20 // workflows
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{Namespace: namespace, State: "RUNNING", PageSize: 100})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{Namespace: namespace, State: "RUNNING", PageSize: 100})
 		workflows, names := map[string]bool{}, map[string]bool{}
 		for _, j := range answer.GetJobs() {
 			if workflows[j.GetWorkflow()] || len(workflows) == most {
 				continue
 			}
 			workflows[j.GetWorkflow()] = true
-			whole, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: j.GetId(), Namespace: namespace})
+			whole, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: j.GetId(), Namespace: namespace})
 			if err != nil {
 				break // what is there is better than nothing
 			}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
@@ -74,14 +74,14 @@ func (a *app) contextSet() *cobra.Command {
 					return err
 				}
 			}
-			if len(remote.Addresses(kept.Address)) == 0 {
+			if len(apiclient.Addresses(kept.Address)) == 0 {
 				return exit.Usagef("--address is required: give the host:port of one or more nodes")
 			}
 			baseURL := wire.BaseURL
 			if kept.TLS != "" {
 				baseURL = wire.SecureURL
 			}
-			for _, address := range remote.Addresses(kept.Address) {
+			for _, address := range apiclient.Addresses(kept.Address) {
 				if _, err := baseURL(address); err != nil {
 					return exit.With(exit.Usage, "", err)
 				}

@@ -9,10 +9,10 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -29,12 +29,12 @@ type deadFlags struct {
 
 func (f *deadFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
-	typed.NameVar(cmd.Flags(), &f.workflow, "workflow", "", "only jobs of this workflow or task")
-	typed.NameVar(cmd.Flags(), &f.queue, "queue", "", "only jobs that failed in this queue")
-	typed.NameVar(cmd.Flags(), &f.errorType, "error-type", "", "only jobs with an error of this type")
-	typed.NameVar(cmd.Flags(), &f.fingerprint, "fingerprint", "", "only jobs in this error group (see fanfold dead groups)")
-	typed.NameVar(cmd.Flags(), &f.since, "since", "", "only jobs that failed since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
-	typed.NameVar(cmd.Flags(), &f.until, "until", "", "only jobs that failed before this time (same formats as --since)")
+	userinput.NameVar(cmd.Flags(), &f.workflow, "workflow", "", "only jobs of this workflow or task")
+	userinput.NameVar(cmd.Flags(), &f.queue, "queue", "", "only jobs that failed in this queue")
+	userinput.NameVar(cmd.Flags(), &f.errorType, "error-type", "", "only jobs with an error of this type")
+	userinput.NameVar(cmd.Flags(), &f.fingerprint, "fingerprint", "", "only jobs in this error group (see fanfold dead groups)")
+	userinput.NameVar(cmd.Flags(), &f.since, "since", "", "only jobs that failed since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NameVar(cmd.Flags(), &f.until, "until", "", "only jobs that failed before this time (same formats as --since)")
 }
 
 func (f *deadFlags) empty() bool {
@@ -55,10 +55,10 @@ func deadTime(flag, text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	if d, err := typed.Span(text); err == nil {
+	if d, err := userinput.Span(text); err == nil {
 		return time.Now().Add(-d.Abs()).UnixMilli(), nil // nothing has died in the future: -24h is 24h ago, too
 	}
-	t, err := typed.Moment(text, time.Now(), time.Local)
+	t, err := userinput.Moment(text, time.Now(), time.Local)
 	if err != nil {
 		return 0, exit.Usagef("invalid %s %q: expected a time (2026-01-02T15:04:05Z, 2026-01-02) or a duration (24h, 7d)", flag, text)
 	}
@@ -79,7 +79,7 @@ func (a *app) deadList() *cobra.Command {
 			if request.Filter, err = f.filter(); err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDead, &request)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDead, &request)
 			if err != nil {
 				return err
 			}
@@ -95,7 +95,7 @@ func (a *app) deadList() *cobra.Command {
 		},
 	}
 	f.add(cmd)
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of jobs to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of jobs to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
@@ -117,7 +117,7 @@ func (a *app) deadGroups() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeadGroups, &apiv1.ListDeadGroupsRequest{Namespace: f.namespace, Filter: filter})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeadGroups, &apiv1.ListDeadGroupsRequest{Namespace: f.namespace, Filter: filter})
 			if err != nil {
 				return err
 			}
@@ -163,7 +163,7 @@ func (a *app) deadRetry() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: id, Namespace: f.namespace})
+				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: id, Namespace: f.namespace})
 				if err != nil {
 					return err
 				}
@@ -189,7 +189,7 @@ func onlyID(cmd *cobra.Command, f deadFlags, all bool) error {
 }
 
 // redrive starts a redrive of what the flags select.
-func (a *app) redrive(cmd *cobra.Command, client *remote.Client, f deadFlags, all bool, rate string, q *apiv1.StartRedriveRequest) (err error) {
+func (a *app) redrive(cmd *cobra.Command, client *apiclient.Client, f deadFlags, all bool, rate string, q *apiv1.StartRedriveRequest) (err error) {
 	if all != f.empty() {
 		return exit.Usagef("%s takes either an ID, filter flags or --all", cmd.CommandPath())
 	}
@@ -204,7 +204,7 @@ func (a *app) redrive(cmd *cobra.Command, client *remote.Client, f deadFlags, al
 	if f.wait {
 		jobs = deadJobs(cmd.Context(), client, f.namespace, q.Filter)
 	}
-	answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StartRedrive, q)
+	answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StartRedrive, q)
 	if err != nil {
 		return err
 	}
@@ -248,7 +248,7 @@ func (a *app) deadDiscard() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DiscardJob, &apiv1.DiscardJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
+				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DiscardJob, &apiv1.DiscardJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
 				if err != nil {
 					return err
 				}
@@ -274,7 +274,7 @@ func (a *app) deadRedrives() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListRedrives, &apiv1.ListRedrivesRequest{Namespace: namespace})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListRedrives, &apiv1.ListRedrivesRequest{Namespace: namespace})
 			if err != nil {
 				return err
 			}
@@ -295,8 +295,8 @@ func (a *app) deadRedrives() *cobra.Command {
 }
 
 func (a *app) deadStop() *cobra.Command {
-	return a.onID("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions, func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive, &apiv1.StopRedriveRequest{Id: id, Namespace: f.namespace})
+	return a.onID("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions, func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive, &apiv1.StopRedriveRequest{Id: id, Namespace: f.namespace})
 		if err != nil {
 			return err
 		}

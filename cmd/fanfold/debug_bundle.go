@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -105,7 +105,7 @@ func (b *bundle) message(name string, m proto.Message, err error) {
 	b.add(name, content, err)
 }
 
-func (b *bundle) cluster(ctx context.Context, client *remote.Client) {
+func (b *bundle) cluster(ctx context.Context, client *apiclient.Client) {
 	ctx, cancel := context.WithTimeout(ctx, 6*bundleTime)
 	defer cancel()
 	for i, p := range nodesOf(client.Survey(ctx, bundleTime)) {
@@ -120,15 +120,15 @@ func (b *bundle) cluster(ctx context.Context, client *remote.Client) {
 			b.add(dir+what+".txt", content, err)
 		}
 	}
-	queues, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{})
+	queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{})
 	b.message("queues.json", queues, err)
-	limits, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListLimits, &apiv1.ListLimitsRequest{})
+	limits, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListLimits, &apiv1.ListLimitsRequest{})
 	b.message("limits.json", limits, err)
-	workers, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{})
+	workers, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{})
 	b.message("workers.json", workers, err)
 }
 
-func fetch(ctx context.Context, client *remote.Client, address, path string) ([]byte, error) {
+func fetch(ctx context.Context, client *apiclient.Client, address, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, bundleTime)
 	defer cancel()
 	answer, err := client.Get(ctx, address, path)

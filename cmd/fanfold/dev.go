@@ -17,8 +17,8 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -107,8 +107,8 @@ independent programs. Any difference exits with 1.`,
 	flags.IntVar(&f.workers, "workers", 3, "demo: number of worker processes")
 	flags.StringVar(&f.kill, "kill", "leader", "demo: process to kill: leader, follower, worker, freeze (suspend a worker past its lease), random or none")
 	flags.IntVar(&f.rounds, "rounds", 1, "demo: number of times to run the jobs")
-	typed.CountVar(flags, &f.seed, "seed", 0, "omit the flag for a random seed", "random seed of --chaos and --demo (default: random, and printed)")
-	typed.LastingVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "omit the flag for the default of 2s", "demo: how long a worker's leases last without a heartbeat")
+	userinput.CountVar(flags, &f.seed, "seed", 0, "omit the flag for a random seed", "random seed of --chaos and --demo (default: random, and printed)")
+	userinput.LastingVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "omit the flag for the default of 2s", "demo: how long a worker's leases last without a heartbeat")
 	cmd.AddCommand(a.devWorker())
 	return cmd
 }
@@ -156,7 +156,7 @@ var loopback = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustPa
 
 // devEmbedded runs one node in this process.
 func (a *app) devEmbedded(ctx context.Context, f devFlags, dir string) error {
-	if procs.Several(dir) {
+	if localcluster.Several(dir) {
 		return exit.With(exit.Conflict, "start it with its original --nodes 3 or 5, or choose another --data directory",
 			fmt.Errorf("%s contains the data of a multi-node cluster", dir))
 	}
@@ -184,7 +184,7 @@ func (a *app) devEmbedded(ctx context.Context, f devFlags, dir string) error {
 
 // devCluster runs several nodes as processes.
 func (a *app) devCluster(ctx context.Context, f devFlags, dir string) error {
-	c, err := procs.Lasting(dir, f.nodes, cluster.DefaultAPIAddress, f.api, f.raft)
+	c, err := localcluster.Lasting(dir, f.nodes, cluster.DefaultAPIAddress, f.api, f.raft)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/demo"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/docs/examples/invertedindex"
 	"github.com/fanfold/fanfold/docs/examples/wordcount"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
@@ -46,7 +46,7 @@ func (a *app) devWorker() *cobra.Command {
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{
 				Name: name, Queues: map[string]int{"default": slots}, LeaseTTL: ttl, Logger: logger,
 			})
-			worker.Register(demo.NewPrograms(pause).Tasks()...)
+			worker.Register(demo.Tasks(pause)...)
 			worker.Register( // the examples of folds
 				wordcount.Plan, wordcount.Count.Bind(paused(pause, wordcount.CountSplit)), wordcount.Merge,
 				invertedindex.List, invertedindex.Plan,
@@ -57,9 +57,9 @@ func (a *app) devWorker() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&name, "name", "", "worker name (default: host name and process ID)")
-	typed.CountVar(flags, &slots, "slots", 2, "omit the flag for the default", "number of tasks to run concurrently")
-	typed.LastingVar(flags, &ttl, "lease-ttl", 15*time.Second, "omit the flag for the default of 15s", "how long the worker's leases last without a heartbeat")
-	typed.SpanVar(flags, &pause, "pause", 0, "delay after each split of a map")
+	userinput.CountVar(flags, &slots, "slots", 2, "omit the flag for the default", "number of tasks to run concurrently")
+	userinput.LastingVar(flags, &ttl, "lease-ttl", 15*time.Second, "omit the flag for the default of 15s", "how long the worker's leases last without a heartbeat")
+	userinput.SpanVar(flags, &pause, "pause", 0, "delay after each split of a map")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
 	_ = flags.MarkHidden(child.ParentFlag)

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -50,7 +50,7 @@ func TestDocs_RefusalsHaveTheExitCodesOfThePage(t *testing.T) {
 	for _, row := range refusalRow.FindAllStringSubmatch(string(page), -1) {
 		for _, code := range strings.Split(row[1], ", ") {
 			known[code] = true
-			if got, _ := exit.Of(remote.Refused(&apiv1.ErrorInfo{Code: code})); fmt.Sprint(int(got)) != row[3] {
+			if got, _ := exit.Of(apiclient.Refused(&apiv1.ErrorInfo{Code: code})); fmt.Sprint(int(got)) != row[3] {
 				t.Errorf("%s ends the command with %d, the page says %s", code, got, row[3])
 			}
 		}

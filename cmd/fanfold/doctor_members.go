@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -33,7 +33,7 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 			found.Result = doubtful
 		}
 		all = slices.Concat(all, []finding{found}, examineFounders(p.Status), examineStateChecks(p.Status), examineNodeDisk(p.Status))
-		if a.target.tls != "" && p.Status != nil && !remote.Relayed(p.Address) {
+		if a.target.tls != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
 			all = append(all, examineCertificateOf(ctx, a.target.tls, p.Address))
 		}
 		if p.Status != nil && (newest == nil || p.Status.GetAppliedIndex() > newest.GetAppliedIndex()) {
@@ -55,11 +55,11 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 }
 
 // nodesOf returns the probes of the given addresses, and then those of the other running members.
-func nodesOf(s remote.Survey) []remote.Probe {
+func nodesOf(s apiclient.Survey) []apiclient.Probe {
 	all := slices.Clone(s.Given)
 	for _, m := range s.Members {
 		id := m.Node.GetId()
-		given := slices.ContainsFunc(s.Given, func(p remote.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
+		given := slices.ContainsFunc(s.Given, func(p apiclient.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
 		// A node of release 0.2 does not relay: it answers for itself.
 		if !given && s.Foreign(m) == "" && (m.Status.GetNodeId() == id || m.Err != nil && m.Node.GetReachable()) {
 			all = append(all, m.Probe)
@@ -69,14 +69,14 @@ func nodesOf(s remote.Survey) []remote.Probe {
 }
 
 // examineIdentities finds addresses that lead to another cluster. foreign lists the members that belong to one.
-func examineIdentities(s remote.Survey) (all []finding, foreign []string) {
+func examineIdentities(s apiclient.Survey) (all []finding, foreign []string) {
 	for _, m := range s.Members {
 		about := "member " + m.Node.GetId()
 		if why := s.Foreign(m); why != "" {
 			all, foreign = append(all, finding{about, bad, why, twoClustersAdvice}), append(foreign, m.Node.GetId())
 		} else if id := m.Advertised.GetClusterId(); id != "" && id != s.Cluster {
 			all = append(all, finding{about, bad,
-				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s", m.Node.GetApiAddress(), remote.Describe(m.Advertised)),
+				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s", m.Node.GetApiAddress(), apiclient.Describe(m.Advertised)),
 				"correct its --api-advertise: clients before release 0.3 follow that address"})
 		}
 	}
@@ -92,12 +92,12 @@ func examineFounders(s *apiv1.ClusterStatusResponse) []finding {
 }
 
 // examineProbe says which part of the way to a node does not work.
-func examineProbe(p remote.Probe) finding {
+func examineProbe(p apiclient.Probe) finding {
 	about := "node " + p.Address
 	if p.Err == nil {
 		return finding{about, fine, fmt.Sprintf("%s responded in %v", p.Status.GetNodeId(), p.Took.Round(100*time.Microsecond)), ""}
 	}
-	if info := remote.Info(p.Err); info != nil {
+	if info := apiclient.Info(p.Err); info != nil {
 		return finding{about, bad, info.GetMessage(), ""}
 	}
 	var name *net.DNSError

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -16,21 +16,21 @@ const maxNamed = 10
 
 // examineQueues reports queues that have waiting tasks and no worker, and workers with stuck
 // handlers. It reads the node's own state, so that it does not wait for a leader.
-func examineQueues(ctx context.Context, client *remote.Client) []finding {
+func examineQueues(ctx context.Context, client *apiclient.Client) []finding {
 	ctx, cancel := context.WithTimeout(ctx, doctorPatience)
 	defer cancel()
 	const stale = apiv1.Consistency_CONSISTENCY_STALE
-	namespaces, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListNamespaces, &apiv1.ListNamespacesRequest{Consistency: stale})
+	namespaces, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListNamespaces, &apiv1.ListNamespacesRequest{Consistency: stale})
 	if err != nil {
 		return nil // the checks of the nodes say why, or the token may not read
 	}
 	var unserved, stuck []string
 	for _, namespace := range namespaces.GetNamespaces() {
 		name := namespace.GetName()
-		queues, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: name, Consistency: stale})
+		queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: name, Consistency: stale})
 		var workers *apiv1.ListWorkersResponse
 		if err == nil {
-			workers, err = remote.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: name, Consistency: stale})
+			workers, err = apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: name, Consistency: stale})
 		}
 		if err != nil {
 			return []finding{{"queues", doubtful, fmt.Sprintf("cannot check namespace %s: %v", name, err), "see fanfold queue list"}}

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -16,10 +16,10 @@ import (
 func (a *app) explain() *cobra.Command {
 	var step string
 	var shard shardFlag
-	cmd := a.onJob("explain ID", "Explain why a job or task has not finished", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("explain ID", "Explain why a job or task has not finished", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		request := &apiv1.ExplainTaskRequest{Id: id, Namespace: f.namespace, Step: step}
 		request.Shard = shard.shard
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ExplainTask, request)
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ExplainTask, request)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fanfold/fanfold/cluster/plainjson"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 )
 
@@ -55,14 +55,14 @@ func (a *app) readGraphFile(name string) (*dag.Graph, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := typed.Text(raw)
+	text, err := userinput.Text(raw)
 	var graph *dag.Graph
 	switch text = bytes.TrimSpace(text); {
 	case err != nil:
 	case len(text) == 0:
 		err = errors.New("line 1, column 1: the input is empty; expected a graph as JSON, or as text such as `greet: hello:task`")
 	case bytes.HasPrefix(text, []byte("{")):
-		if _, err = typed.JSON(raw); err == nil {
+		if _, err = userinput.JSON(raw); err == nil {
 			if graph, err = dag.Decode(text); err != nil {
 				err = fmt.Errorf("%w%s", err, plainjson.Meant(err))
 			}
@@ -80,7 +80,7 @@ func (a *app) readGraphFile(name string) (*dag.Graph, error) {
 func (a *app) readInput(text string) ([]byte, error) {
 	name, ok := strings.CutPrefix(text, "@")
 	if !ok && text != "-" {
-		document, err := typed.Input([]byte(text))
+		document, err := userinput.Input([]byte(text))
 		if err != nil {
 			return nil, exit.With(exit.Usage, `quote it for the shell, as in -i '{"id":1}'; a JSON string needs its own quotes: -i '"text"'`,
 				fmt.Errorf("the input is not valid JSON: %w", err))
@@ -91,7 +91,7 @@ func (a *app) readInput(text string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	document, err := typed.Input(raw)
+	document, err := userinput.Input(raw)
 	if err != nil {
 		return nil, exit.With(exit.Usage, "fix the file; nothing was stored", fmt.Errorf("%s is not valid JSON: %w", fileName(name), err))
 	}

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 )
 
 func (a *app) job() *cobra.Command {
@@ -15,8 +15,8 @@ func (a *app) job() *cobra.Command {
 type jobFlags struct{ namespace string }
 
 // onJob makes a command that takes one job id, or the beginning of one.
-func (a *app) onJob(use, short string, do func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error) *cobra.Command {
-	return a.onID(use, short, a.completeJob(), func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+func (a *app) onJob(use, short string, do func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error) *cobra.Command {
+	return a.onID(use, short, a.completeJob(), func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		id, err := jobID(cmd.Context(), client, f.namespace, id)
 		if err != nil {
 			return err
@@ -26,7 +26,7 @@ func (a *app) onJob(use, short string, do func(cmd *cobra.Command, client *remot
 }
 
 // onID makes a command that takes one id of any kind.
-func (a *app) onID(use, short string, complete completion, do func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error) *cobra.Command {
+func (a *app) onID(use, short string, complete completion, do func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error) *cobra.Command {
 	var f jobFlags
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: arguments(cobra.ExactArgs(1)),

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -19,10 +19,10 @@ func (a *app) jobAttempts() *cobra.Command {
 	var request apiv1.ListAttemptsRequest
 	var shard shardFlag
 	var stacks bool
-	cmd := a.onJob("attempts ID", "List a job's task attempts, with worker, timing and outcome", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("attempts ID", "List a job's task attempts, with worker, timing and outcome", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace = id, f.namespace
 		request.Shard = shard.shard
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAttempts, &request)
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAttempts, &request)
 		if err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (a *app) jobAttempts() *cobra.Command {
 	cmd.Flags().StringVar(&request.Step, "step", "", "only attempts of this step")
 	shard.register(cmd, "only attempts of this task of --step")
 	cmd.Flags().BoolVar(&stacks, "stacks", false, "also print the stack traces of panics")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of attempts to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of attempts to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }

@@ -6,15 +6,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func (a *app) jobCancel() *cobra.Command {
 	var reason string
-	cmd := a.onJob("cancel ID", "Cancel a job", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelJob,
+	cmd := a.onJob("cancel ID", "Cancel a job", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelJob,
 			&apiv1.CancelJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
@@ -23,8 +23,8 @@ func (a *app) jobCancel() *cobra.Command {
 }
 
 func (a *app) jobPurge() *cobra.Command {
-	return a.onJob("purge ID", "Delete a finished job and its results", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
-		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeJob,
+	return a.onJob("purge ID", "Delete a finished job and its results", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeJob,
 			&apiv1.PurgeJobRequest{Id: id, Namespace: f.namespace})
 		return a.done(err, "job %s deleted", id)
 	})

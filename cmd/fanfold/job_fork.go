@@ -7,10 +7,10 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -20,7 +20,7 @@ func (a *app) jobFork() *cobra.Command {
 	var input string
 	var results []string
 	var dryRun bool
-	cmd := a.onJob("fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace, request.NewId = id, f.namespace, ulid.Make().String()
 		if cmd.Flags().Changed("input") {
 			doc, err := a.readInput(input)
@@ -31,7 +31,7 @@ func (a *app) jobFork() *cobra.Command {
 		}
 		for _, r := range results {
 			step, value, _ := strings.Cut(r, "=")
-			doc, err := typed.Input([]byte(value))
+			doc, err := userinput.Input([]byte(value))
 			if err != nil {
 				return exit.Usagef("invalid --result %q: expected STEP=JSON: %v", r, err)
 			}
@@ -44,7 +44,7 @@ func (a *app) jobFork() *cobra.Command {
 			fork := &apiv1.ForkPreview{From: request.From, Input: request.Input, Results: request.Results}
 			return a.previewRerun(cmd.Context(), client, &apiv1.PreviewRerunRequest{Id: id, Namespace: f.namespace, Fork: fork})
 		}
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, &request)
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, &request)
 		if err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ each step as KEEP, SKIP or RUN.`
 
 func (a *app) jobChange() *cobra.Command {
 	var input, step string
-	cmd := a.onJob("change ID -i JSON|@FILE|-", "Change the input of an unfinished job or of a waiting task", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("change ID -i JSON|@FILE|-", "Change the input of an unfinished job or of a waiting task", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		if !cmd.Flags().Changed("input") {
 			return exit.Usagef("-i is required: it sets the new input")
 		}
@@ -78,7 +78,7 @@ func (a *app) jobChange() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeInput,
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeInput,
 			&apiv1.ChangeInputRequest{Id: id, Namespace: f.namespace, Step: step, Input: value})
 		return a.done(err, "job %s is %s; tasks that start from now on get the new input", id, answer.GetState())
 	})
@@ -89,8 +89,8 @@ func (a *app) jobChange() *cobra.Command {
 
 func (a *app) jobView() *cobra.Command {
 	var name string
-	cmd := a.onJob("view ID", "Print the views (queryable state) that a job has published", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListShown, &apiv1.ListShownRequest{Id: id, Namespace: f.namespace, Name: name})
+	cmd := a.onJob("view ID", "Print the views (queryable state) that a job has published", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListShown, &apiv1.ListShownRequest{Id: id, Namespace: f.namespace, Name: name})
 		if err != nil {
 			return err
 		}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -17,12 +17,12 @@ const (
 )
 
 // jobID completes the beginning of a job's id, when one job's alone begins so. Ids are in the order of the list, so it looks at two.
-func jobID(ctx context.Context, client *remote.Client, namespace, id string) (string, error) {
+func jobID(ctx context.Context, client *apiclient.Client, namespace, id string) (string, error) {
 	if len(id) < idLeast || len(id) >= idLength || id[0] > '7' || strings.Trim(strings.ToUpper(id), "0123456789ABCDEFGHJKMNPQRSTVWXYZ") != "" {
 		return id, nil // a whole one, or none: the API says what is wrong with it
 	}
 	begin := strings.ToUpper(id)
-	answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{
 		Namespace: namespace, PageSize: 2, PageToken: begin + strings.Repeat("Z", idLength-len(begin)),
 	})
 	if err != nil {

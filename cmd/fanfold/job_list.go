@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -58,17 +58,17 @@ func (a *app) jobList() *cobra.Command {
 	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
 	cmd.Flags().StringVar(&request.State, "state", "", "only jobs in this state (RUNNING, PAUSED, SUCCESS, FAILURE, CANCELED) or with "+
 		"this activity (PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING, COMPENSATING)")
-	typed.NameVar(cmd.Flags(), &request.Queue, "queue", "", "only jobs with a step in this queue")
-	typed.NameVar(cmd.Flags(), &request.Task, "task", "", "only jobs with a step that runs this task")
-	typed.NameVar(cmd.Flags(), &request.Partition, "partition", "", "only jobs with this fairness key")
-	typed.NameVar(cmd.Flags(), &since, "since", "", "only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
-	typed.NameVar(cmd.Flags(), &until, "until", "", "only jobs created before this time (same formats as --since)")
+	userinput.NameVar(cmd.Flags(), &request.Queue, "queue", "", "only jobs with a step in this queue")
+	userinput.NameVar(cmd.Flags(), &request.Task, "task", "", "only jobs with a step that runs this task")
+	userinput.NameVar(cmd.Flags(), &request.Partition, "partition", "", "only jobs with this fairness key")
+	userinput.NameVar(cmd.Flags(), &since, "since", "", "only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NameVar(cmd.Flags(), &until, "until", "", "only jobs created before this time (same formats as --since)")
 	cmd.Flags().StringVar(&request.Workflow, "workflow", "", "only jobs of this workflow")
-	typed.NameVar(cmd.Flags(), &request.Text, "text", "", "search for this text in the ID, key, workflow, task "+
+	userinput.NameVar(cmd.Flags(), &request.Text, "text", "", "search for this text in the ID, key, workflow, task "+
 		"names, errors, headers, schedule, batch and first 128 bytes of input")
 	cmd.Flags().StringArrayVar(&where, "where", nil, "only jobs with this attribute, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringVar(&request.PartOf, "part-of", "", "only child jobs of the job with this ID")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of jobs to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of jobs to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd
@@ -100,10 +100,10 @@ func activityText(a *apiv1.Activity) string {
 }
 
 // listJobs asks again as long as a search has not gone over all jobs, for the node answers each call soon.
-func listJobs(ctx context.Context, client *remote.Client, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
+func listJobs(ctx context.Context, client *apiclient.Client, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
 	most, all := int(q.GetPageSize()), new(apiv1.ListJobsResponse)
 	for {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, q)
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, q)
 		if err != nil {
 			return nil, err
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -24,7 +24,7 @@ func (a *app) jobLogs() *cobra.Command {
 	var follow bool
 	var shard shardFlag
 	var level string
-	cmd := a.onJob("logs ID", "Print the logs of a job's tasks", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("logs ID", "Print the logs of a job's tasks", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace = id, f.namespace
 		request.Shard = shard.shard
 		if level != "" {
@@ -47,9 +47,9 @@ func (a *app) jobLogs() *cobra.Command {
 	return cmd
 }
 
-func (a *app) printLogs(ctx context.Context, client *remote.Client, request *apiv1.ListLogsRequest, follow bool) error {
+func (a *app) printLogs(ctx context.Context, client *apiclient.Client, request *apiv1.ListLogsRequest, follow bool) error {
 	for {
-		page, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListLogs, request)
+		page, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListLogs, request)
 		if err != nil {
 			return err
 		}

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -20,7 +20,7 @@ func (a *app) jobResult() *cobra.Command {
 	var wait, partial bool
 	var step string
 	var timeout time.Duration
-	cmd := a.onJob("result ID", "Print the result of a job", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("result ID", "Print the result of a job", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		ctx := cmd.Context()
 		if timeout > 0 {
 			var cancel context.CancelFunc
@@ -36,7 +36,7 @@ func (a *app) jobResult() *cobra.Command {
 		if wait {
 			return a.awaitJob(ctx, client, f.namespace, id)
 		}
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
 			&apiv1.GetJobRequest{Id: id, Namespace: f.namespace, WithResult: true})
 		if err != nil {
 			return err
@@ -50,12 +50,12 @@ func (a *app) jobResult() *cobra.Command {
 	cmd.Flags().StringVar(&step, "step", "", "print the result of this finished step instead")
 	cmd.Flags().BoolVar(&partial, "partial", false, "print the results so far of an unfinished map (requires --step)")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the job to finish")
-	typed.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
+	userinput.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
 	return cmd
 }
 
 // printStepResult prints what one step has returned; of an Each, the list.
-func (a *app) printStepResult(ctx context.Context, client *remote.Client, what *apiv1.ReadValueRequest) error {
+func (a *app) printStepResult(ctx context.Context, client *apiclient.Client, what *apiv1.ReadValueRequest) error {
 	var document bytes.Buffer
 	if err := client.ReadValue(ctx, &document, what); err != nil {
 		return err

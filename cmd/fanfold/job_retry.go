@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -17,11 +17,11 @@ const dryRunUsage = "list which steps would be kept and which would run, and cha
 
 func (a *app) jobRetry() *cobra.Command {
 	var dryRun bool
-	cmd := a.onJob("retry ID", "Retry a failed or canceled job from where it stopped", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("retry ID", "Retry a failed or canceled job from where it stopped", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		if dryRun {
 			return a.previewRerun(cmd.Context(), client, &apiv1.PreviewRerunRequest{Id: id, Namespace: f.namespace})
 		}
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
 			&apiv1.RetryJobRequest{Id: id, Namespace: f.namespace})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
@@ -41,8 +41,8 @@ earlier steps or continued without the child, retry the parent instead.`
 }
 
 // previewRerun prints the dry run of a retry or a fork.
-func (a *app) previewRerun(ctx context.Context, client *remote.Client, q *apiv1.PreviewRerunRequest) error {
-	plan, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.PreviewRerun, q)
+func (a *app) previewRerun(ctx context.Context, client *apiclient.Client, q *apiv1.PreviewRerunRequest) error {
+	plan, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PreviewRerun, q)
 	if err != nil {
 		return err
 	}

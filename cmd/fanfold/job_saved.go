@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -14,12 +14,12 @@ import (
 func (a *app) jobSaved() *cobra.Command {
 	var request apiv1.ListSavedRequest
 	var shard shardFlag
-	cmd := a.onJob("saved ID", "Print the checkpoints that an unfinished task has saved", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("saved ID", "Print the checkpoints that an unfinished task has saved", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		if shard.shard != nil {
 			request.Shard = *shard.shard
 		}
 		request.Id, request.Namespace = id, f.namespace
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListSaved, &request)
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListSaved, &request)
 		if err != nil {
 			return err
 		}

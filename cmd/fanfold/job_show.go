@@ -10,15 +10,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func (a *app) jobShow() *cobra.Command {
-	return a.onJob("show ID", "Show a job and its steps", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetJob,
+	return a.onJob("show ID", "Show a job and its steps", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetJob,
 			&apiv1.GetJobRequest{Id: id, Namespace: f.namespace})
 		if err != nil {
 			return err

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -20,7 +20,7 @@ import (
 const partitionsShown = 5
 
 // tracker makes the bars of a job.
-func tracker(client *remote.Client, namespace, id string) *progress.Tracker {
+func tracker(client *apiclient.Client, namespace, id string) *progress.Tracker {
 	return &progress.Tracker{
 		Result: func(ctx context.Context, step *apiv1.StepStatus) ([]byte, error) {
 			var doc bytes.Buffer
@@ -29,13 +29,13 @@ func tracker(client *remote.Client, namespace, id string) *progress.Tracker {
 			return doc.Bytes(), err
 		},
 		Tasks: func(ctx context.Context, request *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
-			return remote.Call(ctx, client, apiv1connect.FanfoldClient.ListTasks, request)
+			return apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListTasks, request)
 		},
 	}
 }
 
 // mapReduceReports leaves out, with a note, what it cannot read: the job's status is still of use.
-func (a *app) mapReduceReports(ctx context.Context, client *remote.Client, job *apiv1.JobStatus) (reports []mrstats.Report) {
+func (a *app) mapReduceReports(ctx context.Context, client *apiclient.Client, job *apiv1.JobStatus) (reports []mrstats.Report) {
 	result := tracker(client, job.GetNamespace(), job.GetId()).Result
 	for _, m := range mrstats.Find(job) {
 		report, err := m.Report(func(step *apiv1.StepStatus) ([]byte, error) { return result(ctx, step) })

@@ -6,18 +6,18 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func (a *app) jobPause() *cobra.Command {
 	var reason string
-	cmd := a.onJob("pause ID", "Pause a job: running tasks finish, and no new tasks start", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseJob,
+	cmd := a.onJob("pause ID", "Pause a job: running tasks finish, and no new tasks start", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseJob,
 			&apiv1.PauseJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
@@ -27,11 +27,11 @@ func (a *app) jobPause() *cobra.Command {
 
 func (a *app) jobHold() *cobra.Command {
 	var before, reason string
-	cmd := a.onJob("hold ID --before STEP", "Set a breakpoint: pause a job before a step starts", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("hold ID --before STEP", "Set a breakpoint: pause a job before a step starts", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		if before == "" {
 			return exit.Usagef("--before is required; to pause the job now, use `fanfold job pause`")
 		}
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseJob,
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseJob,
 			&apiv1.PauseJobRequest{Id: id, Namespace: f.namespace, Before: before, Reason: reason})
 		return a.done(err, "job %s is %s and will pause before step %s", id, answer.GetState(), before)
 	})
@@ -41,8 +41,8 @@ func (a *app) jobHold() *cobra.Command {
 }
 
 func (a *app) jobResume() *cobra.Command {
-	return a.onJob("resume ID", "Resume a paused job", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeJob,
+	return a.onJob("resume ID", "Resume a paused job", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeJob,
 			&apiv1.ResumeJobRequest{Id: id, Namespace: f.namespace})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
@@ -53,7 +53,7 @@ func (a *app) jobSet() *cobra.Command {
 	var parallel uint32
 	var tolerate uint64
 	var cmd *cobra.Command
-	cmd = a.onJob("set ID --step STEP", "Change the parallelism or failure tolerance of a running map", func(_ *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd = a.onJob("set ID --step STEP", "Change the parallelism or failure tolerance of a running map", func(_ *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		req := &apiv1.SetMapRequest{Id: id, Namespace: f.namespace, Step: step}
 		if cmd.Flags().Changed("max-parallel") {
 			req.MaxParallel = &parallel
@@ -64,11 +64,11 @@ func (a *app) jobSet() *cobra.Command {
 		if step == "" || req.MaxParallel == nil && req.Tolerate == nil {
 			return exit.Usagef("--step is required, with --max-parallel or --tolerate")
 		}
-		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetMap, req)
+		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetMap, req)
 		return a.done(err, "map %s of job %s updated", step, id)
 	})
 	cmd.Flags().StringVar(&step, "step", "", "name of the map step (required)")
-	typed.CountVar(cmd.Flags(), &parallel, "max-parallel", 0, "to stop all items, use `fanfold job pause`", "maximum number of items running or waiting for a retry, up to 10,000")
+	userinput.CountVar(cmd.Flags(), &parallel, "max-parallel", 0, "to stop all items, use `fanfold job pause`", "maximum number of items running or waiting for a retry, up to 10,000")
 	cmd.Flags().Uint64Var(&tolerate, "tolerate", 0, "number of items that may fail without failing the job, including those already dead")
 	return cmd
 }
@@ -92,11 +92,11 @@ func pauseRows(rows *output.Rows, p *apiv1.PauseStatus) {
 
 func (a *app) jobBind() *cobra.Command {
 	var version string
-	cmd := a.onJob("bind ID --to VERSION", "Pin a job to a worker version", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("bind ID --to VERSION", "Pin a job to a worker version", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		if !cmd.Flags().Changed("to") {
 			return exit.Usagef("--to is required: give a version, or '' for any version")
 		}
-		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.BindJob,
+		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.BindJob,
 			&apiv1.BindJobRequest{Id: id, Namespace: f.namespace, Version: version})
 		return a.done(err, "job %s is pinned to %s", id, versionName(version))
 	})

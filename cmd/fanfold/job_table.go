@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/mrstats"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -24,7 +24,7 @@ var tableLayouts = map[string]data.Layout{"text": data.AsLines, "csv": data.AsCS
 func (a *app) jobRows() *cobra.Command {
 	var format, step, types string
 	var limit int64
-	cmd := a.onJob("table ID", "Print the table that a map-reduce job has produced", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("table ID", "Print the table that a map-reduce job has produced", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		if o := output.Format(a.format); o == output.Lines && !cmd.Flags().Changed("format") {
 			format = "jsonl"
 		} else if !o.ForPeople() {
@@ -76,10 +76,10 @@ func asTable(doc []byte) (table data.Stored, ok bool) {
 	return table, ok
 }
 
-func readTable(ctx context.Context, client *remote.Client, namespace, id, step string) (data.Stored, error) {
+func readTable(ctx context.Context, client *apiclient.Client, namespace, id, step string) (data.Stored, error) {
 	var doc bytes.Buffer
 	if step == "" {
-		answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: id, Namespace: namespace})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: id, Namespace: namespace})
 		if err != nil {
 			return data.Stored{}, err
 		}

@@ -8,18 +8,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func (a *app) jobTasks() *cobra.Command {
 	var request apiv1.ListTasksRequest
-	cmd := a.onJob("tasks ID", "List a job's active, dead and canceled tasks", func(cmd *cobra.Command, client *remote.Client, f jobFlags, id string) error {
+	cmd := a.onJob("tasks ID", "List a job's active, dead and canceled tasks", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
 		request.Id, request.Namespace, request.State = id, f.namespace, strings.ToUpper(request.State)
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTasks, &request)
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTasks, &request)
 		if err != nil {
 			return err
 		}
@@ -36,7 +36,7 @@ func (a *app) jobTasks() *cobra.Command {
 	})
 	cmd.Flags().StringVar(&request.Step, "step", "", "only tasks of this step")
 	cmd.Flags().StringVar(&request.State, "state", "", "only tasks in this state: PENDING, STARTED, RETRY, SUCCESS, DEAD or CANCELED")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of tasks to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of tasks to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -29,7 +29,7 @@ func (a *app) limitList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListLimits, &apiv1.ListLimitsRequest{Namespace: namespace})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListLimits, &apiv1.ListLimitsRequest{Namespace: namespace})
 			if err != nil {
 				return err
 			}
@@ -94,14 +94,14 @@ func (a *app) limitSet() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit, &apiv1.SetLimitRequest{Limit: limit})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit, &apiv1.SetLimitRequest{Limit: limit})
 			return a.done(err, "limit on %s %s set to %s", args[0], args[1], limitText(limit))
 		},
 	}
 	cmd.Flags().StringVar(&f.rate, "rate", "", "rate limit with evenly spaced starts, as N/PERIOD, such as 100/1m")
-	typed.CountVar(cmd.Flags(), &f.burst, "burst", 1, "omit the flag for the default", "number of tasks that may start at once after an idle period, with --rate")
+	userinput.CountVar(cmd.Flags(), &f.burst, "burst", 1, "omit the flag for the default", "number of tasks that may start at once after an idle period, with --rate")
 	cmd.Flags().StringVar(&f.window, "window", "", "sliding-window limit, as N/PERIOD: at most N tasks start in any window of that length")
-	typed.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to stop all tasks, use `fanfold queue pause`", "maximum number of tasks running at once")
+	userinput.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to stop all tasks, use `fanfold queue pause`", "maximum number of tasks running at once")
 	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "apply the limit separately to each partition (fairness key)")
 	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
 	return cmd
@@ -157,7 +157,7 @@ func parseRate(flag, text string) (n uint64, ms int64, err error) {
 	if period != "" && (period[0] < '0' || period[0] > '9') {
 		period = "1" + period
 	}
-	d, err := typed.Span(period)
+	d, err := userinput.Span(period)
 	if err != nil || d < time.Millisecond {
 		return 0, 0, exit.Usagef("invalid %s %q: period %q must be a duration of at least 1ms, such as 1m", flag, text, period)
 	}
@@ -181,7 +181,7 @@ func (a *app) limitDelete() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteLimit, &apiv1.DeleteLimitRequest{Limit: limit})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteLimit, &apiv1.DeleteLimitRequest{Limit: limit})
 			return a.done(err, "limit on %s %s deleted (%s)", args[0], args[1], strings.ToLower(f.kind))
 		},
 	}

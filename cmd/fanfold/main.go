@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 )
 
 func main() {
@@ -65,8 +65,8 @@ type app struct {
 	address  string // of the nodes; see resolve
 	target   target
 	format   string
-	nodes    *remote.Client // made by client
-	terminal io.Writer      // err as it is, for bars: they move the cursor
+	nodes    *apiclient.Client // made by client
+	terminal io.Writer         // err as it is, for bars: they move the cursor
 }
 
 // defaultAddress is where a node's API is unless told otherwise.

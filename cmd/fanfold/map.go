@@ -13,11 +13,11 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/v1"
@@ -107,18 +107,18 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // what comes after the command is its own
 	flags.StringVar(&c.Pattern, "input", "", "input files: a quoted glob such as 'scans/**/*.png' or a directory, on disk or in a bucket")
-	typed.NameVar(flags, &c.Lines, "lines", "-", "file with one input per line; - is stdin")
+	userinput.NameVar(flags, &c.Lines, "lines", "-", "file with one input per line; - is stdin")
 	flags.StringVar(&c.Output, "output", "", "directory or s3:// prefix for the output of each input (default: stdout)")
 	flags.StringVar(&c.Ext, "ext", "", "extension of the files in --output (default: the input's extension)")
 	parallel.define(flags, &c)
-	typed.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per input")
+	userinput.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per input")
 	flags.BoolVar(&c.CopySlow, "copy-slow", false, "speculative execution: start a second copy of the last commands if they run much longer than the rest")
 	flags.StringVar(&need, "need", "", "stop after this many commands have succeeded, as a count or percentage: 10, 90%")
 	flags.StringVar(&c.JobLog, "joblog", "", "append a line per run to this file, in GNU parallel's joblog format")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs and process every input")
 	flags.BoolVar(&c.Remote, "remote", false, "run the commands on workers started with fanfold worker exec --allow-commands")
 	flags.BoolVar(&again, "reuse", false, "cache results, and reuse those of the same command and input")
-	typed.LastingVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing", "how long a cached result is kept after its last use")
+	userinput.LastingVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing", "how long a cached result is kept after its last use")
 	flags.StringVar(&most, "reuse-size", "10GB", "maximum total size of the cache")
 	return cmd
 }
@@ -135,7 +135,7 @@ func (a *app) beforeRemote(cmd *cobra.Command, c *filemap.Config) error {
 	if err != nil {
 		return err
 	}
-	answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{})
+	answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{})
 	if err != nil {
 		return err
 	}

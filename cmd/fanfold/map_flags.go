@@ -16,7 +16,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 )
 
 // parallelFlags are the options that `fanfold map` shares with GNU parallel.
@@ -163,7 +163,7 @@ func parseTimeout(text string) (d time.Duration, err error) {
 	}
 	if seconds, bad := strconv.ParseFloat(text, 64); bad == nil && math.Abs(seconds) < 1e9 {
 		d = time.Duration(seconds * float64(time.Second))
-	} else if d, err = typed.Span(text); err != nil {
+	} else if d, err = userinput.Span(text); err != nil {
 		return 0, err
 	}
 	if d <= 0 {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -28,7 +28,7 @@ func (a *app) namespaceList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListNamespaces, &apiv1.ListNamespacesRequest{})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListNamespaces, &apiv1.ListNamespacesRequest{})
 			if err != nil {
 				return err
 			}
@@ -94,7 +94,7 @@ func (a *app) namespaceNow(cmd *cobra.Command, name string) (*apiv1.Namespace, e
 	if err != nil {
 		return nil, err
 	}
-	answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetNamespace, &apiv1.GetNamespaceRequest{Name: name})
+	answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetNamespace, &apiv1.GetNamespaceRequest{Name: name})
 	return answer.GetNamespace(), err
 }
 
@@ -142,7 +142,7 @@ which clients do automatically. Tasks over --slots wait.`,
 			if err != nil {
 				return err
 			}
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetNamespace, &apiv1.SetNamespaceRequest{Name: args[0], Quota: quota})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetNamespace, &apiv1.SetNamespaceRequest{Name: args[0], Quota: quota})
 			return a.done(err, "namespace %s updated", args[0])
 		},
 	}
@@ -182,7 +182,7 @@ func (a *app) namespaceDelete() *cobra.Command {
 					return exit.With(exit.Usage, "use --yes to skip the confirmation", fmt.Errorf("the name does not match: nothing was deleted"))
 				}
 			}
-			_, err = remote.Call(cmd.Context(), a.nodes, apiv1connect.FanfoldClient.DeleteNamespace, &apiv1.DeleteNamespaceRequest{Name: args[0]})
+			_, err = apiclient.Call(cmd.Context(), a.nodes, apiv1connect.FanfoldClient.DeleteNamespace, &apiv1.DeleteNamespaceRequest{Name: args[0]})
 			return a.done(err, "deleting namespace %s: `fanfold namespace list` shows the progress", args[0])
 		},
 	}

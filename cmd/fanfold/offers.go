@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/fanfold/fanfold/cluster/offers"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/dag"
 	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -14,11 +14,11 @@ import (
 // noteMissing tells on standard error which needs no connected worker meets: the job waits for one, which
 // is right when the workers are yet to come, and a riddle when a name was misspelt. It is a service beside
 // the command: when the workers cannot be asked, it says nothing.
-func (a *app) noteMissing(ctx context.Context, client *remote.Client, namespace string, graph *dag.Graph) {
+func (a *app) noteMissing(ctx context.Context, client *apiclient.Client, namespace string, graph *dag.Graph) {
 	if len(offers.Of(graph)) == 0 {
 		return
 	}
-	answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
 	if err != nil {
 		return
 	}

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 )
 
 // startNode starts a node as a process, and returns its number once it answers.
 func startNode(t *testing.T) (pid string) {
 	t.Helper()
-	cluster, err := procs.NewCluster(t.TempDir(), 1, "")
+	cluster, err := localcluster.NewCluster(t.TempDir(), 1, "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -29,7 +29,7 @@ func (a *app) queueList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListQueues,
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListQueues,
 				&apiv1.ListQueuesRequest{Namespace: namespace})
 			if err != nil {
 				return err
@@ -85,7 +85,7 @@ func queueState(q *apiv1.Queue) string {
 }
 
 // onQueue makes a command that takes one queue.
-func (a *app) onQueue(use, short string, do func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error) *cobra.Command {
+func (a *app) onQueue(use, short string, do func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
 		Use: use + " QUEUE", Short: short, Args: arguments(cobra.ExactArgs(1)),
@@ -103,8 +103,8 @@ func (a *app) onQueue(use, short string, do func(cmd *cobra.Command, client *rem
 }
 
 func (a *app) queueShow() *cobra.Command {
-	return a.onQueue("show", "Show a queue's tasks, settings and job counts", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetQueue, &apiv1.GetQueueRequest{Name: name})
+	return a.onQueue("show", "Show a queue's tasks, settings and job counts", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetQueue, &apiv1.GetQueueRequest{Name: name})
 		if err != nil {
 			return err
 		}

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -19,7 +19,7 @@ import (
 func (a *app) queueSet() *cobra.Command {
 	var ageing, budget string
 	var weights, keeps []string
-	cmd := a.onQueue("set", "Create a queue or change its settings", func(cmd *cobra.Command, client *remote.Client, name *apiv1.QueueName) error {
+	cmd := a.onQueue("set", "Create a queue or change its settings", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
 		settings := new(apiv1.QueueSettings)
 		for _, set := range []func() error{
 			func() error { return setAgeing(settings, ageing) },
@@ -36,7 +36,7 @@ func (a *app) queueSet() *cobra.Command {
 				return err
 			}
 		}
-		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetQueue, &apiv1.SetQueueRequest{Name: name, Settings: settings})
+		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetQueue, &apiv1.SetQueueRequest{Name: name, Settings: settings})
 		return a.done(err, "queue %s updated", name.GetQueue())
 	})
 	cmd.Long = `Changes a queue's settings, and creates the queue if necessary. Settings that you omit are
@@ -59,11 +59,11 @@ func setAgeing(to *apiv1.QueueSettings, text string) error {
 	}
 	ms := int64(-1)
 	if text != "off" {
-		d, err := typed.Span(text)
+		d, err := userinput.Span(text)
 		if err != nil || d < time.Millisecond {
 			return exit.Usagef(`invalid --ageing %q: expected a duration of at least 1ms, such as 30s, or off`, text)
 		}
-		ms = typed.Millis(d)
+		ms = userinput.Millis(d)
 	}
 	to.AgeingMs = &ms
 	return nil
@@ -105,8 +105,8 @@ func setKeeps(to *apiv1.QueueSettings, texts []string) error {
 			switch key {
 			case "age":
 				var d time.Duration
-				d, err = typed.Span(value)
-				keep.AgeMs = typed.Millis(d)
+				d, err = userinput.Span(value)
+				keep.AgeMs = userinput.Millis(d)
 				bound = uint64(max(keep.AgeMs, 0))
 			case "count":
 				bound, err = wholeNumber(value)

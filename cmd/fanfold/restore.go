@@ -14,9 +14,9 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/backupstore"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/vault"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/fsm"
 )
 
@@ -84,7 +84,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 	return cmd
 }
 
-func restoreFiles(ctx context.Context, v *vault.Vault) error {
+func restoreFiles(ctx context.Context, v *backupstore.Vault) error {
 	if v.Files == nil {
 		if n, _ := v.CountFiles(ctx); n > 0 { // a hint, which who may not list the directory does without
 			v.Note("%d job files were not restored: set --files to their data store", n)
@@ -104,7 +104,7 @@ type restorePoint struct {
 
 func (p *restorePoint) declare(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&p.keyFile, "key-file", "", "file with the key that the backup was encrypted with")
-	typed.NameVar(cmd.Flags(), &p.cluster, "cluster", "", "ID of the cluster to use, if the directory has backups of several")
+	userinput.NameVar(cmd.Flags(), &p.cluster, "cluster", "", "ID of the cluster to use, if the directory has backups of several")
 	cmd.Flags().StringVar(&p.until, "until", "", "use the state at this point in time, such as 2026-12-24T18:00:00Z or -10m")
 }
 
@@ -112,7 +112,7 @@ func (p *restorePoint) declare(cmd *cobra.Command) {
 type advance = func(*fsm.Machine) (time.Time, error)
 
 // readBackup gives use a snapshot, and what brings the state that is made of it to the moment that was asked for.
-func (a *app) readBackup(ctx context.Context, address string, p restorePoint, use func(backup.Header, io.Reader, advance) error) (*vault.Vault, error) {
+func (a *app) readBackup(ctx context.Context, address string, p restorePoint, use func(backup.Header, io.Reader, advance) error) (*backupstore.Vault, error) {
 	v, name, err := a.openVault(address, p.keyFile, p.files)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (a *app) readBackup(ctx context.Context, address string, p restorePoint, us
 	var until time.Time
 	early := "no backup found"
 	if p.until != "" {
-		if until, err = typed.Moment(p.until, time.Now(), time.Local); err != nil {
+		if until, err = userinput.Moment(p.until, time.Now(), time.Local); err != nil {
 			return nil, exit.Usagef("--until: %v", err)
 		}
 		early += " from before " + until.Format(time.RFC3339)
@@ -152,13 +152,13 @@ func (a *app) readBackup(ctx context.Context, address string, p restorePoint, us
 
 // choose returns the backup to read from a directory, or "" if there is none. The newest one may be
 // of an empty cluster, which nodes bootstrapped after they lost their disks.
-func (p restorePoint) choose(ctx context.Context, v *vault.Vault, until time.Time) (string, error) {
+func (p restorePoint) choose(ctx context.Context, v *backupstore.Vault, until time.Time) (string, error) {
 	clusters, err := v.Clusters(ctx, until)
 	if err != nil {
 		return "", err
 	}
 	if p.cluster != "" {
-		if i := slices.IndexFunc(clusters, func(c vault.Latest) bool { return c.Cluster == p.cluster }); i >= 0 {
+		if i := slices.IndexFunc(clusters, func(c backupstore.Latest) bool { return c.Cluster == p.cluster }); i >= 0 {
 			return clusters[i].Name, nil
 		}
 		return "", nil

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 )
 
 func (a *app) schedule() *cobra.Command {
@@ -18,7 +18,7 @@ func (a *app) schedule() *cobra.Command {
 }
 
 // onSchedule makes a command that takes the name of one schedule.
-func (a *app) onSchedule(use, short string, do func(cmd *cobra.Command, client *remote.Client, namespace, name string) error) *cobra.Command {
+func (a *app) onSchedule(use, short string, do func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: arguments(cobra.ExactArgs(1)),
@@ -41,7 +41,7 @@ func moment(flag, text string, zone *time.Location) (ms int64, err error) {
 	if text == "" {
 		return 0, nil
 	}
-	t, err := typed.Moment(text, time.Now(), zone)
+	t, err := userinput.Moment(text, time.Now(), zone)
 	if err != nil {
 		return 0, exit.With(exit.Usage, `use a time such as 2026-11-23T08:00:00Z, "2026-11-23 08:00", 2026-11-23, or -24h for a day ago`,
 			fmt.Errorf("--%s %w", flag, err))

@@ -7,16 +7,16 @@ import (
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func (a *app) schedulePause() *cobra.Command {
 	var note string
-	cmd := a.onSchedule("pause NAME", "Pause a schedule", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
-		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseSchedule,
+	cmd := a.onSchedule("pause NAME", "Pause a schedule", func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
+		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseSchedule,
 			&apiv1.PauseScheduleRequest{Namespace: namespace, Name: name, Note: note})
 		return a.done(err, "schedule %s is paused", name)
 	})
@@ -25,16 +25,16 @@ func (a *app) schedulePause() *cobra.Command {
 }
 
 func (a *app) scheduleResume() *cobra.Command {
-	return a.onSchedule("resume NAME", "Resume a paused schedule from the current time", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
-		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeSchedule,
+	return a.onSchedule("resume NAME", "Resume a paused schedule from the current time", func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
+		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeSchedule,
 			&apiv1.ResumeScheduleRequest{Namespace: namespace, Name: name})
 		return a.done(err, "schedule %s resumed", name)
 	})
 }
 
 func (a *app) scheduleDelete() *cobra.Command {
-	return a.onSchedule("delete NAME", "Delete a schedule, but not its jobs", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
-		_, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteSchedule,
+	return a.onSchedule("delete NAME", "Delete a schedule, but not its jobs", func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
+		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteSchedule,
 			&apiv1.DeleteScheduleRequest{Namespace: namespace, Name: name})
 		return a.done(err, "schedule %s deleted", name)
 	})
@@ -42,7 +42,7 @@ func (a *app) scheduleDelete() *cobra.Command {
 
 func (a *app) scheduleTrigger() *cobra.Command {
 	var tick string
-	cmd := a.onSchedule("trigger NAME", "Run a schedule now and print the job ID", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
+	cmd := a.onSchedule("trigger NAME", "Run a schedule now and print the job ID", func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
 		var zone *time.Location
 		var ms int64
 		if tick != "" {
@@ -54,7 +54,7 @@ func (a *app) scheduleTrigger() *cobra.Command {
 				return err
 			}
 		}
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.TriggerSchedule,
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.TriggerSchedule,
 			&apiv1.TriggerScheduleRequest{Namespace: namespace, Name: name, Id: ulid.Make().String(), TickMs: ms})
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ func (a *app) scheduleTrigger() *cobra.Command {
 
 func (a *app) scheduleBackfill() *cobra.Command {
 	var from, to string
-	cmd := a.onSchedule("backfill NAME --from TIME [--to TIME]", "Create the missing jobs for past scheduled runs", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
+	cmd := a.onSchedule("backfill NAME --from TIME [--to TIME]", "Create the missing jobs for past scheduled runs", func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
 		if err := required(cmd, "from"); err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func (a *app) scheduleBackfill() *cobra.Command {
 		span := "runs from " + inZone(q.FromMs, zone) + " until " + inZone(q.ToMs, zone)
 		total := new(apiv1.BackfillScheduleResponse)
 		for {
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.BackfillSchedule, q)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.BackfillSchedule, q)
 			if err != nil {
 				return err
 			}

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -51,7 +51,7 @@ func (a *app) schedulePreview() *cobra.Command {
 			if q.FromMs, err = moment("from", from, zone); err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PreviewSchedule, q)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PreviewSchedule, q)
 			if err != nil {
 				return withCronHint(err, times.cron)
 			}
@@ -72,6 +72,6 @@ func (a *app) schedulePreview() *cobra.Command {
 	times.add(cmd)
 	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
 	cmd.Flags().StringVar(&from, "from", "", "list runs from this time on, in the schedule's time zone (default: now)")
-	typed.CountVar(cmd.Flags(), &count, "count", 10, "omit the flag for the default of 10", "number of runs to list, up to 1,000")
+	userinput.CountVar(cmd.Flags(), &count, "count", 10, "omit the flag for the default of 10", "number of runs to list, up to 1,000")
 	return cmd
 }

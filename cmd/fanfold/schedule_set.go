@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -77,9 +77,9 @@ stays paused.`,
 				m.Input = &apiv1.Value{Inline: input}
 			}
 			if retain != 0 {
-				m.RetainMs = typed.Millis(retain)
+				m.RetainMs = userinput.Millis(retain)
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetSchedule, &apiv1.SetScheduleRequest{Schedule: m})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetSchedule, &apiv1.SetScheduleRequest{Schedule: m})
 			if err != nil {
 				return withCronHint(err, times.cron)
 			}
@@ -100,14 +100,14 @@ stays paused.`,
 	cmd.Flags().StringVar(&job.queue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
 	cmd.Flags().StringVarP(&job.input, "input", "i", "null", "job input, up to 256 KiB: JSON, @FILE, or - for stdin")
 	cmd.Flags().StringVar(&job.namespace, "namespace", "", `namespace (default "default")`)
-	typed.LastingVar(cmd.Flags(), &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	userinput.LastingVar(cmd.Flags(), &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
 	cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
 	return cmd
 }
 
 // storedSchedule is the schedule of that name, nil when there is none.
-func storedSchedule(ctx context.Context, client *remote.Client, namespace, name string) (*apiv1.Schedule, error) {
-	answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
+func storedSchedule(ctx context.Context, client *apiclient.Client, namespace, name string) (*apiv1.Schedule, error) {
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
 	if code, _ := exit.Of(err); code == exit.NotFound {
 		return nil, nil
 	}
@@ -116,11 +116,11 @@ func storedSchedule(ctx context.Context, client *remote.Client, namespace, name 
 
 // noteTicks says on standard error when a schedule that was set ticks next, by the clocks of its zone. It is a service
 // beside the command: the schedule is set whether it can be told or not.
-func (a *app) noteTicks(ctx context.Context, client *remote.Client, m *apiv1.Schedule, cron string) {
+func (a *app) noteTicks(ctx context.Context, client *apiclient.Client, m *apiv1.Schedule, cron string) {
 	if note := cronNote(cron); note != "" {
 		fmt.Fprintln(a.err, "note:", note)
 	}
-	answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.PreviewSchedule, &apiv1.PreviewScheduleRequest{
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PreviewSchedule, &apiv1.PreviewScheduleRequest{
 		Namespace: m.GetNamespace(), What: &apiv1.PreviewScheduleRequest_Name{Name: m.GetName()}, Count: 3})
 	if err != nil {
 		return

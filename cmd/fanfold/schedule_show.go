@@ -6,15 +6,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
 func (a *app) scheduleShow() *cobra.Command {
-	return a.onSchedule("show NAME", "Show a schedule and its recent runs", func(cmd *cobra.Command, client *remote.Client, namespace, name string) error {
-		answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
+	return a.onSchedule("show NAME", "Show a schedule and its recent runs", func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
 		if err != nil {
 			return err
 		}

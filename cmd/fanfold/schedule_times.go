@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -23,19 +23,19 @@ type scheduleTimes struct {
 
 func (f *scheduleTimes) add(cmd *cobra.Command) {
 	f.flags = cmd.Flags()
-	typed.NameVar(f.flags, &f.cron, "cron", "", `quoted cron expression: [second] minute hour day-of-month month day-of-week, or a macro such as @daily`)
-	typed.LastingVar(f.flags, &f.every, "every", 0, "the shortest interval is 1s", "interval between runs, at least 1s")
-	typed.NameVar(f.flags, &f.zone, "zone", "", "time zone of --cron, --start and --end, such as Europe/Berlin (default UTC)")
-	typed.NameVar(f.flags, &f.start, "start", "", `time before which the schedule does not run, or "none"`)
-	typed.NameVar(f.flags, &f.end, "end", "", `time from which the schedule no longer runs, or "none"`)
-	typed.SpanVar(f.flags, &f.jitter, "jitter", 0, "delay each run by a random amount up to this duration")
+	userinput.NameVar(f.flags, &f.cron, "cron", "", `quoted cron expression: [second] minute hour day-of-month month day-of-week, or a macro such as @daily`)
+	userinput.LastingVar(f.flags, &f.every, "every", 0, "the shortest interval is 1s", "interval between runs, at least 1s")
+	userinput.NameVar(f.flags, &f.zone, "zone", "", "time zone of --cron, --start and --end, such as Europe/Berlin (default UTC)")
+	userinput.NameVar(f.flags, &f.start, "start", "", `time before which the schedule does not run, or "none"`)
+	userinput.NameVar(f.flags, &f.end, "end", "", `time from which the schedule no longer runs, or "none"`)
+	userinput.SpanVar(f.flags, &f.jitter, "jitter", 0, "delay each run by a random amount up to this duration")
 }
 
 func (f *scheduleTimes) addPolicies(cmd *cobra.Command) {
-	typed.NameVar(f.flags, &f.missed, "missed", "fire-once", "policy for missed runs: fire-once, fire-all or skip")
-	typed.CountVar(f.flags, &f.missedMax, "missed-max", 0, "to run none, use --missed skip", "maximum number of missed runs to catch up with fire-all (default 100)")
-	typed.NameVar(f.flags, &f.overlap, "overlap", "skip", "policy when the previous job is still running: skip, allow, queue-one or cancel-old")
-	typed.SpanVar(f.flags, &f.late, "max-lateness", 0, "delay after which a run counts as missed; 0 means no limit, or 1m with --missed skip")
+	userinput.NameVar(f.flags, &f.missed, "missed", "fire-once", "policy for missed runs: fire-once, fire-all or skip")
+	userinput.CountVar(f.flags, &f.missedMax, "missed-max", 0, "to run none, use --missed skip", "maximum number of missed runs to catch up with fire-all (default 100)")
+	userinput.NameVar(f.flags, &f.overlap, "overlap", "skip", "policy when the previous job is still running: skip, allow, queue-one or cancel-old")
+	userinput.SpanVar(f.flags, &f.late, "max-lateness", 0, "delay after which a run counts as missed; 0 means no limit, or 1m with --missed skip")
 }
 
 // fill writes what was given into a schedule. The rest of it stays.
@@ -47,7 +47,7 @@ func (f *scheduleTimes) fill(m *apiv1.Schedule) error {
 		m.Cron, m.EveryMs = f.cron, 0
 	}
 	if f.every != 0 {
-		m.EveryMs, m.Cron, m.Zone = typed.Millis(f.every), "", "" // an interval goes by real time
+		m.EveryMs, m.Cron, m.Zone = userinput.Millis(f.every), "", "" // an interval goes by real time
 	}
 	if f.zone != "" {
 		m.Zone = f.zone
@@ -56,11 +56,11 @@ func (f *scheduleTimes) fill(m *apiv1.Schedule) error {
 		flag string
 		do   func()
 	}{
-		{"jitter", func() { m.JitterMs = typed.Millis(f.jitter) }},
+		{"jitter", func() { m.JitterMs = userinput.Millis(f.jitter) }},
 		{"missed", func() { m.Missed = policy(f.missed) }},
 		{"missed-max", func() { m.MissedMax = f.missedMax }},
 		{"overlap", func() { m.Overlap = policy(f.overlap) }},
-		{"max-lateness", func() { m.LateMs = typed.Millis(f.late) }},
+		{"max-lateness", func() { m.LateMs = userinput.Millis(f.late) }},
 	} {
 		if f.flags.Changed(set.flag) {
 			set.do()

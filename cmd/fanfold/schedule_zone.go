@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cluster/zones"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -26,7 +26,7 @@ func zoneOf(m *apiv1.Schedule) (*time.Location, error) {
 }
 
 // storedZone is zoneOf the schedule of that name. Of one that is not there it is UTC: the call that follows says so.
-func storedZone(ctx context.Context, client *remote.Client, namespace, name string) (*time.Location, error) {
+func storedZone(ctx context.Context, client *apiclient.Client, namespace, name string) (*time.Location, error) {
 	m, err := storedSchedule(ctx, client, namespace, name)
 	if m == nil || err != nil {
 		return time.UTC, err

@@ -14,8 +14,8 @@ import (
 	"connectrpc.com/connect"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -43,7 +43,7 @@ func scriptCode(ts *testscript.TestScript, neg bool, args []string) {
 
 // node [FLAG...]: starts a node with its data in $WORK/node, waits until it leads, and sets FANFOLD_ADDR.
 func scriptNode(ts *testscript.TestScript, neg bool, args []string) {
-	cluster, err := procs.NewCluster(ts.MkAbs("."), 1, "")
+	cluster, err := localcluster.NewCluster(ts.MkAbs("."), 1, "")
 	ts.Check(err)
 	node := cluster.Nodes[0]
 	cmd := exec.Command(fanfold(ts), "server", "--id", node.ID, "--data", ts.MkAbs("node"), "--api", node.API, "--raft", node.Raft)
@@ -70,7 +70,7 @@ func scriptNode(ts *testscript.TestScript, neg bool, args []string) {
 	if i := slices.Index(args, "--tls"); i >= 0 {
 		folder, err := certs.Open(ts.MkAbs(args[i+1]))
 		ts.Check(err)
-		at = remote.NewSecure([]string{node.API}, folder, "")
+		at = apiclient.NewSecure([]string{node.API}, folder, "")
 	}
 	for {
 		answer, err := at.At(node.API).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))

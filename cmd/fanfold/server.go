@@ -13,9 +13,9 @@ import (
 
 	"github.com/fanfold/fanfold/cluster"
 	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
@@ -51,7 +51,7 @@ func (a *app) server() *cobra.Command {
 			if config.StateCheckInterval == 0 {
 				config.StateCheckInterval = -1
 			}
-			for _, address := range remote.Addresses(join) {
+			for _, address := range apiclient.Addresses(join) {
 				config.Join = append(config.Join, strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://"), "/"))
 			}
 			if config.OpenLogs, err = cluster.LogsIn(logStore); err != nil {
@@ -96,11 +96,11 @@ func (a *app) server() *cobra.Command {
 	flags.StringSliceVar(&peers, "peers", nil, "initial members of a new cluster, as ID=RAFT/API")
 	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", false, "bootstrap only when every node in --peers responds and has no data (recommended)")
 	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
-	typed.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480", "number of log entries to keep for lagging followers (default 20480)")
-	typed.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "omit the flag for the default of 8192", "number of log entries between state flushes (default 8192)")
-	typed.SpanVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
+	userinput.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480", "number of log entries to keep for lagging followers (default 20480)")
+	userinput.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "omit the flag for the default of 8192", "number of log entries between state flushes (default 8192)")
+	userinput.SpanVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
 	flags.StringVar(&logStore, "log-store", "wal", "Raft log store for a new node: wal or bolt; an existing node keeps its store")
-	typed.CountVar(flags, &config.CacheBytes, "cache", 0, "omit the flag to let the store choose", "block cache size in bytes (default: chosen by the store)")
+	userinput.CountVar(flags, &config.CacheBytes, "cache", 0, "omit the flag to let the store choose", "block cache size in bytes (default: chosen by the store)")
 	flags.StringVar(&memory, "memory", "", "memory to stay within, such as 512MiB, or none (default: the cgroup's limit)")
 	flags.StringSliceVar(&allow, "webhook-allow", nil, "private networks that webhooks may be delivered to, in CIDR notation")
 	flags.StringVar(&config.Certificates, "tls", "", "directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
@@ -108,7 +108,7 @@ func (a *app) server() *cobra.Command {
 	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false, "disable token authentication, to recover when all admin tokens are lost")
 	signIn.flags(flags)
 	flags.BoolVar(&config.NoAudit, "no-audit", false, "disable the audit log (set on all nodes)")
-	typed.SpanVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace, "how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
+	userinput.SpanVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace, "how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
 	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "disable throttling of namespaces that flood the cluster (set on all nodes)")
 	flags.BoolVar(&config.StrictThrottling, "strict-throttling", false, "protect quiet namespaces' latency at any cost to a noisy one (set on all nodes)")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -47,7 +47,7 @@ signal that arrives early is buffered.`,
 					return err
 				}
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SendSignal, &q)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SendSignal, &q)
 			what := fmt.Sprintf("job %s received signal %s", answer.GetId(), q.Name)
 			switch {
 			case answer.GetExisting():
@@ -59,14 +59,14 @@ signal that arrives early is buffered.`,
 		},
 	}
 	f := cmd.Flags()
-	typed.NameVar(f, &q.Id, "job", "", "ID of the job")
-	typed.NameVar(f, &q.JobKey, "job-key", "", "idempotency key that the job was submitted with")
-	typed.NameVar(f, &q.Unique, "unique", "", "unique key of a job of --workflow")
-	typed.NameVar(f, &q.Workflow, "workflow", "", "workflow that --unique belongs to")
-	typed.NameVar(f, &q.Subject, "about", "", "subject of the signal, such as an order number")
-	typed.NameVar(f, &q.Key, "key", "", "idempotency key: a repeated signal with this key is ignored")
-	typed.NameVar(f, &q.By, "by", "", "sender name to record with the signal")
-	typed.NameVar(f, &q.Namespace, "namespace", "default", "namespace")
+	userinput.NameVar(f, &q.Id, "job", "", "ID of the job")
+	userinput.NameVar(f, &q.JobKey, "job-key", "", "idempotency key that the job was submitted with")
+	userinput.NameVar(f, &q.Unique, "unique", "", "unique key of a job of --workflow")
+	userinput.NameVar(f, &q.Workflow, "workflow", "", "workflow that --unique belongs to")
+	userinput.NameVar(f, &q.Subject, "about", "", "subject of the signal, such as an order number")
+	userinput.NameVar(f, &q.Key, "key", "", "idempotency key: a repeated signal with this key is ignored")
+	userinput.NameVar(f, &q.By, "by", "", "sender name to record with the signal")
+	userinput.NameVar(f, &q.Namespace, "namespace", "default", "namespace")
 	f.StringVarP(&input, "input", "i", "null", "signal value: JSON, @FILE, or - for stdin")
 	return cmd
 }
@@ -88,7 +88,7 @@ safe to send by email.`,
 			}
 			for _, text := range answers {
 				label, value, _ := strings.Cut(text, "=")
-				doc, err := typed.Input([]byte(cmp.Or(value, "null")))
+				doc, err := userinput.Input([]byte(cmp.Or(value, "null")))
 				if err != nil {
 					return exit.With(exit.Usage, `quote it for the shell, as in --answer 'Approve={"yes":true}'`, fmt.Errorf("answer %s is not valid JSON: %w", label, err))
 				}
@@ -113,7 +113,7 @@ safe to send by email.`,
 				return exit.With(exit.Usage, "", fmt.Errorf("--at: %w", err))
 			}
 			q.Name, q.Sha256, q.WithinMs = args[0], sum, within.Milliseconds()
-			if _, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateLink, &q); err != nil {
+			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateLink, &q); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintln(a.out, address)
@@ -121,12 +121,12 @@ safe to send by email.`,
 		},
 	}
 	f := cmd.Flags()
-	typed.NameVar(f, &q.Id, "job", "", "ID of the job (required)")
-	typed.NameVar(f, &q.Person, "for", "", "recipient, recorded as the signal's sender (required)")
+	userinput.NameVar(f, &q.Id, "job", "", "ID of the job (required)")
+	userinput.NameVar(f, &q.Person, "for", "", "recipient, recorded as the signal's sender (required)")
 	f.StringArrayVar(&answers, "answer", nil, "button label and the value that it sends, as LABEL=JSON (required; repeatable up to 20 times)")
 	f.StringVar(&q.Asks, "asks", "", "question to display (default: the signal's name)")
-	typed.SpanVar(f, &within, "expires", 7*24*time.Hour, "link validity period")
+	userinput.SpanVar(f, &within, "expires", 7*24*time.Hour, "link validity period")
 	f.StringVar(&at, "at", "", "public base URL of the cluster, such as https://jobs.example.org (default: from --address)")
-	typed.NameVar(f, &q.Namespace, "namespace", "default", "namespace")
+	userinput.NameVar(f, &q.Namespace, "namespace", "default", "namespace")
 	return cmd
 }

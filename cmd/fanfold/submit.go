@@ -9,10 +9,10 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/dag/inputkey"
 	"github.com/fanfold/fanfold/sdk/api/v1"
@@ -56,8 +56,8 @@ outcome.`,
 	cmd.Flags().StringVar(&f.task, "task", "", "submit this single task instead of a graph")
 	cmd.Flags().StringVar(&f.queue, "queue", "", `queue for the job's tasks (default: as set in the graph or declared by the task, or else "default")`)
 	cmd.Flags().StringVarP(&f.input, "input", "i", "null", "job input: JSON, @FILE, or - for stdin")
-	typed.NameVar(cmd.Flags(), &f.id, "id", "", "job ID (a ULID); repeating the command with the same ID returns the same job")
-	typed.NameVar(cmd.Flags(), &f.key, "key", "", "idempotency key: resubmitting within 24 h, or while the job runs, returns the first job")
+	userinput.NameVar(cmd.Flags(), &f.id, "id", "", "job ID (a ULID); repeating the command with the same ID returns the same job")
+	userinput.NameVar(cmd.Flags(), &f.key, "key", "", "idempotency key: resubmitting within 24 h, or while the job runs, returns the first job")
 	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
 	cmd.Flags().StringVar(&f.partition, "partition", "", "fairness key (partition) of the job's tasks, for fair queuing and per-partition limits")
 	cmd.Flags().IntVar(&f.priority, "priority", -1, "priority of the job's tasks, from 0 (highest) to 9 (lowest); -1 keeps each task's own")
@@ -65,7 +65,7 @@ outcome.`,
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "wait for the result and print it")
 	f.limits.add(cmd)
 	f.job.add(cmd)
-	typed.SpanVar(cmd.Flags(), &f.timeout, "timeout", 0, "stop waiting after this duration; the job keeps running (default: no timeout)")
+	userinput.SpanVar(cmd.Flags(), &f.timeout, "timeout", 0, "stop waiting after this duration; the job keeps running (default: no timeout)")
 	return cmd
 }
 
@@ -113,7 +113,7 @@ func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error
 	if job.Input, err = a.upload(ctx, client, job.Namespace, input); err != nil {
 		return err
 	}
-	answer, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.SubmitJobs, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.SubmitJobs, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error
 	}
 	result := answer.GetResults()[0]
 	if result.GetError() != nil {
-		return remote.Refused(result.GetError())
+		return apiclient.Refused(result.GetError())
 	}
 	if result.GetExisting() && result.GetId() != f.id {
 		fmt.Fprintf(a.err, "note: job %s already has this key; no new job was created\n", result.GetId())

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -29,33 +29,33 @@ type timeFlags struct {
 func (f *timeFlags) add(cmd *cobra.Command) {
 	f.addOfSteps(cmd)
 	flags := cmd.Flags()
-	typed.NameVar(flags, &f.startBy, "start-by", "", "expire the job if it has not started by this time (2026-01-02T15:04:05Z, 1d)")
-	typed.SpanVar(flags, &f.startWithin, "start-within", 0, "expire the job if it has not started within this duration; 0 means never")
-	typed.SpanVar(flags, &f.jobTimeout, "job-timeout", 0, "fail the job if it has not finished within this duration; 0 means never")
+	userinput.NameVar(flags, &f.startBy, "start-by", "", "expire the job if it has not started by this time (2026-01-02T15:04:05Z, 1d)")
+	userinput.SpanVar(flags, &f.startWithin, "start-within", 0, "expire the job if it has not started within this duration; 0 means never")
+	userinput.SpanVar(flags, &f.jobTimeout, "job-timeout", 0, "fail the job if it has not finished within this duration; 0 means never")
 }
 
 // addOfSteps adds those that override writes into the graph.
 func (f *timeFlags) addOfSteps(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	f.given = flags.Changed
-	typed.CountVar(flags, &f.attempts, "attempts", 0, "use 1 for no retries", "maximum attempts per task, including the first (default 25)")
-	typed.SpanVar(flags, &f.first, "retry-first", 0, "backoff after the first failure; 0 retries immediately (default: n^4 + 15 s)")
-	typed.LastingVar(flags, &f.cap, "retry-cap", 0, "omit the flag for the default of 24h", "maximum backoff (default 24h)")
+	userinput.CountVar(flags, &f.attempts, "attempts", 0, "use 1 for no retries", "maximum attempts per task, including the first (default 25)")
+	userinput.SpanVar(flags, &f.first, "retry-first", 0, "backoff after the first failure; 0 retries immediately (default: n^4 + 15 s)")
+	userinput.LastingVar(flags, &f.cap, "retry-cap", 0, "omit the flag for the default of 24h", "maximum backoff (default 24h)")
 	flags.Float64Var(&f.factor, "retry-factor", 0, "backoff multiplier, at least 1 (default 2)")
 	flags.Float64Var(&f.jitter, "retry-jitter", 0, "random fraction of the backoff, up to 1; 0 disables jitter (default 0.1)")
-	typed.CountVar(flags, &f.crashLimit, "crash-limit", 0, "use 1 to fail a task on the first worker crash", "number of worker crashes after which a task fails (default 3)")
-	typed.SpanVar(flags, &f.deadline, "retry-deadline", 0, "stop retrying this long after the first attempt; 0 means never (default: as set in the graph)")
+	userinput.CountVar(flags, &f.crashLimit, "crash-limit", 0, "use 1 to fail a task on the first worker crash", "number of worker crashes after which a task fails (default 3)")
+	userinput.SpanVar(flags, &f.deadline, "retry-deadline", 0, "stop retrying this long after the first attempt; 0 means never (default: as set in the graph)")
 	flags.StringSliceVar(&f.permanentOn, "permanent-on", nil, "non-retryable error types")
 	flags.StringSliceVar(&f.discardOn, "discard-on", nil, "error types that discard the job instead of failing it")
-	typed.SpanVar(flags, &f.attemptTimeout, "attempt-timeout", 0, "soft timeout of each attempt; 0 disables it (default: as set in the graph)")
-	typed.LastingVar(flags, &f.hardTimeout, "hard-timeout", 0, "omit the flag for the soft timeout plus 20s", "hard timeout, which revokes an attempt's lease (default: the soft timeout plus 20s)")
-	typed.SpanVar(flags, &f.heartbeatTimeout, "heartbeat-timeout", 0, "maximum time between a task's heartbeats; 0 disables it (default: as set in the graph)")
-	typed.SpanVar(flags, &f.queueWait, "queue-wait", 0, "maximum time that a task may wait for its first attempt; 0 means no limit (default: as set in the graph)")
+	userinput.SpanVar(flags, &f.attemptTimeout, "attempt-timeout", 0, "soft timeout of each attempt; 0 disables it (default: as set in the graph)")
+	userinput.LastingVar(flags, &f.hardTimeout, "hard-timeout", 0, "omit the flag for the soft timeout plus 20s", "hard timeout, which revokes an attempt's lease (default: the soft timeout plus 20s)")
+	userinput.SpanVar(flags, &f.heartbeatTimeout, "heartbeat-timeout", 0, "maximum time between a task's heartbeats; 0 disables it (default: as set in the graph)")
+	userinput.SpanVar(flags, &f.queueWait, "queue-wait", 0, "maximum time that a task may wait for its first attempt; 0 means no limit (default: as set in the graph)")
 }
 
 // options writes what concerns the job itself.
 func (f *timeFlags) options(o *apiv1.JobOptions) error {
-	o.StartWithinMs, o.TimeoutMs = typed.Millis(f.startWithin), typed.Millis(f.jobTimeout)
+	o.StartWithinMs, o.TimeoutMs = userinput.Millis(f.startWithin), userinput.Millis(f.jobTimeout)
 	o.NoDefaults = f.noDefaults(nil)
 	var err error
 	o.StartByMs, err = moment("start-by", f.startBy, time.Local)
@@ -88,7 +88,7 @@ func (f *timeFlags) override(g *dag.Graph) (*dag.Graph, error) {
 	}
 	set := func(flag string, field *int64, d time.Duration) {
 		if f.given(flag) {
-			*field = typed.Millis(d)
+			*field = userinput.Millis(d)
 		}
 	}
 	for i := range g.Steps {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
@@ -24,14 +24,14 @@ type jobOptionFlags struct {
 }
 
 func (f *jobOptionFlags) add(cmd *cobra.Command) {
-	typed.NameVar(cmd.Flags(), &f.startAt, "start-at", "", `delay the job until this time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
-	typed.SpanVar(cmd.Flags(), &f.runIn, "run-in", 0, "delay the job by this duration")
-	typed.LastingVar(cmd.Flags(), &f.retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	userinput.NameVar(cmd.Flags(), &f.startAt, "start-at", "", `delay the job until this time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
+	userinput.SpanVar(cmd.Flags(), &f.runIn, "run-in", 0, "delay the job by this duration")
+	userinput.LastingVar(cmd.Flags(), &f.retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
 	cmd.Flags().StringArrayVar(&f.headers, "header", nil, "header for the job's handlers, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringArrayVar(&f.attributes, "attribute", nil, "search attribute, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringVar(&f.signal, "signal", "", "signal-with-start, as NAME=JSON: signal the new job, or the existing one with the same --unique key")
-	typed.NameVar(cmd.Flags(), &f.version, "version", "", "pin the job to this worker version")
-	typed.NameVar(cmd.Flags(), &f.partitionBy, "partition-by", "", "JSON pointer to the partition in each task's input, such as /customer/id")
+	userinput.NameVar(cmd.Flags(), &f.version, "version", "", "pin the job to this worker version")
+	userinput.NameVar(cmd.Flags(), &f.partitionBy, "partition-by", "", "JSON pointer to the partition in each task's input, such as /customer/id")
 }
 
 // fill writes the flags into a job.
@@ -40,17 +40,17 @@ func (f *jobOptionFlags) fill(job *apiv1.Job) (err error) {
 	case f.startAt != "" && f.runIn != 0:
 		return exit.Usagef("--start-at and --run-in are mutually exclusive")
 	case f.runIn > 0:
-		job.Options.StartInMs = typed.Millis(f.runIn)
+		job.Options.StartInMs = userinput.Millis(f.runIn)
 		job.NotBeforeMs = time.Now().Add(f.runIn).UnixMilli() // for clusters that do not know the other yet
 	default:
 		if job.NotBeforeMs, err = moment("start-at", f.startAt, time.Local); err != nil {
 			return err
 		}
 	}
-	job.RetainMs, job.Options.Version = typed.Millis(f.retain), f.version
+	job.RetainMs, job.Options.Version = userinput.Millis(f.retain), f.version
 	if f.signal != "" {
 		name, value, _ := strings.Cut(f.signal, "=")
-		doc, err := typed.Input([]byte(cmp.Or(value, "null")))
+		doc, err := userinput.Input([]byte(cmp.Or(value, "null")))
 		if err != nil {
 			return exit.With(exit.Usage, `quote it for the shell, as in --signal 'approved={"yes":true}'`, fmt.Errorf("signal %s is not valid JSON: %w", name, err))
 		}

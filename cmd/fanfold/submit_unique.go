@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -22,15 +22,15 @@ type uniqueFlags struct {
 const derivedKey = "="
 
 func (f *uniqueFlags) add(flags *pflag.FlagSet) {
-	typed.NameVar(flags, &f.unique, "unique", "", "allow only one unfinished job with this key; without a value, the key is derived from the input")
+	userinput.NameVar(flags, &f.unique, "unique", "", "allow only one unfinished job with this key; without a value, the key is derived from the input")
 	flags.Lookup("unique").NoOptDefVal = derivedKey
 	flags.StringVar(&f.scope, "unique-scope", "", "how long the unique key is held: until-done (default), until-success or until-start")
-	typed.SpanVar(flags, &f.ttl, "unique-ttl", 0, "release the unique key after this duration at the latest (default: never)")
+	userinput.SpanVar(flags, &f.ttl, "unique-ttl", 0, "release the unique key after this duration at the latest (default: never)")
 	flags.StringVar(&f.conflict, "on-conflict", "", "what to do if the key is taken: existing (default), replace or reject")
-	typed.NameVar(flags, &f.throttle, "throttle", "", "accept at most one job per period, as KEY=DURATION")
-	typed.NameVar(flags, &f.debounce, "debounce", "", "start this long after the last submission, with its input, as KEY=DURATION[,MAX]")
-	typed.NameVar(flags, &f.latest, "keep-latest", "", "for this key, run one job at a time and keep only the latest one waiting")
-	typed.NameVar(flags, &f.batch, "batch", "", "ID of the batch to add the job to")
+	userinput.NameVar(flags, &f.throttle, "throttle", "", "accept at most one job per period, as KEY=DURATION")
+	userinput.NameVar(flags, &f.debounce, "debounce", "", "start this long after the last submission, with its input, as KEY=DURATION[,MAX]")
+	userinput.NameVar(flags, &f.latest, "keep-latest", "", "for this key, run one job at a time and keep only the latest one waiting")
+	userinput.NameVar(flags, &f.batch, "batch", "", "ID of the batch to add the job to")
 }
 
 // fill writes the flags into the options of a job.
@@ -54,7 +54,7 @@ func (f *uniqueFlags) fill(o *apiv1.JobOptions) error {
 	var err error
 	switch {
 	case f.unique != "":
-		u.Mode, u.PeriodMs = "unique", typed.Millis(f.ttl)
+		u.Mode, u.PeriodMs = "unique", userinput.Millis(f.ttl)
 		if f.unique != derivedKey {
 			u.Key = f.unique
 		}
@@ -80,16 +80,16 @@ func keyed(flag, text string) (key string, period, most int64, err error) {
 		return "", 0, 0, exit.Usagef("invalid %s %q: expected KEY=DURATION", flag, text)
 	}
 	first, second, two := strings.Cut(text[at+1:], ",")
-	d, err := typed.Span(first)
+	d, err := userinput.Span(first)
 	if err != nil || d <= 0 {
 		return "", 0, 0, exit.Usagef("%s: %q is not a positive duration, such as 5s or 2m", flag, first)
 	}
 	if two {
-		m, err := typed.Span(second)
+		m, err := userinput.Span(second)
 		if err != nil || m <= 0 {
 			return "", 0, 0, exit.Usagef("%s: %q is not a positive duration, such as 5s or 2m", flag, second)
 		}
-		most = typed.Millis(m)
+		most = userinput.Millis(m)
 	}
-	return text[:at], typed.Millis(d), most, nil
+	return text[:at], userinput.Millis(d), most, nil
 }

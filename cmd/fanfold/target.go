@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/wire"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
@@ -81,14 +81,14 @@ func (a *app) resolve() error {
 }
 
 // client is a client of the nodes that the command line is about.
-func (a *app) client() (*remote.Client, error) {
+func (a *app) client() (*apiclient.Client, error) {
 	if a.nodes != nil { // --watch asks again and again, over one connection
 		return a.nodes, nil
 	}
 	if err := a.resolve(); err != nil {
 		return nil, err
 	}
-	addresses := remote.Addresses(a.address)
+	addresses := apiclient.Addresses(a.address)
 	if len(addresses) == 0 {
 		return nil, exit.Usagef("--address is empty: give the host:port of a node")
 	}
@@ -105,7 +105,7 @@ func (a *app) client() (*remote.Client, error) {
 			return nil, exit.With(exit.Usage, "check the node addresses in --address or FANFOLD_ADDR", err)
 		}
 	}
-	a.nodes = remote.NewSecure(addresses, folder, a.target.token)
+	a.nodes = apiclient.NewSecure(addresses, folder, a.target.token)
 	return a.nodes, nil
 }
 
@@ -114,5 +114,5 @@ func (a *app) clientConfig() (sdk.ClientConfig, error) {
 	if _, err := a.client(); err != nil { // what is wrong with --address
 		return sdk.ClientConfig{}, err
 	}
-	return sdk.ClientConfig{Addresses: remote.Addresses(a.address), Certificates: a.target.tls, Token: a.target.token}, nil
+	return sdk.ClientConfig{Addresses: apiclient.Addresses(a.address), Certificates: a.target.tls, Token: a.target.token}, nil
 }

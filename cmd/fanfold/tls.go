@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cluster/authority"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
@@ -56,7 +56,7 @@ added. Keep ca.key private: no node needs it.`,
 }
 
 func livesFlag(cmd *cobra.Command, to *time.Duration) {
-	typed.LastingVar(cmd.Flags(), to, "lives", certificateLives, "omit the flag for the default", "certificate validity period")
+	userinput.LastingVar(cmd.Flags(), to, "lives", certificateLives, "omit the flag for the default", "certificate validity period")
 }
 
 func (a *app) tlsAdd() *cobra.Command {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/api/wire"
@@ -45,7 +45,7 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 			if lives > 0 {
 				request.ExpiresMs = time.Now().Add(lives).UnixMilli()
 			}
-			if _, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateToken, request); err != nil {
+			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateToken, request); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintln(a.out, secret)
@@ -55,7 +55,7 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 	cmd.Flags().StringVar(&role, "role", "", "role: read, submit, work, operate, backup, join or admin (required)")
 	cmd.Flags().StringSliceVar(&namespaces, "namespace", nil, "comma-separated namespaces to scope the token to (default: all)")
 	cmd.Flags().StringSliceVar(&queues, "queue", nil, "comma-separated queues to scope the token to (default: all)")
-	typed.SpanVar(cmd.Flags(), &lives, "expires-in", 0, "token validity period (default: until revoked)")
+	userinput.SpanVar(cmd.Flags(), &lives, "expires-in", 0, "token validity period (default: until revoked)")
 	return cmd
 }
 
@@ -67,7 +67,7 @@ func (a *app) tokenList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTokens, &apiv1.ListTokensRequest{})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTokens, &apiv1.ListTokensRequest{})
 			if err != nil {
 				return err
 			}
@@ -95,7 +95,7 @@ func (a *app) tokenRevoke() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteToken, &apiv1.DeleteTokenRequest{Name: args[0]})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteToken, &apiv1.DeleteTokenRequest{Name: args[0]})
 			return a.done(err, "token %s revoked", args[0])
 		},
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -63,21 +63,21 @@ func (a *app) top() *cobra.Command {
 	return cmd
 }
 
-func status(ctx context.Context, client *remote.Client) (*apiv1.ClusterStatusResponse, error) {
-	return remote.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
+func status(ctx context.Context, client *apiclient.Client) (*apiv1.ClusterStatusResponse, error) {
+	return apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
 }
 
-func topOf(ctx context.Context, client *remote.Client, namespace string) (v *topView, counters *apiv1.Counters, err error) {
+func topOf(ctx context.Context, client *apiclient.Client, namespace string) (v *topView, counters *apiv1.Counters, err error) {
 	s, err := status(ctx, client)
 	if err != nil {
 		return nil, nil, err
 	}
 	v = &topView{Leader: s.GetLeaderId(), Nodes: len(s.GetNodes()), Reached: glance.Reached(s.GetNodes())}
-	queues, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: namespace})
+	queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: namespace})
 	if err != nil {
 		return nil, nil, err
 	}
-	workers, err := remote.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
+	workers, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 )
 
 // watched are the commands that can be repeated by --watch: they only look.
@@ -37,13 +37,13 @@ func (a *app) watching(cmd *cobra.Command) {
 			continue
 		}
 		var every time.Duration
-		typed.SpanVar(c.Flags(), &every, "watch", 0, "refresh at this interval (every second if no value is given)")
+		userinput.SpanVar(c.Flags(), &every, "watch", 0, "refresh at this interval (every second if no value is given)")
 		c.Flags().Lookup("watch").NoOptDefVal = "1s"
 		check := c.Args
 		c.Args = func(cmd *cobra.Command, args []string) error {
 			err := check(cmd, args)
 			if err != nil && cmd.Flags().Changed("watch") && len(args) > 0 {
-				if _, wrong := typed.Span(args[len(args)-1]); wrong == nil {
+				if _, wrong := userinput.Span(args[len(args)-1]); wrong == nil {
 					return exit.With(exit.Usage, "use --watch="+args[len(args)-1], err)
 				}
 			}

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -43,7 +43,7 @@ func (a *app) webhookChange(verb, short, done string, of hookName) *cobra.Comman
 			if err != nil {
 				return err
 			}
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeWebhook,
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeWebhook,
 				&apiv1.ChangeWebhookRequest{Name: of(namespace, args[0]), Change: verb})
 			return a.done(err, "%s %s", args[0], done)
 		},
@@ -62,7 +62,7 @@ func (a *app) webhookList(what string, keep func(*apiv1.ListWebhooksResponse), t
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: namespace})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: namespace})
 			if err != nil {
 				return err
 			}
@@ -94,7 +94,7 @@ func (a *app) readSecrets(values []string) (secrets []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		text, err := typed.Text(raw)
+		text, err := userinput.Text(raw)
 		if err != nil {
 			return nil, exit.With(exit.Usage, "", fmt.Errorf("%s: %w", fileName(name), err))
 		}
@@ -131,4 +131,4 @@ func stateOf(paused bool, disabled string) string {
 	return "ACTIVE"
 }
 
-func millis(d time.Duration) int64 { return typed.Millis(d) }
+func millis(d time.Duration) int64 { return userinput.Millis(d) }

@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -29,7 +29,7 @@ func (a *app) webhookDeliveryList() *cobra.Command {
 				return err
 			}
 			request.Endpoint, request.State = args[0], strings.ToUpper(request.State)
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeliveries, &request)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeliveries, &request)
 			if err != nil {
 				return err
 			}
@@ -47,7 +47,7 @@ func (a *app) webhookDeliveryList() *cobra.Command {
 	}
 	namespaceFlag(cmd, &request.Namespace)
 	cmd.Flags().StringVar(&request.State, "state", "", "only deliveries in this state: PENDING, DELIVERED or FAILED")
-	typed.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of deliveries to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of deliveries to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
@@ -69,7 +69,7 @@ func (a *app) webhookDeliveryShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeliveries,
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeliveries,
 				&apiv1.ListDeliveriesRequest{Namespace: namespace, Id: args[0]})
 			if err != nil {
 				return err
@@ -113,12 +113,12 @@ func (a *app) webhookDeliveryReplay() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReplayDelivery, request)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReplayDelivery, request)
 			return a.done(err, "%d deliveries queued for replay", answer.GetReplayed())
 		},
 	}
 	namespaceFlag(cmd, &namespace)
-	typed.NameVar(cmd.Flags(), &endpoint, "failed", "", "replay all failed deliveries of this endpoint")
-	typed.LastingVar(cmd.Flags(), &since, "since", 0, "omit the flag to replay all of them", "with --failed, only deliveries newer than this duration")
+	userinput.NameVar(cmd.Flags(), &endpoint, "failed", "", "replay all failed deliveries of this endpoint")
+	userinput.LastingVar(cmd.Flags(), &since, "since", 0, "omit the flag to replay all of them", "with --failed, only deliveries newer than this duration")
 	return cmd
 }

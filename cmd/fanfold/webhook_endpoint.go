@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/webhook"
@@ -53,7 +53,7 @@ previous secret.`,
 			}
 			made := ""
 			if len(keys) == 0 {
-				known, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: namespace})
+				known, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: namespace})
 				if err != nil {
 					return err
 				}
@@ -63,7 +63,7 @@ previous secret.`,
 				}
 			}
 			endpoint.TimeoutMs = millis(timeout)
-			if _, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
+			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
 				Name: endpointName(namespace, args[0]), Endpoint: &endpoint, Secrets: keys, Rotate: rotate}); err != nil {
 				return err
 			}
@@ -81,8 +81,8 @@ previous secret.`,
 	flags.StringSliceVar(&endpoint.Workflows, "workflow", nil, "only events of these workflows (default: all)")
 	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
 	flags.BoolVar(&rotate, "rotate", false, "generate a new secret, and keep the current one as the secondary")
-	typed.CountVar(flags, &endpoint.Parallel, "parallel", 0, "to stop deliveries, use `fanfold webhook endpoint pause`", "maximum concurrent deliveries (default 4, at most 64)")
-	typed.LastingVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s", "timeout of each delivery attempt (default 15s, at most 1m)")
+	userinput.CountVar(flags, &endpoint.Parallel, "parallel", 0, "to stop deliveries, use `fanfold webhook endpoint pause`", "maximum concurrent deliveries (default 4, at most 64)")
+	userinput.LastingVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s", "timeout of each delivery attempt (default 15s, at most 1m)")
 	return cmd
 }
 
@@ -130,7 +130,7 @@ func (a *app) webhookEndpointTest() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeWebhook,
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeWebhook,
 				&apiv1.ChangeWebhookRequest{Name: endpointName(namespace, args[0]), Change: "test"})
 			if err != nil {
 				return err

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
@@ -68,7 +68,7 @@ stays valid.`,
 				return err
 			}
 			source.ToleranceMs, source.RetainMs = millis(tolerance), millis(retain)
-			_, err = remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
 				Name: sourceName(f.namespace, args[0]), Source: &source, Secrets: keys, Rotate: rotate})
 			namespace := f.namespace
 			if namespace == "" {
@@ -86,10 +86,10 @@ stays valid.`,
 	flags.StringVar(&source.Scheme, "scheme", "standard", "signature scheme: standard, github or stripe")
 	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
 	flags.BoolVar(&rotate, "rotate", false, "keep the current secret as the secondary")
-	typed.LastingVar(flags, &tolerance, "tolerance", 0, "omit the flag for the default of 5m", "maximum clock skew of a sender's timestamp (default 5m)")
-	typed.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "omit the flag for the default", "maximum body size in bytes (default 1 MiB, or 25 MiB for GitHub; at most 25 MiB)")
+	userinput.LastingVar(flags, &tolerance, "tolerance", 0, "omit the flag for the default of 5m", "maximum clock skew of a sender's timestamp (default 5m)")
+	userinput.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "omit the flag for the default", "maximum body size in bytes (default 1 MiB, or 25 MiB for GitHub; at most 25 MiB)")
 	flags.StringSliceVar(&source.Events, "event", nil, "only messages of these event types, such as invoice.* or pull_request.opened (default: all except GitHub's ping)")
-	typed.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	userinput.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
 	return cmd
 }
 

@@ -7,11 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/streaming"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -21,7 +21,7 @@ func (a *app) workerExec() *cobra.Command {
 	var task, queue, name, namespace, level, version string
 	var slots int
 	var allow bool
-	var p program.Program
+	var p exectask.Program
 	cmd := &cobra.Command{
 		Use:   "exec (--task NAME -- COMMAND [ARGUMENT]... | --allow-commands)",
 		Short: "Run a worker that executes a command for each task",
@@ -100,9 +100,9 @@ func (a *app) workerExec() *cobra.Command {
 	flags.StringVar(&task, "task", "", "name of the task to run")
 	flags.BoolVar(&allow, "allow-commands", false, "run commands submitted with --remote, one per CPU at a time")
 	flags.StringVar(&queue, "queue", "default", "queue to take tasks from")
-	typed.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")
+	userinput.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")
 	flags.BoolVar(&p.Text, "text", false, "treat stdout as text: the result is a JSON string, without the trailing newline")
-	typed.LastingVar(flags, &p.AgainIn, "again-in", 30*time.Second, "omit the flag for the default of 30s", "how long to snooze a task after exit code 75")
+	userinput.LastingVar(flags, &p.AgainIn, "again-in", 30*time.Second, "omit the flag for the default of 30s", "how long to snooze a task after exit code 75")
 	flags.StringVar(&name, "name", "", "worker name (default: host name and process ID)")
 	flags.StringVar(&version, "version", "", "worker version, for jobs that are pinned to one")
 	flags.StringVar(&namespace, "namespace", "", `namespace (default "default")`)

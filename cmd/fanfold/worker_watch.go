@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/dag"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -75,8 +75,8 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 	flags.StringVar(&job.task, "task", "", "run this single task instead of a graph")
 	flags.StringVar(&job.queue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
 	flags.StringVar(&job.namespace, "namespace", "", `namespace (default "default")`)
-	typed.LastingVar(flags, &every, "every", 10*time.Second, "omit the flag for the default of 10s", "interval between scans")
-	typed.LastingVar(flags, &quiet, "quiet", 5*time.Second, "omit the flag for the default of 5s", "how long a file must be unchanged to count as complete")
+	userinput.LastingVar(flags, &every, "every", 10*time.Second, "omit the flag for the default of 10s", "interval between scans")
+	userinput.LastingVar(flags, &quiet, "quiet", 5*time.Second, "omit the flag for the default of 5s", "how long a file must be unchanged to count as complete")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	return cmd
 }

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -30,7 +30,7 @@ func (a *app) workflowVersions() *cobra.Command {
 			}
 			request.Workflow = strings.Join(args, "")
 			for {
-				answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListVersions, &request)
+				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListVersions, &request)
 				if err != nil {
 					return err
 				}
@@ -100,7 +100,7 @@ func (a *app) workflowRoll() *cobra.Command {
 			}
 			request.Workflow = strings.Join(args, "")
 			for jobs := uint64(0); ; {
-				answer, err := remote.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RollJobs, &request)
+				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RollJobs, &request)
 				jobs += answer.GetJobs()
 				if request.PageToken = answer.GetNextPageToken(); err != nil || request.PageToken == "" {
 					return a.done(err, "jobs now pinned to %s: %d", versionName(request.GetTo()), jobs)

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/jepsen-lite/plot"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -205,7 +205,7 @@ func steps(spans []time.Duration, series string) []Point {
 }
 
 // elected waits until another node leads.
-func (m *machine) elected(ctx context.Context, old *procs.Node, term uint64) (*procs.Node, error) {
+func (m *machine) elected(ctx context.Context, old *localcluster.Node, term uint64) (*localcluster.Node, error) {
 	for {
 		for _, node := range m.cluster.Nodes {
 			if node == old {
@@ -225,7 +225,7 @@ func (m *machine) elected(ctx context.Context, old *procs.Node, term uint64) (*p
 }
 
 // caughtUp waits until a node has applied what the leader has committed now.
-func (m *machine) caughtUp(ctx context.Context, node *procs.Node) error {
+func (m *machine) caughtUp(ctx context.Context, node *localcluster.Node) error {
 	want, err := m.status(ctx)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/jepsen-lite/netem"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/api/v1"
@@ -25,8 +25,8 @@ const (
 // machine is a cluster with a client, and with a worker while one is wanted.
 type machine struct {
 	Config
-	cluster *procs.Cluster
-	leader  *procs.Node
+	cluster *localcluster.Cluster
+	leader  *localcluster.Node
 	client  *sdk.Client
 	certs   string // of its clients; "": none
 	pace    *pace
@@ -41,7 +41,7 @@ type machine struct {
 }
 
 func newMachine(ctx context.Context, config Config, dir string) (*machine, error) {
-	cluster, err := procs.NewCluster(dir, config.Nodes, "")
+	cluster, err := localcluster.NewCluster(dir, config.Nodes, "")
 	if err != nil {
 		return nil, err
 	}

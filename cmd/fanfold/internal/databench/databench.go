@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -160,7 +160,7 @@ func answerOf[V any](t data.Table[string, V], line func(*bufio.Writer, data.Row[
 // machine is the cluster with its workers, and the inputs as far as they are made.
 type machine struct {
 	Config
-	cluster *procs.Cluster
+	cluster *localcluster.Cluster
 	workers []*child.Process
 	client  *sdk.Client
 	made    map[string]string
@@ -268,8 +268,8 @@ func Run(ctx context.Context, config Config) (results []Result, err error) {
 func (m *machine) start(ctx context.Context) (err error) {
 	dir := filepath.Join(m.Dir, "nodes")
 	if m.Port > 0 {
-		m.cluster = procs.At(dir, m.Nodes, m.Port)
-	} else if m.cluster, err = procs.NewCluster(dir, m.Nodes, ""); err != nil {
+		m.cluster = localcluster.At(dir, m.Nodes, m.Port)
+	} else if m.cluster, err = localcluster.NewCluster(dir, m.Nodes, ""); err != nil {
 		return err
 	}
 	m.cluster.Args = []string{"--log", "warn"}

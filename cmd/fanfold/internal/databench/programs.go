@@ -61,7 +61,10 @@ var (
 // groupKey is how many letters of a record are its group.
 const groupKey = 3
 
-// Tasks are what a worker of the benchmark has to know.
+// Tasks returns the tasks that a benchmark worker registers. It is not inlined, because the calling
+// package would then compile the generic map-reduce types again.
+//
+//go:noinline
 func Tasks() []sdk.Registrable { return []sdk.Registrable{words, sorted, groups, index, revenue} }
 
 // names yields the words of a source text: letters, digits and underscores, as identifiers have them.

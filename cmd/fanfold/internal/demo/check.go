@@ -8,9 +8,9 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
@@ -48,7 +48,7 @@ func (r *run) compareNodes(ctx context.Context) error {
 
 // mark writes a marker to the log and returns its index and the leader's hash there.
 func (r *run) mark(ctx context.Context) (uint64, string, error) {
-	answer, err := remote.Call(ctx, r.cluster.Remote(), apiv1connect.FanfoldClient.HashState, &apiv1.HashStateRequest{})
+	answer, err := apiclient.Call(ctx, r.cluster.Remote(), apiv1connect.FanfoldClient.HashState, &apiv1.HashStateRequest{})
 	if err != nil {
 		return 0, "", fmt.Errorf("hash the state: %w", err)
 	}
@@ -59,7 +59,7 @@ func (r *run) mark(ctx context.Context) (uint64, string, error) {
 }
 
 // hashOf asks one node for its hash at an index, until it has got there.
-func (r *run) hashOf(ctx context.Context, node *procs.Node, index uint64) (string, error) {
+func (r *run) hashOf(ctx context.Context, node *localcluster.Node, index uint64) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, catchUp)
 	defer cancel()
 	ticker := time.NewTicker(100 * time.Millisecond)

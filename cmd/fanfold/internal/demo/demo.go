@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/docs/examples/textfiles"
 	"github.com/fanfold/fanfold/sdk"
@@ -48,7 +48,7 @@ type run struct {
 	random  *rand.Rand
 	corpus  *textfiles.Corpus
 	truth   *truth // what the sequential run found; nil until the first round ends
-	cluster *procs.Cluster
+	cluster *localcluster.Cluster
 	workers []*worker
 	client  *sdk.Client
 	watch   *monitor

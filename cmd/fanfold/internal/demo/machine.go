@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -39,7 +39,7 @@ type worker struct {
 
 // start starts nodes and workers.
 func (r *run) start(ctx context.Context) error {
-	cluster, err := procs.NewCluster(r.Dir, r.Nodes, "")
+	cluster, err := localcluster.NewCluster(r.Dir, r.Nodes, "")
 	if err != nil {
 		return err
 	}

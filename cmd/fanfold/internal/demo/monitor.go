@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -37,7 +37,7 @@ type outage struct {
 }
 
 // watch starts a goroutine per node; stop ends them.
-func watch(ctx context.Context, cluster *procs.Cluster) *monitor {
+func watch(ctx context.Context, cluster *localcluster.Cluster) *monitor {
 	ctx, cancel := context.WithCancel(ctx)
 	m := &monitor{cancel: cancel}
 	for _, node := range cluster.Nodes {
@@ -51,7 +51,7 @@ func (m *monitor) stop() {
 	m.done.Wait()
 }
 
-func (m *monitor) poll(ctx context.Context, cluster *procs.Cluster, id, address string) {
+func (m *monitor) poll(ctx context.Context, cluster *localcluster.Cluster, id, address string) {
 	ticker := time.NewTicker(sampleEvery)
 	defer ticker.Stop()
 	for {

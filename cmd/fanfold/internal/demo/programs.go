@@ -63,8 +63,14 @@ func NewPrograms(pause time.Duration) Programs {
 	}
 }
 
-// Tasks are what a worker has to know.
-func (p Programs) Tasks() []sdk.Registrable { return []sdk.Registrable{p.Count, p.Index} }
+// Tasks returns the tasks that a demo worker registers. It is not inlined, because the calling
+// package would then compile the generic map-reduce types again.
+//
+//go:noinline
+func Tasks(pause time.Duration) []sdk.Registrable {
+	p := NewPrograms(pause)
+	return []sdk.Registrable{p.Count, p.Index}
+}
 
 func wait(ctx context.Context, pause time.Duration) error {
 	if pause <= 0 {

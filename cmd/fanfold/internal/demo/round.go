@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/remote"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/data"
@@ -145,9 +145,9 @@ func (r *run) look(ctx context.Context, ids []string) ([]*apiv1.JobStatus, error
 	defer cancel()
 	var jobs []*apiv1.JobStatus
 	for _, id := range ids {
-		answer, err := remote.Call(asked, r.cluster.Remote(), apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: id})
+		answer, err := apiclient.Call(asked, r.cluster.Remote(), apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: id})
 		if err != nil {
-			if remote.Passing(err) || asked.Err() != nil {
+			if apiclient.Passing(err) || asked.Err() != nil {
 				return nil, ctx.Err() // an election, most likely: look again
 			}
 			return nil, err
@@ -201,7 +201,7 @@ func (r *run) draw(jobs []*apiv1.JobStatus) {
 func (r *run) purge(ctx context.Context, ids ...string) error {
 	var all []error
 	for _, id := range ids {
-		_, err := remote.Call(ctx, r.cluster.Remote(), apiv1connect.FanfoldClient.PurgeJob, &apiv1.PurgeJobRequest{Id: id})
+		_, err := apiclient.Call(ctx, r.cluster.Remote(), apiv1connect.FanfoldClient.PurgeJob, &apiv1.PurgeJobRequest{Id: id})
 		all = append(all, err)
 	}
 	return errors.Join(all...)

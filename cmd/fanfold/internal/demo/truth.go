@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/typed"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/docs/examples/textfiles"
 )
 
@@ -31,7 +31,7 @@ func sequential(corpus *textfiles.Corpus) (*truth, error) {
 		}
 		if !utf8.Valid(text) {
 			if t.foreign++; t.foreign == 1 {
-				_, err := typed.Text(text)
+				_, err := userinput.Text(text)
 				t.because = fmt.Errorf("%s: %w", corpus.Files[n], err)
 			}
 		}

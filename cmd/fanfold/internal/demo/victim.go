@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/procs"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -147,8 +147,8 @@ func (r *run) awaitRefusal(ctx context.Context, before *apiv1.Counters) error {
 }
 
 // otherThan picks a node at random.
-func (r *run) otherThan(leader *procs.Node) *procs.Node {
-	var others []*procs.Node
+func (r *run) otherThan(leader *localcluster.Node) *localcluster.Node {
+	var others []*localcluster.Node
 	for _, node := range r.cluster.Nodes {
 		if node != leader {
 			others = append(others, node)

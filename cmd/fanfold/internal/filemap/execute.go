@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
 	"github.com/fanfold/fanfold/sdk"
 )
 
@@ -58,7 +58,7 @@ func execute(ctx context.Context, t template, b binding, timeout time.Duration, 
 	var said excerpt
 	cmd.Stdout, cmd.Stderr = out, &said
 	var stopped atomic.Bool
-	err = program.RunGroup(cmd, func() { stopped.Store(true) }, func() {})
+	err = exectask.RunGroup(cmd, func() { stopped.Store(true) }, func() {})
 	end.Took = time.Since(end.Started)
 	if cmd.ProcessState == nil {
 		end.Code, end.Final, end.State, end.told = notStarted, true, "cannot start the command: "+err.Error(), ctx.Err() != nil
@@ -82,7 +82,7 @@ func (e *ending) verdict(ctx context.Context) error {
 	switch {
 	case e.told:
 		return context.Cause(ctx)
-	case e.Code == program.Again:
+	case e.Code == exectask.Again:
 		return sdk.Snooze(again)
 	case e.permanent():
 		return sdk.Permanent(e.failure())
@@ -92,7 +92,7 @@ func (e *ending) verdict(ctx context.Context) error {
 	return nil
 }
 
-func (e *ending) permanent() bool { return e.Final || e.Code == program.Never }
+func (e *ending) permanent() bool { return e.Final || e.Code == exectask.Never }
 
 func (e *ending) failure() error { return errors.New(lastLine(e.Said) + e.State) }
 

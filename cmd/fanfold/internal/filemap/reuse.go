@@ -11,7 +11,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -46,7 +46,7 @@ func remember(ctx context.Context, reuse data.Reuse, command template, in *input
 // version is a hash of the programs and files that are named in a command: a script that was changed does something else.
 func (t template) version() string {
 	sum := sha256.New()
-	for _, path := range program.NamedFiles(t.args...) {
+	for _, path := range exectask.NamedFiles(t.args...) {
 		if hashFile(sum, path) == nil { // otherwise we may not read it
 			fmt.Fprintf(sum, "%q", path)
 		}

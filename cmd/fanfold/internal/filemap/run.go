@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 	"github.com/fanfold/fanfold/sdk"
 )
@@ -194,7 +194,7 @@ func (r *runner) succeed(in *input, result *record, stdout *os.File) (err error)
 func (r *runner) fail(in *input, end ending, stdout string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if in.done != nil || in.gaveUp || end.Code == program.Again {
+	if in.done != nil || in.gaveUp || end.Code == exectask.Again {
 		return
 	}
 	if in.err = err; !r.started {

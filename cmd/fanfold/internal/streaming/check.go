@@ -15,8 +15,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
@@ -39,7 +39,7 @@ func (c *Config) check(ctx context.Context) error {
 		return c.checkRemote()
 	}
 	for _, command := range c.Spec.commands() {
-		if _, err := exec.LookPath(command); err != nil && !program.IsShellLine(command) {
+		if _, err := exec.LookPath(command); err != nil && !exectask.IsShellLine(command) {
 			hint := "give the command's path, or add it to PATH"
 			if isFile(command) {
 				hint = "make the script executable and name it with its directory, as in ./script, or give its interpreter"
@@ -99,7 +99,7 @@ func (c *Config) checkRemote() (err error) {
 		if !utf8.ValidString(command) {
 			return exit.Usagef("with --remote, a command must be valid UTF-8: put it in a script")
 		}
-		for _, words := range program.SimpleCommands(command) {
+		for _, words := range exectask.SimpleCommands(command) {
 			if first := words[0]; strings.Contains(first, "/") && filepath.IsLocal(first) && isFile(first) {
 				c.Files = append(c.Files, first)
 			}
@@ -161,7 +161,7 @@ func (c *Config) fingerprint(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	for _, path := range slices.Concat(c.Files, program.NamedFiles(c.Spec.commands()...)) {
+	for _, path := range slices.Concat(c.Files, exectask.NamedFiles(c.Spec.commands()...)) {
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 			fmt.Fprintf(sum, "%q %d %d\n", path, info.Size(), info.ModTime().UnixNano())
 		}

@@ -17,7 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -58,7 +58,7 @@ func (r *runner) run(task context.Context, command string, in io.Reader, out io.
 	ctx, cancel := context.WithCancel(task)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command)
-	if program.IsShellLine(command) {
+	if exectask.IsShellLine(command) {
 		cmd = exec.CommandContext(ctx, "sh", "-c", command)
 	}
 	if r.dir != nil {
@@ -104,9 +104,9 @@ func verdict(command string, end *os.ProcessState, said string) error {
 	switch {
 	case code == 0, code == 1 && said == "" && endsInGrep(command):
 		return nil
-	case code == program.Again:
+	case code == exectask.Again:
 		return sdk.Snooze(snooze)
-	case code == program.Never, code == noSuchFile:
+	case code == exectask.Never, code == noSuchFile:
 		return sdk.Permanent(err)
 	}
 	return err
@@ -144,7 +144,7 @@ func withPipes(ctx context.Context, cmd *exec.Cmd, in io.Reader, stdout, stderr 
 		stdout(outputs[0])
 	})
 	copying.Go(func() { stderr(outputs[1]) })
-	ran = program.RunGroup(cmd, func() {}, func() {
+	ran = exectask.RunGroup(cmd, func() {}, func() {
 		// As in a shell pipeline, the output ends with its last writer, such as the a in tee >(a).
 		_ = ends[3].Close()
 		outputs[0].expire()

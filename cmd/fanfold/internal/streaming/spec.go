@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/program"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exectask"
 	"github.com/fanfold/fanfold/sdk"
 	"github.com/fanfold/fanfold/sdk/data"
 )
@@ -60,7 +60,7 @@ func (s *Spec) commands() []string {
 // endsInGrep reports whether a command's exit code is grep's, for which 1 means that no line has
 // matched. That is normal for one split of an input.
 func endsInGrep(command string) bool {
-	all := program.SimpleCommands(command)
+	all := exectask.SimpleCommands(command)
 	if len(all) == 0 {
 		return false
 	}

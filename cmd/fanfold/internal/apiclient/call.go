@@ -1,0 +1,159 @@
+package apiclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+// tryTimeouts are the times that the tries of a call get while none is answered. A proxy may send any
+// of them to a frozen node, so they are short; the last is for a cluster that is only slow.
+var tryTimeouts = []time.Duration{3 * time.Second, 2 * time.Second, 2 * time.Second, 2 * time.Second, 15 * time.Second}
+
+// slowCallTimeout is added for calls whose time depends on the size of the cluster's state.
+const slowCallTimeout = 10 * time.Minute
+
+var errNoResponse = errors.New("no response")
+
+// extraTime is how long a request may take beyond an ordinary one.
+func extraTime(request any) time.Duration {
+	switch q := request.(type) {
+	case *apiv1.HashStateRequest, *apiv1.AddNodeRequest, *apiv1.RemoveNodeRequest, *apiv1.TransferLeadershipRequest,
+		*apiv1.FinishUpgradeRequest, *apiv1.PurgeQueueRequest, *apiv1.BackfillScheduleRequest:
+		return slowCallTimeout
+	case *apiv1.ListVersionsRequest:
+		return 5 * time.Second
+	case interface{ GetWaitMs() int64 }:
+		return time.Duration(q.GetWaitMs()) * time.Millisecond
+	}
+	return 0
+}
+
+// Method is a unary method of the API, written as a method expression.
+type Method[Req, Res any] func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Req]) (*connect.Response[Res], error)
+
+// Call makes a unary call. It moves on to the next address when one does not respond, and tries again
+// for a few seconds while there is no leader. Only calls that are safe to repeat may be made this way;
+// all of the API's are, given ids chosen by the caller.
+func Call[Req, Res any](ctx context.Context, c *Client, method Method[Req, Res], request *Req) (*Res, error) {
+	var answer *Res
+	err := c.unary(ctx, extraTime(request), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
+		response, err := method(api, ctx, connect.NewRequest(request))
+		if err == nil {
+			answer = response.Msg
+		}
+		return err
+	})
+	return answer, err
+}
+
+// unary is each with a timeout for every try.
+func (c *Client) unary(ctx context.Context, extra time.Duration, do func(context.Context, apiv1connect.FanfoldClient) error) error {
+	timeouts := 0
+	return c.each(ctx, func(address string) (progress bool, err error) {
+		limit := extra + tryTimeouts[timeouts]
+		try, cancel := context.WithCancelCause(ctx) // no deadline: the node would enforce it too, and respond first
+		defer cancel(nil)
+		defer time.AfterFunc(limit, func() { cancel(errNoResponse) }).Stop()
+		if err = do(try, c.At(address)); err == nil || !errors.Is(context.Cause(try), errNoResponse) {
+			return false, err
+		}
+		c.Close() // other connections through a proxy may lead to the same node
+		timeouts = min(timeouts+1, len(tryTimeouts)-1)
+		if limit == extra+tryTimeouts[len(tryTimeouts)-1] {
+			return false, c.explain(ctx, connect.NewError(connect.CodeUnavailable, fmt.Errorf("%w within %v", errNoResponse, limit)))
+		}
+		return true, connect.NewError(connect.CodeUnavailable, errNoResponse)
+	})
+}
+
+// each calls do with one address after another until it succeeds, fails for good, or patience ends. A
+// try that reports progress renews the patience. When no node has ever answered, each gives up after
+// one round: there is no election to wait for.
+func (c *Client) each(ctx context.Context, do func(address string) (progress bool, err error)) error {
+	first := c.responsive(ctx)
+	deadline := time.Now().Add(patience)
+	giveUp := deadline.Add(wire.BusyMax) // whatever asks for a pause
+	tries, leader := 0, ""
+	var told error // what a node has answered, which says more than that others cannot be reached
+	for {
+		address, position := leader, (first+tries)%len(c.addresses)
+		if address == "" {
+			address = c.addresses[position]
+			tries++
+		}
+		progress, err := do(address)
+		if err == nil && leader == "" {
+			c.preferred.Store(int64(position) + 1)
+		}
+		if err == nil || !transient(err) || ctx.Err() != nil {
+			return c.explain(ctx, err)
+		}
+		info, busy := Info(err), wire.BusyOf(err)
+		if progress {
+			deadline = time.Now().Add(patience)
+		}
+		if info != nil || busy != nil || told == nil && (progress || c.answered.Load()) {
+			told = err
+		}
+		if leader == "" {
+			if leader = c.leaderOf(ctx, address, info.GetLeader()); leader != "" {
+				continue
+			}
+		}
+		leader = ""
+		if tries%len(c.addresses) != 0 {
+			continue
+		}
+		if told == nil {
+			return c.explain(ctx, err)
+		}
+		rest := pause
+		if busy != nil {
+			rest += busy.After
+			if deadline = time.Now().Add(rest + patience); deadline.After(giveUp) {
+				deadline = giveUp
+			}
+		}
+		if time.Now().After(deadline) {
+			return c.explain(ctx, told)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(rest):
+		}
+	}
+}
+
+// Stream reads a server stream to its end, giving each message to take. When the stream breaks for a
+// passing reason it is opened again; open must then ask for what is still missing. A message may be
+// an empty keep-alive.
+func Stream[Res any](ctx context.Context, c *Client, open func(apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[Res], error), take func(*Res) error) error {
+	silences := 0
+	return c.each(ctx, func(address string) (progress bool, err error) {
+		stream, err := open(c.At(address))
+		if err == nil {
+			defer stream.Close()
+			for stream.Receive() {
+				progress, silences = true, 0
+				if err := take(stream.Msg()); err != nil {
+					return true, err
+				}
+			}
+			err = stream.Err()
+		}
+		if errors.Is(err, wire.ErrSilent) {
+			c.Close()
+			silences++
+			progress = silences < len(tryTimeouts)
+		}
+		return progress, err
+	})
+}

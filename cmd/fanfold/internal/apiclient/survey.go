@@ -1,0 +1,118 @@
+package apiclient
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	apiv1 "github.com/fanfold/fanfold/sdk/api/v1"
+)
+
+// Probe is the result of asking one address for the cluster's status.
+type Probe struct {
+	Address string
+	Status  *apiv1.ClusterStatusResponse // nil if Err is set
+	Err     error
+	Took    time.Duration
+}
+
+// MemberProbe is the Probe of a member, directly or through a relay.
+type MemberProbe struct {
+	Probe
+	Node *apiv1.Node
+	// Advertised is what answers at the member's own address from this machine, if that is not the member.
+	Advertised *apiv1.ClusterStatusResponse
+}
+
+// Survey is what the given addresses and the members of their cluster say about themselves.
+type Survey struct {
+	Given   []Probe
+	Cluster string        // at the given addresses; "" if none answers, or if they disagree
+	Members []MemberProbe // of Cluster
+}
+
+// Survey asks all given addresses, and then all members. Each has timeout to answer.
+func (c *Client) Survey(ctx context.Context, timeout time.Duration) Survey {
+	s := Survey{Given: make([]Probe, len(c.addresses))}
+	var probes sync.WaitGroup
+	for i, address := range c.addresses {
+		probes.Go(func() { s.Given[i] = c.probe(ctx, address, timeout) })
+	}
+	probes.Wait()
+	var newest *apiv1.ClusterStatusResponse
+	for _, p := range s.Given {
+		if p.Status.GetClusterId() != "" && (newest == nil || p.Status.GetAppliedIndex() > newest.GetAppliedIndex()) {
+			newest = p.Status
+		}
+	}
+	if newest == nil || s.Conflict() != nil {
+		return s
+	}
+	s.Cluster, s.Members = newest.GetClusterId(), make([]MemberProbe, len(newest.GetNodes()))
+	for i, address := range c.Members(ctx, newest) {
+		m := &s.Members[i]
+		m.Node = newest.GetNodes()[i]
+		probes.Go(func() { m.Probe = c.probe(ctx, address, timeout) })
+		if _, may := c.follow(m.Node.GetApiAddress()); may && Relayed(address) {
+			probes.Go(func() { m.Advertised = c.status(ctx, m.Node.GetApiAddress()) })
+		}
+	}
+	probes.Wait()
+	return s
+}
+
+func (c *Client) probe(ctx context.Context, address string, timeout time.Duration) Probe {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	began := time.Now()
+	res, err := c.At(address).ClusterStatus(ctx, connect.NewRequest(&apiv1.ClusterStatusRequest{}))
+	if err != nil {
+		return Probe{Address: address, Err: err}
+	}
+	return Probe{Address: address, Status: res.Msg, Took: time.Since(began)}
+}
+
+// Conflict returns an error if the given addresses lead to more than one cluster.
+func (s Survey) Conflict() error {
+	var clusters, seen []string
+	for _, p := range s.Given {
+		if id := p.Status.GetClusterId(); id != "" {
+			seen = append(seen, p.Address+" is "+Describe(p.Status))
+			if !slices.Contains(clusters, id) {
+				clusters = append(clusters, id)
+			}
+		}
+	}
+	if len(clusters) < 2 {
+		return nil
+	}
+	return fmt.Errorf("the addresses lead to %d different clusters: %s", len(clusters), strings.Join(seen, "; "))
+}
+
+// Foreign says why a member seems to belong to another cluster than the one that lists it, or returns "".
+func (s Survey) Foreign(m MemberProbe) string {
+	other := func(status *apiv1.ClusterStatusResponse) bool {
+		return status.GetClusterId() != "" && status.GetClusterId() != s.Cluster
+	}
+	found := m.Status
+	if found == nil {
+		found = m.Advertised
+	}
+	switch {
+	case other(found):
+		return fmt.Sprintf("cluster %s lists %s at %s, but that is %s", s.Cluster, m.Node.GetId(), m.Node.GetApiAddress(), Describe(found))
+	case found == nil && connect.CodeOf(m.Err) == connect.CodeUnauthenticated:
+		return fmt.Sprintf("%s is running but rejects the nodes of cluster %s, so it seems to belong to another cluster", m.Node.GetId(), s.Cluster)
+	}
+	return ""
+}
+
+// Describe names a node and its cluster, with a measure of how much it has stored.
+func Describe(s *apiv1.ClusterStatusResponse) string {
+	return fmt.Sprintf("node %s of cluster %s (%d log entries applied)", s.GetNodeId(), s.GetClusterId(), s.GetAppliedIndex())
+}

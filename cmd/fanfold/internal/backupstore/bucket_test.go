@@ -1,0 +1,156 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/data"
+)
+
+// unreliable is a store that counts its listings and fails on demand.
+type unreliable struct {
+	data.Store
+	listings atomic.Int32
+	down     atomic.Bool // listings time out
+	stalled  atomic.Bool // writes time out
+	lossy    bool        // it acknowledges writes and drops them
+
+	prefix string // downloads of these files fail with err after so many bytes
+	after  int64
+	err    error
+}
+
+func (s *unreliable) List(ctx context.Context, prefix string) iter.Seq2[data.Entry, error] {
+	if s.listings.Add(1); s.down.Load() {
+		return func(yield func(data.Entry, error) bool) { yield(data.Entry{}, os.ErrDeadlineExceeded) }
+	}
+	return s.Store.List(ctx, prefix)
+}
+
+type dropped struct{ data.Writer }
+
+func (dropped) Commit(bool) error { return nil }
+
+func (s *unreliable) Create(ctx context.Context, name string) (data.Writer, error) {
+	if s.stalled.Load() {
+		return nil, os.ErrDeadlineExceeded
+	}
+	w, err := s.Store.Create(ctx, name)
+	if s.lossy {
+		w = dropped{w}
+	}
+	return w, err
+}
+
+func (s *unreliable) Read(ctx context.Context, name string, from, n int64) (io.ReadCloser, error) {
+	if s.err == nil || !strings.HasPrefix(name, s.prefix) {
+		return s.Store.Read(ctx, name, from, n)
+	} else if s.after < 0 {
+		return nil, s.err
+	}
+	f, err := s.Store.Read(ctx, name, from, s.after)
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(f, iotest.ErrReader(s.err)), f}, err
+}
+
+// inBucket makes the vault a bucket, with a data store that counts its listings too.
+func (w *world) inBucket() (bucket, files *unreliable) {
+	store, err := data.Open(w.t.TempDir())
+	w.must(err)
+	bucket, files = &unreliable{Store: w.vault.store}, &unreliable{Store: store}
+	w.vault.store, w.vault.Files, w.vault.bucket, w.vault.Dir = bucket, files, w.vault.Dir+"/", ""
+	return bucket, files
+}
+
+func (w *world) addFile(name string) {
+	f, err := w.vault.Files.Create(w.t.Context(), name)
+	w.must(err)
+	_, err = io.WriteString(f, name)
+	w.must(errors.Join(err, f.Commit(false)))
+}
+
+func TestTake_CountsOnlyWhatTheBucketHas(t *testing.T) {
+	inWorld(t, func(w *world) {
+		bucket, _ := w.inBucket()
+		bucket.err, bucket.after = fs.ErrPermission, -1
+		_, _, err := w.vault.Take(w.t.Context(), w, "write-only")
+		w.must(err)
+		bucket.err, bucket.lossy = nil, true
+		if _, _, err := w.vault.Take(w.t.Context(), w, Dated()); !errors.Is(err, errVault) {
+			w.t.Errorf("a dropped backup: %v", err)
+		}
+	})
+}
+
+func TestRead_AnUnreadableFileIsNotDamaged(t *testing.T) {
+	inWorld(t, func(w *world) {
+		bucket, _ := w.inBucket()
+		w.addFile("jobs/a/part")
+		stop := w.follow(time.Hour, 5)
+		w.work(4)
+		stop()
+		ctx := w.t.Context()
+		for prefix, read := range map[string]func() error{
+			changesDir: func() error { _, err := w.restore(time.Time{}); return err },
+			filesDir:   func() error { _, err := w.vault.CheckFiles(ctx); return err },
+			"fanfold-": func() error { return (&Follower{Vault: w.vault, From: w}).resume(ctx) },
+		} {
+			for _, cause := range []error{fs.ErrPermission, io.ErrUnexpectedEOF} {
+				for _, after := range []int64{-1, 5, 40} {
+					bucket.prefix, bucket.err, bucket.after = prefix, cause, after
+					err := read()
+					code, hint := exit.Of(err)
+					if !errors.Is(err, cause) || errors.Is(err, backup.ErrDamaged) || code == exit.Corruption || !strings.HasPrefix(hint, "keep the file") {
+						w.t.Errorf("%s fails after %d bytes: %v (exit code %d, hint %q)", prefix, after, err, code, hint)
+					}
+				}
+			}
+		}
+	})
+}
+
+func TestFollow_WaitsForABucketBeforeTheFirstBackup(t *testing.T) {
+	inWorld(t, func(w *world) {
+		bucket, _ := w.inBucket()
+		bucket.down.Store(true)
+		bucket.stalled.Store(true)
+		defer w.follow(time.Hour, 5)()
+		w.work(3)
+		bucket.down.Store(false)
+		w.work(3)
+		if w.kept != 0 {
+			w.t.Errorf("the cluster was told that entry %d is stored", w.kept)
+		}
+		bucket.stalled.Store(false)
+		w.restores(w.work(40), time.Time{})
+	})
+}
+
+func TestFollow_IsQuietWhileTheClusterIsIdle(t *testing.T) {
+	inWorld(t, func(w *world) {
+		bucket, files := w.inBucket()
+		defer w.follow(time.Hour, 5)()
+		time.Sleep(time.Minute)
+		before := bucket.listings.Load() + files.listings.Load()
+		time.Sleep(10*time.Minute + 30*time.Second)
+		if n := bucket.listings.Load() + files.listings.Load() - before; n > 25 {
+			w.t.Errorf("%d listings in ten idle minutes", n)
+		}
+		w.addFile("jobs/a/part")
+		w.work(3)
+		w.has("files/jobs/a/part", 1)
+	})
+}

@@ -1,0 +1,136 @@
+package backupstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/backup"
+)
+
+// Dated is the name of a backup that is taken now. Names order by time.
+func Dated() string { return "fanfold-" + time.Now().UTC().Format("20060102T150405.000Z") + ".backup" }
+
+// Backups returns the names of the dated ones, the oldest first.
+func (v *Vault) Backups(ctx context.Context) (all []string, err error) {
+	for f, err := range v.store.List(ctx, "fanfold-") {
+		if err != nil {
+			return nil, err
+		}
+		if ours, err := path.Match("fanfold-*Z.backup", f.Name); err == nil && ours {
+			all = append(all, f.Name)
+		}
+	}
+	slices.Sort(all)
+	return all, nil
+}
+
+// header reads what a file says of itself, without a key.
+func (v *Vault) header(ctx context.Context, name string, kind backup.Kind) (h backup.Header, err error) {
+	err = v.read(ctx, name, func(f io.Reader) (err error) {
+		if h, _, err = kind.NewReader(f, nil); err != nil && !errors.Is(err, backup.ErrKey) {
+			return fmt.Errorf("%s: %w", v.Path(name), err)
+		}
+		return nil
+	})
+	return h, err
+}
+
+// Newest names the last backup that was taken until a moment, or at all when that is zero; "": there is none.
+func (v *Vault) Newest(ctx context.Context, until time.Time) (string, error) {
+	all, err := v.Backups(ctx)
+	for _, name := range slices.Backward(all) {
+		if h, err := v.header(ctx, name, backup.State); err != nil || until.IsZero() || !h.Taken.After(until) {
+			return name, err
+		}
+	}
+	return "", err
+}
+
+// Take writes a backup of the cluster, and copies of the files of its jobs. These are looked for before and after: a job may end
+// meanwhile, and remove what it needed at the moment of the backup.
+func (v *Vault) Take(ctx context.Context, from Source, name string) (h backup.Header, size int64, err error) {
+	if err := v.CopyFiles(ctx); err != nil {
+		return h, 0, err
+	}
+	err = from.State(ctx, func(of backup.Header, state io.Reader) (err error) {
+		h = of
+		size, err = v.Write(ctx, name, backup.State, h, func(w io.Writer) error {
+			_, err := io.Copy(w, state)
+			return err
+		})
+		return err
+	})
+	if err != nil {
+		return h, 0, err
+	}
+	return h, size, v.CopyFiles(ctx)
+}
+
+// thin removes all but the newest backups of the cluster that the last one is of, and returns what stays. Those of other clusters do: nodes that have
+// all lost their disks found an empty one, whose backups must not take the place of those that are needed now.
+func (v *Vault) thin(ctx context.Context, all []string, keep int) (stay []string, err error) {
+	newest, err := v.header(ctx, all[len(all)-1], backup.State)
+	if err != nil {
+		return nil, err
+	}
+	foreign := 0
+	for _, name := range slices.Backward(all) {
+		switch h, err := v.header(ctx, name, backup.State); {
+		case err != nil && !errors.Is(err, backup.ErrDamaged):
+			return nil, err
+		case err == nil && h.Cluster != newest.Cluster:
+			foreign++
+		case len(stay)-foreign >= keep:
+			if err := v.store.Remove(ctx, name); err != nil {
+				return nil, err
+			}
+			v.Note("removed %s", v.Path(name))
+			continue
+		}
+		stay = append(stay, name)
+	}
+	if foreign > 0 {
+		v.Note("backups in %s from another cluster or from a stopped node's disk are not deleted automatically: %d", v.Path(""), foreign)
+	}
+	slices.Reverse(stay)
+	return stay, nil
+}
+
+// RemoveOld leaves the newest backups, and the changes and files that these can need.
+func (v *Vault) RemoveOld(ctx context.Context, keep int) error {
+	all, err := v.Backups(ctx)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	if all, err = v.thin(ctx, all, keep); err != nil {
+		return err
+	}
+	var oldest backup.Header
+	needed := map[string]uint64{} // by cluster: the changes after this index
+	for _, name := range slices.Backward(all) {
+		if oldest, err = v.header(ctx, name, backup.State); errors.Is(err, backup.ErrDamaged) {
+			v.Note("keeping old changes and files, because a backup's header is unreadable: %v", err)
+			return nil
+		} else if err != nil {
+			return err
+		}
+		needed[oldest.Cluster] = oldest.Index
+	}
+	pieces, err := v.pieces(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, p := range pieces {
+		if after, some := needed[p.cluster]; !some || p.last <= after {
+			if err := v.store.Remove(ctx, p.name()); err != nil {
+				return err
+			}
+		}
+	}
+	return v.removeGone(ctx, oldest.Taken)
+}

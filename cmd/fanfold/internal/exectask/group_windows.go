@@ -1,0 +1,39 @@
+package exectask
+
+import (
+	"os/exec"
+	"unsafe"
+
+	"golang.org/x/sys/windows"
+)
+
+// runGroup runs a command in a job object, which ends all that the command has started, and ends with the worker. Windows has no way to
+// ask a program without a window to end, so it is ended at once.
+func runGroup(cmd *exec.Cmd, told, exited func()) error {
+	job, err := windows.CreateJobObject(nil, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = windows.CloseHandle(job) }() // ends what is left
+	limits := windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION{
+		BasicLimitInformation: windows.JOBOBJECT_BASIC_LIMIT_INFORMATION{LimitFlags: windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE},
+	}
+	if _, err := windows.SetInformationJobObject(job, windows.JobObjectExtendedLimitInformation,
+		uintptr(unsafe.Pointer(&limits)), uint32(unsafe.Sizeof(limits))); err != nil {
+		return err
+	}
+	cmd.Cancel = func() error {
+		told()
+		_ = windows.TerminateJobObject(job, 1)
+		return cmd.Process.Kill()
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	if process, err := windows.OpenProcess(windows.PROCESS_SET_QUOTA|windows.PROCESS_TERMINATE, false, uint32(cmd.Process.Pid)); err == nil {
+		_ = windows.AssignProcessToJobObject(job, process) // one that has ended already needs none
+		_ = windows.CloseHandle(process)
+	}
+	defer exited()
+	return cmd.Wait()
+}

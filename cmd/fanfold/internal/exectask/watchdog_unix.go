@@ -1,0 +1,47 @@
+//go:build unix
+
+package exectask
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+	"syscall"
+)
+
+// watchdogScript tracks the process groups that it is told about, and kills those that remain when
+// its input closes.
+const watchdogScript = `trap '' HUP INT TERM
+while read -r op id; do
+	case $op in +) eval "group_$id=1" ;; -) unset "group_$id" ;; esac
+done
+set | while IFS='=' read -r name rest; do
+	case $name in group_*) kill -s KILL -- "-${name#group_}" ;; esac
+done`
+
+// watchdog is the input of a process that outlives this one just long enough to kill its commands.
+// A process that gets SIGKILL cannot do that itself, and the parent-death signal of Linux reaches
+// only direct children. It is nil on a system without a shell.
+var watchdog = sync.OnceValue(func() *os.File {
+	r, w, err := os.Pipe()
+	if err != nil {
+		return nil
+	}
+	defer r.Close()
+	cmd := exec.Command("/bin/sh", "-c", watchdogScript, "fanfold-watchdog")
+	cmd.Stdin, cmd.Dir, cmd.Env = r, "/", []string{}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a signal to our group must not reach it
+	if err := cmd.Start(); err != nil {
+		_ = w.Close()
+		return nil
+	}
+	go func() { _ = cmd.Wait() }()
+	return w
+})
+
+// watch has a process group killed if this process dies before it calls release.
+func watch(to *os.File, group int) (release func()) {
+	fmt.Fprintf(to, "+ %d\n", group) // writing to a nil file only returns an error
+	return func() { fmt.Fprintf(to, "- %d\n", group) }
+}

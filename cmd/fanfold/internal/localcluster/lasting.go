@@ -1,0 +1,71 @@
+package localcluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+)
+
+// lastingFile keeps where the nodes of a directory are: they look for each other there when they start again.
+const lastingFile = "nodes.json"
+
+// Lasting is NewCluster for a directory that is used again and again. api and raft, unless they are "", are where the
+// first node listens.
+func Lasting(dir string, n int, firstAPI, api, raft string) (*Cluster, error) {
+	if Single(dir) {
+		return nil, exit.With(exit.Conflict, "start it with --nodes 1, or choose another --data directory",
+			fmt.Errorf("%s contains the data of a single node", dir))
+	}
+	file := filepath.Join(dir, lastingFile)
+	if !Several(dir) {
+		return lay(dir, n, firstAPI, api, raft, file)
+	}
+	kept, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	var nodes []*Node
+	if err := json.Unmarshal(kept, &nodes); err != nil || len(nodes) == 0 {
+		return nil, exit.With(exit.Corruption, "choose another --data directory", fmt.Errorf("cannot read the node addresses from %s: %w", file, err))
+	}
+	first := nodes[0]
+	if len(nodes) != n || api != "" && api != first.API || raft != "" && raft != first.Raft {
+		return nil, exit.With(exit.Conflict, "start it with its original flags, or choose another --data directory",
+			fmt.Errorf("%s contains a cluster of %d nodes, whose first node has --api %s --raft %s", dir, len(nodes), first.API, first.Raft))
+	}
+	return newCluster(dir, nodes), nil
+}
+
+// lay begins a cluster that lasts.
+func lay(dir string, n int, firstAPI, api, raft, file string) (*Cluster, error) {
+	c, err := NewCluster(dir, n, firstAPI)
+	if err != nil {
+		return nil, err
+	}
+	first := c.Nodes[0]
+	if api != "" {
+		first.API = api
+	}
+	if raft != "" {
+		first.Raft = raft
+	}
+	kept, err := json.MarshalIndent(c.Nodes, "", "  ")
+	if err != nil {
+		return nil, err
+	}
+	return newCluster(dir, c.Nodes), os.WriteFile(file, kept, 0o644)
+}
+
+// Single says whether a directory has the data of a node itself, and not of several below it.
+func Single(dir string) bool { return exists(dir, "node.json") }
+
+// Several says whether a directory has the data of a cluster: one that never came to run has none.
+func Several(dir string) bool { return exists(dir, lastingFile) && exists(dir, "n1", "node.json") }
+
+func exists(path ...string) bool {
+	_, err := os.Stat(filepath.Join(path...))
+	return err == nil
+}

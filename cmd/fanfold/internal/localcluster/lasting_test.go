@@ -1,0 +1,48 @@
+package localcluster
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+)
+
+func TestLasting_NodesAreWhereTheyWere(t *testing.T) {
+	dir := t.TempDir()
+	lasting := func(n int, api, raft string) *Cluster {
+		t.Helper()
+		c, err := Lasting(dir, n, "", api, raft)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	lasting(3, "127.0.0.1:1", "") // nothing came of it, as when the port is taken
+	first := lasting(3, "127.0.0.1:2", "127.0.0.1:3")
+	if n := first.Nodes[0]; n.API != "127.0.0.1:2" || n.Raft != "127.0.0.1:3" {
+		t.Errorf("the first node is at %s and %s", n.API, n.Raft)
+	}
+	if err := os.MkdirAll(first.Nodes[0].Data, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(first.Nodes[0].Data, "node.json"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	again := lasting(3, "", "127.0.0.1:3")
+	for i, n := range again.Nodes {
+		if !slices.Equal(again.args(n), first.args(first.Nodes[i])) {
+			t.Errorf("started by %q, and before by %q", again.args(n), first.args(first.Nodes[i]))
+		}
+	}
+	for _, wrong := range []func() error{
+		func() error { _, err := Lasting(dir, 5, "", "", ""); return err },
+		func() error { _, err := Lasting(dir, 3, "", "127.0.0.1:4", ""); return err },
+		func() error { _, err := Lasting(first.Nodes[0].Data, 3, "", "", ""); return err }, // of a single node
+	} {
+		if code, hint := exit.Of(wrong()); code != exit.Conflict || hint == "" {
+			t.Errorf("exit code %d, next %q", code, hint)
+		}
+	}
+}

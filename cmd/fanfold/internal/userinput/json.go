@@ -1,0 +1,141 @@
+package userinput
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// JSON is the JSON document that a file holds, without white space around it. The error names line, column and cause.
+func JSON(raw []byte) ([]byte, error) {
+	text, err := Text(raw)
+	if err != nil {
+		return nil, err
+	}
+	doc := bytes.TrimSpace(text)
+	if json.Valid(doc) {
+		return doc, nil
+	}
+	if len(doc) == 0 {
+		return nil, errors.New("line 1, column 1: the input is empty; use null for no value")
+	}
+	at, cause := mistake(text)
+	return nil, fmt.Errorf("%s: %s", place(text, at), cause)
+}
+
+// Input is JSON for what jobs begin with. It refuses half characters, too: who has just written one can still mend it.
+func Input(raw []byte) ([]byte, error) {
+	doc, err := JSON(raw)
+	if err != nil {
+		return nil, err
+	}
+	if at := halfCharacter(doc); at >= 0 {
+		return nil, fmt.Errorf(`%s: %s is an unpaired surrogate: the text may have been truncated or wrongly encoded`, place(doc, at), doc[at:at+6])
+	}
+	return doc, nil
+}
+
+// halfCharacter finds the first \ud800 to \udfff of a valid document that has no other half; -1 for none. Readers put U+FFFD
+// in its place without a word. Python writes such ones for names of files that are not UTF-8.
+func halfCharacter(doc []byte) int {
+	half := func(at int) rune {
+		if len(doc) < at+6 || doc[at] != '\\' || doc[at+1] != 'u' {
+			return 0
+		}
+		n, _ := strconv.ParseUint(string(doc[at+2:at+6]), 16, 16)
+		return rune(n)
+	}
+	for at := 0; ; at += 2 {
+		next := bytes.IndexByte(doc[at:], '\\')
+		if next < 0 {
+			return -1
+		}
+		at += next
+		if r := half(at); utf16.IsSurrogate(r) {
+			if utf16.DecodeRune(r, half(at+6)) == unicode.ReplacementChar {
+				return at
+			}
+			at += 10 // both, less the two of the loop
+		}
+	}
+}
+
+// place is a byte's line and column, the latter in characters.
+func place(text []byte, at int) string {
+	before := text[:at]
+	line := bytes.LastIndexByte(before, '\n') + 1
+	return fmt.Sprintf("line %d, column %d", 1+bytes.Count(before, []byte("\n")), 1+utf8.RuneCount(before[line:]))
+}
+
+// mistake finds the first mistake of a document that is no JSON.
+func mistake(text []byte) (at int, cause string) {
+	var failed *json.SyntaxError
+	if err := json.Unmarshal(text, new(json.RawMessage)); !errors.As(err, &failed) {
+		return 0, fmt.Sprint(err)
+	}
+	at = min(max(int(failed.Offset)-1, 0), len(text))
+	rest := text[at:]
+	if strings.HasPrefix(failed.Error(), "unexpected end") {
+		end := len(bytes.TrimRightFunc(text, unicode.IsSpace))
+		return end, "unexpected end of input: a closing quote, bracket or brace is missing"
+	}
+	c, _ := utf8.DecodeRune(rest)
+	before := bytes.TrimRightFunc(text[:at], unicode.IsSpace)
+	switch {
+	case strings.Contains(failed.Error(), "exceeded max depth"):
+		return at, "nested too deeply: the maximum is 10000 levels"
+	case (c == '}' || c == ']' || c == ',') && bytes.HasSuffix(before, []byte(",")):
+		return len(before) - 1, "extra comma: remove it"
+	case c == '/', c == '#':
+		return at, "JSON does not allow comments: remove it"
+	case c == '\'':
+		return at, `single-quoted string: JSON requires "double quotes"`
+	case strings.ContainsRune("“”„‟‘’«»", c):
+		return at, fmt.Sprintf(`typographic quote (%c): JSON requires the plain "`, c)
+	case c == '\n' && strings.Contains(failed.Error(), "in string literal"):
+		return at, `line break inside a string: use \n, or close the quote`
+	case c == '\t' && strings.Contains(failed.Error(), "in string literal"):
+		return at, `tab inside a string: use \t`
+	case strings.Contains(failed.Error(), " escape"):
+		return max(0, bytes.LastIndexByte(text[:at], '\\')), `unescaped backslash inside a string, as in a Windows path: use \\`
+	case c >= '0' && c <= '9' && bytes.HasSuffix(text[:at], []byte("0")):
+		return at - 1, `number with a leading 0: remove the 0, or put the value in "quotes"`
+	case c > unicode.MaxASCII && (unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)):
+		return at, fmt.Sprintf("invisible character (%U): remove it, or use a plain space", c)
+	case strings.Contains(failed.Error(), "after top-level value"):
+		return at, fmt.Sprintf("unexpected %q after the end of the document", c)
+	}
+	if start, word := wordAround(text, at); word != "" {
+		switch strings.ToLower(word) {
+		case "true", "false", "null":
+			return start, fmt.Sprintf("write %s in lowercase", strings.ToLower(word))
+		case "none", "nil", "undefined":
+			return start, fmt.Sprintf("%s is not valid JSON: use null", word)
+		case "nan", "inf", "infinity":
+			return start, fmt.Sprintf("%s is not a JSON number: use null or a string", word)
+		}
+		if unicode.IsLetter(c) && at == start {
+			return start, fmt.Sprintf(`%.40s needs "quotes"`, word)
+		}
+	}
+	return at, failed.Error()
+}
+
+// wordAround is the word of ASCII letters around a byte, and where it begins.
+func wordAround(text []byte, at int) (start int, word string) {
+	letter := func(c byte) bool { return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == '_' }
+	start, end := at, at
+	for start > 0 && letter(text[start-1]) {
+		start--
+	}
+	for end < len(text) && letter(text[end]) {
+		end++
+	}
+	return start, string(text[start:end])
+}
