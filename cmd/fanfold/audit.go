@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,9 +33,7 @@ func (a *app) audit() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-			}
+			a.noteNextPage(answer.GetNextPageToken())
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("WHEN", "WHO", "FROM", "CALL", "NAMESPACE", "WHAT")
 				for _, d := range answer.GetDeeds() {
@@ -47,11 +44,11 @@ func (a *app) audit() *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&request.Namespace, "namespace", "", "only events in this namespace (default: all namespaces and cluster-wide events)")
-	userinput.NameVar(flags, &request.Who, "who", "", "only events by this user, token or certificate")
-	userinput.NameVar(flags, &request.Call, "call", "", "only events of this API call, such as PauseQueue")
-	userinput.NameVar(flags, &request.Text, "text", "", "search for this text in the changed object and the client address")
-	userinput.NameVar(flags, &since, "since", "", "only events since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
-	userinput.NameVar(flags, &until, "until", "", "only events before this time (same formats as --since)")
+	userinput.NonEmptyVar(flags, &request.Who, "who", "", "only events by this user, token or certificate")
+	userinput.NonEmptyVar(flags, &request.Call, "call", "", "only events of this API call, such as PauseQueue")
+	userinput.NonEmptyVar(flags, &request.Text, "text", "", "search for this text in the changed object and the client address")
+	userinput.NonEmptyVar(flags, &since, "since", "", "only events since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NonEmptyVar(flags, &until, "until", "", "only events before this time (same formats as --since)")
 	userinput.CountVar(flags, &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of events to list")
 	flags.StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd

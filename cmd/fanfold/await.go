@@ -16,16 +16,17 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// waitStepMS is how long one call waits for a job's end before it is made again. An answer lost in a
-// failover costs at most this.
+// waitStepMS is the long-poll timeout of one GetJob call. A response that is lost in a failover
+// delays the command by at most this long.
 const waitStepMS = 2000
 
-// awaitJob waits for the end of a job and prints its result. The job's failure is the error.
+// awaitJob waits for a job to finish and prints its result. It returns an error if the job failed
+// or was canceled.
 func (a *app) awaitJob(ctx context.Context, client *apiclient.Client, namespace, id string) error {
 	show, step := a.bars(), int64(waitStepMS)
 	if show != nil {
 		step = barStep.Milliseconds()
-		defer show() // an error stands where the bars were
+		defer show() // erase the bars before an error is printed
 	}
 	steps := tracker(client, namespace, id)
 	for {
@@ -47,12 +48,12 @@ func (a *app) awaitJob(ctx context.Context, client *apiclient.Client, namespace,
 	}
 }
 
-// barsMax is how many steps are shown while a command waits: more would not fit a terminal.
+// maxBars limits the steps shown while a command waits, so that they fit on a terminal.
 const barsMax = 10
 
 func ended(state string) bool { return state == "SUCCESS" || state == "FAILURE" || state == "CANCELED" }
 
-// jobEnd is the JSON form of a job's end.
+// jobOutcome is the JSON output for a finished job.
 type jobEnd struct {
 	ID     string           `json:"id"`
 	State  string           `json:"state"`
@@ -60,7 +61,7 @@ type jobEnd struct {
 	Error  *apiv1.TaskError `json:"error,omitempty"`
 }
 
-// printResult prints the result of an ended job and turns any other end into an error.
+// printResult prints the result of a finished job. It returns an error unless the job succeeded.
 func (a *app) printResult(ctx context.Context, client *apiclient.Client, answer *apiv1.GetJobResponse) error {
 	job := answer.GetJob()
 	end := jobEnd{ID: job.GetId(), State: job.GetState(), Error: job.GetError()}
@@ -74,7 +75,7 @@ func (a *app) printResult(ctx context.Context, client *apiclient.Client, answer 
 		}
 		end.Result = document.Bytes()
 	}
-	if !output.Format(a.format).ForPeople() {
+	if !output.Format(a.format).IsTable() {
 		if err := a.printEnd(end); err != nil {
 			return err
 		}
@@ -91,8 +92,8 @@ func (a *app) printResult(ctx context.Context, client *apiclient.Client, answer 
 	return jobError(job)
 }
 
-// printEnd prints a job's end as JSON. A result that is nested as deep as encoding/json goes has no room for an object
-// around it there, and is printed as it is.
+// printOutcome prints a job's outcome as JSON. A result at the nesting limit of encoding/json
+// cannot be encoded inside another object, so it is spliced into the output instead.
 func (a *app) printEnd(end jobEnd) error {
 	err := a.printer().Value(end, nil)
 	if err == nil || end.Result == nil {
@@ -108,7 +109,7 @@ func (a *app) printEnd(end jobEnd) error {
 	return err
 }
 
-// jobError is the error that stands for a job's end; nil for success.
+// jobError returns the error for a failed or canceled job, and nil otherwise.
 func jobError(job *apiv1.JobStatus) error {
 	switch job.GetState() {
 	case "FAILURE":

@@ -22,7 +22,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// backupFlags are those of `fanfold backup`.
+// backupFlags are the flags of `fanfold backup`.
 type backupFlags struct {
 	keyFile, files, disk string
 	keep                 int
@@ -82,7 +82,7 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 	flags.StringVar(&f.disk, "data", "", "back up this data directory of a stopped node instead of a running cluster")
 	flags.StringVar(&f.files, "files", "", "also back up job files from this worker data store (FANFOLD_DATA)")
 	flags.BoolVar(&f.follow, "follow", false, "keep running, and back up changes continuously")
-	userinput.LastingVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h", "interval between full backups, with --follow")
+	userinput.PositiveDurationVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h", "interval between full backups, with --follow")
 	userinput.CountVar(flags, &f.keep, "keep", 0, "omit the flag to keep all backups", "number of backups to retain in the directory")
 	return cmd
 }
@@ -95,7 +95,8 @@ func (a *app) takeBackup(ctx context.Context, to *backupstore.Vault, name string
 	var from string
 	var size int64
 	if f.disk != "" {
-		if from, size, err = a.backupOfDisk(ctx, f.disk, to, name); err == nil {
+		from, size, err = a.backupOfDisk(ctx, f.disk, to, name)
+		if err == nil {
 			err = to.CopyFiles(ctx)
 		}
 	} else {
@@ -115,7 +116,7 @@ func (a *app) takeBackup(ctx context.Context, to *backupstore.Vault, name string
 	}
 	to.Note("%s: %s, %s; check it with `fanfold backup verify`", to.Path(name), output.Bytes(size), from)
 	if dated {
-		clusters, _ := to.Clusters(ctx, time.Time{}) // credentials that may only write cannot list
+		clusters, _ := to.Clusters(ctx, time.Time{}) // write-only credentials cannot list
 		if err := to.Mixed(clusters); err != nil {
 			to.Note("warning: %v; if the nodes have lost their data, recover with `fanfold restore --cluster ID`", err)
 		}
@@ -126,7 +127,8 @@ func (a *app) takeBackup(ctx context.Context, to *backupstore.Vault, name string
 	return nil
 }
 
-// openVault opens where backups are, with their key and the store of jobs' files, if these are named.
+// openBackups opens the backup repository at address, with the optional key file and data store.
+// name is empty if address is a directory.
 func (a *app) openVault(address, keyFile, files string) (v *backupstore.Vault, name string, err error) {
 	secret, err := readSecret(keyFile)
 	if err != nil {
@@ -143,7 +145,8 @@ func (a *app) openVault(address, keyFile, files string) (v *backupstore.Vault, n
 }
 
 func (a *app) backupOfDisk(ctx context.Context, data string, to *backupstore.Vault, name string) (from string, size int64, err error) {
-	scratch, err := os.MkdirTemp(to.Dir, ".backup-*") // where there is room, unless it is a bucket
+	// next to the backup, where there is room; for a bucket, in the temporary directory
+	scratch, err := os.MkdirTemp(to.Dir, ".backup-*")
 	if err != nil {
 		return "", 0, err
 	}

@@ -15,12 +15,12 @@ import (
 	"github.com/fanfold/fanfold/fsm"
 )
 
-// verified is what a backup holds.
+// verifyResult is the output of `fanfold backup verify`.
 type verified struct {
 	Cluster string    `json:"cluster"`
 	Node    string    `json:"node"`
 	Taken   time.Time `json:"taken"`
-	Reaches time.Time `json:"reaches"` // with the changes after it
+	Reaches time.Time `json:"reaches"` // the time reached by replaying the recorded changes
 	Until   uint64    `json:"until"`
 	Hash    string    `json:"hash"`
 	Files   int       `json:"files"`

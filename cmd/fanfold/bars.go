@@ -12,13 +12,14 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// barStep is how often what takes long is drawn anew; what is over sooner shows no bar.
+// BarInterval is how often progress bars are redrawn. Shorter operations show no bar.
 const barStep = 500 * time.Millisecond
 
-// uploadMin is how large a value is whose upload shows a bar.
+// minUploadBar is the size from which an upload shows a progress bar.
 const uploadMin = 2 << 20
 
-// bars shows how far long work is, on standard error and only when that is a terminal: nothing of it gets into a file.
+// Bars returns a function that draws progress bars on standard error, or nil if that is not a
+// terminal.
 func (a *app) bars() func(...progress.Bar) {
 	if !output.Terminal(a.terminal) {
 		return nil
@@ -26,7 +27,7 @@ func (a *app) bars() func(...progress.Bar) {
 	return progress.New(a.terminal).Show
 }
 
-// upload sends a value, with a bar when it is large.
+// upload sends a value, and shows a progress bar if it is large.
 func (a *app) upload(ctx context.Context, client *apiclient.Client, namespace string, document []byte) (*apiv1.Value, error) {
 	show := a.bars()
 	if show == nil || len(document) < uploadMin {
@@ -38,7 +39,8 @@ func (a *app) upload(ctx context.Context, client *apiclient.Client, namespace st
 	})
 }
 
-// followRedrive waits for the end of a redrive. jobs is how many there were when it began; 0: not known.
+// followRedrive waits for a redrive to finish. jobs is the number of jobs that matched at its
+// start, or 0 if that is unknown.
 func (a *app) followRedrive(ctx context.Context, client *apiclient.Client, namespace, id string, jobs uint64) error {
 	show := a.bars()
 	if show == nil {
@@ -56,21 +58,19 @@ func (a *app) followRedrive(ctx context.Context, client *apiclient.Client, names
 				now = r
 			}
 		}
-		if now.GetState() != "RUNNING" { // or it has ended so long ago that it is not listed any more
+		if now.GetState() != "RUNNING" { // also if it finished so long ago that it is not listed
 			show()
 			fmt.Fprintf(a.err, "%d jobs, %d rejected\n", now.GetDone(), now.GetRefused())
 			return nil
 		}
 		show(progress.Bar{Label: "jobs", State: now.GetState(), Done: now.GetDone(), Total: max(jobs, now.GetDone())})
-		select {
-		case <-time.After(barStep):
-		case <-ctx.Done():
+		if apiclient.Sleep(ctx, barStep) != nil {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-// deadJobs counts what a filter selects; 0: too many to count.
+// countDeadJobs returns the number of dead jobs that match filter, or 0 if they cannot be counted.
 func deadJobs(ctx context.Context, client *apiclient.Client, namespace string, filter *apiv1.DeadFilter) (jobs uint64) {
 	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListDeadGroups, &apiv1.ListDeadGroupsRequest{Namespace: namespace, Filter: filter})
 	if err != nil || answer.GetPartial() {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -22,11 +21,9 @@ func (a *app) batch() *cobra.Command {
 		a.batchShow(), a.batchList(), a.batchJobs(), a.batchPurge())
 }
 
-// onBatch makes a command that takes one batch id.
-func (a *app) onBatch(use, short string, do func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error) *cobra.Command {
-	return a.onID(use, short, a.completeBatch(), func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		return do(cmd, client, f.namespace, id)
-	})
+// onBatch returns a command whose argument is a batch ID.
+func (a *app) onBatch(use, short string, do nameAction) *cobra.Command {
+	return a.onID(use, short, a.completeBatch(), do)
 }
 
 func (a *app) batchCreate() *cobra.Command {
@@ -77,16 +74,16 @@ func (a *app) batchCreate() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	userinput.NameVar(flags, &request.Id, "id", "", "batch ID (a ULID); repeating the command with the same ID returns the same batch")
-	flags.StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
+	userinput.NonEmptyVar(flags, &request.Id, "id", "", "batch ID (a ULID); repeating the command with the same ID returns the same batch")
+	namespaceFlag(cmd, &request.Namespace)
 	flags.StringVar(&request.Name, "name", "", "display name of the batch")
 	flags.StringVar(&success, "on-success", "", "task to run when all jobs have succeeded")
 	flags.StringVar(&complete, "on-complete", "", "task to run when all jobs have finished")
 	flags.StringVar(&death, "on-death", "", "task to run when the first job fails")
 	flags.StringVar(&queue, "queue", "", `queue for the callback tasks (default "default")`)
 	flags.StringVar(&data, "data", "null", "data passed to the callbacks: JSON, @FILE, or - for stdin")
-	userinput.SpanVar(flags, &expires, "expires-in", 0, "cancel unfinished jobs after this duration (default: never)")
-	userinput.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default of one week", "retention period after the batch finishes (default 168h)")
+	userinput.DurationVar(flags, &expires, "expires-in", 0, "cancel unfinished jobs after this duration (default: never)")
+	userinput.PositiveDurationVar(flags, &retain, "retain", 0, "omit the flag for the default of one week", "retention period after the batch finishes (default 168h)")
 	return cmd
 }
 
@@ -161,9 +158,7 @@ func (a *app) batchList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-			}
+			a.noteNextPage(answer.GetNextPageToken())
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ID", "NAME", "STATE", "JOBS", "LIVE", "SUCCEEDED", "FAILED", "CANCELED", "AGE")
 				for _, b := range answer.GetBatches() {
@@ -173,7 +168,7 @@ func (a *app) batchList() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &request.Namespace)
 	cmd.Flags().StringVar(&request.State, "state", "", "only batches in this state: OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED or EXPIRED")
 	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of batches to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
@@ -190,9 +185,7 @@ func (a *app) batchJobs() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if token := answer.GetNextPageToken(); token != "" {
-			fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-		}
+		a.noteNextPage(answer.GetNextPageToken())
 		return a.printer().Message(answer, func(rows *output.Rows) {
 			rows.Add("ID", "STATE")
 			for _, j := range answer.GetJobs() {

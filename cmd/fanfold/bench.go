@@ -38,14 +38,14 @@ nodes. "all" runs every workload except neighbours, failover and backlog.`,
 				return exit.Usagef("--nodes and --clients must be at least 1, and --tasks must not be negative")
 			}
 			config.Workloads = args
-			config.Note = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }
+			config.Note = a.note
 			dir, err := os.MkdirTemp(config.Dir, "fanfold-bench-")
 			if err != nil {
 				return err
 			}
 			defer os.RemoveAll(dir)
 			config.Dir = dir
-			report, err := bench.Run(cmd.Context(), config, buildVersion())
+			report, err := bench.Run(cmd.Context(), config, a.Version)
 			if asJSON {
 				a.format = string(output.JSON)
 			}
@@ -61,9 +61,9 @@ nodes. "all" runs every workload except neighbours, failover and backlog.`,
 	flags.IntVar(&config.Tasks, "tasks", 0, "number of tasks for drain (default 20000) or backlog (default 1000000)")
 	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
 	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
-	userinput.LastingVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s", "how long to measure single submissions")
+	userinput.PositiveDurationVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s", "how long to measure single submissions")
 	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
-	userinput.LastingVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay", "add this round-trip time to every connection, between nodes and from clients")
+	userinput.PositiveDurationVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay", "add this round-trip time to every connection, between nodes and from clients")
 	flags.StringVar(&config.Via, "via", "", "route clients and workers through a follower, or through an http load balancer that passes no streams")
 	flags.BoolVar(&config.TLS, "secure", false, "use TLS, with certificates generated for the run")
 	flags.BoolVar(&asJSON, "json", false, "same as -o json")
@@ -85,7 +85,7 @@ func benchTable(rows *output.Rows, report *bench.Report) {
 	}
 }
 
-// number prints large values without and small ones with digits after the point.
+// formatNumber prints values below 100 with three decimals, and larger ones with none.
 func number(v float64) string {
 	if v >= 100 {
 		return fmt.Sprintf("%.0f", v)

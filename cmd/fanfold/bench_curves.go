@@ -42,14 +42,14 @@ NAME.json to --dir. Points that fail or exceed the time limit are listed without
 					"--to and --bound must not be negative")
 			}
 			config.Names = args
-			config.Note = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }
+			config.Note = a.note
 			data, err := os.MkdirTemp(config.Dir, "fanfold-bench-")
 			if err != nil {
 				return err
 			}
 			defer os.RemoveAll(data)
 			config.Dir = data
-			done, err := bench.RunCurves(cmd.Context(), config, buildVersion())
+			done, err := bench.RunCurves(cmd.Context(), config, a.Version)
 			if printed := a.printer().Value(done, func(rows *output.Rows) { curvesTable(rows, done) }); printed != nil {
 				return printed
 			}
@@ -58,8 +58,8 @@ NAME.json to --dir. Points that fail or exceed the time limit are listed without
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&config.Nodes, "nodes", 0, "number of nodes (default: 1 or 3, depending on the curve)")
-	userinput.SpanVar(flags, &config.For, "for", 5*time.Second, "how long to measure each point")
-	userinput.SpanVar(flags, &config.Bound, "bound", 0, "time limit for each curve (default: depends on the curve)")
+	userinput.DurationVar(flags, &config.For, "for", 5*time.Second, "how long to measure each point")
+	userinput.DurationVar(flags, &config.Bound, "bound", 0, "time limit for each curve (default: depends on the curve)")
 	flags.Float64Var(&config.From, "from", 0, "smallest size (default: depends on the curve)")
 	flags.Float64Var(&config.To, "to", 0, "largest size (default: depends on the curve)")
 	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")

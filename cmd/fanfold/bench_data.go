@@ -63,7 +63,7 @@ processes with temporary data.`,
 				config.WorkerArgs = append(config.WorkerArgs, "--profile", profile)
 			}
 			config.Workloads, config.Bytes = args, mebibytes<<20
-			config.Note = func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }
+			config.Note = a.note
 			dir, err := os.MkdirTemp(config.Dir, "fanfold-bench-")
 			if err != nil {
 				return err

@@ -8,7 +8,7 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
-// benchFlood is the process that `bench neighbours` starts.
+// benchFloodCmd is the load generator process that `bench neighbours` starts.
 func benchFlood() *cobra.Command {
 	var withParent bool
 	cmd := &cobra.Command{

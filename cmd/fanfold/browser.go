@@ -6,7 +6,8 @@ import (
 	"runtime"
 )
 
-// openBrowser shows an address in the user's browser. Where there is none, the address was printed.
+// openBrowser opens a URL in the user's browser. A failure is only noted, because the caller has
+// printed the URL.
 func (a *app) openBrowser(address string) {
 	program := map[string][]string{"darwin": {"open"}, "windows": {"rundll32", "url.dll,FileProtocolHandler"}}[runtime.GOOS]
 	if program == nil {
@@ -17,5 +18,5 @@ func (a *app) openBrowser(address string) {
 		fmt.Fprintf(a.err, "note: cannot open a browser: %v\n", err)
 		return
 	}
-	go func() { _ = cmd.Wait() }() // it says by itself what is wrong
+	go func() { _ = cmd.Wait() }() // the program reports its own errors
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
-	"github.com/fanfold/fanfold/jepsen-lite/cli"
+	chaos "github.com/fanfold/fanfold/jepsen-lite/cli"
 )
 
-// chaos is jepsen-lite in this binary.
-func (a *app) chaos() *cobra.Command {
-	cmd := cli.Command("chaos", "chaos")
+// chaosCmd embeds the jepsen-lite commands, and passes on their exit codes.
+func chaosCmd() *cobra.Command {
+	cmd := chaos.Command("chaos", "chaos")
 	for _, sub := range cmd.Commands() {
 		run := sub.RunE
 		if run == nil {
@@ -19,7 +19,7 @@ func (a *app) chaos() *cobra.Command {
 		}
 		sub.RunE = func(cmd *cobra.Command, args []string) error {
 			err := run(cmd, args)
-			var coded *cli.Error
+			var coded *chaos.Error
 			if errors.As(err, &coded) {
 				return exit.With(exit.Code(coded.Code), "", err)
 			}

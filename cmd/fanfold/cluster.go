@@ -35,6 +35,7 @@ func (a *app) clusterStatus() *cobra.Command {
 	}
 }
 
+// StatusTable writes the table of `fanfold cluster status`.
 func clusterTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	rows.Add("cluster", output.Dash(s.GetClusterId()))
 	rows.Add("answered by", s.GetNodeId())
@@ -62,7 +63,7 @@ func clusterTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	countersTable(rows, s.GetCounters())
 }
 
-// clockTolerance is by how many milliseconds a node's clock may be off before people are told.
+// clockToleranceMS is the clock skew above which a node is reported.
 const clockTolerance = 1000
 
 func aheadOrBehind(ms int64) string {
@@ -72,7 +73,7 @@ func aheadOrBehind(ms int64) string {
 	return (time.Duration(ms) * time.Millisecond).Round(100*time.Millisecond).String() + " ahead"
 }
 
-// countersTable prints every counter, by what it is about.
+// countersTable prints every counter, grouped by topic.
 func countersTable(rows *output.Rows, c *apiv1.Counters) {
 	rows.Add("JOBS", "submitted", c.GetJobsSubmitted(), "succeeded", c.GetJobsSucceeded(), "failed", c.GetJobsFailed(), "canceled", c.GetJobsCanceled())
 	rows.Add("", "expired", c.GetJobsExpired(), "purged", c.GetJobsPurged(), "discarded", c.GetJobsDiscarded())
@@ -99,7 +100,8 @@ func role(node *apiv1.Node) string {
 	return "learner"
 }
 
-// heard is "-" for a node that has not said lately how far it is.
+// indexText formats a log position, or returns "-" if the node has not recently reported its
+// applied index.
 func heard(node *apiv1.Node, index uint64) string {
 	if node.GetAppliedIndex() == 0 {
 		return "-"

@@ -24,8 +24,8 @@ func (a *app) clusterAdd() *cobra.Command {
 				return err
 			}
 			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.AddNode,
-				&apiv1.AddNodeRequest{Id: peer.id, RaftAddress: peer.raft, ApiAddress: peer.api})
-			return a.done(err, "node %s added", peer.id)
+				&apiv1.AddNodeRequest{Id: peer.ID, RaftAddress: peer.RaftAddress, ApiAddress: peer.APIAddress})
+			return a.done(err, "node %s added", peer.ID)
 		},
 	}
 }
@@ -62,7 +62,7 @@ func (a *app) clusterTransfer() *cobra.Command {
 	}
 }
 
-// done notes on standard error that something was changed.
+// Done prints a confirmation on standard error if err is nil. It returns err.
 func (a *app) done(err error, format string, args ...any) error {
 	if err == nil {
 		a.note(format, args...)
@@ -70,4 +70,12 @@ func (a *app) done(err error, format string, args ...any) error {
 	return err
 }
 
+// Note prints a line on standard error.
 func (a *app) note(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) }
+
+// NoteNextPage tells the user how to get the next page of a list, unless token is empty.
+func (a *app) noteNextPage(token string) {
+	if token != "" {
+		a.note("more results: add --after %s", token)
+	}
+}

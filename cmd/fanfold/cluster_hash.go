@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// hashWait is how long a node may take to reach the index whose hash is wanted.
+// hashWaitMS is how long a node may take to reach the index of the marker.
 const hashWaitMS = 30_000
 
 func (a *app) clusterHash() *cobra.Command {
@@ -45,7 +45,8 @@ func (a *app) clusterHash() *cobra.Command {
 				asking, cancel := context.WithTimeout(ctx, hashWaitMS*time.Millisecond+doctorPatience)
 				answer, err := client.At(address).NodeHash(asking, connect.NewRequest(
 					&apiv1.NodeHashRequest{Index: marker.GetIndex(), WaitMs: hashWaitMS}))
-				if cancel(); err == nil && answer.Msg.GetNodeId() != node.GetId() { // release 0.2 does not relay
+				cancel()
+				if err == nil && answer.Msg.GetNodeId() != node.GetId() { // release 0.2 does not relay
 					err = fmt.Errorf("%s cannot be reached from here", node.GetApiAddress())
 				}
 				if err != nil {

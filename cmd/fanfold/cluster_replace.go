@@ -15,10 +15,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// replaceLook is how often the cluster is asked how far the new node is.
+// replacePollInterval is how often `cluster replace` checks the new node.
 const replaceLook = 250 * time.Millisecond
 
-// silentAfter is how long a dead node may still count as one that answers.
+// unreachableAfter is how long a dead node may still be reported as reachable.
 const silentAfter = 6 * time.Second
 
 func (a *app) clusterReplace() *cobra.Command {
@@ -53,7 +53,7 @@ The command reports each step. It is idempotent: if it is interrupted, run it ag
 		},
 	}
 	cmd.Flags().StringVar(&by, "by", "", "ID or API address of the new node (required)")
-	userinput.SpanVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
+	userinput.DurationVar(cmd.Flags(), &timeout, "timeout", 0, "stop waiting after this duration (default: no timeout)")
 	return cmd
 }
 
@@ -63,20 +63,22 @@ func (a *app) replaceNode(ctx context.Context, client *apiclient.Client, old, by
 		return err
 	}
 	gone, next := nodeAt(status, old), nodeAt(status, by)
-	for began := time.Now(); gone != nil && gone == next && gone.GetReachable() && time.Since(began) < silentAfter; gone, next = nodeAt(status, old), nodeAt(status, by) {
-		if err := rest(ctx, replaceLook); err != nil {
+	began := time.Now()
+	for gone != nil && gone == next && gone.GetReachable() && time.Since(began) < silentAfter {
+		if err := apiclient.Sleep(ctx, replaceLook); err != nil {
 			return err
 		}
 		if status, err = members(ctx, client); err != nil {
 			return err
 		}
+		gone, next = nodeAt(status, old), nodeAt(status, by)
 	}
 	switch {
 	case gone == nil:
 		a.note("node %s was already removed", old)
 	case gone == next && gone.GetReachable():
 		return exit.With(exit.Conflict, "give --by a different ID or address, or stop the old node first", fmt.Errorf("%s is node %s itself, which is still running", by, old))
-	case gone == next: // the new one cannot come while the cluster has another node of its id or address
+	case gone == next: // the new node cannot join while a member has its ID or address
 		if err := a.removeNode(ctx, client, old); err != nil {
 			return err
 		}
@@ -89,18 +91,19 @@ func (a *app) replaceNode(ctx context.Context, client *apiclient.Client, old, by
 
 func (a *app) removeNode(ctx context.Context, client *apiclient.Client, id string) error {
 	_, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.RemoveNode, &apiv1.RemoveNodeRequest{Id: id})
-	if code, _ := exit.Of(err); code == exit.NotFound { // the answer to a first call was lost
+	if code, _ := exit.Of(err); code == exit.NotFound { // an earlier try succeeded, and its response was lost
 		err = nil
 	}
 	return a.done(err, "node %s removed", id)
 }
 
-// awaitNode waits until a node is a voter, and says what it waits for when that changes.
+// awaitNode waits until a node is a reachable voter. It prints what it is waiting for whenever that
+// changes.
 func (a *app) awaitNode(ctx context.Context, client *apiclient.Client, by string) error {
-	told := ""
-	tell := func(format string, args ...any) {
-		if text := fmt.Sprintf(format, args...); text != told {
-			told = text
+	last := ""
+	report := func(format string, args ...any) {
+		if text := fmt.Sprintf(format, args...); text != last {
+			last = text
 			a.note("%s", text)
 		}
 	}
@@ -111,26 +114,27 @@ func (a *app) awaitNode(ctx context.Context, client *apiclient.Client, by string
 		case err != nil && (ctx.Err() != nil || !apiclient.Passing(err)):
 			return err
 		case err != nil:
-			tell("no node is reachable; retrying")
+			report("no node is reachable; retrying")
 		case node == nil:
-			tell("waiting for %s to join: start it with `fanfold server --id ID --data DIR --join %s`, using addresses "+
+			report("waiting for %s to join: start it with `fanfold server --id ID --data DIR --join %s`, using addresses "+
 				"that the other nodes can reach%s",
 				by, joinAddress(status), a.passes())
 		case !node.GetVoter():
-			tell("node %s has joined and is catching up", node.GetId())
+			report("node %s has joined and is catching up", node.GetId())
 		case !node.GetReachable():
-			tell("node %s is a member but is unreachable: start it", node.GetId())
+			report("node %s is a member but is unreachable: start it", node.GetId())
 		default:
 			a.note("node %s is a member and has caught up", node.GetId())
 			return nil
 		}
-		if err := rest(ctx, replaceLook); err != nil {
+		if err := apiclient.Sleep(ctx, replaceLook); err != nil {
 			return err
 		}
 	}
 }
 
-// passes says what a node has to bring along where the cluster does not take in everybody.
+// joinCredentials names the credentials that a joining node needs if the cluster uses TLS or
+// tokens.
 func (a *app) passes() string {
 	switch {
 	case a.target.tls != "":
@@ -145,7 +149,7 @@ func members(ctx context.Context, client *apiclient.Client) (*apiv1.ClusterStatu
 	return apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{Brief: true})
 }
 
-// nodeAt finds a member by its id or API address; nil: there is none.
+// findNode returns the member with the given ID or API address, or nil.
 func nodeAt(status *apiv1.ClusterStatusResponse, name string) *apiv1.Node {
 	for _, node := range status.GetNodes() {
 		if node.GetId() == name || node.GetApiAddress() == name {
@@ -155,7 +159,7 @@ func nodeAt(status *apiv1.ClusterStatusResponse, name string) *apiv1.Node {
 	return nil
 }
 
-// joinAddress is that of a member that answers.
+// joinAddress returns the API address of a reachable member, or a placeholder.
 func joinAddress(status *apiv1.ClusterStatusResponse) string {
 	for _, node := range status.GetNodes() {
 		if node.GetReachable() {

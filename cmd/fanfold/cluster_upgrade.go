@@ -29,7 +29,7 @@ func (a *app) clusterUpgradeFinish() *cobra.Command {
 	}
 }
 
-// upgradeLine reminds of an upgrade that is not finished; "" when there is none.
+// upgradeLine describes an unfinished rolling upgrade, or returns "" if there is none.
 func upgradeLine(s *apiv1.ClusterStatusResponse) string {
 	newest, at := s.GetNewestVersion(), s.GetClusterVersion()
 	if newest <= at {

@@ -45,7 +45,7 @@ func TestReleased_CommandsAndFlagsStillExist(t *testing.T) {
 			}
 		}
 	}
-	walk(new(app).root(), "fanfold")
+	walk(newRoot(nil, nil, nil), "fanfold")
 	compareWithReleases(t, "cli", have)
 }
 

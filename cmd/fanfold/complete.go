@@ -13,13 +13,15 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// completeTime is how long a shell waits at most for what can be completed: without a node there is nothing.
+// completionTimeout limits how long the shell waits for a node. After it, nothing is offered.
 const completeTime = time.Second
 
-// completion is what a shell asks for: the values that begin with what was typed. cobra leaves out the others.
+// Completion returns the shell completions of an argument or flag. It need not filter them by the
+// typed prefix.
 type completion = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective)
 
-// completed makes a completion of one argument, or of a flag, of what the nodes know.
+// completeFrom returns a Completion of the first argument, or of a flag, whose candidates come from
+// the cluster.
 func (a *app) completed(ask func(ctx context.Context, client *apiclient.Client, namespace string) ([]cobra.Completion, error)) completion {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		client, err := a.client()
@@ -37,7 +39,7 @@ func (a *app) completed(ask func(ctx context.Context, client *apiclient.Client, 
 	}
 }
 
-// completeJob completes the ids of the newest jobs.
+// CompleteJob completes the IDs of the newest jobs.
 func (a *app) completeJob() completion {
 	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100})
@@ -49,7 +51,7 @@ func (a *app) completeJob() completion {
 	})
 }
 
-// completeBatch completes the ids of the newest batches.
+// CompleteBatch completes the IDs of the newest batches.
 func (a *app) completeBatch() completion {
 	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListBatches, &apiv1.ListBatchesRequest{Namespace: namespace, PageSize: 100})
@@ -60,6 +62,7 @@ func (a *app) completeBatch() completion {
 	})
 }
 
+// CompleteQueue completes the names of queues.
 func (a *app) completeQueue() completion {
 	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: namespace})
@@ -70,6 +73,7 @@ func (a *app) completeQueue() completion {
 	})
 }
 
+// CompleteSchedule completes the names of schedules.
 func (a *app) completeSchedule() completion {
 	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListSchedules, &apiv1.ListSchedulesRequest{Namespace: namespace})
@@ -97,20 +101,21 @@ func (a *app) completeTask() completion {
 	})
 }
 
-// completeSignal completes the signals that jobs wait for: one job of each workflow is asked, of those that run.
+// CompleteSignal completes the signal names of running workflows. It inspects one job of each
+// workflow.
 func (a *app) completeSignal() completion {
 	return a.completed(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
-		const most = 20 // workflows
+		const maxWorkflows = 20
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{Namespace: namespace, State: "RUNNING", PageSize: 100})
 		workflows, names := map[string]bool{}, map[string]bool{}
 		for _, j := range answer.GetJobs() {
-			if workflows[j.GetWorkflow()] || len(workflows) == most {
+			if workflows[j.GetWorkflow()] || len(workflows) == maxWorkflows {
 				continue
 			}
 			workflows[j.GetWorkflow()] = true
 			whole, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: j.GetId(), Namespace: namespace})
 			if err != nil {
-				break // what is there is better than nothing
+				break // offer the names found so far
 			}
 			for _, s := range whole.GetJob().GetSteps() {
 				if name := s.GetTask(); s.GetKind() == "signal" && !names[name] {
@@ -123,13 +128,14 @@ func (a *app) completeSignal() completion {
 	})
 }
 
-// completeFlags gives the flags that name queues, tasks and jobs their completions, in a command and all below it.
+// addCompletions registers completions for the --queue, --task and --job flags of cmd and its
+// descendants.
 func (a *app) completeFlags(cmd *cobra.Command) {
 	for name, complete := range map[string]completion{"queue": a.completeQueue(), "task": a.completeTask(), "job": a.completeJob()} {
 		if cmd.Flags().Lookup(name) != nil {
 			_ = cmd.RegisterFlagCompletionFunc(name, func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
 				return complete(cmd, nil, typed)
-			}) // it fails only for a flag that has one
+			}) // fails only if the flag already has a completion
 		}
 	}
 	for _, c := range cmd.Commands() {

@@ -18,8 +18,9 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 )
 
-// What a node is told by flags it can also be told by variables, and by a file: --log-store is FANFOLD_CONFIG_LOG_STORE, and log-store in the
-// file. A flag goes before a variable, and that before the file.
+// Every server flag can also be set by an environment variable or in a configuration file:
+// --log-store is FANFOLD_CONFIG_LOG_STORE, and log-store in the file. A flag overrides a variable,
+// which overrides the file.
 
 const (
 	fileVariable    = "FANFOLD_CONFIG"
@@ -28,7 +29,7 @@ const (
 	configMax       = 1 << 20
 )
 
-// setting is a flag of a node with its value, and where that is from.
+// Setting is a server flag with its value and the source of that value.
 type setting struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`
@@ -42,18 +43,20 @@ func variableOf(flag string) string {
 	return settingVariable + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// serverSettings sets the flags that the command line has not, from variables and the file, and says where each is from. own are the flags of a node, which
-// know no file yet.
-func serverSettings(flags *pflag.FlagSet, own []string) ([]setting, error) {
+// resolveSettings fills in the flags that the command line has not set, from the environment and
+// the configuration file, and returns every setting with its source. names lists the flags that can
+// be set this way.
+func serverSettings(flags *pflag.FlagSet, names []string) ([]setting, error) {
 	from := map[string]string{}
-	for _, name := range own {
+	for _, name := range names {
 		if flags.Changed(name) {
 			from[name] = "--" + name
 		}
 	}
 	known, variables := map[string]string{}, []string{}
-	for _, name := range own {
-		known[variableOf(name)], variables = name, append(variables, strings.ToLower(strings.TrimPrefix(variableOf(name), settingVariable)))
+	for _, name := range names {
+		known[variableOf(name)] = name
+		variables = append(variables, strings.ToLower(strings.TrimPrefix(variableOf(name), settingVariable)))
 	}
 	var errs []error
 	set := func(name, value, source string) {
@@ -74,8 +77,8 @@ func serverSettings(flags *pflag.FlagSet, own []string) ([]setting, error) {
 			set(name, value, variable)
 		} else {
 			err := fmt.Errorf("unknown variable %s", variable)
-			if meant := plainjson.Nearest(strings.ToLower(strings.TrimPrefix(variable, settingVariable)), variables); meant != "" {
-				err = fmt.Errorf("%w: did you mean %s%s?", err, settingVariable, strings.ToUpper(meant))
+			if nearest := plainjson.Nearest(strings.ToLower(strings.TrimPrefix(variable, settingVariable)), variables); nearest != "" {
+				err = fmt.Errorf("%w: did you mean %s%s?", err, settingVariable, strings.ToUpper(nearest))
 			}
 			errs = append(errs, err)
 		}
@@ -86,10 +89,10 @@ func serverSettings(flags *pflag.FlagSet, own []string) ([]setting, error) {
 			errs = append(errs, err)
 		}
 		for _, s := range inFile {
-			if slices.Contains(own, s.Name) && s.Name != configFlag {
+			if slices.Contains(names, s.Name) && s.Name != configFlag {
 				set(s.Name, s.Value, s.From)
 			} else {
-				errs = append(errs, fmt.Errorf("%s: %w", s.From, unknownKey(s.Name, own)))
+				errs = append(errs, fmt.Errorf("%s: %w", s.From, unknownKey(s.Name, names)))
 			}
 		}
 	}
@@ -97,7 +100,7 @@ func serverSettings(flags *pflag.FlagSet, own []string) ([]setting, error) {
 		return nil, exit.With(exit.Usage, "`fanfold config print` shows every setting and its source", errors.Join(errs...))
 	}
 	var all []setting
-	for _, name := range own {
+	for _, name := range names {
 		source := from[name]
 		if source == "" {
 			source = "default"
@@ -108,13 +111,14 @@ func serverSettings(flags *pflag.FlagSet, own []string) ([]setting, error) {
 }
 
 func unknownKey(name string, known []string) error {
-	if meant := plainjson.Nearest(name, known); meant != "" {
-		return fmt.Errorf("unknown key %q: did you mean %q?", name, meant)
+	if nearest := plainjson.Nearest(name, known); nearest != "" {
+		return fmt.Errorf("unknown key %q: did you mean %q?", name, nearest)
 	}
 	return fmt.Errorf("unknown key %q", name)
 }
 
-// readSettings reads a file of settings, in YAML or JSON: a value for each key, or a list of them.
+// ReadSettings parses a configuration file in YAML or JSON. Each key has one value or a list of
+// values.
 func readSettings(path string) (all []setting, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -161,7 +165,7 @@ func readSettings(path string) (all []setting, err error) {
 	return all, nil
 }
 
-// settingNames are the flags of a node.
+// settingNames returns the names of the visible flags, except --help.
 func settingNames(flags *pflag.FlagSet) (names []string) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden && f.Name != "help" {
@@ -177,13 +181,13 @@ func (a *app) config() *cobra.Command {
 
 func (a *app) configPrint() *cobra.Command {
 	server := a.server()
-	own := settingNames(server.Flags())
+	names := settingNames(server.Flags())
 	cmd := &cobra.Command{
 		Use: "print [FLAG...]", Short: "Print the effective server configuration and its sources", Args: arguments(cobra.NoArgs),
 		Long: "Accepts the flags of `fanfold server`, and prints each setting with its value and source: a\n" +
 			"flag, an environment variable, a line of the configuration file, or the default.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := serverSettings(cmd.Flags(), own)
+			all, err := serverSettings(cmd.Flags(), names)
 			if err != nil {
 				return err
 			}

@@ -62,31 +62,31 @@ func (a *app) contextSet() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			kept, given := file.Contexts[args[0]], a.target.given.Changed
+			saved, given := file.Contexts[args[0]], a.target.given.Changed
 			if given("address") {
-				kept.Address = a.address
+				saved.Address = a.address
 			}
 			if given("token") {
-				kept.Token = a.target.token
+				saved.Token = a.target.token
 			}
 			if given("tls") {
-				if kept.TLS, err = certificates(a.target.tls); err != nil {
+				if saved.TLS, err = certificates(a.target.tls); err != nil {
 					return err
 				}
 			}
-			if len(apiclient.Addresses(kept.Address)) == 0 {
+			if len(apiclient.Addresses(saved.Address)) == 0 {
 				return exit.Usagef("--address is required: give the host:port of one or more nodes")
 			}
 			baseURL := wire.BaseURL
-			if kept.TLS != "" {
+			if saved.TLS != "" {
 				baseURL = wire.SecureURL
 			}
-			for _, address := range apiclient.Addresses(kept.Address) {
+			for _, address := range apiclient.Addresses(saved.Address) {
 				if _, err := baseURL(address); err != nil {
 					return exit.With(exit.Usage, "", err)
 				}
 			}
-			file.Contexts[args[0]] = kept
+			file.Contexts[args[0]] = saved
 			if len(file.Contexts) == 1 {
 				file.Current = args[0]
 			}
@@ -96,7 +96,8 @@ func (a *app) contextSet() *cobra.Command {
 	}
 }
 
-// certificates is the whole name of a folder that has them; "" is none.
+// certificateDir checks that dir contains certificates, and returns its absolute path. It returns
+// "" for "".
 func certificates(dir string) (string, error) {
 	if dir == "" {
 		return "", nil

@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// cronArguments is arguments for a command with --cron: the commonest cause of too many is an expression without quotes,
-// whose stars the shell has made the names of files.
+// cronArgs is cli.Args for a command with --cron. The usual cause of extra arguments is an unquoted
+// expression, whose asterisks the shell has expanded to file names.
 func cronArguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		err := check(cmd, args)
@@ -25,16 +25,18 @@ func cronArguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// cronUnits are the fields with a step that may not divide them, by their place in five fields.
+// cronUnits describes the first three fields of a five-field expression, whose range a step may not
+// divide evenly.
 var cronUnits = []struct {
 	name, of, each string
 	size           int
-	unit           string // of --every
+	unit           string // the suffix for --every
 }{
 	{"minutes", "hour", ":%02d", 60, "m"}, {"hours", "day", "%02d:00", 24, "h"}, {"days", "month", "%d", 31, "d"},
 }
 
-// fieldsOf splits an expression into the five fields of every cron, and what is before them: a second.
+// cronFields returns the fields of an expression, without the leading seconds field if there are
+// six.
 func fieldsOf(expr string) (five []string, seconds bool) {
 	five = strings.Fields(expr)
 	if len(five) == 6 {
@@ -43,7 +45,8 @@ func fieldsOf(expr string) (five []string, seconds bool) {
 	return five, false
 }
 
-// cronNote says what an expression does where people often expect something else; "" for others.
+// CronNote explains a valid expression whose step does not give a constant interval. It returns ""
+// for any other.
 func cronNote(expr string) string {
 	five, _ := fieldsOf(expr)
 	if len(five) != 5 {
@@ -70,7 +73,8 @@ func cronNote(expr string) string {
 	return ""
 }
 
-// cronHint is the way on after a refusal of an expression that other programs would take, or people expect; "" for others.
+// CronHint suggests a replacement for a rejected expression that other schedulers accept, or that
+// is a common mistake. It returns "" for any other.
 func cronHint(expr string) string {
 	lower := strings.ToLower(strings.TrimSpace(expr))
 	five, seconds := fieldsOf(lower)
@@ -117,7 +121,7 @@ func cronHint(expr string) string {
 	return ""
 }
 
-// withCronHint adds the way on to a refusal.
+// withCronHint adds a hint about expr to a usage error that has none.
 func withCronHint(err error, expr string) error {
 	if code, hint := exit.Of(err); code == exit.Usage && hint == "" && expr != "" {
 		return exit.With(exit.Usage, cronHint(expr), err)

@@ -40,9 +40,8 @@ func TestDashboard_HasAControlForEachVerb(t *testing.T) {
 		}
 		pages.Write(text)
 	}
-	var a app
 	verbs := 0
-	for _, group := range a.root().Commands() {
+	for _, group := range newRoot(nil, nil, nil).Commands() {
 		if !strings.Contains(" job queue worker schedule dead limit batch namespace signal ", " "+group.Name()+" ") {
 			continue
 		}

@@ -24,17 +24,17 @@ func (a *app) dead() *cobra.Command {
 // deadFlags are the flags that select dead jobs.
 type deadFlags struct {
 	namespace, workflow, queue, errorType, fingerprint, since, until string
-	wait                                                             bool // of a redrive
+	wait                                                             bool // wait for the redrive to finish
 }
 
 func (f *deadFlags) add(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
-	userinput.NameVar(cmd.Flags(), &f.workflow, "workflow", "", "only jobs of this workflow or task")
-	userinput.NameVar(cmd.Flags(), &f.queue, "queue", "", "only jobs that failed in this queue")
-	userinput.NameVar(cmd.Flags(), &f.errorType, "error-type", "", "only jobs with an error of this type")
-	userinput.NameVar(cmd.Flags(), &f.fingerprint, "fingerprint", "", "only jobs in this error group (see fanfold dead groups)")
-	userinput.NameVar(cmd.Flags(), &f.since, "since", "", "only jobs that failed since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
-	userinput.NameVar(cmd.Flags(), &f.until, "until", "", "only jobs that failed before this time (same formats as --since)")
+	namespaceFlag(cmd, &f.namespace)
+	userinput.NonEmptyVar(cmd.Flags(), &f.workflow, "workflow", "", "only jobs of this workflow or task")
+	userinput.NonEmptyVar(cmd.Flags(), &f.queue, "queue", "", "only jobs that failed in this queue")
+	userinput.NonEmptyVar(cmd.Flags(), &f.errorType, "error-type", "", "only jobs with an error of this type")
+	userinput.NonEmptyVar(cmd.Flags(), &f.fingerprint, "fingerprint", "", "only jobs in this error group (see fanfold dead groups)")
+	userinput.NonEmptyVar(cmd.Flags(), &f.since, "since", "", "only jobs that failed since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NonEmptyVar(cmd.Flags(), &f.until, "until", "", "only jobs that failed before this time (same formats as --since)")
 }
 
 func (f *deadFlags) empty() bool {
@@ -51,14 +51,16 @@ func (f *deadFlags) filter() (*apiv1.DeadFilter, error) {
 	return out, err
 }
 
+// ParsePast parses the value of a flag such as --since, which is a time or a duration before now,
+// into Unix milliseconds. It returns 0 for "".
 func deadTime(flag, text string) (int64, error) {
 	if text == "" {
 		return 0, nil
 	}
-	if d, err := userinput.Span(text); err == nil {
-		return time.Now().Add(-d.Abs()).UnixMilli(), nil // nothing has died in the future: -24h is 24h ago, too
+	if d, err := userinput.ParseDuration(text); err == nil {
+		return time.Now().Add(-d.Abs()).UnixMilli(), nil // -24h and 24h both mean 24 hours ago
 	}
-	t, err := userinput.Moment(text, time.Now(), time.Local)
+	t, err := userinput.ParseTime(text, time.Now(), time.Local)
 	if err != nil {
 		return 0, exit.Usagef("invalid %s %q: expected a time (2026-01-02T15:04:05Z, 2026-01-02) or a duration (24h, 7d)", flag, text)
 	}
@@ -83,9 +85,7 @@ func (a *app) deadList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-			}
+			a.noteNextPage(answer.GetNextPageToken())
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("JOB", "DIED", "WORKFLOW", "STEP", "QUEUE", "GROUP", "ERROR")
 				for _, j := range answer.GetJobs() {
@@ -180,7 +180,8 @@ func (a *app) deadRetry() *cobra.Command {
 	return cmd
 }
 
-// onlyID refuses an ID with a selection: it would be unclear whether one job is meant or all of them.
+// onlyID rejects an ID combined with a filter, --all or --rate, because it would be unclear which
+// jobs are meant.
 func onlyID(cmd *cobra.Command, f deadFlags, all bool) error {
 	if all || !f.empty() || cmd.Flags().Changed("rate") {
 		return exit.Usagef("%s takes either an ID, filter flags or --all; --rate cannot be used with an ID", cmd.CommandPath())
@@ -188,7 +189,7 @@ func onlyID(cmd *cobra.Command, f deadFlags, all bool) error {
 	return nil
 }
 
-// redrive starts a redrive of what the flags select.
+// startRedrive starts a redrive of the jobs that the flags select.
 func (a *app) redrive(cmd *cobra.Command, client *apiclient.Client, f deadFlags, all bool, rate string, q *apiv1.StartRedriveRequest) (err error) {
 	if all != f.empty() {
 		return exit.Usagef("%s takes either an ID, filter flags or --all", cmd.CommandPath())
@@ -214,7 +215,7 @@ func (a *app) redrive(cmd *cobra.Command, client *apiclient.Client, f deadFlags,
 	return a.followRedrive(cmd.Context(), client, f.namespace, answer.GetId(), jobs)
 }
 
-// redriveRate reads 100/s, 10/m or 5/h.
+// parseRedriveRate parses a rate such as 100/s, 10/m or 5/h.
 func redriveRate(text string) (jobs uint32, periodMS int64, err error) {
 	n, unit, _ := strings.Cut(text, "/")
 	count, err := strconv.ParseUint(n, 10, 32)
@@ -290,13 +291,13 @@ func (a *app) deadRedrives() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &namespace)
 	return cmd
 }
 
 func (a *app) deadStop() *cobra.Command {
-	return a.onID("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions, func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive, &apiv1.StopRedriveRequest{Id: id, Namespace: f.namespace})
+	return a.onID("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions, func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive, &apiv1.StopRedriveRequest{Id: id, Namespace: namespace})
 		if err != nil {
 			return err
 		}

@@ -56,7 +56,8 @@ func (a *app) debugReplay() *cobra.Command {
 	return cmd
 }
 
-// replay returns the hash that a replay of a stopped node's log gives at one marker.
+// replayHash replays a stopped node's log, and returns the state hash at the marker with the given
+// index.
 func replay(ctx context.Context, data string, index uint64) (string, error) {
 	replayed, err := cluster.ReplayLog(ctx, data, slog.New(slog.DiscardHandler))
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	bundlePart = 16 << 20 // bytes of a file that go into a bundle, from its end
+	bundlePart = 16 << 20 // per file; a longer log contributes only its tail
 	bundleTime = 10 * time.Second
 )
 
@@ -64,7 +64,8 @@ func (a *app) debugBundle() *cobra.Command {
 	return cmd
 }
 
-// bundle is an archive that is being filled. What cannot be had is in it as the reason why.
+// bundle writes a support archive. An item that cannot be collected is replaced by a file with the
+// error.
 type bundle struct {
 	zip  *gzip.Writer
 	tar  *tar.Writer
@@ -139,11 +140,11 @@ func fetch(ctx context.Context, client *apiclient.Client, address, path string) 
 	return content, errors.Join(err, answer.Body.Close())
 }
 
-// secret finds what a log may hold that opens doors: passwords in addresses, values of what is called a key, a token or a password, and
-// tokens and secrets of webhooks wherever they stand.
+// secretPattern matches credentials in a log: passwords in URLs, the values of fields named like a
+// key, token or password, and API tokens and webhook secrets anywhere.
 var secret = regexp.MustCompile(`(?i)(://[^/\s:@]*:)[^/\s@]+(@)|((?:password|passwd|secret|token|authorization|api[_-]?key)["']?\s*[=:]\s*)(?:bearer\s+)?(?:"[^"]*"|[^\s,;]+)|\b(?:ff|whsec)_[\w+/=]{20,}`)
 
-// log adds the end of a file, without secrets.
+// log adds the tail of a log file, with secrets removed.
 func (b *bundle) log(name, path string) {
 	f, err := os.Open(path)
 	if err != nil {

@@ -76,7 +76,7 @@ independent programs. Any difference exits with 1.`,
 			if f.seed == 0 {
 				f.seed = rand.Uint64()
 			}
-			dir, cleanUp, err := f.directory(a.forgetCluster)
+			dir, cleanUp, err := f.directory(func(dir string) { a.forgetCluster(dir) })
 			if err != nil {
 				return err
 			}
@@ -108,13 +108,13 @@ independent programs. Any difference exits with 1.`,
 	flags.StringVar(&f.kill, "kill", "leader", "demo: process to kill: leader, follower, worker, freeze (suspend a worker past its lease), random or none")
 	flags.IntVar(&f.rounds, "rounds", 1, "demo: number of times to run the jobs")
 	userinput.CountVar(flags, &f.seed, "seed", 0, "omit the flag for a random seed", "random seed of --chaos and --demo (default: random, and printed)")
-	userinput.LastingVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "omit the flag for the default of 2s", "demo: how long a worker's leases last without a heartbeat")
+	userinput.PositiveDurationVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "omit the flag for the default of 2s", "demo: how long a worker's leases last without a heartbeat")
 	cmd.AddCommand(a.devWorker())
 	return cmd
 }
 
-// directory returns where the data goes, and what to do about it at the end: a temporary folder is
-// removed unless something failed.
+// directory returns the data directory, and a function to call on exit. That function removes a
+// temporary directory, unless --keep is set or the command failed.
 func (f devFlags) directory(beforeRemoval func(dir string)) (dir string, cleanUp func(error) error, err error) {
 	keep := func(error) error { return nil }
 	if f.data != "" {
@@ -135,7 +135,7 @@ func (f devFlags) directory(beforeRemoval func(dir string)) (dir string, cleanUp
 	}, nil
 }
 
-// checkAddresses looks at --api and --raft.
+// checkAddresses validates --api and --raft.
 func (f devFlags) checkAddresses() error {
 	for flag, address := range map[string]string{"--api": f.api, "--raft": f.raft} {
 		if address == "" {
@@ -151,7 +151,7 @@ func (f devFlags) checkAddresses() error {
 	return nil
 }
 
-// loopback is where a developer's receivers of webhooks are.
+// loopback lists the networks that a development cluster may deliver webhooks to.
 var loopback = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 
 // devEmbedded runs one node in this process.
@@ -172,7 +172,7 @@ func (a *app) devEmbedded(ctx context.Context, f devFlags, dir string) error {
 	if err != nil {
 		return err
 	}
-	config := cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger, Version: buildVersion(), WebhookAllow: loopback}
+	config := cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger, Version: a.Version, WebhookAllow: loopback}
 	stopSample := func() {}
 	defer func() { stopSample() }()
 	return runNode(ctx, config, func() {
@@ -216,7 +216,7 @@ func (a *app) devCluster(ctx context.Context, f devFlags, dir string) error {
 			return stop()
 		case <-ticker.C:
 		}
-		for _, node := range c.Nodes { // killing one is what people do with this: say so and go on
+		for _, node := range c.Nodes { // users kill nodes to try failover: report it and keep running
 			if !node.Process.Running() && !seen[node.ID] {
 				seen[node.ID] = true
 				fmt.Fprintf(a.err, "node %s exited; restart it with: %s\n", node.ID, strings.Join(c.Command(node), " "))
@@ -225,8 +225,8 @@ func (a *app) devCluster(ctx context.Context, f devFlags, dir string) error {
 	}
 }
 
-// firstCommand prints what to try next. At the default address no other is needed: that node knows the
-// leader.
+// printNextSteps prints the dashboard's URL and commands to try. At the default address these need
+// no FANFOLD_ADDR, because that node knows the leader.
 func (a *app) firstCommand(addresses []string, open bool) {
 	prefix := ""
 	if addresses[0] != defaultAddress {
@@ -242,7 +242,7 @@ func (a *app) firstCommand(addresses []string, open bool) {
 		prefix, commandName(), prefix)
 }
 
-// commandName is how the user has started this program.
+// commandName returns the command with which the user started this binary.
 func commandName() string {
 	if path, err := os.Executable(); err == nil && strings.Contains(path, "go-build") {
 		return "go run ./cmd/fanfold"

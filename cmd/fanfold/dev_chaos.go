@@ -65,7 +65,7 @@ func (a *app) devChaos(ctx context.Context, f devFlags, dir string) error {
 	}
 	report, err := sandbox.Run(ctx, sandbox.Config{
 		Dir: dir, Addresses: addresses, Command: []string{executable, "chaos"}, Seed: f.seed,
-		Note: func(format string, args ...any) { fmt.Fprintf(a.err, format+"\n", args...) },
+		Note: a.note,
 		Ready: func(api []string) {
 			fmt.Fprintf(a.out, "%d nodes are running under faults with seed %d; their data and logs are in %s\n", f.nodes, f.seed, dir)
 			fmt.Fprintf(a.out, "Start your workers and clients with:\n  FANFOLD_ADDR=%s\n", strings.Join(api, ","))

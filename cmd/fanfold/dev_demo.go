@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
 )
 
-// devDemo runs the demo.
+// devDemo validates the demo's flags and runs it.
 func (a *app) devDemo(ctx context.Context, f devFlags, dir string, args []string) error {
 	victim := demo.Victim(f.kill)
 	if err := victim.Check(); err != nil {
@@ -35,7 +35,7 @@ func (a *app) devDemo(ctx context.Context, f devFlags, dir string, args []string
 	}
 	var open func(string)
 	if f.open {
-		open = a.openBrowser
+		open = func(url string) { a.openBrowser(url) }
 	}
 	return demo.Run(ctx, progress.New(a.out), demo.Config{
 		Path: path, Dir: dir, Nodes: f.nodes, Workers: f.workers, Kill: victim, Rounds: f.rounds, Seed: f.seed,
@@ -43,7 +43,7 @@ func (a *app) devDemo(ctx context.Context, f devFlags, dir string, args []string
 	})
 }
 
-// demoPath is the folder given, or Go's own source tree.
+// DemoPath returns the directory in args or, if there is none, the Go source tree.
 func demoPath(ctx context.Context, args []string) (string, error) {
 	if len(args) == 1 {
 		return args[0], nil

@@ -7,7 +7,8 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/sample"
 )
 
-// startSample runs the sample workload if --sample asks for it. stop ends it, and waits for that.
+// startSample starts the sample workload if --sample is set. stop cancels the workload and waits
+// for it to return.
 func (a *app) startSample(ctx context.Context, f devFlags, addresses []string) (stop func()) {
 	if !f.sample {
 		return func() {}

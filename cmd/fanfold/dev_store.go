@@ -11,15 +11,15 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// forgetWithin is how long the end of a temporary cluster waits for the store.
+// forgetTimeout limits how long the shutdown of a temporary cluster waits for the data store.
 const forgetWithin = 10 * time.Second
 
-// forgetCluster tells the store that the cluster in a folder is about to be removed. The files of its jobs would stay for ever, since no other
-// cluster may say that these are gone.
+// forgetCluster tells the data store that the cluster in dir is about to be deleted. Its job files
+// would otherwise stay forever, because no other cluster may release them.
 func (a *app) forgetCluster(dir string) {
 	ctx, cancel := context.WithTimeout(context.Background(), forgetWithin)
 	defer cancel()
-	for _, node := range []string{".", "n1"} { // the only one, or the first of several
+	for _, node := range []string{".", "n1"} { // a single node, or the first of several
 		var identity struct{ Cluster string }
 		doc, err := os.ReadFile(filepath.Join(dir, node, "node.json"))
 		if err != nil || json.Unmarshal(doc, &identity) != nil {

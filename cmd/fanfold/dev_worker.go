@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/demo"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/docs/examples/invertedindex"
@@ -14,7 +15,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// devWorker is a worker process of the demo.
+// devWorkerCmd is a worker process of the demo.
 func (a *app) devWorker() *cobra.Command {
 	var name, level string
 	var slots int
@@ -47,7 +48,7 @@ func (a *app) devWorker() *cobra.Command {
 				Name: name, Queues: map[string]int{"default": slots}, LeaseTTL: ttl, Logger: logger,
 			})
 			worker.Register(demo.Tasks(pause)...)
-			worker.Register( // the examples of folds
+			worker.Register( // the fold examples
 				wordcount.Plan, wordcount.Count.Bind(paused(pause, wordcount.CountSplit)), wordcount.Merge,
 				invertedindex.List, invertedindex.Plan,
 				invertedindex.Parse.Bind(paused(pause, invertedindex.IndexSplit)), invertedindex.Merge,
@@ -58,25 +59,23 @@ func (a *app) devWorker() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&name, "name", "", "worker name (default: host name and process ID)")
 	userinput.CountVar(flags, &slots, "slots", 2, "omit the flag for the default", "number of tasks to run concurrently")
-	userinput.LastingVar(flags, &ttl, "lease-ttl", 15*time.Second, "omit the flag for the default of 15s", "how long the worker's leases last without a heartbeat")
-	userinput.SpanVar(flags, &pause, "pause", 0, "delay after each split of a map")
+	userinput.PositiveDurationVar(flags, &ttl, "lease-ttl", 15*time.Second, "omit the flag for the default of 15s", "how long the worker's leases last without a heartbeat")
+	userinput.DurationVar(flags, &pause, "pause", 0, "delay after each split of a map")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
 	_ = flags.MarkHidden(child.ParentFlag)
 	return cmd
 }
 
-// paused makes a task slower, so that it can be watched on a small folder.
+// withPause adds a delay after each call of fn, so that the demo can be watched on a small
+// directory.
 func paused[In, Out any](pause time.Duration, fn sdk.Func[In, Out]) sdk.Func[In, Out] {
 	if pause <= 0 {
 		return fn
 	}
 	return func(ctx context.Context, in In) (Out, error) {
 		out, err := fn(ctx, in)
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		_ = apiclient.Sleep(ctx, pause) // the result stands even if ctx ends
 		return out, err
 	}
 }

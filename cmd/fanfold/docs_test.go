@@ -82,8 +82,7 @@ func TestDocs_CommandsAndFlagsExist(t *testing.T) {
 		}
 		pages = append(pages, found...)
 	}
-	var a app
-	root, flags := a.root(), 0
+	root, flags := newRoot(nil, nil, nil), 0
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		if err != nil {

@@ -23,23 +23,28 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/certs"
 )
 
-// finding is what a look has found.
+// Finding is the result of one check of `fanfold doctor`.
 type finding struct {
 	About  string `json:"about"`
-	Result string `json:"result"` // ok, warn, bad
+	Result string `json:"result"` // Pass, Warn or Fail
 	Says   string `json:"says"`
-	Next   string `json:"next,omitempty"` // what to do
+	Next   string `json:"next,omitempty"` // suggested action
 }
 
+// The results of a check.
 const (
-	fine, doubtful, bad = "ok", "warn", "bad"
+	fine     = "ok"
+	doubtful = "warn"
+	bad      = "bad"
+)
 
+const (
 	doctorPatience = 5 * time.Second
-	syncSlow       = 20 * time.Millisecond // of a write that is on the disk when it returns
+	syncSlow       = 20 * time.Millisecond // the p95 fsync latency that causes a warning
 	syncTries      = 40
 	filesFew       = 8192
 	expiresSoon    = 30 * 24 * time.Hour
-	diskLittle     = 10 // per cent
+	diskLittle     = 10
 )
 
 func (a *app) doctor() *cobra.Command {
@@ -57,7 +62,7 @@ and replication lag. Also checks this machine's fsync latency, free disk space a
 					rows.Add(f.Result, f.About, f.Says, output.Dash(f.Next))
 				}
 			})
-			if ailing := slices.ContainsFunc(all, func(f finding) bool { return f.Result == bad }); err == nil && ailing {
+			if failed := slices.ContainsFunc(all, func(f finding) bool { return f.Result == bad }); err == nil && failed {
 				return exit.With(exit.Failure, "", errors.New("one or more checks failed"))
 			}
 			return err
@@ -91,7 +96,7 @@ func examineCertificate(about string, cert *x509.Certificate) finding {
 	return f
 }
 
-// examineCertificateOf looks at the one that a node shows.
+// checkNodeCertificate checks the certificate that the node at address presents.
 func examineCertificateOf(ctx context.Context, dir, address string) finding {
 	about := "certificate of " + address
 	ctx, cancel := context.WithTimeout(ctx, doctorPatience)
@@ -113,7 +118,8 @@ func examineCertificateOf(ctx context.Context, dir, address string) finding {
 	return examineCertificate(about, secured.ConnectionState().PeerCertificates[0])
 }
 
-// examineStatus leaves out the members in foreign, which belong to another cluster.
+// checkStatus checks the leader, members and versions. It skips the members in foreign, which
+// belong to another cluster.
 func examineStatus(s *apiv1.ClusterStatusResponse, foreign []string) (all []finding) {
 	all = examineIntake(s)
 	if s.GetLeaderId() == "" {
@@ -164,7 +170,7 @@ func examineMachine(data string) []finding {
 	return all
 }
 
-// examineDisk writes as the log does, and says how long the slowest of most writes took.
+// checkFsync measures the latency of small synchronous appends, like those of the Raft log.
 func examineDisk(dir string) finding {
 	about := "fsync in " + dir
 	took, err := syncTimes(dir)
@@ -172,9 +178,9 @@ func examineDisk(dir string) finding {
 		return finding{about, bad, err.Error(), "set --data to a node's data directory"}
 	}
 	slices.Sort(took)
-	half, most := took[len(took)/2], took[len(took)*95/100]
-	f := finding{about, fine, fmt.Sprintf("median %v, p95 %v", half.Round(10*time.Microsecond), most.Round(10*time.Microsecond)), ""}
-	if most > syncSlow {
+	median, p95 := took[len(took)/2], took[len(took)*95/100]
+	f := finding{about, fine, fmt.Sprintf("median %v, p95 %v", median.Round(10*time.Microsecond), p95.Round(10*time.Microsecond)), ""}
+	if p95 > syncSlow {
 		f.Result, f.Next = doubtful, "every write waits for an fsync: use a faster or dedicated disk"
 	}
 	return f

@@ -11,11 +11,11 @@ import (
 const (
 	// An internal error is reported for as long as a failed job is kept by default.
 	internalErrorsAge = 7 * 24 * time.Hour
-	// A release loop turns many times a second, so an older one is over.
+	// A release loop repeats many times a second, so an older report means that it has ended.
 	releasesAge = 10 * time.Minute
 )
 
-// incidentTexts say, by action, what has happened to the subject of an internal error.
+// incidentTexts describes, for each action, what happened to the subject of an internal error.
 var incidentTexts = map[string]string{
 	"quarantined": "%s was quarantined",
 	"rejected":    "a command for %s was rejected",
@@ -25,7 +25,7 @@ var incidentTexts = map[string]string{
 	"recounted":   "the jobs of %s were recounted",
 }
 
-// examineIncidents reports recent internal errors, and tasks that are released again and again.
+// CheckIncidents reports recent internal errors, and tasks that are released repeatedly.
 func examineIncidents(s *apiv1.ClusterStatusResponse) (all []finding) {
 	now := time.UnixMilli(cmp.Or(s.GetWallMs(), s.GetNowMs()))
 	for _, e := range s.GetInternalErrors() {

@@ -29,7 +29,7 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 	var newest *apiv1.ClusterStatusResponse
 	for i, p := range nodesOf(survey) {
 		found := examineProbe(p)
-		if i >= len(survey.Given) && found.Result == bad { // the other members do reach it
+		if i >= len(survey.Given) && found.Result == bad { // unreachable only from this machine
 			found.Result = doubtful
 		}
 		all = slices.Concat(all, []finding{found}, examineFounders(p.Status), examineStateChecks(p.Status), examineNodeDisk(p.Status))
@@ -54,7 +54,8 @@ func (a *app) examineCluster(ctx context.Context) []finding {
 	return append(all, examineQueues(ctx, client)...)
 }
 
-// nodesOf returns the probes of the given addresses, and then those of the other running members.
+// nodeProbes returns the probes of the given addresses, followed by those of the other running
+// members.
 func nodesOf(s apiclient.Survey) []apiclient.Probe {
 	all := slices.Clone(s.Given)
 	for _, m := range s.Members {
@@ -73,7 +74,8 @@ func examineIdentities(s apiclient.Survey) (all []finding, foreign []string) {
 	for _, m := range s.Members {
 		about := "member " + m.Node.GetId()
 		if why := s.Foreign(m); why != "" {
-			all, foreign = append(all, finding{about, bad, why, twoClustersAdvice}), append(foreign, m.Node.GetId())
+			all = append(all, finding{about, bad, why, twoClustersAdvice})
+			foreign = append(foreign, m.Node.GetId())
 		} else if id := m.Advertised.GetClusterId(); id != "" && id != s.Cluster {
 			all = append(all, finding{about, bad,
 				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s", m.Node.GetApiAddress(), apiclient.Describe(m.Advertised)),
@@ -91,7 +93,7 @@ func examineFounders(s *apiv1.ClusterStatusResponse) []finding {
 		"start those nodes; if the cluster has run before, they may have its data"}}
 }
 
-// examineProbe says which part of the way to a node does not work.
+// checkProbe reports whether a node responded and, if not, the likely cause.
 func examineProbe(p apiclient.Probe) finding {
 	about := "node " + p.Address
 	if p.Err == nil {

@@ -22,7 +22,7 @@ func examineQueues(ctx context.Context, client *apiclient.Client) []finding {
 	const stale = apiv1.Consistency_CONSISTENCY_STALE
 	namespaces, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListNamespaces, &apiv1.ListNamespacesRequest{Consistency: stale})
 	if err != nil {
-		return nil // the checks of the nodes say why, or the token may not read
+		return nil // the node checks report the cause, or the token has no read access
 	}
 	var unserved, stuck []string
 	for _, namespace := range namespaces.GetNamespaces() {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// encodedNote says that a value was encoded by its program; "" when it is in the clear. What encodes values
-// is a codec of the SDK, whose keys this tool does not have.
+// encodedNote describes a value that an SDK codec has encoded, or returns "" for a plain value. The
+// command line does not have the codec's keys.
 func encodedNote(doc []byte) string {
 	i := bytes.Index(doc, []byte(`{"$encoded":`))
 	if i < 0 {

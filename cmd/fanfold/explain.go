@@ -16,8 +16,8 @@ import (
 func (a *app) explain() *cobra.Command {
 	var step string
 	var shard shardFlag
-	cmd := a.onJob("explain ID", "Explain why a job or task has not finished", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		request := &apiv1.ExplainTaskRequest{Id: id, Namespace: f.namespace, Step: step}
+	cmd := a.onJob("explain ID", "Explain why a job or task has not finished", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		request := &apiv1.ExplainTaskRequest{Id: id, Namespace: namespace, Step: step}
 		request.Shard = shard.shard
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ExplainTask, request)
 		if err != nil {
@@ -44,18 +44,11 @@ func explainTable(rows *output.Rows, answer *apiv1.ExplainTaskResponse) {
 		now = time.UnixMilli(answer.GetNowMs())
 	}
 	for _, r := range answer.GetReasons() {
-		rows.Add(r.GetCode(), until(r.GetUntilMs(), now), reasonText(r, now))
+		rows.Add(r.GetCode(), output.Until(r.GetUntilMs(), now), reasonText(r, now))
 	}
 }
 
-func until(ms int64, now time.Time) string {
-	if ms == 0 {
-		return "-"
-	}
-	return "in " + output.Duration(time.UnixMilli(ms).Sub(now))
-}
-
-// reasonText is the sentence, with what the columns do not hold.
+// reasonText returns the text of a reason, with the details that have no column.
 func reasonText(r *apiv1.Reason, now time.Time) string {
 	text := r.GetText()
 	if r.GetSinceMs() > 0 {
@@ -70,7 +63,7 @@ func reasonText(r *apiv1.Reason, now time.Time) string {
 	return text
 }
 
-// progressText is what a worker said of an attempt.
+// progressText formats the progress that a worker has reported for an attempt.
 func progressText(p *apiv1.Progress) string {
 	text := fmt.Sprint(p.GetDone())
 	if p.GetTotal() > 0 {

@@ -14,11 +14,12 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// fileMax is above what any file may hold: the largest value has 64 MiB, and twice as many in UTF-16.
+// maxFileBytes exceeds the size of any valid input file: the largest value is 64 MiB, or twice that
+// in UTF-16.
 const fileMax = 256 << 20
 
-// readFile reads a file, or standard input for "-". limit names the limit of its contents, which a
-// file of more than fileMax bytes exceeds in any encoding.
+// ReadFile reads a file, or standard input for "-". limit describes the size limit of the contents,
+// for the error about a file over maxFileBytes.
 func (a *app) readFile(name, limit string) ([]byte, error) {
 	tooLarge := func(size string) error {
 		return exit.With(exit.Usage, "nothing was stored", fmt.Errorf("%s is %s bytes; %s", fileName(name), size, limit))
@@ -42,6 +43,7 @@ func (a *app) readFile(name, limit string) ([]byte, error) {
 	return raw, exit.With(exit.Usage, "", err)
 }
 
+// FileName returns the name of an input file for use in messages.
 func fileName(name string) string {
 	if name == "-" {
 		return "standard input"
@@ -57,7 +59,8 @@ func (a *app) readGraphFile(name string) (*dag.Graph, error) {
 	}
 	text, err := userinput.Text(raw)
 	var graph *dag.Graph
-	switch text = bytes.TrimSpace(text); {
+	text = bytes.TrimSpace(text)
+	switch {
 	case err != nil:
 	case len(text) == 0:
 		err = errors.New("line 1, column 1: the input is empty; expected a graph as JSON, or as text such as `greet: hello:task`")
@@ -76,7 +79,7 @@ func (a *app) readGraphFile(name string) (*dag.Graph, error) {
 	return graph, nil
 }
 
-// readInput reads the value of -i: a JSON document, @FILE, or - for standard input.
+// ReadInput reads the value of -i: a JSON document, @FILE, or - for standard input.
 func (a *app) readInput(text string) ([]byte, error) {
 	name, ok := strings.CutPrefix(text, "@")
 	if !ok && text != "-" {

@@ -4,7 +4,8 @@ package main
 
 import "syscall"
 
-// openFilesLimit is how many files a process of this user may have open. Go raises it to the hard one for itself.
+// OpenFilesLimit returns this process's limit on open files, and whether it is known. The Go
+// runtime has already raised it to the hard limit.
 func openFilesLimit() (uint64, bool) {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {

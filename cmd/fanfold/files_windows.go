@@ -1,3 +1,4 @@
 package main
 
+// OpenFilesLimit reports that the limit on open files is unknown.
 func openFilesLimit() (uint64, bool) { return 0, false }

@@ -28,8 +28,7 @@ func TestFlags_ASpanOfTimeHasOneSpelling(t *testing.T) {
 			}
 		}
 	}
-	var a app
-	check(a.root())
+	check(newRoot(nil, nil, nil))
 	if spans < 15 {
 		t.Errorf("only %d flags are spans of time", spans)
 	}

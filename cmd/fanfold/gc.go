@@ -9,18 +9,21 @@ import (
 )
 
 const (
-	heapRoom   = 128 << 20 // bytes that a node's heap may fill before a collection, however little of them lives
-	heapGrowth = 30        // percent of what lives that it may add at least
-	maxGrowth  = 400       // percent of what lives that it may add at most
+	heapRoom   = 128 << 20 // heap size that may be reached before a collection, however little is live
+	heapGrowth = 30        // minimum growth between collections, in percent of the live heap
+	maxGrowth  = 400       // maximum growth
 
-	// profileEvery is after how many bytes an allocation is noted for a profile of the heap. Go's own rate costs a hundredth of a node's time.
+	// memProfileRate is the number of allocated bytes per heap profile sample. Go's default rate
+	// costs 1% of a node's CPU time.
 	profileEvery = 8 << 20
 )
 
-// tuneGC sets the collector for a node, and again after each collection, unless GOGC says otherwise. GOMEMLIMIT holds beside it.
+// tuneGC adapts the GC percentage to the live heap, now and after each collection, unless GOGC is
+// set. GOMEMLIMIT still applies.
 //
-// One percentage for all is wrong at both ends. Where little lives, it lets the heap grow over memory that was never touched, and the first
-// touch costs more than a collection; where much lives, it takes much more, or comes to a limit and collects all the time
+// A fixed percentage is wrong at both extremes. With a small live heap, it lets the heap grow into
+// untouched memory, whose page faults cost more than a collection. With a large one, it uses much
+// more memory, or reaches a limit and collects continuously
 // (docs/decisions/0040-the-process-of-a-node.md).
 func tuneGC() {
 	if !strings.Contains(os.Getenv("GODEBUG"), "memprofilerate") {
@@ -31,19 +34,19 @@ func tuneGC() {
 	}
 }
 
-// followLive sets when the next collection is due, where percent is what was set before, and comes again after it: Go has no other
-// call for "collected" than the clean-up of an object that nobody has.
+// adjustGC sets the GC percentage, whose previous value is percent, and arranges to run again after
+// the next collection. Go has no hook for that other than the cleanup of an unreachable object.
 func followLive(percent int) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
 	if next := gcPercent(live[0].Value.Uint64()); next != percent {
-		debug.SetGCPercent(next) // stops everything for a moment
+		debug.SetGCPercent(next) // briefly stops the world
 		percent = next
 	}
-	runtime.AddCleanup(new([16]byte), followLive, percent) // smaller ones share their place with others that may live on
+	runtime.AddCleanup(new([16]byte), followLive, percent) // A smaller object could share its allocation with live objects.
 }
 
-// gcPercent is GOGC for a heap of which so many bytes live.
+// gcPercent returns the GOGC value for a live heap of the given size in bytes.
 func gcPercent(live uint64) int {
 	l := int(max(live, 1<<20))
 	return min(maxGrowth, max(heapGrowth, (heapRoom-l)*100/l))

@@ -1,27 +1,10 @@
 package main
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 )
-
-// helpGroups are the sections of `fanfold --help` and of the command reference. Commands that are
-// in none of them are listed last.
-var helpGroups = []struct {
-	title    string
-	commands []string
-}{
-	{"Run", []string{"dev", "server", "worker", "map", "mapreduce", "config"}},
-	{"Jobs", []string{"submit", "job", "explain", "dead", "signal", "batch", "workflow"}},
-	{"Queues and schedules", []string{"queue", "limit", "schedule", "webhook"}},
-	{"Cluster", []string{
-		"cluster", "top", "doctor", "backup", "restore", "namespace", "token", "tls", "audit",
-		"context", "debug",
-	}},
-	{"Testing", []string{"bench", "chaos"}},
-}
 
 // usageTemplate differs from cobra's in two ways. It wraps flag descriptions, and it does not list
 // the aliases of top-level commands, which are mechanical plurals such as "devs".
@@ -60,18 +43,13 @@ Global flags:
 Run "{{.CommandPath}} COMMAND --help" for details about a command.{{end}}
 `
 
-// describe adds the groups, the examples and the layout of --help to a complete command tree.
-func describe(root *cobra.Command) {
-	root.SetUsageTemplate(usageTemplate)
-	for _, g := range helpGroups {
-		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
-		for _, cmd := range root.Commands() {
-			if slices.Contains(g.commands, cmd.Name()) {
-				cmd.GroupID = g.title
-			}
-		}
+// addSection adds commands to root under a heading of --help. Commands in no section come last.
+func addSection(root *cobra.Command, title string, commands []*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+		root.AddCommand(cmd)
 	}
-	addExamples(root)
 }
 
 func addExamples(cmd *cobra.Command) {

@@ -27,7 +27,7 @@ var (
 
 func TestHelp_EveryCommandHasAValidExample(t *testing.T) {
 	var paths []string
-	for _, cmd := range listed(new(app).root()) {
+	for _, cmd := range listed(newRoot(nil, nil, nil)) {
 		path := cmd.CommandPath()
 		paths = append(paths, path)
 		if n := len(cmd.Short); n == 0 || n > 80 {
@@ -42,7 +42,7 @@ func TestHelp_EveryCommandHasAValidExample(t *testing.T) {
 			for i := range words {
 				words[i] = strings.Trim(words[i], "'")
 			}
-			found, args, err := new(app).root().Find(words)
+			found, args, err := newRoot(nil, nil, nil).Find(words)
 			if err == nil {
 				err = found.ParseFlags(args)
 			}
@@ -68,12 +68,12 @@ func TestHelp_EveryCommandHasAValidExample(t *testing.T) {
 
 func TestHelp_CommandsAreGrouped(t *testing.T) {
 	var ungrouped []string
-	for _, cmd := range new(app).root().Commands() {
+	for _, cmd := range newRoot(nil, nil, nil).Commands() {
 		if cmd.GroupID == "" && cmd.IsAvailableCommand() {
 			ungrouped = append(ungrouped, cmd.Name())
 		}
 	}
 	if want := []string{"exit-codes", "version"}; !slices.Equal(ungrouped, want) {
-		t.Errorf("commands in no group of helpGroups: %v, want %v", ungrouped, want)
+		t.Errorf("commands in no section of --help: %v, want %v", ungrouped, want)
 	}
 }

@@ -11,23 +11,23 @@ func (a *app) job() *cobra.Command {
 		a.jobStart(), a.jobRetryNow(), a.jobPause(), a.jobHold(), a.jobResume(), a.jobSet(), a.jobChange(), a.jobBind(), a.jobCancel(), a.jobRetry(), a.jobFork(), a.jobPurge())
 }
 
-// jobFlags are what most job commands take.
-type jobFlags struct{ namespace string }
-
-// onJob makes a command that takes one job id, or the beginning of one.
-func (a *app) onJob(use, short string, do func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error) *cobra.Command {
-	return a.onID(use, short, a.completeJob(), func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		id, err := jobID(cmd.Context(), client, f.namespace, id)
+// onJob returns a command whose argument is a job ID or a unique prefix of one.
+func (a *app) onJob(use, short string, do nameAction) *cobra.Command {
+	return a.onID(use, short, a.completeJob(), func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		id, err := jobID(cmd.Context(), client, namespace, id)
 		if err != nil {
 			return err
 		}
-		return do(cmd, client, f, id)
+		return do(cmd, client, namespace, id)
 	})
 }
 
-// onID makes a command that takes one id of any kind.
-func (a *app) onID(use, short string, complete completion, do func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error) *cobra.Command {
-	var f jobFlags
+// nameAction runs a command on one object, given its namespace and its ID or name.
+type nameAction = func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error
+
+// OnName returns a command with --namespace whose one argument is the ID or name of an object.
+func (a *app) onID(use, short string, complete completion, do nameAction) *cobra.Command {
+	var namespace string
 	cmd := &cobra.Command{
 		Use: use, Short: short, Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -35,10 +35,10 @@ func (a *app) onID(use, short string, complete completion, do func(cmd *cobra.Co
 			if err != nil {
 				return err
 			}
-			return do(cmd, client, f, args[0])
+			return do(cmd, client, namespace, args[0])
 		},
 		ValidArgsFunction: complete,
 	}
-	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &namespace)
 	return cmd
 }

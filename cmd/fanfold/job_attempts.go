@@ -19,22 +19,20 @@ func (a *app) jobAttempts() *cobra.Command {
 	var request apiv1.ListAttemptsRequest
 	var shard shardFlag
 	var stacks bool
-	cmd := a.onJob("attempts ID", "List a job's task attempts, with worker, timing and outcome", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		request.Id, request.Namespace = id, f.namespace
+	cmd := a.onJob("attempts ID", "List a job's task attempts, with worker, timing and outcome", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		request.Id, request.Namespace = id, namespace
 		request.Shard = shard.shard
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAttempts, &request)
 		if err != nil {
 			return err
 		}
-		if token := answer.GetNextPageToken(); token != "" {
-			fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-		}
+		a.noteNextPage(answer.GetNextPageToken())
 		err = a.printer().Message(answer, func(rows *output.Rows) {
 			rows.Add("STEP", "SHARD", "ROUND", "ATTEMPT", "STATE", "WORKER", "STARTED", "DURATION", "ERROR")
 			for _, t := range answer.GetAttempts() {
 				took, text := "-", "-"
 				if t.GetEndedMs() > 0 {
-					took = output.Duration(time.Duration(t.GetEndedMs()-t.GetBeganMs()) * time.Millisecond)
+					took = output.Millis(t.GetEndedMs() - t.GetBeganMs())
 				}
 				if t.GetErrorType() != "" {
 					text = t.GetErrorType() + ": " + t.GetErrorMessage()
@@ -44,7 +42,7 @@ func (a *app) jobAttempts() *cobra.Command {
 			}
 		})
 		for _, t := range answer.GetAttempts() {
-			if stacks && t.GetErrorStack() != "" && a.printer().Format.ForPeople() {
+			if stacks && t.GetErrorStack() != "" && a.printer().Format.IsTable() {
 				fmt.Fprintf(a.out, "\n%s attempt %d:\n%s\n", glance.Task(t.GetStep(), t.GetShard()), t.GetNumber(), output.Plain(strings.TrimSpace(t.GetErrorStack())))
 			}
 		}

@@ -13,9 +13,9 @@ import (
 
 func (a *app) jobCancel() *cobra.Command {
 	var reason string
-	cmd := a.onJob("cancel ID", "Cancel a job", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	cmd := a.onJob("cancel ID", "Cancel a job", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelJob,
-			&apiv1.CancelJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
+			&apiv1.CancelJobRequest{Id: id, Namespace: namespace, Reason: reason})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the job")
@@ -23,14 +23,14 @@ func (a *app) jobCancel() *cobra.Command {
 }
 
 func (a *app) jobPurge() *cobra.Command {
-	return a.onJob("purge ID", "Delete a finished job and its results", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	return a.onJob("purge ID", "Delete a finished job and its results", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeJob,
-			&apiv1.PurgeJobRequest{Id: id, Namespace: f.namespace})
+			&apiv1.PurgeJobRequest{Id: id, Namespace: namespace})
 		return a.done(err, "job %s deleted", id)
 	})
 }
 
-// errNotEnded says that a job has no result yet.
+// errNotFinished returns the error for a job that has no result yet.
 func errNotEnded(job *apiv1.JobStatus) error {
 	return fmt.Errorf("job %s is %s and has no result yet", job.GetId(), glance.State(job))
 }

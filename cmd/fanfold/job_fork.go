@@ -20,8 +20,9 @@ func (a *app) jobFork() *cobra.Command {
 	var input string
 	var results []string
 	var dryRun bool
-	cmd := a.onJob("fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		request.Id, request.Namespace, request.NewId = id, f.namespace, ulid.Make().String()
+	cmd := a.onJob("fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		request.Id, request.Namespace = id, namespace
+		request.NewId = ulid.Make().String()
 		if cmd.Flags().Changed("input") {
 			doc, err := a.readInput(input)
 			if err != nil {
@@ -42,7 +43,7 @@ func (a *app) jobFork() *cobra.Command {
 		}
 		if dryRun {
 			fork := &apiv1.ForkPreview{From: request.From, Input: request.Input, Results: request.Results}
-			return a.previewRerun(cmd.Context(), client, &apiv1.PreviewRerunRequest{Id: id, Namespace: f.namespace, Fork: fork})
+			return a.previewRerun(cmd.Context(), client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, Fork: fork})
 		}
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, &request)
 		if err != nil {
@@ -66,7 +67,7 @@ each step as KEEP, SKIP or RUN.`
 
 func (a *app) jobChange() *cobra.Command {
 	var input, step string
-	cmd := a.onJob("change ID -i JSON|@FILE|-", "Change the input of an unfinished job or of a waiting task", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	cmd := a.onJob("change ID -i JSON|@FILE|-", "Change the input of an unfinished job or of a waiting task", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		if !cmd.Flags().Changed("input") {
 			return exit.Usagef("-i is required: it sets the new input")
 		}
@@ -74,12 +75,12 @@ func (a *app) jobChange() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		value, err := a.upload(cmd.Context(), client, f.namespace, doc)
+		value, err := a.upload(cmd.Context(), client, namespace, doc)
 		if err != nil {
 			return err
 		}
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeInput,
-			&apiv1.ChangeInputRequest{Id: id, Namespace: f.namespace, Step: step, Input: value})
+			&apiv1.ChangeInputRequest{Id: id, Namespace: namespace, Step: step, Input: value})
 		return a.done(err, "job %s is %s; tasks that start from now on get the new input", id, answer.GetState())
 	})
 	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin")
@@ -89,8 +90,8 @@ func (a *app) jobChange() *cobra.Command {
 
 func (a *app) jobView() *cobra.Command {
 	var name string
-	cmd := a.onJob("view ID", "Print the views (queryable state) that a job has published", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListShown, &apiv1.ListShownRequest{Id: id, Namespace: f.namespace, Name: name})
+	cmd := a.onJob("view ID", "Print the views (queryable state) that a job has published", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListShown, &apiv1.ListShownRequest{Id: id, Namespace: namespace, Name: name})
 		if err != nil {
 			return err
 		}
@@ -105,7 +106,7 @@ func (a *app) jobView() *cobra.Command {
 	return cmd
 }
 
-// pairs reads flags of the form NAME=VALUE.
+// parsePairs parses the values of a repeatable flag of the form NAME=VALUE.
 func pairs(flag string, given []string) (map[string]string, error) {
 	if len(given) == 0 {
 		return nil, nil

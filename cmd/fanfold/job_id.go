@@ -12,14 +12,16 @@ import (
 
 const (
 	idLength = 26
-	// idLeast is how much of an id has to be given: the first letters are the time, and all jobs of some minutes share fewer.
+	// minIDPrefix is the shortest accepted prefix of an ID. An ID begins with its time, so all jobs
+	// created within minutes share a shorter one.
 	idLeast = 8
 )
 
-// jobID completes the beginning of a job's id, when one job's alone begins so. Ids are in the order of the list, so it looks at two.
+// resolveJobID expands a prefix that matches exactly one job. Jobs are listed in ID order, so a
+// page of two is enough to detect an ambiguity.
 func jobID(ctx context.Context, client *apiclient.Client, namespace, id string) (string, error) {
 	if len(id) < idLeast || len(id) >= idLength || id[0] > '7' || strings.Trim(strings.ToUpper(id), "0123456789ABCDEFGHJKMNPQRSTVWXYZ") != "" {
-		return id, nil // a whole one, or none: the API says what is wrong with it
+		return id, nil // a full ID, or an invalid one that the API will reject
 	}
 	begin := strings.ToUpper(id)
 	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -29,7 +28,7 @@ func (a *app) jobList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if stale || request.GetText() != "" { // a search is work, which any node can do as well as the leader
+			if stale || request.GetText() != "" { // a search is expensive, and any node can run it
 				request.Consistency = apiv1.Consistency_CONSISTENCY_STALE
 			}
 			if request.Where, err = pairs("where", where); err != nil {
@@ -43,9 +42,7 @@ func (a *app) jobList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-			}
+			a.noteNextPage(answer.GetNextPageToken())
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ID", "WORKFLOW", "STATE", "AGE", "DURATION", "QUEUE", "ACTIVITY")
 				for _, job := range answer.GetJobs() {
@@ -55,16 +52,16 @@ func (a *app) jobList() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &request.Namespace)
 	cmd.Flags().StringVar(&request.State, "state", "", "only jobs in this state (RUNNING, PAUSED, SUCCESS, FAILURE, CANCELED) or with "+
 		"this activity (PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING, COMPENSATING)")
-	userinput.NameVar(cmd.Flags(), &request.Queue, "queue", "", "only jobs with a step in this queue")
-	userinput.NameVar(cmd.Flags(), &request.Task, "task", "", "only jobs with a step that runs this task")
-	userinput.NameVar(cmd.Flags(), &request.Partition, "partition", "", "only jobs with this fairness key")
-	userinput.NameVar(cmd.Flags(), &since, "since", "", "only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
-	userinput.NameVar(cmd.Flags(), &until, "until", "", "only jobs created before this time (same formats as --since)")
+	userinput.NonEmptyVar(cmd.Flags(), &request.Queue, "queue", "", "only jobs with a step in this queue")
+	userinput.NonEmptyVar(cmd.Flags(), &request.Task, "task", "", "only jobs with a step that runs this task")
+	userinput.NonEmptyVar(cmd.Flags(), &request.Partition, "partition", "", "only jobs with this fairness key")
+	userinput.NonEmptyVar(cmd.Flags(), &since, "since", "", "only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NonEmptyVar(cmd.Flags(), &until, "until", "", "only jobs created before this time (same formats as --since)")
 	cmd.Flags().StringVar(&request.Workflow, "workflow", "", "only jobs of this workflow")
-	userinput.NameVar(cmd.Flags(), &request.Text, "text", "", "search for this text in the ID, key, workflow, task "+
+	userinput.NonEmptyVar(cmd.Flags(), &request.Text, "text", "", "search for this text in the ID, key, workflow, task "+
 		"names, errors, headers, schedule, batch and first 128 bytes of input")
 	cmd.Flags().StringArrayVar(&where, "where", nil, "only jobs with this attribute, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringVar(&request.PartOf, "part-of", "", "only child jobs of the job with this ID")
@@ -74,7 +71,7 @@ func (a *app) jobList() *cobra.Command {
 	return cmd
 }
 
-// createdBetween reads --since and --until. It returns nil without either.
+// createdBetween parses --since and --until. It returns nil if neither is set.
 func createdBetween(since, until string) (t *apiv1.JobTime, err error) {
 	if since == "" && until == "" {
 		return nil, nil
@@ -87,7 +84,7 @@ func createdBetween(since, until string) (t *apiv1.JobTime, err error) {
 	return t, err
 }
 
-// activityText says in one line what a job is doing; "" for a job that has finished.
+// activityText describes in one line what a job is doing. It returns "" for a finished job.
 func activityText(a *apiv1.Activity) string {
 	if a == nil {
 		return ""
@@ -99,23 +96,26 @@ func activityText(a *apiv1.Activity) string {
 	return text
 }
 
-// listJobs asks again as long as a search has not gone over all jobs, for the node answers each call soon.
+// listJobs returns one page of jobs. A node answers a text search before it has scanned all jobs,
+// so the call is repeated until the page is full or the scan is complete.
 func listJobs(ctx context.Context, client *apiclient.Client, q *apiv1.ListJobsRequest) (*apiv1.ListJobsResponse, error) {
-	most, all := int(q.GetPageSize()), new(apiv1.ListJobsResponse)
+	limit, all := int(q.GetPageSize()), new(apiv1.ListJobsResponse)
 	for {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, q)
 		if err != nil {
 			return nil, err
 		}
-		answer.Jobs, answer.Searched = append(all.GetJobs(), answer.GetJobs()...), answer.GetSearched()+all.GetSearched()
-		if all = answer; q.GetText() == "" || all.GetNextPageToken() == "" || len(all.GetJobs()) >= most {
+		answer.Jobs = append(all.GetJobs(), answer.GetJobs()...)
+		answer.Searched += all.GetSearched()
+		all = answer
+		if q.GetText() == "" || all.GetNextPageToken() == "" || len(all.GetJobs()) >= limit {
 			return all, nil
 		}
-		q.PageToken, q.PageSize = all.GetNextPageToken(), uint32(most-len(all.GetJobs()))
+		q.PageToken, q.PageSize = all.GetNextPageToken(), uint32(limit-len(all.GetJobs()))
 	}
 }
 
-// took is how long a job ran, or has been running.
+// jobDuration formats how long a job ran, or has been running.
 func took(job *apiv1.JobStatus) string {
 	if job.GetStartsMs() != 0 {
 		return "-"

@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// logWaitMS is how long one call of -f waits for lines.
+// logWaitMS is the long-poll timeout of --follow.
 const logWaitMS = 2000
 
 func (a *app) jobLogs() *cobra.Command {
@@ -24,8 +24,8 @@ func (a *app) jobLogs() *cobra.Command {
 	var follow bool
 	var shard shardFlag
 	var level string
-	cmd := a.onJob("logs ID", "Print the logs of a job's tasks", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		request.Id, request.Namespace = id, f.namespace
+	cmd := a.onJob("logs ID", "Print the logs of a job's tasks", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		request.Id, request.Namespace = id, namespace
 		request.Shard = shard.shard
 		if level != "" {
 			var l slog.Level
@@ -70,7 +70,7 @@ func (a *app) printLogs(ctx context.Context, client *apiclient.Client, request *
 }
 
 func (a *app) printLogLine(e *apiv1.TaskLogEntry) error {
-	if !output.Format(a.format).ForPeople() {
+	if !output.Format(a.format).IsTable() {
 		a.printer().Part()
 		return a.printer().Message(e, nil)
 	}

@@ -17,12 +17,12 @@ const dryRunUsage = "list which steps would be kept and which would run, and cha
 
 func (a *app) jobRetry() *cobra.Command {
 	var dryRun bool
-	cmd := a.onJob("retry ID", "Retry a failed or canceled job from where it stopped", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	cmd := a.onJob("retry ID", "Retry a failed or canceled job from where it stopped", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		if dryRun {
-			return a.previewRerun(cmd.Context(), client, &apiv1.PreviewRerunRequest{Id: id, Namespace: f.namespace})
+			return a.previewRerun(cmd.Context(), client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace})
 		}
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
-			&apiv1.RetryJobRequest{Id: id, Namespace: f.namespace})
+			&apiv1.RetryJobRequest{Id: id, Namespace: namespace})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
 	cmd.Long = `Retries a failed or canceled job under the same ID. --dry-run lists one action for each step:

@@ -14,11 +14,11 @@ import (
 func (a *app) jobSaved() *cobra.Command {
 	var request apiv1.ListSavedRequest
 	var shard shardFlag
-	cmd := a.onJob("saved ID", "Print the checkpoints that an unfinished task has saved", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	cmd := a.onJob("saved ID", "Print the checkpoints that an unfinished task has saved", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		if shard.shard != nil {
 			request.Shard = *shard.shard
 		}
-		request.Id, request.Namespace = id, f.namespace
+		request.Id, request.Namespace = id, namespace
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListSaved, &request)
 		if err != nil {
 			return err
@@ -35,7 +35,7 @@ func (a *app) jobSaved() *cobra.Command {
 	return cmd
 }
 
-// shownMax bounds a value in a table; -o json has it whole.
+// maxCellBytes limits a value in a table. JSON output has the whole value.
 const shownMax = 200
 
 func shown(doc []byte) string {

@@ -17,9 +17,9 @@ import (
 )
 
 func (a *app) jobShow() *cobra.Command {
-	return a.onJob("show ID", "Show a job and its steps", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	return a.onJob("show ID", "Show a job and its steps", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetJob,
-			&apiv1.GetJobRequest{Id: id, Namespace: f.namespace})
+			&apiv1.GetJobRequest{Id: id, Namespace: namespace})
 		if err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func stepOf(job, step string) string {
 	return "step " + step + " of job " + job
 }
 
-// partText says of which job this one is a step, and of which item.
+// parentText names the parent job and step of a child job, and its item if the step is a map.
 func partText(job *apiv1.JobStatus) string {
 	of := stepOf(job.GetPartOf(), job.GetPartStep())
 	if n := job.GetPartItem(); n > 0 {
@@ -111,7 +111,7 @@ func partText(job *apiv1.JobStatus) string {
 	return of
 }
 
-// whatRuns is a step's task, or the signal that it waits for.
+// stepTask returns a step's task, or the signal that it waits for.
 func whatRuns(step *apiv1.StepStatus) string {
 	if step.GetKind() == "signal" {
 		return "signal " + step.GetTask()
@@ -119,7 +119,7 @@ func whatRuns(step *apiv1.StepStatus) string {
 	return step.GetTask()
 }
 
-// undoText says what becomes of the effects of a job that has failed.
+// compensationText describes the compensation of a failed job.
 func undoText(u *apiv1.UndoStatus) string {
 	switch {
 	case u.GetId() == "":
@@ -130,7 +130,8 @@ func undoText(u *apiv1.UndoStatus) string {
 	return u.GetState() + " by job " + u.GetId()
 }
 
-// stepNote says what a person would ask next about a step.
+// stepNote returns the details of a step that have no column: attempt, worker, progress, due time,
+// crashes and error.
 func stepNote(step *apiv1.StepStatus) string {
 	var notes []string
 	if n := begun(step.GetAttempts(), step.GetState()); n > 1 {

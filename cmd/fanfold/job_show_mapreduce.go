@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
@@ -19,7 +18,7 @@ import (
 // partitionsShown is how many of the largest partitions `job show` lists.
 const partitionsShown = 5
 
-// tracker makes the bars of a job.
+// newTracker returns a tracker that computes the progress bars of a job.
 func tracker(client *apiclient.Client, namespace, id string) *progress.Tracker {
 	return &progress.Tracker{
 		Result: func(ctx context.Context, step *apiv1.StepStatus) ([]byte, error) {
@@ -34,7 +33,8 @@ func tracker(client *apiclient.Client, namespace, id string) *progress.Tracker {
 	}
 }
 
-// mapReduceReports leaves out, with a note, what it cannot read: the job's status is still of use.
+// mapReduceReports returns the statistics of a job's map-reduces. It skips, with a note, those that
+// it cannot read, because the job's status is useful without them.
 func (a *app) mapReduceReports(ctx context.Context, client *apiclient.Client, job *apiv1.JobStatus) (reports []mrstats.Report) {
 	result := tracker(client, job.GetNamespace(), job.GetId()).Result
 	for _, m := range mrstats.Find(job) {
@@ -48,8 +48,6 @@ func (a *app) mapReduceReports(ctx context.Context, client *apiclient.Client, jo
 	return reports
 }
 
-func spanText(ms int64) string { return output.Duration(time.Duration(ms) * time.Millisecond) }
-
 func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	rows.Add()
 	rows.Add("map-reduce", r.Name)
@@ -62,7 +60,7 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 		rows.Add("note", "some tasks are not counted: their results are encoded, too many, or from release 0.2")
 	}
 	if len(r.Slowest) > 0 {
-		rows.Add("median split", spanText(r.MedianSplitMS))
+		rows.Add("median split", output.Millis(r.MedianSplitMS))
 	}
 	if r.Skew > 0 && len(r.Partitions) > 1 {
 		rows.Add("skew", fmt.Sprintf("%.2f (the largest of %d partitions over their mean)", r.Skew, len(r.Partitions)))
@@ -84,7 +82,7 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 		rows.Add("SLOWEST SPLIT", "TIME", "SIZE", "RECORDS", "WORKER", "INPUT")
 	}
 	for _, s := range r.Slowest {
-		rows.Add(s.N, spanText(s.TookMS), output.Bytes(s.Counters.BytesRead), s.Counters.RecordsRead, s.Worker, output.Dash(s.Input))
+		rows.Add(s.N, output.Millis(s.TookMS), output.Bytes(s.Counters.BytesRead), s.Counters.RecordsRead, s.Worker, output.Dash(s.Input))
 	}
 	if r.Skew == 0 {
 		return
@@ -95,7 +93,7 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 	for _, p := range largest[:min(len(largest), partitionsShown)] {
 		took := "-"
 		if p.Done {
-			took = spanText(p.TookMS)
+			took = output.Millis(p.TookMS)
 		}
 		rows.Add(p.N, took, output.Bytes(p.Bytes), p.Records, output.Dash(p.Worker))
 	}
@@ -108,5 +106,5 @@ func phaseText(p mrstats.Phase) string {
 	case p.ElapsedMS == 0:
 		return fmt.Sprintf("%s, %d of %d tasks", p.State, p.Done, p.Total)
 	}
-	return fmt.Sprintf("%s, %d of %d tasks in %s", p.State, p.Done, p.Total, spanText(p.ElapsedMS))
+	return fmt.Sprintf("%s, %d of %d tasks in %s", p.State, p.Done, p.Total, output.Millis(p.ElapsedMS))
 }

@@ -16,9 +16,9 @@ import (
 
 func (a *app) jobPause() *cobra.Command {
 	var reason string
-	cmd := a.onJob("pause ID", "Pause a job: running tasks finish, and no new tasks start", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	cmd := a.onJob("pause ID", "Pause a job: running tasks finish, and no new tasks start", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseJob,
-			&apiv1.PauseJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
+			&apiv1.PauseJobRequest{Id: id, Namespace: namespace, Reason: reason})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the job")
@@ -27,12 +27,12 @@ func (a *app) jobPause() *cobra.Command {
 
 func (a *app) jobHold() *cobra.Command {
 	var before, reason string
-	cmd := a.onJob("hold ID --before STEP", "Set a breakpoint: pause a job before a step starts", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	cmd := a.onJob("hold ID --before STEP", "Set a breakpoint: pause a job before a step starts", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		if before == "" {
 			return exit.Usagef("--before is required; to pause the job now, use `fanfold job pause`")
 		}
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseJob,
-			&apiv1.PauseJobRequest{Id: id, Namespace: f.namespace, Before: before, Reason: reason})
+			&apiv1.PauseJobRequest{Id: id, Namespace: namespace, Before: before, Reason: reason})
 		return a.done(err, "job %s is %s and will pause before step %s", id, answer.GetState(), before)
 	})
 	cmd.Flags().StringVar(&before, "before", "", "step to pause before (required)")
@@ -41,9 +41,9 @@ func (a *app) jobHold() *cobra.Command {
 }
 
 func (a *app) jobResume() *cobra.Command {
-	return a.onJob("resume ID", "Resume a paused job", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	return a.onJob("resume ID", "Resume a paused job", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeJob,
-			&apiv1.ResumeJobRequest{Id: id, Namespace: f.namespace})
+			&apiv1.ResumeJobRequest{Id: id, Namespace: namespace})
 		return a.done(err, "job %s is %s", id, answer.GetState())
 	})
 }
@@ -53,8 +53,8 @@ func (a *app) jobSet() *cobra.Command {
 	var parallel uint32
 	var tolerate uint64
 	var cmd *cobra.Command
-	cmd = a.onJob("set ID --step STEP", "Change the parallelism or failure tolerance of a running map", func(_ *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		req := &apiv1.SetMapRequest{Id: id, Namespace: f.namespace, Step: step}
+	cmd = a.onJob("set ID --step STEP", "Change the parallelism or failure tolerance of a running map", func(_ *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		req := &apiv1.SetMapRequest{Id: id, Namespace: namespace, Step: step}
 		if cmd.Flags().Changed("max-parallel") {
 			req.MaxParallel = &parallel
 		}
@@ -73,7 +73,7 @@ func (a *app) jobSet() *cobra.Command {
 	return cmd
 }
 
-// pauseRows says how a job is paused, or will be.
+// pauseRows adds the rows about a job's pause and breakpoints.
 func pauseRows(rows *output.Rows, p *apiv1.PauseStatus) {
 	if p.GetSinceMs() != 0 {
 		text := "since " + time.UnixMilli(p.GetSinceMs()).UTC().Format(time.RFC3339)
@@ -92,12 +92,12 @@ func pauseRows(rows *output.Rows, p *apiv1.PauseStatus) {
 
 func (a *app) jobBind() *cobra.Command {
 	var version string
-	cmd := a.onJob("bind ID --to VERSION", "Pin a job to a worker version", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	cmd := a.onJob("bind ID --to VERSION", "Pin a job to a worker version", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		if !cmd.Flags().Changed("to") {
 			return exit.Usagef("--to is required: give a version, or '' for any version")
 		}
 		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.BindJob,
-			&apiv1.BindJobRequest{Id: id, Namespace: f.namespace, Version: version})
+			&apiv1.BindJobRequest{Id: id, Namespace: namespace, Version: version})
 		return a.done(err, "job %s is pinned to %s", id, versionName(version))
 	})
 	cmd.Flags().StringVar(&version, "to", "", "worker version to pin the job to; '' unpins it")

@@ -24,10 +24,10 @@ var tableLayouts = map[string]data.Layout{"text": data.AsLines, "csv": data.AsCS
 func (a *app) jobRows() *cobra.Command {
 	var format, step, types string
 	var limit int64
-	cmd := a.onJob("table ID", "Print the table that a map-reduce job has produced", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	cmd := a.onJob("table ID", "Print the table that a map-reduce job has produced", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		if o := output.Format(a.format); o == output.Lines && !cmd.Flags().Changed("format") {
 			format = "jsonl"
-		} else if !o.ForPeople() {
+		} else if !o.IsTable() {
 			return exit.Usagef("-o %s does not apply to a table's rows: use --format text, csv or jsonl", o)
 		}
 		if tableLayouts[format] == "" {
@@ -38,7 +38,7 @@ func (a *app) jobRows() *cobra.Command {
 		} else if limit < 0 {
 			return exit.Usagef("--limit must not be negative")
 		}
-		table, err := readTable(cmd.Context(), client, f.namespace, id, step)
+		table, err := readTable(cmd.Context(), client, namespace, id, step)
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,8 @@ func (a *app) jobRows() *cobra.Command {
 			return nil
 		} else if table.KeyType == "" {
 			var ok bool
-			if table.KeyType, table.ValueType, ok = strings.Cut(types, ","); !ok {
+			table.KeyType, table.ValueType, ok = strings.Cut(types, ",")
+			if !ok {
 				return exit.With(exit.Usage, "name them, as in --types string,int", errors.New("a program of release 0.2 has made this table, and has not recorded its types"))
 			}
 		}

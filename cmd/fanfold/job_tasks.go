@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -17,20 +16,19 @@ import (
 
 func (a *app) jobTasks() *cobra.Command {
 	var request apiv1.ListTasksRequest
-	cmd := a.onJob("tasks ID", "List a job's active, dead and canceled tasks", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
-		request.Id, request.Namespace, request.State = id, f.namespace, strings.ToUpper(request.State)
+	cmd := a.onJob("tasks ID", "List a job's active, dead and canceled tasks", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		request.Id, request.Namespace = id, namespace
+		request.State = strings.ToUpper(request.State)
 		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTasks, &request)
 		if err != nil {
 			return err
 		}
-		if token := answer.GetNextPageToken(); token != "" {
-			fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-		}
+		a.noteNextPage(answer.GetNextPageToken())
 		return a.printer().Message(answer, func(rows *output.Rows) {
 			rows.Add("STEP", "SHARD", "STATE", "ATTEMPTS", "CRASHES", "WORKER", "DUE", "ERROR")
 			for _, task := range answer.GetTasks() {
 				rows.Add(task.GetStep(), glance.Shard(task.GetShard()), task.GetState(), begun(task.GetAttempts(), task.GetState()), task.GetCrashes(),
-					output.Dash(task.GetWorker()), due(task.GetDueMs()), output.Dash(task.GetError().GetMessage()))
+					output.Dash(task.GetWorker()), output.Until(task.GetDueMs(), time.Now()), output.Dash(task.GetError().GetMessage()))
 			}
 		})
 	})
@@ -41,18 +39,11 @@ func (a *app) jobTasks() *cobra.Command {
 	return cmd
 }
 
-// begun is how many attempts of a task have begun: the API counts those that are over.
+// attemptsStarted returns the number of a task's attempts, including a running one. The API counts
+// only finished attempts.
 func begun(attempts uint32, state string) uint32 {
 	if state == "STARTED" {
 		attempts++
 	}
 	return attempts
-}
-
-// due is when a task may run again.
-func due(ms int64) string {
-	if ms == 0 {
-		return "-"
-	}
-	return "in " + output.Duration(time.Until(time.UnixMilli(ms)))
 }

@@ -1,9 +1,8 @@
 package main
 
 import (
-	"github.com/spf13/cobra"
-
 	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
@@ -11,20 +10,20 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// watchIntervalMS is how often a watched job is drawn at most.
+// watchIntervalMS is the minimum interval between updates of a watched job.
 const watchIntervalMS = 200
 
 func (a *app) jobWatch() *cobra.Command {
-	return a.onJob("watch ID", "Follow a job's progress until it finishes", func(cmd *cobra.Command, client *apiclient.Client, f jobFlags, id string) error {
+	return a.onJob("watch ID", "Follow a job's progress until it finishes", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
 		ctx := cmd.Context()
 		display := progress.New(a.out)
-		show, stop := tracker(client, f.namespace, id).Follow(ctx, display.Show)
+		show, stop := tracker(client, namespace, id).Follow(ctx, display.Show)
 		defer stop()
 		var last *apiv1.JobStatus
-		for last == nil || !ended(last.GetState()) { // a stream may end early when its leader does
+		for last == nil || !ended(last.GetState()) { // a change of leader may end the stream early
 			err := apiclient.Stream(ctx, client,
 				func(api apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[apiv1.WatchJobResponse], error) {
-					return api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: id, Namespace: f.namespace, IntervalMs: watchIntervalMS}))
+					return api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: id, Namespace: namespace, IntervalMs: watchIntervalMS}))
 				},
 				func(message *apiv1.WatchJobResponse) error {
 					if message.GetJob() == nil {

@@ -45,7 +45,7 @@ func (a *app) limitList() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &namespace)
 	return cmd
 }
 
@@ -60,19 +60,20 @@ func limitText(l *apiv1.Limit) string {
 	return fmt.Sprintf("concurrency %d", l.GetN())
 }
 
+// LimitState describes whether a limit admits a task at the time now.
 func limitState(s *apiv1.LimitStatus, now time.Time) string {
 	switch {
 	case !s.GetFull():
 		return "open"
 	case s.GetFreeMs() == 0:
 		return "full"
-	case s.GetFreeMs() <= now.UnixMilli(): // it was full when the log last had an entry
+	case s.GetFreeMs() <= now.UnixMilli(): // it was full at the last log entry, and has had room since
 		return "open"
 	}
 	return "full for " + output.Duration(time.UnixMilli(s.GetFreeMs()).Sub(now))
 }
 
-// limitFlags name a limit, and its numbers.
+// limitFlags are the flags that identify and configure a limit.
 type limitFlags struct {
 	namespace, rate, window string
 	concurrency, burst      uint64
@@ -103,7 +104,7 @@ func (a *app) limitSet() *cobra.Command {
 	cmd.Flags().StringVar(&f.window, "window", "", "sliding-window limit, as N/PERIOD: at most N tasks start in any window of that length")
 	userinput.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to stop all tasks, use `fanfold queue pause`", "maximum number of tasks running at once")
 	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "apply the limit separately to each partition (fairness key)")
-	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &f.namespace)
 	return cmd
 }
 
@@ -142,7 +143,7 @@ func (f *limitFlags) identity(args []string) (*apiv1.Limit, error) {
 	return &apiv1.Limit{Namespace: f.namespace, Scope: scope, Name: args[1], PerPartition: f.perPartition, Kind: strings.ToUpper(f.kind)}, nil
 }
 
-// parseRate reads N/PERIOD; a period without a number is one of its unit: 10/s.
+// ParseRate parses N/PERIOD. A period without a number means one unit, as in 10/s.
 func parseRate(flag, text string) (n uint64, ms int64, err error) {
 	count, period, ok := strings.Cut(text, "/")
 	if ok {
@@ -157,7 +158,7 @@ func parseRate(flag, text string) (n uint64, ms int64, err error) {
 	if period != "" && (period[0] < '0' || period[0] > '9') {
 		period = "1" + period
 	}
-	d, err := userinput.Span(period)
+	d, err := userinput.ParseDuration(period)
 	if err != nil || d < time.Millisecond {
 		return 0, 0, exit.Usagef("invalid %s %q: period %q must be a duration of at least 1ms, such as 1m", flag, text, period)
 	}
@@ -187,6 +188,6 @@ func (a *app) limitDelete() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&f.kind, "kind", "", "kind of limit: rate, window or concurrency")
 	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "delete the per-partition limit")
-	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &f.namespace)
 	return cmd
 }

@@ -22,7 +22,7 @@ import (
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == "server" {
-		startOver() // before a signal could get lost by it
+		startOver() // before signal handling starts, because exec would lose a pending signal
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	go func() {
@@ -34,13 +34,9 @@ func main() {
 
 // run executes one command line and returns the exit code.
 func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer) int {
-	terminal := errOut
-	errOut = output.PlainWriter(errOut)
-	a := &app{in: in, out: out, err: errOut, terminal: terminal}
-	root := a.root()
+	root := newRoot(in, out, errOut)
 	root.SetArgs(args)
-	root.SetOut(out)
-	root.SetErr(errOut)
+	errOut = root.ErrOrStderr() // escapes control characters
 	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return int(exit.OK)
@@ -58,44 +54,81 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	return int(code)
 }
 
-// app is what the sub-commands share: the streams and the global flags.
+// App holds what all commands share: the standard streams and the global flags.
 type app struct {
+	Version  string // release number of this binary
 	in       io.Reader
 	out, err io.Writer
-	address  string // of the nodes; see resolve
+	address  string // comma-separated node addresses; final after Client or ClientConfig
 	target   target
 	format   string
-	nodes    *apiclient.Client // made by client
-	terminal io.Writer         // err as it is, for bars: they move the cursor
+	nodes    *apiclient.Client // cached by Client
+	terminal io.Writer         // Err without the escaping of control characters, for progress bars
 }
 
-// defaultAddress is where a node's API is unless told otherwise.
+// DefaultAddress is the API address used when none is configured.
 const defaultAddress = "127.0.0.1:7400"
 
-func (a *app) root() *cobra.Command {
-	root := group("fanfold", "Fanfold is a durable workflow engine and task queue in one binary", a.dev(), a.server(), a.submit(),
-		a.job(), a.workflow(), a.dead(), a.worker(), a.batch(), a.queue(), a.limit(), a.token(), a.cluster(), a.bench(), a.chaos(), a.debug(), a.version(), a.exitCodes(),
-		a.webhook(),
-		a.explain(),
-		a.top(),
-		a.schedule(), a.signal(),
-		a.context(),
-		a.tls(),
-		a.mapFiles(), a.mapReduce(),
-		a.backup(),
-		a.audit(),
-		a.namespace(),
-		a.restore(),
-		a.config(),
-		a.doctor(),
-	)
+// newRoot returns the command tree. Its groups are the sections of --help and of the command
+// reference.
+func newRoot(in io.Reader, out, errOut io.Writer) *cobra.Command {
+	a := newApp(buildVersion(), in, out, errOut)
+	root := group("fanfold", "Fanfold is a durable workflow engine and task queue in one binary", a.version(), a.exitCodes())
+	addSection(root, "Run", runCommands(a))
+	addSection(root, "Jobs", jobCommands(a))
+	addSection(root, "Queues and schedules", queueCommands(a))
+	addSection(root, "Cluster", clusterCommands(a))
+	addSection(root, "Testing", benchCommands(a))
+	a.install(root)
+	addExamples(root)
+	root.SetUsageTemplate(usageTemplate)
+	root.Version = versionText()
+	root.SetVersionTemplate("{{.Version}}\n")
+	return root
+}
+
+// Commands returns the top-level commands of this package.
+func runCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{a.dev(), a.server(), a.worker(), a.mapFiles(), a.mapReduce(), a.config()}
+}
+
+// Commands returns the top-level commands of this package.
+func jobCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{a.submit(), a.job(), a.explain(), a.dead(), a.signal(), a.batch(), a.workflow()}
+}
+
+// Commands returns the top-level commands of this package.
+func queueCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{a.queue(), a.limit(), a.schedule(), a.webhook()}
+}
+
+// Commands returns the top-level commands of this package.
+func clusterCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{
+		a.cluster(), a.top(), a.doctor(), a.backup(), a.restore(), a.namespace(),
+		a.token(), a.tls(), a.audit(), a.context(), a.debug(),
+	}
+}
+
+// Commands returns the top-level commands of this package.
+func benchCommands(a *app) []*cobra.Command {
+	return []*cobra.Command{a.bench(), chaosCmd()}
+}
+
+// New returns an App with the given release number and standard streams.
+func newApp(version string, in io.Reader, out, errOut io.Writer) *app {
+	return &app{Version: version, in: in, out: out, err: output.PlainWriter(errOut), terminal: errOut}
+}
+
+// Install connects a complete command tree to the App. It sets the streams, and adds the global
+// flags, aliases, --watch and completions.
+func (a *app) install(root *cobra.Command) {
+	root.SetOut(a.out)
+	root.SetErr(a.err)
 	alias(root)
-	describe(root)
 	a.watching(root)
 	a.completeFlags(root)
 	root.SilenceErrors, root.SilenceUsage = true, true
-	root.Version = versionText()
-	root.SetVersionTemplate("{{.Version}}\n")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return exit.With(exit.Usage, "", err) })
 	a.targetFlags(root.PersistentFlags())
 	root.PersistentFlags().StringVarP(&a.format, "output", "o", string(output.Table), output.Usage)
@@ -103,12 +136,12 @@ func (a *app) root() *cobra.Command {
 	for _, f := range output.Formats {
 		formats = append(formats, string(f))
 	}
-	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp)) // the flag has no other
+	// This fails only if the flag already has a completion.
+	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp))
 	root.PersistentPreRunE = func(*cobra.Command, []string) error { return output.Format(a.format).Check() }
-	return root
 }
 
-// group makes a command that only has sub-commands.
+// Group returns a command that only has subcommands.
 func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	parent := &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
@@ -120,7 +153,7 @@ func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	return parent
 }
 
-// arguments makes a wrong number of arguments an error of usage that shows the right form.
+// Args wraps check so that wrong arguments are a usage error that shows the command's syntax.
 func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
@@ -130,7 +163,7 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// required reports flags that must be given and are not.
+// Required returns a usage error if any of the named flags is empty.
 func required(cmd *cobra.Command, names ...string) error {
 	var missing []string
 	for _, name := range names {
@@ -144,7 +177,7 @@ func required(cmd *cobra.Command, names ...string) error {
 	return nil
 }
 
-// printer prints data in the format that -o chose.
+// Printer returns a printer for the format selected by -o.
 func (a *app) printer() output.Printer {
 	return output.Printer{Out: a.out, Format: output.Format(a.format)}
 }

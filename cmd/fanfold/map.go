@@ -12,26 +12,22 @@ import (
 	"golang.org/x/term"
 
 	"github.com/fanfold/fanfold/cluster"
-	"github.com/fanfold/fanfold/cluster/offers"
-	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 	"github.com/fanfold/fanfold/sdk"
-	"github.com/fanfold/fanfold/sdk/api/v1"
-	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// mapFiles is a parallel map of any command.
+// mapCmd runs a command in parallel over files or lines.
 func (a *app) mapFiles() *cobra.Command {
 	var c filemap.Config
 	var reuse data.Reuse
 	var parallel parallelFlags
-	var again bool
-	var most, need string
+	var useCache bool
+	var reuseSize, need string
 	cmd := &cobra.Command{
 		Use:   "map [--input PATTERN | --lines FILE] [--output DIR] -- COMMAND [ARGUMENT]... [::: VALUE... | :::: FILE...]...",
 		Short: "Run a command over many files or lines, in parallel and resumably",
@@ -65,8 +61,8 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 			if c.Ext != "" && c.Output == "" {
 				return exit.Usagef("--ext requires --output")
 			}
-			if again {
-				size, err := output.ParseBytes(most)
+			if useCache {
+				size, err := output.ParseBytes(reuseSize)
 				if err != nil {
 					return exit.With(exit.Usage, "", fmt.Errorf("--reuse-size: %w", err))
 				}
@@ -79,7 +75,7 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 				return exit.Usagef("--reuse-size and --reuse-age require --reuse")
 			}
 			if cmd.Flags().Changed("need") {
-				if again {
+				if useCache {
 					return exit.Usagef("--need and --reuse are mutually exclusive")
 				}
 				var err error
@@ -92,11 +88,14 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 				return err
 			}
 			c.In, c.Out, c.Err = a.in, a.out, a.err
-			if c.Cluster, c.Connect = a.address, reach(config); !a.target.named {
-				c.Cluster, c.Connect = "", a.ownNode
-			}
+			c.Cluster, c.Connect = a.selectCluster(config)
 			if c.Remote && !c.DryRun {
-				if err := a.beforeRemote(cmd, &c); err != nil {
+				if !cmd.Flags().Changed("jobs") {
+					c.Parallel = 0 // limited only by the workers' slots
+				}
+				const note = "no connected worker allows commands: start `fanfold worker exec --allow-commands` " +
+					"on the machines that should run them"
+				if err := a.checkCommandWorkers(cmd.Context(), filemap.CommandTask, note); err != nil {
 					return err
 				}
 			}
@@ -105,9 +104,9 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	}
 	cmd.SetFlagErrorFunc(mapFlagError)
 	flags := cmd.Flags()
-	flags.SetInterspersed(false) // what comes after the command is its own
+	flags.SetInterspersed(false) // flags after the command belong to the command
 	flags.StringVar(&c.Pattern, "input", "", "input files: a quoted glob such as 'scans/**/*.png' or a directory, on disk or in a bucket")
-	userinput.NameVar(flags, &c.Lines, "lines", "-", "file with one input per line; - is stdin")
+	userinput.NonEmptyVar(flags, &c.Lines, "lines", "-", "file with one input per line; - is stdin")
 	flags.StringVar(&c.Output, "output", "", "directory or s3:// prefix for the output of each input (default: stdout)")
 	flags.StringVar(&c.Ext, "ext", "", "extension of the files in --output (default: the input's extension)")
 	parallel.define(flags, &c)
@@ -117,37 +116,29 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	flags.StringVar(&c.JobLog, "joblog", "", "append a line per run to this file, in GNU parallel's joblog format")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs and process every input")
 	flags.BoolVar(&c.Remote, "remote", false, "run the commands on workers started with fanfold worker exec --allow-commands")
-	flags.BoolVar(&again, "reuse", false, "cache results, and reuse those of the same command and input")
-	userinput.LastingVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing", "how long a cached result is kept after its last use")
-	flags.StringVar(&most, "reuse-size", "10GB", "maximum total size of the cache")
+	flags.BoolVar(&useCache, "reuse", false, "cache results, and reuse those of the same command and input")
+	userinput.PositiveDurationVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing", "how long a cached result is kept after its last use")
+	flags.StringVar(&reuseSize, "reuse-size", "10GB", "maximum total size of the cache")
 	return cmd
 }
 
-// beforeRemote is for commands that run on other workers.
-func (a *app) beforeRemote(cmd *cobra.Command, c *filemap.Config) error {
-	if !a.target.named {
-		return exit.Usagef("--remote requires a cluster with workers: select it with --address, --context or FANFOLD_ADDR")
+// selectCluster returns the address of the cluster that runs a map or a map-reduce, and a function
+// that connects to it. If none is configured, the address is empty and the function starts a node.
+func (a *app) selectCluster(config sdk.ClientConfig) (address string, connect connectFunc) {
+	if a.target.named {
+		return a.address, reach(config)
 	}
-	if !cmd.Flags().Changed("jobs") {
-		c.Parallel = 0 // as many as the workers take
+	return "", func(ctx context.Context, dir string) (*sdk.Client, func() error, error) {
+		return a.ownNode(ctx, dir)
 	}
-	client, err := a.client()
-	if err != nil {
-		return err
-	}
-	answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{})
-	if err != nil {
-		return err
-	}
-	if need := (offers.Need{Task: filemap.CommandTask, Queue: filemap.CommandQueue}); need.Missing(answer.GetWorkers()) != "" {
-		fmt.Fprintln(a.err, "note: no connected worker allows commands: start `fanfold worker exec --allow-commands` "+
-			"on the machines that should run them")
-	}
-	return nil
 }
 
-// reach is for a cluster that is there.
-func reach(config sdk.ClientConfig) func(context.Context, string) (*sdk.Client, func() error, error) {
+// connectFunc returns a client, and a function that closes it. dir holds the data of an embedded
+// node.
+type connectFunc = func(ctx context.Context, dir string) (*sdk.Client, func() error, error)
+
+// connectTo returns a function that connects to an existing cluster.
+func reach(config sdk.ClientConfig) connectFunc {
 	return func(context.Context, string) (*sdk.Client, func() error, error) {
 		client, err := sdk.NewClient(config)
 		if err != nil {
@@ -157,7 +148,8 @@ func reach(config sdk.ClientConfig) func(context.Context, string) (*sdk.Client, 
 	}
 }
 
-// ownNode runs a node in this process, with its data in dir.
+// startEmbeddedNode runs a node in this process, with its data in dir. It returns a client of the
+// node, and a function that stops both.
 func (a *app) ownNode(ctx context.Context, dir string) (*sdk.Client, func() error, error) {
 	ports, err := child.Ports(2)
 	if err != nil {
@@ -167,7 +159,7 @@ func (a *app) ownNode(ctx context.Context, dir string) (*sdk.Client, func() erro
 	if err != nil {
 		return nil, nil, err
 	}
-	node, err := cluster.Open(cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger, Version: buildVersion()})
+	node, err := cluster.Open(cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger, Version: a.Version})
 	if errors.Is(err, cluster.ErrInUse) {
 		return nil, nil, exit.With(exit.Conflict, "wait for it to finish", errors.New("the same command line is already running"))
 	}
@@ -189,7 +181,7 @@ func (a *app) ownNode(ctx context.Context, dir string) (*sdk.Client, func() erro
 	}, nil
 }
 
-// isTerminal reports whether somebody would have to type the lines.
+// isTerminal reports whether in is a terminal.
 func isTerminal(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))

@@ -97,7 +97,7 @@ func (p *parallelFlags) apply(flags *pflag.FlagSet, args []string, c *filemap.Co
 		}
 	}
 	if c.Halt.On != "" && !flags.Changed("attempts") {
-		c.Attempts = 1 // or more commands would start while the first failure is retried
+		c.Attempts = 1 // otherwise more commands would start while the first failure is retried
 	}
 	if c.Halt.Soon && c.Remote {
 		return exit.Usagef("--halt soon is not supported with --remote: use --halt now")
@@ -134,7 +134,8 @@ func parseColsep(text string) (*regexp.Regexp, error) {
 // maxMapJobs is the most slots that a worker can have.
 const maxMapJobs = 10_000
 
-// parseJobs reads a count, or a number relative to the CPUs: 50%, +2 or -1.
+// ParseJobs parses the value of -j: a count, or a number relative to the CPUs, such as 50%, +2 or
+// -1.
 func parseJobs(text string, cpus int, remote bool) (int, error) {
 	share, percent := strings.CutSuffix(text, "%")
 	offset := strings.HasPrefix(text, "+") || strings.HasPrefix(text, "-")
@@ -163,7 +164,7 @@ func parseTimeout(text string) (d time.Duration, err error) {
 	}
 	if seconds, bad := strconv.ParseFloat(text, 64); bad == nil && math.Abs(seconds) < 1e9 {
 		d = time.Duration(seconds * float64(time.Second))
-	} else if d, err = userinput.Span(text); err != nil {
+	} else if d, err = userinput.ParseDuration(text); err != nil {
 		return 0, err
 	}
 	if d <= 0 {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -20,7 +21,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// minSplitSize keeps a slip of the unit from creating millions of tasks.
+// minSplitSize keeps a mistyped unit from creating millions of tasks.
 const minSplitSize = 1000
 
 func (a *app) mapReduce() *cobra.Command {
@@ -60,13 +61,14 @@ complete, or in the cluster selected by --address, --context or the environment.
 				return err
 			}
 			c.Out, c.Err = a.out, a.err
-			if c.Cluster, c.Connect = a.address, reach(config); !a.target.named {
-				c.Cluster, c.Connect = "", a.ownNode
-			} else {
+			c.Cluster, c.Connect = a.selectCluster(config)
+			if a.target.named {
 				c.Submitted = func(id string) { fmt.Fprintln(a.err, "submitted job", id) }
 			}
 			if c.Remote {
-				if err := a.checkCommandWorkers(cmd); err != nil {
+				const note = "no connected worker runs map-reduce commands: start `fanfold worker exec --allow-commands` " +
+					"of this release on the machines that should run them"
+				if err := a.checkCommandWorkers(cmd.Context(), streaming.MapTask, note); err != nil {
 					return err
 				}
 			}
@@ -105,7 +107,7 @@ func checkMapReduce(cmd *cobra.Command, c *streaming.Config, splitSize string) e
 			return exit.Usagef("invalid --input %q: name files, because tasks cannot split standard input or read it again", pattern)
 		}
 	}
-	for _, name := range []string{"mapper", "combiner", "reducer", "output"} { // an unset shell variable, most likely
+	for _, name := range []string{"mapper", "combiner", "reducer", "output"} { // probably an unset shell variable
 		if flag := cmd.Flags().Lookup(name); flag.Changed && strings.TrimSpace(flag.Value.String()) == "" {
 			return exit.Usagef("--%s is empty: omit the flag for its default", name)
 		}
@@ -126,8 +128,9 @@ func checkMapReduce(cmd *cobra.Command, c *streaming.Config, splitSize string) e
 	return nil
 }
 
-// checkCommandWorkers says so if the job would wait for a worker.
-func (a *app) checkCommandWorkers(cmd *cobra.Command) error {
+// checkCommandWorkers requires a cluster for --remote, and prints note if no connected worker runs
+// task, because the job would wait for one.
+func (a *app) checkCommandWorkers(ctx context.Context, task, note string) error {
 	if !a.target.named {
 		return exit.Usagef("--remote requires a cluster with workers: select it with --address, --context or FANFOLD_ADDR")
 	}
@@ -135,13 +138,12 @@ func (a *app) checkCommandWorkers(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{})
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{})
 	if err != nil {
 		return err
 	}
-	if need := (offers.Need{Task: streaming.MapTask, Queue: filemap.CommandQueue}); need.Missing(answer.GetWorkers()) != "" {
-		fmt.Fprintln(a.err, "note: no connected worker runs map-reduce commands: start `fanfold worker exec --allow-commands` "+
-			"of this release on the machines that should run them")
+	if need := (offers.Need{Task: task, Queue: filemap.CommandQueue}); need.Missing(answer.GetWorkers()) != "" {
+		fmt.Fprintln(a.err, "note:", note)
 	}
 	return nil
 }

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// smallestMemory is the least that --memory accepts.
+	// minMemory is the smallest value that --memory accepts.
 	smallestMemory = 128 << 20
-	// hugePagesFrom is the least memory with which a node asks for huge pages. They round its use up.
+	// minHugePageMemory is the smallest memory limit at which a node requests huge pages, which
+	// round its memory use up.
 	hugePagesFrom = 1 << 30
 )
 

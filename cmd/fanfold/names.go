@@ -9,7 +9,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// otherNames are what people type who come from kubectl, docker or git.
+// commandAliases are the names that users of kubectl, docker and git expect.
 var otherNames = map[string][]string{
 	"list":   {"ls"},
 	"show":   {"get", "describe"},
@@ -17,7 +17,8 @@ var otherNames = map[string][]string{
 	"remove": {"rm"},
 }
 
-// alias gives a command and all below it their other names, unless a neighbour has one of them. Groups are also found by their plural.
+// addAliases gives the descendants of cmd their aliases, unless a sibling has that name. Top-level
+// groups also get their plural.
 func alias(cmd *cobra.Command) {
 	taken := map[string]bool{}
 	for _, c := range cmd.Commands() {
@@ -42,16 +43,16 @@ func alias(cmd *cobra.Command) {
 	}
 }
 
-// unknown is the error for a command that there is not, with those that may be meant.
+// unknownCommand returns the error for a command that does not exist, with suggestions.
 func unknown(parent *cobra.Command, name string) error {
 	parent.SuggestionsMinimumDistance = 2
-	var meant []string
+	var suggestions []string
 	for _, near := range parent.SuggestionsFor(name) {
-		meant = append(meant, parent.CommandPath()+" "+near)
+		suggestions = append(suggestions, parent.CommandPath()+" "+near)
 	}
 	err := exit.Usagef("%s has no command %q", parent.CommandPath(), name)
-	if len(meant) == 0 {
+	if len(suggestions) == 0 {
 		return err
 	}
-	return exit.With(exit.Usage, "did you mean `"+strings.Join(meant, "` or `")+"`?", err)
+	return exit.With(exit.Usage, "did you mean `"+strings.Join(suggestions, "` or `")+"`?", err)
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -52,19 +51,19 @@ func namespaceRow(n *apiv1.Namespace) []any {
 		rateText(q.GetRate()), usedOf(n.GetRunningTasks(), q.GetSlots(), plain), n.GetEndedJobs(), n.GetWorkers(), state}
 }
 
-// usedOf is what is used of a bound, if there is one.
-func usedOf(used, bound uint64, text func(uint64) string) string {
-	if bound == 0 {
+// usageText formats a usage, with its quota if there is one.
+func usedOf(used, limit uint64, text func(uint64) string) string {
+	if limit == 0 {
 		return text(used)
 	}
-	return text(used) + " of " + text(bound)
+	return text(used) + " of " + text(limit)
 }
 
 func rateText(r *apiv1.SubmitRate) string {
 	if r.GetN() == 0 {
 		return "-"
 	}
-	return fmt.Sprintf("%d/%s", r.GetN(), output.Duration(time.Duration(r.GetPeriodMs())*time.Millisecond))
+	return fmt.Sprintf("%d/%s", r.GetN(), output.Millis(r.GetPeriodMs()))
 }
 
 func (a *app) namespaceShow() *cobra.Command {
@@ -108,24 +107,25 @@ Submissions over --jobs or --bytes are rejected. Submissions over --rate are tol
 which clients do automatically. Tasks over --slots wait.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			quota := new(apiv1.Quota)
-			for _, bound := range []struct {
+			for _, limit := range []struct {
 				flag, text string
 				to         **uint64
 				read       func(string) (uint64, error)
 			}{{"jobs", jobs, &quota.Jobs, wholeNumber}, {"bytes", bytes, &quota.Bytes, output.ParseBytes}, {"slots", slots, &quota.Slots, wholeNumber}} {
-				if !cmd.Flags().Changed(bound.flag) {
+				if !cmd.Flags().Changed(limit.flag) {
 					continue
 				}
 				n := uint64(0)
-				if bound.text != "none" {
-					if n, err = bound.read(bound.text); err == nil && n == 0 {
+				if limit.text != "none" {
+					n, err = limit.read(limit.text)
+					if err == nil && n == 0 {
 						err = fmt.Errorf("a quota must be positive; use none to remove it")
 					}
 					if err != nil {
-						return exit.Usagef("--%s %q: %v", bound.flag, bound.text, err)
+						return exit.Usagef("--%s %q: %v", limit.flag, limit.text, err)
 					}
 				}
-				*bound.to = &n
+				*limit.to = &n
 			}
 			if cmd.Flags().Changed("rate") {
 				quota.Rate = new(apiv1.SubmitRate)
@@ -155,7 +155,7 @@ which clients do automatically. Tasks over --slots wait.`,
 }
 
 func (a *app) namespaceDelete() *cobra.Command {
-	var sure bool
+	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "delete NAME [--yes]", Short: "Permanently delete a namespace and everything in it", Args: arguments(cobra.ExactArgs(1)),
 		Long: "Shows the namespace's contents, asks you to confirm its name, and then deletes everything in it:\n" +
@@ -172,7 +172,7 @@ func (a *app) namespaceDelete() *cobra.Command {
 			}
 			fmt.Fprintf(a.err, "namespace %s has %d unfinished and %d finished jobs, %d schedules, %d webhooks and %d batches\n",
 				args[0], n.GetUnfinishedJobs(), n.GetEndedJobs(), n.GetSchedules(), n.GetWebhooks(), n.GetBatches())
-			if !sure {
+			if !confirmed {
 				fmt.Fprint(a.err, "all of it will be deleted permanently; type the namespace's name to confirm: ")
 				line, err := bufio.NewReader(io.LimitReader(a.in, 1024)).ReadString('\n')
 				if strings.TrimSpace(line) != args[0] {
@@ -182,10 +182,14 @@ func (a *app) namespaceDelete() *cobra.Command {
 					return exit.With(exit.Usage, "use --yes to skip the confirmation", fmt.Errorf("the name does not match: nothing was deleted"))
 				}
 			}
-			_, err = apiclient.Call(cmd.Context(), a.nodes, apiv1connect.FanfoldClient.DeleteNamespace, &apiv1.DeleteNamespaceRequest{Name: args[0]})
+			client, err := a.client()
+			if err != nil {
+				return err
+			}
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteNamespace, &apiv1.DeleteNamespaceRequest{Name: args[0]})
 			return a.done(err, "deleting namespace %s: `fanfold namespace list` shows the progress", args[0])
 		},
 	}
-	cmd.Flags().BoolVar(&sure, "yes", false, "skip the confirmation prompt")
+	cmd.Flags().BoolVar(&confirmed, "yes", false, "skip the confirmation prompt")
 	return cmd
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// noteMissing tells on standard error which needs no connected worker meets: the job waits for one, which
-// is right when the workers are yet to come, and a riddle when a name was misspelt. It is a service beside
-// the command: when the workers cannot be asked, it says nothing.
+// NoteMissingWorkers warns on standard error about each task of graph that no connected worker
+// runs. The job will wait for one, which is intended if the workers start later, and puzzling if a
+// name is misspelled. The check is best effort: it prints nothing if the workers cannot be listed.
 func (a *app) noteMissing(ctx context.Context, client *apiclient.Client, namespace string, graph *dag.Graph) {
 	if len(offers.Of(graph)) == 0 {
 		return

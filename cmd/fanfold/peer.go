@@ -8,25 +8,24 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// peer is a node as written on the command line: id=raft-address/api-address.
-type peer struct{ id, raft, api string }
-
-func parsePeer(text string) (peer, error) {
+// ParsePeer parses a node written as ID=RAFT/API.
+func parsePeer(text string) (cluster.Peer, error) {
 	id, addresses, ok := strings.Cut(text, "=")
 	raft, api, both := strings.Cut(addresses, "/")
 	if !ok || !both || id == "" || raft == "" || api == "" {
-		return peer{}, fmt.Errorf("invalid node %q: expected id=raft-host:port/api-host:port", text)
+		return cluster.Peer{}, fmt.Errorf("invalid node %q: expected id=raft-host:port/api-host:port", text)
 	}
-	return peer{id: id, raft: raft, api: api}, nil
+	return cluster.Peer{ID: id, RaftAddress: raft, APIAddress: api}, nil
 }
 
+// ParsePeers parses a list of nodes with ParsePeer.
 func parsePeers(texts []string) (all []cluster.Peer, err error) {
 	for _, text := range texts {
 		p, err := parsePeer(text)
 		if err != nil {
 			return nil, exit.With(exit.Usage, "", err)
 		}
-		all = append(all, cluster.Peer{ID: p.id, RaftAddress: p.raft, APIAddress: p.api})
+		all = append(all, p)
 	}
 	return all, nil
 }

@@ -11,22 +11,27 @@ import (
 )
 
 const (
-	usualSlack = 50_000    // nanoseconds by which Linux may let a thread sleep longer, unless told otherwise
-	nodeSlack  = 1_000_000 // of a node
+	usualSlack = 50_000    // Linux's default timer slack, in nanoseconds
+	nodeSlack  = 1_000_000 // a node's timer slack
 
-	largePaged = 384 << 20 // bytes from the heap's begin that are asked for in large pages: a node under load rarely has more
+	// HugePageBytes is how much of the start of the heap uses huge pages. A node under load rarely
+	// has more.
+	largePaged = 384 << 20
 )
 
-// startOver begins this process anew, with what a node needs and only a new process can have. It keeps its number, its arguments and its
-// files. Where somebody has chosen the first of it (TimerSlackNSec= of systemd), or where it cannot be done, it returns.
+// Reexec executes this binary again, with settings that only a new process can get. The PID,
+// arguments and open files stay the same. It returns if the timer slack is not the default (as
+// after systemd's TimerSlackNSec=, or after an earlier Reexec), or if exec fails.
 //
-// Its threads may sleep up to a millisecond longer than they ask for. Go's scheduler has one that looks every 20 us whether another is held
-// up in the system, and a node is, all the time, for moments: three nodes on two processors spend an eighth of their time on that
-// watch (docs/decisions/0040-the-process-of-a-node.md). That thread began before main, and only a thread itself can change how it sleeps.
+// The timer slack is raised to 1 ms. Go's sysmon thread wakes every 20 µs to look for threads
+// blocked in system calls, which a node makes constantly: three nodes on two CPUs spend an eighth
+// of their time on it (docs/decisions/0040-the-process-of-a-node.md). That thread starts before
+// main, and a thread can only change its own slack.
 //
-// The C library, from which Pebble has its memory unless this program was built without it, asks for large pages, as largePages does.
+// glibc's malloc, which Pebble uses in a build with cgo, is told to request huge pages, as
+// requestHugePages does for the Go heap.
 func startOver() {
-	runtime.LockOSThread() // exec hands on what this thread has
+	runtime.LockOSThread() // the new process inherits this thread's slack
 	defer runtime.UnlockOSThread()
 	if slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err != nil || slack != usualSlack {
 		return
@@ -36,7 +41,7 @@ func startOver() {
 		return
 	}
 	if slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err != nil || slack != nodeSlack {
-		return // or it would begin anew for ever
+		return // otherwise the process would exec forever
 	}
 	env := os.Environ()
 	if _, chosen := os.LookupEnv("GLIBC_TUNABLES"); !chosen {
@@ -45,21 +50,25 @@ func startOver() {
 	_ = syscall.Exec(path, os.Args, env) // returns only if it failed
 }
 
-// largePages asks for pages of 2 MiB for the first part of the heap: Go does not, and Linux gives them to those who ask. Without them
-// a node that grows spends a fifth of its time on the first touch of small ones (docs/decisions/0040-the-process-of-a-node.md).
+// requestHugePages requests 2 MiB pages for the start of the heap. Go does not, and Linux provides
+// them only on request. Without them, a growing node spends a fifth of its time on page faults
+// (docs/decisions/0040-the-process-of-a-node.md).
 //
-// Go fills its heap from the lowest free address. So what is asked for a block that is thrown away right after holds for everything that
-// takes its place. None of it is touched, and no memory used.
+// Go fills its heap from the lowest free address, so advice for a block that is freed at once
+// applies to everything allocated there later. The block is not touched, and uses no memory.
 func largePages() {
 	room, err := unix.Mmap(-1, 0, largePaged, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
 	if err != nil {
-		return // there is a limit for this process, by which Go would end it
+		return // the allocation would exceed a limit of this process, which is fatal in Go
 	}
 	_ = unix.Munmap(room)
-	var block strings.Builder // has memory that nobody clears: make would, and touch all of it, where a collection has just freed the begin of the block
+	// A Builder's memory is not zeroed. make would touch the whole block if a collection had just
+	// freed its start.
+	var block strings.Builder
 	block.Grow(largePaged)
 	block.WriteByte(0)
-	_ = unix.Madvise(unsafe.Slice(unsafe.StringData(block.String()), largePaged), unix.MADV_HUGEPAGE) // a system that has none goes on with small ones
+	// Without huge pages, the system continues to use small ones.
+	_ = unix.Madvise(unsafe.Slice(unsafe.StringData(block.String()), largePaged), unix.MADV_HUGEPAGE)
 	runtime.KeepAlive(&block)
-	runtime.GC() // or the next collection would wait for a heap several times as large as the block
+	runtime.GC() // otherwise the next collection would wait for a heap several times the block's size
 }

@@ -2,6 +2,7 @@
 
 package main
 
+// Reexec does nothing on this system.
 func startOver() {}
 
 func largePages() {}

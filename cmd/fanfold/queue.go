@@ -1,11 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -47,23 +47,23 @@ func (a *app) queueList() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &namespace)
 	return cmd
 }
 
-// longestWait is for how long the first task of a queue has waited.
+// LongestWait formats how long the oldest task of a queue has waited.
 func longestWait(q *apiv1.Queue) string {
 	if q.GetOldestWaitMs() == 0 {
 		return "-"
 	}
-	text := output.Duration(time.Duration(q.GetOldestWaitMs()) * time.Millisecond)
+	text := output.Millis(q.GetOldestWaitMs())
 	if q.GetThrottledWaitMs() == q.GetOldestWaitMs() {
 		return text + " (throttled)"
 	}
 	return text
 }
 
-// queueState is what keeps a queue from working as usual.
+// QueueState lists the conditions that restrict a queue, or returns "open".
 func queueState(q *apiv1.Queue) string {
 	var states []string
 	if q.GetPaused() {
@@ -84,22 +84,11 @@ func queueState(q *apiv1.Queue) string {
 	return strings.Join(states, ", ")
 }
 
-// onQueue makes a command that takes one queue.
-func (a *app) onQueue(use, short string, do func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error) *cobra.Command {
-	var namespace string
-	cmd := &cobra.Command{
-		Use: use + " QUEUE", Short: short, Args: arguments(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			client, err := a.client()
-			if err != nil {
-				return err
-			}
-			return do(cmd, client, &apiv1.QueueName{Namespace: namespace, Queue: args[0]})
-		},
-		ValidArgsFunction: a.completeQueue(),
-	}
-	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
-	return cmd
+// onQueue returns a command whose argument is a queue name.
+func (a *app) onQueue(use, short string, do func(*cobra.Command, *apiclient.Client, *apiv1.QueueName) error) *cobra.Command {
+	return a.onID(use+" QUEUE", short, a.completeQueue(), func(cmd *cobra.Command, client *apiclient.Client, namespace, queue string) error {
+		return do(cmd, client, &apiv1.QueueName{Namespace: namespace, Queue: queue})
+	})
 }
 
 func (a *app) queueShow() *cobra.Command {
@@ -121,7 +110,7 @@ func queueTable(rows *output.Rows, q *apiv1.Queue) {
 	set := q.GetSettings()
 	ageing := "off"
 	if set.GetAgeingMs() >= 0 {
-		ageing = output.Duration(time.Duration(set.GetAgeingMs())*time.Millisecond) + " per priority level"
+		ageing = output.Millis(set.GetAgeingMs()) + " per priority level"
 	}
 	rows.Add("ageing", ageing)
 	for _, partition := range slices.Sorted(maps.Keys(set.GetWeights())) {
@@ -143,34 +132,27 @@ func queueTable(rows *output.Rows, q *apiv1.Queue) {
 	}
 }
 
+// BudgetText formats a quota on jobs and bytes.
 func budgetText(b *apiv1.Budget) string {
-	return bounds(bound("jobs", b.GetJobs(), ""), bound("", b.GetBytes(), "bytes"), "none")
+	return cmp.Or(strings.Join(limitTexts(b.GetJobs(), b.GetBytes()), ", "), "none")
 }
 
+// RetentionText formats a retention policy.
 func keepText(r *apiv1.Retention) string {
 	age := "default age"
 	if r.GetAgeMs() > 0 {
-		age = output.Duration(time.Duration(r.GetAgeMs()) * time.Millisecond)
+		age = output.Millis(r.GetAgeMs())
 	}
-	return bounds(age, bound("jobs", r.GetCount(), ""), bound("", r.GetBytes(), "bytes"), "")
+	return strings.Join(append([]string{age}, limitTexts(r.GetCount(), r.GetBytes())...), ", ")
 }
 
-func bound(what string, n uint64, unit string) string {
-	switch {
-	case n == 0:
-		return ""
-	case unit == "bytes":
-		return output.Bytes(int64(n))
+// limitTexts formats the limits that are not 0.
+func limitTexts(jobs, bytes uint64) (texts []string) {
+	if jobs > 0 {
+		texts = append(texts, fmt.Sprintf("%d jobs", jobs))
 	}
-	return fmt.Sprintf("%d %s", n, what)
-}
-
-// bounds joins what is there; the last text stands for nothing at all.
-func bounds(texts ...string) string {
-	none := texts[len(texts)-1]
-	texts = slices.DeleteFunc(texts[:len(texts)-1], func(s string) bool { return s == "" })
-	if len(texts) == 0 {
-		return none
+	if bytes > 0 {
+		texts = append(texts, output.Bytes(int64(bytes)))
 	}
-	return strings.Join(texts, ", ")
+	return texts
 }

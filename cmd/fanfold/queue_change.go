@@ -38,7 +38,7 @@ func (a *app) queueUndrain() *cobra.Command {
 	})
 }
 
-// purgePoll is how often a purge under way is looked at.
+// purgePollInterval is how often `queue purge` checks for completion.
 const purgePoll = 50 * time.Millisecond
 
 func (a *app) queuePurge() *cobra.Command {
@@ -55,10 +55,8 @@ func (a *app) queuePurge() *cobra.Command {
 			if jobs := answer.GetQueue().GetJobs(); !jobs.GetPurging() {
 				return a.done(nil, "queue %s purged: %d jobs canceled", name.GetQueue(), jobs.GetPurged())
 			}
-			select {
-			case <-time.After(purgePoll):
-			case <-ctx.Done():
-				return ctx.Err() // it goes on by itself
+			if err := apiclient.Sleep(ctx, purgePoll); err != nil {
+				return err // the purge continues in the cluster
 			}
 		}
 	})

@@ -59,7 +59,7 @@ func setAgeing(to *apiv1.QueueSettings, text string) error {
 	}
 	ms := int64(-1)
 	if text != "off" {
-		d, err := userinput.Span(text)
+		d, err := userinput.ParseDuration(text)
 		if err != nil || d < time.Millisecond {
 			return exit.Usagef(`invalid --ageing %q: expected a duration of at least 1ms, such as 30s, or off`, text)
 		}
@@ -101,23 +101,23 @@ func setKeeps(to *apiv1.QueueSettings, texts []string) error {
 		default:
 			return exit.Usagef("invalid --keep %q: it must start with success:, failure: or canceled:", text)
 		}
-		err := eachPair("--keep", list, func(key, value string) (bound uint64, err error) {
+		err := eachPair("--keep", list, func(key, value string) (limit uint64, err error) {
 			switch key {
 			case "age":
 				var d time.Duration
-				d, err = userinput.Span(value)
+				d, err = userinput.ParseDuration(value)
 				keep.AgeMs = userinput.Millis(d)
-				bound = uint64(max(keep.AgeMs, 0))
+				limit = uint64(max(keep.AgeMs, 0))
 			case "count":
-				bound, err = wholeNumber(value)
-				keep.Count = bound
+				limit, err = wholeNumber(value)
+				keep.Count = limit
 			case "bytes":
-				bound, err = output.ParseBytes(value)
-				keep.Bytes = bound
+				limit, err = output.ParseBytes(value)
+				keep.Bytes = limit
 			default:
 				return 0, exit.Usagef("unknown --keep key %q: use age, count or bytes", key)
 			}
-			return bound, err
+			return limit, err
 		})
 		if err != nil {
 			return err
@@ -126,24 +126,24 @@ func setKeeps(to *apiv1.QueueSettings, texts []string) error {
 	return nil
 }
 
-// parseBudget reads jobs=N,bytes=SIZE, or none.
+// ParseBudget parses jobs=N,bytes=SIZE, or none.
 func parseBudget(text string) (*apiv1.Budget, error) {
 	b := new(apiv1.Budget)
 	if text == "none" {
 		return b, nil
 	}
-	err := eachPair("the budget", text, func(key, value string) (bound uint64, err error) {
+	err := eachPair("the budget", text, func(key, value string) (limit uint64, err error) {
 		switch key {
 		case "jobs":
-			bound, err = wholeNumber(value)
-			b.Jobs = bound
+			limit, err = wholeNumber(value)
+			b.Jobs = limit
 		case "bytes":
-			bound, err = output.ParseBytes(value)
-			b.Bytes = bound
+			limit, err = output.ParseBytes(value)
+			b.Bytes = limit
 		default:
 			return 0, exit.Usagef("unknown budget key %q: use jobs or bytes", key)
 		}
-		return bound, err
+		return limit, err
 	})
 	if err == nil && b.GetJobs() == 0 && b.GetBytes() == 0 {
 		err = exit.Usagef("invalid budget: expected jobs=N, bytes=SIZE, both separated by a comma, or none")
@@ -151,15 +151,16 @@ func parseBudget(text string) (*apiv1.Budget, error) {
 	return b, err
 }
 
-// eachPair reads bounds, as key=value pairs with commas between.
-func eachPair(what, list string, f func(key, value string) (bound uint64, err error)) error {
+// ParseLimits calls f for each pair in a comma-separated list of key=value pairs. f returns the
+// parsed limit, which must be positive. what names the list in errors.
+func eachPair(what, list string, f func(key, value string) (limit uint64, err error)) error {
 	for _, pair := range strings.FieldsFunc(list, func(c rune) bool { return c == ',' }) {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
 			return exit.Usagef("%s: %q is not NAME=VALUE", what, pair)
 		}
-		bound, err := f(key, value)
-		if err == nil && bound == 0 {
+		limit, err := f(key, value)
+		if err == nil && limit == 0 {
 			err = errors.New("the limit must be positive; omit it for no limit")
 		}
 		if err != nil {
@@ -172,6 +173,7 @@ func eachPair(what, list string, f func(key, value string) (bound uint64, err er
 	return nil
 }
 
+// ParseCount parses a whole number.
 func wholeNumber(text string) (uint64, error) {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {

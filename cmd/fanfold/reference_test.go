@@ -23,7 +23,7 @@ const (
 
 func TestReference_IsCurrent(t *testing.T) {
 	t.Setenv("FANFOLD_ADDR", "") // it is the default of --address
-	want := reference(new(app).root())
+	want := reference(newRoot(nil, nil, nil))
 	if *rewrite {
 		if err := os.WriteFile(referencePage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)

@@ -86,7 +86,7 @@ of the old cluster first, or both clusters will run the same jobs.`,
 
 func restoreFiles(ctx context.Context, v *backupstore.Vault) error {
 	if v.Files == nil {
-		if n, _ := v.CountFiles(ctx); n > 0 { // a hint, which who may not list the directory does without
+		if n, _ := v.CountFiles(ctx); n > 0 { // only a hint, so a failure to list is ignored
 			v.Note("%d job files were not restored: set --files to their data store", n)
 		}
 		return nil
@@ -96,7 +96,7 @@ func restoreFiles(ctx context.Context, v *backupstore.Vault) error {
 	return exit.With(exit.Failure, "the cluster can be started, but jobs that need a missing file will fail", err)
 }
 
-// restorePoint is the flags that say what of a backup is read.
+// restorePoint holds the flags that select a backup and a point in time.
 type restorePoint struct {
 	keyFile, files, until, cluster string
 	oneCluster                     bool // reject a directory with several clusters, instead of warning
@@ -104,45 +104,47 @@ type restorePoint struct {
 
 func (p *restorePoint) declare(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&p.keyFile, "key-file", "", "file with the key that the backup was encrypted with")
-	userinput.NameVar(cmd.Flags(), &p.cluster, "cluster", "", "ID of the cluster to use, if the directory has backups of several")
+	userinput.NonEmptyVar(cmd.Flags(), &p.cluster, "cluster", "", "ID of the cluster to use, if the directory has backups of several")
 	cmd.Flags().StringVar(&p.until, "until", "", "use the state at this point in time, such as 2026-12-24T18:00:00Z or -10m")
 }
 
-// advance is cluster.Refound.Advance.
+// advanceFunc is the type of cluster.Refound.Advance. It applies recorded changes to a restored
+// state, and returns the time reached.
 type advance = func(*fsm.Machine) (time.Time, error)
 
-// readBackup gives use a snapshot, and what brings the state that is made of it to the moment that was asked for.
+// readBackup opens the selected backup. It calls use with the snapshot, and with a function that
+// advances the restored state to the requested time.
 func (a *app) readBackup(ctx context.Context, address string, p restorePoint, use func(backup.Header, io.Reader, advance) error) (*backupstore.Vault, error) {
 	v, name, err := a.openVault(address, p.keyFile, p.files)
 	if err != nil {
 		return nil, err
 	}
 	var until time.Time
-	early := "no backup found"
+	notFound := "no backup found"
 	if p.until != "" {
-		if until, err = userinput.Moment(p.until, time.Now(), time.Local); err != nil {
+		if until, err = userinput.ParseTime(p.until, time.Now(), time.Local); err != nil {
 			return nil, exit.Usagef("--until: %v", err)
 		}
-		early += " from before " + until.Format(time.RFC3339)
+		notFound += " from before " + until.Format(time.RFC3339)
 	}
 	if p.cluster != "" {
-		early += " of cluster " + p.cluster
+		notFound += " of cluster " + p.cluster
 	}
-	alone := name != "" && until.IsZero()
+	snapshotOnly := name != "" && until.IsZero()
 	if name == "" {
 		if name, err = p.choose(ctx, v, until); err != nil {
 			return nil, backupError(err)
 		} else if name == "" {
-			return nil, exit.Usagef("%s: %s", address, early)
+			return nil, exit.Usagef("%s: %s", address, notFound)
 		}
 		v.Note("reading %s and the changes after it", v.Path(name))
 	}
 	return v, backupError(v.Read(ctx, name, backup.State, func(h backup.Header, snapshot io.Reader) error {
 		if !until.IsZero() && h.Taken.After(until) || p.cluster != "" && h.Cluster != p.cluster {
-			return exit.Usagef("%s: %s", address, early)
+			return exit.Usagef("%s: %s", address, notFound)
 		}
 		return use(h, snapshot, func(m *fsm.Machine) (time.Time, error) {
-			if alone {
+			if snapshotOnly {
 				return h.Taken, nil
 			}
 			return v.Replay(ctx, m, h, until)
@@ -173,13 +175,14 @@ func (p restorePoint) choose(ctx context.Context, v *backupstore.Vault, until ti
 
 // backupError chooses the exit code of a backup that cannot be read.
 func backupError(err error) error {
-	switch code, _ := exit.Of(err); {
+	code, _ := exit.Of(err)
+	switch {
 	case code != exit.Failure:
 		return err
 	case errors.Is(err, backup.ErrKey):
 		return exit.With(exit.Usage, "set --key-file to the key that the backup was encrypted with", err)
 	case errors.Is(err, fsm.ErrSnapshot):
-		return backupError(backup.ErrDamaged) // what the other says is for a node that was sent it
+		return backupError(backup.ErrDamaged) // the text of ErrSnapshot is meant for a node that received the snapshot
 	case errors.Is(err, backup.ErrDamaged):
 		return exit.With(exit.Corruption, fmt.Sprintf("choose an older backup, and add --until %s to also apply the changes after it", time.Now().UTC().Format(time.RFC3339)), err)
 	}

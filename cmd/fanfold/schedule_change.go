@@ -95,7 +95,8 @@ func (a *app) scheduleBackfill() *cobra.Command {
 			total.Created += answer.GetCreated()
 			total.Existing += answer.GetExisting()
 			total.Index = answer.GetIndex()
-			if q.FromMs = answer.GetNextMs(); q.FromMs == 0 {
+			q.FromMs = answer.GetNextMs()
+			if q.FromMs == 0 {
 				break
 			}
 		}

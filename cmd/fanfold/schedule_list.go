@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,19 +25,17 @@ func (a *app) scheduleList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-			}
+			a.noteNextPage(answer.GetNextPageToken())
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("NAME", "WORKFLOW", "WHEN", "NEXT", "LAST", "RUNNING", "STATE", "NOTE")
 				for _, s := range answer.GetSchedules() {
-					rows.Add(s.GetSchedule().GetName(), s.GetWorkflow(), timesText(s.GetSchedule()), when(s.GetNextTickMs()),
-						when(s.GetLastTickMs()), s.GetRunning(), scheduleState(s), listNote(s))
+					rows.Add(s.GetSchedule().GetName(), s.GetWorkflow(), timesText(s.GetSchedule()), output.UTC(s.GetNextTickMs()),
+						output.UTC(s.GetLastTickMs()), s.GetRunning(), scheduleState(s), listNote(s))
 				}
 			})
 		},
 	}
-	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &request.Namespace)
 	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of schedules to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
@@ -65,7 +62,8 @@ func scheduleState(s *apiv1.ScheduleStatus) string {
 	return "active"
 }
 
-// listNote is the schedule's own note, and the job that its last tick was left out for, or waits for.
+// listNote returns a schedule's note, and the job that caused its last run to be skipped or to
+// wait.
 func listNote(s *apiv1.ScheduleStatus) string {
 	note, h := s.GetNote(), s.GetHolding()
 	if h == nil || len(s.GetRecent()) == 0 || s.GetRecent()[0].GetOutcome() != "SKIPPED" && s.GetWaitingTickMs() == 0 {
@@ -73,7 +71,7 @@ func listNote(s *apiv1.ScheduleStatus) string {
 	}
 	held := "blocked by job " + h.GetJob() + ", " + h.GetState()
 	if h.GetUntilMs() != 0 {
-		held += " until " + when(h.GetUntilMs())
+		held += " until " + output.UTC(h.GetUntilMs())
 	}
 	if note != "" {
 		held = note + "; " + held

@@ -23,8 +23,8 @@ func (a *app) schedulePreview() *cobra.Command {
 		Short: "List the next run times of a schedule or cron expression",
 		Args:  cronArguments(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			loose := times.cron != "" || times.every != 0
-			if loose == (len(args) == 1) {
+			adHoc := times.cron != "" || times.every != 0
+			if adHoc == (len(args) == 1) {
 				return exit.Usagef("preview takes either a schedule name, --cron or --every")
 			}
 			client, err := a.client()
@@ -33,12 +33,12 @@ func (a *app) schedulePreview() *cobra.Command {
 			}
 			var zone *time.Location
 			q := &apiv1.PreviewScheduleRequest{Namespace: namespace, Count: count}
-			if loose {
+			if adHoc {
 				m := &apiv1.Schedule{Namespace: namespace}
 				if err := times.fill(m); err != nil {
 					return err
 				}
-				zone, _ = zoneOf(m) // which fill has found
+				zone, _ = zoneOf(m) // fill has validated the zone
 				q.What = &apiv1.PreviewScheduleRequest_Schedule{Schedule: m}
 			} else {
 				q.What = &apiv1.PreviewScheduleRequest_Name{Name: args[0]}
@@ -64,13 +64,13 @@ func (a *app) schedulePreview() *cobra.Command {
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("SCHEDULED", "UTC", "FIRED")
 				for _, t := range answer.GetTicks() {
-					rows.Add(t.GetLocal(), when(t.GetTickMs()), when(t.GetDueMs()))
+					rows.Add(t.GetLocal(), output.UTC(t.GetTickMs()), output.UTC(t.GetDueMs()))
 				}
 			})
 		},
 	}
 	times.add(cmd)
-	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &namespace)
 	cmd.Flags().StringVar(&from, "from", "", "list runs from this time on, in the schedule's time zone (default: now)")
 	userinput.CountVar(cmd.Flags(), &count, "count", 10, "omit the flag for the default of 10", "number of runs to list, up to 1,000")
 	return cmd

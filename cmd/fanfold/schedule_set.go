@@ -18,7 +18,7 @@ import (
 
 func (a *app) scheduleSet() *cobra.Command {
 	var times scheduleTimes
-	var job submitFlags
+	var task, queue, inputFlag, namespace string
 	var limits timeFlags
 	var paused bool
 	var retain time.Duration
@@ -36,13 +36,13 @@ stays paused.`,
 			if err != nil {
 				return err
 			}
-			m, err := storedSchedule(cmd.Context(), client, job.namespace, args[0])
+			m, err := storedSchedule(cmd.Context(), client, namespace, args[0])
 			if err != nil {
 				return err
 			}
 			existing := m != nil
 			if !existing {
-				m = &apiv1.Schedule{Namespace: job.namespace, Name: args[0], Input: &apiv1.Value{Inline: []byte("null")}, Paused: paused}
+				m = &apiv1.Schedule{Namespace: namespace, Name: args[0], Input: &apiv1.Value{Inline: []byte("null")}, Paused: paused}
 			}
 			if err := times.fill(m); err != nil {
 				return err
@@ -51,10 +51,10 @@ stays paused.`,
 				return err
 			}
 			var graph *dag.Graph
-			if existing && job.task == "" && len(args) == 1 {
-				graph, err = inQueue(m.GetGraph(), job.queue)
+			if existing && task == "" && len(args) == 1 {
+				graph, err = inQueue(m.GetGraph(), queue)
 			} else {
-				graph, err = a.readGraph(job, args[1:])
+				graph, err = a.readGraph(task, queue, args[1:])
 			}
 			if err == nil {
 				graph, err = limits.override(graph)
@@ -70,7 +70,7 @@ stays paused.`,
 				m.Options.NoDefaults = unset
 			}
 			if !existing || cmd.Flags().Changed("input") {
-				input, err := a.readInput(job.input)
+				input, err := a.readInput(inputFlag)
 				if err != nil {
 					return err
 				}
@@ -83,7 +83,7 @@ stays paused.`,
 			if err != nil {
 				return withCronHint(err, times.cron)
 			}
-			a.noteMissing(cmd.Context(), client, job.namespace, graph)
+			a.noteMissing(cmd.Context(), client, namespace, graph)
 			done := "set"
 			if answer.GetExisting() {
 				done = "changed"
@@ -96,16 +96,16 @@ stays paused.`,
 	times.add(cmd)
 	times.addPolicies(cmd)
 	limits.addOfSteps(cmd)
-	cmd.Flags().StringVar(&job.task, "task", "", "run this single task instead of a graph")
-	cmd.Flags().StringVar(&job.queue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
-	cmd.Flags().StringVarP(&job.input, "input", "i", "null", "job input, up to 256 KiB: JSON, @FILE, or - for stdin")
-	cmd.Flags().StringVar(&job.namespace, "namespace", "", `namespace (default "default")`)
-	userinput.LastingVar(cmd.Flags(), &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	cmd.Flags().StringVar(&task, "task", "", "run this single task instead of a graph")
+	cmd.Flags().StringVar(&queue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
+	cmd.Flags().StringVarP(&inputFlag, "input", "i", "null", "job input, up to 256 KiB: JSON, @FILE, or - for stdin")
+	namespaceFlag(cmd, &namespace)
+	userinput.PositiveDurationVar(cmd.Flags(), &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
 	cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
 	return cmd
 }
 
-// storedSchedule is the schedule of that name, nil when there is none.
+// storedSchedule returns the named schedule, or nil if it does not exist.
 func storedSchedule(ctx context.Context, client *apiclient.Client, namespace, name string) (*apiv1.Schedule, error) {
 	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
 	if code, _ := exit.Of(err); code == exit.NotFound {
@@ -114,8 +114,8 @@ func storedSchedule(ctx context.Context, client *apiclient.Client, namespace, na
 	return answer.GetSchedule().GetSchedule(), err
 }
 
-// noteTicks says on standard error when a schedule that was set ticks next, by the clocks of its zone. It is a service
-// beside the command: the schedule is set whether it can be told or not.
+// noteNextRuns prints the next run times of a schedule on standard error, in its time zone. It
+// ignores errors, because the schedule is already saved.
 func (a *app) noteTicks(ctx context.Context, client *apiclient.Client, m *apiv1.Schedule, cron string) {
 	if note := cronNote(cron); note != "" {
 		fmt.Fprintln(a.err, "note:", note)

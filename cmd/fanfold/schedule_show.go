@@ -41,7 +41,7 @@ func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
 		{"last run", s.GetLastTickMs()}, {"waiting run", s.GetWaitingTickMs()},
 	} {
 		if row.ms != 0 {
-			rows.Add(row.name, when(row.ms))
+			rows.Add(row.name, output.UTC(row.ms))
 		}
 	}
 	rows.Add("running", s.GetRunning())
@@ -60,14 +60,14 @@ func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
 	rows.Add("SCHEDULED", "DECIDED", "LATE", "OUTCOME", "JOB", "")
 	for _, t := range s.GetRecent() {
 		late := time.Duration(t.GetAtMs()-t.GetTickMs()) * time.Millisecond
-		rows.Add(when(t.GetTickMs()), when(t.GetAtMs()), late, t.GetOutcome(), t.GetJob(), t.GetReason())
+		rows.Add(output.UTC(t.GetTickMs()), output.UTC(t.GetAtMs()), late, t.GetOutcome(), t.GetJob(), t.GetReason())
 	}
 }
 
-// holdingText says what the job waits for that holds back the next ticks.
+// blockingJobText describes what the job that blocks the next runs is waiting for.
 func holdingText(h *apiv1.HoldingJob) string {
 	if h.GetUntilMs() == 0 {
 		return h.GetText()
 	}
-	return h.GetText() + ", " + until(h.GetUntilMs(), time.Now())
+	return h.GetText() + ", " + output.Until(h.GetUntilMs(), time.Now())
 }

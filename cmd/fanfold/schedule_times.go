@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// scheduleTimes are the flags that say when.
+// timingFlags are the flags that determine when a schedule runs.
 type scheduleTimes struct {
 	cron, zone, start, end string
 	every, jitter, late    time.Duration
@@ -23,22 +23,22 @@ type scheduleTimes struct {
 
 func (f *scheduleTimes) add(cmd *cobra.Command) {
 	f.flags = cmd.Flags()
-	userinput.NameVar(f.flags, &f.cron, "cron", "", `quoted cron expression: [second] minute hour day-of-month month day-of-week, or a macro such as @daily`)
-	userinput.LastingVar(f.flags, &f.every, "every", 0, "the shortest interval is 1s", "interval between runs, at least 1s")
-	userinput.NameVar(f.flags, &f.zone, "zone", "", "time zone of --cron, --start and --end, such as Europe/Berlin (default UTC)")
-	userinput.NameVar(f.flags, &f.start, "start", "", `time before which the schedule does not run, or "none"`)
-	userinput.NameVar(f.flags, &f.end, "end", "", `time from which the schedule no longer runs, or "none"`)
-	userinput.SpanVar(f.flags, &f.jitter, "jitter", 0, "delay each run by a random amount up to this duration")
+	userinput.NonEmptyVar(f.flags, &f.cron, "cron", "", `quoted cron expression: [second] minute hour day-of-month month day-of-week, or a macro such as @daily`)
+	userinput.PositiveDurationVar(f.flags, &f.every, "every", 0, "the shortest interval is 1s", "interval between runs, at least 1s")
+	userinput.NonEmptyVar(f.flags, &f.zone, "zone", "", "time zone of --cron, --start and --end, such as Europe/Berlin (default UTC)")
+	userinput.NonEmptyVar(f.flags, &f.start, "start", "", `time before which the schedule does not run, or "none"`)
+	userinput.NonEmptyVar(f.flags, &f.end, "end", "", `time from which the schedule no longer runs, or "none"`)
+	userinput.DurationVar(f.flags, &f.jitter, "jitter", 0, "delay each run by a random amount up to this duration")
 }
 
 func (f *scheduleTimes) addPolicies(cmd *cobra.Command) {
-	userinput.NameVar(f.flags, &f.missed, "missed", "fire-once", "policy for missed runs: fire-once, fire-all or skip")
+	userinput.NonEmptyVar(f.flags, &f.missed, "missed", "fire-once", "policy for missed runs: fire-once, fire-all or skip")
 	userinput.CountVar(f.flags, &f.missedMax, "missed-max", 0, "to run none, use --missed skip", "maximum number of missed runs to catch up with fire-all (default 100)")
-	userinput.NameVar(f.flags, &f.overlap, "overlap", "skip", "policy when the previous job is still running: skip, allow, queue-one or cancel-old")
-	userinput.SpanVar(f.flags, &f.late, "max-lateness", 0, "delay after which a run counts as missed; 0 means no limit, or 1m with --missed skip")
+	userinput.NonEmptyVar(f.flags, &f.overlap, "overlap", "skip", "policy when the previous job is still running: skip, allow, queue-one or cancel-old")
+	userinput.DurationVar(f.flags, &f.late, "max-lateness", 0, "delay after which a run counts as missed; 0 means no limit, or 1m with --missed skip")
 }
 
-// fill writes what was given into a schedule. The rest of it stays.
+// fill copies the flags that were set into m, and leaves its other fields unchanged.
 func (f *scheduleTimes) fill(m *apiv1.Schedule) error {
 	if f.cron != "" && f.every != 0 {
 		return exit.Usagef("--cron and --every are mutually exclusive")
@@ -47,7 +47,8 @@ func (f *scheduleTimes) fill(m *apiv1.Schedule) error {
 		m.Cron, m.EveryMs = f.cron, 0
 	}
 	if f.every != 0 {
-		m.EveryMs, m.Cron, m.Zone = userinput.Millis(f.every), "", "" // an interval goes by real time
+		m.EveryMs, m.Cron = userinput.Millis(f.every), ""
+		m.Zone = "" // an interval has no time zone
 	}
 	if f.zone != "" {
 		m.Zone = f.zone
@@ -87,7 +88,7 @@ func (f *scheduleTimes) fill(m *apiv1.Schedule) error {
 	return nil
 }
 
-// over reports an end that was given and has passed: nothing would ever tick.
+// checkEnd rejects an --end in the past, because the schedule would never run.
 func (f *scheduleTimes) over(m *apiv1.Schedule) error {
 	if f.end == "" || m.GetEndMs() == 0 || m.GetEndMs() > time.Now().UnixMilli() {
 		return nil

@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// zoneOf is where a schedule's clocks are: those of an interval, which has no zone, are this machine's.
+// zoneOf returns the time zone in which times for a schedule are read. An interval schedule has no
+// zone, and uses this machine's.
 func zoneOf(m *apiv1.Schedule) (*time.Location, error) {
 	switch {
 	case m.GetZone() == "" && m.GetCron() == "":
@@ -25,7 +26,8 @@ func zoneOf(m *apiv1.Schedule) (*time.Location, error) {
 	return time.LoadLocationFromTZData(m.GetZone(), rules)
 }
 
-// storedZone is zoneOf the schedule of that name. Of one that is not there it is UTC: the call that follows says so.
+// storedZone returns the time zone of the named schedule. For a missing schedule it returns UTC,
+// and the caller's next request reports the error.
 func storedZone(ctx context.Context, client *apiclient.Client, namespace, name string) (*time.Location, error) {
 	m, err := storedSchedule(ctx, client, namespace, name)
 	if m == nil || err != nil {
@@ -34,7 +36,7 @@ func storedZone(ctx context.Context, client *apiclient.Client, namespace, name s
 	return zoneOf(m)
 }
 
-// inZone prints a time with the name of the zone whose clocks show it.
+// inZone formats a time in zone, with the zone's name.
 func inZone(ms int64, zone *time.Location) string {
 	name := " (" + zone.String() + ")"
 	if zone == time.Local {

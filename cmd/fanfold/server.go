@@ -20,11 +20,11 @@ import (
 )
 
 func (a *app) server() *cobra.Command {
-	config := cluster.Config{Version: buildVersion()}
+	config := cluster.Config{Version: a.Version}
 	var peers []string
 	var join, level, logStore, memory string
 	var withParent bool
-	var allow, own []string
+	var allow, names []string
 	var signIn signInFlags
 	cmd := &cobra.Command{
 		Use:   "server --id ID --data DIR [--api ADDR] [--raft ADDR] [--peers ID=RAFT/API,... | --join API,...]",
@@ -37,17 +37,17 @@ func (a *app) server() *cobra.Command {
 			"print` shows the effective configuration.",
 		Args: arguments(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := serverSettings(cmd.Flags(), own); err != nil {
+			if _, err := serverSettings(cmd.Flags(), names); err != nil {
 				return err
 			}
 			if err := required(cmd, "id", "data"); err != nil {
 				return err
 			}
-			founders, err := parsePeers(peers)
+			initial, err := parsePeers(peers)
 			if err != nil {
 				return err
 			}
-			config.Peers = founders
+			config.Peers = initial
 			if config.StateCheckInterval == 0 {
 				config.StateCheckInterval = -1
 			}
@@ -98,7 +98,7 @@ func (a *app) server() *cobra.Command {
 	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
 	userinput.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480", "number of log entries to keep for lagging followers (default 20480)")
 	userinput.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "omit the flag for the default of 8192", "number of log entries between state flushes (default 8192)")
-	userinput.SpanVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
+	userinput.DurationVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
 	flags.StringVar(&logStore, "log-store", "wal", "Raft log store for a new node: wal or bolt; an existing node keeps its store")
 	userinput.CountVar(flags, &config.CacheBytes, "cache", 0, "omit the flag to let the store choose", "block cache size in bytes (default: chosen by the store)")
 	flags.StringVar(&memory, "memory", "", "memory to stay within, such as 512MiB, or none (default: the cgroup's limit)")
@@ -108,7 +108,7 @@ func (a *app) server() *cobra.Command {
 	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false, "disable token authentication, to recover when all admin tokens are lost")
 	signIn.flags(flags)
 	flags.BoolVar(&config.NoAudit, "no-audit", false, "disable the audit log (set on all nodes)")
-	userinput.SpanVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace, "how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
+	userinput.DurationVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace, "how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
 	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "disable throttling of namespaces that flood the cluster (set on all nodes)")
 	flags.BoolVar(&config.StrictThrottling, "strict-throttling", false, "protect quiet namespaces' latency at any cost to a noisy one (set on all nodes)")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
@@ -116,12 +116,12 @@ func (a *app) server() *cobra.Command {
 	_ = flags.MarkHidden(child.ParentFlag)
 	flags.String(configFlag, "", "YAML configuration file, keyed by flag name (or FANFOLD_CONFIG); variables such "+
 		"as FANFOLD_CONFIG_ID set single flags")
-	own = settingNames(flags)
+	names = settingNames(flags)
 	return cmd
 }
 
-// runNode runs a node in this process until ctx ends. opened, if not nil, is called when the
-// addresses and the data directory are the node's.
+// runNode runs a node in this process until ctx ends. opened, if not nil, is called once the node
+// has bound its addresses and opened its data directory.
 func runNode(ctx context.Context, config cluster.Config, opened func()) error {
 	config.OpenFiles, _ = openFilesLimit()
 	node, err := cluster.Open(config)
@@ -131,13 +131,13 @@ func runNode(ctx context.Context, config cluster.Config, opened func()) error {
 	if opened != nil {
 		opened()
 	}
-	told, cancel := context.WithCancel(ctx)
+	running, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go supervised(told, func() { node.Status() })
+	go supervised(running, func() { node.Status() })
 	return nodeError(errors.Join(node.Run(ctx), node.Close()))
 }
 
-// nodeError chooses the exit code of a node that could not start or go on.
+// NodeError adds an exit code to the error of a node that could not start or continue.
 func nodeError(err error) error {
 	var stopped *cluster.ExitError
 	switch {
@@ -148,12 +148,12 @@ func nodeError(err error) error {
 	case errors.Is(err, cluster.ErrInUse):
 		return exit.With(exit.Conflict, "stop the other process, or give this node its own --data directory", err)
 	case errors.Is(err, cluster.ErrMisfit):
-		return exit.With(exit.Conflict, "", err) // it says what to do
+		return exit.With(exit.Conflict, "", err) // the message has the next step
 	}
 	return err
 }
 
-// newLogger writes lines for people and machines alike: key=value.
+// NewLogger returns a logger that writes key=value lines at the level given by --log.
 func newLogger(w io.Writer, level string) (*slog.Logger, error) {
 	var at slog.Level
 	if err := at.UnmarshalText([]byte(strings.ToUpper(level))); err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
 )
 
-// signInFlags say how a node knows the people who look at its dashboard.
+// signInFlags configure how dashboard users authenticate.
 type signInFlags struct {
 	roles, proxies []string
 	user, groups   string
@@ -38,7 +38,7 @@ func (f *signInFlags) flags(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.provider.Scopes, "oidc-scopes", []string{"profile", "email"}, "scopes to request in addition to openid")
 }
 
-// people is nil where nobody signs people in.
+// config returns the sign-in configuration, or nil if no sign-in method is set.
 func (f *signInFlags) people() (*people.People, error) {
 	if len(f.proxies) == 0 && f.provider.Issuer == "" {
 		if len(f.roles) > 0 {
@@ -65,7 +65,7 @@ func (f *signInFlags) people() (*people.People, error) {
 	}
 	for _, text := range f.proxies {
 		at, err := netip.ParsePrefix(text)
-		if one, wrong := netip.ParseAddr(text); wrong == nil {
+		if one, addrErr := netip.ParseAddr(text); addrErr == nil {
 			at, err = one.Prefix(one.BitLen())
 		}
 		if err != nil {

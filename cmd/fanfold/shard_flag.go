@@ -10,9 +10,11 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// shardFlag is --shard: one task of a map or fold step. The zero value selects none.
+// ShardFlag is --shard, which selects one task of a map or fold step. Shard is nil if none is
+// selected.
 type shardFlag struct{ shard *uint64 }
 
+// Register defines the flag on cmd. purpose begins its usage text.
 func (f *shardFlag) register(cmd *cobra.Command, purpose string) {
 	cmd.Flags().Var(f, "shard", purpose+": a map item's index, or LEVEL:NODE in a fold")
 }

@@ -59,14 +59,14 @@ signal that arrives early is buffered.`,
 		},
 	}
 	f := cmd.Flags()
-	userinput.NameVar(f, &q.Id, "job", "", "ID of the job")
-	userinput.NameVar(f, &q.JobKey, "job-key", "", "idempotency key that the job was submitted with")
-	userinput.NameVar(f, &q.Unique, "unique", "", "unique key of a job of --workflow")
-	userinput.NameVar(f, &q.Workflow, "workflow", "", "workflow that --unique belongs to")
-	userinput.NameVar(f, &q.Subject, "about", "", "subject of the signal, such as an order number")
-	userinput.NameVar(f, &q.Key, "key", "", "idempotency key: a repeated signal with this key is ignored")
-	userinput.NameVar(f, &q.By, "by", "", "sender name to record with the signal")
-	userinput.NameVar(f, &q.Namespace, "namespace", "default", "namespace")
+	userinput.NonEmptyVar(f, &q.Id, "job", "", "ID of the job")
+	userinput.NonEmptyVar(f, &q.JobKey, "job-key", "", "idempotency key that the job was submitted with")
+	userinput.NonEmptyVar(f, &q.Unique, "unique", "", "unique key of a job of --workflow")
+	userinput.NonEmptyVar(f, &q.Workflow, "workflow", "", "workflow that --unique belongs to")
+	userinput.NonEmptyVar(f, &q.Subject, "about", "", "subject of the signal, such as an order number")
+	userinput.NonEmptyVar(f, &q.Key, "key", "", "idempotency key: a repeated signal with this key is ignored")
+	userinput.NonEmptyVar(f, &q.By, "by", "", "sender name to record with the signal")
+	userinput.NonEmptyVar(f, &q.Namespace, "namespace", "default", "namespace")
 	f.StringVarP(&input, "input", "i", "null", "signal value: JSON, @FILE, or - for stdin")
 	return cmd
 }
@@ -112,7 +112,9 @@ safe to send by email.`,
 			if err != nil {
 				return exit.With(exit.Usage, "", fmt.Errorf("--at: %w", err))
 			}
-			q.Name, q.Sha256, q.WithinMs = args[0], sum, within.Milliseconds()
+			q.Name = args[0]
+			q.Sha256 = sum
+			q.WithinMs = within.Milliseconds()
 			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateLink, &q); err != nil {
 				return err
 			}
@@ -121,12 +123,12 @@ safe to send by email.`,
 		},
 	}
 	f := cmd.Flags()
-	userinput.NameVar(f, &q.Id, "job", "", "ID of the job (required)")
-	userinput.NameVar(f, &q.Person, "for", "", "recipient, recorded as the signal's sender (required)")
+	userinput.NonEmptyVar(f, &q.Id, "job", "", "ID of the job (required)")
+	userinput.NonEmptyVar(f, &q.Person, "for", "", "recipient, recorded as the signal's sender (required)")
 	f.StringArrayVar(&answers, "answer", nil, "button label and the value that it sends, as LABEL=JSON (required; repeatable up to 20 times)")
 	f.StringVar(&q.Asks, "asks", "", "question to display (default: the signal's name)")
-	userinput.SpanVar(f, &within, "expires", 7*24*time.Hour, "link validity period")
+	userinput.DurationVar(f, &within, "expires", 7*24*time.Hour, "link validity period")
 	f.StringVar(&at, "at", "", "public base URL of the cluster, such as https://jobs.example.org (default: from --address)")
-	userinput.NameVar(f, &q.Namespace, "namespace", "default", "namespace")
+	userinput.NonEmptyVar(f, &q.Namespace, "namespace", "default", "namespace")
 	return cmd
 }

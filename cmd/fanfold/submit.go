@@ -56,21 +56,21 @@ outcome.`,
 	cmd.Flags().StringVar(&f.task, "task", "", "submit this single task instead of a graph")
 	cmd.Flags().StringVar(&f.queue, "queue", "", `queue for the job's tasks (default: as set in the graph or declared by the task, or else "default")`)
 	cmd.Flags().StringVarP(&f.input, "input", "i", "null", "job input: JSON, @FILE, or - for stdin")
-	userinput.NameVar(cmd.Flags(), &f.id, "id", "", "job ID (a ULID); repeating the command with the same ID returns the same job")
-	userinput.NameVar(cmd.Flags(), &f.key, "key", "", "idempotency key: resubmitting within 24 h, or while the job runs, returns the first job")
-	cmd.Flags().StringVar(&f.namespace, "namespace", "", `namespace (default "default")`)
+	userinput.NonEmptyVar(cmd.Flags(), &f.id, "id", "", "job ID (a ULID); repeating the command with the same ID returns the same job")
+	userinput.NonEmptyVar(cmd.Flags(), &f.key, "key", "", "idempotency key: resubmitting within 24 h, or while the job runs, returns the first job")
+	namespaceFlag(cmd, &f.namespace)
 	cmd.Flags().StringVar(&f.partition, "partition", "", "fairness key (partition) of the job's tasks, for fair queuing and per-partition limits")
 	cmd.Flags().IntVar(&f.priority, "priority", -1, "priority of the job's tasks, from 0 (highest) to 9 (lowest); -1 keeps each task's own")
 	f.unique.add(cmd.Flags())
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "wait for the result and print it")
 	f.limits.add(cmd)
 	f.job.add(cmd)
-	userinput.SpanVar(cmd.Flags(), &f.timeout, "timeout", 0, "stop waiting after this duration; the job keeps running (default: no timeout)")
+	userinput.DurationVar(cmd.Flags(), &f.timeout, "timeout", 0, "stop waiting after this duration; the job keeps running (default: no timeout)")
 	return cmd
 }
 
 func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error {
-	graph, err := a.readGraph(f, args)
+	graph, err := a.readGraph(f.task, f.queue, args)
 	if err != nil {
 		return err
 	}
@@ -135,12 +135,13 @@ func (a *app) submitJob(ctx context.Context, f submitFlags, args []string) error
 	return a.awaitJob(ctx, client, f.namespace, result.GetId())
 }
 
-// options are those of the job; nil: it has none.
+// options returns the job's options, or nil if it has none.
 func (f *submitFlags) options() (*apiv1.JobOptions, error) {
 	if f.priority < -1 || f.priority > 9 {
 		return nil, exit.Usagef("invalid --priority %d: expected 0 to 9", f.priority)
 	}
-	o := &apiv1.JobOptions{Partition: f.partition, Priority: uint32(f.priority + 1)} // 0 there: the tasks' own
+	// The API's priority is one higher, so that 0 keeps each task's own.
+	o := &apiv1.JobOptions{Partition: f.partition, Priority: uint32(f.priority + 1)}
 	if err := f.limits.options(o); err != nil {
 		return nil, err
 	}
@@ -150,25 +151,26 @@ func (f *submitFlags) options() (*apiv1.JobOptions, error) {
 	return o, nil
 }
 
-// readGraph reads the graph file, or makes the graph of one task.
-func (a *app) readGraph(f submitFlags, args []string) (*dag.Graph, error) {
-	if (f.task != "") == (len(args) == 1) {
+// ReadGraph returns the graph of a single task, or else the graph in the file args[0]. task and
+// queue are the values of --task and --queue.
+func (a *app) readGraph(task, queue string, args []string) (*dag.Graph, error) {
+	if (task != "") == (len(args) == 1) {
 		return nil, exit.Usagef("give either a graph file or --task NAME")
 	}
-	if f.task != "" {
-		b := dag.NewBuilder(f.task)
-		b.Output(b.Task(f.task, dag.Step{Task: f.task, Input: dag.Input(), Options: dag.Options{Queue: f.queue}}))
+	if task != "" {
+		b := dag.NewBuilder(task)
+		b.Output(b.Task(task, dag.Step{Task: task, Input: dag.Input(), Options: dag.Options{Queue: queue}}))
 		graph, err := b.Build()
 		return graph, exit.With(exit.Usage, "", err)
 	}
 	graph, err := a.readGraphFile(args[0])
-	if err != nil || f.queue == "" {
+	if err != nil || queue == "" {
 		return graph, err
 	}
-	return inQueue(dag.Encode(graph), f.queue)
+	return inQueue(dag.Encode(graph), queue)
 }
 
-// inQueue is a graph with all of its tasks in one queue; "" leaves theirs.
+// WithQueue decodes a graph and moves all its tasks to queue, unless queue is empty.
 func inQueue(encoded []byte, queue string) (*dag.Graph, error) {
 	graph, err := dag.Decode(encoded)
 	if err == nil && queue != "" {

@@ -31,8 +31,11 @@ func TestDocs_EveryOptionOfASubmissionHasFlagAndField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var a app
-	flags := a.submit().Flags()
+	submit, _, err := newRoot(nil, nil, nil).Find([]string{"submit"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	flags := submit.Flags()
 	rows := map[string]bool{}
 	for _, row := range submitRow.FindAllStringSubmatch(string(page), -1) {
 		for _, m := range quoted.FindAllStringSubmatch(row[1], -1) {

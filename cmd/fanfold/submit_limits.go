@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// timeFlags are the flags of `fanfold submit` about attempts and time.
+// TimeFlags are the retry and timeout flags of `fanfold submit` and `fanfold schedule set`.
 type timeFlags struct {
 	attempts                                                 uint32
 	first, cap, deadline                                     time.Duration
@@ -26,34 +26,35 @@ type timeFlags struct {
 	given                                                    func(flag string) bool
 }
 
+// Add defines all the flags on cmd.
 func (f *timeFlags) add(cmd *cobra.Command) {
 	f.addOfSteps(cmd)
 	flags := cmd.Flags()
-	userinput.NameVar(flags, &f.startBy, "start-by", "", "expire the job if it has not started by this time (2026-01-02T15:04:05Z, 1d)")
-	userinput.SpanVar(flags, &f.startWithin, "start-within", 0, "expire the job if it has not started within this duration; 0 means never")
-	userinput.SpanVar(flags, &f.jobTimeout, "job-timeout", 0, "fail the job if it has not finished within this duration; 0 means never")
+	userinput.NonEmptyVar(flags, &f.startBy, "start-by", "", "expire the job if it has not started by this time (2026-01-02T15:04:05Z, 1d)")
+	userinput.DurationVar(flags, &f.startWithin, "start-within", 0, "expire the job if it has not started within this duration; 0 means never")
+	userinput.DurationVar(flags, &f.jobTimeout, "job-timeout", 0, "fail the job if it has not finished within this duration; 0 means never")
 }
 
-// addOfSteps adds those that override writes into the graph.
+// AddStepFlags defines only the flags that Override writes into the graph.
 func (f *timeFlags) addOfSteps(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	f.given = flags.Changed
 	userinput.CountVar(flags, &f.attempts, "attempts", 0, "use 1 for no retries", "maximum attempts per task, including the first (default 25)")
-	userinput.SpanVar(flags, &f.first, "retry-first", 0, "backoff after the first failure; 0 retries immediately (default: n^4 + 15 s)")
-	userinput.LastingVar(flags, &f.cap, "retry-cap", 0, "omit the flag for the default of 24h", "maximum backoff (default 24h)")
+	userinput.DurationVar(flags, &f.first, "retry-first", 0, "backoff after the first failure; 0 retries immediately (default: n^4 + 15 s)")
+	userinput.PositiveDurationVar(flags, &f.cap, "retry-cap", 0, "omit the flag for the default of 24h", "maximum backoff (default 24h)")
 	flags.Float64Var(&f.factor, "retry-factor", 0, "backoff multiplier, at least 1 (default 2)")
 	flags.Float64Var(&f.jitter, "retry-jitter", 0, "random fraction of the backoff, up to 1; 0 disables jitter (default 0.1)")
 	userinput.CountVar(flags, &f.crashLimit, "crash-limit", 0, "use 1 to fail a task on the first worker crash", "number of worker crashes after which a task fails (default 3)")
-	userinput.SpanVar(flags, &f.deadline, "retry-deadline", 0, "stop retrying this long after the first attempt; 0 means never (default: as set in the graph)")
+	userinput.DurationVar(flags, &f.deadline, "retry-deadline", 0, "stop retrying this long after the first attempt; 0 means never (default: as set in the graph)")
 	flags.StringSliceVar(&f.permanentOn, "permanent-on", nil, "non-retryable error types")
 	flags.StringSliceVar(&f.discardOn, "discard-on", nil, "error types that discard the job instead of failing it")
-	userinput.SpanVar(flags, &f.attemptTimeout, "attempt-timeout", 0, "soft timeout of each attempt; 0 disables it (default: as set in the graph)")
-	userinput.LastingVar(flags, &f.hardTimeout, "hard-timeout", 0, "omit the flag for the soft timeout plus 20s", "hard timeout, which revokes an attempt's lease (default: the soft timeout plus 20s)")
-	userinput.SpanVar(flags, &f.heartbeatTimeout, "heartbeat-timeout", 0, "maximum time between a task's heartbeats; 0 disables it (default: as set in the graph)")
-	userinput.SpanVar(flags, &f.queueWait, "queue-wait", 0, "maximum time that a task may wait for its first attempt; 0 means no limit (default: as set in the graph)")
+	userinput.DurationVar(flags, &f.attemptTimeout, "attempt-timeout", 0, "soft timeout of each attempt; 0 disables it (default: as set in the graph)")
+	userinput.PositiveDurationVar(flags, &f.hardTimeout, "hard-timeout", 0, "omit the flag for the soft timeout plus 20s", "hard timeout, which revokes an attempt's lease (default: the soft timeout plus 20s)")
+	userinput.DurationVar(flags, &f.heartbeatTimeout, "heartbeat-timeout", 0, "maximum time between a task's heartbeats; 0 disables it (default: as set in the graph)")
+	userinput.DurationVar(flags, &f.queueWait, "queue-wait", 0, "maximum time that a task may wait for its first attempt; 0 means no limit (default: as set in the graph)")
 }
 
-// options writes what concerns the job itself.
+// SetJobOptions copies the flags that apply to the whole job into o.
 func (f *timeFlags) options(o *apiv1.JobOptions) error {
 	o.StartWithinMs, o.TimeoutMs = userinput.Millis(f.startWithin), userinput.Millis(f.jobTimeout)
 	o.NoDefaults = f.noDefaults(nil)
@@ -81,7 +82,7 @@ func (f *timeFlags) noDefaults(options []string) []string {
 	return options
 }
 
-// override writes what was given into the options of every step.
+// Override writes the flags that were set into the options of every step, and validates the result.
 func (f *timeFlags) override(g *dag.Graph) (*dag.Graph, error) {
 	if f.given("retry-factor") && !(f.factor >= 1 && f.factor <= 1000) || f.given("retry-jitter") && !(f.jitter <= 1) {
 		return nil, exit.Usagef("--retry-factor must be from 1 to 1,000, and --retry-jitter at most 1")
@@ -115,7 +116,8 @@ func (f *timeFlags) override(g *dag.Graph) (*dag.Graph, error) {
 		if f.discardOn != nil {
 			o.Retry.DiscardOn = f.discardOn
 		}
-		set("retry-first", &o.Retry.FirstMS, max(f.first, time.Millisecond)) // 0 there is the curve
+		// In the graph, 0 selects the default backoff curve.
+		set("retry-first", &o.Retry.FirstMS, max(f.first, time.Millisecond))
 		set("retry-cap", &o.Retry.CapMS, f.cap)
 		set("retry-deadline", &o.Retry.DeadlineMS, f.deadline)
 		set("attempt-timeout", &o.TimeoutMS, f.attemptTimeout)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
 
 	"github.com/fanfold/fanfold/dag"
 )
@@ -19,7 +20,7 @@ func TestSubmit_LimitsThatAreGivenWin(t *testing.T) {
 			t.Fatal(err)
 		}
 		var f timeFlags
-		cmd := (&app{}).version()
+		cmd := new(cobra.Command)
 		f.add(cmd)
 		if err := cmd.ParseFlags(args); err != nil {
 			t.Fatal(err)

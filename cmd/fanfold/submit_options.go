@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// jobOptionFlags are the flags of `fanfold submit` about when a job begins, how long it is kept, and what goes with it.
+// jobOptionFlags are the flags of `fanfold submit` for a job's start time, retention and metadata.
 type jobOptionFlags struct {
 	startAt, partitionBy string
 	runIn, retain        time.Duration
@@ -24,14 +24,14 @@ type jobOptionFlags struct {
 }
 
 func (f *jobOptionFlags) add(cmd *cobra.Command) {
-	userinput.NameVar(cmd.Flags(), &f.startAt, "start-at", "", `delay the job until this time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
-	userinput.SpanVar(cmd.Flags(), &f.runIn, "run-in", 0, "delay the job by this duration")
-	userinput.LastingVar(cmd.Flags(), &f.retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	userinput.NonEmptyVar(cmd.Flags(), &f.startAt, "start-at", "", `delay the job until this time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
+	userinput.DurationVar(cmd.Flags(), &f.runIn, "run-in", 0, "delay the job by this duration")
+	userinput.PositiveDurationVar(cmd.Flags(), &f.retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
 	cmd.Flags().StringArrayVar(&f.headers, "header", nil, "header for the job's handlers, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringArrayVar(&f.attributes, "attribute", nil, "search attribute, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringVar(&f.signal, "signal", "", "signal-with-start, as NAME=JSON: signal the new job, or the existing one with the same --unique key")
-	userinput.NameVar(cmd.Flags(), &f.version, "version", "", "pin the job to this worker version")
-	userinput.NameVar(cmd.Flags(), &f.partitionBy, "partition-by", "", "JSON pointer to the partition in each task's input, such as /customer/id")
+	userinput.NonEmptyVar(cmd.Flags(), &f.version, "version", "", "pin the job to this worker version")
+	userinput.NonEmptyVar(cmd.Flags(), &f.partitionBy, "partition-by", "", "JSON pointer to the partition in each task's input, such as /customer/id")
 }
 
 // fill writes the flags into a job.
@@ -41,7 +41,7 @@ func (f *jobOptionFlags) fill(job *apiv1.Job) (err error) {
 		return exit.Usagef("--start-at and --run-in are mutually exclusive")
 	case f.runIn > 0:
 		job.Options.StartInMs = userinput.Millis(f.runIn)
-		job.NotBeforeMs = time.Now().Add(f.runIn).UnixMilli() // for clusters that do not know the other yet
+		job.NotBeforeMs = time.Now().Add(f.runIn).UnixMilli() // for clusters that do not support StartInMs
 	default:
 		if job.NotBeforeMs, err = moment("start-at", f.startAt, time.Local); err != nil {
 			return err
@@ -63,7 +63,7 @@ func (f *jobOptionFlags) fill(job *apiv1.Job) (err error) {
 	return err
 }
 
-// eachTask changes the options of the steps that are one task.
+// eachTask calls change with the options of every single-task step.
 func eachTask(g *dag.Graph, change func(*dag.Options)) {
 	for i := range g.Steps {
 		if g.Steps[i].Kind == dag.StepTask {

@@ -11,26 +11,26 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// uniqueFlags are the flags of `fanfold submit` that make a job unique, or one of a batch.
+// uniqueFlags are the flags of `fanfold submit` that deduplicate a job or add it to a batch.
 type uniqueFlags struct {
 	unique, scope, conflict           string
 	ttl                               time.Duration
 	throttle, debounce, latest, batch string
 }
 
-// derivedKey is the value of --unique without one: the key is derived from the input.
+// derivedKey is the value of a bare --unique, which derives the key from the input.
 const derivedKey = "="
 
 func (f *uniqueFlags) add(flags *pflag.FlagSet) {
-	userinput.NameVar(flags, &f.unique, "unique", "", "allow only one unfinished job with this key; without a value, the key is derived from the input")
+	userinput.NonEmptyVar(flags, &f.unique, "unique", "", "allow only one unfinished job with this key; without a value, the key is derived from the input")
 	flags.Lookup("unique").NoOptDefVal = derivedKey
 	flags.StringVar(&f.scope, "unique-scope", "", "how long the unique key is held: until-done (default), until-success or until-start")
-	userinput.SpanVar(flags, &f.ttl, "unique-ttl", 0, "release the unique key after this duration at the latest (default: never)")
+	userinput.DurationVar(flags, &f.ttl, "unique-ttl", 0, "release the unique key after this duration at the latest (default: never)")
 	flags.StringVar(&f.conflict, "on-conflict", "", "what to do if the key is taken: existing (default), replace or reject")
-	userinput.NameVar(flags, &f.throttle, "throttle", "", "accept at most one job per period, as KEY=DURATION")
-	userinput.NameVar(flags, &f.debounce, "debounce", "", "start this long after the last submission, with its input, as KEY=DURATION[,MAX]")
-	userinput.NameVar(flags, &f.latest, "keep-latest", "", "for this key, run one job at a time and keep only the latest one waiting")
-	userinput.NameVar(flags, &f.batch, "batch", "", "ID of the batch to add the job to")
+	userinput.NonEmptyVar(flags, &f.throttle, "throttle", "", "accept at most one job per period, as KEY=DURATION")
+	userinput.NonEmptyVar(flags, &f.debounce, "debounce", "", "start this long after the last submission, with its input, as KEY=DURATION[,MAX]")
+	userinput.NonEmptyVar(flags, &f.latest, "keep-latest", "", "for this key, run one job at a time and keep only the latest one waiting")
+	userinput.NonEmptyVar(flags, &f.batch, "batch", "", "ID of the batch to add the job to")
 }
 
 // fill writes the flags into the options of a job.
@@ -73,23 +73,23 @@ func (f *uniqueFlags) fill(o *apiv1.JobOptions) error {
 	return err
 }
 
-// keyed reads KEY=DURATION[,MOST].
-func keyed(flag, text string) (key string, period, most int64, err error) {
+// parseKeyedPeriod parses KEY=DURATION[,MAX]. The durations are returned in milliseconds.
+func keyed(flag, text string) (key string, period, maxMS int64, err error) {
 	at := strings.LastIndexByte(text, '=')
 	if at < 1 {
 		return "", 0, 0, exit.Usagef("invalid %s %q: expected KEY=DURATION", flag, text)
 	}
 	first, second, two := strings.Cut(text[at+1:], ",")
-	d, err := userinput.Span(first)
+	d, err := userinput.ParseDuration(first)
 	if err != nil || d <= 0 {
 		return "", 0, 0, exit.Usagef("%s: %q is not a positive duration, such as 5s or 2m", flag, first)
 	}
 	if two {
-		m, err := userinput.Span(second)
+		m, err := userinput.ParseDuration(second)
 		if err != nil || m <= 0 {
 			return "", 0, 0, exit.Usagef("%s: %q is not a positive duration, such as 5s or 2m", flag, second)
 		}
-		most = userinput.Millis(m)
+		maxMS = userinput.Millis(m)
 	}
-	return text[:at], userinput.Millis(d), most, nil
+	return text[:at], userinput.Millis(d), maxMS, nil
 }

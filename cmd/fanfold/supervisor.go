@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// supervised tells the supervisor that has started this process, if one listens as systemd does (sd_notify), that the node serves, and that it
-// lives, for as long as look returns in time.
-func supervised(ctx context.Context, look func()) {
+// Supervise implements systemd's sd_notify protocol, if NOTIFY_SOCKET is set. It reports readiness,
+// and then sends a watchdog keep-alive each time probe returns, until ctx ends.
+func supervised(ctx context.Context, probe func()) {
 	socket := os.Getenv("NOTIFY_SOCKET")
 	if socket == "" {
 		return
 	}
 	tell(socket, "READY=1")
 	defer tell(socket, "STOPPING=1")
-	alive := make(<-chan time.Time) // never: nobody asks
+	alive := make(<-chan time.Time) // never ready if there is no watchdog
 	if us, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64); err == nil && us > 1 {
 		ticker := time.NewTicker(time.Duration(us) * time.Microsecond / 2)
 		defer ticker.Stop()
@@ -28,18 +28,19 @@ func supervised(ctx context.Context, look func()) {
 		case <-ctx.Done():
 			return
 		case <-alive:
-			look()
+			probe()
 			tell(socket, "WATCHDOG=1")
 		}
 	}
 }
 
-// tell sends a word to a supervisor. One that does not hear it acts as it would without: nothing is to be done here.
-func tell(socket, word string) {
+// notify sends a state to the supervisor. It ignores errors, because the supervisor handles a
+// missing message itself.
+func tell(socket, state string) {
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
 		return
 	}
 	defer conn.Close()
-	_, _ = conn.Write([]byte(word))
+	_, _ = conn.Write([]byte(state))
 }

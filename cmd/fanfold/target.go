@@ -14,17 +14,18 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
 )
 
-// tokenVariable has the token of a caller, and of a node that joins.
+// TokenVariable is the environment variable with the API token of a client or of a joining node.
 const tokenVariable = "FANFOLD_TOKEN"
 
-// target is the cluster that a command line is about: by --address and --tls, by --context, or as the environment or the file of contexts say.
+// Target is the cluster that a command addresses. It comes from --address and --tls, --context, the
+// environment or the contexts file.
 type target struct {
 	given   *pflag.FlagSet
 	context string
-	tls     string // folder of certificates
+	tls     string // certificate directory
 	token   string
-	found   bool // resolve has worked
-	named   bool // somebody has said where the nodes are
+	found   bool // resolve has succeeded
+	named   bool // the address was configured, and is not the built-in default
 }
 
 func (a *app) targetFlags(flags *pflag.FlagSet) {
@@ -36,7 +37,8 @@ func (a *app) targetFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&a.target.context, "context", "", "context to use (see fanfold context); defaults to FANFOLD_CONTEXT")
 }
 
-// resolve finds where the nodes are. What is said about the address stands by itself: certificates of another cluster's context do not go with it.
+// resolve determines the node addresses and credentials. An explicit address bypasses the contexts,
+// so that it is never combined with another cluster's credentials.
 func (a *app) resolve() error {
 	t := &a.target
 	if t.found {
@@ -65,24 +67,25 @@ func (a *app) resolve() error {
 			name = file.Current
 		}
 		if name != "" {
-			kept, err := file.Get(name)
+			saved, err := file.Get(name)
 			if err != nil {
 				return exit.With(exit.Usage, "list contexts with `fanfold context list`", err)
 			}
-			a.address = kept.Address
-			t.tls, t.token = cmp.Or(t.tls, kept.TLS), cmp.Or(t.token, kept.Token)
+			a.address = saved.Address
+			t.tls, t.token = cmp.Or(t.tls, saved.TLS), cmp.Or(t.token, saved.Token)
 		}
 	}
-	if t.named = a.address != "" || chosen; !t.named {
+	t.named = a.address != "" || chosen
+	if !t.named {
 		a.address = defaultAddress
 	}
 	t.found = true
 	return nil
 }
 
-// client is a client of the nodes that the command line is about.
+// Client returns a client of the target cluster.
 func (a *app) client() (*apiclient.Client, error) {
-	if a.nodes != nil { // --watch asks again and again, over one connection
+	if a.nodes != nil { // --watch reuses one connection
 		return a.nodes, nil
 	}
 	if err := a.resolve(); err != nil {
@@ -109,9 +112,9 @@ func (a *app) client() (*apiclient.Client, error) {
 	return a.nodes, nil
 }
 
-// clientConfig is the configuration of an SDK client for the same nodes.
+// ClientConfig returns the configuration of an SDK client for the target cluster.
 func (a *app) clientConfig() (sdk.ClientConfig, error) {
-	if _, err := a.client(); err != nil { // what is wrong with --address
+	if _, err := a.client(); err != nil { // validates the addresses
 		return sdk.ClientConfig{}, err
 	}
 	return sdk.ClientConfig{Addresses: apiclient.Addresses(a.address), Certificates: a.target.tls, Token: a.target.token}, nil

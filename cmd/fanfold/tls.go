@@ -24,7 +24,7 @@ func (a *app) tls() *cobra.Command {
 
 func (a *app) tlsInit() *cobra.Command {
 	var clients []string
-	var lives time.Duration
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use:   "init DIR NODE=HOST[,HOST...]...",
 		Short: "Create a CA and certificates for nodes and clients",
@@ -41,7 +41,7 @@ added. Keep ca.key private: no node needs it.`,
 			if err != nil {
 				return exit.With(exit.Conflict, "", err)
 			}
-			if err := a.issue(ca, members, lives); err != nil {
+			if err := a.issue(ca, members, validity); err != nil {
 				return err
 			}
 			fmt.Fprintf(a.err, "copy each directory to its machine; nodes load it with --tls, and clients with --tls, "+
@@ -51,17 +51,17 @@ added. Keep ca.key private: no node needs it.`,
 		},
 	}
 	cmd.Flags().StringSliceVar(&clients, "client", []string{"client"}, "names of the clients to issue certificates for")
-	livesFlag(cmd, &lives)
+	livesFlag(cmd, &validity)
 	return cmd
 }
 
 func livesFlag(cmd *cobra.Command, to *time.Duration) {
-	userinput.LastingVar(cmd.Flags(), to, "lives", certificateLives, "omit the flag for the default", "certificate validity period")
+	userinput.PositiveDurationVar(cmd.Flags(), to, "lives", certificateLives, "omit the flag for the default", "certificate validity period")
 }
 
 func (a *app) tlsAdd() *cobra.Command {
 	var clients []string
-	var lives time.Duration
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use: "add DIR [NODE=HOST[,HOST...]]...", Short: "Issue certificates for more nodes, clients or hosts", Args: arguments(cobra.MinimumNArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -76,16 +76,16 @@ func (a *app) tlsAdd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.issue(ca, members, lives)
+			return a.issue(ca, members, validity)
 		},
 	}
 	cmd.Flags().StringSliceVar(&clients, "client", nil, "names of the clients to issue certificates for")
-	livesFlag(cmd, &lives)
+	livesFlag(cmd, &validity)
 	return cmd
 }
 
 func (a *app) tlsRenew() *cobra.Command {
-	var lives time.Duration
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use: "renew DIR", Short: "Renew all certificates with the same CA", Args: arguments(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -93,7 +93,7 @@ func (a *app) tlsRenew() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			members, err := ca.Renew(lives)
+			members, err := ca.Renew(validity)
 			if err != nil {
 				return err
 			}
@@ -101,12 +101,12 @@ func (a *app) tlsRenew() *cobra.Command {
 			return a.members(args[0], members)
 		},
 	}
-	livesFlag(cmd, &lives)
+	livesFlag(cmd, &validity)
 	return cmd
 }
 
 func (a *app) tlsRotate() *cobra.Command {
-	var lives time.Duration
+	var validity time.Duration
 	cmd := &cobra.Command{
 		Use:   "rotate DIR",
 		Short: "Rotate the CA without downtime, one of three steps at a time",
@@ -120,7 +120,7 @@ again.`,
 			if err != nil {
 				return err
 			}
-			step, err := ca.Rotate(lives)
+			step, err := ca.Rotate(validity)
 			if err != nil {
 				return err
 			}
@@ -136,7 +136,7 @@ again.`,
 			return nil
 		},
 	}
-	livesFlag(cmd, &lives)
+	livesFlag(cmd, &validity)
 	return cmd
 }
 
@@ -157,15 +157,16 @@ func (a *app) tlsList() *cobra.Command {
 	}
 }
 
-// issue makes certificates, and says which.
-func (a *app) issue(ca *authority.Authority, members []authority.Member, lives time.Duration) error {
+// issueCertificates issues a certificate to each member, and lists them.
+func (a *app) issue(ca *authority.Authority, members []authority.Member, validity time.Duration) error {
 	var dir string
 	for i := range members {
-		made, err := ca.Issue(members[i], lives)
+		made, err := ca.Issue(members[i], validity)
 		if err != nil {
 			return exit.With(exit.Usage, "", err)
 		}
-		dir, members[i].Expires = filepath.Dir(made), time.Now().Add(lives)
+		dir = filepath.Dir(made)
+		members[i].Expires = time.Now().Add(validity)
 	}
 	return a.members(dir, members)
 }
@@ -191,7 +192,7 @@ func (a *app) members(dir string, members []authority.Member) error {
 	})
 }
 
-// membersOf reads nodes, as n1=10.0.0.1,n1.example.com, and names of clients.
+// parseMembers parses nodes, such as n1=10.0.0.1,n1.example.com, and client names.
 func membersOf(nodes, clients []string) (all []authority.Member, err error) {
 	for _, text := range nodes {
 		name, list, ok := strings.Cut(text, "=")

@@ -22,7 +22,7 @@ func (a *app) token() *cobra.Command {
 
 func (a *app) tokenCreate() *cobra.Command {
 	var role string
-	var lives time.Duration
+	var validity time.Duration
 	var namespaces, queues []string
 	cmd := &cobra.Command{
 		Use: "create NAME --role read|submit|work|operate|backup|join|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]", Short: "Create a token and print its secret once", Args: arguments(cobra.ExactArgs(1)),
@@ -42,8 +42,8 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 			}
 			secret, sum := wire.NewSecret()
 			request := &apiv1.CreateTokenRequest{Name: args[0], Role: role, Sha256: sum, Namespaces: namespaces, Queues: queues}
-			if lives > 0 {
-				request.ExpiresMs = time.Now().Add(lives).UnixMilli()
+			if validity > 0 {
+				request.ExpiresMs = time.Now().Add(validity).UnixMilli()
 			}
 			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateToken, request); err != nil {
 				return err
@@ -55,7 +55,7 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 	cmd.Flags().StringVar(&role, "role", "", "role: read, submit, work, operate, backup, join or admin (required)")
 	cmd.Flags().StringSliceVar(&namespaces, "namespace", nil, "comma-separated namespaces to scope the token to (default: all)")
 	cmd.Flags().StringSliceVar(&queues, "queue", nil, "comma-separated queues to scope the token to (default: all)")
-	userinput.SpanVar(cmd.Flags(), &lives, "expires-in", 0, "token validity period (default: until revoked)")
+	userinput.DurationVar(cmd.Flags(), &validity, "expires-in", 0, "token validity period (default: until revoked)")
 	return cmd
 }
 
@@ -85,6 +85,7 @@ func (a *app) tokenList() *cobra.Command {
 	}
 }
 
+// JoinOrAll formats a filter of names, in which an empty list means all.
 func orAll(names []string) string { return cmp.Or(strings.Join(names, ","), "all") }
 
 func (a *app) tokenRevoke() *cobra.Command {

@@ -16,10 +16,10 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// topRows bounds the queues and the workers that are shown, the busiest first.
+// topRows limits the queues and workers shown, which are sorted busiest first.
 const topRows = 15
 
-// topView is one look at a cluster.
+// topView is one sample of `fanfold top`.
 type topView struct {
 	Leader  string          `json:"leader"`
 	Nodes   int             `json:"nodes"`
@@ -39,16 +39,14 @@ func (a *app) top() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !meter.Began() { // a rate takes two looks
+			if !meter.Began() { // a rate needs two samples
 				s, err := status(cmd.Context(), client)
 				if err != nil {
 					return err
 				}
 				meter.Next(s.GetCounters())
-				select {
-				case <-time.After(time.Second):
-				case <-cmd.Context().Done():
-					return cmd.Context().Err()
+				if err := apiclient.Sleep(cmd.Context(), time.Second); err != nil {
+					return err
 				}
 			}
 			view, counters, err := topOf(cmd.Context(), client, namespace)
@@ -59,7 +57,7 @@ func (a *app) top() *cobra.Command {
 			return a.printer().Value(view, func(rows *output.Rows) { topTable(rows, view) })
 		},
 	}
-	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &namespace)
 	return cmd
 }
 
@@ -86,7 +84,7 @@ func topOf(ctx context.Context, client *apiclient.Client, namespace string) (v *
 	return v, s.GetCounters(), nil
 }
 
-// busy is how many slots of a worker are taken.
+// usedSlots returns the number of a worker's slots that are in use.
 func busy(w *apiv1.Worker) (n uint32) {
 	for _, q := range w.GetUsed() {
 		n += q.GetSlots()

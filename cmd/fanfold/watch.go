@@ -14,22 +14,12 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
 )
 
-// watched are the commands that can be repeated by --watch: they only look.
+// watchable are the names of the read-only commands that get --watch.
 var watched = []string{"list", "show", "status", "explain", "groups", "top", "audit"}
 
 const watchLeast = 200 * time.Millisecond
 
-// rest waits until it is worth looking again.
-func rest(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
-
-// watching gives the commands that only look the flag --watch, in a command and all below it.
+// addWatchFlags adds --watch to the watchable descendants of cmd.
 func (a *app) watching(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		a.watching(c)
@@ -37,31 +27,32 @@ func (a *app) watching(cmd *cobra.Command) {
 			continue
 		}
 		var every time.Duration
-		userinput.SpanVar(c.Flags(), &every, "watch", 0, "refresh at this interval (every second if no value is given)")
+		userinput.DurationVar(c.Flags(), &every, "watch", 0, "refresh at this interval (every second if no value is given)")
 		c.Flags().Lookup("watch").NoOptDefVal = "1s"
 		check := c.Args
 		c.Args = func(cmd *cobra.Command, args []string) error {
 			err := check(cmd, args)
 			if err != nil && cmd.Flags().Changed("watch") && len(args) > 0 {
-				if _, wrong := userinput.Span(args[len(args)-1]); wrong == nil {
+				if _, parseErr := userinput.ParseDuration(args[len(args)-1]); parseErr == nil {
 					return exit.With(exit.Usage, "use --watch="+args[len(args)-1], err)
 				}
 			}
 			return err
 		}
-		look := c.RunE
+		refresh := c.RunE
 		c.RunE = func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("watch") {
-				return look(cmd, args)
+				return refresh(cmd, args)
 			}
-			return a.repeat(cmd.Context(), max(every, watchLeast), func() error { return look(cmd, args) })
+			return a.repeat(cmd.Context(), max(every, watchLeast), func() error { return refresh(cmd, args) })
 		}
 	}
 }
 
-// repeat looks until ctx ends. On a terminal each look takes the place of the last. The first error ends it, a later one is shown:
-// leaders come back.
-func (a *app) repeat(ctx context.Context, every time.Duration, look func() error) error {
+// repeat calls refresh at the given interval until ctx ends. On a terminal, each output replaces
+// the previous one. An error in the first call is returned. Later errors are only printed, because
+// they may be transient, as in a failover.
+func (a *app) repeat(ctx context.Context, every time.Duration, refresh func() error) error {
 	out, errOut := a.out, a.err
 	defer func() { a.out, a.err = out, errOut }()
 	screen, terminal := output.NewScreen(out)
@@ -75,7 +66,7 @@ func (a *app) repeat(ctx context.Context, every time.Duration, look func() error
 		if !terminal {
 			a.printer().Part()
 		}
-		err := look()
+		err := refresh()
 		if err != nil && (first || ctx.Err() != nil) {
 			return err
 		}
@@ -91,7 +82,7 @@ func (a *app) repeat(ctx context.Context, every time.Duration, look func() error
 		case <-ticker.C:
 		case <-ctx.Done():
 			if errors.Is(ctx.Err(), context.Canceled) {
-				return nil // it was to be ended by hand
+				return nil // Ctrl-C is the normal way to stop watching
 			}
 			return ctx.Err()
 		}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -22,7 +21,7 @@ func (a *app) webhook() *cobra.Command {
 	return group("webhook", "Manage incoming and outgoing webhooks", a.webhookSource(), a.webhookEndpoint(), a.webhookDelivery())
 }
 
-// hookName names a source or an endpoint in a request.
+// hookName builds the API name of a source or an endpoint.
 type hookName func(namespace, name string) *apiv1.WebhookName
 
 func sourceName(namespace, name string) *apiv1.WebhookName {
@@ -33,7 +32,7 @@ func endpointName(namespace, name string) *apiv1.WebhookName {
 	return &apiv1.WebhookName{Namespace: namespace, Kind: &apiv1.WebhookName_Endpoint{Endpoint: name}}
 }
 
-// webhookChange makes the command that pauses, resumes or deletes one.
+// webhookChange returns the command that pauses, resumes or deletes a source or an endpoint.
 func (a *app) webhookChange(verb, short, done string, of hookName) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
@@ -52,7 +51,8 @@ func (a *app) webhookChange(verb, short, done string, of hookName) *cobra.Comman
 	return cmd
 }
 
-// webhookList makes the command that lists the sources, or the endpoints: keep takes the others out of the answer.
+// webhookList returns the command that lists either sources or endpoints. keep removes the other
+// kind from the response.
 func (a *app) webhookList(what string, keep func(*apiv1.ListWebhooksResponse), table func(*output.Rows, *apiv1.ListWebhooksResponse)) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
@@ -74,12 +74,13 @@ func (a *app) webhookList(what string, keep func(*apiv1.ListWebhooksResponse), t
 	return cmd
 }
 
+// NamespaceFlag defines --namespace on cmd.
 func namespaceFlag(cmd *cobra.Command, to *string) {
 	cmd.Flags().StringVar(to, "namespace", "", `namespace (default "default")`)
 }
 
-// readSecrets reads the values of --secret: @FILE, or - for standard input. A secret on the command line would be seen
-// by everybody on the machine, and kept in the shell's history.
+// readSecrets reads the values of --secret: @FILE, or - for standard input. A secret on the command
+// line would be visible to other users of the machine, and saved in the shell's history.
 func (a *app) readSecrets(values []string) (secrets []string, err error) {
 	for _, v := range values {
 		name, ok := strings.CutPrefix(v, "@")
@@ -102,7 +103,8 @@ func (a *app) readSecrets(values []string) (secrets []string, err error) {
 		if secret == "" {
 			return nil, exit.Usagef("%s is empty: it must contain the secret", fileName(name))
 		}
-		// Nobody can type these into the form of a sender, and what is not the same there verifies no message.
+		// Such characters cannot be typed into a sender's settings, and a secret that differs there
+		// verifies no message.
 		if at := strings.IndexFunc(secret, func(r rune) bool { return !unicode.IsPrint(r) }); at >= 0 {
 			r, _ := utf8.DecodeRuneInString(secret[at:])
 			return nil, exit.Usagef("%s contains the line break or invisible character %U: it must contain exactly one secret", fileName(name), r)
@@ -112,15 +114,7 @@ func (a *app) readSecrets(values []string) (secrets []string, err error) {
 	return secrets, nil
 }
 
-// all is a list for people; none means all.
-func all(names []string) string {
-	if len(names) == 0 {
-		return "all"
-	}
-	return strings.Join(names, ",")
-}
-
-// stateOf is how a source or an endpoint stands.
+// webhookState returns the state of a source or an endpoint.
 func stateOf(paused bool, disabled string) string {
 	switch {
 	case disabled != "":
@@ -130,5 +124,3 @@ func stateOf(paused bool, disabled string) string {
 	}
 	return "ACTIVE"
 }
-
-func millis(d time.Duration) int64 { return userinput.Millis(d) }

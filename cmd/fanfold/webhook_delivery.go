@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -33,9 +32,7 @@ func (a *app) webhookDeliveryList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if token := answer.GetNextPageToken(); token != "" {
-				fmt.Fprintf(a.err, "more results: add --after %s\n", token)
-			}
+			a.noteNextPage(answer.GetNextPageToken())
 			return a.printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ID", "EVENT", "JOB", "STATE", "ATTEMPTS", "LAST", "NEXT", "AGE")
 				for _, d := range answer.GetDeliveries() {
@@ -52,7 +49,7 @@ func (a *app) webhookDeliveryList() *cobra.Command {
 	return cmd
 }
 
-// nextOf is how long it is to the next attempt.
+// nextAttemptText formats the time until a delivery's next attempt.
 func nextOf(d *apiv1.Delivery) string {
 	if d.GetState() != "PENDING" {
 		return "-"
@@ -118,7 +115,7 @@ func (a *app) webhookDeliveryReplay() *cobra.Command {
 		},
 	}
 	namespaceFlag(cmd, &namespace)
-	userinput.NameVar(cmd.Flags(), &endpoint, "failed", "", "replay all failed deliveries of this endpoint")
-	userinput.LastingVar(cmd.Flags(), &since, "since", 0, "omit the flag to replay all of them", "with --failed, only deliveries newer than this duration")
+	userinput.NonEmptyVar(cmd.Flags(), &endpoint, "failed", "", "replay all failed deliveries of this endpoint")
+	userinput.PositiveDurationVar(cmd.Flags(), &since, "since", 0, "omit the flag to replay all of them", "with --failed, only deliveries newer than this duration")
 	return cmd
 }

@@ -57,12 +57,13 @@ previous secret.`,
 				if err != nil {
 					return err
 				}
-				if rotate || !hasEndpoint(known, args[0]) { // made here: an answer that is lost would take the secret with it
+				// Generate the secret here: one from the server would be lost with a lost response.
+				if rotate || !hasEndpoint(known, args[0]) {
 					_, made = webhook.NewSecret()
 					keys = []string{made}
 				}
 			}
-			endpoint.TimeoutMs = millis(timeout)
+			endpoint.TimeoutMs = userinput.Millis(timeout)
 			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
 				Name: endpointName(namespace, args[0]), Endpoint: &endpoint, Secrets: keys, Rotate: rotate}); err != nil {
 				return err
@@ -82,7 +83,7 @@ previous secret.`,
 	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
 	flags.BoolVar(&rotate, "rotate", false, "generate a new secret, and keep the current one as the secondary")
 	userinput.CountVar(flags, &endpoint.Parallel, "parallel", 0, "to stop deliveries, use `fanfold webhook endpoint pause`", "maximum concurrent deliveries (default 4, at most 64)")
-	userinput.LastingVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s", "timeout of each delivery attempt (default 15s, at most 1m)")
+	userinput.PositiveDurationVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s", "timeout of each delivery attempt (default 15s, at most 1m)")
 	return cmd
 }
 
@@ -103,13 +104,13 @@ func (a *app) webhookEndpointList() *cobra.Command {
 		rows.Add("ENDPOINT", "STATE", "URL", "EVENTS", "WORKFLOWS", "PENDING", "DELIVERED", "FAILED", "LAST")
 		for _, p := range answer.GetEndpoints() {
 			e := p.GetEndpoint()
-			rows.Add(p.GetName(), stateOf(p.GetPaused(), p.GetDisabled()), e.GetUrl(), all(e.GetEvents()), all(e.GetWorkflows()),
+			rows.Add(p.GetName(), stateOf(p.GetPaused(), p.GetDisabled()), e.GetUrl(), orAll(e.GetEvents()), orAll(e.GetWorkflows()),
 				p.GetPending(), p.GetDelivered(), p.GetFailed(), lastOf(p.GetLastStatus(), p.GetLastError()))
 		}
 	})
 }
 
-// noteEndpoints says on standard error which of them do not get all events.
+// noteEndpoints warns on standard error about endpoints that miss events.
 func (a *app) noteEndpoints(endpoints []*apiv1.WebhookEndpointStatus) {
 	for _, p := range endpoints {
 		switch {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -24,7 +25,7 @@ func (a *app) webhookSource() *cobra.Command {
 }
 
 func (a *app) webhookSourceSet() *cobra.Command {
-	var f submitFlags
+	var task, queue, namespace string
 	var source apiv1.WebhookSource
 	var secrets []string
 	var rotate bool
@@ -47,13 +48,13 @@ secrets are kept. With --rotate, the given secret becomes the primary one and th
 stays valid.`,
 		Args: arguments(cobra.RangeArgs(1, 2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if source.Signal == "" || len(args) > 1 && f.task == "" {
-				graph, err := a.readGraph(f, args[1:])
+			if source.Signal == "" || len(args) > 1 && task == "" {
+				graph, err := a.readGraph(task, queue, args[1:])
 				if err != nil {
 					return err
 				}
 				source.Graph = dag.Encode(graph)
-			} else if f.task != "" {
+			} else if task != "" {
 				return exit.Usagef("--task and --signal are mutually exclusive: a single task cannot receive signals")
 			}
 			keys, err := a.readSecrets(secrets)
@@ -67,29 +68,25 @@ stays valid.`,
 			if err != nil {
 				return err
 			}
-			source.ToleranceMs, source.RetainMs = millis(tolerance), millis(retain)
+			source.ToleranceMs, source.RetainMs = userinput.Millis(tolerance), userinput.Millis(retain)
 			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
-				Name: sourceName(f.namespace, args[0]), Source: &source, Secrets: keys, Rotate: rotate})
-			namespace := f.namespace
-			if namespace == "" {
-				namespace = "default"
-			}
-			return a.done(err, "senders post to %s on any node", webhook.Path(namespace, args[0]))
+				Name: sourceName(namespace, args[0]), Source: &source, Secrets: keys, Rotate: rotate})
+			return a.done(err, "senders post to %s on any node", webhook.Path(cmp.Or(namespace, "default"), args[0]))
 		},
 	}
-	namespaceFlag(cmd, &f.namespace)
+	namespaceFlag(cmd, &namespace)
 	flags := cmd.Flags()
-	flags.StringVar(&f.task, "task", "", "run this single task instead of a graph")
-	flags.StringVar(&f.queue, "queue", "", `queue for the task, with --task (default "default")`)
+	flags.StringVar(&task, "task", "", "run this single task instead of a graph")
+	flags.StringVar(&queue, "queue", "", `queue for the task, with --task (default "default")`)
 	flags.StringVar(&source.Signal, "signal", "", "deliver messages as signals with this name instead of starting jobs")
 	flags.StringVar(&source.About, "about", "", "JSON pointer to the signal's subject in the message, such as /data/order (with --signal)")
 	flags.StringVar(&source.Scheme, "scheme", "standard", "signature scheme: standard, github or stripe")
 	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
 	flags.BoolVar(&rotate, "rotate", false, "keep the current secret as the secondary")
-	userinput.LastingVar(flags, &tolerance, "tolerance", 0, "omit the flag for the default of 5m", "maximum clock skew of a sender's timestamp (default 5m)")
+	userinput.PositiveDurationVar(flags, &tolerance, "tolerance", 0, "omit the flag for the default of 5m", "maximum clock skew of a sender's timestamp (default 5m)")
 	userinput.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "omit the flag for the default", "maximum body size in bytes (default 1 MiB, or 25 MiB for GitHub; at most 25 MiB)")
 	flags.StringSliceVar(&source.Events, "event", nil, "only messages of these event types, such as invoice.* or pull_request.opened (default: all except GitHub's ping)")
-	userinput.LastingVar(flags, &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	userinput.PositiveDurationVar(flags, &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
 	return cmd
 }
 
@@ -98,13 +95,13 @@ func (a *app) webhookSourceList() *cobra.Command {
 		func(rows *output.Rows, answer *apiv1.ListWebhooksResponse) {
 			rows.Add("SOURCE", "STATE", "SCHEME", "RUNS", "EVENTS", "SECRETS", "RECEIVED", "DUPLICATES", "LAST")
 			for _, s := range answer.GetSources() {
-				rows.Add(s.GetName(), stateOf(s.GetPaused(), ""), s.GetSource().GetScheme(), runs(s), all(s.GetSource().GetEvents()),
+				rows.Add(s.GetName(), stateOf(s.GetPaused(), ""), s.GetSource().GetScheme(), runs(s), orAll(s.GetSource().GetEvents()),
 					s.GetSecrets(), s.GetReceived(), s.GetDuplicates(), output.Age(s.GetLastMs(), time.Now()))
 			}
 		})
 }
 
-// runs is what becomes of a source's messages, for people.
+// sourceAction describes what a source does with its messages.
 func runs(s *apiv1.WebhookSourceStatus) string {
 	if signal := s.GetSource().GetSignal(); signal != "" {
 		if s.GetWorkflow() != "" {
@@ -115,7 +112,7 @@ func runs(s *apiv1.WebhookSourceStatus) string {
 	return s.GetWorkflow()
 }
 
-// lastOf is the last attempt of an endpoint or a delivery, for people.
+// lastAttemptText describes the outcome of the last attempt of an endpoint or a delivery.
 func lastOf(status uint32, err string) string {
 	switch {
 	case status != 0:

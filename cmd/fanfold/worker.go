@@ -40,11 +40,12 @@ func (a *app) workerList() *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &namespace)
 	return cmd
 }
 
-// slots lists used/all slots by queue; of slots that all queues share, used/all and each queue's weight.
+// WorkerSlots formats a worker's used and total slots by queue. For a shared pool, it formats the
+// pool and each queue's weight.
 func slots(worker *apiv1.Worker) string {
 	if worker.GetSlots() > 0 {
 		return sharedSlots(worker)
@@ -76,6 +77,7 @@ func sharedSlots(worker *apiv1.Worker) string {
 	return fmt.Sprintf("shared %d/%d, %s %s", used, worker.GetSlots(), how, strings.Join(weights, " "))
 }
 
+// WorkerState returns the state of a worker for a table.
 func workerState(worker *apiv1.Worker) string {
 	switch {
 	case worker.GetAway():

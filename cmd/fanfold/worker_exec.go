@@ -16,7 +16,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// workerExec is a worker for programs in any language.
+// workerExecCmd runs a worker whose task is an executable in any language.
 func (a *app) workerExec() *cobra.Command {
 	var task, queue, name, namespace, level, version string
 	var slots int
@@ -88,7 +88,8 @@ func (a *app) workerExec() *cobra.Command {
 				defer wait()
 				worker.Register(filemap.Commands(), mapReduce)
 			} else {
-				worker.Register(sdk.NewTask(task, p.Run).With(sdk.Queue(queue))) // served there, but not declared
+				// serve this queue without declaring it as the task's default
+				worker.Register(sdk.NewTask(task, p.Run).With(sdk.Queue(queue)))
 			}
 			err = worker.Run(cmd.Context())
 			p.Wait()
@@ -96,16 +97,16 @@ func (a *app) workerExec() *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.SetInterspersed(false) // what comes after the command is its own
+	flags.SetInterspersed(false) // flags after the command belong to the command
 	flags.StringVar(&task, "task", "", "name of the task to run")
 	flags.BoolVar(&allow, "allow-commands", false, "run commands submitted with --remote, one per CPU at a time")
 	flags.StringVar(&queue, "queue", "default", "queue to take tasks from")
 	userinput.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")
 	flags.BoolVar(&p.Text, "text", false, "treat stdout as text: the result is a JSON string, without the trailing newline")
-	userinput.LastingVar(flags, &p.AgainIn, "again-in", 30*time.Second, "omit the flag for the default of 30s", "how long to snooze a task after exit code 75")
+	userinput.PositiveDurationVar(flags, &p.AgainIn, "again-in", 30*time.Second, "omit the flag for the default of 30s", "how long to snooze a task after exit code 75")
 	flags.StringVar(&name, "name", "", "worker name (default: host name and process ID)")
 	flags.StringVar(&version, "version", "", "worker version, for jobs that are pinned to one")
-	flags.StringVar(&namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &namespace)
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	return cmd
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/fanfold/fanfold/sdk/data"
 )
 
-// workerWatch makes jobs of new files.
+// workerWatchCmd submits a job for each new file.
 func (a *app) workerWatch() *cobra.Command {
-	var job submitFlags
+	var task, jobQueue, namespace string
 	var every, quiet time.Duration
 	var level string
 	cmd := &cobra.Command{
@@ -36,7 +36,7 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 			if !dag.ValidName(args[0]) {
 				return exit.Usagef("invalid name %q: a name is 1 to 255 characters from A-Z a-z 0-9 . _ / -", args[0])
 			}
-			graph, err := a.readGraph(job, args[2:])
+			graph, err := a.readGraph(task, jobQueue, args[2:])
 			if err != nil {
 				return err
 			}
@@ -48,13 +48,13 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 			if err != nil {
 				return err
 			}
-			config.Namespace, config.Logger = job.namespace, logger
+			config.Namespace, config.Logger = namespace, logger
 			client, err := sdk.NewClient(config)
 			if err != nil {
 				return err
 			}
 			defer client.Close()
-			const queue = "watch" // one of its own, so that no backlog is in the way
+			const queue = "watch" // a dedicated queue, so that no backlog delays a scan
 			watch := data.Watch("watch/"+args[0], submitsFile(client, dag.Encode(graph)), data.WatchConfig{Quiet: quiet, Task: []sdk.TaskOption{sdk.Queue(queue)}})
 			err = watch.Schedule(cmd.Context(), client, data.Files(args[1]), sdk.Schedule{Name: args[0], Every: every}, sdk.Retain(time.Hour))
 			if err != nil {
@@ -64,7 +64,7 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 			if err != nil {
 				return err
 			}
-			a.noteMissing(cmd.Context(), nodes, job.namespace, graph)
+			a.noteMissing(cmd.Context(), nodes, namespace, graph)
 			fmt.Fprintf(a.err, "watching %s; schedule %s remains after this worker exits: remove it with `fanfold schedule delete %s`\n", args[1], args[0], args[0])
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{queue: 1}, Logger: logger})
 			worker.Register(watch)
@@ -72,16 +72,16 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&job.task, "task", "", "run this single task instead of a graph")
-	flags.StringVar(&job.queue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
-	flags.StringVar(&job.namespace, "namespace", "", `namespace (default "default")`)
-	userinput.LastingVar(flags, &every, "every", 10*time.Second, "omit the flag for the default of 10s", "interval between scans")
-	userinput.LastingVar(flags, &quiet, "quiet", 5*time.Second, "omit the flag for the default of 5s", "how long a file must be unchanged to count as complete")
+	flags.StringVar(&task, "task", "", "run this single task instead of a graph")
+	flags.StringVar(&jobQueue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
+	namespaceFlag(cmd, &namespace)
+	userinput.PositiveDurationVar(flags, &every, "every", 10*time.Second, "omit the flag for the default of 10s", "interval between scans")
+	userinput.PositiveDurationVar(flags, &quiet, "quiet", 5*time.Second, "omit the flag for the default of 5s", "how long a file must be unchanged to count as complete")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	return cmd
 }
 
-// submitsFile submits a job whose input is a file.
+// fileSubmitter returns a function that submits a job of graph with a file as its input.
 func submitsFile(client *sdk.Client, graph []byte) func(context.Context, data.File, sdk.SubmitOption) (data.Started, error) {
 	return func(ctx context.Context, f data.File, once sdk.SubmitOption) (data.Started, error) {
 		input, err := json.Marshal(f)
@@ -97,7 +97,7 @@ type started bool
 
 func (s started) Existing() bool { return bool(s) }
 
-// calledWrong gives errors that the caller of a worker has to mend their exit codes.
+// workerError adds exit codes to the worker errors that the user must fix.
 func calledWrong(err error) error {
 	switch {
 	case errors.Is(err, sdk.ErrInvalid):

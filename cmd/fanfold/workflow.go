@@ -39,18 +39,18 @@ func (a *app) workflowVersions() *cobra.Command {
 					return a.printVersions(answer)
 				}
 				fmt.Fprintf(a.err, "%d jobs are pinned to version %s\n", left, drained)
-				if err := rest(cmd.Context(), drainEvery); err != nil {
+				if err := apiclient.Sleep(cmd.Context(), drainEvery); err != nil {
 					return err
 				}
 			}
 		},
 	}
-	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &request.Namespace)
 	cmd.Flags().StringVar(&drained, "until-drained", "", "wait until no unfinished job is pinned to this version, so that its workers can stop")
 	return cmd
 }
 
-// drainEvery is how often is looked whether jobs of a version are left.
+// drainPollInterval is how often --until-drained checks for remaining jobs.
 const drainEvery = 2 * time.Second
 
 func boundTo(answer *apiv1.ListVersionsResponse, version string) (jobs uint64) {
@@ -99,17 +99,19 @@ func (a *app) workflowRoll() *cobra.Command {
 				return err
 			}
 			request.Workflow = strings.Join(args, "")
-			for jobs := uint64(0); ; {
+			var jobs uint64
+			for {
 				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RollJobs, &request)
 				jobs += answer.GetJobs()
-				if request.PageToken = answer.GetNextPageToken(); err != nil || request.PageToken == "" {
+				request.PageToken = answer.GetNextPageToken()
+				if err != nil || request.PageToken == "" {
 					return a.done(err, "jobs now pinned to %s: %d", versionName(request.GetTo()), jobs)
 				}
 			}
 		},
 		DisableFlagsInUseLine: true,
 	}
-	cmd.Flags().StringVar(&request.Namespace, "namespace", "", `namespace (default "default")`)
+	namespaceFlag(cmd, &request.Namespace)
 	cmd.Flags().StringVar(&request.From, "from", "", "version that the jobs are pinned to; '' selects unpinned jobs")
 	cmd.Flags().StringVar(&request.To, "to", "", "version to pin them to; '' unpins them")
 	return cmd

@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// tryTimeouts are the times that the tries of a call get while none is answered. A proxy may send any
-// of them to a frozen node, so they are short; the last is for a cluster that is only slow.
+// tryTimeouts are the timeouts of successive unanswered tries of a call. A proxy may send any try
+// to a frozen node, so they are short. The last allows for a cluster that is only slow.
 var tryTimeouts = []time.Duration{3 * time.Second, 2 * time.Second, 2 * time.Second, 2 * time.Second, 15 * time.Second}
 
 // slowCallTimeout is added for calls whose time depends on the size of the cluster's state.
@@ -39,9 +39,9 @@ func extraTime(request any) time.Duration {
 // Method is a unary method of the API, written as a method expression.
 type Method[Req, Res any] func(apiv1connect.FanfoldClient, context.Context, *connect.Request[Req]) (*connect.Response[Res], error)
 
-// Call makes a unary call. It moves on to the next address when one does not respond, and tries again
-// for a few seconds while there is no leader. Only calls that are safe to repeat may be made this way;
-// all of the API's are, given ids chosen by the caller.
+// Call makes a unary call. It moves on to the next address when one does not respond, and retries
+// for a few seconds while there is no leader. The call must be idempotent. All calls of the API
+// are, if the caller chooses the IDs.
 func Call[Req, Res any](ctx context.Context, c *Client, method Method[Req, Res], request *Req) (*Res, error) {
 	var answer *Res
 	err := c.unary(ctx, extraTime(request), func(ctx context.Context, api apiv1connect.FanfoldClient) error {
@@ -54,15 +54,17 @@ func Call[Req, Res any](ctx context.Context, c *Client, method Method[Req, Res],
 	return answer, err
 }
 
-// unary is each with a timeout for every try.
+// unary is retry with a timeout for every try.
 func (c *Client) unary(ctx context.Context, extra time.Duration, do func(context.Context, apiv1connect.FanfoldClient) error) error {
 	timeouts := 0
-	return c.each(ctx, func(address string) (progress bool, err error) {
+	return c.retry(ctx, func(address string) (progress bool, err error) {
 		limit := extra + tryTimeouts[timeouts]
-		try, cancel := context.WithCancelCause(ctx) // no deadline: the node would enforce it too, and respond first
+		// Not a deadline, which the node would also enforce and respond to first.
+		try, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		defer time.AfterFunc(limit, func() { cancel(errNoResponse) }).Stop()
-		if err = do(try, c.At(address)); err == nil || !errors.Is(context.Cause(try), errNoResponse) {
+		err = do(try, c.At(address))
+		if err == nil || !errors.Is(context.Cause(try), errNoResponse) {
 			return false, err
 		}
 		c.Close() // other connections through a proxy may lead to the same node
@@ -74,15 +76,15 @@ func (c *Client) unary(ctx context.Context, extra time.Duration, do func(context
 	})
 }
 
-// each calls do with one address after another until it succeeds, fails for good, or patience ends. A
-// try that reports progress renews the patience. When no node has ever answered, each gives up after
-// one round: there is no election to wait for.
-func (c *Client) each(ctx context.Context, do func(address string) (progress bool, err error)) error {
+// retry calls do with one address after another until it succeeds, fails permanently, or
+// retryTimeout has passed. A try that reports progress restarts that timeout. If no node has ever
+// responded, retry gives up after one round, because there is no election to wait for.
+func (c *Client) retry(ctx context.Context, do func(address string) (progress bool, err error)) error {
 	first := c.responsive(ctx)
-	deadline := time.Now().Add(patience)
-	giveUp := deadline.Add(wire.BusyMax) // whatever asks for a pause
+	deadline := time.Now().Add(retryTimeout)
+	giveUp := deadline.Add(wire.BusyMax) // hard limit, however long a proxy asks to wait
 	tries, leader := 0, ""
-	var told error // what a node has answered, which says more than that others cannot be reached
+	var nodeErr error // a node's response, which is more informative than a connection error
 	for {
 		address, position := leader, (first+tries)%len(c.addresses)
 		if address == "" {
@@ -98,13 +100,14 @@ func (c *Client) each(ctx context.Context, do func(address string) (progress boo
 		}
 		info, busy := Info(err), wire.BusyOf(err)
 		if progress {
-			deadline = time.Now().Add(patience)
+			deadline = time.Now().Add(retryTimeout)
 		}
-		if info != nil || busy != nil || told == nil && (progress || c.answered.Load()) {
-			told = err
+		if info != nil || busy != nil || nodeErr == nil && (progress || c.answered.Load()) {
+			nodeErr = err
 		}
 		if leader == "" {
-			if leader = c.leaderOf(ctx, address, info.GetLeader()); leader != "" {
+			leader = c.leaderOf(ctx, address, info.GetLeader())
+			if leader != "" {
 				continue
 			}
 		}
@@ -112,32 +115,30 @@ func (c *Client) each(ctx context.Context, do func(address string) (progress boo
 		if tries%len(c.addresses) != 0 {
 			continue
 		}
-		if told == nil {
+		if nodeErr == nil {
 			return c.explain(ctx, err)
 		}
-		rest := pause
+		delay := retryDelay
 		if busy != nil {
-			rest += busy.After
-			if deadline = time.Now().Add(rest + patience); deadline.After(giveUp) {
+			delay += busy.After
+			deadline = time.Now().Add(delay + retryTimeout)
+			if deadline.After(giveUp) {
 				deadline = giveUp
 			}
 		}
 		if time.Now().After(deadline) {
-			return c.explain(ctx, told)
+			return c.explain(ctx, nodeErr)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(rest):
-		}
+		_ = Sleep(ctx, delay) // the next try reports the end of ctx
 	}
 }
 
-// Stream reads a server stream to its end, giving each message to take. When the stream breaks for a
-// passing reason it is opened again; open must then ask for what is still missing. A message may be
-// an empty keep-alive.
+// Stream reads a server stream to its end, and passes each message to take. After a transient
+// failure it calls open again, which must then request only what is missing. A message may be an
+// empty keep-alive.
 func Stream[Res any](ctx context.Context, c *Client, open func(apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[Res], error), take func(*Res) error) error {
 	silences := 0
-	return c.each(ctx, func(address string) (progress bool, err error) {
+	return c.retry(ctx, func(address string) (progress bool, err error) {
 		stream, err := open(c.At(address))
 		if err == nil {
 			defer stream.Close()
@@ -156,4 +157,14 @@ func Stream[Res any](ctx context.Context, c *Client, open func(apiv1connect.Fanf
 		}
 		return progress, err
 	})
+}
+
+// Sleep waits for d, between polls or retries. It returns ctx.Err() if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
 }

@@ -1,6 +1,10 @@
-// Package apiclient is the command line's client of the API: it tries the nodes it was given in turn,
-// follows the leader, waits out an election, and turns every error into an exit code with a next
-// step. Programs use the sdk package instead.
+// Package apiclient is the command line's API client. It tries the given nodes in turn, follows the
+// leader, waits out an election, and turns every error into an exit code with a next step.
+// Applications use package sdk instead.
+//
+// It does not build on sdk.Client, whose policy suits a long-running process. A command fails at
+// once if no node is running, retries for 5 s instead of 30, allows minutes for one try of an
+// administrative call, needs only HTTP/1.1, and can address a member through another node.
 package apiclient
 
 import (
@@ -26,43 +30,44 @@ import (
 )
 
 const (
-	// patience is how long a call goes on trying while no node can answer: longer than an
-	// election, shorter than a person's.
-	patience = 5 * time.Second
-	pause    = 50 * time.Millisecond
-	// maxMessage bounds what is read of one answer.
+	// retryTimeout is how long a call is retried while no node can serve it: longer than an
+	// election, and short enough for an interactive command.
+	retryTimeout = 5 * time.Second
+	retryDelay   = 50 * time.Millisecond
+	// maxMessage limits the size of one response.
 	maxMessage = 64 << 20
 )
 
 // Client calls one of several nodes. It is safe for concurrent use.
 type Client struct {
 	addresses []string
-	secure    bool // the nodes speak TLS by certificates that we know
+	secure    bool // all addresses use TLS with the cluster's certificates
 	http      *wire.Heeding
-	nodes     sync.Map // by address: the API of each node that was called
+	nodes     sync.Map // API stubs, by address
 
-	preferred atomic.Int64 // 1 + the position of the address that answered last; 0: none has
-	answered  atomic.Bool  // a node or a proxy has, so an outage may pass
+	preferred atomic.Int64 // 1 + the index of the address that last responded; 0 if none has
+	answered  atomic.Bool  // a node or proxy has responded, so an outage may be transient
 }
 
-// Addresses splits the value of --address: node addresses with commas between.
+// Addresses splits the value of --address, a comma-separated list of nodes.
 func Addresses(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 }
 
-// New makes a client of the nodes with the given API addresses, as host:port or as URLs. It does not connect.
+// New returns a client of the nodes with the given API addresses, as host:port or as URLs. It does
+// not connect.
 func New(addresses []string) *Client { return NewSecure(addresses, nil, "") }
 
-// NewSecure is New with the certificates by which the nodes are called; nil: none, and https:// addresses go by the CAs of the system. token
-// is shown with each call; "": none.
+// NewSecure is New with credentials. If folder is nil, https:// addresses are verified with the
+// system's CAs. token, if not empty, is sent with each call.
 func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 	protocols := new(http.Protocols)
-	protocols.SetHTTP1(true)                                                              // every proxy speaks it
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // nodes send nobody elsewhere
+	protocols.SetHTTP1(true)                                                                    // every proxy supports it
+	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // Nodes never redirect.
 	transport := &http.Transport{Protocols: protocols, MaxIdleConnsPerHost: 16, IdleConnTimeout: 30 * time.Second, DisableCompression: true}
 	if folder != nil {
 		transport.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 			defer cancel()
 			conn, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err != nil {
@@ -71,13 +76,13 @@ func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 			return folder.Dialed(ctx, conn, address, certs.HTTP1)
 		}
 	}
-	shown := &wire.Bearer{Token: func() string { return token }, By: transport}
-	return &Client{addresses: addresses, secure: folder != nil, http: &wire.Heeding{By: &http.Client{CheckRedirect: stay, Transport: shown}}}
+	bearer := &wire.Bearer{Token: func() string { return token }, By: transport}
+	return &Client{addresses: addresses, secure: folder != nil, http: &wire.Heeding{By: &http.Client{CheckRedirect: noRedirect, Transport: bearer}}}
 }
 
-// First is the URL of the first node.
+// First returns the URL of the first node.
 func (c *Client) First() string {
-	base, _ := c.baseURL(c.addresses[0]) // whoever has made the client has looked
+	base, _ := c.baseURL(c.addresses[0]) // the caller of New has validated the addresses
 	return base
 }
 
@@ -88,7 +93,7 @@ func (c *Client) baseURL(address string) (string, error) {
 	return wire.BaseURL(address)
 }
 
-// follow is where a node that another one has named is called; false when it must not be.
+// follow returns the URL for an address that a node has advertised, and whether it may be called.
 func (c *Client) follow(named string) (string, bool) {
 	if !c.secure {
 		return wire.Follow(c.addresses, named)
@@ -97,25 +102,26 @@ func (c *Client) follow(named string) (string, bool) {
 	return base, err == nil
 }
 
-// At is the raw API of one node, without any retry.
+// At returns the raw API of one node, without retries.
 func (c *Client) At(address string) apiv1connect.FanfoldClient {
 	by, base, err := c.requester(address)
 	if err != nil {
-		base = "http://" + address // to be dialled in vain, and named in the error
+		base = "http://" + address // the dial fails, with an error that names the address
 	}
 	node, ok := c.nodes.Load(address)
 	if !ok {
 		node, _ = c.nodes.LoadOrStore(address, newer.Than(apiv1connect.NewFanfoldClient(by, base,
 			connect.WithReadMaxBytes(maxMessage),
-			connect.WithAcceptCompression("gzip", nil, nil)))) // asked for gzip, the leader would spend its time on it
+			connect.WithAcceptCompression("gzip", nil, nil)))) // compression would cost the leader CPU time
 	}
 	return node.(apiv1connect.FanfoldClient)
 }
 
-// ErrGone is the answer 410 to Get.
+// ErrGone is returned by Get for status 410.
 var ErrGone = errors.New("no longer available")
 
-// Get asks one node for what is not of the API, such as GET /backup. An answer that is not 200 is an error with its text.
+// Get requests a plain HTTP path, such as /backup, from one node. Any status other than 200 is
+// returned as an error with the response's text.
 func (c *Client) Get(ctx context.Context, address, path string) (*http.Response, error) {
 	by, base, err := c.requester(address)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/wire"
 )
 
-// transient reports whether another node, or a later moment, may give another answer.
+// transient reports whether a retry, later or at another node, may succeed.
 func transient(err error) bool {
 	if info := Info(err); info != nil {
 		switch info.GetCode() {
@@ -23,27 +23,27 @@ func transient(err error) bool {
 		}
 		return false
 	}
-	if connect.CodeOf(err) == connect.CodeUnimplemented || unwritable(err) || errors.Is(err, wire.ErrBodyTooLarge) {
+	if connect.CodeOf(err) == connect.CodeUnimplemented || invalidUTF8(err) || errors.Is(err, wire.ErrBodyTooLarge) {
 		return false
 	}
-	// What was not sent by a node comes from the connection: refused, reset, ended.
+	// An error that no node sent comes from the connection, which was refused, reset or closed.
 	var failed *connect.Error
 	return errors.As(err, &failed) && (failed.Code() == connect.CodeUnavailable || !connect.IsWireError(err))
 }
 
-// unwritable reports whether a request could not be sent because a text in it is not UTF-8.
-func unwritable(err error) bool {
+// invalidUTF8 reports whether a request could not be sent because one of its strings is not UTF-8.
+func invalidUTF8(err error) bool {
 	var wrong interface{ InvalidUTF8() bool }
 	return errors.As(err, &wrong) && !connect.IsWireError(err)
 }
 
-// Passing reports whether an error that Call returned may be gone a moment later.
+// Passing reports whether an error from Call is transient.
 func Passing(err error) bool {
 	code, _ := exit.Of(err)
 	return code == exit.Unavailable || code == exit.WaitOver
 }
 
-// explain gives an error of the API the exit code and next step that the user sees.
+// explain adds an exit code and a next step to an API error.
 func (c *Client) explain(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
@@ -61,7 +61,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	if errors.Is(err, wire.ErrBodyTooLarge) {
 		return exit.With(exit.Usage, "", wire.ErrBodyTooLarge)
 	}
-	if unwritable(err) {
+	if invalidUTF8(err) {
 		return exit.With(exit.Usage, "set the terminal or script to UTF-8", errors.New("an argument is not valid UTF-8"))
 	}
 	if failed.Code() == connect.CodeUnimplemented {
@@ -70,8 +70,8 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	if busy := wire.BusyOf(err); busy != nil {
 		return exit.With(exit.Unavailable, "retry later, or connect directly to the nodes with --address", busy)
 	}
-	var stranger x509.UnknownAuthorityError
-	if errors.As(err, &stranger) {
+	var unknownCA x509.UnknownAuthorityError
+	if errors.As(err, &unknownCA) {
 		return exit.With(exit.Denied, "set --tls or FANFOLD_TLS to a directory that contains the cluster's CA", fmt.Errorf("%s: %s", strings.Join(c.addresses, ", "), failed.Message()))
 	}
 	if transient(err) {
@@ -82,8 +82,8 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	return fmt.Errorf("%s: %s", failed.Code(), failed.Message())
 }
 
-// interrupted explains a call that was given up. A node knows the caller's deadline, and may say a moment
-// before the caller does that it is over.
+// interrupted returns the error for a call that was canceled or timed out. A node knows the
+// caller's deadline, and may report its expiry just before ctx does.
 func interrupted(ctx context.Context, err error) error {
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		return exit.With(exit.WaitOver, "", errors.New("--timeout expired"))
@@ -91,7 +91,7 @@ func interrupted(ctx context.Context, err error) error {
 	return exit.With(exit.Interrupted, "", err)
 }
 
-// Refused turns an answer of the cluster into an error with the fitting exit code.
+// Refused turns a rejection by the cluster into an error with the matching exit code.
 func Refused(info *apiv1.ErrorInfo) error {
 	err := errors.New(info.GetMessage())
 	if info.GetMessage() == "" {
@@ -99,9 +99,9 @@ func Refused(info *apiv1.ErrorInfo) error {
 	}
 	switch info.GetCode() {
 	case "NOT_FOUND":
-		return exit.With(exit.NotFound, whereToLook(info.GetMessage()), err)
+		return exit.With(exit.NotFound, notFoundHint(info.GetMessage()), err)
 	case "INVALID", "TOO_LARGE":
-		return exit.With(exit.Usage, "", err) // the message says what to mend
+		return exit.With(exit.Usage, "", err) // the message says what to fix
 	case "CONFLICT", "EXISTS", "QUEUE_DRAINING", "TYPE_MISMATCH":
 		return exit.With(exit.Conflict, "", err)
 	case "NOT_ENDED":
@@ -117,15 +117,15 @@ func Refused(info *apiv1.ErrorInfo) error {
 		}
 		return exit.With(exit.Unavailable, "try again in a moment", err)
 	case "UNAUTHENTICATED", "FORBIDDEN":
-		return exit.With(exit.Denied, "", err) // the message says what to give
+		return exit.With(exit.Denied, "", err) // the message names the missing credentials
 	case "OUTCOME_UNKNOWN":
 		return exit.With(exit.Unavailable, "it is safe to run the same command again", err)
 	}
 	return exit.With(exit.Failure, "", err)
 }
 
-// whereToLook is the next step after an answer that there is no such thing, "" when the answer says it.
-func whereToLook(message string) string {
+// notFoundHint returns the next step for a NOT_FOUND error, or "" if the message has one.
+func notFoundHint(message string) string {
 	if strings.Contains(message, "`fanfold") {
 		return ""
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// headStart is how long an address may stay silent before the next one is asked too.
+	// headStart is how long an address may stay silent before the next one is probed as well.
 	headStart = 200 * time.Millisecond
 	// probeTimeout limits the test of an address that a node has advertised.
 	probeTimeout = time.Second
@@ -25,8 +25,8 @@ const (
 // via separates the ID of a member from the address of the node that relays requests to it.
 const via = " via "
 
-// responsive returns the position of the address to try first: the one that answered last, or else
-// the first that answers now. Some calls may take minutes, and must not wait at a frozen node.
+// responsive returns the index of the address to try first: the one that last responded, or else
+// the first that responds now. Some calls may take minutes, and must not wait at a frozen node.
 func (c *Client) responsive(ctx context.Context) int {
 	if n := c.preferred.Load(); n > 0 || len(c.addresses) == 1 {
 		return int(max(n-1, 0))
@@ -37,9 +37,11 @@ func (c *Client) responsive(ctx context.Context) int {
 	for next, pending := 0, 0; next < len(c.addresses) || pending > 0; {
 		var later <-chan time.Time
 		if i := next; i < len(c.addresses) {
-			next, pending, later = next+1, pending+1, time.After(headStart)
+			next++
+			pending++
+			later = time.After(headStart)
 			go func() {
-				if c.lives(ctx, c.addresses[i]) {
+				if c.isLive(ctx, c.addresses[i]) {
 					answers <- i
 				} else {
 					answers <- -1
@@ -48,7 +50,8 @@ func (c *Client) responsive(ctx context.Context) int {
 		}
 		select {
 		case i := <-answers:
-			if pending--; i >= 0 {
+			pending--
+			if i >= 0 {
 				return i
 			}
 		case <-later:
@@ -57,8 +60,8 @@ func (c *Client) responsive(ctx context.Context) int {
 	return 0
 }
 
-// lives reports whether an address responds at all.
-func (c *Client) lives(ctx context.Context, address string) bool {
+// isLive reports whether an address responds at all.
+func (c *Client) isLive(ctx context.Context, address string) bool {
 	base, _ := c.baseURL(address)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/livez", nil)
 	if err != nil {
@@ -78,8 +81,8 @@ func (c *Client) status(ctx context.Context, address string) *apiv1.ClusterStatu
 	return res.Msg
 }
 
-// leaderOf returns the URL of the leader that the node at address has named, if it belongs to the same
-// cluster from here; otherwise "".
+// leaderOf returns the URL of the leader that the node at address has named. It returns "" unless
+// that URL leads to the same cluster from this machine.
 func (c *Client) leaderOf(ctx context.Context, address, named string) string {
 	to, may := c.follow(named)
 	if !may {
@@ -95,8 +98,9 @@ func (c *Client) leaderOf(ctx context.Context, address, named string) string {
 	return to
 }
 
-// Members returns an address for each member that a status lists, for At and Get. It is the member's
-// own where that leads to the right node from here. Otherwise the given address relays to the member.
+// Members returns an address, for At and Get, of each member in status. It is the member's own
+// address if that leads to the right node from this machine. Otherwise it is a relay through one of
+// the client's addresses.
 func (c *Client) Members(ctx context.Context, status *apiv1.ClusterStatusResponse) []string {
 	relay := c.addresses[c.responsive(ctx)]
 	addresses := make([]string, len(status.GetNodes()))
@@ -122,7 +126,7 @@ func Relayed(address string) bool { return strings.Contains(address, via) }
 // requester sends the requests for one address.
 type requester struct {
 	client *Client
-	member string // to relay to; "": none
+	member string // the ID of the member to relay to, if any
 }
 
 func (c *Client) requester(address string) (r requester, base string, err error) {

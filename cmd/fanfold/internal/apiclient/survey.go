@@ -25,18 +25,19 @@ type Probe struct {
 type MemberProbe struct {
 	Probe
 	Node *apiv1.Node
-	// Advertised is what answers at the member's own address from this machine, if that is not the member.
+	// Advertised is the status returned at the member's advertised address, if another node answers
+	// there from this machine.
 	Advertised *apiv1.ClusterStatusResponse
 }
 
-// Survey is what the given addresses and the members of their cluster say about themselves.
+// Survey holds the status of the given addresses, and of the members of their cluster.
 type Survey struct {
 	Given   []Probe
-	Cluster string        // at the given addresses; "" if none answers, or if they disagree
+	Cluster string        // the cluster ID at the given addresses; "" if none responds, or if they disagree
 	Members []MemberProbe // of Cluster
 }
 
-// Survey asks all given addresses, and then all members. Each has timeout to answer.
+// Survey probes all given addresses, and then all members, each with the given timeout.
 func (c *Client) Survey(ctx context.Context, timeout time.Duration) Survey {
 	s := Survey{Given: make([]Probe, len(c.addresses))}
 	var probes sync.WaitGroup
@@ -94,7 +95,8 @@ func (s Survey) Conflict() error {
 	return fmt.Errorf("the addresses lead to %d different clusters: %s", len(clusters), strings.Join(seen, "; "))
 }
 
-// Foreign says why a member seems to belong to another cluster than the one that lists it, or returns "".
+// Foreign returns the reason why a member seems to belong to a cluster other than the one that
+// lists it, or "".
 func (s Survey) Foreign(m MemberProbe) string {
 	other := func(status *apiv1.ClusterStatusResponse) bool {
 		return status.GetClusterId() != "" && status.GetClusterId() != s.Cluster

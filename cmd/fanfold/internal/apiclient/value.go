@@ -20,16 +20,18 @@ import (
 )
 
 const (
-	// inlineLimit and chunkSize are fixed by the API: larger values travel as blobs of such chunks.
+	// inlineLimit and chunkSize are fixed by the API: a larger value is uploaded as a blob, in
+	// chunks.
 	inlineLimit = 256 << 10
 	chunkSize   = 256 << 10
-	// valueLimit is the largest value of all.
+	// valueLimit is the maximum size of a value.
 	valueLimit = 64 << 20
 )
 
-// Upload makes a JSON document ready to be sent: small ones inline, larger ones as a blob that is
-// uploaded here. A blob that no job names is removed by the cluster after an hour. It tells how many bytes have been sent.
-func (c *Client) Upload(ctx context.Context, namespace string, document []byte, told func(sent int)) (*apiv1.Value, error) {
+// Upload prepares a JSON document for a request. A small one is returned inline, and a larger one
+// is uploaded as a blob, which the cluster deletes after an hour unless a job refers to it.
+// onProgress receives the number of bytes sent so far.
+func (c *Client) Upload(ctx context.Context, namespace string, document []byte, onProgress func(sent int)) (*apiv1.Value, error) {
 	if len(document) > valueLimit {
 		return nil, exit.With(exit.Usage, "store the data elsewhere and submit a reference to it",
 			fmt.Errorf("the input is %d bytes; the maximum is %d (64 MiB)", len(document), valueLimit))
@@ -38,7 +40,7 @@ func (c *Client) Upload(ctx context.Context, namespace string, document []byte, 
 		return &apiv1.Value{Inline: document}, nil
 	}
 	if namespace = cmp.Or(namespace, "default"); !dag.ValidName(namespace) {
-		namespace = "" // it may be unfit for a header; the job's refusal says what is wrong with it
+		namespace = "" // it may be invalid in a header; the submission reports the error
 	}
 	id := make([]byte, 16)
 	_, _ = rand.Read(id) // never fails
@@ -56,13 +58,13 @@ func (c *Client) Upload(ctx context.Context, namespace string, document []byte, 
 		if err != nil {
 			return nil, err
 		}
-		told(index*chunkSize + len(chunk))
+		onProgress(index*chunkSize + len(chunk))
 	}
 	return &apiv1.Value{Blob: &apiv1.Blob{Id: id, Size: uint64(len(document)), Sha256: sums.Sum(nil)}}, nil
 }
 
-// ReadValue writes a stored JSON document to w. When a stream breaks, it is opened again and what was
-// already written is passed over: stored values do not change.
+// ReadValue writes a stored JSON document to w. If the stream breaks, it is reopened and the bytes
+// already written are skipped, which is safe because stored values are immutable.
 func (c *Client) ReadValue(ctx context.Context, w io.Writer, request *apiv1.ReadValueRequest) error {
 	written, skip := 0, 0
 	return Stream(ctx, c,

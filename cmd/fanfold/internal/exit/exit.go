@@ -8,7 +8,8 @@ import (
 	"fmt"
 )
 
-// Code is what the process returns to its caller. The numbers are promised: append only.
+// Code is the exit status of the process. The numbers are a public interface: add new ones, but
+// never change one.
 type Code int
 
 const (
@@ -32,7 +33,7 @@ const (
 	Interrupted Code = 130
 )
 
-// Codes is what each code means, in ascending order.
+// Codes lists each code with its meaning, in ascending order.
 var Codes = []struct {
 	Code    Code
 	Meaning string
@@ -76,7 +77,7 @@ func With(code Code, hint string, err error) error {
 	return &Error{Code: code, Hint: hint, Err: err}
 }
 
-// Usagef makes an error of wrong usage.
+// Usagef returns a usage error.
 func Usagef(format string, args ...any) error {
 	return &Error{Code: Usage, Err: fmt.Errorf(format, args...)}
 }

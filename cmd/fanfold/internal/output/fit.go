@@ -8,11 +8,13 @@ import (
 	"golang.org/x/term"
 )
 
-// fitWidth is what a line keeps on a terminal that is narrower: ids and states are not cut.
-const fitWidth = 60
+// minFitWidth is the width that a line keeps on a narrower terminal, so that IDs and states are not
+// truncated.
+const minFitWidth = 60
 
-// fitting returns a writer for a table. On a terminal its lines end at the border, with an ellipsis, so that rows stay rows.
-func fitting(w io.Writer) io.Writer {
+// fitToTerminal returns a writer for a table. On a terminal it truncates long lines with an
+// ellipsis, so that rows do not wrap.
+func fitToTerminal(w io.Writer) io.Writer {
 	f, ok := file(w)
 	if !ok || !Terminal(w) {
 		return w
@@ -21,10 +23,10 @@ func fitting(w io.Writer) io.Writer {
 	if err != nil || width <= 0 {
 		return w
 	}
-	return &fitter{to: w, width: max(width, fitWidth)}
+	return &fitter{to: w, width: max(width, minFitWidth)}
 }
 
-// fitter cuts lines. tabwriter writes cells, so a line may come in pieces.
+// fitter truncates lines. It buffers them, because tabwriter writes one cell at a time.
 type fitter struct {
 	to    io.Writer
 	width int
@@ -38,15 +40,15 @@ func (f *fitter) Write(p []byte) (int, error) {
 		if end < 0 {
 			return len(p), nil
 		}
-		if _, err := f.to.Write(append(cut(f.line[:end], f.width), '\n')); err != nil {
+		if _, err := f.to.Write(append(truncate(f.line[:end], f.width), '\n')); err != nil {
 			return 0, err
 		}
 		f.line = f.line[end+1:]
 	}
 }
 
-// cut ends a line at a width, in characters.
-func cut(line []byte, width int) []byte {
+// truncate shortens a line to width characters.
+func truncate(line []byte, width int) []byte {
 	if utf8.RuneCount(line) <= width {
 		return bytes.Clone(line)
 	}

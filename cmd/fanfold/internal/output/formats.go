@@ -20,21 +20,21 @@ import (
 type Format string
 
 const (
-	Table Format = "table" // for people; on a terminal its lines are cut to fit
-	Wide  Format = "wide"  // the same, and nothing is cut
+	Table Format = "table" // on a terminal, lines are truncated to fit
+	Wide  Format = "wide"  // a table that is never truncated
 	JSON  Format = "json"
-	Lines Format = "jsonl" // each item of a list in a line
+	Lines Format = "jsonl" // one list item per line
 	YAML  Format = "yaml"
-	Names Format = "name" // ids and names alone, to go on with
+	Names Format = "name" // only IDs or names, as arguments for other commands
 )
 
-// Formats are all of them.
+// Formats lists all formats.
 var Formats = []Format{Table, Wide, JSON, Lines, YAML, Names}
 
-// Usage explains the flag -o.
+// Usage is the help text of the flag -o.
 const Usage = "output format: table, wide, json, jsonl, yaml or name"
 
-// Check reports a format that does not exist.
+// Check returns a usage error for an unknown format.
 func (f Format) Check() error {
 	if !slices.Contains(Formats, f) {
 		return exit.Usagef("unknown output format %q: use one of %s", string(f), strings.Trim(fmt.Sprint(Formats), "[]"))
@@ -42,17 +42,19 @@ func (f Format) Check() error {
 	return nil
 }
 
-// ForPeople reports a table, as without a format: everything else is read by programs.
-func (f Format) ForPeople() bool { return f == Table || f == Wide || f == "" }
+// IsTable reports whether f is a human-readable table, which is the default. The other formats are
+// machine-readable.
+func (f Format) IsTable() bool { return f == Table || f == Wide || f == "" }
 
-// document is what a program reads, in compact JSON, and the items of it when it is a list.
+// document is machine-readable output as compact JSON, with its items if it is a list.
 type document struct {
 	whole  json.RawMessage
 	items  []json.RawMessage
 	isList bool
 }
 
-// documentOf reads a message of the API. An answer that is named after a list has its items in the first field that repeats messages.
+// documentOf converts an API message. The items of a List response are in its first repeated
+// message field.
 func documentOf(m proto.Message) (document, error) {
 	whole, err := marshal(m)
 	d := document{whole: whole}
@@ -76,7 +78,8 @@ func documentOf(m proto.Message) (document, error) {
 	return d, err
 }
 
-// marshal has the API's names of fields, and no white space: protojson varies it on purpose.
+// marshal encodes m with the API's field names. It removes white space, which protojson varies on
+// purpose.
 func marshal(m proto.Message) (json.RawMessage, error) {
 	raw, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
 	if err != nil {
@@ -102,7 +105,7 @@ func documentOfValue(v any) (document, error) {
 	return d, nil
 }
 
-// write prints a document in a format for programs.
+// write prints a document in a machine-readable format.
 func (p Printer) write(d document) error {
 	var out bytes.Buffer
 	if !d.isList {
@@ -120,7 +123,8 @@ func (p Printer) write(d document) error {
 			if err != nil {
 				return err
 			}
-			out.WriteString(strings.ReplaceAll(Plain(name), "\n", `\x0a`) + "\n") // workers' names are any text
+			// A worker's name may contain any character.
+			out.WriteString(strings.ReplaceAll(Plain(name), "\n", `\x0a`) + "\n")
 		}
 	case YAML:
 		return p.yaml(d.whole)
@@ -134,11 +138,11 @@ func (p Printer) write(d document) error {
 	return err
 }
 
-// nameOf is what a command takes to go on with an item.
+// nameOf returns the ID or name by which other commands refer to an item.
 func nameOf(item json.RawMessage) (string, error) {
 	var fields map[string]any
 	if json.Unmarshal(item, &fields) == nil {
-		if of, ok := fields["schedule"].(map[string]any); ok { // its status has it inside
+		if of, ok := fields["schedule"].(map[string]any); ok { // a schedule's status nests the schedule
 			fields = of
 		}
 		for _, key := range []string{"id", "job", "job_id", "name", "queue", "fingerprint"} {
@@ -150,13 +154,14 @@ func nameOf(item json.RawMessage) (string, error) {
 	return "", exit.Usagef("this output has no names: use a format other than -o %s", Names)
 }
 
-// yaml writes the same document, in the same order: JSON is YAML, in another style.
+// yaml prints a JSON document as YAML, in the same key order. JSON is valid YAML, so only the style
+// changes.
 func (p Printer) yaml(doc []byte) error {
 	var node yaml.Node
-	if err := yaml.Unmarshal(escaped(doc), &node); err != nil {
+	if err := yaml.Unmarshal(escapeJSON(doc), &node); err != nil {
 		return err
 	}
-	plain(&node)
+	setBlockStyle(&node)
 	e := yaml.NewEncoder(p.Out)
 	e.SetIndent(2)
 	if err := e.Encode(&node); err != nil {
@@ -165,20 +170,23 @@ func (p Printer) yaml(doc []byte) error {
 	return e.Close()
 }
 
-func plain(n *yaml.Node) {
-	if n.Style = 0; n.Kind == yaml.ScalarNode && n.Tag == "!!str" && (steering(n.Value) || ambiguous(n.Value)) {
+// setBlockStyle resets the style of n and its descendants, and quotes the strings that need it.
+func setBlockStyle(n *yaml.Node) {
+	n.Style = 0
+	if n.Kind == yaml.ScalarNode && n.Tag == "!!str" && (hasControl(n.Value) || ambiguous(n.Value)) {
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	for _, child := range n.Content {
-		plain(child)
+		setBlockStyle(child)
 	}
 }
 
-func steering(text string) bool { return strings.ContainsFunc(text, steers) }
+func hasControl(text string) bool { return strings.ContainsFunc(text, isControl) }
 
-// ambiguous are texts that older readers of YAML, such as Python's and Ruby's, take for booleans, or 12:30 for 750.
+// ambiguous reports whether YAML 1.1 parsers, such as Python's and Ruby's, would read text as a
+// boolean, or as a base-60 number (12:30 as 750).
 func ambiguous(text string) bool {
-	return slices.Contains([]string{"y", "n", "yes", "no", "on", "off", "="}, strings.ToLower(text)) || sixties.MatchString(text)
+	return slices.Contains([]string{"y", "n", "yes", "no", "on", "off", "="}, strings.ToLower(text)) || base60.MatchString(text)
 }
 
-var sixties = regexp.MustCompile(`^[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?$`)
+var base60 = regexp.MustCompile(`^[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?$`)

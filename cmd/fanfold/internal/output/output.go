@@ -1,5 +1,6 @@
-// Package output prints what a command found: as a table for people or as JSON for programs. Data
-// goes to standard output; everything else (progress, notes, errors) goes to standard error.
+// Package output prints a command's data, as a table or in a machine-readable format, and escapes
+// control characters in text that users supply. Data goes to standard output; progress, notes and
+// errors go to standard error.
 package output
 
 import (
@@ -19,9 +20,9 @@ type Printer struct {
 	Format Format
 }
 
-// Message prints an API message: with the API's field names, or by the given table.
+// Message prints an API message, either with the API's field names or as the given table.
 func (p Printer) Message(m proto.Message, table func(*Rows)) error {
-	if p.Format.ForPeople() {
+	if p.Format.IsTable() {
 		return p.rows(table)
 	}
 	d, err := documentOf(m)
@@ -31,9 +32,9 @@ func (p Printer) Message(m proto.Message, table func(*Rows)) error {
 	return p.write(d)
 }
 
-// MessageWith is Message with one more member in the document of a message that is not empty.
+// MessageWith is like Message, but adds one member to the JSON object. m must not be empty.
 func (p Printer) MessageWith(m proto.Message, name string, member any, table func(*Rows)) error {
-	if p.Format.ForPeople() {
+	if p.Format.IsTable() {
 		return p.rows(table)
 	}
 	whole, err := marshal(m)
@@ -48,16 +49,16 @@ func (p Printer) MessageWith(m proto.Message, name string, member any, table fun
 	return p.write(document{whole: append(whole, more.whole[1:]...)})
 }
 
-// Part begins one of several documents. YAML needs a line between them.
+// Part begins one of several documents. YAML needs a separator between them.
 func (p Printer) Part() {
 	if p.Format == YAML {
 		fmt.Fprintln(p.Out, "---")
 	}
 }
 
-// Value is Message for a value that is not of the API.
+// Value is like Message, for a value that is not an API message.
 func (p Printer) Value(v any, table func(*Rows)) error {
-	if p.Format.ForPeople() {
+	if p.Format.IsTable() {
 		return p.rows(table)
 	}
 	d, err := documentOfValue(v)
@@ -70,7 +71,7 @@ func (p Printer) Value(v any, table func(*Rows)) error {
 func (p Printer) rows(table func(*Rows)) error {
 	to := p.Out
 	if p.Format == Table {
-		to = fitting(p.Out)
+		to = fitToTerminal(p.Out)
 	}
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', 0)
 	rows := &Rows{w: w}

@@ -9,10 +9,10 @@ import (
 	"unicode/utf8"
 )
 
-// Plain makes control characters of users' text visible, as \x1b: raw, they move the cursor, change what a terminal
-// shows, or make it type. Line breaks and tabs stay.
+// Plain escapes the control characters in untrusted text, as in \x1b. Unescaped, they could move
+// the cursor, change what a terminal shows, or inject input. Line breaks and tabs are kept.
 func Plain(text string) string {
-	if !strings.ContainsFunc(text, steers) && utf8.ValidString(text) {
+	if !strings.ContainsFunc(text, isControl) && utf8.ValidString(text) {
 		return text
 	}
 	var b strings.Builder
@@ -22,9 +22,9 @@ func Plain(text string) string {
 		case r == utf8.RuneError && size == 1:
 			fmt.Fprintf(&b, `\x%02x`, text[i])
 		case r == '\r' && strings.HasPrefix(text[i+1:], "\n"):
-		case steers(r) && r < 0x80:
+		case isControl(r) && r < 0x80:
 			fmt.Fprintf(&b, `\x%02x`, r)
-		case steers(r):
+		case isControl(r):
 			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteRune(r)
@@ -34,18 +34,18 @@ func Plain(text string) string {
 	return b.String()
 }
 
-// steers reports characters that a terminal obeys instead of showing them. Those that turn the direction of what follows are
-// among them: they let a name end in another way than it is read.
-func steers(r rune) bool {
+// isControl reports whether a terminal interprets r instead of showing it. That includes the
+// bidirectional overrides, which can disguise the end of a name.
+func isControl(r rune) bool {
 	return unicode.IsControl(r) && r != '\n' && r != '\t' || r >= '\u202a' && r <= '\u202e' || r >= '\u2066' && r <= '\u2069'
 }
 
-// PlainWriter is a writer of messages for people: what is written to it arrives as Plain has it. Each write is to be of
-// whole characters.
+// PlainWriter returns a writer that applies Plain to messages. Each write must consist of whole
+// characters.
 func PlainWriter(w io.Writer) io.Writer { return plainWriter{w} }
 
-// PlainOnTerminal returns a writer for users' data: unchanged in a file or pipe, and as Plain has it
-// on a terminal. A write may end anywhere, and the last must end a line.
+// PlainOnTerminal returns a writer for user data, which applies Plain on a terminal and changes
+// nothing in a file or pipe. A write may end anywhere, but the last one must end a line.
 func PlainOnTerminal(w io.Writer) io.Writer {
 	if !Terminal(w) {
 		return w
@@ -55,7 +55,7 @@ func PlainOnTerminal(w io.Writer) io.Writer {
 
 type plainLines struct {
 	to   io.Writer
-	rest []byte // of an unfinished line
+	rest []byte // the incomplete last line
 }
 
 func (w *plainLines) Write(p []byte) (int, error) {
@@ -70,7 +70,8 @@ func (w *plainLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Behind is what a PlainWriter writes to, for who steers a terminal there, and of any other writer itself.
+// Behind returns the writer underneath a PlainWriter, for callers that send escape sequences. It
+// returns any other writer unchanged.
 func Behind(w io.Writer) io.Writer {
 	if plain, ok := w.(plainWriter); ok {
 		return plain.to
@@ -87,24 +88,25 @@ func (w plainWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Document is a JSON document as it is to be printed to w: as it is, and on a terminal with the control characters that
-// JSON allows inside of texts as \u009b, which is the same document.
+// Document returns a JSON document for printing to w. On a terminal, the control characters that
+// JSON allows in strings are escaped, as in \u009b, which leaves the document's value unchanged.
 func Document(w io.Writer, doc []byte) []byte {
 	if !Terminal(w) {
 		return doc
 	}
-	return escaped(doc)
+	return escapeJSON(doc)
 }
 
-func escaped(doc []byte) []byte {
-	// Below a space JSON has them escaped. YAML takes the last three for line ends and a mark.
-	steering := func(r rune) bool { return r >= 0x7f && steers(r) || r == 0x2028 || r == 0x2029 || r == 0xfeff }
-	if !strings.ContainsFunc(string(doc), steering) {
+func escapeJSON(doc []byte) []byte {
+	// JSON already escapes the characters below space. YAML would read the last three as line
+	// breaks and a byte order mark.
+	needsEscape := func(r rune) bool { return r >= 0x7f && isControl(r) || r == 0x2028 || r == 0x2029 || r == 0xfeff }
+	if !strings.ContainsFunc(string(doc), needsEscape) {
 		return doc
 	}
 	var b strings.Builder
 	for _, r := range string(doc) {
-		if steering(r) {
+		if needsEscape(r) {
 			fmt.Fprintf(&b, `\u%04x`, r)
 		} else {
 			b.WriteRune(r)

@@ -30,7 +30,7 @@ func TestTheTextOfUsersSteersNoTerminal(t *testing.T) {
 	if want := "bad\\x1b[2Jname  two lines\n"; out.String() != want {
 		t.Errorf("a table has %q, want %q", out.String(), want)
 	}
-	if got := string(escaped([]byte(`"a` + "\u009b\x7f" + `ü"`))); got != `"a\u009b\u007fü"` {
+	if got := string(escapeJSON([]byte(`"a` + "\u009b\x7f" + `ü"`))); got != `"a\u009b\u007fü"` {
 		t.Errorf("a document is %q", got)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/term"
 )
 
-// Screen collects what is to stand on a terminal at a time, and draws it in place of what stood there.
+// Screen buffers one frame of terminal output, and draws it over the previous frame.
 type Screen struct {
 	on  *os.File
 	buf bytes.Buffer
@@ -23,7 +23,7 @@ func NewScreen(w io.Writer) (*Screen, bool) {
 
 func (s *Screen) Write(p []byte) (int, error) { return s.buf.Write(p) }
 
-// Draw shows what was written since the last call, as many lines as there is room for.
+// Draw shows what was written since the last call, truncated to the terminal's height.
 func (s *Screen) Draw() error {
 	_, height, err := term.GetSize(int(s.on.Fd()))
 	if err != nil || height < 2 {
@@ -34,7 +34,8 @@ func (s *Screen) Draw() error {
 	return err
 }
 
-// frame is a text that covers the one before: each line clears what is right of it, the last one what is below.
+// frame returns the bytes that overwrite the previous frame: each line clears to its right, and the
+// last clears below.
 func frame(text []byte, height int) []byte {
 	lines := bytes.Split(bytes.TrimSuffix(text, []byte("\n")), []byte("\n"))
 	if more := len(lines) - (height - 1); more > 0 {
@@ -47,7 +48,7 @@ func frame(text []byte, height int) []byte {
 	return append(out, "\x1b[J"...)
 }
 
-// file is the file behind a writer, also behind a screen.
+// file returns the file underneath a writer or a Screen.
 func file(w io.Writer) (*os.File, bool) {
 	if s, ok := w.(*Screen); ok {
 		w = s.on

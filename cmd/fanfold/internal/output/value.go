@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Age is how long ago a unix time in milliseconds was, short; "-" for none.
+// Age formats the time since ms, in Unix milliseconds, or returns "-" for 0.
 func Age(ms int64, now time.Time) string {
 	if ms == 0 {
 		return "-"
@@ -16,7 +16,7 @@ func Age(ms int64, now time.Time) string {
 	return Duration(now.Sub(time.UnixMilli(ms)))
 }
 
-// Duration is a span in at most two units.
+// Duration formats d in at most two units.
 func Duration(d time.Duration) string {
 	switch {
 	case d < 0:
@@ -33,7 +33,26 @@ func Duration(d time.Duration) string {
 	return fmt.Sprintf("%dd", int(d.Hours())/24)
 }
 
-// Bytes is a size in decimal units.
+// Millis is Duration for a number of milliseconds.
+func Millis(ms int64) string { return Duration(time.Duration(ms) * time.Millisecond) }
+
+// Until formats the time remaining until ms, in Unix milliseconds, or returns "-" for 0.
+func Until(ms int64, now time.Time) string {
+	if ms == 0 {
+		return "-"
+	}
+	return "in " + Duration(time.UnixMilli(ms).Sub(now))
+}
+
+// UTC formats a time in Unix milliseconds, or returns "-" for 0.
+func UTC(ms int64) string {
+	if ms == 0 {
+		return "-"
+	}
+	return time.UnixMilli(ms).UTC().Format("2006-01-02 15:04:05Z")
+}
+
+// Bytes formats a size in decimal units.
 func Bytes(n int64) string {
 	const unit = 1000
 	if n < unit {
@@ -47,7 +66,8 @@ func Bytes(n int64) string {
 	return fmt.Sprintf("%.1f %cB", value, "kMGTP"[prefix])
 }
 
-// ParseBytes reads a size: a number of bytes, or with a decimal unit as Bytes writes it.
+// ParseBytes parses a number of bytes, or a size with a decimal or binary unit, such as 100MB or
+// 1GiB.
 func ParseBytes(text string) (uint64, error) {
 	given, scale := text, 1.0
 	for i, prefix := range []string{"k", "M", "G", "T"} {
@@ -67,13 +87,13 @@ func ParseBytes(text string) (uint64, error) {
 		return n, nil
 	}
 	n, err := strconv.ParseFloat(text, 64)
-	if err != nil || !(n >= 0 && n*scale <= 1e18) { // NaN is neither
+	if err != nil || !(n >= 0 && n*scale <= 1e18) { // also rejects NaN
 		return 0, wrong
 	}
 	return uint64(n * scale), nil
 }
 
-// Dash replaces an empty cell.
+// Dash returns s, or "-" if it is empty.
 func Dash(s string) string {
 	if s == "" {
 		return "-"

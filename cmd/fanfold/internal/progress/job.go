@@ -7,7 +7,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
-// OfJob makes one bar of each step of a job, labelled prefix and step name.
+// OfJob returns one bar for each step of a job, labeled with prefix and the step's name.
 func OfJob(prefix string, job *apiv1.JobStatus) []Bar {
 	var bars []Bar
 	for _, step := range job.GetSteps() {

@@ -1,5 +1,5 @@
-// Package progress shows work under way: bars that are redrawn in place on a terminal, and elsewhere
-// one line for each change.
+// Package progress shows the progress of long operations. A Display redraws bars in place on a
+// terminal, and otherwise prints one line for each change. A Tracker computes the bars of a job.
 package progress
 
 import (
@@ -16,12 +16,12 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 )
 
-// A line on the terminal is label, bar, numbers, state and note, in this order, cut at the terminal's
-// width: a line that wrapped could not be redrawn in place.
+// A line on the terminal has the label, bar, numbers, state and note, in this order. It is
+// truncated to the terminal's width, because a wrapped line could not be redrawn in place.
 const (
 	labelWidth   = 28
 	barWidth     = 32
-	leastWidth   = 40
+	minWidth     = 40
 	defaultWidth = 80
 	// detailedWidth is the room for numbers, state and details, so that bars do not change length.
 	detailedWidth = 50
@@ -32,7 +32,7 @@ type Bar struct {
 	Label string
 	State string
 	Done  uint64
-	Total uint64 // 0: not known yet
+	Total uint64 // 0 if not known yet
 	Note  string
 	// Detail is like Note, but changes too often to deserve a line of its own without a terminal.
 	Detail string
@@ -53,7 +53,7 @@ type Display struct {
 	lines    map[string]string // by label, last printed
 }
 
-// New makes a display that writes to out.
+// New returns a display that writes to out.
 func New(out io.Writer) *Display {
 	return &Display{out: out, terminal: output.Terminal(out), colour: output.Colour(out), lines: make(map[string]string)}
 }
@@ -62,7 +62,7 @@ func New(out io.Writer) *Display {
 func (d *Display) Show(bars ...Bar) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	bars = plain(bars)
+	bars = sanitize(bars)
 	if !d.terminal {
 		for _, bar := range bars {
 			if line := bar.line(); d.lines[bar.Label] != line {
@@ -77,8 +77,9 @@ func (d *Display) Show(bars ...Bar) {
 	d.draw()
 }
 
-// plain is what may be shown of labels and notes, which users choose: one line, and nothing that steers the terminal.
-func plain(bars []Bar) []Bar {
+// sanitize returns bars whose labels and notes, which users choose, are single lines without
+// control characters.
+func sanitize(bars []Bar) []Bar {
 	out := slices.Clone(bars)
 	for i := range out {
 		for _, text := range []*string{&out[i].Label, &out[i].Note} {
@@ -97,7 +98,7 @@ func (d *Display) Note(line string) {
 	d.draw()
 }
 
-// Above has others write to the same terminal, above the bars.
+// Above calls write with the bars erased, so that its output appears above them.
 func (d *Display) Above(write func() error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -127,22 +128,23 @@ func (d *Display) draw() {
 	}
 	width := d.width()
 	for _, bar := range d.bars {
-		fmt.Fprintln(d.out, bar.drawn(width, d.colour))
+		fmt.Fprintln(d.out, bar.render(width, d.colour))
 	}
 	d.drawn = len(d.bars)
 }
 
-// width is how much fits on a line, asked each time because people resize windows.
+// width returns the usable width of a line. It is read each time, because the window may be
+// resized.
 func (d *Display) width() int {
 	if f, ok := d.out.(*os.File); ok {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
-			return max(width-1, leastWidth)
+			return max(width-1, minWidth)
 		}
 	}
 	return defaultWidth
 }
 
-// line is a bar as text. It says no more than changes of interest, so that a pipe is not flooded.
+// line formats a bar as plain text. It omits fast-changing details, so that a pipe is not flooded.
 func (b Bar) line() string {
 	text := fmt.Sprintf("%s %s %d/%s", b.Label, b.State, b.Done, total(b.Total))
 	if b.Note != "" {
@@ -151,8 +153,8 @@ func (b Bar) line() string {
 	return text
 }
 
-// drawn is a bar as a line of at most width characters.
-func (b Bar) drawn(width int, colour bool) string {
+// render formats a bar as a line of at most width characters.
+func (b Bar) render(width int, colour bool) string {
 	numbers := fmt.Sprintf(" %9s  %s", fmt.Sprintf("%d/%s", b.Done, total(b.Total)), b.State)
 	for _, text := range []string{b.Note, b.Detail} {
 		if text != "" {

@@ -50,12 +50,12 @@ func TestDisplay_ATerminalIsRedrawnInPlace(t *testing.T) {
 func TestBar_FitsTheTerminal(t *testing.T) {
 	bar := Bar{Label: strings.Repeat("label", 9), State: "STARTED", Done: 5, Total: 10, Note: strings.Repeat("note", 30)}
 	for _, width := range []int{40, 80, 200} {
-		if got := utf8.RuneCountInString(bar.drawn(width, false)); got > width {
+		if got := utf8.RuneCountInString(bar.render(width, false)); got > width {
 			t.Errorf("%d characters on a line of %d", got, width)
 		}
 	}
 	bar.Note = ""
-	if got := bar.drawn(120, false); strings.Count(got, "█") != barWidth/2 || strings.Count(got, "░") != barWidth/2 {
+	if got := bar.render(120, false); strings.Count(got, "█") != barWidth/2 || strings.Count(got, "░") != barWidth/2 {
 		t.Errorf("half done is drawn as %q", got)
 	}
 }

@@ -22,7 +22,7 @@ func TestReadme_ShowsWhatATerminalDoes(t *testing.T) {
 	for _, m := range bars {
 		done, _ := strconv.ParseUint(m[2], 10, 64)
 		total, _ := strconv.ParseUint(m[3], 10, 64)
-		if want := (Bar{Label: m[1], State: m[4], Done: done, Total: total}).drawn(defaultWidth, false); m[0] != want {
+		if want := (Bar{Label: m[1], State: m[4], Done: done, Total: total}).render(defaultWidth, false); m[0] != want {
 			t.Errorf("the README shows\n%s\nand a terminal\n%s", m[0], want)
 		}
 	}

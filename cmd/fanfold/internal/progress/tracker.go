@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	redraw = 500 * time.Millisecond
+	redrawInterval = 500 * time.Millisecond
 	// readTimeout keeps a cluster without a leader from holding up the caller.
 	readTimeout = 2 * time.Second
 	// rateWindow is how far back throughput is measured.
@@ -22,10 +22,10 @@ const (
 	maxRunning = 1000
 )
 
-// Tracker makes the bars of one job over time. Those of a map-reduce's map and reduce phases follow
-// the data instead of the tasks, and show throughput and time remaining.
+// Tracker computes the bars of one job over time. The bars of a map-reduce's map and reduce phases
+// measure data instead of tasks, and show throughput and time remaining.
 type Tracker struct {
-	Result func(context.Context, *apiv1.StepStatus) ([]byte, error) // as mrstats.Results
+	Result func(context.Context, *apiv1.StepStatus) ([]byte, error) // reads a step's result, like mrstats.Results
 	Tasks  func(context.Context, *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error)
 
 	reports map[string]cachedReport
@@ -48,14 +48,15 @@ func (t *Tracker) Follow(ctx context.Context, show func(...Bar)) (update func(*a
 	update = func(job *apiv1.JobStatus) {
 		mu.Lock()
 		defer mu.Unlock()
-		if last = cmp.Or(job, last); last != nil {
+		last = cmp.Or(job, last)
+		if last != nil {
 			show(t.Bars(ctx, last)...)
 		}
 	}
 	ticking, cancel := context.WithCancel(ctx)
 	var done sync.WaitGroup
 	done.Go(func() {
-		for ticks := time.Tick(redraw); ; update(nil) {
+		for ticks := time.Tick(redrawInterval); ; update(nil) {
 			select {
 			case <-ticks:
 			case <-ticking.Done():
@@ -66,7 +67,7 @@ func (t *Tracker) Follow(ctx context.Context, show func(...Bar)) (update func(*a
 	return update, func() { cancel(); done.Wait() }
 }
 
-// Bars is like OfJob. Whatever cannot be read now is left out.
+// Bars is like OfJob, with the details of map-reduces. It omits details that cannot be read.
 func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 	bars := OfJob("", job)
 	if t.reports == nil {
@@ -89,7 +90,8 @@ func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 		mapped := work{sizes: report.SplitBytes, done: report.Counters.BytesRead, took: report.Phases[1].ElapsedMS, unit: output.Bytes}
 		reduced := work{took: report.Phases[3].ElapsedMS, unit: records}
 		for _, p := range report.Partitions {
-			if reduced.sizes = append(reduced.sizes, p.Records); p.Done {
+			reduced.sizes = append(reduced.sizes, p.Records)
+			if p.Done {
 				reduced.done += p.Records
 			}
 		}
@@ -105,8 +107,9 @@ func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 	return bars
 }
 
-// report reads the statistics again when a task has succeeded. Those of thousands of splits are
-// megabytes, so until the phase ends, reading them may take only a tenth of the time.
+// report returns the statistics of a map-reduce, and rereads them after a task has succeeded. With
+// thousands of splits they take megabytes, so within a phase, rereading is limited to a tenth of
+// the time.
 func (t *Tracker) report(ctx context.Context, m mrstats.MapReduce) (mrstats.Report, error) {
 	known := t.reports[m.Plan.GetName()]
 	tasks := [2]uint64{m.Map.GetSucceeded(), m.Reduce.GetSucceeded()}
@@ -139,7 +142,7 @@ func (t *Tracker) describe(ctx context.Context, bar *Bar, job *apiv1.JobStatus, 
 		return
 	}
 	if step.GetState() == "SUCCESS" {
-		bar.Detail = fmt.Sprintf("%s in %s", w.unit(w.done), output.Duration(time.Duration(w.took)*time.Millisecond))
+		bar.Detail = fmt.Sprintf("%s in %s", w.unit(w.done), output.Millis(w.took))
 		return
 	}
 	if step.GetStarted() > 0 {
@@ -183,8 +186,8 @@ type sample struct {
 	done int64
 }
 
-// observe returns the most that was ever done, because a task that has just finished may be missing
-// from both the running tasks and the results.
+// observe records a sample. It returns the highest value of done so far, because a task that has
+// just finished may be missing from both the running tasks and the results.
 func (r *rate) observe(now time.Time, done int64) (_ int64, perSecond float64) {
 	if n := len(r.samples); n > 0 {
 		done = max(done, r.samples[n-1].done)

@@ -38,7 +38,7 @@ func TestTracker_FollowsBytesWithinTasks(t *testing.T) {
 		progress.Done = 100
 		bar := tracker.Bars(t.Context(), job)[1]
 		want := "map     " + strings.Repeat("█", 4) + strings.Repeat("░", 18) + "       1/2  STARTED  10.0 MB/s, 1m20s left"
-		if got := bar.drawn(defaultWidth, false); got != want || reads != 2 {
+		if got := bar.render(defaultWidth, false); got != want || reads != 2 {
 			t.Errorf("after %d reads:\n got %s\nwant %s", reads, got, want)
 		}
 	})

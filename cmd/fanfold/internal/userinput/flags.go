@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// value is a flag whose text is read by one of this package's functions. Its zero value is not shown as a default.
+// value is a pflag.Value with a custom parser. Its zero value is not shown as a default.
 type value[T comparable] struct {
-	to   *T
-	kind string
-	read func(string) (T, error)
+	to    *T
+	kind  string
+	parse func(string) (T, error)
 }
 
 func (v value[T]) String() string {
@@ -28,18 +28,18 @@ func (v value[T]) String() string {
 func (v value[T]) Type() string { return v.kind }
 
 func (v value[T]) Set(text string) error {
-	read, err := v.read(text)
+	read, err := v.parse(text)
 	if err == nil {
 		*v.to = read
 	}
 	return err
 }
 
-// SpanVar defines a flag that is a span of time, where 0 means none, or at once.
-func SpanVar(flags *pflag.FlagSet, to *time.Duration, name string, otherwise time.Duration, usage string) {
-	*to = otherwise
+// DurationVar defines a duration flag that accepts 0, which usually means none or immediately.
+func DurationVar(flags *pflag.FlagSet, to *time.Duration, name string, def time.Duration, usage string) {
+	*to = def
 	flags.Var(value[time.Duration]{to, "duration", func(text string) (time.Duration, error) {
-		d, err := Span(text)
+		d, err := ParseDuration(text)
 		if err == nil && d < 0 {
 			err = errors.New("must not be negative")
 		}
@@ -47,24 +47,24 @@ func SpanVar(flags *pflag.FlagSet, to *time.Duration, name string, otherwise tim
 	}}, name, usage)
 }
 
-// LastingVar is SpanVar for what makes no sense with 0. zero is the way on for who gives it.
-func LastingVar(flags *pflag.FlagSet, to *time.Duration, name string, otherwise time.Duration, zero, usage string) {
-	*to = otherwise
+// PositiveDurationVar is like DurationVar, but rejects 0 with zeroHint as advice.
+func PositiveDurationVar(flags *pflag.FlagSet, to *time.Duration, name string, def time.Duration, zeroHint, usage string) {
+	*to = def
 	flags.Var(value[time.Duration]{to, "duration", func(text string) (time.Duration, error) {
-		d, err := Span(text)
+		d, err := ParseDuration(text)
 		if err == nil && d <= 0 {
-			err = errors.New("must be positive; " + zero)
+			err = errors.New("must be positive; " + zeroHint)
 		}
 		return d, err
 	}}, name, usage)
 }
 
-// CountVar defines a flag that is a number from 1 up. zero is the way on for who gives 0.
-func CountVar[T uint32 | uint64 | int | int64](flags *pflag.FlagSet, to *T, name string, otherwise T, zero, usage string) {
-	*to = otherwise
-	kind, size := fmt.Sprintf("%T", otherwise), reflect.TypeFor[T]().Bits()
+// CountVar defines a flag for a positive integer. It rejects 0 with zeroHint as advice.
+func CountVar[T uint32 | uint64 | int | int64](flags *pflag.FlagSet, to *T, name string, def T, zeroHint, usage string) {
+	*to = def
+	kind, size := fmt.Sprintf("%T", def), reflect.TypeFor[T]().Bits()
 	if T(0)-1 < 0 {
-		size-- // the sign
+		size-- // the sign bit
 	}
 	flags.Var(value[T]{to, kind, func(text string) (T, error) {
 		n, err := strconv.ParseUint(text, 0, size)
@@ -74,16 +74,16 @@ func CountVar[T uint32 | uint64 | int | int64](flags *pflag.FlagSet, to *T, name
 		case err != nil:
 			return 0, errors.New("must be a positive whole number")
 		case n == 0:
-			return 0, errors.New("must be at least 1; " + zero)
+			return 0, errors.New("must be at least 1; " + zeroHint)
 		}
 		return T(n), nil
 	}}, name, usage)
 }
 
-// NameVar defines a flag that is a text and never empty: what a shell makes of a variable that is not set would have the
-// same effect as no flag at all.
-func NameVar(flags *pflag.FlagSet, to *string, name, otherwise, usage string) {
-	*to = otherwise
+// NonEmptyVar defines a string flag that rejects the empty string. Otherwise an unset shell
+// variable would silently act like an omitted flag.
+func NonEmptyVar(flags *pflag.FlagSet, to *string, name, def, usage string) {
+	*to = def
 	flags.Var(value[string]{to, "string", func(text string) (string, error) {
 		if text == "" {
 			return "", errors.New("must not be empty (is a shell variable unset?); omit the flag for no value")

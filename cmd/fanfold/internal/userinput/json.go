@@ -12,7 +12,8 @@ import (
 	"unicode/utf8"
 )
 
-// JSON is the JSON document that a file holds, without white space around it. The error names line, column and cause.
+// JSON returns the JSON document in raw, without surrounding white space. An error names the line,
+// column and cause.
 func JSON(raw []byte) ([]byte, error) {
 	text, err := Text(raw)
 	if err != nil {
@@ -25,25 +26,27 @@ func JSON(raw []byte) ([]byte, error) {
 	if len(doc) == 0 {
 		return nil, errors.New("line 1, column 1: the input is empty; use null for no value")
 	}
-	at, cause := mistake(text)
-	return nil, fmt.Errorf("%s: %s", place(text, at), cause)
+	at, cause := diagnose(text)
+	return nil, fmt.Errorf("%s: %s", position(text, at), cause)
 }
 
-// Input is JSON for what jobs begin with. It refuses half characters, too: who has just written one can still mend it.
+// Input is like JSON, for job inputs. It also rejects unpaired surrogates, while the user can still
+// fix them.
 func Input(raw []byte) ([]byte, error) {
 	doc, err := JSON(raw)
 	if err != nil {
 		return nil, err
 	}
-	if at := halfCharacter(doc); at >= 0 {
-		return nil, fmt.Errorf(`%s: %s is an unpaired surrogate: the text may have been truncated or wrongly encoded`, place(doc, at), doc[at:at+6])
+	if at := unpairedSurrogate(doc); at >= 0 {
+		return nil, fmt.Errorf(`%s: %s is an unpaired surrogate: the text may have been truncated or wrongly encoded`, position(doc, at), doc[at:at+6])
 	}
 	return doc, nil
 }
 
-// halfCharacter finds the first \ud800 to \udfff of a valid document that has no other half; -1 for none. Readers put U+FFFD
-// in its place without a word. Python writes such ones for names of files that are not UTF-8.
-func halfCharacter(doc []byte) int {
+// unpairedSurrogate returns the offset of the first unpaired \ud800 to \udfff escape in a valid
+// document, or -1. Decoders silently replace such an escape with U+FFFD. Python writes them for
+// file names that are not UTF-8.
+func unpairedSurrogate(doc []byte) int {
 	half := func(at int) rune {
 		if len(doc) < at+6 || doc[at] != '\\' || doc[at+1] != 'u' {
 			return 0
@@ -61,20 +64,20 @@ func halfCharacter(doc []byte) int {
 			if utf16.DecodeRune(r, half(at+6)) == unicode.ReplacementChar {
 				return at
 			}
-			at += 10 // both, less the two of the loop
+			at += 10 // skip the pair; the loop adds the other 2
 		}
 	}
 }
 
-// place is a byte's line and column, the latter in characters.
-func place(text []byte, at int) string {
+// position formats the line and column of a byte offset. Columns count characters.
+func position(text []byte, at int) string {
 	before := text[:at]
 	line := bytes.LastIndexByte(before, '\n') + 1
 	return fmt.Sprintf("line %d, column %d", 1+bytes.Count(before, []byte("\n")), 1+utf8.RuneCount(before[line:]))
 }
 
-// mistake finds the first mistake of a document that is no JSON.
-func mistake(text []byte) (at int, cause string) {
+// diagnose returns the offset and cause of the first error in invalid JSON.
+func diagnose(text []byte) (at int, cause string) {
 	var failed *json.SyntaxError
 	if err := json.Unmarshal(text, new(json.RawMessage)); !errors.As(err, &failed) {
 		return 0, fmt.Sprint(err)
@@ -127,7 +130,7 @@ func mistake(text []byte) (at int, cause string) {
 	return at, failed.Error()
 }
 
-// wordAround is the word of ASCII letters around a byte, and where it begins.
+// wordAround returns the word of ASCII letters around an offset, and where it begins.
 func wordAround(text []byte, at int) (start int, word string) {
 	letter := func(c byte) bool { return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c == '_' }
 	start, end := at, at

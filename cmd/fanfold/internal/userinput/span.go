@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// Span reads a span of time: as Go writes it (1h30m, 250ms), and with days and weeks (1d, 2w, 1d12h).
-func Span(text string) (time.Duration, error) {
+// ParseDuration parses a duration in Go's syntax (1h30m, 250ms), extended with days and weeks (1d,
+// 2w, 1d12h).
+func ParseDuration(text string) (time.Duration, error) {
 	wrong := func(why string) error { return fmt.Errorf("%q is not a duration: %s", text, why) }
 	rest, sign := text, time.Duration(1)
 	if cut, ok := strings.CutPrefix(rest, "-"); ok {
@@ -48,7 +49,7 @@ func Span(text string) (time.Duration, error) {
 	return sign * sum, nil
 }
 
-// Millis is a span in milliseconds; one that is shorter than a millisecond, and not 0, is 1.
+// Millis converts d to milliseconds. A positive duration below a millisecond becomes 1.
 func Millis(d time.Duration) int64 {
 	if d > 0 && d < time.Millisecond {
 		return 1
@@ -61,12 +62,12 @@ var layouts = []string{
 	"2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02 15:04", time.DateOnly,
 }
 
-// Moment reads a point of time: with its offset from UTC, or without one as the clocks of zone show it, or a span from now.
-func Moment(text string, now time.Time, zone *time.Location) (time.Time, error) {
+// ParseTime parses a time with a UTC offset, a local time in zone, or a duration from now.
+func ParseTime(text string, now time.Time, zone *time.Location) (time.Time, error) {
 	if text == "now" {
 		return now, nil
 	}
-	if d, err := Span(text); err == nil {
+	if d, err := ParseDuration(text); err == nil {
 		return now.Add(d), nil
 	}
 	for _, layout := range layouts {

@@ -1,5 +1,6 @@
-// Package userinput reads what people type, and what their editors, spreadsheets and shells save: texts, JSON documents,
-// spans and points of time. What is marked is read as it was meant; what is not is refused, with the place and the cause.
+// Package userinput parses what users type, and what their editors, spreadsheets and shells save:
+// text, JSON, durations, times and flag values. It converts an encoding that it can identify with
+// certainty, and rejects other input with the position and cause of the error.
 package userinput
 
 import (
@@ -12,25 +13,25 @@ import (
 )
 
 var (
-	markUTF8    = []byte("\xef\xbb\xbf")
-	markUTF32LE = []byte("\xff\xfe\x00\x00")
-	markUTF32BE = []byte("\x00\x00\xfe\xff")
+	bomUTF8    = []byte("\xef\xbb\xbf")
+	bomUTF32LE = []byte("\xff\xfe\x00\x00")
+	bomUTF32BE = []byte("\x00\x00\xfe\xff")
 )
 
-// Text is what a file holds, as UTF-8 without a byte order mark and with plain line ends. A file in UTF-16 is
-// translated, since it says so; any other that is not UTF-8 is an error: what it means would be a guess.
+// Text returns raw as UTF-8, without a byte order mark and with LF line endings. UTF-16 is
+// converted. Any other encoding is an error, because converting it would be a guess.
 func Text(raw []byte) ([]byte, error) {
-	if bytes.HasPrefix(raw, markUTF32LE) || bytes.HasPrefix(raw, markUTF32BE) {
+	if bytes.HasPrefix(raw, bomUTF32LE) || bytes.HasPrefix(raw, bomUTF32BE) {
 		return nil, errors.New("the text is UTF-32: save it as UTF-8")
 	}
-	if order := wide(raw); order != nil {
+	if order := utf16Order(raw); order != nil {
 		var err error
 		if raw, err = fromUTF16(raw, order); err != nil {
 			return nil, err
 		}
 	}
-	for bytes.HasPrefix(raw, markUTF8) { // two, where files were put together
-		raw = raw[len(markUTF8):]
+	for bytes.HasPrefix(raw, bomUTF8) { // concatenated files may have two
+		raw = raw[len(bomUTF8):]
 	}
 	if !utf8.Valid(raw) {
 		return nil, notUTF8(raw)
@@ -41,9 +42,10 @@ func Text(raw []byte) ([]byte, error) {
 	return raw, nil
 }
 
-// wide is the byte order of a text in UTF-16, nil for others. Without a mark it is told by a first character of ASCII:
-// no text has a NUL beside it.
-func wide(raw []byte) binary.ByteOrder {
+// utf16Order returns the byte order of UTF-16 text, or nil for other text. Without a byte order
+// mark, UTF-16 is recognized by a first ASCII character next to a NUL byte, which no other text
+// has.
+func utf16Order(raw []byte) binary.ByteOrder {
 	if len(raw) < 2 {
 		return nil
 	}
@@ -68,7 +70,8 @@ func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
 			if i+4 <= len(raw) {
 				low = rune(order.Uint16(raw[i+2:]))
 			}
-			if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
+			r = utf16.DecodeRune(r, low)
+			if r == utf8.RuneError {
 				return nil, fmt.Errorf("the UTF-16 text has an unpaired surrogate at byte %d: save it as UTF-8", i)
 			}
 			i += 2
@@ -78,7 +81,7 @@ func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
 	return out, nil
 }
 
-// notUTF8 says where a text stops being UTF-8, and what it may be instead.
+// notUTF8 returns an error with the offset of the first invalid byte, and the likely encoding.
 func notUTF8(raw []byte) error {
 	at := 0
 	for {
