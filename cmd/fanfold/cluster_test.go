@@ -10,7 +10,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/clustercmd"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/queuecmd"
 	"github.com/fanfold/fanfold/sdk/api/v1"
 )
 
@@ -29,7 +32,7 @@ func TestClusterStatus_PrintsEveryCounter(t *testing.T) {
 	for i := range fields.Len() {
 		c.ProtoReflect().Set(fields.Get(i), protoreflect.ValueOfUint64(uint64(1000+i)))
 	}
-	words := strings.Fields(printed(t, func(rows *output.Rows) { clusterTable(rows, &apiv1.ClusterStatusResponse{Counters: c}) }))
+	words := strings.Fields(printed(t, func(rows *output.Rows) { clustercmd.StatusTable(rows, &apiv1.ClusterStatusResponse{Counters: c}) }))
 	for i := range fields.Len() {
 		n := fmt.Sprint(1000 + i)
 		if all := len(words) - len(slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == n })); all != 1 {
@@ -50,7 +53,7 @@ func TestWorkerList_SaysHowSlotsAreShared(t *testing.T) {
 	} {
 		w.Slots, w.Strict = 0, false
 		set()
-		if got := slots(w); got != want {
+		if got := cli.WorkerSlots(w); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
@@ -60,7 +63,7 @@ func TestClusterStatus_WhatIsNotKnownIsADash(t *testing.T) {
 	s := &apiv1.ClusterStatusResponse{NodeId: "n1", Nodes: []*apiv1.Node{
 		{Id: "n1", AppliedIndex: 7}, {Id: "n2", AppliedIndex: 4, Behind: 3}, {Id: "n3"},
 	}}
-	got := printed(t, func(rows *output.Rows) { clusterTable(rows, s) })
+	got := printed(t, func(rows *output.Rows) { clustercmd.StatusTable(rows, s) })
 	for _, want := range []string{"n1 learner false 7 0", "n2 learner false 4 3", "n3 learner false - -"} {
 		if !strings.Contains(strings.Join(strings.Fields(got), " "), want) {
 			t.Errorf("no %q in\n%s", want, got)
@@ -74,7 +77,7 @@ func TestLimitList_AFullLimitWhoseTimeHasComeIsOpen(t *testing.T) {
 	for want, s := range map[string]*apiv1.LimitStatus{
 		"open": {Full: true, FreeMs: 1_000_000}, "full for 2.0s": {Full: true, FreeMs: 1_002_000}, "full": {Full: true},
 	} {
-		if got := limitState(s, now); got != want {
+		if got := queuecmd.LimitState(s, now); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
@@ -84,11 +87,11 @@ func TestLimitList_AFullLimitWhoseTimeHasComeIsOpen(t *testing.T) {
 func TestWorkerList_OneWithoutAConnectionIsAway(t *testing.T) {
 	w := &apiv1.Worker{Queues: []*apiv1.QueueSlots{{Queue: "default", Slots: 1}}, Kinds: []*apiv1.TaskKind{{Name: "t"}}}
 	n := offers.Need{Task: "t", Queue: "default"}
-	if missing := n.Missing([]*apiv1.Worker{w}); missing != "" || workerState(w) != "open" {
-		t.Errorf("%q, %s", missing, workerState(w))
+	if missing := n.Missing([]*apiv1.Worker{w}); missing != "" || cli.WorkerState(w) != "open" {
+		t.Errorf("%q, %s", missing, cli.WorkerState(w))
 	}
 	w.Away = true
-	if missing := n.Missing([]*apiv1.Worker{w}); missing == "" || workerState(w) != "away" {
-		t.Errorf("%q, %s", missing, workerState(w))
+	if missing := n.Missing([]*apiv1.Worker{w}); missing == "" || cli.WorkerState(w) != "away" {
+		t.Errorf("%q, %s", missing, cli.WorkerState(w))
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/runcmd"
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
@@ -20,7 +21,7 @@ func FuzzReadSettings(f *testing.F) {
 		"---\napi: &here a:7400\njoin: [*here, b]\ndata: |\n  text\n",
 	)}.Fuzz(f, func(t *testing.T, content []byte) {
 		fuzz.WriteFile(t, path, content)
-		all, err := readSettings(path)
+		all, err := runcmd.ReadSettings(path)
 		if err != nil && !strings.Contains(err.Error(), path) {
 			t.Fatal(err)
 		}

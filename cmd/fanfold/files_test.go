@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 )
 
 func TestReadInput_NamesTheLimitThatWasExceeded(t *testing.T) {
@@ -19,7 +21,7 @@ func TestReadInput_NamesTheLimitThatWasExceeded(t *testing.T) {
 		"@" + huge: "is 671088640 bytes; the maximum for a job's input is 64 MiB",
 		strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001): "nested too deeply: the maximum is 10000 levels",
 	} {
-		if _, err := new(app).readInput(input); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := new(cli.App).ReadInput(input); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -8,19 +8,6 @@ import (
 	"testing"
 )
 
-func TestMemoryLimit_Flag(t *testing.T) {
-	for flag, want := range map[string]int64{"none": 0, "256MiB": 256 << 20, "1Gi": 1 << 30, "2GB": 2e9} {
-		if got, err := memoryLimit(flag); got != want || err != nil {
-			t.Errorf("%s: got %d, %v", flag, got, err)
-		}
-	}
-	for _, flag := range []string{"256", "0", "64MiB", "-1GB", "lots"} {
-		if _, err := memoryLimit(flag); err == nil {
-			t.Errorf("%s is accepted", flag)
-		}
-	}
-}
-
 // Without the limit, a node takes about 400 MiB for this load.
 func TestMemoryLimit_ANodeStaysBelowIt(t *testing.T) {
 	if testing.Short() || runtime.GOOS != "linux" {

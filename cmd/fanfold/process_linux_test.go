@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/localcluster"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
 )
 
 // startNode starts a node as a process, and returns its number once it answers.
@@ -48,8 +49,8 @@ func TestStartOver(t *testing.T) {
 			continue // it has ended, or may be seen by root alone
 		}
 		seen++
-		if err != nil || strings.TrimSpace(string(slack)) != strconv.Itoa(nodeSlack) {
-			t.Errorf("%s: %q ns, error %v, want %d", thread, slack, err, nodeSlack)
+		if err != nil || strings.TrimSpace(string(slack)) != strconv.Itoa(nodeproc.TimerSlack) {
+			t.Errorf("%s: %q ns, error %v, want %d", thread, slack, err, nodeproc.TimerSlack)
 		}
 	}
 	if seen == 0 {
@@ -79,10 +80,10 @@ func TestLargePages(t *testing.T) {
 			asked += size
 		}
 	}
-	if asked < largePaged>>10*9/10 {
-		t.Errorf("asked for %d kB, want about %d", asked, largePaged>>10)
+	if asked < nodeproc.HugePageBytes>>10*9/10 {
+		t.Errorf("asked for %d kB, want about %d", asked, nodeproc.HugePageBytes>>10)
 	}
-	if total > largePaged>>10/2 {
+	if total > nodeproc.HugePageBytes>>10/2 {
 		t.Errorf("a node that does nothing uses %d kB", total)
 	}
 }

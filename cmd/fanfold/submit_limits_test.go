@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/dag"
 )
 
@@ -19,13 +20,13 @@ func TestSubmit_LimitsThatAreGivenWin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var f timeFlags
+		var f cli.TimeFlags
 		cmd := new(cobra.Command)
-		f.add(cmd)
+		f.Add(cmd)
 		if err := cmd.ParseFlags(args); err != nil {
 			t.Fatal(err)
 		}
-		if g, err = f.override(g); err != nil {
+		if g, err = f.Override(g); err != nil {
 			t.Fatal(args, err)
 		}
 		text, err := json.Marshal(g.Steps[0].Options)

@@ -9,14 +9,15 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
 )
 
-func (a *app) version() *cobra.Command {
+func versionCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Print the version", Args: arguments(cobra.NoArgs),
+		Use: "version", Short: "Print the version", Args: cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
-			return a.printer().Value(map[string]string{"version": versionText()}, func(rows *output.Rows) { rows.Add(versionText()) })
+			return a.Printer().Value(map[string]string{"version": versionText()}, func(rows *output.Rows) { rows.Add(versionText()) })
 		},
 	}
 }

@@ -5,9 +5,13 @@ import (
 	"fmt"
 	"reflect"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/fanfold/fanfold/dag"
 )
 
 // value is a pflag.Value with a custom parser. Its zero value is not shown as a default.
@@ -90,4 +94,47 @@ func NonEmptyVar(flags *pflag.FlagSet, to *string, name, def, usage string) {
 		}
 		return text, nil
 	}}, name, usage)
+}
+
+// ShardFlag is --shard, which selects one task of a map or fold step. Shard is nil if none is
+// selected.
+type ShardFlag struct{ Shard *uint64 }
+
+// Register defines the flag on cmd. purpose begins its usage text.
+func (f *ShardFlag) Register(cmd *cobra.Command, purpose string) {
+	cmd.Flags().Var(f, "shard", purpose+": a map item's index, or LEVEL:NODE in a fold")
+}
+
+func (f *ShardFlag) Type() string { return "index" }
+
+func (f *ShardFlag) String() string {
+	if f.Shard == nil {
+		return ""
+	}
+	return strconv.FormatUint(*f.Shard, 10)
+}
+
+// Set also accepts a fold node's packed shard number, which is what JSON output contains.
+func (f *ShardFlag) Set(text string) error {
+	invalid := errors.New("expected an item index, or LEVEL:NODE such as 1:0")
+	if level, index, ok := strings.Cut(text, ":"); ok {
+		l, errLevel := strconv.ParseUint(level, 10, 8)
+		i, errIndex := strconv.ParseUint(index, 10, 48)
+		if errLevel != nil || errIndex != nil || l == 0 {
+			return invalid
+		}
+		shard := dag.Node{Level: int(l), Index: i}.Shard()
+		f.Shard = &shard
+		return nil
+	}
+	if text == "-1" { // the default of `job attempts --shard` in 0.1 and 0.2
+		f.Shard = nil
+		return nil
+	}
+	shard, err := strconv.ParseUint(text, 0, 64)
+	if err != nil {
+		return invalid
+	}
+	f.Shard = &shard
+	return nil
 }

@@ -1,0 +1,130 @@
+package benchcmd
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/bench"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
+)
+
+func benchCmd(a *cli.App) *cobra.Command {
+	config := bench.Config{}
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "bench [" + strings.Join(bench.Workloads(), "|") + "|all]...",
+		Short: "Benchmark a temporary cluster on this machine",
+		Long: `Starts nodes as separate processes with empty data directories, runs the workloads, and removes
+the nodes. The client and the worker run in this process, so server CPU time covers only the
+nodes. "all" runs every workload except neighbours, failover and backlog.`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 || slices.Contains(args, "all") {
+				args = bench.All()
+			}
+			for _, name := range args {
+				if !slices.Contains(bench.Workloads(), name) {
+					return exit.Usagef("unknown workload %q: use %s or all", name, strings.Join(bench.Workloads(), ", "))
+				}
+			}
+			if config.Nodes < 1 || config.Clients < 1 || config.Tasks < 0 {
+				return exit.Usagef("--nodes and --clients must be at least 1, and --tasks must not be negative")
+			}
+			config.Workloads = args
+			config.Note = a.Note
+			dir, err := os.MkdirTemp(config.Dir, "fanfold-bench-")
+			if err != nil {
+				return err
+			}
+			defer os.RemoveAll(dir)
+			config.Dir = dir
+			report, err := bench.Run(cmd.Context(), config, a.Version)
+			if asJSON {
+				a.Format = string(output.JSON)
+			}
+			if printed := a.Printer().Value(report, func(rows *output.Rows) { benchTable(rows, report) }); printed != nil {
+				return printed
+			}
+			return err
+		},
+	}
+	cmd.AddCommand(benchCurvesCmd(a), benchDataCmd(a), benchFloodCmd())
+	flags := cmd.Flags()
+	flags.IntVar(&config.Nodes, "nodes", 1, "number of nodes")
+	flags.IntVar(&config.Tasks, "tasks", 0, "number of tasks for drain (default 20000) or backlog (default 1000000)")
+	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
+	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
+	userinput.PositiveDurationVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s", "how long to measure single submissions")
+	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
+	userinput.PositiveDurationVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay", "add this round-trip time to every connection, between nodes and from clients")
+	flags.StringVar(&config.Via, "via", "", "route clients and workers through a follower, or through an http load balancer that passes no streams")
+	flags.BoolVar(&config.TLS, "secure", false, "use TLS, with certificates generated for the run")
+	flags.BoolVar(&asJSON, "json", false, "same as -o json")
+	return cmd
+}
+
+func benchTable(rows *output.Rows, report *bench.Report) {
+	rows.Add(fmt.Sprintf("%d node(s), %d CPUs, %s, fsync %.2f ms, payload %d B, %d clients",
+		report.Nodes, report.CPUs, report.System, report.Fsync, report.Payload, report.Clients))
+	rows.Add("WORKLOAD", "MEASURE", "VALUE", "UNIT", "SERVER CPU s", "CLIENT CPU s", "SERVER RSS")
+	for _, result := range report.Results {
+		for i, value := range result.Values {
+			cells := []any{result.Workload, value.Name, formatNumber(value.Value), value.Unit}
+			if i == 0 {
+				cells = append(cells, formatKnown(result.ServerCPU, "%.2f"), formatKnown(result.ClientCPU, "%.2f"), formatMiB(result.ServerRSS))
+			}
+			rows.Add(cells...)
+		}
+	}
+}
+
+// formatNumber prints values below 100 with three decimals, and larger ones with none.
+func formatNumber(v float64) string {
+	if v >= 100 {
+		return fmt.Sprintf("%.0f", v)
+	}
+	return fmt.Sprintf("%.3f", v)
+}
+
+func formatKnown(v float64, format string) string {
+	if v < 0 {
+		return "unknown"
+	}
+	return fmt.Sprintf(format, v)
+}
+
+func formatMiB(bytes int64) string {
+	if bytes < 0 {
+		return "unknown"
+	}
+	return fmt.Sprintf("%d MiB", bytes>>20)
+}
+
+// benchFloodCmd is the load generator process that `bench neighbours` starts.
+func benchFloodCmd() *cobra.Command {
+	var withParent bool
+	cmd := &cobra.Command{
+		Use: "flood KIND ADDRESSES CERTIFICATES", Short: "Generate the benchmark's noisy-neighbor load", Hidden: true, Args: cli.Args(cobra.ExactArgs(3)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx := cmd.Context()
+			if withParent {
+				var cancel func()
+				ctx, cancel = child.WithParent(ctx)
+				defer cancel()
+			}
+			return bench.Flood(ctx, args[0], apiclient.Addresses(args[1]), args[2])
+		},
+	}
+	cmd.Flags().BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
+	return cmd
+}

@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+)
+
+// Group returns a command that only has subcommands.
+func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
+	parent := &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return unknownCommand(cmd, args[0])
+		}
+		return cmd.Help()
+	}, Args: cobra.ArbitraryArgs}
+	parent.AddCommand(commands...)
+	return parent
+}
+
+// Args wraps check so that wrong arguments are a usage error that shows the command's syntax.
+func Args(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if err := check(cmd, args); err != nil {
+			return exit.With(exit.Usage, "usage: "+cmd.UseLine(), err)
+		}
+		return nil
+	}
+}
+
+// Required returns a usage error if any of the named flags is empty.
+func Required(cmd *cobra.Command, names ...string) error {
+	var missing []string
+	for _, name := range names {
+		if flag := cmd.Flags().Lookup(name); flag.Value.String() == "" {
+			missing = append(missing, "--"+name)
+		}
+	}
+	if len(missing) > 0 {
+		return exit.With(exit.Usage, "usage: "+cmd.UseLine(), fmt.Errorf("%s must be given", strings.Join(missing, " and ")))
+	}
+	return nil
+}
+
+// NamespaceFlag defines --namespace on cmd.
+func NamespaceFlag(cmd *cobra.Command, to *string) {
+	cmd.Flags().StringVar(to, "namespace", "", `namespace (default "default")`)
+}
+
+// NameAction runs a command on one object, given its namespace and its ID or name.
+type NameAction = func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error
+
+// OnName returns a command with --namespace whose one argument is the ID or name of an object.
+func (a *App) OnName(use, short string, complete completion, do NameAction) *cobra.Command {
+	var namespace string
+	cmd := &cobra.Command{
+		Use: use, Short: short, Args: Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			return do(cmd, client, namespace, args[0])
+		},
+		ValidArgsFunction: complete,
+	}
+	NamespaceFlag(cmd, &namespace)
+	return cmd
+}
+
+// commandAliases are the names that users of kubectl, docker and git expect.
+var commandAliases = map[string][]string{
+	"list":   {"ls"},
+	"show":   {"get", "describe"},
+	"delete": {"rm"},
+	"remove": {"rm"},
+}
+
+// addAliases gives the descendants of cmd their aliases, unless a sibling has that name. Top-level
+// groups also get their plural.
+func addAliases(cmd *cobra.Command) {
+	taken := map[string]bool{}
+	for _, c := range cmd.Commands() {
+		taken[c.Name()] = true
+	}
+	for _, c := range cmd.Commands() {
+		names := slices.Clone(commandAliases[c.Name()])
+		if c.HasSubCommands() && !strings.HasSuffix(c.Name(), "s") && cmd.Parent() == nil {
+			plural := c.Name() + "s"
+			if strings.HasSuffix(c.Name(), "ch") {
+				plural = c.Name() + "es"
+			}
+			names = append(names, plural)
+		}
+		for _, name := range names {
+			if !taken[name] {
+				taken[name] = true
+				c.Aliases = append(c.Aliases, name)
+			}
+		}
+		addAliases(c)
+	}
+}
+
+// unknownCommand returns the error for a command that does not exist, with suggestions.
+func unknownCommand(parent *cobra.Command, name string) error {
+	parent.SuggestionsMinimumDistance = 2
+	var suggestions []string
+	for _, near := range parent.SuggestionsFor(name) {
+		suggestions = append(suggestions, parent.CommandPath()+" "+near)
+	}
+	err := exit.Usagef("%s has no command %q", parent.CommandPath(), name)
+	if len(suggestions) == 0 {
+		return err
+	}
+	return exit.With(exit.Usage, "did you mean `"+strings.Join(suggestions, "` or `")+"`?", err)
+}

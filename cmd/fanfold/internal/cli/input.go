@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+)
+
+// maxFileBytes exceeds the size of any valid input file: the largest value is 64 MiB, or twice that
+// in UTF-16.
+const maxFileBytes = 256 << 20
+
+// ReadFile reads a file, or standard input for "-". limit describes the size limit of the contents,
+// for the error about a file over maxFileBytes.
+func (a *App) ReadFile(name, limit string) ([]byte, error) {
+	tooLarge := func(size string) error {
+		return exit.With(exit.Usage, "nothing was stored", fmt.Errorf("%s is %s bytes; %s", FileName(name), size, limit))
+	}
+	in := a.In
+	if name != "-" {
+		file, err := os.Open(name)
+		if err != nil {
+			return nil, exit.With(exit.Usage, "", err)
+		}
+		defer file.Close()
+		if info, err := file.Stat(); err == nil && info.Size() > maxFileBytes {
+			return nil, tooLarge(fmt.Sprint(info.Size()))
+		}
+		in = file
+	}
+	raw, err := io.ReadAll(io.LimitReader(in, maxFileBytes+1))
+	if err == nil && len(raw) > maxFileBytes {
+		return nil, tooLarge(fmt.Sprint("more than ", maxFileBytes))
+	}
+	return raw, exit.With(exit.Usage, "", err)
+}
+
+// FileName returns the name of an input file for use in messages.
+func FileName(name string) string {
+	if name == "-" {
+		return "standard input"
+	}
+	return name
+}
+
+// ReadInput reads the value of -i: a JSON document, @FILE, or - for standard input.
+func (a *App) ReadInput(text string) ([]byte, error) {
+	name, ok := strings.CutPrefix(text, "@")
+	if !ok && text != "-" {
+		document, err := userinput.Input([]byte(text))
+		if err != nil {
+			return nil, exit.With(exit.Usage, `quote it for the shell, as in -i '{"id":1}'; a JSON string needs its own quotes: -i '"text"'`,
+				fmt.Errorf("the input is not valid JSON: %w", err))
+		}
+		return document, nil
+	}
+	raw, err := a.ReadFile(name, "the maximum for a job's input is 64 MiB: pass a reference to large data")
+	if err != nil {
+		return nil, err
+	}
+	document, err := userinput.Input(raw)
+	if err != nil {
+		return nil, exit.With(exit.Usage, "fix the file; nothing was stored", fmt.Errorf("%s is not valid JSON: %w", FileName(name), err))
+	}
+	return document, nil
+}
+
+// ParseTime parses the value of a time flag into Unix milliseconds. The value is a time with a UTC
+// offset, a local time in zone, or a duration from now, such as -24h. It returns 0 for "".
+func ParseTime(flag, text string, zone *time.Location) (ms int64, err error) {
+	if text == "" {
+		return 0, nil
+	}
+	t, err := userinput.ParseTime(text, time.Now(), zone)
+	if err != nil {
+		return 0, exit.With(exit.Usage, `use a time such as 2026-11-23T08:00:00Z, "2026-11-23 08:00", 2026-11-23, or -24h for a day ago`,
+			fmt.Errorf("--%s %w", flag, err))
+	}
+	return t.UnixMilli(), nil
+}
+
+// ParsePast parses the value of a flag such as --since, which is a time or a duration before now,
+// into Unix milliseconds. It returns 0 for "".
+func ParsePast(flag, text string) (int64, error) {
+	if text == "" {
+		return 0, nil
+	}
+	if d, err := userinput.ParseDuration(text); err == nil {
+		return time.Now().Add(-d.Abs()).UnixMilli(), nil // -24h and 24h both mean 24 hours ago
+	}
+	t, err := userinput.ParseTime(text, time.Now(), time.Local)
+	if err != nil {
+		return 0, exit.Usagef("invalid %s %q: expected a time (2026-01-02T15:04:05Z, 2026-01-02) or a duration (24h, 7d)", flag, text)
+	}
+	return t.UnixMilli(), nil
+}
+
+// DemoPath returns the directory in args or, if there is none, the Go source tree.
+func DemoPath(ctx context.Context, args []string) (string, error) {
+	if len(args) == 1 {
+		return args[0], nil
+	}
+	//lint:ignore SA1019 the go command is asked first
+	root := runtime.GOROOT() // known to a binary that was not built with -trimpath
+	if out, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output(); err == nil {
+		root = strings.TrimSpace(string(out))
+	}
+	path := filepath.Join(root, "src")
+	if _, err := os.Stat(path); root == "" || err != nil {
+		return "", exit.With(exit.Usage, "give a directory of text files: fanfold dev --nodes 3 --demo PATH",
+			fmt.Errorf("the Go source tree, the demo's default input, was not found on this machine"))
+	}
+	return path, nil
+}

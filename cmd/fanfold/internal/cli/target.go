@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"cmp"
+	"os"
+
+	"github.com/spf13/pflag"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
+)
+
+// DefaultAddress is the API address used when none is configured.
+const DefaultAddress = "127.0.0.1:7400"
+
+// TokenVariable is the environment variable with the API token of a client or of a joining node.
+const TokenVariable = "FANFOLD_TOKEN"
+
+// Target is the cluster that a command addresses. It comes from --address and --tls, --context, the
+// environment or the contexts file.
+type Target struct {
+	Flags      *pflag.FlagSet
+	context    string
+	TLS        string // certificate directory
+	Token      string
+	resolved   bool // resolve has succeeded
+	Configured bool // the address was configured, and is not the built-in default
+}
+
+func (a *App) addTargetFlags(flags *pflag.FlagSet) {
+	a.Target.Flags = flags
+	flags.StringVar(&a.Address, "address", os.Getenv("FANFOLD_ADDR"),
+		"comma-separated API addresses of the nodes; defaults to FANFOLD_ADDR, the current context, or "+DefaultAddress)
+	flags.StringVar(&a.Target.TLS, "tls", "", "directory of client certificates (see fanfold tls init); defaults to FANFOLD_TLS")
+	flags.StringVar(&a.Target.Token, "token", "", "API token; prefer FANFOLD_TOKEN, which other users of this machine cannot see")
+	flags.StringVar(&a.Target.context, "context", "", "context to use (see fanfold context); defaults to FANFOLD_CONTEXT")
+}
+
+// resolve determines the node addresses and credentials. An explicit address bypasses the contexts,
+// so that it is never combined with another cluster's credentials.
+func (a *App) resolve() error {
+	t := &a.Target
+	if t.resolved {
+		return nil
+	}
+	chosen := t.Flags.Changed("address")
+	if chosen && t.Flags.Changed("context") {
+		return exit.Usagef("--address and --context are mutually exclusive")
+	}
+	if !t.Flags.Changed("tls") {
+		t.TLS = os.Getenv("FANFOLD_TLS")
+	}
+	if !t.Flags.Changed("token") {
+		t.Token = os.Getenv(TokenVariable)
+	}
+	name := t.context
+	if name == "" && !chosen && a.Address == "" {
+		name = os.Getenv("FANFOLD_CONTEXT")
+	}
+	if name != "" || a.Address == "" && !chosen {
+		file, err := contexts.Read()
+		if err != nil {
+			return exit.With(exit.Usage, "", err)
+		}
+		if name == "" {
+			name = file.Current
+		}
+		if name != "" {
+			saved, err := file.Get(name)
+			if err != nil {
+				return exit.With(exit.Usage, "list contexts with `fanfold context list`", err)
+			}
+			a.Address = saved.Address
+			t.TLS, t.Token = cmp.Or(t.TLS, saved.TLS), cmp.Or(t.Token, saved.Token)
+		}
+	}
+	t.Configured = a.Address != "" || chosen
+	if !t.Configured {
+		a.Address = DefaultAddress
+	}
+	t.resolved = true
+	return nil
+}
+
+// Client returns a client of the target cluster.
+func (a *App) Client() (*apiclient.Client, error) {
+	if a.nodes != nil { // --watch reuses one connection
+		return a.nodes, nil
+	}
+	if err := a.resolve(); err != nil {
+		return nil, err
+	}
+	addresses := apiclient.Addresses(a.Address)
+	if len(addresses) == 0 {
+		return nil, exit.Usagef("--address is empty: give the host:port of a node")
+	}
+	baseURL, folder := wire.BaseURL, (*certs.Folder)(nil)
+	if a.Target.TLS != "" {
+		var err error
+		if folder, err = certs.Open(a.Target.TLS); err != nil {
+			return nil, exit.With(exit.Usage, "check the certificate directory in --tls, FANFOLD_TLS or the context", err)
+		}
+		baseURL = wire.SecureURL
+	}
+	for _, address := range addresses {
+		if _, err := baseURL(address); err != nil {
+			return nil, exit.With(exit.Usage, "check the node addresses in --address or FANFOLD_ADDR", err)
+		}
+	}
+	a.nodes = apiclient.NewSecure(addresses, folder, a.Target.Token)
+	return a.nodes, nil
+}
+
+// ClientConfig returns the configuration of an SDK client for the target cluster.
+func (a *App) ClientConfig() (sdk.ClientConfig, error) {
+	if _, err := a.Client(); err != nil { // validates the addresses
+		return sdk.ClientConfig{}, err
+	}
+	return sdk.ClientConfig{Addresses: apiclient.Addresses(a.Address), Certificates: a.Target.TLS, Token: a.Target.Token}, nil
+}

@@ -1,0 +1,249 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/backupstore"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/fsm"
+	"github.com/fanfold/fanfold/sdk/data"
+)
+
+// backupFlags are the flags of `fanfold backup`.
+type backupFlags struct {
+	keyFile, files, disk string
+	keep                 int
+	follow               bool
+	every                time.Duration
+}
+
+func backupCmd(a *cli.App) *cobra.Command {
+	var f backupFlags
+	cmd := &cobra.Command{
+		Use:   "backup FILE|DIR",
+		Short: "Back up a running cluster to a file, a directory or S3",
+		Long: `Writes a consistent snapshot of the cluster's state. The file appears atomically. In a
+directory, backups are named by time, and --keep deletes the oldest. --key-file encrypts the
+backup with the file's contents: a passphrase or random bytes.
+
+With --follow, the command keeps running and appends changes every two seconds, so losing every
+disk in the cluster loses only those seconds.
+
+s3://BUCKET/PREFIX/ works as a directory. Credentials come from the standard AWS chain (environment,
+profile or role), and AWS_ENDPOINT_URL selects a compatible server.
+
+With --data, the backup is taken from a stopped node's data directory, including its whole log.
+Use this to recover when a majority of the nodes have lost their disks.`,
+		Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			to, name, err := openBackups(a, args[0], f.keyFile, f.files)
+			if err != nil {
+				return err
+			}
+			for _, flag := range []string{"keep", "follow", "files"} {
+				if name != "" && cmd.Flags().Changed(flag) {
+					return exit.Usagef("--%s requires a directory, but %s is not one: end the path with a slash", flag, args[0])
+				}
+			}
+			switch {
+			case f.follow && f.disk != "":
+				return exit.Usagef("--follow requires a running cluster and cannot be used with --data")
+			case f.follow && f.keep == 0:
+				return exit.Usagef("--follow takes a full backup every %v: set --keep to limit how many are retained", f.every)
+			case !f.follow && cmd.Flags().Changed("every"):
+				return exit.Usagef("--every requires --follow")
+			}
+			if _, err := os.Stat(f.files); err != nil && f.files != "" && !strings.Contains(f.files, "://") {
+				return exit.Usagef("--files must be the store that workers have in %s: %v", data.AddressVariable, err)
+			}
+			err = takeBackup(cmd.Context(), a, to, name, f)
+			if code, _ := exit.Of(err); code == exit.Failure && to.Dir == "" && errors.Is(err, os.ErrPermission) {
+				return exit.With(exit.Denied, "", err)
+			}
+			return err
+		},
+	}
+	cmd.AddCommand(backupVerifyCmd(a))
+	flags := cmd.Flags()
+	flags.StringVar(&f.keyFile, "key-file", "", "encrypt the backup with the key in this file")
+	flags.StringVar(&f.disk, "data", "", "back up this data directory of a stopped node instead of a running cluster")
+	flags.StringVar(&f.files, "files", "", "also back up job files from this worker data store (FANFOLD_DATA)")
+	flags.BoolVar(&f.follow, "follow", false, "keep running, and back up changes continuously")
+	userinput.PositiveDurationVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h", "interval between full backups, with --follow")
+	userinput.CountVar(flags, &f.keep, "keep", 0, "omit the flag to keep all backups", "number of backups to retain in the directory")
+	return cmd
+}
+
+func takeBackup(ctx context.Context, a *cli.App, to *backupstore.Vault, name string, f backupFlags) (err error) {
+	dated := name == ""
+	if dated {
+		name = backupstore.Dated()
+	}
+	var from string
+	var size int64
+	if f.disk != "" {
+		from, size, err = backupOfDisk(ctx, a, f.disk, to, name)
+		if err == nil {
+			err = to.CopyFiles(ctx)
+		}
+	} else {
+		nodes := &backupstore.Nodes{Note: to.Note}
+		if nodes.Client, err = a.Client(); err != nil {
+			return err
+		}
+		if f.follow {
+			return (&backupstore.Follower{Vault: to, From: nodes, Every: f.every, Keep: f.keep}).Run(ctx)
+		}
+		var h backup.Header
+		h, size, err = to.Take(ctx, nodes, name)
+		from = "from node " + h.Node
+	}
+	if err != nil {
+		return err
+	}
+	to.Note("%s: %s, %s; check it with `fanfold backup verify`", to.Path(name), output.Bytes(size), from)
+	if dated {
+		clusters, _ := to.Clusters(ctx, time.Time{}) // write-only credentials cannot list
+		if err := to.Mixed(clusters); err != nil {
+			to.Note("warning: %v; if the nodes have lost their data, recover with `fanfold restore --cluster ID`", err)
+		}
+	}
+	if f.keep > 0 {
+		return to.RemoveOld(ctx, f.keep)
+	}
+	return nil
+}
+
+// openBackups opens the backup repository at address, with the optional key file and data store.
+// name is empty if address is a directory.
+func openBackups(a *cli.App, address, keyFile, files string) (v *backupstore.Vault, name string, err error) {
+	secret, err := readKeyFile(keyFile)
+	if err != nil {
+		return nil, "", err
+	}
+	if v, name, err = backupstore.Open(address); err != nil {
+		return nil, "", err
+	}
+	v.Key, v.Note = backup.NewKey(secret), log.New(a.Err, "", 0).Printf
+	if files != "" {
+		v.Files, err = data.Open(files)
+	}
+	return v, name, exit.With(exit.Usage, "", err)
+}
+
+func backupOfDisk(ctx context.Context, a *cli.App, data string, to *backupstore.Vault, name string) (from string, size int64, err error) {
+	// next to the backup, where there is room; for a bucket, in the temporary directory
+	scratch, err := os.MkdirTemp(to.Dir, ".backup-*")
+	if err != nil {
+		return "", 0, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
+	logger, err := cli.NewLogger(a.Err, "warn")
+	if err != nil {
+		return "", 0, err
+	}
+	var w fsm.Witness
+	size, err = to.Write(ctx, name, backup.State, backup.Header{Node: data, Taken: time.Now().UTC()}, func(to io.Writer) (err error) {
+		w, err = cluster.SnapshotOfDisk(ctx, data, scratch, logger, to)
+		return err
+	})
+	if errors.Is(err, cluster.ErrInUse) {
+		return "", 0, exit.With(exit.Conflict, "stop that node permanently, or omit --data to back up the running cluster", err)
+	}
+	return fmt.Sprintf("from disk %s, up to entry %d of term %d: use the disk with the highest term and entry; "+
+		"writes that reached only the lost disks are not included", data, w.Index, w.Term), size, cli.NodeError(err)
+}
+
+const minKeyBytes, maxKeyBytes = 8, 64 << 10
+
+func readKeyFile(path string) ([]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return nil, exit.With(exit.Usage, "", err)
+	}
+	if n := len(strings.TrimSpace(string(content))); n < minKeyBytes || n > maxKeyBytes {
+		return nil, exit.Usagef("--key-file %s: the key must be %d to %d bytes long, but is %d", path, minKeyBytes, maxKeyBytes, n)
+	}
+	return content, nil
+}
+
+// verifyResult is the output of `fanfold backup verify`.
+type verifyResult struct {
+	Cluster string    `json:"cluster"`
+	Node    string    `json:"node"`
+	Taken   time.Time `json:"taken"`
+	Reaches time.Time `json:"reaches"` // the time reached by replaying the recorded changes
+	Until   uint64    `json:"until"`
+	Hash    string    `json:"hash"`
+	Files   int       `json:"files"`
+}
+
+func backupVerifyCmd(a *cli.App) *cobra.Command {
+	var from restorePoint
+	var scratch string
+	cmd := &cobra.Command{
+		Use: "verify FILE|DIR", Short: "Verify a backup by restoring it to a temporary directory", Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			dir, err := os.MkdirTemp(scratch, "fanfold-verify-*")
+			if err != nil {
+				return err
+			}
+			defer os.RemoveAll(dir)
+			logger, err := cli.NewLogger(a.Err, "warn")
+			if err != nil {
+				return err
+			}
+			var row verifyResult
+			v, err := readBackup(cmd.Context(), a, args[0], from, func(h backup.Header, snapshot io.Reader, advance advanceFunc) error {
+				machine, _, err := fsm.Restore(vfs.Default, filepath.Join(dir, "state"), snapshot, fsm.Options{Logger: logger})
+				if err != nil {
+					return err
+				}
+				row = verifyResult{Cluster: machine.ClusterID(), Node: h.Node, Taken: h.Taken}
+				if row.Reaches, err = advance(machine); err != nil {
+					return errors.Join(err, machine.Close())
+				}
+				row.Until, _ = machine.Applied()
+				row.Hash, err = machine.Hash()
+				return errors.Join(err, machine.Check(), machine.Close())
+			})
+			if err != nil {
+				return err
+			}
+			if row.Files, err = v.CheckFiles(cmd.Context()); err != nil {
+				return err
+			}
+			return a.Printer().Value(row, func(rows *output.Rows) {
+				rows.Add("cluster", row.Cluster)
+				rows.Add("by", output.Dash(row.Node))
+				rows.Add("taken", row.Taken.Format(time.RFC3339))
+				rows.Add("reaches", row.Reaches.Format(time.RFC3339))
+				rows.Add("last entry", row.Until)
+				rows.Add("state hash", row.Hash)
+				rows.Add("job files", row.Files)
+			})
+		},
+	}
+	from.addFlags(cmd)
+	cmd.Flags().StringVar(&scratch, "scratch", "", "directory with enough space for the restored state (default: the temporary directory)")
+	return cmd
+}

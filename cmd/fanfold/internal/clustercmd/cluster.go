@@ -1,0 +1,187 @@
+package clustercmd
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func clusterCmd(a *cli.App) *cobra.Command {
+	return cli.Group("cluster", "Inspect the cluster and manage its membership", clusterStatusCmd(a), clusterHashCmd(a), clusterAddCmd(a),
+		clusterRemoveCmd(a), clusterReplaceCmd(a), clusterTransferCmd(a), clusterBudgetCmd(a), clusterUpgradeCmd(a))
+}
+
+func clusterStatusCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "Show the nodes, leader, log position and counters", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			status, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(status, func(rows *output.Rows) { StatusTable(rows, status) })
+		},
+	}
+}
+
+// StatusTable writes the table of `fanfold cluster status`.
+func StatusTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
+	rows.Add("cluster", output.Dash(s.GetClusterId()))
+	rows.Add("answered by", s.GetNodeId())
+	rows.Add("leader", output.Dash(s.GetLeaderId()))
+	if absent := s.GetAbsentFounders(); len(absent) > 0 {
+		rows.Add("bootstrap", "waiting for "+strings.Join(absent, ", "))
+	}
+	rows.Add("term", s.GetTerm())
+	rows.Add("applied index", s.GetAppliedIndex())
+	rows.Add("log", s.GetFirstLogIndex(), "to", s.GetLastLogIndex())
+	if line := upgradeLine(s); line != "" {
+		rows.Add("upgrade", line)
+	}
+	for _, node := range s.GetNodes() {
+		if ahead := node.GetClockAheadMs(); ahead > clockToleranceMS || ahead < -clockToleranceMS {
+			rows.Add("clock", node.GetId()+" is "+aheadOrBehind(ahead)+": synchronize it with NTP (cluster time follows the majority of the nodes)")
+		}
+	}
+	rows.Add()
+	rows.Add("NODE", "ROLE", "REACHABLE", "APPLIED", "BEHIND", "API", "RAFT")
+	for _, node := range s.GetNodes() {
+		rows.Add(node.GetId(), role(node), node.GetReachable(), indexText(node, node.GetAppliedIndex()), indexText(node, node.GetBehind()), node.GetApiAddress(), node.GetRaftAddress())
+	}
+	rows.Add()
+	countersTable(rows, s.GetCounters())
+}
+
+// clockToleranceMS is the clock skew above which a node is reported.
+const clockToleranceMS = 1000
+
+func aheadOrBehind(ms int64) string {
+	if ms < 0 {
+		return (time.Duration(-ms) * time.Millisecond).Round(100*time.Millisecond).String() + " behind"
+	}
+	return (time.Duration(ms) * time.Millisecond).Round(100*time.Millisecond).String() + " ahead"
+}
+
+// countersTable prints every counter, grouped by topic.
+func countersTable(rows *output.Rows, c *apiv1.Counters) {
+	rows.Add("JOBS", "submitted", c.GetJobsSubmitted(), "succeeded", c.GetJobsSucceeded(), "failed", c.GetJobsFailed(), "canceled", c.GetJobsCanceled())
+	rows.Add("", "expired", c.GetJobsExpired(), "purged", c.GetJobsPurged(), "discarded", c.GetJobsDiscarded())
+	rows.Add("ATTEMPTS", "started", c.GetGrants(), "accepted", c.GetCompletions(), "failed", c.GetFailures(), "lost", c.GetCrashes())
+	rows.Add("REPORTS", "stale", c.GetStale(), "repeated", c.GetDuplicates(), "released", c.GetReleases(), "dead", c.GetDead())
+	rows.Add("", "snoozed", c.GetSnoozes(), "rate limited", c.GetRateLimited(), "discarded", c.GetDiscards(), "saves", c.GetSaves())
+	rows.Add("LOG LINES", "stored", c.GetLogLines(), "dropped", c.GetLogLinesDropped())
+	rows.Add("WORKERS", "opened", c.GetSessionsOpened(), "lost", c.GetSessionsLost())
+	rows.Add("UNIQUE", "deduplicated", c.GetDeduplicated(), "replaced", c.GetReplaced())
+	rows.Add("BATCHES", "created", c.GetBatchesCreated(), "callbacks", c.GetBatchCallbacks())
+	rows.Add("SCHEDULES", "created", c.GetSchedulesCreated(), "deleted", c.GetSchedulesDeleted())
+	rows.Add("SCHEDULES", "fired", c.GetTicksFired(), "skipped", c.GetTicksSkipped(), "missed", c.GetTicksMissed(), "rejected", c.GetTicksRefused())
+	rows.Add("WEBHOOKS", "delivered", c.GetDeliveries(), "failed", c.GetDeliveryFailures())
+	rows.Add("TIMERS", "fired", c.GetTimersFired())
+}
+
+func role(node *apiv1.Node) string {
+	switch {
+	case node.GetLeader():
+		return "leader"
+	case node.GetVoter():
+		return "follower"
+	}
+	return "learner"
+}
+
+// indexText formats a log position, or returns "-" if the node has not recently reported its
+// applied index.
+func indexText(node *apiv1.Node, index uint64) string {
+	if node.GetAppliedIndex() == 0 {
+		return "-"
+	}
+	return strconv.FormatUint(index, 10)
+}
+
+func clusterBudgetCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "budget [jobs=N][,bytes=SIZE] | none", Short: "Show or set the cluster-wide quota on jobs and bytes", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: `Without an argument, shows the quota (budget) and its usage: the number of unfinished jobs, and
+the size of the inputs and results of all jobs, including finished ones. Submissions over the
+quota are rejected with OVER_BUDGET.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			if len(args) == 1 {
+				budget, err := cli.ParseBudget(args[0])
+				if err != nil {
+					return err
+				}
+				_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetBudget, &apiv1.SetBudgetRequest{Budget: budget})
+				return a.Done(err, "cluster quota set to %s", cli.BudgetText(budget))
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBudget, &apiv1.GetBudgetRequest{})
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("budget", cli.BudgetText(answer.GetBudget()))
+				rows.Add("unfinished jobs", answer.GetUsed().GetJobs())
+				rows.Add("bytes of all jobs", output.Bytes(int64(answer.GetUsed().GetBytes())))
+			})
+		},
+	}
+}
+
+func clusterUpgradeCmd(a *cli.App) *cobra.Command {
+	return cli.Group("upgrade", "Manage rolling upgrades", clusterUpgradeFinishCmd(a))
+}
+
+func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "finish", Short: "Enable new features once all nodes are upgraded (irreversible)", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.FinishUpgrade, &apiv1.FinishUpgradeRequest{})
+			return a.Done(err, "the cluster is at version %d", answer.GetVersion())
+		},
+	}
+}
+
+// upgradeLine describes an unfinished rolling upgrade, or returns "" if there is none.
+func upgradeLine(s *apiv1.ClusterStatusResponse) string {
+	newest, at := s.GetNewestVersion(), s.GetClusterVersion()
+	if newest <= at {
+		return ""
+	}
+	var old, silent []string
+	for _, node := range s.GetNodes() {
+		switch {
+		case node.GetNewestVersion() == 0:
+			silent = append(silent, node.GetId())
+		case node.GetNewestVersion() < newest:
+			old = append(old, node.GetId())
+		}
+	}
+	state := fmt.Sprintf("the cluster is at version %d, and this node supports %d", at, newest)
+	switch {
+	case len(old) > 0:
+		return state + "; an older binary runs on " + strings.Join(old, ", ")
+	case len(silent) > 0:
+		return state + "; version unknown for " + strings.Join(silent, ", ")
+	}
+	return state + "; all nodes are upgraded: run fanfold cluster upgrade finish"
+}

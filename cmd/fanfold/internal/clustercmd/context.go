@@ -1,0 +1,154 @@
+package clustercmd
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+	"github.com/fanfold/fanfold/sdk/api/wire/contexts"
+)
+
+func contextCmd(a *cli.App) *cobra.Command {
+	return cli.Group("context", "Manage contexts: named connection settings for clusters", contextListCmd(a), contextSetCmd(a), contextUseCmd(a), contextDeleteCmd(a))
+}
+
+type contextRow struct {
+	Name    string `json:"name"`
+	Current bool   `json:"current"`
+	Address string `json:"address"`
+	TLS     string `json:"tls,omitempty"`
+}
+
+func contextListCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List contexts; * marks the current one", Args: cli.Args(cobra.NoArgs),
+		RunE: func(*cobra.Command, []string) error {
+			file, err := contexts.Read()
+			if err != nil {
+				return err
+			}
+			rows := []contextRow{}
+			for _, name := range slices.Sorted(maps.Keys(file.Contexts)) {
+				c := file.Contexts[name]
+				rows = append(rows, contextRow{name, name == file.Current, c.Address, c.TLS})
+			}
+			return a.Printer().Value(rows, func(table *output.Rows) {
+				table.Add("", "NAME", "ADDRESS", "TLS")
+				for _, r := range rows {
+					mark := ""
+					if r.Current {
+						mark = "*"
+					}
+					table.Add(mark, r.Name, r.Address, output.Dash(r.TLS))
+				}
+			})
+		},
+	}
+}
+
+func contextSetCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "set NAME --address HOST:PORT[,HOST:PORT...] [--tls DIR] [--token TOKEN]", Short: "Create or update a context; the first one becomes current", Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(_ *cobra.Command, args []string) error {
+			file, err := contexts.Read()
+			if err != nil {
+				return err
+			}
+			saved, given := file.Contexts[args[0]], a.Target.Flags.Changed
+			if given("address") {
+				saved.Address = a.Address
+			}
+			if given("token") {
+				saved.Token = a.Target.Token
+			}
+			if given("tls") {
+				if saved.TLS, err = certificateDir(a.Target.TLS); err != nil {
+					return err
+				}
+			}
+			if len(apiclient.Addresses(saved.Address)) == 0 {
+				return exit.Usagef("--address is required: give the host:port of one or more nodes")
+			}
+			baseURL := wire.BaseURL
+			if saved.TLS != "" {
+				baseURL = wire.SecureURL
+			}
+			for _, address := range apiclient.Addresses(saved.Address) {
+				if _, err := baseURL(address); err != nil {
+					return exit.With(exit.Usage, "", err)
+				}
+			}
+			file.Contexts[args[0]] = saved
+			if len(file.Contexts) == 1 {
+				file.Current = args[0]
+			}
+			err = file.Write()
+			return a.Done(err, "context %s saved; commands go to %s", args[0], currentTarget(file))
+		},
+	}
+}
+
+// certificateDir checks that dir contains certificates, and returns its absolute path. It returns
+// "" for "".
+func certificateDir(dir string) (string, error) {
+	if dir == "" {
+		return "", nil
+	}
+	if _, err := certs.Open(dir); err != nil {
+		return "", exit.With(exit.Usage, "", err)
+	}
+	return filepath.Abs(dir)
+}
+
+func currentTarget(file contexts.File) string {
+	if file.Current == "" {
+		return cli.DefaultAddress
+	}
+	return fmt.Sprintf("%s (%s)", file.Current, file.Contexts[file.Current].Address)
+}
+
+func contextUseCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "use NAME", Short: "Set the current context", Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(_ *cobra.Command, args []string) error {
+			file, err := contexts.Read()
+			if err != nil {
+				return err
+			}
+			if _, err := file.Get(args[0]); err != nil {
+				return exit.With(exit.NotFound, "", err)
+			}
+			file.Current = args[0]
+			return a.Done(file.Write(), "commands go to %s", currentTarget(file))
+		},
+	}
+}
+
+func contextDeleteCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "delete NAME", Short: "Delete a context, without affecting its cluster", Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(_ *cobra.Command, args []string) error {
+			file, err := contexts.Read()
+			if err != nil {
+				return err
+			}
+			if _, err := file.Get(args[0]); err != nil {
+				return exit.With(exit.NotFound, "", err)
+			}
+			delete(file.Contexts, args[0])
+			if file.Current == args[0] {
+				file.Current = ""
+			}
+			return a.Done(file.Write(), "context %s deleted; commands go to %s", args[0], currentTarget(file))
+		},
+	}
+}

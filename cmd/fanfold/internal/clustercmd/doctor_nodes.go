@@ -1,0 +1,193 @@
+package clustercmd
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/wire/certs"
+)
+
+const twoClustersAdvice = "do not remove or empty any node: nodes that lost their disks may have bootstrapped a new " +
+	"cluster beside the one that has the data; see \"Two clusters\" in docs/backup.md"
+
+func checkCluster(ctx context.Context, a *cli.App) []Finding {
+	client, err := a.Client()
+	if err != nil {
+		return []Finding{{"address", Fail, err.Error(), "set the node addresses with --address or FANFOLD_ADDR"}}
+	}
+	var all []Finding
+	if a.Target.TLS != "" {
+		all = append(all, checkCertificateDir(a.Target.TLS))
+	}
+	survey := client.Survey(ctx, checkTimeout)
+	var newest *apiv1.ClusterStatusResponse
+	for i, p := range nodeProbes(survey) {
+		found := checkProbe(p)
+		if i >= len(survey.Given) && found.Result == Fail { // unreachable only from this machine
+			found.Result = Warn
+		}
+		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status), checkStateHashes(p.Status), CheckNodeDisk(p.Status))
+		if a.Target.TLS != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
+			all = append(all, checkNodeCertificate(ctx, a.Target.TLS, p.Address))
+		}
+		if p.Status != nil && (newest == nil || p.Status.GetAppliedIndex() > newest.GetAppliedIndex()) {
+			newest = p.Status
+		}
+	}
+	if err := survey.Conflict(); err != nil {
+		return append(all, Finding{"cluster", Fail, err.Error(), twoClustersAdvice})
+	}
+	if newest == nil || len(newest.GetAbsentFounders()) > 0 {
+		return all
+	}
+	identities, foreign := checkIdentities(survey)
+	all = slices.Concat(all, identities, checkStatus(newest, foreign), CheckIncidents(newest))
+	if len(foreign) > 0 { // a load balancer could pass further calls to either cluster
+		return all
+	}
+	return append(all, checkQueues(ctx, client)...)
+}
+
+// nodeProbes returns the probes of the given addresses, followed by those of the other running
+// members.
+func nodeProbes(s apiclient.Survey) []apiclient.Probe {
+	all := slices.Clone(s.Given)
+	for _, m := range s.Members {
+		id := m.Node.GetId()
+		given := slices.ContainsFunc(s.Given, func(p apiclient.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
+		// A node of release 0.2 does not relay: it answers for itself.
+		if !given && s.Foreign(m) == "" && (m.Status.GetNodeId() == id || m.Err != nil && m.Node.GetReachable()) {
+			all = append(all, m.Probe)
+		}
+	}
+	return all
+}
+
+// checkIdentities finds addresses that lead to another cluster. foreign lists the members that belong to one.
+func checkIdentities(s apiclient.Survey) (all []Finding, foreign []string) {
+	for _, m := range s.Members {
+		about := "member " + m.Node.GetId()
+		if why := s.Foreign(m); why != "" {
+			all = append(all, Finding{about, Fail, why, twoClustersAdvice})
+			foreign = append(foreign, m.Node.GetId())
+		} else if id := m.Advertised.GetClusterId(); id != "" && id != s.Cluster {
+			all = append(all, Finding{about, Fail,
+				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s", m.Node.GetApiAddress(), apiclient.Describe(m.Advertised)),
+				"correct its --api-advertise: clients before release 0.3 follow that address"})
+		}
+	}
+	return all, foreign
+}
+
+func checkBootstrap(s *apiv1.ClusterStatusResponse) []Finding {
+	if len(s.GetAbsentFounders()) == 0 {
+		return nil
+	}
+	return []Finding{{"bootstrap of " + s.GetNodeId(), Fail, "has no data, and waits for " + strings.Join(s.GetAbsentFounders(), ", "),
+		"start those nodes; if the cluster has run before, they may have its data"}}
+}
+
+// checkProbe reports whether a node responded and, if not, the likely cause.
+func checkProbe(p apiclient.Probe) Finding {
+	about := "node " + p.Address
+	if p.Err == nil {
+		return Finding{about, Pass, fmt.Sprintf("%s responded in %v", p.Status.GetNodeId(), p.Took.Round(100*time.Microsecond)), ""}
+	}
+	if info := apiclient.Info(p.Err); info != nil {
+		return Finding{about, Fail, info.GetMessage(), ""}
+	}
+	var name *net.DNSError
+	next := "check that the node is running and that its port is reachable from this machine"
+	if errors.As(p.Err, &name) {
+		next = "the host name does not resolve on this machine"
+	}
+	return Finding{about, Fail, p.Err.Error(), next}
+}
+
+func checkCertificateDir(dir string) Finding {
+	folder, err := certs.Open(dir)
+	if err != nil {
+		return Finding{"certificates", Fail, err.Error(), "create certificates with fanfold tls add"}
+	}
+	own := folder.Current().Cert
+	if own == nil {
+		return Finding{"certificates", Warn, dir + " has a CA but no client certificate: only nodes started with --any-client will accept connections", "create one with fanfold tls add"}
+	}
+	return checkCertificate("certificates", own.Leaf)
+}
+
+func checkCertificate(about string, cert *x509.Certificate) Finding {
+	f := Finding{about, Pass, fmt.Sprintf("%s, valid until %s", certs.Of(cert), cert.NotAfter.Format(time.DateOnly)), ""}
+	left := time.Until(cert.NotAfter)
+	if left < expiryWarning {
+		f.Result, f.Next = Warn, "renew the certificates with fanfold tls renew"
+	}
+	if left < 0 {
+		f.Result = Fail
+	}
+	return f
+}
+
+// checkNodeCertificate checks the certificate that the node at address presents.
+func checkNodeCertificate(ctx context.Context, dir, address string) Finding {
+	about := "certificate of " + address
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	folder, err := certs.Open(dir)
+	if err != nil {
+		return Finding{about, Fail, err.Error(), ""}
+	}
+	address = strings.TrimSuffix(strings.TrimPrefix(address, "https://"), "/")
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return Finding{about, Fail, err.Error(), ""}
+	}
+	secured, err := folder.Dialed(ctx, conn, address, certs.HTTP1)
+	if err != nil {
+		return Finding{about, Fail, err.Error(), ""}
+	}
+	defer secured.Close()
+	return checkCertificate(about, secured.ConnectionState().PeerCertificates[0])
+}
+
+// checkStatus checks the leader, members and versions. It skips the members in foreign, which
+// belong to another cluster.
+func checkStatus(s *apiv1.ClusterStatusResponse, foreign []string) (all []Finding) {
+	all = CheckIntake(s)
+	if s.GetLeaderId() == "" {
+		all = append(all, Finding{"leader", Fail, "no leader", "a majority of the nodes must be running and connected: check the members below"})
+	} else {
+		all = append(all, Finding{"leader", Pass, fmt.Sprintf("%s, term %d", s.GetLeaderId(), s.GetTerm()), ""})
+	}
+	for _, n := range s.GetNodes() {
+		about := "member " + n.GetId()
+		switch {
+		case slices.Contains(foreign, n.GetId()):
+			continue
+		case n.GetId() != s.GetNodeId() && !n.GetReachable():
+			all = append(all, Finding{about, Fail, "is unreachable from " + s.GetNodeId(), "start the node, or check its --api and --raft ports; replace it only if its disk is lost"})
+			continue
+		case n.GetBehind() > glance.BehindMax:
+			all = append(all, Finding{about, Warn, fmt.Sprintf("%d log entries behind", n.GetBehind()), "it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})
+		}
+		if ahead := n.GetClockAheadMs(); ahead > clockToleranceMS || ahead < -clockToleranceMS {
+			all = append(all, Finding{about, Warn, "its clock is " + aheadOrBehind(ahead), "synchronize the clock with NTP"})
+		}
+	}
+	if line := upgradeLine(s); line != "" {
+		all = append(all, Finding{"versions", Warn, line, "see docs/upgrade.md"})
+	} else {
+		all = append(all, Finding{"versions", Pass, fmt.Sprintf("the cluster and all its binaries are at version %d", max(1, s.GetClusterVersion())), ""})
+	}
+	return all
+}

@@ -1,0 +1,191 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/cluster/backup"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/backupstore"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/fsm"
+)
+
+func restoreCmd(a *cli.App) *cobra.Command {
+	from := restorePoint{oneCluster: true}
+	var logStore string
+	var peers []string
+	var f cluster.Refound
+	cmd := &cobra.Command{
+		Use:   "restore FILE|DIR --data DIR (--id ID | --peers ID=RAFT/API,...)",
+		Short: "Restore a backup as a new cluster",
+		Long: `Given a directory, restores the newest backup and the changes recorded after it, up to --until
+if set. Given a file, restores only that backup.
+
+With --id, creates the data directory of a single-node cluster that other nodes can join. With
+--peers, creates one directory per node under --data: copy each to its machine and start the
+nodes as usual.
+
+The result is a new cluster that knows nothing of what happened after the backup: jobs that
+finished since then run again, and jobs submitted since then are lost. Stop the remaining nodes
+of the old cluster first, or both clusters will run the same jobs.`,
+		Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if err := cli.Required(cmd, "data"); err != nil {
+				return err
+			}
+			if (f.NodeID == "") == (len(peers) == 0) {
+				return exit.Usagef("give either --id for a single node, or --peers for several")
+			}
+			if f.Peers, err = cli.ParsePeers(peers); err != nil {
+				return err
+			}
+			if f.OpenLogs, err = cluster.LogsIn(logStore); err != nil {
+				return exit.Usagef("invalid --log-store %q: use wal or bolt", logStore)
+			}
+			if f.Logger, err = cli.NewLogger(a.Err, "warn"); err != nil {
+				return err
+			}
+			var done cluster.Refounded
+			v, err := readBackup(cmd.Context(), a, args[0], from, func(_ backup.Header, snapshot io.Reader, advance advanceFunc) (err error) {
+				f.Advance = advance
+				done, err = f.Run(snapshot)
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			v.Note("restored to %s as new cluster %s, from the state of cluster %s at %s", f.DataDir, done.Cluster, done.Before, done.At.Format(time.RFC3339))
+			if len(peers) == 0 {
+				v.Note("next: fanfold server --id %s --data %s ...; once it is up, join other nodes with empty data directories", f.NodeID, f.DataDir)
+			}
+			for _, p := range f.Peers {
+				v.Note("next: fanfold server --id %s --data %s --raft %s --api %s --peers %s --wait-for-peers", p.ID, filepath.Join(f.DataDir, p.ID), p.RaftAddress, p.APIAddress, strings.Join(peers, ","))
+			}
+			return restoreFiles(cmd.Context(), v)
+		},
+	}
+	from.addFlags(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&from.files, "files", "", "also restore missing job files to this worker data store (FANFOLD_DATA)")
+	flags.StringVar(&f.NodeID, "id", "", "node ID, for a single-node cluster")
+	flags.StringSliceVar(&peers, "peers", nil, "all nodes of the new cluster, as ID=RAFT/API")
+	flags.StringVar(&f.DataDir, "data", "", "target directory, which must be empty or absent (required)")
+	flags.StringVar(&logStore, "log-store", "wal", "Raft log store: wal or bolt")
+	return cmd
+}
+
+func restoreFiles(ctx context.Context, v *backupstore.Vault) error {
+	if v.Files == nil {
+		if n, _ := v.CountFiles(ctx); n > 0 { // only a hint, so a failure to list is ignored
+			v.Note("%d job files were not restored: set --files to their data store", n)
+		}
+		return nil
+	}
+	n, err := v.RestoreFiles(ctx)
+	v.Note("%d job files restored", n)
+	return exit.With(exit.Failure, "the cluster can be started, but jobs that need a missing file will fail", err)
+}
+
+// restorePoint holds the flags that select a backup and a point in time.
+type restorePoint struct {
+	keyFile, files, until, cluster string
+	oneCluster                     bool // reject a directory with several clusters, instead of warning
+}
+
+func (p *restorePoint) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&p.keyFile, "key-file", "", "file with the key that the backup was encrypted with")
+	userinput.NonEmptyVar(cmd.Flags(), &p.cluster, "cluster", "", "ID of the cluster to use, if the directory has backups of several")
+	cmd.Flags().StringVar(&p.until, "until", "", "use the state at this point in time, such as 2026-12-24T18:00:00Z or -10m")
+}
+
+// advanceFunc is the type of cluster.Refound.Advance. It applies recorded changes to a restored
+// state, and returns the time reached.
+type advanceFunc = func(*fsm.Machine) (time.Time, error)
+
+// readBackup opens the selected backup. It calls use with the snapshot, and with a function that
+// advances the restored state to the requested time.
+func readBackup(ctx context.Context, a *cli.App, address string, p restorePoint, use func(backup.Header, io.Reader, advanceFunc) error) (*backupstore.Vault, error) {
+	v, name, err := openBackups(a, address, p.keyFile, p.files)
+	if err != nil {
+		return nil, err
+	}
+	var until time.Time
+	notFound := "no backup found"
+	if p.until != "" {
+		if until, err = userinput.ParseTime(p.until, time.Now(), time.Local); err != nil {
+			return nil, exit.Usagef("--until: %v", err)
+		}
+		notFound += " from before " + until.Format(time.RFC3339)
+	}
+	if p.cluster != "" {
+		notFound += " of cluster " + p.cluster
+	}
+	snapshotOnly := name != "" && until.IsZero()
+	if name == "" {
+		if name, err = p.choose(ctx, v, until); err != nil {
+			return nil, backupError(err)
+		} else if name == "" {
+			return nil, exit.Usagef("%s: %s", address, notFound)
+		}
+		v.Note("reading %s and the changes after it", v.Path(name))
+	}
+	return v, backupError(v.Read(ctx, name, backup.State, func(h backup.Header, snapshot io.Reader) error {
+		if !until.IsZero() && h.Taken.After(until) || p.cluster != "" && h.Cluster != p.cluster {
+			return exit.Usagef("%s: %s", address, notFound)
+		}
+		return use(h, snapshot, func(m *fsm.Machine) (time.Time, error) {
+			if snapshotOnly {
+				return h.Taken, nil
+			}
+			return v.Replay(ctx, m, h, until)
+		})
+	}))
+}
+
+// choose returns the backup to read from a directory, or "" if there is none. The newest one may be
+// of an empty cluster, which nodes bootstrapped after they lost their disks.
+func (p restorePoint) choose(ctx context.Context, v *backupstore.Vault, until time.Time) (string, error) {
+	clusters, err := v.Clusters(ctx, until)
+	if err != nil {
+		return "", err
+	}
+	if p.cluster != "" {
+		if i := slices.IndexFunc(clusters, func(c backupstore.Latest) bool { return c.Cluster == p.cluster }); i >= 0 {
+			return clusters[i].Name, nil
+		}
+		return "", nil
+	}
+	if err := v.Mixed(clusters); err != nil && p.oneCluster {
+		return "", exit.With(exit.Conflict, "choose one with --cluster ID", err)
+	} else if err != nil {
+		v.Note("warning: %v; using the newest backup, unless you set --cluster ID", err)
+	}
+	return v.Newest(ctx, until)
+}
+
+// backupError chooses the exit code of a backup that cannot be read.
+func backupError(err error) error {
+	code, _ := exit.Of(err)
+	switch {
+	case code != exit.Failure:
+		return err
+	case errors.Is(err, backup.ErrKey):
+		return exit.With(exit.Usage, "set --key-file to the key that the backup was encrypted with", err)
+	case errors.Is(err, fsm.ErrSnapshot):
+		return backupError(backup.ErrDamaged) // the text of ErrSnapshot is meant for a node that received the snapshot
+	case errors.Is(err, backup.ErrDamaged):
+		return exit.With(exit.Corruption, fmt.Sprintf("choose an older backup, and add --until %s to also apply the changes after it", time.Now().UTC().Format(time.RFC3339)), err)
+	}
+	return cli.NodeError(err)
+}

@@ -1,0 +1,99 @@
+package clustercmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/api/wire"
+)
+
+func tokenCmd(a *cli.App) *cobra.Command {
+	return cli.Group("token", "Manage API tokens and their roles (RBAC)", tokenListCmd(a), tokenCreateCmd(a), tokenRevokeCmd(a))
+}
+
+func tokenCreateCmd(a *cli.App) *cobra.Command {
+	var role string
+	var validity time.Duration
+	var namespaces, queues []string
+	cmd := &cobra.Command{
+		Use: "create NAME --role read|submit|work|operate|backup|join|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]", Short: "Create a token and print its secret once", Args: cli.Args(cobra.ExactArgs(1)),
+		Long: `Creates a token and prints its secret to stdout. The secret cannot be shown again, because the
+cluster stores only its SHA-256 hash. Creating the first token turns on authentication for every
+caller, so it must be an admin token that never expires.
+
+--namespace scopes the token to those namespaces. --queue scopes it to those queues: its workers
+serve only them, its jobs go only to them, and it cannot change other queues.`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := cli.Required(cmd, "role"); err != nil {
+				return err
+			}
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			secret, sum := wire.NewSecret()
+			request := &apiv1.CreateTokenRequest{Name: args[0], Role: role, Sha256: sum, Namespaces: namespaces, Queues: queues}
+			if validity > 0 {
+				request.ExpiresMs = time.Now().Add(validity).UnixMilli()
+			}
+			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CreateToken, request); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintln(a.Out, secret)
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&role, "role", "", "role: read, submit, work, operate, backup, join or admin (required)")
+	cmd.Flags().StringSliceVar(&namespaces, "namespace", nil, "comma-separated namespaces to scope the token to (default: all)")
+	cmd.Flags().StringSliceVar(&queues, "queue", nil, "comma-separated queues to scope the token to (default: all)")
+	userinput.DurationVar(cmd.Flags(), &validity, "expires-in", 0, "token validity period (default: until revoked)")
+	return cmd
+}
+
+func tokenListCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List tokens, without their secrets", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTokens, &apiv1.ListTokensRequest{})
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("NAME", "ROLE", "NAMESPACES", "QUEUES", "CREATED", "EXPIRES")
+				for _, t := range answer.GetTokens() {
+					expires := "never"
+					if t.GetExpiresMs() > 0 {
+						expires = time.UnixMilli(t.GetExpiresMs()).Format(time.RFC3339)
+					}
+					rows.Add(t.GetName(), t.GetRole(), cli.JoinOrAll(t.GetNamespaces()), cli.JoinOrAll(t.GetQueues()), time.UnixMilli(t.GetCreatedMs()).Format(time.RFC3339), expires)
+				}
+			})
+		},
+	}
+}
+
+func tokenRevokeCmd(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "revoke NAME", Short: "Revoke a token, effective within seconds", Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteToken, &apiv1.DeleteTokenRequest{Name: args[0]})
+			return a.Done(err, "token %s revoked", args[0])
+		},
+	}
+}

@@ -1,0 +1,65 @@
+package jobcmd
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func jobCmd(a *cli.App) *cobra.Command {
+	return cli.Group("job", "Inspect and manage jobs", jobListCmd(a), jobShowCmd(a), jobWatchCmd(a), jobResultCmd(a), jobTableCmd(a), jobTasksCmd(a), jobAttemptsCmd(a), jobLogsCmd(a), jobSavedCmd(a), jobViewCmd(a),
+		jobStartCmd(a), jobRetryNowCmd(a), jobPauseCmd(a), jobHoldCmd(a), jobResumeCmd(a), jobSetCmd(a), jobChangeCmd(a), jobBindCmd(a), jobCancelCmd(a), jobRetryCmd(a), jobForkCmd(a), jobPurgeCmd(a))
+}
+
+// onJob returns a command whose argument is a job ID or a unique prefix of one.
+func onJob(a *cli.App, use, short string, do cli.NameAction) *cobra.Command {
+	return a.OnName(use, short, a.CompleteJob(), func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		id, err := resolveJobID(cmd.Context(), client, namespace, id)
+		if err != nil {
+			return err
+		}
+		return do(cmd, client, namespace, id)
+	})
+}
+
+const (
+	idLength = 26
+	// minIDPrefix is the shortest accepted prefix of an ID. An ID begins with its time, so all jobs
+	// created within minutes share a shorter one.
+	minIDPrefix = 8
+)
+
+// resolveJobID expands a prefix that matches exactly one job. Jobs are listed in ID order, so a
+// page of two is enough to detect an ambiguity.
+func resolveJobID(ctx context.Context, client *apiclient.Client, namespace, id string) (string, error) {
+	if len(id) < minIDPrefix || len(id) >= idLength || id[0] > '7' || strings.Trim(strings.ToUpper(id), "0123456789ABCDEFGHJKMNPQRSTVWXYZ") != "" {
+		return id, nil // a full ID, or an invalid one that the API will reject
+	}
+	begin := strings.ToUpper(id)
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{
+		Namespace: namespace, PageSize: 2, PageToken: begin + strings.Repeat("Z", idLength-len(begin)),
+	})
+	if err != nil {
+		return "", err
+	}
+	var found []string
+	for _, j := range answer.GetJobs() {
+		if strings.HasPrefix(j.GetId(), begin) {
+			found = append(found, j.GetId())
+		}
+	}
+	switch len(found) {
+	case 0:
+		return "", exit.With(exit.NotFound, "list jobs with `fanfold job list`", exit.Usagef("no job ID starts with %s", id))
+	case 1:
+		return found[0], nil
+	}
+	return "", exit.Usagef("job ID prefix %s is ambiguous: it matches %s and %s", id, found[0], found[1])
+}

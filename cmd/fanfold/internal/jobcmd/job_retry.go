@@ -1,0 +1,113 @@
+package jobcmd
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+const dryRunUsage = "list which steps would be kept and which would run, and change nothing"
+
+func jobRetryCmd(a *cli.App) *cobra.Command {
+	var dryRun bool
+	cmd := onJob(a, "retry ID", "Retry a failed or canceled job from where it stopped", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		if dryRun {
+			return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace})
+		}
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
+			&apiv1.RetryJobRequest{Id: id, Namespace: namespace})
+		return a.Done(err, "job %s is %s", id, answer.GetState())
+	})
+	cmd.Long = `Retries a failed or canceled job under the same ID. --dry-run lists one action for each step:
+
+  KEEP    The step succeeded, and its result is reused.
+  SKIP    The step stays out: its branch was not taken, or the job continued without it.
+  RESUME  The step continues where it stopped, with the same idempotency key. A map keeps
+          the items that succeeded, and a child job is retried in place.
+  RUN     The step runs from its start: it has not run yet, it was compensated, or it comes
+          after a step that had succeeded and runs again. Its idempotency key is new.
+
+A job cannot be retried while it is being compensated. If a child job's parent has compensated
+earlier steps or continued without the child, retry the parent instead.`
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
+	return cmd
+}
+
+// previewRerun prints the dry run of a retry or a fork.
+func previewRerun(ctx context.Context, a *cli.App, client *apiclient.Client, q *apiv1.PreviewRerunRequest) error {
+	plan, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PreviewRerun, q)
+	if err != nil {
+		return err
+	}
+	if plan.GetPartial() {
+		fmt.Fprintln(a.Err, "some child jobs have too many steps to list")
+	}
+	return a.Printer().Message(plan, func(rows *output.Rows) {
+		rows.Add("STEP", "ACTION", "REASON")
+		for _, row := range glance.RerunRows(plan.GetSteps()) {
+			rows.Add(row.Step, row.Action, row.Reason)
+		}
+	})
+}
+
+func jobForkCmd(a *cli.App) *cobra.Command {
+	var request apiv1.ForkJobRequest
+	var input string
+	var results []string
+	var dryRun bool
+	cmd := onJob(a, "fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		request.Id, request.Namespace = id, namespace
+		request.NewId = ulid.Make().String()
+		if cmd.Flags().Changed("input") {
+			doc, err := a.ReadInput(input)
+			if err != nil {
+				return err
+			}
+			request.Input = &apiv1.Value{Inline: doc}
+		}
+		for _, r := range results {
+			step, value, _ := strings.Cut(r, "=")
+			doc, err := userinput.Input([]byte(value))
+			if err != nil {
+				return exit.Usagef("invalid --result %q: expected STEP=JSON: %v", r, err)
+			}
+			if request.Results == nil {
+				request.Results = make(map[string][]byte)
+			}
+			request.Results[step] = doc
+		}
+		if dryRun {
+			fork := &apiv1.ForkPreview{From: request.From, Input: request.Input, Results: request.Results}
+			return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, Fork: fork})
+		}
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, &request)
+		if err != nil {
+			return err
+		}
+		return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
+	})
+	cmd.Long = `Starts a new job from a step of an existing job and prints the new ID. The original job is
+not changed. Without --from, every step runs again.
+
+The fork reuses the result of every step that succeeded, except the given step, compensated
+steps, and the steps that come after either. All other steps run from their start. A branch that
+was decided stays decided, unless the fork starts at or before the decision. --dry-run lists
+each step as KEEP, SKIP or RUN.`
+	cmd.Flags().StringVar(&request.From, "from", "", "first step to run again")
+	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin (default: the original job's input)")
+	cmd.Flags().StringArrayVar(&results, "result", nil, "override the result of an earlier step, as STEP=JSON (repeatable)")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
+	return cmd
+}

@@ -1,0 +1,178 @@
+package jobcmd
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cluster/glance"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func jobShowCmd(a *cli.App) *cobra.Command {
+	return onJob(a, "show ID", "Show a job and its steps", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetJob,
+			&apiv1.GetJobRequest{Id: id, Namespace: namespace})
+		if err != nil {
+			return err
+		}
+		job := answer.GetJob()
+		reports := mapReduceReports(cmd.Context(), a, client, job)
+		if len(reports) == 0 {
+			return a.Printer().Message(job, func(rows *output.Rows) { jobStatusTable(rows, job) })
+		}
+		return a.Printer().MessageWith(job, "mapreduce", reports, func(rows *output.Rows) {
+			jobStatusTable(rows, job)
+			for _, report := range reports {
+				mapReduceRows(rows, report)
+			}
+		})
+	})
+}
+
+func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus) {
+	rows.Add("job", job.GetId())
+	rows.Add("workflow", job.GetWorkflow())
+	rows.Add("state", glance.State(job))
+	if text := activityText(job.GetActivity()); text != "" {
+		rows.Add("activity", text)
+	}
+	rows.Add("created", time.UnixMilli(job.GetCreatedMs()).UTC().Format(time.RFC3339))
+	if job.GetStartsMs() != 0 {
+		rows.Add("starts", time.UnixMilli(job.GetStartsMs()).UTC().Format(time.RFC3339))
+	}
+	rows.Add("duration", jobDuration(job))
+	if n := job.GetRuns(); n > 0 {
+		rows.Add("runs", fmt.Sprintf("continued as new %d times, last at %s", n, time.UnixMilli(job.GetRunSinceMs()).UTC().Format(time.RFC3339)))
+	}
+	if n := job.GetBufferedSignals(); n > 0 {
+		rows.Add("signals", fmt.Sprintf("%d buffered, not consumed", n))
+	}
+	if next := job.GetNextJob(); next != "" {
+		rows.Add("next job", next+" (inherited the remaining signals)")
+	}
+	pauseRows(rows, job.GetPause())
+	if v := job.GetVersion(); v != "" {
+		rows.Add("version", v+" (pinned)")
+	}
+	if of := job.GetPartOf(); of != "" {
+		rows.Add("parent", parentText(job))
+	}
+	if of := job.GetForkOf(); of != "" {
+		rows.Add("forked from", stepOf(of, job.GetForkStep()))
+	}
+	for _, name := range slices.Sorted(maps.Keys(job.GetAttributes())) {
+		rows.Add("attribute", name+"="+job.GetAttributes()[name])
+	}
+	for _, name := range slices.Sorted(maps.Keys(job.GetHeaders())) {
+		rows.Add("header", name+"="+job.GetHeaders()[name])
+	}
+	if job.GetError() != nil {
+		rows.Add("error", taskError(job.GetError()))
+	}
+	if job.GetState() == "CANCELED" {
+		rows.Add("reason", output.Dash(job.GetCancelReason()))
+	}
+	if u := job.GetUndo(); u != nil {
+		rows.Add("compensation", compensationText(u))
+	}
+	if of := job.GetUndoOf(); of != "" {
+		rows.Add("compensates", "job "+of)
+	}
+	rows.Add()
+	rows.Add("STEP", "TASK", "STATE", "DONE", "RUNNING", "RETRY", "DEAD", "AFTER", "NOTE")
+	for _, step := range job.GetSteps() {
+		rows.Add(step.GetName(), stepTask(step), step.GetState(), fmt.Sprintf("%d/%d", step.GetSucceeded(), step.GetTotal()),
+			step.GetStarted(), step.GetRetrying(), step.GetDead(), output.Dash(strings.Join(step.GetAfter(), ", ")), stepNote(step))
+	}
+}
+
+// stepOf names a job, or a step of it.
+func stepOf(job, step string) string {
+	if step == "" {
+		return "job " + job
+	}
+	return "step " + step + " of job " + job
+}
+
+// parentText names the parent job and step of a child job, and its item if the step is a map.
+func parentText(job *apiv1.JobStatus) string {
+	of := stepOf(job.GetPartOf(), job.GetPartStep())
+	if n := job.GetPartItem(); n > 0 {
+		of = fmt.Sprintf("item %d in %s", n-1, of)
+	}
+	return of
+}
+
+// stepTask returns a step's task, or the signal that it waits for.
+func stepTask(step *apiv1.StepStatus) string {
+	if step.GetKind() == "signal" {
+		return "signal " + step.GetTask()
+	}
+	return step.GetTask()
+}
+
+// compensationText describes the compensation of a failed job.
+func compensationText(u *apiv1.UndoStatus) string {
+	switch {
+	case u.GetId() == "":
+		return u.GetState() + ": " + u.GetReason()
+	case u.GetState() == "STUCK":
+		return fmt.Sprintf("STUCK: %s; resume the compensation with `fanfold job retry %s`", u.GetReason(), u.GetId())
+	}
+	return u.GetState() + " by job " + u.GetId()
+}
+
+// stepNote returns the details of a step that have no column: attempt, worker, progress, due time,
+// crashes and error.
+func stepNote(step *apiv1.StepStatus) string {
+	var notes []string
+	if n := attemptsStarted(step.GetAttempts(), step.GetState()); n > 1 {
+		notes = append(notes, fmt.Sprintf("attempt %d", n))
+	}
+	if step.GetWorker() != "" {
+		notes = append(notes, "on "+step.GetWorker())
+	}
+	if step.GetProgress() != nil {
+		notes = append(notes, progressText(step.GetProgress()))
+	}
+	if step.GetDueMs() != 0 {
+		what := "due in "
+		if step.GetState() == "WAITING" {
+			what = "times out in "
+		}
+		notes = append(notes, what+output.Duration(time.Until(time.UnixMilli(step.GetDueMs()))))
+	}
+	if step.GetCrashes() > 0 {
+		notes = append(notes, fmt.Sprintf("worker crashed %d times", step.GetCrashes()))
+	}
+	if step.GetError() != nil && step.GetState() != "SUCCESS" {
+		notes = append(notes, step.GetError().GetMessage())
+	}
+	return strings.Join(notes, "; ")
+}
+
+// pauseRows adds the rows about a job's pause and breakpoints.
+func pauseRows(rows *output.Rows, p *apiv1.PauseStatus) {
+	if p.GetSinceMs() != 0 {
+		text := "since " + time.UnixMilli(p.GetSinceMs()).UTC().Format(time.RFC3339)
+		if p.GetAt() != "" {
+			text += ", before step " + p.GetAt()
+		}
+		if p.GetReason() != "" {
+			text += ": " + p.GetReason()
+		}
+		rows.Add("paused", text)
+	}
+	if len(p.GetBefore()) > 0 {
+		rows.Add("pauses before", strings.Join(p.GetBefore(), ", "))
+	}
+}

@@ -1,0 +1,111 @@
+package jobcmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/progress"
+	"github.com/fanfold/fanfold/sdk/api/mrstats"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// partitionsShown is how many of the largest partitions `job show` lists.
+const partitionsShown = 5
+
+// newTracker returns a tracker that computes the progress bars of a job.
+func newTracker(client *apiclient.Client, namespace, id string) *progress.Tracker {
+	return &progress.Tracker{
+		Result: func(ctx context.Context, step *apiv1.StepStatus) ([]byte, error) {
+			var doc bytes.Buffer
+			err := client.ReadValue(ctx, &doc, &apiv1.ReadValueRequest{Id: id, Namespace: namespace,
+				What: &apiv1.ReadValueRequest_Step{Step: step.GetName()}, Partial: step.GetKind() == "map"})
+			return doc.Bytes(), err
+		},
+		Tasks: func(ctx context.Context, request *apiv1.ListTasksRequest) (*apiv1.ListTasksResponse, error) {
+			return apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListTasks, request)
+		},
+	}
+}
+
+// mapReduceReports returns the statistics of a job's map-reduces. It skips, with a note, those that
+// it cannot read, because the job's status is useful without them.
+func mapReduceReports(ctx context.Context, a *cli.App, client *apiclient.Client, job *apiv1.JobStatus) (reports []mrstats.Report) {
+	result := newTracker(client, job.GetNamespace(), job.GetId()).Result
+	for _, m := range mrstats.Find(job) {
+		report, err := m.Report(func(step *apiv1.StepStatus) ([]byte, error) { return result(ctx, step) })
+		if err != nil {
+			fmt.Fprintf(a.Err, "note: cannot read the statistics of %s: %v\n", m.Name, err)
+			continue
+		}
+		reports = append(reports, report)
+	}
+	return reports
+}
+
+func mapReduceRows(rows *output.Rows, r mrstats.Report) {
+	rows.Add()
+	rows.Add("map-reduce", r.Name)
+	for _, p := range r.Phases {
+		if p.Name == "map" || p.Name == "reduce" {
+			rows.Add(p.Name+" phase", phaseText(p))
+		}
+	}
+	if r.Incomplete {
+		rows.Add("note", "some tasks are not counted: their results are encoded, too many, or from release 0.2")
+	}
+	if len(r.Slowest) > 0 {
+		rows.Add("median split", output.Millis(r.MedianSplitMS))
+	}
+	if r.Skew > 0 && len(r.Partitions) > 1 {
+		rows.Add("skew", fmt.Sprintf("%.2f (the largest of %d partitions over their mean)", r.Skew, len(r.Partitions)))
+	}
+	if r.Incomplete && r.Counters.RecordsRead == 0 && r.Counters.RecordsWritten == 0 {
+		return
+	}
+	rows.Add()
+	rows.Add("COUNTER", "VALUE")
+	for _, c := range r.Counters.List() {
+		if c.Bytes && c.Value >= 1000 {
+			rows.Add(c.Name, fmt.Sprintf("%d (%s)", c.Value, output.Bytes(c.Value)))
+		} else {
+			rows.Add(c.Name, c.Value)
+		}
+	}
+	if len(r.Slowest) > 0 {
+		rows.Add()
+		rows.Add("SLOWEST SPLIT", "TIME", "SIZE", "RECORDS", "WORKER", "INPUT")
+	}
+	for _, s := range r.Slowest {
+		rows.Add(s.N, output.Millis(s.TookMS), output.Bytes(s.Counters.BytesRead), s.Counters.RecordsRead, s.Worker, output.Dash(s.Input))
+	}
+	if r.Skew == 0 {
+		return
+	}
+	rows.Add()
+	rows.Add("LARGEST PARTITION", "TIME", "SIZE", "RECORDS", "WORKER")
+	largest := slices.SortedStableFunc(slices.Values(r.Partitions), func(a, b mrstats.Partition) int { return cmp.Compare(b.Records, a.Records) })
+	for _, p := range largest[:min(len(largest), partitionsShown)] {
+		took := "-"
+		if p.Done {
+			took = output.Millis(p.TookMS)
+		}
+		rows.Add(p.N, took, output.Bytes(p.Bytes), p.Records, output.Dash(p.Worker))
+	}
+}
+
+func phaseText(p mrstats.Phase) string {
+	switch {
+	case p.Total == 0:
+		return p.State
+	case p.ElapsedMS == 0:
+		return fmt.Sprintf("%s, %d of %d tasks", p.State, p.Done, p.Total)
+	}
+	return fmt.Sprintf("%s, %d of %d tasks in %s", p.State, p.Done, p.Total, output.Millis(p.ElapsedMS))
+}

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package nodeproc
+
+// Reexec does nothing on this system.
+func Reexec() {}
+
+func requestHugePages() {}

@@ -1,0 +1,171 @@
+package queuecmd
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func limitCmd(a *cli.App) *cobra.Command {
+	return cli.Group("limit", "Manage rate limits and concurrency limits", limitListCmd(a), limitSetCmd(a), limitDeleteCmd(a))
+}
+
+func limitListCmd(a *cli.App) *cobra.Command {
+	var namespace string
+	cmd := &cobra.Command{
+		Use: "list", Short: "List limits and their current usage", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListLimits, &apiv1.ListLimitsRequest{Namespace: namespace})
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("ON", "NAME", "LIMIT", "EACH", "HELD", "PARTITIONS", "STATE")
+				for _, s := range answer.GetLimits() {
+					l, each, partitions := s.GetLimit(), "all", "-"
+					if l.GetPerPartition() {
+						each, partitions = "partition", fmt.Sprint(s.GetPartitions())
+					}
+					rows.Add(strings.ToLower(l.GetScope()), l.GetName(), limitText(l), each, s.GetHeld(), partitions, LimitState(s, time.Now()))
+				}
+			})
+		},
+	}
+	cli.NamespaceFlag(cmd, &namespace)
+	return cmd
+}
+
+func limitText(l *apiv1.Limit) string {
+	period := (time.Duration(l.GetPeriodMs()) * time.Millisecond).String()
+	switch l.GetKind() {
+	case "RATE":
+		return fmt.Sprintf("rate %d/%s burst %d", l.GetN(), period, l.GetBurst())
+	case "WINDOW":
+		return fmt.Sprintf("window %d/%s", l.GetN(), period)
+	}
+	return fmt.Sprintf("concurrency %d", l.GetN())
+}
+
+// LimitState describes whether a limit admits a task at the time now.
+func LimitState(s *apiv1.LimitStatus, now time.Time) string {
+	switch {
+	case !s.GetFull():
+		return "open"
+	case s.GetFreeMs() == 0:
+		return "full"
+	case s.GetFreeMs() <= now.UnixMilli(): // it was full at the last log entry, and has had room since
+		return "open"
+	}
+	return "full for " + output.Duration(time.UnixMilli(s.GetFreeMs()).Sub(now))
+}
+
+// limitFlags are the flags that identify and configure a limit.
+type limitFlags struct {
+	namespace, rate, window string
+	concurrency, burst      uint64
+	perPartition            bool
+	kind                    string
+}
+
+func limitSetCmd(a *cli.App) *cobra.Command {
+	var f limitFlags
+	cmd := &cobra.Command{
+		Use: "set (queue|task) NAME (--rate N/PERIOD | --window N/PERIOD | --concurrency N)", Short: "Create or update a rate limit or concurrency limit",
+		Args: cli.Args(cobra.ExactArgs(2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			limit, err := f.limit(args)
+			if err != nil {
+				return err
+			}
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit, &apiv1.SetLimitRequest{Limit: limit})
+			return a.Done(err, "limit on %s %s set to %s", args[0], args[1], limitText(limit))
+		},
+	}
+	cmd.Flags().StringVar(&f.rate, "rate", "", "rate limit with evenly spaced starts, as N/PERIOD, such as 100/1m")
+	userinput.CountVar(cmd.Flags(), &f.burst, "burst", 1, "omit the flag for the default", "number of tasks that may start at once after an idle period, with --rate")
+	cmd.Flags().StringVar(&f.window, "window", "", "sliding-window limit, as N/PERIOD: at most N tasks start in any window of that length")
+	userinput.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to stop all tasks, use `fanfold queue pause`", "maximum number of tasks running at once")
+	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "apply the limit separately to each partition (fairness key)")
+	cli.NamespaceFlag(cmd, &f.namespace)
+	return cmd
+}
+
+func (f *limitFlags) limit(args []string) (*apiv1.Limit, error) {
+	l, err := f.identity(args)
+	if err != nil {
+		return nil, err
+	}
+	given := 0
+	for _, on := range []bool{f.rate != "", f.window != "", f.concurrency != 0} {
+		if on {
+			given++
+		}
+	}
+	if given != 1 {
+		return nil, exit.Usagef("exactly one of --rate, --window and --concurrency is required")
+	}
+	switch {
+	case f.rate != "":
+		l.Kind, l.Burst = "RATE", f.burst
+		l.N, l.PeriodMs, err = cli.ParseRate("--rate", f.rate)
+	case f.window != "":
+		l.Kind = "WINDOW"
+		l.N, l.PeriodMs, err = cli.ParseRate("--window", f.window)
+	default:
+		l.Kind, l.N = "CONCURRENCY", f.concurrency
+	}
+	return l, err
+}
+
+func (f *limitFlags) identity(args []string) (*apiv1.Limit, error) {
+	scope := strings.ToUpper(args[0])
+	if scope != "QUEUE" && scope != "TASK" {
+		return nil, exit.Usagef("invalid limit scope %q: use queue or task", args[0])
+	}
+	return &apiv1.Limit{Namespace: f.namespace, Scope: scope, Name: args[1], PerPartition: f.perPartition, Kind: strings.ToUpper(f.kind)}, nil
+}
+
+func limitDeleteCmd(a *cli.App) *cobra.Command {
+	var f limitFlags
+	cmd := &cobra.Command{
+		Use: "delete (queue|task) NAME --kind (rate|window|concurrency)", Short: "Delete a limit",
+		Args: cli.Args(cobra.ExactArgs(2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := cli.Required(cmd, "kind"); err != nil {
+				return err
+			}
+			limit, err := f.identity(args)
+			if err != nil {
+				return err
+			}
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteLimit, &apiv1.DeleteLimitRequest{Limit: limit})
+			return a.Done(err, "limit on %s %s deleted (%s)", args[0], args[1], strings.ToLower(f.kind))
+		},
+	}
+	cmd.Flags().StringVar(&f.kind, "kind", "", "kind of limit: rate, window or concurrency")
+	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "delete the per-partition limit")
+	cli.NamespaceFlag(cmd, &f.namespace)
+	return cmd
+}

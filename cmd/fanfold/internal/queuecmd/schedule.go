@@ -1,0 +1,152 @@
+package queuecmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+func scheduleCmd(a *cli.App) *cobra.Command {
+	return cli.Group("schedule", "Manage cron and interval schedules", scheduleSetCmd(a), scheduleListCmd(a), scheduleShowCmd(a), schedulePreviewCmd(a),
+		schedulePauseCmd(a), scheduleResumeCmd(a), scheduleTriggerCmd(a), scheduleBackfillCmd(a), scheduleDeleteCmd(a))
+}
+
+// onSchedule returns a command whose argument is a schedule name.
+func onSchedule(a *cli.App, use, short string, do cli.NameAction) *cobra.Command {
+	return a.OnName(use, short, a.CompleteSchedule(), do)
+}
+
+func scheduleListCmd(a *cli.App) *cobra.Command {
+	var request apiv1.ListSchedulesRequest
+	cmd := &cobra.Command{
+		Use: "list", Short: "List schedules", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListSchedules, &request)
+			if err != nil {
+				return err
+			}
+			a.NoteNextPage(answer.GetNextPageToken())
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("NAME", "WORKFLOW", "WHEN", "NEXT", "LAST", "RUNNING", "STATE", "NOTE")
+				for _, s := range answer.GetSchedules() {
+					rows.Add(s.GetSchedule().GetName(), s.GetWorkflow(), timesText(s.GetSchedule()), output.UTC(s.GetNextTickMs()),
+						output.UTC(s.GetLastTickMs()), s.GetRunning(), scheduleState(s), listNote(s))
+				}
+			})
+		},
+	}
+	cli.NamespaceFlag(cmd, &request.Namespace)
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of schedules to list")
+	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
+	return cmd
+}
+
+func timesText(s *apiv1.Schedule) string {
+	text := s.GetCron()
+	if text == "" {
+		text = "every " + (time.Duration(s.GetEveryMs()) * time.Millisecond).String()
+	}
+	if s.GetZone() != "" {
+		text += " in " + s.GetZone()
+	}
+	return text
+}
+
+func scheduleState(s *apiv1.ScheduleStatus) string {
+	switch {
+	case s.GetSchedule().GetPaused():
+		return "paused"
+	case s.GetNextTickMs() == 0:
+		return "ended"
+	}
+	return "active"
+}
+
+// listNote returns a schedule's note, and the job that caused its last run to be skipped or to
+// wait.
+func listNote(s *apiv1.ScheduleStatus) string {
+	note, h := s.GetNote(), s.GetHolding()
+	if h == nil || len(s.GetRecent()) == 0 || s.GetRecent()[0].GetOutcome() != "SKIPPED" && s.GetWaitingTickMs() == 0 {
+		return note
+	}
+	held := "blocked by job " + h.GetJob() + ", " + h.GetState()
+	if h.GetUntilMs() != 0 {
+		held += " until " + output.UTC(h.GetUntilMs())
+	}
+	if note != "" {
+		held = note + "; " + held
+	}
+	return held
+}
+
+func scheduleShowCmd(a *cli.App) *cobra.Command {
+	return onSchedule(a, "show NAME", "Show a schedule and its recent runs", func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
+		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
+		if err != nil {
+			return err
+		}
+		return a.Printer().Message(answer, func(rows *output.Rows) { showSchedule(rows, answer.GetSchedule()) })
+	})
+}
+
+func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
+	set := s.GetSchedule()
+	rows.Add("schedule", set.GetName())
+	rows.Add("workflow", s.GetWorkflow())
+	rows.Add("when", timesText(set))
+	if r := s.GetZoneRelease(); r != "" {
+		rows.Add("zone rules", r)
+	}
+	rows.Add("state", scheduleState(s), s.GetNote())
+	rows.Add("missed", policyName(set.GetMissed()))
+	rows.Add("overlap", policyName(set.GetOverlap()))
+	for _, row := range []struct {
+		name string
+		ms   int64
+	}{
+		{"start", set.GetStartMs()}, {"end", set.GetEndMs()}, {"next run", s.GetNextTickMs()}, {"fires at", s.GetNextDueMs()},
+		{"last run", s.GetLastTickMs()}, {"waiting run", s.GetWaitingTickMs()},
+	} {
+		if row.ms != 0 {
+			rows.Add(row.name, output.UTC(row.ms))
+		}
+	}
+	rows.Add("running", s.GetRunning())
+	if h := s.GetHolding(); h != nil {
+		rows.Add("blocked by", "job "+h.GetJob()+", created "+output.Duration(time.Since(time.UnixMilli(h.GetSinceMs())))+" ago, "+h.GetState())
+		rows.Add("", blockingJobText(h))
+		if s.GetSkipped() > 0 || s.GetWaitingTickMs() > 0 {
+			rows.Add("", "to unblock it, run `fanfold job cancel "+h.GetJob()+"`, or allow concurrent runs with --overlap allow")
+		}
+	}
+	rows.Add("runs", fmt.Sprintf("%d fired, %d skipped, %d missed, %d rejected", s.GetFired(), s.GetSkipped(), s.GetMissed(), s.GetRefused()))
+	if len(s.GetRecent()) == 0 {
+		return
+	}
+	rows.Add()
+	rows.Add("SCHEDULED", "DECIDED", "LATE", "OUTCOME", "JOB", "")
+	for _, t := range s.GetRecent() {
+		late := time.Duration(t.GetAtMs()-t.GetTickMs()) * time.Millisecond
+		rows.Add(output.UTC(t.GetTickMs()), output.UTC(t.GetAtMs()), late, t.GetOutcome(), t.GetJob(), t.GetReason())
+	}
+}
+
+// blockingJobText describes what the job that blocks the next runs is waiting for.
+func blockingJobText(h *apiv1.HoldingJob) string {
+	if h.GetUntilMs() == 0 {
+		return h.GetText()
+	}
+	return h.GetText() + ", " + output.Until(h.GetUntilMs(), time.Now())
+}

@@ -1,0 +1,145 @@
+package queuecmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/output"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+	"github.com/fanfold/fanfold/sdk/webhook"
+)
+
+func webhookEndpointCmd(a *cli.App) *cobra.Command {
+	return cli.Group("endpoint", "Manage outgoing webhooks: endpoints that receive job events", webhookEndpointSetCmd(a), webhookEndpointListCmd(a),
+		webhookChange(a, "pause", "Pause an endpoint; new deliveries are queued", "is paused", endpointName),
+		webhookChange(a, "resume", "Resume an endpoint that was paused, or disabled by a 410", "is active", endpointName),
+		webhookEndpointTestCmd(a),
+		webhookChange(a, "delete", "Delete an endpoint and its deliveries", "is deleted", endpointName))
+}
+
+func webhookEndpointSetCmd(a *cli.App) *cobra.Command {
+	var namespace string
+	var endpoint apiv1.WebhookEndpoint
+	var secrets []string
+	var rotate bool
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "set NAME --url URL [--event EVENT]... [--workflow NAME]...",
+		Short: "Create or update an endpoint",
+		Long: `Creates or updates a webhook endpoint. Matching events in the namespace are posted to the URL,
+signed according to Standard Webhooks, and retried for up to three days until the receiver
+returns 2xx.
+
+A new endpoint gets a generated secret, which is printed once; use --secret to supply your own.
+With --rotate, a new secret becomes the primary one, and deliveries are also signed with the
+previous secret.`,
+		Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := cli.Required(cmd, "url"); err != nil {
+				return err
+			}
+			keys, err := readSecrets(a, secrets)
+			if err != nil {
+				return err
+			}
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			made := ""
+			if len(keys) == 0 {
+				known, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: namespace})
+				if err != nil {
+					return err
+				}
+				// Generate the secret here: one from the server would be lost with a lost response.
+				if rotate || !hasEndpoint(known, args[0]) {
+					_, made = webhook.NewSecret()
+					keys = []string{made}
+				}
+			}
+			endpoint.TimeoutMs = userinput.Millis(timeout)
+			if _, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetWebhook, &apiv1.SetWebhookRequest{
+				Name: endpointName(namespace, args[0]), Endpoint: &endpoint, Secrets: keys, Rotate: rotate}); err != nil {
+				return err
+			}
+			if made == "" {
+				return a.Done(nil, "endpoint %s saved; no secret was generated", args[0])
+			}
+			fmt.Fprintln(a.Err, "signing secret for the receiver (not shown again):")
+			return a.Printer().Value(map[string]string{"secret": made}, func(rows *output.Rows) { rows.Add(made) })
+		},
+	}
+	cli.NamespaceFlag(cmd, &namespace)
+	flags := cmd.Flags()
+	flags.StringVar(&endpoint.Url, "url", "", "URL to post events to (required)")
+	flags.StringSliceVar(&endpoint.Events, "event", nil, "event types: job.success, job.failure, job.canceled, task.dead (default: all)")
+	flags.StringSliceVar(&endpoint.Workflows, "workflow", nil, "only events of these workflows (default: all)")
+	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
+	flags.BoolVar(&rotate, "rotate", false, "generate a new secret, and keep the current one as the secondary")
+	userinput.CountVar(flags, &endpoint.Parallel, "parallel", 0, "to stop deliveries, use `fanfold webhook endpoint pause`", "maximum concurrent deliveries (default 4, at most 64)")
+	userinput.PositiveDurationVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s", "timeout of each delivery attempt (default 15s, at most 1m)")
+	return cmd
+}
+
+func hasEndpoint(known *apiv1.ListWebhooksResponse, name string) bool {
+	for _, p := range known.GetEndpoints() {
+		if p.GetName() == name {
+			return true
+		}
+	}
+	return false
+}
+
+func webhookEndpointListCmd(a *cli.App) *cobra.Command {
+	return webhookList(a, "endpoints", func(answer *apiv1.ListWebhooksResponse) {
+		answer.Sources = nil
+		noteEndpoints(a, answer.GetEndpoints())
+	}, func(rows *output.Rows, answer *apiv1.ListWebhooksResponse) {
+		rows.Add("ENDPOINT", "STATE", "URL", "EVENTS", "WORKFLOWS", "PENDING", "DELIVERED", "FAILED", "LAST")
+		for _, p := range answer.GetEndpoints() {
+			e := p.GetEndpoint()
+			rows.Add(p.GetName(), webhookState(p.GetPaused(), p.GetDisabled()), e.GetUrl(), cli.JoinOrAll(e.GetEvents()), cli.JoinOrAll(e.GetWorkflows()),
+				p.GetPending(), p.GetDelivered(), p.GetFailed(), lastAttemptText(p.GetLastStatus(), p.GetLastError()))
+		}
+	})
+}
+
+// noteEndpoints warns on standard error about endpoints that miss events.
+func noteEndpoints(a *cli.App, endpoints []*apiv1.WebhookEndpointStatus) {
+	for _, p := range endpoints {
+		switch {
+		case p.GetDisabled() != "":
+			fmt.Fprintf(a.Err, "note: %s is disabled: %s; enable it with `fanfold webhook endpoint resume %s`\n", p.GetName(), p.GetDisabled(), p.GetName())
+		case p.GetDropped() > 0:
+			fmt.Fprintf(a.Err, "note: %d events for %s were dropped because too many deliveries were pending\n", p.GetDropped(), p.GetName())
+		}
+	}
+}
+
+func webhookEndpointTestCmd(a *cli.App) *cobra.Command {
+	var namespace string
+	cmd := &cobra.Command{
+		Use: "test NAME", Short: "Send a webhook.test event and print the delivery ID", Args: cli.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			client, err := a.Client()
+			if err != nil {
+				return err
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ChangeWebhook,
+				&apiv1.ChangeWebhookRequest{Name: endpointName(namespace, args[0]), Change: "test"})
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetDelivery()) })
+		},
+	}
+	cli.NamespaceFlag(cmd, &namespace)
+	return cmd
+}

@@ -1,0 +1,97 @@
+package runcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/cluster/offers"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/filemap"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
+	"github.com/fanfold/fanfold/sdk"
+	"github.com/fanfold/fanfold/sdk/api/v1"
+	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
+)
+
+// connectFunc returns a client, and a function that closes it. dir holds the data of an embedded
+// node.
+type connectFunc = func(ctx context.Context, dir string) (*sdk.Client, func() error, error)
+
+// selectCluster returns the address of the cluster that runs a map or a map-reduce, and a function
+// that connects to it. If none is configured, the address is empty and the function starts a node.
+func selectCluster(a *cli.App, config sdk.ClientConfig) (address string, connect connectFunc) {
+	if a.Target.Configured {
+		return a.Address, connectTo(config)
+	}
+	return "", func(ctx context.Context, dir string) (*sdk.Client, func() error, error) {
+		return startEmbeddedNode(ctx, a, dir)
+	}
+}
+
+// connectTo returns a function that connects to an existing cluster.
+func connectTo(config sdk.ClientConfig) connectFunc {
+	return func(context.Context, string) (*sdk.Client, func() error, error) {
+		client, err := sdk.NewClient(config)
+		if err != nil {
+			return nil, nil, err
+		}
+		return client, client.Close, nil
+	}
+}
+
+// startEmbeddedNode runs a node in this process, with its data in dir. It returns a client of the
+// node, and a function that stops both.
+func startEmbeddedNode(ctx context.Context, a *cli.App, dir string) (*sdk.Client, func() error, error) {
+	ports, err := child.Ports(2)
+	if err != nil {
+		return nil, nil, err
+	}
+	logger, err := cli.NewLogger(a.Err, "error")
+	if err != nil {
+		return nil, nil, err
+	}
+	node, err := cluster.Open(cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger, Version: a.Version})
+	if errors.Is(err, cluster.ErrInUse) {
+		return nil, nil, exit.With(exit.Conflict, "wait for it to finish", errors.New("the same command line is already running"))
+	}
+	if err != nil {
+		return nil, nil, cli.NodeError(err)
+	}
+	working, stop := context.WithCancel(context.WithoutCancel(ctx))
+	ended := make(chan error, 1)
+	go func() { ended <- errors.Join(node.Run(working), node.Close()) }()
+	client, err := sdk.NewClient(sdk.ClientConfig{Addresses: ports[:1]})
+	if err != nil {
+		stop()
+		return nil, nil, errors.Join(err, <-ended)
+	}
+	return client, func() error {
+		err := client.Close()
+		stop()
+		return errors.Join(err, cli.NodeError(<-ended))
+	}, nil
+}
+
+// checkCommandWorkers requires a cluster for --remote, and prints note if no connected worker runs
+// task, because the job would wait for one.
+func checkCommandWorkers(ctx context.Context, a *cli.App, task, note string) error {
+	if !a.Target.Configured {
+		return exit.Usagef("--remote requires a cluster with workers: select it with --address, --context or FANFOLD_ADDR")
+	}
+	client, err := a.Client()
+	if err != nil {
+		return err
+	}
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{})
+	if err != nil {
+		return err
+	}
+	if need := (offers.Need{Task: task, Queue: filemap.CommandQueue}); need.Missing(answer.GetWorkers()) != "" {
+		fmt.Fprintln(a.Err, "note:", note)
+	}
+	return nil
+}

@@ -1,0 +1,138 @@
+package runcmd
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fanfold/fanfold/cluster"
+	"github.com/fanfold/fanfold/cluster/api"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/apiclient"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/cli"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/exit"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
+	"github.com/fanfold/fanfold/cmd/fanfold/internal/userinput"
+	"github.com/fanfold/fanfold/jepsen-lite/child"
+)
+
+func serverCmd(a *cli.App) *cobra.Command {
+	config := cluster.Config{Version: a.Version}
+	var peers []string
+	var join, level, logStore, memory string
+	var withParent bool
+	var allow, names []string
+	var signIn signInFlags
+	cmd := &cobra.Command{
+		Use:   "server --id ID --data DIR [--api ADDR] [--raft ADDR] [--peers ID=RAFT/API,... | --join API,...]",
+		Short: "Run a cluster node",
+		Long: "Runs a node until SIGTERM or SIGINT. With --peers, the listed nodes, including this one,\n" +
+			"bootstrap a cluster together; give all of them the same list. With --join, the node joins a\n" +
+			"running cluster. With neither, it bootstraps a single-node cluster. These flags matter only on\n" +
+			"the first start; after that, membership is read from the data directory.\n\n" +
+			"Every flag can also be set in a file (--config) or an environment variable. `fanfold config\n" +
+			"print` shows the effective configuration.",
+		Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if _, err := resolveSettings(cmd.Flags(), names); err != nil {
+				return err
+			}
+			if err := cli.Required(cmd, "id", "data"); err != nil {
+				return err
+			}
+			initial, err := cli.ParsePeers(peers)
+			if err != nil {
+				return err
+			}
+			config.Peers = initial
+			if config.StateCheckInterval == 0 {
+				config.StateCheckInterval = -1
+			}
+			for _, address := range apiclient.Addresses(join) {
+				config.Join = append(config.Join, strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://"), "/"))
+			}
+			if config.OpenLogs, err = cluster.LogsIn(logStore); err != nil {
+				return exit.Usagef("invalid --log-store %q: use wal or bolt", logStore)
+			}
+			for _, text := range allow {
+				network, err := netip.ParsePrefix(text)
+				if err != nil {
+					return exit.Usagef("invalid --webhook-allow %q: expected a network, such as 10.1.0.0/16", text)
+				}
+				config.WebhookAllow = append(config.WebhookAllow, network)
+			}
+			logger, err := cli.NewLogger(a.Err, level)
+			if err != nil {
+				return err
+			}
+			if config.People, err = signIn.config(); err != nil {
+				return err
+			}
+			logRules(logger, config.People)
+			config.Logger, config.Token = logger, os.Getenv(cli.TokenVariable)
+			if config.MemoryBytes, err = nodeproc.MemoryLimit(memory); err != nil {
+				return err
+			}
+			nodeproc.TuneMemory(config.MemoryBytes, logger)
+			ctx := cmd.Context()
+			if withParent {
+				var cancel context.CancelFunc
+				ctx, cancel = child.WithParent(ctx)
+				defer cancel()
+			}
+			return runNode(ctx, config, nil)
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&config.NodeID, "id", "", "permanent ID of this node (required)")
+	flags.StringVar(&config.DataDir, "data", "", "data directory (required)")
+	flags.StringVar(&config.APIAddress, "api", cluster.DefaultAPIAddress, "API listen address")
+	flags.StringVar(&config.RaftAddress, "raft", cluster.DefaultRaftAddress, "Raft listen address, for traffic between nodes")
+	flags.StringVar(&config.APIAdvertise, "api-advertise", "", "API address to advertise to clients and nodes (default: --api)")
+	flags.StringVar(&config.RaftAdvertise, "raft-advertise", "", "Raft address to advertise to other nodes (default: --raft)")
+	flags.StringSliceVar(&peers, "peers", nil, "initial members of a new cluster, as ID=RAFT/API")
+	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", false, "bootstrap only when every node in --peers responds and has no data (recommended)")
+	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
+	userinput.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480", "number of log entries to keep for lagging followers (default 20480)")
+	userinput.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "omit the flag for the default of 8192", "number of log entries between state flushes (default 8192)")
+	userinput.DurationVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
+	flags.StringVar(&logStore, "log-store", "wal", "Raft log store for a new node: wal or bolt; an existing node keeps its store")
+	userinput.CountVar(flags, &config.CacheBytes, "cache", 0, "omit the flag to let the store choose", "block cache size in bytes (default: chosen by the store)")
+	flags.StringVar(&memory, "memory", "", "memory to stay within, such as 512MiB, or none (default: the cgroup's limit)")
+	flags.StringSliceVar(&allow, "webhook-allow", nil, "private networks that webhooks may be delivered to, in CIDR notation")
+	flags.StringVar(&config.Certificates, "tls", "", "directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
+	flags.BoolVar(&config.AnyClient, "any-client", false, "accept clients without a certificate, with --tls")
+	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false, "disable token authentication, to recover when all admin tokens are lost")
+	signIn.add(flags)
+	flags.BoolVar(&config.NoAudit, "no-audit", false, "disable the audit log (set on all nodes)")
+	userinput.DurationVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace, "how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
+	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "disable throttling of namespaces that flood the cluster (set on all nodes)")
+	flags.BoolVar(&config.StrictThrottling, "strict-throttling", false, "protect quiet namespaces' latency at any cost to a noisy one (set on all nodes)")
+	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
+	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
+	_ = flags.MarkHidden(child.ParentFlag)
+	flags.String(configFlag, "", "YAML configuration file, keyed by flag name (or FANFOLD_CONFIG); variables such "+
+		"as FANFOLD_CONFIG_ID set single flags")
+	names = settingNames(flags)
+	return cmd
+}
+
+// runNode runs a node in this process until ctx ends. opened, if not nil, is called once the node
+// has bound its addresses and opened its data directory.
+func runNode(ctx context.Context, config cluster.Config, opened func()) error {
+	config.OpenFiles, _ = nodeproc.OpenFilesLimit()
+	node, err := cluster.Open(config)
+	if err != nil {
+		return cli.NodeError(err)
+	}
+	if opened != nil {
+		opened()
+	}
+	running, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go nodeproc.Supervise(running, func() { node.Status() })
+	return cli.NodeError(errors.Join(node.Run(ctx), node.Close()))
+}

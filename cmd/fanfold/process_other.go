@@ -1,8 +1,0 @@
-//go:build !linux
-
-package main
-
-// Reexec does nothing on this system.
-func startOver() {}
-
-func largePages() {}
