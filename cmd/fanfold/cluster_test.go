@@ -32,7 +32,8 @@ func TestClusterStatus_PrintsEveryCounter(t *testing.T) {
 	for i := range fields.Len() {
 		c.ProtoReflect().Set(fields.Get(i), protoreflect.ValueOfUint64(uint64(1000+i)))
 	}
-	words := strings.Fields(printed(t, func(rows *output.Rows) { clustercmd.StatusTable(rows, &apiv1.ClusterStatusResponse{Counters: c}) }))
+	words := strings.Fields(printed(t,
+		func(rows *output.Rows) { clustercmd.StatusTable(rows, &apiv1.ClusterStatusResponse{Counters: c}) }))
 	for i := range fields.Len() {
 		n := fmt.Sprint(1000 + i)
 		if all := len(words) - len(slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == n })); all != 1 {

@@ -12,7 +12,8 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzReadSettings: a file of settings is refused by its name, or gives each key once, with a value and its line.
+// FuzzReadSettings: a file of settings is refused by its name, or gives each key once, with a value
+// and its line.
 func FuzzReadSettings(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "fanfold.yaml")
 	fuzz.Batch{Mutations: 1000, Seeds: fuzz.Texts(
@@ -29,7 +30,8 @@ func FuzzReadSettings(f *testing.F) {
 		_ = yaml.Unmarshal(content, &lists)
 		seen := map[string]bool{}
 		for _, s := range all {
-			missing := slices.ContainsFunc(lists[s.Name], func(item string) bool { return !strings.Contains(s.Value, item) })
+			missing := slices.ContainsFunc(lists[s.Name],
+				func(item string) bool { return !strings.Contains(s.Value, item) })
 			if seen[s.Name] || s.Value == "" || missing || !strings.HasPrefix(s.From, path+":") {
 				t.Fatalf("%+v; the library reads %q", all, lists)
 			}

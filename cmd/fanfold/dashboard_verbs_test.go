@@ -7,26 +7,36 @@ import (
 	"testing"
 )
 
-// controls says where the dashboard has what a command does: the button's action, or the page that shows it.
+// controls says where the dashboard has what a command does: the button's action, or the page that
+// shows it.
 var controls = map[string]string{
-	"job attempts": "page task", "job cancel": "job.cancel", "job list": "page jobs", "job logs": "page task", "job purge": "job.delete", "job result": "page job",
+	"job attempts": "page task", "job cancel": "job.cancel", "job list": "page jobs", "job logs": "page task",
+	"job purge": "job.delete", "job result": "page job",
 	"job bind": "job.bind", "job change": "job.change", "job fork": "job.fork", "job view": "page job",
 	"job hold": "job.hold", "job pause": "job.pause", "job resume": "job.resume", "job set": "map.set",
-	"job retry": "job.retry", "job retry-now": "job.now", "job saved": "page task", "job show": "page job", "job start": "job.start", "job tasks": "page job", "job watch": "page job",
-	"queue drain": "queue.drain", "queue list": "page queues", "queue pause": "queue.pause", "queue purge": "queue.purge", "queue resume": "queue.resume",
+	"job retry": "job.retry", "job retry-now": "job.now", "job saved": "page task", "job show": "page job",
+	"job start": "job.start", "job tasks": "page job", "job watch": "page job",
+	"queue drain": "queue.drain", "queue list": "page queues", "queue pause": "queue.pause",
+	"queue purge": "queue.purge", "queue resume": "queue.resume",
 	"queue set": "queue.set", "queue show": "page queue", "queue undrain": "queue.undrain",
 	"worker list":       "page workers",
-	"schedule backfill": "schedule.backfill", "schedule delete": "schedule.delete", "schedule list": "page schedules", "schedule pause": "schedule.pause",
-	"schedule preview": "page schedule", "schedule resume": "schedule.resume", "schedule set": "schedule.set", "schedule show": "page schedule", "schedule trigger": "schedule.trigger",
-	"dead discard": "dead.discard", "dead groups": "page dead", "dead list": "page deadjobs", "dead redrives": "page dead", "dead retry": "dead.retry", "dead stop": "dead.stop",
+	"schedule backfill": "schedule.backfill", "schedule delete": "schedule.delete", "schedule list": "page schedules",
+	"schedule pause":   "schedule.pause",
+	"schedule preview": "page schedule", "schedule resume": "schedule.resume", "schedule set": "schedule.set",
+	"schedule show": "page schedule", "schedule trigger": "schedule.trigger",
+	"dead discard": "dead.discard", "dead groups": "page dead", "dead list": "page deadjobs",
+	"dead redrives": "page dead", "dead retry": "dead.retry", "dead stop": "dead.stop",
 	"limit delete": "limit.delete", "limit list": "page limits", "limit set": "limit.set",
-	"batch cancel": "batch.cancel", "batch close": "batch.close", "batch create": "batch.create", "batch jobs": "page batch", "batch list": "page batches",
-	"namespace delete": "namespace.delete", "namespace list": "page namespaces", "namespace set": "namespace.set", "namespace show": "page namespaces",
-	"signal link": "link.create", "signal send": "job.signal",
+	"batch cancel": "batch.cancel", "batch close": "batch.close", "batch create": "batch.create",
+	"batch jobs": "page batch", "batch list": "page batches",
+	"namespace delete": "namespace.delete", "namespace list": "page namespaces", "namespace set": "namespace.set",
+	"namespace show": "page namespaces",
+	"signal link":    "link.create", "signal send": "job.signal",
 	"batch purge": "batch.delete", "batch reopen": "batch.reopen", "batch show": "page batch",
 }
 
-// What the command line does to a job, a queue, a worker, a schedule, a dead job, a limit, a batch or a namespace, the dashboard does too.
+// What the command line does to a job, a queue, a worker, a schedule, a dead job, a limit, a batch
+// or a namespace, the dashboard does too.
 func TestDashboard_HasAControlForEachVerb(t *testing.T) {
 	var pages strings.Builder
 	files, err := filepath.Glob("../../cluster/dashboard/pages/*.html")

@@ -15,7 +15,8 @@ func deployFiles(t *testing.T) (dir string, run func(args ...string) (string, er
 		out, err := exec.CommandContext(t.Context(), "fanfold", args...).CombinedOutput()
 		return strings.TrimSpace(string(out)), err
 	}
-	if out, err := run("tls", "init", dir+"/tls", "fanfold-0=127.0.0.1", "fanfold-1=127.0.0.1", "fanfold-2=127.0.0.1", "n1=127.0.0.1", "--client", "backup"); err != nil {
+	if out, err := run("tls", "init", dir+"/tls", "fanfold-0=127.0.0.1", "fanfold-1=127.0.0.1", "fanfold-2=127.0.0.1",
+		"n1=127.0.0.1", "--client", "backup"); err != nil {
 		t.Fatal(out, err)
 	}
 	if err := os.WriteFile(dir+"/backup.key", []byte("correct horse battery staple"), 0o600); err != nil {
@@ -42,16 +43,20 @@ func TestDeploy_KubernetesBacksUpAndRestoresWithTLS(t *testing.T) {
 	old := newDeployment(t)
 	dir, run := deployFiles(t)
 	volume, bucket := t.TempDir(), dir+"/bucket/"
-	mounts := strings.NewReplacer("/tls/", dir+"/tls/", "/key/", dir+"/", "$(DESTINATION)", bucket, "/data/", volume+"/", "fanfold-api:", "fanfold-1.fanfold:")
+	mounts := strings.NewReplacer("/tls/", dir+"/tls/", "/key/", dir+"/", "$(DESTINATION)", bucket, "/data/",
+		volume+"/", "fanfold-api:", "fanfold-1.fanfold:")
 	value := func(file, pattern string) string { return mounts.Replace(deployValue(t, file, pattern)) }
 	client := value("kubernetes-tls.yaml", `FANFOLD_TLS, value: (\S+)\}`)
 	start := func(d *deployment, pod, data string) {
-		args := append([]string{"server"}, strings.Fields(strings.ReplaceAll(deployValue(t, "kubernetes.yaml", `(?s)args:\n(.*?)\n +env:`), "- --", "--"))...)
+		args := append([]string{"server"},
+			strings.Fields(strings.ReplaceAll(deployValue(t, "kubernetes.yaml", `(?s)args:\n(.*?)\n +env:`),
+				"- --", "--"))...)
 		for i := range args {
 			args[i] = strings.NewReplacer("$(POD)", pod, "/data/", data+"/").Replace(args[i])
 		}
 		d.start(pod+".fanfold", data, args, map[string]string{
-			"FANFOLD_CONFIG_TLS": strings.ReplaceAll(value("kubernetes-tls.yaml", `FANFOLD_CONFIG_TLS, value: (\S+)\}`), "$(POD)", pod)})
+			"FANFOLD_CONFIG_TLS": strings.ReplaceAll(value("kubernetes-tls.yaml", `FANFOLD_CONFIG_TLS, value: (\S+)\}`),
+				"$(POD)", pod)})
 	}
 	succeeds := func(d *deployment, args ...string) (out string) {
 		d.await(strings.Join(args, " "), func() bool {
@@ -66,7 +71,8 @@ func TestDeploy_KubernetesBacksUpAndRestoresWithTLS(t *testing.T) {
 	}
 	const job = "01MAR6Y3A2DDQHXEYMZ40F4JCB"
 	succeeds(old, "submit", "--task", "t", "--id", job)
-	old.backsUp(bucket, strings.Split(old.local(value("kubernetes-backup.yaml", `args: \[(.*)\]`)), ", "), "FANFOLD_TLS="+client)
+	old.backsUp(bucket,
+		strings.Split(old.local(value("kubernetes-backup.yaml", `args: \[(.*)\]`)), ", "), "FANFOLD_TLS="+client)
 
 	if out, err := run(strings.Split(value("kubernetes-restore.yaml", `args: \[(.*)\]`), ", ")...); err != nil {
 		t.Fatal(out, err)
@@ -79,20 +85,24 @@ func TestDeploy_KubernetesBacksUpAndRestoresWithTLS(t *testing.T) {
 		return strings.Contains(succeeds(restored, "cluster", "status"), "waiting for fanfold-0\n")
 	})
 	start(restored, "fanfold-0", volume)
-	restored.await("three voters", func() bool { return strings.Count(succeeds(restored, "cluster", "status"), " follower ") == 2 })
+	restored.await("three voters",
+		func() bool { return strings.Count(succeeds(restored, "cluster", "status"), " follower ") == 2 })
 	succeeds(restored, "job", "show", job)
 }
 
 func TestDeploy_TheBackupUnitBacksUp(t *testing.T) {
 	d := newDeployment(t)
 	dir, _ := deployFiles(t)
-	d.start("127.0.0.1", "/data", []string{"server", "--id", "n1", "--data", "/data", "--api", "127.0.0.1:7400", "--raft", "127.0.0.1:7401"}, nil)
+	d.start("127.0.0.1", "/data", []string{"server", "--id", "n1", "--data", "/data", "--api", "127.0.0.1:7400",
+		"--raft", "127.0.0.1:7401"}, nil)
 	d.serves(1, "127.0.0.1:7400", "/readyz")
 	state := "/var/lib/" + deployValue(t, "fanfold-backup.service", `\nStateDirectory=(.*)`)
 	variables := map[string]string{
-		"DESTINATION":           strings.Replace(deployValue(t, "fanfold-backup.service", `\nEnvironment=DESTINATION=(.*)`), state, dir+"/state", 1),
+		"DESTINATION": strings.Replace(deployValue(t, "fanfold-backup.service",
+			`\nEnvironment=DESTINATION=(.*)`), state, dir+"/state", 1),
 		"CREDENTIALS_DIRECTORY": dir,
 	}
-	command := os.Expand(deployValue(t, "fanfold-backup.service", `\nExecStart=\S+ (.*)`), func(name string) string { return variables[name] })
+	command := os.Expand(deployValue(t, "fanfold-backup.service", `\nExecStart=\S+ (.*)`),
+		func(name string) string { return variables[name] })
 	d.backsUp(dir+"/state/", strings.Fields(command), "FANFOLD_ADDR="+d.local("127.0.0.1:7400"))
 }

@@ -19,7 +19,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
-// The tests here start nodes with the arguments and variables of the files in docs/deploy. Only addresses and the data directory are others.
+// The tests here start nodes with the arguments and variables of the files in docs/deploy. Only
+// addresses and the data directory are others.
 
 func TestDeploy_ComposeMakesACluster(t *testing.T) {
 	var file struct {

@@ -18,7 +18,8 @@ const (
 	errorsPage = "../../docs/errors.md"
 )
 
-// TestDocs_ExitCodesAreThoseOfTheProgram keeps the table of the page equal to the one in the program.
+// TestDocs_ExitCodesAreThoseOfTheProgram keeps the table of the page equal to the one in the
+// program.
 func TestDocs_ExitCodesAreThoseOfTheProgram(t *testing.T) {
 	page, err := os.ReadFile(errorsPage)
 	if err != nil {
@@ -36,8 +37,8 @@ func TestDocs_ExitCodesAreThoseOfTheProgram(t *testing.T) {
 // refusalRow is a row of the table of refusals: the codes, the SDK's error, the exit code.
 var refusalRow = regexp.MustCompile("(?m)^\\| ([A-Z_, ]+)(?::[^|]*)? \\| (`Err\\w+`|none) \\| (\\d+) \\|$")
 
-// TestDocs_RefusalsHaveTheExitCodesOfThePage keeps the table of refusals equal to what the command does, and
-// finds codes of the state machine that it forgets.
+// TestDocs_RefusalsHaveTheExitCodesOfThePage keeps the table of refusals equal to what the command
+// does, and finds codes of the state machine that it forgets.
 func TestDocs_RefusalsHaveTheExitCodesOfThePage(t *testing.T) {
 	page, err := os.ReadFile(errorsPage)
 	if err != nil {
@@ -72,7 +73,8 @@ var (
 	namedFlag    = regexp.MustCompile(`(?:^|[ \[(])--([a-z][a-z-]+)`)
 )
 
-// TestDocs_CommandsAndFlagsExist goes through all that the pages tell people to type, also what no test can run in a moment.
+// TestDocs_CommandsAndFlagsExist goes through all that the pages tell people to type, also what no
+// test can run in a moment.
 func TestDocs_CommandsAndFlagsExist(t *testing.T) {
 	var pages []string
 	for _, pattern := range []string{"../../README.md", "../../docs/*.md", "../../docs/*/*.md", "../../jepsen-lite/README.md"} {
@@ -102,7 +104,8 @@ func TestDocs_CommandsAndFlagsExist(t *testing.T) {
 				for _, flag := range namedFlag.FindAllStringSubmatch(own, -1) {
 					flags++
 					if command.Flags().Lookup(flag[1]) == nil && command.InheritedFlags().Lookup(flag[1]) == nil && flag[1] != "help" {
-						t.Errorf("%s: %s has no flag --%s: %s", page, command.CommandPath(), flag[1], strings.TrimSpace(line))
+						t.Errorf("%s: %s has no flag --%s: %s", page, command.CommandPath(), flag[1],
+							strings.TrimSpace(line))
 					}
 				}
 			}

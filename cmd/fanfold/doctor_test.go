@@ -18,10 +18,16 @@ func TestDoctor_ComparesDiskUseWithStoredJobs(t *testing.T) {
 	}{
 		{"no response", nil, ""},
 		{"an older binary", &apiv1.ClusterStatusResponse{}, ""},
-		{"within the limit", &apiv1.ClusterStatusResponse{Disk: &apiv1.NodeDisk{StateBytes: 812 << 20, KeptBytes: 100 << 20}}, clustercmd.Pass},
-		{"above it", &apiv1.ClusterStatusResponse{Disk: &apiv1.NodeDisk{StateBytes: 813 << 20, KeptBytes: 100 << 20}}, clustercmd.Warn},
+		{"within the limit", &apiv1.ClusterStatusResponse{
+			Disk: &apiv1.NodeDisk{StateBytes: 812 << 20, KeptBytes: 100 << 20},
+		}, clustercmd.Pass},
+		{"above it", &apiv1.ClusterStatusResponse{
+			Disk: &apiv1.NodeDisk{StateBytes: 813 << 20, KeptBytes: 100 << 20},
+		}, clustercmd.Warn},
 		{"one full disk", &apiv1.ClusterStatusResponse{DiskFull: true, Disk: &apiv1.NodeDisk{}}, clustercmd.Warn},
-		{"rejected jobs", &apiv1.ClusterStatusResponse{DiskFull: true, Disk: &apiv1.NodeDisk{Rejecting: "low on disk space"}}, clustercmd.Warn + clustercmd.Fail},
+		{"rejected jobs",
+			&apiv1.ClusterStatusResponse{DiskFull: true, Disk: &apiv1.NodeDisk{Rejecting: "low on disk space"}},
+			clustercmd.Warn + clustercmd.Fail},
 	} {
 		got := ""
 		for _, f := range append(clustercmd.CheckNodeDisk(c.status), clustercmd.CheckIntake(c.status)...) {
@@ -44,7 +50,8 @@ func TestDoctor_ReportsRecentIncidents(t *testing.T) {
 			{Index: 7, AtMs: ago(time.Hour), Action: "quarantined", Operation: "CompleteTask", Subject: "job A"},
 			{Index: 9, AtMs: ago(0), Action: "rejected", Operation: "SetQueue"},
 		},
-		ReleasedTasks: []*apiv1.ReleasedTask{{Job: "OLD", Step: "s", AtMs: ago(time.Hour)}, {Job: "B", Step: "s", AtMs: ago(time.Second)}},
+		ReleasedTasks: []*apiv1.ReleasedTask{{Job: "OLD", Step: "s", AtMs: ago(time.Hour)},
+			{Job: "B", Step: "s", AtMs: ago(time.Second)}},
 	}) {
 		got = append(got, f.Result+": "+f.Says)
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// TestFlags_ASpanOfTimeHasOneSpelling: 1d and 2w are understood wherever 24h is. The chaos command has the flags of its own program.
+// TestFlags_ASpanOfTimeHasOneSpelling: 1d and 2w are understood wherever 24h is. The chaos command
+// has the flags of its own program.
 func TestFlags_ASpanOfTimeHasOneSpelling(t *testing.T) {
 	spans := 0
 	var check func(*cobra.Command)

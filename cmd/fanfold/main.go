@@ -69,7 +69,8 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 // reference.
 func newRoot(in io.Reader, out, errOut io.Writer) *cobra.Command {
 	a := cli.New(buildVersion(), in, out, errOut)
-	root := cli.Group("fanfold", "Fanfold is a durable workflow engine and task queue in one binary", versionCmd(a), exitCodesCmd(a))
+	root := cli.Group("fanfold", "Fanfold is a durable workflow engine and task queue in one binary",
+		versionCmd(a), exitCodesCmd(a))
 	addSection(root, "Run", runcmd.Commands(a))
 	addSection(root, "Jobs", jobcmd.Commands(a))
 	addSection(root, "Queues and schedules", queuecmd.Commands(a))
@@ -85,7 +86,9 @@ func newRoot(in io.Reader, out, errOut io.Writer) *cobra.Command {
 
 func exitCodesCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "exit-codes", Short: "List the exit codes", Args: cli.Args(cobra.NoArgs),
+		Use:   "exit-codes",
+		Short: "List the exit codes",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			return a.Printer().Value(exit.Codes, func(rows *output.Rows) {
 				for _, code := range exit.Codes {

@@ -40,7 +40,8 @@ func TestMap_GivesTheOutputOfGNUParallel(t *testing.T) {
 	run := func(command, usage string) (string, error) {
 		home := t.TempDir()
 		cmd := exec.Command("bash", "-c", "parallel() { command "+command+` -k "$@"; }`+"\n"+usage)
-		cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+home, "XDG_CACHE_HOME="+home, "XDG_CONFIG_HOME="+home, "FANFOLD_ADDR=", "FANFOLD_CONTEXT=")
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+home, "XDG_CACHE_HOME="+home, "XDG_CONFIG_HOME="+home,
+			"FANFOLD_ADDR=", "FANFOLD_CONTEXT=")
 		out, err := cmd.Output()
 		return string(out), err
 	}
@@ -101,7 +102,9 @@ func TestMap_GivesTheOutputOfGNUParallel(t *testing.T) {
 }
 
 func TestParseJobs(t *testing.T) {
-	for text, want := range map[string]int{"3": 3, "50%": 4, "1%": 1, "200%": 16, "+2": 10, "-1": 7, "-9": 1, "0": 0, "0%": 0, "-5%": 0, "many": 0, "10001": 0} {
+	for text, want := range map[string]int{
+		"3": 3, "50%": 4, "1%": 1, "200%": 16, "+2": 10, "-1": 7, "-9": 1, "0": 0, "0%": 0, "-5%": 0, "many": 0, "10001": 0,
+	} {
 		if got, err := runcmd.ParseJobs(text, 8, false); got != want || (err != nil) != (want == 0) {
 			t.Errorf("-j %s with 8 CPUs: %d, %v; want %d", text, got, err, want)
 		}

@@ -14,7 +14,8 @@ func TestMemoryLimit_ANodeStaysBelowIt(t *testing.T) {
 		t.Skip("starts processes, and reads /proc")
 	}
 	t.Parallel()
-	cmd := exec.CommandContext(t.Context(), "fanfold", "bench", "drain", "--tasks", "15000", "--payload", "16000", "--data", t.TempDir())
+	cmd := exec.CommandContext(t.Context(), "fanfold", "bench", "drain", "--tasks", "15000", "--payload",
+		"16000", "--data", t.TempDir())
 	cmd.Env = append(cmd.Environ(), "FANFOLD_CONFIG_MEMORY=256MiB", "GOGC=", "GOMEMLIMIT=")
 	out, err := cmd.CombinedOutput()
 	peak := regexp.MustCompile(`(\d+) MiB`).FindSubmatch(out)

@@ -17,11 +17,13 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
-// TestPages runs every command of the pages against a node, page by page and in their order, and compares what a transcript
-// shows. testdata/pages has what a page takes for granted, such as a job that has failed.
+// TestPages runs every command of the pages against a node, page by page and in their order, and
+// compares what a transcript shows. testdata/pages has what a page takes for granted, such as a job
+// that has failed.
 //
-// A command is an indented line that begins with fanfold; behind two blanks, or a #, is what the page says of it. In a transcript it
-// begins with $, and what it prints follows. ID, BATCH, REDRIVE and DELIVERY stand for what was printed before.
+// A command is an indented line that begins with fanfold; behind two blanks, or a #, is what the
+// page says of it. In a transcript it begins with $, and what it prints follows. ID, BATCH, REDRIVE
+// and DELIVERY stand for what was printed before.
 func TestPages(t *testing.T) {
 	var pages []string
 	for _, section := range []string{".", "guides", "reference", "internals"} {
@@ -149,7 +151,8 @@ func scriptCommand(command string) string {
 	return b.String()
 }
 
-// pattern is a line of a transcript as an expression: ids, secrets, numbers and the width of columns differ from run to run.
+// pattern is a line of a transcript as an expression: ids, secrets, numbers and the width of
+// columns differ from run to run.
 func pattern(line string) string {
 	var b strings.Builder
 	last := 0
@@ -199,7 +202,8 @@ func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// peers N: finds free ports for the nodes n1 to nN, as $RAFT1, $API1 and so on, $PEERS and $FANFOLD_ADDR.
+// peers N: finds free ports for the nodes n1 to nN, as $RAFT1, $API1 and so on, $PEERS and
+// $FANFOLD_ADDR.
 func scriptPeers(ts *testscript.TestScript, _ bool, args []string) {
 	n := mustInt(ts, args[0])
 	ports, err := child.Ports(2 * n)
@@ -214,8 +218,9 @@ func scriptPeers(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Setenv("FANFOLD_ADDR", strings.Join(ports[:n], ","))
 }
 
-// servers PEERS COMMAND...: starts each of the peers as the command starts the first one, on free ports of this machine, with data
-// in $WORK, and waits until the first one reaches all. $FANFOLD_ALL has their addresses.
+// servers PEERS COMMAND...: starts each of the peers as the command starts the first one, on free
+// ports of this machine, with data in $WORK, and waits until the first one reaches all.
+// $FANFOLD_ALL has their addresses.
 func scriptServers(ts *testscript.TestScript, neg bool, args []string) {
 	page := strings.Split(args[0], ",")
 	ports, err := child.Ports(2 * len(page))

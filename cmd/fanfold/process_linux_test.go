@@ -58,7 +58,8 @@ func TestStartOver(t *testing.T) {
 	}
 }
 
-// TestLargePages: most of a node's heap lies where they were asked for, and the asking took no memory.
+// TestLargePages: most of a node's heap lies where they were asked for, and the asking took no
+// memory.
 func TestLargePages(t *testing.T) {
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
 		t.Skip("this system has none")

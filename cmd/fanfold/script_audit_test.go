@@ -30,7 +30,8 @@ func scriptSpike(ts *testscript.TestScript, neg bool, args []string) {
 		return JSON.stringify({ x: box.left + (Number(tallest[1]) + 0.5) / svg.viewBox.baseVal.width * box.width, y: box.bottom - 2 });
 	})()`, args[0]), func(got string) bool { return json.Unmarshal([]byte(got), &at) == nil })
 	for _, kind := range []string{"mousePressed", "mouseReleased"} {
-		ts.Check(b.call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": at.X, "y": at.Y, "button": "left", "clickCount": 1}, new(any)))
+		ts.Check(b.call("Input.dispatchMouseEvent",
+			map[string]any{"type": kind, "x": at.X, "y": at.Y, "button": "left", "clickCount": 1}, new(any)))
 	}
 }
 
@@ -51,7 +52,10 @@ func scriptAudit(ts *testscript.TestScript, neg bool, args []string) {
 	}{{400, "light"}, {400, "dark"}, {1360, "dark"}, {1360, "light"}} {
 		name := fmt.Sprintf("%s-%s-%d", args[0], look.theme, look.width)
 		b.resize(ts, look.width)
-		ts.Check(b.call("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]string{"name": "prefers-color-scheme", "value": look.theme}}}, new(any)))
+		ts.Check(b.call("Emulation.setEmulatedMedia",
+			map[string]any{
+				"features": []any{map[string]string{"name": "prefers-color-scheme", "value": look.theme}},
+			}, new(any)))
 		if dir := os.Getenv("FANFOLD_SCREENSHOTS"); dir != "" {
 			var shot struct{ Data []byte }
 			ts.Check(b.call("Page.captureScreenshot", map[string]any{"captureBeyondViewport": true}, &shot))
@@ -72,7 +76,8 @@ func scriptAudit(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func (b *browser) resize(ts *testscript.TestScript, width int) {
-	ts.Check(b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 860, "deviceScaleFactor": 1, "mobile": false}, new(any)))
+	ts.Check(b.call("Emulation.setDeviceMetricsOverride",
+		map[string]any{"width": width, "height": 860, "deviceScaleFactor": 1, "mobile": false}, new(any)))
 }
 
 // follow PAGE: opens the first link to a page, whatever it says.

@@ -23,13 +23,15 @@ type browser struct {
 	calls   int
 }
 
-// scriptBrowser starts a browser for the commands below. Scripts skip themselves where there is none: [!exec:chromium] skip.
+// scriptBrowser starts a browser for the commands below. Scripts skip themselves where there is
+// none: [!exec:chromium] skip.
 func scriptBrowser(ts *testscript.TestScript, neg bool, args []string) {
 	orders, to, err := os.Pipe()
 	ts.Check(err)
 	from, answers, err := os.Pipe()
 	ts.Check(err)
-	cmd := exec.Command("chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--disable-background-networking",
+	cmd := exec.Command("chromium", "--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars",
+		"--disable-background-networking",
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--remote-debugging-pipe",
 		"--user-data-dir="+ts.MkAbs("chromium"), "about:blank")
 	cmd.ExtraFiles = []*os.File{orders, answers} // 3 and 4
@@ -122,14 +124,16 @@ func scriptOpen(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	address := "http://" + ts.Getenv("FANFOLD_ADDR") + "/ui/" + args[0]
 	ts.Check(b.call("Page.navigate", map[string]any{"url": address}, new(any)))
-	b.until(ts, "it does not open "+address, `document.readyState + " " + location.href`, func(got string) bool { return got == "complete "+address })
+	b.until(ts, "it does not open "+address, `document.readyState + " " + location.href`,
+		func(got string) bool { return got == "complete "+address })
 }
 
 // [!] sees REGEXP: waits until the page has a text, or has it no more.
 func scriptSees(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	want := regexp.MustCompile(args[0])
-	b.until(ts, fmt.Sprintf("it does not come to %q (not: %t)", args[0], neg), `document.querySelector("main").innerText`, func(got string) bool { return want.MatchString(got) != neg })
+	b.until(ts, fmt.Sprintf("it does not come to %q (not: %t)", args[0], neg),
+		`document.querySelector("main").innerText`, func(got string) bool { return want.MatchString(got) != neg })
 }
 
 // drawn: waits until the page's picture has colours.
@@ -142,8 +146,8 @@ func scriptDrawn(ts *testscript.TestScript, neg bool, args []string) {
 	})()`, func(got string) bool { return got == "drawn" })
 }
 
-// press TEXT: presses the first link or button with that text that is shown. The answer may be lost with the page: the next one knows then
-// that it was pressed.
+// press TEXT: presses the first link or button with that text that is shown. The answer may be lost
+// with the page: the next one knows then that it was pressed.
 func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	text, err := json.Marshal(args[0])
@@ -151,7 +155,8 @@ func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 	b.until(ts, "nothing says "+args[0], `(() => {
 		const press = "`+strconv.Itoa(b.calls)+`";
 		if (sessionStorage.getItem("pressed") === press) return "pressed";
-		const found = [...document.querySelectorAll("main a, main button, main summary")].find((e) => e.checkVisibility() && e.innerText.trim() === `+string(text)+`);
+		const found = [...document.querySelectorAll("main a, main button, main summary")]
+			.find((e) => e.checkVisibility() && e.innerText.trim() === `+string(text)+`);
 		if (found) {
 			sessionStorage.setItem("pressed", press);
 			found.click();
@@ -175,5 +180,6 @@ func scriptTypes(ts *testscript.TestScript, neg bool, args []string) {
 // checks NAME: clicks on the first check box with that name.
 func scriptChecks(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
-	b.until(ts, "there is no check box "+args[0], `document.getElementsByName("`+args[0]+`")[0].click()`, func(string) bool { return true })
+	b.until(ts, "there is no check box "+args[0], `document.getElementsByName("`+args[0]+`")[0].click()`,
+		func(string) bool { return true })
 }

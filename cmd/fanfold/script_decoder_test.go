@@ -10,7 +10,8 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// decoder JSON: serves a decoder for the node's pages at $DECODER; $SEALED is the document as its codec stores it.
+// decoder JSON: serves a decoder for the node's pages at $DECODER; $SEALED is the document as its
+// codec stores it.
 func scriptDecoder(ts *testscript.TestScript, neg bool, args []string) {
 	codec, err := sdk.NewAESGCM("k1", map[string][]byte{"k1": bytes.Repeat([]byte{1}, 32)})
 	ts.Check(err)

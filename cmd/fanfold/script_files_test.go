@@ -47,7 +47,8 @@ func scriptBigFile(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]), []byte(`"`+strings.Repeat("x", size)+`"`), 0o644))
 }
 
-// samehash HASHES REPLAY: every hash that a node printed is in what a replay printed, at the same index.
+// samehash HASHES REPLAY: every hash that a node printed is in what a replay printed, at the same
+// index.
 func scriptSameHash(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: samehash HASHES REPLAY")

@@ -41,12 +41,14 @@ func scriptCode(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// node [FLAG...]: starts a node with its data in $WORK/node, waits until it leads, and sets FANFOLD_ADDR.
+// node [FLAG...]: starts a node with its data in $WORK/node, waits until it leads, and sets
+// FANFOLD_ADDR.
 func scriptNode(ts *testscript.TestScript, neg bool, args []string) {
 	cluster, err := localcluster.NewCluster(ts.MkAbs("."), 1, "")
 	ts.Check(err)
 	node := cluster.Nodes[0]
-	cmd := exec.Command(fanfold(ts), "server", "--id", node.ID, "--data", ts.MkAbs("node"), "--api", node.API, "--raft", node.Raft)
+	cmd := exec.Command(fanfold(ts), "server", "--id", node.ID, "--data", ts.MkAbs("node"), "--api",
+		node.API, "--raft", node.Raft)
 	cmd.Args = append(cmd.Args, args...)
 	logs, err := os.Create(ts.MkAbs("node.log"))
 	ts.Check(err)
@@ -91,8 +93,9 @@ func scriptNode(ts *testscript.TestScript, neg bool, args []string) {
 func scriptJoin(ts *testscript.TestScript, neg bool, args []string) {
 	ports, err := child.Ports(2)
 	ts.Check(err)
-	cmd := exec.Command(fanfold(ts), append([]string{"server", "--id", args[0], "--data", ts.MkAbs(args[0]), "--api", ports[0], "--raft", ports[1],
-		"--join", ts.Getenv("FANFOLD_ADDR")}, args[1:]...)...)
+	cmd := exec.Command(fanfold(ts),
+		append([]string{"server", "--id", args[0], "--data", ts.MkAbs(args[0]), "--api", ports[0], "--raft", ports[1],
+			"--join", ts.Getenv("FANFOLD_ADDR")}, args[1:]...)...)
 	cmd.Env = append(os.Environ(), "FANFOLD_TOKEN="+ts.Getenv("FANFOLD_TOKEN"))
 	ts.Check(cmd.Start())
 	ts.Defer(func() {

@@ -20,8 +20,9 @@ var (
 	quoted       = regexp.MustCompile("`([^`]+)`")
 )
 
-// TestDocs_EveryOptionOfASubmissionHasFlagAndField goes through the functions of the SDK that make options of
-// Submit: each has a row in docs/reference/cli.md whose flags and field of the API exist.
+// TestDocs_EveryOptionOfASubmissionHasFlagAndField goes through the functions of the SDK that make
+// options of Submit: each has a row in docs/reference/cli.md whose flags and field of the API
+// exist.
 func TestDocs_EveryOptionOfASubmissionHasFlagAndField(t *testing.T) {
 	page, err := os.ReadFile(cliPage)
 	if err != nil {

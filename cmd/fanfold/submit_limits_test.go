@@ -11,11 +11,18 @@ import (
 	"github.com/fanfold/fanfold/dag"
 )
 
-// TestSubmit_LimitsThatAreGivenWin submits a graph that has limits: what a flag says replaces them, zero too.
+// TestSubmit_LimitsThatAreGivenWin submits a graph that has limits: what a flag says replaces them,
+// zero too.
 func TestSubmit_LimitsThatAreGivenWin(t *testing.T) {
 	of := func(args ...string) string {
 		b := dag.NewBuilder("g")
-		b.Output(b.Task("t", dag.Step{Task: "t", Input: dag.Input(), Options: dag.Options{TimeoutMS: 5000, QueueWaitMS: 6000, Retry: dag.Retry{FirstMS: 7000, JitterPercent: 20}}}))
+		b.Output(b.Task("t",
+			dag.Step{
+				Task: "t", Input: dag.Input(),
+				Options: dag.Options{
+					TimeoutMS: 5000, QueueWaitMS: 6000, Retry: dag.Retry{FirstMS: 7000, JitterPercent: 20},
+				},
+			}))
 		g, err := b.Build()
 		if err != nil {
 			t.Fatal(err)

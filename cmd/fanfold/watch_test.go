@@ -48,7 +48,8 @@ func TestWatch_KeepsOneConnection(t *testing.T) {
 	}
 	node.Start()
 	defer node.Close()
-	run(ctx, []string{"queue", "list", "--watch=200ms", "--address", strings.TrimPrefix(node.URL, "http://")}, nil, io.Discard, io.Discard)
+	run(ctx, []string{"queue", "list", "--watch=200ms", "--address", strings.TrimPrefix(node.URL, "http://")},
+		nil, io.Discard, io.Discard)
 	if n := connections.Load(); n != 1 {
 		t.Errorf("%d connections for 4 looks", n)
 	}

@@ -70,7 +70,8 @@ func (c *Client) unary(ctx context.Context, extra time.Duration, do func(context
 		c.Close() // other connections through a proxy may lead to the same node
 		timeouts = min(timeouts+1, len(tryTimeouts)-1)
 		if limit == extra+tryTimeouts[len(tryTimeouts)-1] {
-			return false, c.explain(ctx, connect.NewError(connect.CodeUnavailable, fmt.Errorf("%w within %v", errNoResponse, limit)))
+			return false, c.explain(ctx,
+				connect.NewError(connect.CodeUnavailable, fmt.Errorf("%w within %v", errNoResponse, limit)))
 		}
 		return true, connect.NewError(connect.CodeUnavailable, errNoResponse)
 	})
@@ -136,7 +137,9 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 // Stream reads a server stream to its end, and passes each message to take. After a transient
 // failure it calls open again, which must then request only what is missing. A message may be an
 // empty keep-alive.
-func Stream[Res any](ctx context.Context, c *Client, open func(apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[Res], error), take func(*Res) error) error {
+func Stream[Res any](
+	ctx context.Context, c *Client, open func(apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[Res], error), take func(*Res) error,
+) error {
 	silences := 0
 	return c.retry(ctx, func(address string) (progress bool, err error) {
 		stream, err := open(c.At(address))

@@ -64,7 +64,9 @@ func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)                                                                    // every proxy supports it
 	noRedirect := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse } // Nodes never redirect.
-	transport := &http.Transport{Protocols: protocols, MaxIdleConnsPerHost: 16, IdleConnTimeout: 30 * time.Second, DisableCompression: true}
+	transport := &http.Transport{
+		Protocols: protocols, MaxIdleConnsPerHost: 16, IdleConnTimeout: 30 * time.Second, DisableCompression: true,
+	}
 	if folder != nil {
 		transport.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
 			ctx, cancel := context.WithTimeout(ctx, retryTimeout)
@@ -77,7 +79,10 @@ func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 		}
 	}
 	bearer := &wire.Bearer{Token: func() string { return token }, By: transport}
-	return &Client{addresses: addresses, secure: folder != nil, http: &wire.Heeding{By: &http.Client{CheckRedirect: noRedirect, Transport: bearer}}}
+	return &Client{
+		addresses: addresses, secure: folder != nil,
+		http: &wire.Heeding{By: &http.Client{CheckRedirect: noRedirect, Transport: bearer}},
+	}
 }
 
 // First returns the URL of the first node.

@@ -31,7 +31,9 @@ type node struct {
 	upload map[uint32][]byte
 }
 
-func (n *node) ClusterStatus(context.Context, *connect.Request[apiv1.ClusterStatusRequest]) (*connect.Response[apiv1.ClusterStatusResponse], error) {
+func (n *node) ClusterStatus(
+	context.Context, *connect.Request[apiv1.ClusterStatusRequest],
+) (*connect.Response[apiv1.ClusterStatusResponse], error) {
 	return connect.NewResponse(&apiv1.ClusterStatusResponse{ClusterId: n.cluster}), nil
 }
 
@@ -53,7 +55,9 @@ func (n *node) GetJob(context.Context, *connect.Request[apiv1.GetJobRequest]) (*
 }
 
 // ReadValue breaks off after the first chunk when the answer is an error.
-func (n *node) ReadValue(_ context.Context, _ *connect.Request[apiv1.ReadValueRequest], stream *connect.ServerStream[apiv1.ReadValueResponse]) error {
+func (n *node) ReadValue(
+	_ context.Context, _ *connect.Request[apiv1.ReadValueRequest], stream *connect.ServerStream[apiv1.ReadValueResponse],
+) error {
 	failed := n.next()
 	for _, chunk := range n.chunks {
 		if err := stream.Send(&apiv1.ReadValueResponse{Data: chunk}); err != nil {
@@ -183,7 +187,8 @@ func TestCall_WhatANodeSaysComesBeforeWhoIsSilent(t *testing.T) {
 
 func TestCall_ANodeOfBeforeIsSaidToBeOne(t *testing.T) {
 	one := serve(t, &node{})
-	_, err := Call(context.Background(), New([]string{one.address}), apiv1connect.FanfoldClient.FinishUpgrade, &apiv1.FinishUpgradeRequest{})
+	_, err := Call(context.Background(), New([]string{one.address}), apiv1connect.FanfoldClient.FinishUpgrade,
+		&apiv1.FinishUpgradeRequest{})
 	if code, _ := exit.Of(err); code != exit.Conflict || !strings.Contains(err.Error(), "older version") {
 		t.Errorf("exit code %d: %v", code, err)
 	}
@@ -232,7 +237,8 @@ func TestUpload_CutsAndSums(t *testing.T) {
 		sums, whole = append(sums, sum[:]...), append(whole, one.upload[index]...)
 	}
 	want := sha256.Sum256(sums)
-	if !bytes.Equal(whole, document) || !bytes.Equal(value.GetBlob().GetSha256(), want[:]) || value.GetBlob().GetSize() != uint64(len(document)) {
+	if !bytes.Equal(whole, document) || !bytes.Equal(value.GetBlob().GetSha256(), want[:]) ||
+		value.GetBlob().GetSize() != uint64(len(document)) {
 		t.Errorf("%d bytes were uploaded in %d chunks as %v", len(whole), len(one.upload), value)
 	}
 	small, err := New([]string{one.address}).Upload(context.Background(), "", []byte(`1`), func(int) {})

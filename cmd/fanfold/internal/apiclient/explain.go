@@ -65,14 +65,16 @@ func (c *Client) explain(ctx context.Context, err error) error {
 		return exit.With(exit.Usage, "set the terminal or script to UTF-8", errors.New("an argument is not valid UTF-8"))
 	}
 	if failed.Code() == connect.CodeUnimplemented {
-		return exit.With(exit.Conflict, "upgrade all nodes first", errors.New("the node runs an older version that does not support this command"))
+		return exit.With(exit.Conflict, "upgrade all nodes first",
+			errors.New("the node runs an older version that does not support this command"))
 	}
 	if busy := wire.BusyOf(err); busy != nil {
 		return exit.With(exit.Unavailable, "retry later, or connect directly to the nodes with --address", busy)
 	}
 	var unknownCA x509.UnknownAuthorityError
 	if errors.As(err, &unknownCA) {
-		return exit.With(exit.Denied, "set --tls or FANFOLD_TLS to a directory that contains the cluster's CA", fmt.Errorf("%s: %s", strings.Join(c.addresses, ", "), failed.Message()))
+		return exit.With(exit.Denied, "set --tls or FANFOLD_TLS to a directory that contains the cluster's CA",
+			fmt.Errorf("%s: %s", strings.Join(c.addresses, ", "), failed.Message()))
 	}
 	if transient(err) {
 		return exit.With(exit.Unavailable,
@@ -110,10 +112,12 @@ func Refused(info *apiv1.ErrorInfo) error {
 		return exit.With(exit.Unavailable, "`fanfold cluster status` shows which nodes are reachable; `job list "+
 			"--stale` and `batch list --stale` work without a leader", err)
 	case "OVER_BUDGET":
-		return exit.With(exit.Unavailable, "retry when some jobs have finished; `fanfold queue show` and `fanfold cluster budget` show the quotas", err)
+		return exit.With(exit.Unavailable,
+			"retry when some jobs have finished; `fanfold queue show` and `fanfold cluster budget` show the quotas", err)
 	case "OVERLOADED":
 		if strings.Contains(info.GetMessage(), ": make room") {
-			return exit.With(exit.Unavailable, "run `fanfold doctor --data DIR` on those machines to see their free space", err)
+			return exit.With(exit.Unavailable,
+				"run `fanfold doctor --data DIR` on those machines to see their free space", err)
 		}
 		return exit.With(exit.Unavailable, "try again in a moment", err)
 	case "UNAUTHENTICATED", "FORBIDDEN":

@@ -144,7 +144,8 @@ func (q requester) Do(r *http.Request) (res *http.Response, err error) {
 	if q.member != "" {
 		r.Header.Set(wire.NodeHeader, q.member)
 	}
-	if path := r.URL.Path; strings.HasSuffix(path, apiv1connect.FanfoldWatchJobProcedure) || strings.HasSuffix(path, apiv1connect.FanfoldReadValueProcedure) {
+	if path := r.URL.Path; strings.HasSuffix(path, apiv1connect.FanfoldWatchJobProcedure) ||
+		strings.HasSuffix(path, apiv1connect.FanfoldReadValueProcedure) {
 		res, err = wire.KeepAlive(q.client.http.Do, r, tryTimeouts[0])
 	} else {
 		res, err = q.client.http.Do(r)

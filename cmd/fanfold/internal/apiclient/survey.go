@@ -107,7 +107,8 @@ func (s Survey) Foreign(m MemberProbe) string {
 	}
 	switch {
 	case other(found):
-		return fmt.Sprintf("cluster %s lists %s at %s, but that is %s", s.Cluster, m.Node.GetId(), m.Node.GetApiAddress(), Describe(found))
+		return fmt.Sprintf("cluster %s lists %s at %s, but that is %s", s.Cluster, m.Node.GetId(),
+			m.Node.GetApiAddress(), Describe(found))
 	case found == nil && connect.CodeOf(m.Err) == connect.CodeUnauthenticated:
 		return fmt.Sprintf("%s is running but rejects the nodes of cluster %s, so it seems to belong to another cluster", m.Node.GetId(), s.Cluster)
 	}
@@ -116,5 +117,6 @@ func (s Survey) Foreign(m MemberProbe) string {
 
 // Describe names a node and its cluster, with a measure of how much it has stored.
 func Describe(s *apiv1.ClusterStatusResponse) string {
-	return fmt.Sprintf("node %s of cluster %s (%d log entries applied)", s.GetNodeId(), s.GetClusterId(), s.GetAppliedIndex())
+	return fmt.Sprintf("node %s of cluster %s (%d log entries applied)", s.GetNodeId(),
+		s.GetClusterId(), s.GetAppliedIndex())
 }

@@ -64,10 +64,13 @@ nodes. "all" runs every workload except neighbours, failover and backlog.`,
 	flags.IntVar(&config.Tasks, "tasks", 0, "number of tasks for drain (default 20000) or backlog (default 1000000)")
 	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
 	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
-	userinput.PositiveDurationVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s", "how long to measure single submissions")
+	userinput.PositiveDurationVar(flags, &config.Span, "span", 10*time.Second, "omit the flag for the default of 10s",
+		"how long to measure single submissions")
 	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
-	userinput.PositiveDurationVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay", "add this round-trip time to every connection, between nodes and from clients")
-	flags.StringVar(&config.Via, "via", "", "route clients and workers through a follower, or through an http load balancer that passes no streams")
+	userinput.PositiveDurationVar(flags, &config.RTT, "rtt", 0, "omit the flag to add no delay",
+		"add this round-trip time to every connection, between nodes and from clients")
+	flags.StringVar(&config.Via, "via", "",
+		"route clients and workers through a follower, or through an http load balancer that passes no streams")
 	flags.BoolVar(&config.TLS, "secure", false, "use TLS, with certificates generated for the run")
 	flags.BoolVar(&asJSON, "json", false, "same as -o json")
 	return cmd
@@ -81,7 +84,8 @@ func benchTable(rows *output.Rows, report *bench.Report) {
 		for i, value := range result.Values {
 			cells := []any{result.Workload, value.Name, formatNumber(value.Value), value.Unit}
 			if i == 0 {
-				cells = append(cells, formatKnown(result.ServerCPU, "%.2f"), formatKnown(result.ClientCPU, "%.2f"), formatMiB(result.ServerRSS))
+				cells = append(cells, formatKnown(result.ServerCPU, "%.2f"), formatKnown(result.ClientCPU, "%.2f"),
+					formatMiB(result.ServerRSS))
 			}
 			rows.Add(cells...)
 		}
@@ -114,7 +118,10 @@ func formatMiB(bytes int64) string {
 func benchFloodCmd() *cobra.Command {
 	var withParent bool
 	cmd := &cobra.Command{
-		Use: "flood KIND ADDRESSES CERTIFICATES", Short: "Generate the benchmark's noisy-neighbor load", Hidden: true, Args: cli.Args(cobra.ExactArgs(3)),
+		Use:    "flood KIND ADDRESSES CERTIFICATES",
+		Short:  "Generate the benchmark's noisy-neighbor load",
+		Hidden: true,
+		Args:   cli.Args(cobra.ExactArgs(3)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
 			if withParent {

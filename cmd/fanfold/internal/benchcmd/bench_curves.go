@@ -38,7 +38,8 @@ NAME.json to --dir. Points that fail or exceed the time limit are listed without
 					return exit.Usagef("unknown curve %q: use %s or all", name, strings.Join(names, ", "))
 				}
 			}
-			if config.Nodes < 0 || config.Clients < 1 || config.Payload < 0 || config.From < 0 || config.To < 0 || config.For <= 0 || config.Bound < 0 {
+			if config.Nodes < 0 || config.Clients < 1 || config.Payload < 0 || config.From < 0 || config.To < 0 ||
+				config.For <= 0 || config.Bound < 0 {
 				return exit.Usagef("--clients must be at least 1, --for must be positive, and --nodes, --payload, --from, " +
 					"--to and --bound must not be negative")
 			}
@@ -65,11 +66,14 @@ NAME.json to --dir. Points that fail or exceed the time limit are listed without
 	flags.Float64Var(&config.To, "to", 0, "largest size (default: depends on the curve)")
 	flags.IntVar(&config.Payload, "payload", 200, "size of each task's JSON input, in bytes")
 	flags.IntVar(&config.Clients, "clients", 64, "number of concurrent submitters, and of worker slots")
-	flags.StringVar(&config.LogStore, "log-store", "", "log store of the nodes: bolt or wal (default: as for fanfold server)")
+	flags.StringVar(&config.LogStore, "log-store", "",
+		"log store of the nodes: bolt or wal (default: as for fanfold server)")
 	flags.StringVar(&config.Dir, "data", "", "directory for the nodes' data (default: the temporary directory)")
 	flags.StringVar(&config.Out, "dir", "", "directory for NAME.svg and NAME.json (default: write no files)")
-	flags.StringVar(&config.Commit, "commit", "", "commit to record with the results (default: the binary's build information)")
-	flags.BoolVar(&config.Missing, "missing", false, "skip curves whose NAME.json is already in --dir, and redraw them from it")
+	flags.StringVar(&config.Commit, "commit", "",
+		"commit to record with the results (default: the binary's build information)")
+	flags.BoolVar(&config.Missing, "missing", false,
+		"skip curves whose NAME.json is already in --dir, and redraw them from it")
 	return cmd
 }
 
@@ -79,7 +83,8 @@ func curvesTable(rows *output.Rows, all []*bench.Curve) {
 			rows.Add()
 		}
 		co := &c.Conditions
-		rows.Add(fmt.Sprintf("%s: %d node(s), %d CPUs, fsync %.2f ms, load %.1f before, commit %s", c.Name, co.Nodes, co.CPUs, co.Fsync, co.Load, co.Commit))
+		rows.Add(fmt.Sprintf("%s: %d node(s), %d CPUs, fsync %.2f ms, load %.1f before, commit %s", c.Name, co.Nodes,
+			co.CPUs, co.Fsync, co.Load, co.Commit))
 		keys := map[string]bool{}
 		for _, p := range c.Points {
 			for key := range p.Values {

@@ -86,8 +86,10 @@ processes with temporary data.`,
 	flags.IntVar(&config.Rounds, "rounds", 1, "number of times to run the workloads")
 	flags.StringVar(&config.Kill, "kill", "", "process to kill halfway through each map: leader, worker or both")
 	flags.Int64Var(&mebibytes, "size", 1024, "size of the text and of the records, in MiB")
-	flags.IntVar(&config.Again, "again", 1, "read the text this many times through links, to scale the word count without using more disk")
-	flags.StringVar(&config.Text, "text", "", "directory of .go and .txt files for words and index (default: the Go source tree)")
+	flags.IntVar(&config.Again, "again", 1,
+		"read the text this many times through links, to scale the word count without using more disk")
+	flags.StringVar(&config.Text, "text", "",
+		"directory of .go and .txt files for words and index (default: the Go source tree)")
 	flags.StringVar(&profile, "profile", "", "directory for the workers' CPU profiles")
 	flags.StringVar(&config.Dir, "data", "", "working directory (default: the temporary directory)")
 	return cmd
@@ -97,7 +99,10 @@ func benchDataWorkerCmd(a *cli.App) *cobra.Command {
 	var withParent bool
 	var profile string
 	cmd := &cobra.Command{
-		Use: "worker", Short: "Run a benchmark worker", Hidden: true, Args: cli.Args(cobra.NoArgs),
+		Use:    "worker",
+		Short:  "Run a benchmark worker",
+		Hidden: true,
+		Args:   cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
 			if withParent {
@@ -135,9 +140,12 @@ func benchDataWorkerCmd(a *cli.App) *cobra.Command {
 }
 
 func benchDataTable(rows *output.Rows, results []databench.Result) {
-	rows.Add("WORKLOAD", "INPUT", "PLAIN s", "FANFOLD s", "RATIO", "PLAIN CPU s", "FANFOLD CPU s", "READ s", "ROWS", "NODE RSS", "WORKER RSS", "NODE WROTE")
+	rows.Add("WORKLOAD", "INPUT", "PLAIN s", "FANFOLD s", "RATIO", "PLAIN CPU s", "FANFOLD CPU s", "READ s", "ROWS",
+		"NODE RSS", "WORKER RSS", "NODE WROTE")
 	for _, r := range results {
-		rows.Add(r.Workload, formatMiB(r.Bytes), fmt.Sprintf("%.2f", r.Plain), fmt.Sprintf("%.2f", r.Fanfold), fmt.Sprintf("%.2f", r.Ratio),
-			fmt.Sprintf("%.2f", r.PlainCPU), fmt.Sprintf("%.2f", r.FanfoldCPU), fmt.Sprintf("%.2f", r.Read), r.Rows, formatMiB(r.NodeRSS), formatMiB(r.WorkerRSS), formatMiB(r.Written))
+		rows.Add(r.Workload, formatMiB(r.Bytes), fmt.Sprintf("%.2f", r.Plain), fmt.Sprintf("%.2f", r.Fanfold),
+			fmt.Sprintf("%.2f", r.Ratio),
+			fmt.Sprintf("%.2f", r.PlainCPU), fmt.Sprintf("%.2f", r.FanfoldCPU), fmt.Sprintf("%.2f", r.Read), r.Rows,
+			formatMiB(r.NodeRSS), formatMiB(r.WorkerRSS), formatMiB(r.Written))
 	}
 }

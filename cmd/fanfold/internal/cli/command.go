@@ -42,7 +42,8 @@ func Required(cmd *cobra.Command, names ...string) error {
 		}
 	}
 	if len(missing) > 0 {
-		return exit.With(exit.Usage, "usage: "+cmd.UseLine(), fmt.Errorf("%s must be given", strings.Join(missing, " and ")))
+		return exit.With(exit.Usage, "usage: "+cmd.UseLine(),
+			fmt.Errorf("%s must be given", strings.Join(missing, " and ")))
 	}
 	return nil
 }
@@ -59,7 +60,9 @@ type NameAction = func(cmd *cobra.Command, client *apiclient.Client, namespace, 
 func (a *App) OnName(use, short string, complete completion, do NameAction) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: use, Short: short, Args: Args(cobra.ExactArgs(1)),
+		Use:   use,
+		Short: short,
+		Args:  Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {

@@ -42,7 +42,8 @@ func (a *App) completeFrom(ask func(ctx context.Context, client *apiclient.Clien
 // CompleteJob completes the IDs of the newest jobs.
 func (a *App) CompleteJob() completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs,
+			&apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100})
 		for _, j := range answer.GetJobs() {
 			about := j.GetWorkflow() + " " + glance.State(j) + " " + output.Age(j.GetCreatedMs(), time.Now())
 			found = append(found, cobra.CompletionWithDesc(j.GetId(), output.Plain(about)))
@@ -54,7 +55,8 @@ func (a *App) CompleteJob() completion {
 // CompleteBatch completes the IDs of the newest batches.
 func (a *App) CompleteBatch() completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListBatches, &apiv1.ListBatchesRequest{Namespace: namespace, PageSize: 100})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListBatches,
+			&apiv1.ListBatchesRequest{Namespace: namespace, PageSize: 100})
 		for _, b := range answer.GetBatches() {
 			found = append(found, cobra.CompletionWithDesc(b.GetId(), output.Plain(b.GetName()+" "+b.GetState())))
 		}
@@ -65,7 +67,8 @@ func (a *App) CompleteBatch() completion {
 // CompleteQueue completes the names of queues.
 func (a *App) CompleteQueue() completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: namespace})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues,
+			&apiv1.ListQueuesRequest{Namespace: namespace})
 		for _, q := range answer.GetQueues() {
 			found = append(found, q.GetName())
 		}
@@ -76,7 +79,8 @@ func (a *App) CompleteQueue() completion {
 // CompleteSchedule completes the names of schedules.
 func (a *App) CompleteSchedule() completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListSchedules, &apiv1.ListSchedulesRequest{Namespace: namespace})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListSchedules,
+			&apiv1.ListSchedulesRequest{Namespace: namespace})
 		for _, s := range answer.GetSchedules() {
 			found = append(found, s.GetSchedule().GetName())
 		}
@@ -87,7 +91,8 @@ func (a *App) CompleteSchedule() completion {
 // completeTask completes the tasks that connected workers offer.
 func (a *App) completeTask() completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers,
+			&apiv1.ListWorkersRequest{Namespace: namespace})
 		seen := map[string]bool{}
 		for _, w := range answer.GetWorkers() {
 			for _, t := range w.GetKinds() {
@@ -106,14 +111,16 @@ func (a *App) completeTask() completion {
 func (a *App) CompleteSignal() completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		const maxWorkflows = 20
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs, &apiv1.ListJobsRequest{Namespace: namespace, State: "RUNNING", PageSize: 100})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs,
+			&apiv1.ListJobsRequest{Namespace: namespace, State: "RUNNING", PageSize: 100})
 		workflows, names := map[string]bool{}, map[string]bool{}
 		for _, j := range answer.GetJobs() {
 			if workflows[j.GetWorkflow()] || len(workflows) == maxWorkflows {
 				continue
 			}
 			workflows[j.GetWorkflow()] = true
-			whole, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob, &apiv1.GetJobRequest{Id: j.GetId(), Namespace: namespace})
+			whole, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
+				&apiv1.GetJobRequest{Id: j.GetId(), Namespace: namespace})
 			if err != nil {
 				break // offer the names found so far
 			}
@@ -133,9 +140,10 @@ func (a *App) CompleteSignal() completion {
 func (a *App) addCompletions(cmd *cobra.Command) {
 	for name, complete := range map[string]completion{"queue": a.CompleteQueue(), "task": a.completeTask(), "job": a.CompleteJob()} {
 		if cmd.Flags().Lookup(name) != nil {
-			_ = cmd.RegisterFlagCompletionFunc(name, func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-				return complete(cmd, nil, typed)
-			}) // fails only if the flag already has a completion
+			_ = cmd.RegisterFlagCompletionFunc(name,
+				func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+					return complete(cmd, nil, typed)
+				}) // fails only if the flag already has a completion
 		}
 	}
 	for _, c := range cmd.Commands() {

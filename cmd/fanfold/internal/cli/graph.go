@@ -58,7 +58,8 @@ func (a *App) readGraphFile(name string) (*dag.Graph, error) {
 		graph, err = dag.Parse(string(text))
 	}
 	if err != nil {
-		return nil, exit.With(exit.Usage, "fix the graph and submit again; nothing was stored", fmt.Errorf("%s: %w", FileName(name), err))
+		return nil, exit.With(exit.Usage, "fix the graph and submit again; nothing was stored",
+			fmt.Errorf("%s: %w", FileName(name), err))
 	}
 	return graph, nil
 }
@@ -82,7 +83,8 @@ func (a *App) NoteMissingWorkers(ctx context.Context, client *apiclient.Client, 
 	if len(offers.Of(graph)) == 0 {
 		return
 	}
-	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers,
+		&apiv1.ListWorkersRequest{Namespace: namespace})
 	if err != nil {
 		return
 	}

@@ -58,7 +58,8 @@ func (a *App) ReadInput(text string) ([]byte, error) {
 	if !ok && text != "-" {
 		document, err := userinput.Input([]byte(text))
 		if err != nil {
-			return nil, exit.With(exit.Usage, `quote it for the shell, as in -i '{"id":1}'; a JSON string needs its own quotes: -i '"text"'`,
+			return nil, exit.With(exit.Usage,
+				`quote it for the shell, as in -i '{"id":1}'; a JSON string needs its own quotes: -i '"text"'`,
 				fmt.Errorf("the input is not valid JSON: %w", err))
 		}
 		return document, nil
@@ -69,7 +70,8 @@ func (a *App) ReadInput(text string) ([]byte, error) {
 	}
 	document, err := userinput.Input(raw)
 	if err != nil {
-		return nil, exit.With(exit.Usage, "fix the file; nothing was stored", fmt.Errorf("%s is not valid JSON: %w", FileName(name), err))
+		return nil, exit.With(exit.Usage, "fix the file; nothing was stored",
+			fmt.Errorf("%s is not valid JSON: %w", FileName(name), err))
 	}
 	return document, nil
 }
@@ -82,7 +84,8 @@ func ParseTime(flag, text string, zone *time.Location) (ms int64, err error) {
 	}
 	t, err := userinput.ParseTime(text, time.Now(), zone)
 	if err != nil {
-		return 0, exit.With(exit.Usage, `use a time such as 2026-11-23T08:00:00Z, "2026-11-23 08:00", 2026-11-23, or -24h for a day ago`,
+		return 0, exit.With(exit.Usage,
+			`use a time such as 2026-11-23T08:00:00Z, "2026-11-23 08:00", 2026-11-23, or -24h for a day ago`,
 			fmt.Errorf("--%s %w", flag, err))
 	}
 	return t.UnixMilli(), nil

@@ -77,7 +77,8 @@ func ParseRate(flag, text string) (n uint64, ms int64, err error) {
 		n, err = strconv.ParseUint(count, 10, 64)
 	}
 	if ok && err == nil && n == 0 {
-		return 0, 0, exit.With(exit.Usage, "to stop all tasks, use `fanfold queue pause`", fmt.Errorf("invalid %s %q: N must be at least 1", flag, text))
+		return 0, 0, exit.With(exit.Usage, "to stop all tasks, use `fanfold queue pause`",
+			fmt.Errorf("invalid %s %q: N must be at least 1", flag, text))
 	}
 	if !ok || err != nil {
 		return 0, 0, exit.Usagef("invalid %s %q: expected N/PERIOD, such as 100/1m", flag, text)
@@ -87,7 +88,8 @@ func ParseRate(flag, text string) (n uint64, ms int64, err error) {
 	}
 	d, err := userinput.ParseDuration(period)
 	if err != nil || d < time.Millisecond {
-		return 0, 0, exit.Usagef("invalid %s %q: period %q must be a duration of at least 1ms, such as 1m", flag, text, period)
+		return 0, 0, exit.Usagef("invalid %s %q: period %q must be a duration of at least 1ms, such as 1m",
+			flag, text, period)
 	}
 	return n, d.Milliseconds(), nil
 }

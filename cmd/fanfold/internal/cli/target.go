@@ -35,8 +35,10 @@ func (a *App) addTargetFlags(flags *pflag.FlagSet) {
 	a.Target.Flags = flags
 	flags.StringVar(&a.Address, "address", os.Getenv("FANFOLD_ADDR"),
 		"comma-separated API addresses of the nodes; defaults to FANFOLD_ADDR, the current context, or "+DefaultAddress)
-	flags.StringVar(&a.Target.TLS, "tls", "", "directory of client certificates (see fanfold tls init); defaults to FANFOLD_TLS")
-	flags.StringVar(&a.Target.Token, "token", "", "API token; prefer FANFOLD_TOKEN, which other users of this machine cannot see")
+	flags.StringVar(&a.Target.TLS, "tls", "",
+		"directory of client certificates (see fanfold tls init); defaults to FANFOLD_TLS")
+	flags.StringVar(&a.Target.Token, "token", "",
+		"API token; prefer FANFOLD_TOKEN, which other users of this machine cannot see")
 	flags.StringVar(&a.Target.context, "context", "", "context to use (see fanfold context); defaults to FANFOLD_CONTEXT")
 }
 
@@ -120,5 +122,7 @@ func (a *App) ClientConfig() (sdk.ClientConfig, error) {
 	if _, err := a.Client(); err != nil { // validates the addresses
 		return sdk.ClientConfig{}, err
 	}
-	return sdk.ClientConfig{Addresses: apiclient.Addresses(a.Address), Certificates: a.Target.TLS, Token: a.Target.Token}, nil
+	return sdk.ClientConfig{
+		Addresses: apiclient.Addresses(a.Address), Certificates: a.Target.TLS, Token: a.Target.Token,
+	}, nil
 }

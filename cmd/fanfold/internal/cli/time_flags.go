@@ -30,28 +30,42 @@ type TimeFlags struct {
 func (f *TimeFlags) Add(cmd *cobra.Command) {
 	f.AddStepFlags(cmd)
 	flags := cmd.Flags()
-	userinput.NonEmptyVar(flags, &f.startBy, "start-by", "", "expire the job if it has not started by this time (2026-01-02T15:04:05Z, 1d)")
-	userinput.DurationVar(flags, &f.startWithin, "start-within", 0, "expire the job if it has not started within this duration; 0 means never")
-	userinput.DurationVar(flags, &f.jobTimeout, "job-timeout", 0, "fail the job if it has not finished within this duration; 0 means never")
+	userinput.NonEmptyVar(flags, &f.startBy, "start-by", "",
+		"expire the job if it has not started by this time (2026-01-02T15:04:05Z, 1d)")
+	userinput.DurationVar(flags, &f.startWithin, "start-within", 0,
+		"expire the job if it has not started within this duration; 0 means never")
+	userinput.DurationVar(flags, &f.jobTimeout, "job-timeout", 0,
+		"fail the job if it has not finished within this duration; 0 means never")
 }
 
 // AddStepFlags defines only the flags that Override writes into the graph.
 func (f *TimeFlags) AddStepFlags(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	f.given = flags.Changed
-	userinput.CountVar(flags, &f.attempts, "attempts", 0, "use 1 for no retries", "maximum attempts per task, including the first (default 25)")
-	userinput.DurationVar(flags, &f.first, "retry-first", 0, "backoff after the first failure; 0 retries immediately (default: n^4 + 15 s)")
-	userinput.PositiveDurationVar(flags, &f.cap, "retry-cap", 0, "omit the flag for the default of 24h", "maximum backoff (default 24h)")
+	userinput.CountVar(flags, &f.attempts, "attempts", 0, "use 1 for no retries",
+		"maximum attempts per task, including the first (default 25)")
+	userinput.DurationVar(flags, &f.first, "retry-first", 0,
+		"backoff after the first failure; 0 retries immediately (default: n^4 + 15 s)")
+	userinput.PositiveDurationVar(flags, &f.cap, "retry-cap", 0, "omit the flag for the default of 24h",
+		"maximum backoff (default 24h)")
 	flags.Float64Var(&f.factor, "retry-factor", 0, "backoff multiplier, at least 1 (default 2)")
-	flags.Float64Var(&f.jitter, "retry-jitter", 0, "random fraction of the backoff, up to 1; 0 disables jitter (default 0.1)")
-	userinput.CountVar(flags, &f.crashLimit, "crash-limit", 0, "use 1 to fail a task on the first worker crash", "number of worker crashes after which a task fails (default 3)")
-	userinput.DurationVar(flags, &f.deadline, "retry-deadline", 0, "stop retrying this long after the first attempt; 0 means never (default: as set in the graph)")
+	flags.Float64Var(&f.jitter, "retry-jitter", 0,
+		"random fraction of the backoff, up to 1; 0 disables jitter (default 0.1)")
+	userinput.CountVar(flags, &f.crashLimit, "crash-limit", 0, "use 1 to fail a task on the first worker crash",
+		"number of worker crashes after which a task fails (default 3)")
+	userinput.DurationVar(flags, &f.deadline, "retry-deadline", 0,
+		"stop retrying this long after the first attempt; 0 means never (default: as set in the graph)")
 	flags.StringSliceVar(&f.permanentOn, "permanent-on", nil, "non-retryable error types")
 	flags.StringSliceVar(&f.discardOn, "discard-on", nil, "error types that discard the job instead of failing it")
-	userinput.DurationVar(flags, &f.attemptTimeout, "attempt-timeout", 0, "soft timeout of each attempt; 0 disables it (default: as set in the graph)")
-	userinput.PositiveDurationVar(flags, &f.hardTimeout, "hard-timeout", 0, "omit the flag for the soft timeout plus 20s", "hard timeout, which revokes an attempt's lease (default: the soft timeout plus 20s)")
-	userinput.DurationVar(flags, &f.heartbeatTimeout, "heartbeat-timeout", 0, "maximum time between a task's heartbeats; 0 disables it (default: as set in the graph)")
-	userinput.DurationVar(flags, &f.queueWait, "queue-wait", 0, "maximum time that a task may wait for its first attempt; 0 means no limit (default: as set in the graph)")
+	userinput.DurationVar(flags, &f.attemptTimeout, "attempt-timeout", 0,
+		"soft timeout of each attempt; 0 disables it (default: as set in the graph)")
+	userinput.PositiveDurationVar(flags, &f.hardTimeout, "hard-timeout", 0,
+		"omit the flag for the soft timeout plus 20s",
+		"hard timeout, which revokes an attempt's lease (default: the soft timeout plus 20s)")
+	userinput.DurationVar(flags, &f.heartbeatTimeout, "heartbeat-timeout", 0,
+		"maximum time between a task's heartbeats; 0 disables it (default: as set in the graph)")
+	userinput.DurationVar(flags, &f.queueWait, "queue-wait", 0,
+		"maximum time that a task may wait for its first attempt; 0 means no limit (default: as set in the graph)")
 }
 
 // SetJobOptions copies the flags that apply to the whole job into o.

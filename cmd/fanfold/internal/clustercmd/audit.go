@@ -18,7 +18,9 @@ func auditCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListAuditRequest
 	var since, until string
 	cmd := &cobra.Command{
-		Use: "audit", Short: "List the audit log: who changed what, when and from where", Args: cli.Args(cobra.NoArgs),
+		Use:   "audit",
+		Short: "List the audit log: who changed what, when and from where",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			client, err := a.Client()
 			if err != nil {
@@ -38,19 +40,25 @@ func auditCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("WHEN", "WHO", "FROM", "CALL", "NAMESPACE", "WHAT")
 				for _, d := range answer.GetDeeds() {
-					rows.Add(time.UnixMilli(d.GetAtMs()).Format(time.RFC3339), output.Dash(cmp.Or(d.GetWho(), d.GetCertificate())), d.GetFrom(), d.GetCall(), output.Dash(d.GetNamespace()), d.GetWhat())
+					rows.Add(time.UnixMilli(d.GetAtMs()).Format(time.RFC3339),
+						output.Dash(cmp.Or(d.GetWho(), d.GetCertificate())), d.GetFrom(), d.GetCall(),
+						output.Dash(d.GetNamespace()), d.GetWhat())
 				}
 			})
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&request.Namespace, "namespace", "", "only events in this namespace (default: all namespaces and cluster-wide events)")
+	flags.StringVar(&request.Namespace, "namespace", "",
+		"only events in this namespace (default: all namespaces and cluster-wide events)")
 	userinput.NonEmptyVar(flags, &request.Who, "who", "", "only events by this user, token or certificate")
 	userinput.NonEmptyVar(flags, &request.Call, "call", "", "only events of this API call, such as PauseQueue")
-	userinput.NonEmptyVar(flags, &request.Text, "text", "", "search for this text in the changed object and the client address")
-	userinput.NonEmptyVar(flags, &since, "since", "", "only events since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NonEmptyVar(flags, &request.Text, "text", "",
+		"search for this text in the changed object and the client address")
+	userinput.NonEmptyVar(flags, &since, "since", "",
+		"only events since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
 	userinput.NonEmptyVar(flags, &until, "until", "", "only events before this time (same formats as --since)")
-	userinput.CountVar(flags, &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of events to list")
+	userinput.CountVar(flags, &request.PageSize, "limit", 100, "omit the flag for the default of 100",
+		"maximum number of events to list")
 	flags.StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }

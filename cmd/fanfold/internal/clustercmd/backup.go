@@ -58,14 +58,16 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 			}
 			for _, flag := range []string{"keep", "follow", "files"} {
 				if name != "" && cmd.Flags().Changed(flag) {
-					return exit.Usagef("--%s requires a directory, but %s is not one: end the path with a slash", flag, args[0])
+					return exit.Usagef("--%s requires a directory, but %s is not one: end the path with a slash",
+						flag, args[0])
 				}
 			}
 			switch {
 			case f.follow && f.disk != "":
 				return exit.Usagef("--follow requires a running cluster and cannot be used with --data")
 			case f.follow && f.keep == 0:
-				return exit.Usagef("--follow takes a full backup every %v: set --keep to limit how many are retained", f.every)
+				return exit.Usagef("--follow takes a full backup every %v: set --keep to limit how many are retained",
+					f.every)
 			case !f.follow && cmd.Flags().Changed("every"):
 				return exit.Usagef("--every requires --follow")
 			}
@@ -85,8 +87,10 @@ Use this to recover when a majority of the nodes have lost their disks.`,
 	flags.StringVar(&f.disk, "data", "", "back up this data directory of a stopped node instead of a running cluster")
 	flags.StringVar(&f.files, "files", "", "also back up job files from this worker data store (FANFOLD_DATA)")
 	flags.BoolVar(&f.follow, "follow", false, "keep running, and back up changes continuously")
-	userinput.PositiveDurationVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h", "interval between full backups, with --follow")
-	userinput.CountVar(flags, &f.keep, "keep", 0, "omit the flag to keep all backups", "number of backups to retain in the directory")
+	userinput.PositiveDurationVar(flags, &f.every, "every", time.Hour, "omit the flag for the default of 1h",
+		"interval between full backups, with --follow")
+	userinput.CountVar(flags, &f.keep, "keep", 0, "omit the flag to keep all backups",
+		"number of backups to retain in the directory")
 	return cmd
 }
 
@@ -159,12 +163,14 @@ func backupOfDisk(ctx context.Context, a *cli.App, data string, to *backupstore.
 		return "", 0, err
 	}
 	var w fsm.Witness
-	size, err = to.Write(ctx, name, backup.State, backup.Header{Node: data, Taken: time.Now().UTC()}, func(to io.Writer) (err error) {
-		w, err = cluster.SnapshotOfDisk(ctx, data, scratch, logger, to)
-		return err
-	})
+	size, err = to.Write(ctx, name, backup.State, backup.Header{Node: data, Taken: time.Now().UTC()},
+		func(to io.Writer) (err error) {
+			w, err = cluster.SnapshotOfDisk(ctx, data, scratch, logger, to)
+			return err
+		})
 	if errors.Is(err, cluster.ErrInUse) {
-		return "", 0, exit.With(exit.Conflict, "stop that node permanently, or omit --data to back up the running cluster", err)
+		return "", 0, exit.With(exit.Conflict,
+			"stop that node permanently, or omit --data to back up the running cluster", err)
 	}
 	return fmt.Sprintf("from disk %s, up to entry %d of term %d: use the disk with the highest term and entry; "+
 		"writes that reached only the lost disks are not included", data, w.Index, w.Term), size, cli.NodeError(err)
@@ -181,7 +187,8 @@ func readKeyFile(path string) ([]byte, error) {
 		return nil, exit.With(exit.Usage, "", err)
 	}
 	if n := len(strings.TrimSpace(string(content))); n < minKeyBytes || n > maxKeyBytes {
-		return nil, exit.Usagef("--key-file %s: the key must be %d to %d bytes long, but is %d", path, minKeyBytes, maxKeyBytes, n)
+		return nil, exit.Usagef("--key-file %s: the key must be %d to %d bytes long, but is %d", path,
+			minKeyBytes, maxKeyBytes, n)
 	}
 	return content, nil
 }
@@ -201,7 +208,9 @@ func backupVerifyCmd(a *cli.App) *cobra.Command {
 	var from restorePoint
 	var scratch string
 	cmd := &cobra.Command{
-		Use: "verify FILE|DIR", Short: "Verify a backup by restoring it to a temporary directory", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "verify FILE|DIR",
+		Short: "Verify a backup by restoring it to a temporary directory",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			dir, err := os.MkdirTemp(scratch, "fanfold-verify-*")
 			if err != nil {
@@ -213,19 +222,21 @@ func backupVerifyCmd(a *cli.App) *cobra.Command {
 				return err
 			}
 			var row verifyResult
-			v, err := readBackup(cmd.Context(), a, args[0], from, func(h backup.Header, snapshot io.Reader, advance advanceFunc) error {
-				machine, _, err := fsm.Restore(vfs.Default, filepath.Join(dir, "state"), snapshot, fsm.Options{Logger: logger})
-				if err != nil {
-					return err
-				}
-				row = verifyResult{Cluster: machine.ClusterID(), Node: h.Node, Taken: h.Taken}
-				if row.Reaches, err = advance(machine); err != nil {
-					return errors.Join(err, machine.Close())
-				}
-				row.Until, _ = machine.Applied()
-				row.Hash, err = machine.Hash()
-				return errors.Join(err, machine.Check(), machine.Close())
-			})
+			v, err := readBackup(cmd.Context(), a, args[0], from,
+				func(h backup.Header, snapshot io.Reader, advance advanceFunc) error {
+					machine, _, err := fsm.Restore(vfs.Default, filepath.Join(dir, "state"), snapshot,
+						fsm.Options{Logger: logger})
+					if err != nil {
+						return err
+					}
+					row = verifyResult{Cluster: machine.ClusterID(), Node: h.Node, Taken: h.Taken}
+					if row.Reaches, err = advance(machine); err != nil {
+						return errors.Join(err, machine.Close())
+					}
+					row.Until, _ = machine.Applied()
+					row.Hash, err = machine.Hash()
+					return errors.Join(err, machine.Check(), machine.Close())
+				})
 			if err != nil {
 				return err
 			}
@@ -244,6 +255,7 @@ func backupVerifyCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	from.addFlags(cmd)
-	cmd.Flags().StringVar(&scratch, "scratch", "", "directory with enough space for the restored state (default: the temporary directory)")
+	cmd.Flags().StringVar(&scratch, "scratch", "",
+		"directory with enough space for the restored state (default: the temporary directory)")
 	return cmd
 }

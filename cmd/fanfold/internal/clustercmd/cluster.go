@@ -16,19 +16,23 @@ import (
 )
 
 func clusterCmd(a *cli.App) *cobra.Command {
-	return cli.Group("cluster", "Inspect the cluster and manage its membership", clusterStatusCmd(a), clusterHashCmd(a), clusterAddCmd(a),
+	return cli.Group("cluster", "Inspect the cluster and manage its membership", clusterStatusCmd(a),
+		clusterHashCmd(a), clusterAddCmd(a),
 		clusterRemoveCmd(a), clusterReplaceCmd(a), clusterTransferCmd(a), clusterBudgetCmd(a), clusterUpgradeCmd(a))
 }
 
 func clusterStatusCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show the nodes, leader, log position and counters", Args: cli.Args(cobra.NoArgs),
+		Use:   "status",
+		Short: "Show the nodes, leader, log position and counters",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			status, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
+			status, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ClusterStatus,
+				&apiv1.ClusterStatusRequest{})
 			if err != nil {
 				return err
 			}
@@ -53,13 +57,15 @@ func StatusTable(rows *output.Rows, s *apiv1.ClusterStatusResponse) {
 	}
 	for _, node := range s.GetNodes() {
 		if ahead := node.GetClockAheadMs(); ahead > clockToleranceMS || ahead < -clockToleranceMS {
-			rows.Add("clock", node.GetId()+" is "+aheadOrBehind(ahead)+": synchronize it with NTP (cluster time follows the majority of the nodes)")
+			rows.Add("clock", node.GetId()+" is "+aheadOrBehind(ahead)+
+				": synchronize it with NTP (cluster time follows the majority of the nodes)")
 		}
 	}
 	rows.Add()
 	rows.Add("NODE", "ROLE", "REACHABLE", "APPLIED", "BEHIND", "API", "RAFT")
 	for _, node := range s.GetNodes() {
-		rows.Add(node.GetId(), role(node), node.GetReachable(), indexText(node, node.GetAppliedIndex()), indexText(node, node.GetBehind()), node.GetApiAddress(), node.GetRaftAddress())
+		rows.Add(node.GetId(), role(node), node.GetReachable(), indexText(node, node.GetAppliedIndex()),
+			indexText(node, node.GetBehind()), node.GetApiAddress(), node.GetRaftAddress())
 	}
 	rows.Add()
 	countersTable(rows, s.GetCounters())
@@ -77,17 +83,22 @@ func aheadOrBehind(ms int64) string {
 
 // countersTable prints every counter, grouped by topic.
 func countersTable(rows *output.Rows, c *apiv1.Counters) {
-	rows.Add("JOBS", "submitted", c.GetJobsSubmitted(), "succeeded", c.GetJobsSucceeded(), "failed", c.GetJobsFailed(), "canceled", c.GetJobsCanceled())
+	rows.Add("JOBS", "submitted", c.GetJobsSubmitted(), "succeeded", c.GetJobsSucceeded(), "failed", c.GetJobsFailed(),
+		"canceled", c.GetJobsCanceled())
 	rows.Add("", "expired", c.GetJobsExpired(), "purged", c.GetJobsPurged(), "discarded", c.GetJobsDiscarded())
-	rows.Add("ATTEMPTS", "started", c.GetGrants(), "accepted", c.GetCompletions(), "failed", c.GetFailures(), "lost", c.GetCrashes())
-	rows.Add("REPORTS", "stale", c.GetStale(), "repeated", c.GetDuplicates(), "released", c.GetReleases(), "dead", c.GetDead())
-	rows.Add("", "snoozed", c.GetSnoozes(), "rate limited", c.GetRateLimited(), "discarded", c.GetDiscards(), "saves", c.GetSaves())
+	rows.Add("ATTEMPTS", "started", c.GetGrants(), "accepted", c.GetCompletions(), "failed",
+		c.GetFailures(), "lost", c.GetCrashes())
+	rows.Add("REPORTS", "stale", c.GetStale(), "repeated", c.GetDuplicates(), "released",
+		c.GetReleases(), "dead", c.GetDead())
+	rows.Add("", "snoozed", c.GetSnoozes(), "rate limited", c.GetRateLimited(), "discarded",
+		c.GetDiscards(), "saves", c.GetSaves())
 	rows.Add("LOG LINES", "stored", c.GetLogLines(), "dropped", c.GetLogLinesDropped())
 	rows.Add("WORKERS", "opened", c.GetSessionsOpened(), "lost", c.GetSessionsLost())
 	rows.Add("UNIQUE", "deduplicated", c.GetDeduplicated(), "replaced", c.GetReplaced())
 	rows.Add("BATCHES", "created", c.GetBatchesCreated(), "callbacks", c.GetBatchCallbacks())
 	rows.Add("SCHEDULES", "created", c.GetSchedulesCreated(), "deleted", c.GetSchedulesDeleted())
-	rows.Add("SCHEDULES", "fired", c.GetTicksFired(), "skipped", c.GetTicksSkipped(), "missed", c.GetTicksMissed(), "rejected", c.GetTicksRefused())
+	rows.Add("SCHEDULES", "fired", c.GetTicksFired(), "skipped", c.GetTicksSkipped(), "missed", c.GetTicksMissed(),
+		"rejected", c.GetTicksRefused())
 	rows.Add("WEBHOOKS", "delivered", c.GetDeliveries(), "failed", c.GetDeliveryFailures())
 	rows.Add("TIMERS", "fired", c.GetTimersFired())
 }
@@ -113,7 +124,9 @@ func indexText(node *apiv1.Node, index uint64) string {
 
 func clusterBudgetCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "budget [jobs=N][,bytes=SIZE] | none", Short: "Show or set the cluster-wide quota on jobs and bytes", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Use:   "budget [jobs=N][,bytes=SIZE] | none",
+		Short: "Show or set the cluster-wide quota on jobs and bytes",
+		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		Long: `Without an argument, shows the quota (budget) and its usage: the number of unfinished jobs, and
 the size of the inputs and results of all jobs, including finished ones. Submissions over the
 quota are rejected with OVER_BUDGET.`,
@@ -127,10 +140,12 @@ quota are rejected with OVER_BUDGET.`,
 				if err != nil {
 					return err
 				}
-				_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetBudget, &apiv1.SetBudgetRequest{Budget: budget})
+				_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetBudget,
+					&apiv1.SetBudgetRequest{Budget: budget})
 				return a.Done(err, "cluster quota set to %s", cli.BudgetText(budget))
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBudget, &apiv1.GetBudgetRequest{})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBudget,
+				&apiv1.GetBudgetRequest{})
 			if err != nil {
 				return err
 			}
@@ -149,13 +164,16 @@ func clusterUpgradeCmd(a *cli.App) *cobra.Command {
 
 func clusterUpgradeFinishCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "finish", Short: "Enable new features once all nodes are upgraded (irreversible)", Args: cli.Args(cobra.NoArgs),
+		Use:   "finish",
+		Short: "Enable new features once all nodes are upgraded (irreversible)",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.FinishUpgrade, &apiv1.FinishUpgradeRequest{})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.FinishUpgrade,
+				&apiv1.FinishUpgradeRequest{})
 			return a.Done(err, "the cluster is at version %d", answer.GetVersion())
 		},
 	}

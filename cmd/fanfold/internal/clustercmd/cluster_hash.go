@@ -22,7 +22,9 @@ const hashWaitMS = 30_000
 
 func clusterHashCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "hash", Short: "Verify that all nodes have the same state hash", Args: cli.Args(cobra.NoArgs),
+		Use:   "hash",
+		Short: "Verify that all nodes have the same state hash",
+		Args:  cli.Args(cobra.NoArgs),
 		Long: "Writes a marker to the log, and compares the state hash that each node computes at that index.\n" +
 			"Exits with 74 if the hashes differ.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -35,7 +37,8 @@ func clusterHashCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			status, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus, &apiv1.ClusterStatusRequest{})
+			status, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ClusterStatus,
+				&apiv1.ClusterStatusRequest{})
 			if err != nil {
 				return err
 			}
@@ -88,7 +91,8 @@ func compareHashes(index uint64, hashes []*apiv1.NodeHashResponse, missing []err
 		if !h.GetKnown() {
 			missing = append(missing, fmt.Errorf("node %s has no state hash for index %d", h.GetNodeId(), index))
 		} else if h.GetHash() != hashes[0].GetHash() {
-			return exit.With(exit.Divergence, "run `fanfold doctor` to see which node to replace; keep its data directory, and report this as a bug",
+			return exit.With(exit.Divergence,
+				"run `fanfold doctor` to see which node to replace; keep its data directory, and report this as a bug",
 				fmt.Errorf("the states of %s and %s differ at index %d", hashes[0].GetNodeId(), h.GetNodeId(), index))
 		}
 	}

@@ -18,7 +18,9 @@ import (
 
 func clusterAddCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "add ID=RAFT/API", Short: "Add a node to the cluster", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "add ID=RAFT/API",
+		Short: "Add a node to the cluster",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			peer, err := cli.ParsePeer(args[0])
 			if err != nil {
@@ -37,13 +39,16 @@ func clusterAddCmd(a *cli.App) *cobra.Command {
 
 func clusterRemoveCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove ID", Short: "Permanently remove a node from the cluster", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "remove ID",
+		Short: "Permanently remove a node from the cluster",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RemoveNode, &apiv1.RemoveNodeRequest{Id: args[0]})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RemoveNode,
+				&apiv1.RemoveNodeRequest{Id: args[0]})
 			return a.Done(err, "node %s removed", args[0])
 		},
 	}
@@ -51,7 +56,9 @@ func clusterRemoveCmd(a *cli.App) *cobra.Command {
 
 func clusterTransferCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "transfer [ID]", Short: "Transfer leadership to another node", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Use:   "transfer [ID]",
+		Short: "Transfer leadership to another node",
+		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -77,7 +84,9 @@ func clusterReplaceCmd(a *cli.App) *cobra.Command {
 	var by string
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use: "replace ID --by ID|ADDRESS", Short: "Replace a failed node with a new one", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "replace ID --by ID|ADDRESS",
+		Short: "Replace a failed node with a new one",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		Long: `Waits until the new node, started with --join and an empty data directory, has caught up, and
 then removes the old node. --by is the new node's ID or API address. If the new node reuses the
 old ID or address, the old node is removed first.
@@ -99,7 +108,8 @@ The command reports each step. It is idempotent: if it is interrupted, run it ag
 			}
 			err = replaceNode(ctx, a, client, args[0], by)
 			if err != nil && cmd.Context().Err() == nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return exit.With(exit.WaitOver, "run the same command again to resume", fmt.Errorf("node %s was not replaced within %v", args[0], timeout))
+				return exit.With(exit.WaitOver, "run the same command again to resume",
+					fmt.Errorf("node %s was not replaced within %v", args[0], timeout))
 			}
 			return err
 		},
@@ -129,7 +139,8 @@ func replaceNode(ctx context.Context, a *cli.App, client *apiclient.Client, old,
 	case gone == nil:
 		a.Note("node %s was already removed", old)
 	case gone == next && gone.GetReachable():
-		return exit.With(exit.Conflict, "give --by a different ID or address, or stop the old node first", fmt.Errorf("%s is node %s itself, which is still running", by, old))
+		return exit.With(exit.Conflict, "give --by a different ID or address, or stop the old node first",
+			fmt.Errorf("%s is node %s itself, which is still running", by, old))
 	case gone == next: // the new node cannot join while a member has its ID or address
 		if err := removeNode(ctx, a, client, old); err != nil {
 			return err

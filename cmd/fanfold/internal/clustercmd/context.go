@@ -18,7 +18,8 @@ import (
 )
 
 func contextCmd(a *cli.App) *cobra.Command {
-	return cli.Group("context", "Manage contexts: named connection settings for clusters", contextListCmd(a), contextSetCmd(a), contextUseCmd(a), contextDeleteCmd(a))
+	return cli.Group("context", "Manage contexts: named connection settings for clusters", contextListCmd(a),
+		contextSetCmd(a), contextUseCmd(a), contextDeleteCmd(a))
 }
 
 type contextRow struct {
@@ -30,7 +31,9 @@ type contextRow struct {
 
 func contextListCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List contexts; * marks the current one", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List contexts; * marks the current one",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -57,7 +60,9 @@ func contextListCmd(a *cli.App) *cobra.Command {
 
 func contextSetCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "set NAME --address HOST:PORT[,HOST:PORT...] [--tls DIR] [--token TOKEN]", Short: "Create or update a context; the first one becomes current", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "set NAME --address HOST:PORT[,HOST:PORT...] [--tls DIR] [--token TOKEN]",
+		Short: "Create or update a context; the first one becomes current",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -118,7 +123,9 @@ func currentTarget(file contexts.File) string {
 
 func contextUseCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "use NAME", Short: "Set the current context", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "use NAME",
+		Short: "Set the current context",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {
@@ -135,7 +142,9 @@ func contextUseCmd(a *cli.App) *cobra.Command {
 
 func contextDeleteCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete NAME", Short: "Delete a context, without affecting its cluster", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "delete NAME",
+		Short: "Delete a context, without affecting its cluster",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			file, err := contexts.Read()
 			if err != nil {

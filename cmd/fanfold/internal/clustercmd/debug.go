@@ -14,13 +14,15 @@ import (
 )
 
 func debugCmd(a *cli.App) *cobra.Command {
-	return cli.Group("debug", "Collect diagnostics, and inspect or repair a stopped node", debugReplayCmd(a), debugSkipCmd(a), debugBundleCmd(a))
+	return cli.Group("debug", "Collect diagnostics, and inspect or repair a stopped node", debugReplayCmd(a),
+		debugSkipCmd(a), debugBundleCmd(a))
 }
 
 func debugReplayCmd(a *cli.App) *cobra.Command {
 	var data string
 	cmd := &cobra.Command{
-		Use: "replay --data DIR", Short: "Replay a stopped node's log and print its state hashes",
+		Use:   "replay --data DIR",
+		Short: "Replay a stopped node's log and print its state hashes",
 		Long: "Applies the whole log of a stopped node to an empty in-memory state, and prints the state hash at\n" +
 			"each marker written by `fanfold cluster hash`. The hashes must match those that the nodes reported.\n" +
 			"Replay needs the log from its first entry, so run the node with --trailing-logs larger than the log.",
@@ -60,7 +62,8 @@ func debugReplayCmd(a *cli.App) *cobra.Command {
 func debugSkipCmd(a *cli.App) *cobra.Command {
 	var data, timer string
 	cmd := &cobra.Command{
-		Use: "skip --data DIR ENTRY", Short: "Make a stopped node skip a log entry that crashes it",
+		Use:   "skip --data DIR ENTRY",
+		Short: "Make a stopped node skip a log entry that crashes it",
 		Long: `A log entry that panics or hangs does so on every node and after every restart. The node's last
 log message contains the entry's index and the exact command to run. Stop all nodes, run the command
 on each, and only then restart them: a node that applied the entry would diverge from the others.

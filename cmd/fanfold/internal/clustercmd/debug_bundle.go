@@ -33,7 +33,9 @@ func debugBundleCmd(a *cli.App) *cobra.Command {
 	var logs []string
 	var data string
 	cmd := &cobra.Command{
-		Use: "bundle [FILE]", Short: "Collect a support bundle, without secrets", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Use:   "bundle [FILE]",
+		Short: "Collect a support bundle, without secrets",
+		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		Long: "Writes a .tar.gz archive with each node's status and metrics, the queues, limits and workers, and\n" +
 			"the output of `fanfold doctor`. It contains queue and task names, but no inputs, results, headers,\n" +
 			"task logs, keys or certificates. --log adds the tail of a node's log file.",
@@ -86,7 +88,9 @@ func (b *bundle) add(name string, content []byte, err error) {
 	if err != nil {
 		name, content = name+".error", []byte(err.Error()+"\n")
 	}
-	err = b.tar.WriteHeader(&tar.Header{Name: path.Join("fanfold-debug", name), Mode: 0o600, Size: int64(len(content)), ModTime: time.Now()})
+	err = b.tar.WriteHeader(&tar.Header{
+		Name: path.Join("fanfold-debug", name), Mode: 0o600, Size: int64(len(content)), ModTime: time.Now(),
+	})
 	if err == nil {
 		_, err = b.tar.Write(content)
 	}
@@ -143,7 +147,9 @@ func fetch(ctx context.Context, client *apiclient.Client, address, path string) 
 
 // secretPattern matches credentials in a log: passwords in URLs, the values of fields named like a
 // key, token or password, and API tokens and webhook secrets anywhere.
-var secretPattern = regexp.MustCompile(`(?i)(://[^/\s:@]*:)[^/\s@]+(@)|((?:password|passwd|secret|token|authorization|api[_-]?key)["']?\s*[=:]\s*)(?:bearer\s+)?(?:"[^"]*"|[^\s,;]+)|\b(?:ff|whsec)_[\w+/=]{20,}`)
+var secretPattern = regexp.MustCompile(`(?i)(://[^/\s:@]*:)[^/\s@]+(@)|` +
+	`((?:password|passwd|secret|token|authorization|api[_-]?key)["']?\s*[=:]\s*)(?:bearer\s+)?(?:"[^"]*"|[^\s,;]+)|` +
+	`\b(?:ff|whsec)_[\w+/=]{20,}`)
 
 // log adds the tail of a log file, with secrets removed.
 func (b *bundle) log(name, path string) {

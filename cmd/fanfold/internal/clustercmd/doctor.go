@@ -45,7 +45,9 @@ const (
 func doctorCmd(a *cli.App) *cobra.Command {
 	var data string
 	cmd := &cobra.Command{
-		Use: "doctor [--data DIR]", Short: "Diagnose problems with the cluster and this machine", Args: cli.Args(cobra.NoArgs),
+		Use:   "doctor [--data DIR]",
+		Short: "Diagnose problems with the cluster and this machine",
+		Args:  cli.Args(cobra.NoArgs),
 		Long: `Checks the cluster from this machine: name resolution, ports, certificates, clock skew, versions
 and replication lag. Also checks this machine's fsync latency, free disk space and open file limit;
 --data selects the disk. Changes nothing. Exits with 1 if a check fails.`,
@@ -71,7 +73,8 @@ func checkMachine(data string) []Finding {
 	dir := cmp.Or(data, os.TempDir())
 	all := []Finding{checkFsync(dir)}
 	if disk, err := vfs.Default.GetDiskUsage(dir); err == nil && disk.TotalBytes > 0 {
-		f := Finding{"disk space in " + dir, Pass, output.Bytes(int64(disk.AvailBytes)) + " of " + output.Bytes(int64(disk.TotalBytes)) + " free", ""}
+		f := Finding{"disk space in " + dir, Pass,
+			output.Bytes(int64(disk.AvailBytes)) + " of " + output.Bytes(int64(disk.TotalBytes)) + " free", ""}
 		if disk.AvailBytes*100/disk.TotalBytes < minFreePercent {
 			f.Result, f.Next = Warn, "free up disk space: a node exits when it cannot write its log"
 		}
@@ -96,7 +99,8 @@ func checkFsync(dir string) Finding {
 	}
 	slices.Sort(took)
 	median, p95 := took[len(took)/2], took[len(took)*95/100]
-	f := Finding{about, Pass, fmt.Sprintf("median %v, p95 %v", median.Round(10*time.Microsecond), p95.Round(10*time.Microsecond)), ""}
+	f := Finding{about, Pass,
+		fmt.Sprintf("median %v, p95 %v", median.Round(10*time.Microsecond), p95.Round(10*time.Microsecond)), ""}
 	if p95 > slowFsync {
 		f.Result, f.Next = Warn, "every write waits for an fsync: use a faster or dedicated disk"
 	}

@@ -36,7 +36,8 @@ func checkCluster(ctx context.Context, a *cli.App) []Finding {
 		if i >= len(survey.Given) && found.Result == Fail { // unreachable only from this machine
 			found.Result = Warn
 		}
-		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status), checkStateHashes(p.Status), CheckNodeDisk(p.Status))
+		all = slices.Concat(all, []Finding{found}, checkBootstrap(p.Status), checkStateHashes(p.Status),
+			CheckNodeDisk(p.Status))
 		if a.Target.TLS != "" && p.Status != nil && !apiclient.Relayed(p.Address) {
 			all = append(all, checkNodeCertificate(ctx, a.Target.TLS, p.Address))
 		}
@@ -64,7 +65,8 @@ func nodeProbes(s apiclient.Survey) []apiclient.Probe {
 	all := slices.Clone(s.Given)
 	for _, m := range s.Members {
 		id := m.Node.GetId()
-		given := slices.ContainsFunc(s.Given, func(p apiclient.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
+		given := slices.ContainsFunc(s.Given,
+			func(p apiclient.Probe) bool { return p.Status.GetNodeId() == id || p.Address == m.Node.GetApiAddress() })
 		// A node of release 0.2 does not relay: it answers for itself.
 		if !given && s.Foreign(m) == "" && (m.Status.GetNodeId() == id || m.Err != nil && m.Node.GetReachable()) {
 			all = append(all, m.Probe)
@@ -73,7 +75,8 @@ func nodeProbes(s apiclient.Survey) []apiclient.Probe {
 	return all
 }
 
-// checkIdentities finds addresses that lead to another cluster. foreign lists the members that belong to one.
+// checkIdentities finds addresses that lead to another cluster. foreign lists the members that
+// belong to one.
 func checkIdentities(s apiclient.Survey) (all []Finding, foreign []string) {
 	for _, m := range s.Members {
 		about := "member " + m.Node.GetId()
@@ -82,7 +85,8 @@ func checkIdentities(s apiclient.Survey) (all []Finding, foreign []string) {
 			foreign = append(foreign, m.Node.GetId())
 		} else if id := m.Advertised.GetClusterId(); id != "" && id != s.Cluster {
 			all = append(all, Finding{about, Fail,
-				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s", m.Node.GetApiAddress(), apiclient.Describe(m.Advertised)),
+				fmt.Sprintf("advertises %s, which from this machine leads to another cluster: %s",
+					m.Node.GetApiAddress(), apiclient.Describe(m.Advertised)),
 				"correct its --api-advertise: clients before release 0.3 follow that address"})
 		}
 	}
@@ -93,7 +97,8 @@ func checkBootstrap(s *apiv1.ClusterStatusResponse) []Finding {
 	if len(s.GetAbsentFounders()) == 0 {
 		return nil
 	}
-	return []Finding{{"bootstrap of " + s.GetNodeId(), Fail, "has no data, and waits for " + strings.Join(s.GetAbsentFounders(), ", "),
+	return []Finding{{"bootstrap of " + s.GetNodeId(), Fail,
+		"has no data, and waits for " + strings.Join(s.GetAbsentFounders(), ", "),
 		"start those nodes; if the cluster has run before, they may have its data"}}
 }
 
@@ -101,7 +106,8 @@ func checkBootstrap(s *apiv1.ClusterStatusResponse) []Finding {
 func checkProbe(p apiclient.Probe) Finding {
 	about := "node " + p.Address
 	if p.Err == nil {
-		return Finding{about, Pass, fmt.Sprintf("%s responded in %v", p.Status.GetNodeId(), p.Took.Round(100*time.Microsecond)), ""}
+		return Finding{about, Pass,
+			fmt.Sprintf("%s responded in %v", p.Status.GetNodeId(), p.Took.Round(100*time.Microsecond)), ""}
 	}
 	if info := apiclient.Info(p.Err); info != nil {
 		return Finding{about, Fail, info.GetMessage(), ""}
@@ -121,7 +127,9 @@ func checkCertificateDir(dir string) Finding {
 	}
 	own := folder.Current().Cert
 	if own == nil {
-		return Finding{"certificates", Warn, dir + " has a CA but no client certificate: only nodes started with --any-client will accept connections", "create one with fanfold tls add"}
+		return Finding{"certificates", Warn,
+			dir + " has a CA but no client certificate: only nodes started with --any-client will accept connections",
+			"create one with fanfold tls add"}
 	}
 	return checkCertificate("certificates", own.Leaf)
 }
@@ -165,7 +173,8 @@ func checkNodeCertificate(ctx context.Context, dir, address string) Finding {
 func checkStatus(s *apiv1.ClusterStatusResponse, foreign []string) (all []Finding) {
 	all = CheckIntake(s)
 	if s.GetLeaderId() == "" {
-		all = append(all, Finding{"leader", Fail, "no leader", "a majority of the nodes must be running and connected: check the members below"})
+		all = append(all, Finding{"leader", Fail, "no leader",
+			"a majority of the nodes must be running and connected: check the members below"})
 	} else {
 		all = append(all, Finding{"leader", Pass, fmt.Sprintf("%s, term %d", s.GetLeaderId(), s.GetTerm()), ""})
 	}
@@ -175,19 +184,25 @@ func checkStatus(s *apiv1.ClusterStatusResponse, foreign []string) (all []Findin
 		case slices.Contains(foreign, n.GetId()):
 			continue
 		case n.GetId() != s.GetNodeId() && !n.GetReachable():
-			all = append(all, Finding{about, Fail, "is unreachable from " + s.GetNodeId(), "start the node, or check its --api and --raft ports; replace it only if its disk is lost"})
+			all = append(all,
+				Finding{about, Fail, "is unreachable from " + s.GetNodeId(),
+					"start the node, or check its --api and --raft ports; replace it only if its disk is lost"})
 			continue
 		case n.GetBehind() > glance.BehindMax:
-			all = append(all, Finding{about, Warn, fmt.Sprintf("%d log entries behind", n.GetBehind()), "it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})
+			all = append(all,
+				Finding{about, Warn, fmt.Sprintf("%d log entries behind", n.GetBehind()),
+					"it will catch up unless its disk is too slow: run fanfold doctor --data DIR on its machine"})
 		}
 		if ahead := n.GetClockAheadMs(); ahead > clockToleranceMS || ahead < -clockToleranceMS {
-			all = append(all, Finding{about, Warn, "its clock is " + aheadOrBehind(ahead), "synchronize the clock with NTP"})
+			all = append(all,
+				Finding{about, Warn, "its clock is " + aheadOrBehind(ahead), "synchronize the clock with NTP"})
 		}
 	}
 	if line := upgradeLine(s); line != "" {
 		all = append(all, Finding{"versions", Warn, line, "see docs/upgrade.md"})
 	} else {
-		all = append(all, Finding{"versions", Pass, fmt.Sprintf("the cluster and all its binaries are at version %d", max(1, s.GetClusterVersion())), ""})
+		all = append(all, Finding{"versions", Pass,
+			fmt.Sprintf("the cluster and all its binaries are at version %d", max(1, s.GetClusterVersion())), ""})
 	}
 	return all
 }

@@ -23,10 +23,12 @@ func checkStateHashes(s *apiv1.ClusterStatusResponse) []Finding {
 		return []Finding{{about, Fail, fmt.Sprintf("differs from the majority's at log index %d", s.GetDivergedIndex()),
 			"stop the node, move its data directory aside (keep it for a bug report), and start it with the same command"}}
 	case s.GetDisputedIndex() != 0:
-		return []Finding{{about, Fail, fmt.Sprintf("differs from another voter's at log index %d, and no majority agrees", s.GetDisputedIndex()),
+		return []Finding{{about, Fail,
+			fmt.Sprintf("differs from another voter's at log index %d, and no majority agrees", s.GetDisputedIndex()),
 			"start any voter that is down; see docs/alerts.md#fanfoldstatemismatch"}}
 	case s.GetVerifiedIndex() != 0:
-		return []Finding{{about, Pass, fmt.Sprintf("matched the majority's in the check at log index %d", s.GetVerifiedIndex()), ""}}
+		return []Finding{{about, Pass,
+			fmt.Sprintf("matched the majority's in the check at log index %d", s.GetVerifiedIndex()), ""}}
 	}
 	return nil
 }
@@ -61,7 +63,8 @@ func CheckNodeDisk(s *apiv1.ClusterStatusResponse) []Finding {
 // CheckIntake reports a cluster that rejects new jobs for lack of disk space.
 func CheckIntake(s *apiv1.ClusterStatusResponse) []Finding {
 	if why := s.GetDisk().GetRejecting(); why != "" {
-		return []Finding{{"submissions", Fail, why, "enlarge the disks, or purge jobs: submissions then resume automatically"}}
+		return []Finding{{"submissions", Fail, why,
+			"enlarge the disks, or purge jobs: submissions then resume automatically"}}
 	}
 	return nil
 }
@@ -92,15 +95,19 @@ func CheckIncidents(s *apiv1.ClusterStatusResponse) (all []Finding) {
 			continue
 		}
 		what := fmt.Sprintf(cmp.Or(incidentTexts[e.GetAction()], "%s was affected"), cmp.Or(e.GetSubject(), "the cluster"))
-		says := fmt.Sprintf("%s at %s (%s, log entry %d)", what, at.UTC().Format(time.RFC3339), e.GetOperation(), e.GetIndex())
-		all = append(all, Finding{"internal error", Warn, says, "report the bug with the node's log; see docs/alerts.md#fanfoldinternalerror"})
+		says := fmt.Sprintf("%s at %s (%s, log entry %d)", what, at.UTC().Format(time.RFC3339),
+			e.GetOperation(), e.GetIndex())
+		all = append(all, Finding{"internal error", Warn, says,
+			"report the bug with the node's log; see docs/alerts.md#fanfoldinternalerror"})
 	}
 	for _, r := range s.GetReleasedTasks() {
 		if now.Sub(time.UnixMilli(r.GetAtMs())) > releasesAge {
 			continue
 		}
-		says := fmt.Sprintf("workers keep releasing step %s of job %s without running it to the end", r.GetStep(), r.GetJob())
-		all = append(all, Finding{"repeated releases", Warn, says, "fanfold job attempts " + r.GetJob() + " names the workers; check their logs"})
+		says := fmt.Sprintf("workers keep releasing step %s of job %s without running it to the end",
+			r.GetStep(), r.GetJob())
+		all = append(all, Finding{"repeated releases", Warn, says,
+			"fanfold job attempts " + r.GetJob() + " names the workers; check their logs"})
 	}
 	return all
 }
@@ -114,20 +121,24 @@ func checkQueues(ctx context.Context, client *apiclient.Client) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	const stale = apiv1.Consistency_CONSISTENCY_STALE
-	namespaces, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListNamespaces, &apiv1.ListNamespacesRequest{Consistency: stale})
+	namespaces, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListNamespaces,
+		&apiv1.ListNamespacesRequest{Consistency: stale})
 	if err != nil {
 		return nil // the node checks report the cause, or the token has no read access
 	}
 	var unserved, stuck []string
 	for _, namespace := range namespaces.GetNamespaces() {
 		name := namespace.GetName()
-		queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: name, Consistency: stale})
+		queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues,
+			&apiv1.ListQueuesRequest{Namespace: name, Consistency: stale})
 		var workers *apiv1.ListWorkersResponse
 		if err == nil {
-			workers, err = apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: name, Consistency: stale})
+			workers, err = apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers,
+				&apiv1.ListWorkersRequest{Namespace: name, Consistency: stale})
 		}
 		if err != nil {
-			return []Finding{{"queues", Warn, fmt.Sprintf("cannot check namespace %s: %v", name, err), "see fanfold queue list"}}
+			return []Finding{{"queues", Warn, fmt.Sprintf("cannot check namespace %s: %v", name, err),
+				"see fanfold queue list"}}
 		}
 		unserved = append(unserved, unservedQueues(queues.GetQueues(), workers.GetWorkers())...)
 		for _, w := range workers.GetWorkers() {

@@ -17,18 +17,22 @@ import (
 )
 
 func namespaceCmd(a *cli.App) *cobra.Command {
-	return cli.Group("namespace", "Manage namespaces and their quotas", namespaceListCmd(a), namespaceShowCmd(a), namespaceSetCmd(a), namespaceDeleteCmd(a))
+	return cli.Group("namespace", "Manage namespaces and their quotas", namespaceListCmd(a), namespaceShowCmd(a),
+		namespaceSetCmd(a), namespaceDeleteCmd(a))
 }
 
 func namespaceListCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List namespaces with their usage and quotas", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List namespaces with their usage and quotas",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListNamespaces, &apiv1.ListNamespacesRequest{})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListNamespaces,
+				&apiv1.ListNamespacesRequest{})
 			if err != nil {
 				return err
 			}
@@ -48,7 +52,8 @@ func namespaceRow(n *apiv1.Namespace) []any {
 		state = fmt.Sprintf("deleting, %d jobs deleted", n.GetDeletedJobs())
 	}
 	q, plain := n.GetQuota(), func(n uint64) string { return fmt.Sprint(n) }
-	return []any{n.GetName(), usageText(n.GetUnfinishedJobs(), q.GetJobs(), plain), usageText(n.GetBytes(), q.GetBytes(), func(n uint64) string { return output.Bytes(int64(n)) }),
+	return []any{n.GetName(), usageText(n.GetUnfinishedJobs(), q.GetJobs(), plain),
+		usageText(n.GetBytes(), q.GetBytes(), func(n uint64) string { return output.Bytes(int64(n)) }),
 		rateText(q.GetRate()), usageText(n.GetRunningTasks(), q.GetSlots(), plain), n.GetEndedJobs(), n.GetWorkers(), state}
 }
 
@@ -69,7 +74,9 @@ func rateText(r *apiv1.SubmitRate) string {
 
 func namespaceShowCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Show a namespace's contents, usage and quotas", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "show NAME",
+		Short: "Show a namespace's contents, usage and quotas",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			n, err := getNamespace(a, cmd, args[0])
 			if err != nil {
@@ -77,7 +84,8 @@ func namespaceShowCmd(a *cli.App) *cobra.Command {
 			}
 			return a.Printer().Message(n, func(rows *output.Rows) {
 				row := namespaceRow(n)
-				for i, title := range []string{"namespace", "unfinished jobs", "bytes", "submissions", "running tasks", "finished jobs", "workers", "state"} {
+				for i, title := range []string{"namespace", "unfinished jobs", "bytes", "submissions", "running tasks",
+					"finished jobs", "workers", "state"} {
 					rows.Add(title, row[i])
 				}
 				rows.Add("waiting tasks", n.GetWaitingTasks())
@@ -94,14 +102,17 @@ func getNamespace(a *cli.App, cmd *cobra.Command, name string) (*apiv1.Namespace
 	if err != nil {
 		return nil, err
 	}
-	answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetNamespace, &apiv1.GetNamespaceRequest{Name: name})
+	answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetNamespace,
+		&apiv1.GetNamespaceRequest{Name: name})
 	return answer.GetNamespace(), err
 }
 
 func namespaceSetCmd(a *cli.App) *cobra.Command {
 	var jobs, bytes, rate, slots string
 	cmd := &cobra.Command{
-		Use: "set NAME [--jobs N] [--bytes SIZE] [--rate N/PERIOD] [--slots N]", Short: "Set a namespace's quotas", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "set NAME [--jobs N] [--bytes SIZE] [--rate N/PERIOD] [--slots N]",
+		Short: "Set a namespace's quotas",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		Long: `Sets a namespace's quotas. Quotas that you omit are unchanged; the value none removes one.
 
 Submissions over --jobs or --bytes are rejected. Submissions over --rate are told when to retry,
@@ -112,7 +123,8 @@ which clients do automatically. Tasks over --slots wait.`,
 				flag, text string
 				to         **uint64
 				read       func(string) (uint64, error)
-			}{{"jobs", jobs, &quota.Jobs, cli.ParseCount}, {"bytes", bytes, &quota.Bytes, output.ParseBytes}, {"slots", slots, &quota.Slots, cli.ParseCount}} {
+			}{{"jobs", jobs, &quota.Jobs, cli.ParseCount}, {"bytes", bytes, &quota.Bytes, output.ParseBytes},
+				{"slots", slots, &quota.Slots, cli.ParseCount}} {
 				if !cmd.Flags().Changed(limit.flag) {
 					continue
 				}
@@ -143,7 +155,8 @@ which clients do automatically. Tasks over --slots wait.`,
 			if err != nil {
 				return err
 			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetNamespace, &apiv1.SetNamespaceRequest{Name: args[0], Quota: quota})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetNamespace,
+				&apiv1.SetNamespaceRequest{Name: args[0], Quota: quota})
 			return a.Done(err, "namespace %s updated", args[0])
 		},
 	}
@@ -158,7 +171,9 @@ which clients do automatically. Tasks over --slots wait.`,
 func namespaceDeleteCmd(a *cli.App) *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
-		Use: "delete NAME [--yes]", Short: "Permanently delete a namespace and everything in it", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "delete NAME [--yes]",
+		Short: "Permanently delete a namespace and everything in it",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		Long: "Shows the namespace's contents, asks you to confirm its name, and then deletes everything in it:\n" +
 			"jobs (including running ones) and their results, schedules, webhooks, batches, limits and\n" +
 			"quotas. The namespace accepts no new work from then on. Deletion runs in the background;\n" +
@@ -169,9 +184,11 @@ func namespaceDeleteCmd(a *cli.App) *cobra.Command {
 				return err
 			}
 			if n.GetDeleting() {
-				return a.Done(nil, "namespace %s is already being deleted: %d jobs deleted, %d remaining", args[0], n.GetDeletedJobs(), n.GetUnfinishedJobs()+n.GetEndedJobs())
+				return a.Done(nil, "namespace %s is already being deleted: %d jobs deleted, %d remaining", args[0],
+					n.GetDeletedJobs(), n.GetUnfinishedJobs()+n.GetEndedJobs())
 			}
-			fmt.Fprintf(a.Err, "namespace %s has %d unfinished and %d finished jobs, %d schedules, %d webhooks and %d batches\n",
+			fmt.Fprintf(a.Err,
+				"namespace %s has %d unfinished and %d finished jobs, %d schedules, %d webhooks and %d batches\n",
 				args[0], n.GetUnfinishedJobs(), n.GetEndedJobs(), n.GetSchedules(), n.GetWebhooks(), n.GetBatches())
 			if !confirmed {
 				fmt.Fprint(a.Err, "all of it will be deleted permanently; type the namespace's name to confirm: ")
@@ -180,14 +197,16 @@ func namespaceDeleteCmd(a *cli.App) *cobra.Command {
 					if err != nil {
 						fmt.Fprintln(a.Err)
 					}
-					return exit.With(exit.Usage, "use --yes to skip the confirmation", fmt.Errorf("the name does not match: nothing was deleted"))
+					return exit.With(exit.Usage, "use --yes to skip the confirmation",
+						fmt.Errorf("the name does not match: nothing was deleted"))
 				}
 			}
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteNamespace, &apiv1.DeleteNamespaceRequest{Name: args[0]})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteNamespace,
+				&apiv1.DeleteNamespaceRequest{Name: args[0]})
 			return a.Done(err, "deleting namespace %s: `fanfold namespace list` shows the progress", args[0])
 		},
 	}

@@ -57,20 +57,23 @@ of the old cluster first, or both clusters will run the same jobs.`,
 				return err
 			}
 			var done cluster.Refounded
-			v, err := readBackup(cmd.Context(), a, args[0], from, func(_ backup.Header, snapshot io.Reader, advance advanceFunc) (err error) {
-				f.Advance = advance
-				done, err = f.Run(snapshot)
-				return err
-			})
+			v, err := readBackup(cmd.Context(), a, args[0], from,
+				func(_ backup.Header, snapshot io.Reader, advance advanceFunc) (err error) {
+					f.Advance = advance
+					done, err = f.Run(snapshot)
+					return err
+				})
 			if err != nil {
 				return err
 			}
-			v.Note("restored to %s as new cluster %s, from the state of cluster %s at %s", f.DataDir, done.Cluster, done.Before, done.At.Format(time.RFC3339))
+			v.Note("restored to %s as new cluster %s, from the state of cluster %s at %s", f.DataDir, done.Cluster,
+				done.Before, done.At.Format(time.RFC3339))
 			if len(peers) == 0 {
 				v.Note("next: fanfold server --id %s --data %s ...; once it is up, join other nodes with empty data directories", f.NodeID, f.DataDir)
 			}
 			for _, p := range f.Peers {
-				v.Note("next: fanfold server --id %s --data %s --raft %s --api %s --peers %s --wait-for-peers", p.ID, filepath.Join(f.DataDir, p.ID), p.RaftAddress, p.APIAddress, strings.Join(peers, ","))
+				v.Note("next: fanfold server --id %s --data %s --raft %s --api %s --peers %s --wait-for-peers", p.ID,
+					filepath.Join(f.DataDir, p.ID), p.RaftAddress, p.APIAddress, strings.Join(peers, ","))
 			}
 			return restoreFiles(cmd.Context(), v)
 		},
@@ -105,8 +108,10 @@ type restorePoint struct {
 
 func (p *restorePoint) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&p.keyFile, "key-file", "", "file with the key that the backup was encrypted with")
-	userinput.NonEmptyVar(cmd.Flags(), &p.cluster, "cluster", "", "ID of the cluster to use, if the directory has backups of several")
-	cmd.Flags().StringVar(&p.until, "until", "", "use the state at this point in time, such as 2026-12-24T18:00:00Z or -10m")
+	userinput.NonEmptyVar(cmd.Flags(), &p.cluster, "cluster", "",
+		"ID of the cluster to use, if the directory has backups of several")
+	cmd.Flags().StringVar(&p.until, "until", "",
+		"use the state at this point in time, such as 2026-12-24T18:00:00Z or -10m")
 }
 
 // advanceFunc is the type of cluster.Refound.Advance. It applies recorded changes to a restored
@@ -115,7 +120,9 @@ type advanceFunc = func(*fsm.Machine) (time.Time, error)
 
 // readBackup opens the selected backup. It calls use with the snapshot, and with a function that
 // advances the restored state to the requested time.
-func readBackup(ctx context.Context, a *cli.App, address string, p restorePoint, use func(backup.Header, io.Reader, advanceFunc) error) (*backupstore.Vault, error) {
+func readBackup(
+	ctx context.Context, a *cli.App, address string, p restorePoint, use func(backup.Header, io.Reader, advanceFunc) error,
+) (*backupstore.Vault, error) {
 	v, name, err := openBackups(a, address, p.keyFile, p.files)
 	if err != nil {
 		return nil, err
@@ -185,7 +192,9 @@ func backupError(err error) error {
 	case errors.Is(err, fsm.ErrSnapshot):
 		return backupError(backup.ErrDamaged) // the text of ErrSnapshot is meant for a node that received the snapshot
 	case errors.Is(err, backup.ErrDamaged):
-		return exit.With(exit.Corruption, fmt.Sprintf("choose an older backup, and add --until %s to also apply the changes after it", time.Now().UTC().Format(time.RFC3339)), err)
+		return exit.With(exit.Corruption,
+			fmt.Sprintf("choose an older backup, and add --until %s to also apply the changes after it",
+				time.Now().UTC().Format(time.RFC3339)), err)
 	}
 	return cli.NodeError(err)
 }

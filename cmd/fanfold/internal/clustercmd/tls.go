@@ -20,7 +20,8 @@ import (
 const defaultValidity = 365 * 24 * time.Hour
 
 func tlsCmd(a *cli.App) *cobra.Command {
-	return cli.Group("tls", "Manage mutual TLS certificates for nodes and clients", tlsInitCmd(a), tlsAddCmd(a), tlsRenewCmd(a), tlsRotateCmd(a), tlsListCmd(a))
+	return cli.Group("tls", "Manage mutual TLS certificates for nodes and clients", tlsInitCmd(a), tlsAddCmd(a),
+		tlsRenewCmd(a), tlsRotateCmd(a), tlsListCmd(a))
 }
 
 func tlsInitCmd(a *cli.App) *cobra.Command {
@@ -57,14 +58,17 @@ added. Keep ca.key private: no node needs it.`,
 }
 
 func validityFlag(cmd *cobra.Command, to *time.Duration) {
-	userinput.PositiveDurationVar(cmd.Flags(), to, "lives", defaultValidity, "omit the flag for the default", "certificate validity period")
+	userinput.PositiveDurationVar(cmd.Flags(), to, "lives", defaultValidity, "omit the flag for the default",
+		"certificate validity period")
 }
 
 func tlsAddCmd(a *cli.App) *cobra.Command {
 	var clients []string
 	var validity time.Duration
 	cmd := &cobra.Command{
-		Use: "add DIR [NODE=HOST[,HOST...]]...", Short: "Issue certificates for more nodes, clients or hosts", Args: cli.Args(cobra.MinimumNArgs(1)),
+		Use:   "add DIR [NODE=HOST[,HOST...]]...",
+		Short: "Issue certificates for more nodes, clients or hosts",
+		Args:  cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			members, err := parseMembers(args[1:], clients)
 			if err != nil {
@@ -88,7 +92,9 @@ func tlsAddCmd(a *cli.App) *cobra.Command {
 func tlsRenewCmd(a *cli.App) *cobra.Command {
 	var validity time.Duration
 	cmd := &cobra.Command{
-		Use: "renew DIR", Short: "Renew all certificates with the same CA", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "renew DIR",
+		Short: "Renew all certificates with the same CA",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
 			if err != nil {
@@ -143,7 +149,9 @@ again.`,
 
 func tlsListCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "list DIR", Short: "List a CA's certificates and their expiry dates", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "list DIR",
+		Short: "List a CA's certificates and their expiry dates",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(_ *cobra.Command, args []string) error {
 			ca, err := authority.Open(args[0])
 			if err != nil {
@@ -183,7 +191,8 @@ type memberRow struct {
 func printMembers(a *cli.App, dir string, members []authority.Member) error {
 	rows := []memberRow{}
 	for _, m := range members {
-		rows = append(rows, memberRow{m.Name, m.Role, m.Hosts, m.Expires.UTC().Truncate(time.Second), filepath.Join(dir, m.Name)})
+		rows = append(rows,
+			memberRow{m.Name, m.Role, m.Hosts, m.Expires.UTC().Truncate(time.Second), filepath.Join(dir, m.Name)})
 	}
 	return a.Printer().Value(rows, func(table *output.Rows) {
 		table.Add("DIRECTORY", "ROLE", "NAME", "HOSTS", "EXPIRES")

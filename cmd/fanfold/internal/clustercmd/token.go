@@ -16,7 +16,8 @@ import (
 )
 
 func tokenCmd(a *cli.App) *cobra.Command {
-	return cli.Group("token", "Manage API tokens and their roles (RBAC)", tokenListCmd(a), tokenCreateCmd(a), tokenRevokeCmd(a))
+	return cli.Group("token", "Manage API tokens and their roles (RBAC)", tokenListCmd(a),
+		tokenCreateCmd(a), tokenRevokeCmd(a))
 }
 
 func tokenCreateCmd(a *cli.App) *cobra.Command {
@@ -24,7 +25,9 @@ func tokenCreateCmd(a *cli.App) *cobra.Command {
 	var validity time.Duration
 	var namespaces, queues []string
 	cmd := &cobra.Command{
-		Use: "create NAME --role read|submit|work|operate|backup|join|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]", Short: "Create a token and print its secret once", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "create NAME --role read|submit|work|operate|backup|join|admin [--namespace A,B] [--queue A,B] [--expires-in 30d]",
+		Short: "Create a token and print its secret once",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		Long: `Creates a token and prints its secret to stdout. The secret cannot be shown again, because the
 cluster stores only its SHA-256 hash. Creating the first token turns on authentication for every
 caller, so it must be an admin token that never expires.
@@ -40,7 +43,9 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 				return err
 			}
 			secret, sum := wire.NewSecret()
-			request := &apiv1.CreateTokenRequest{Name: args[0], Role: role, Sha256: sum, Namespaces: namespaces, Queues: queues}
+			request := &apiv1.CreateTokenRequest{
+				Name: args[0], Role: role, Sha256: sum, Namespaces: namespaces, Queues: queues,
+			}
 			if validity > 0 {
 				request.ExpiresMs = time.Now().Add(validity).UnixMilli()
 			}
@@ -52,7 +57,8 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 		},
 	}
 	cmd.Flags().StringVar(&role, "role", "", "role: read, submit, work, operate, backup, join or admin (required)")
-	cmd.Flags().StringSliceVar(&namespaces, "namespace", nil, "comma-separated namespaces to scope the token to (default: all)")
+	cmd.Flags().StringSliceVar(&namespaces, "namespace", nil,
+		"comma-separated namespaces to scope the token to (default: all)")
 	cmd.Flags().StringSliceVar(&queues, "queue", nil, "comma-separated queues to scope the token to (default: all)")
 	userinput.DurationVar(cmd.Flags(), &validity, "expires-in", 0, "token validity period (default: until revoked)")
 	return cmd
@@ -60,13 +66,16 @@ serve only them, its jobs go only to them, and it cannot change other queues.`,
 
 func tokenListCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List tokens, without their secrets", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List tokens, without their secrets",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTokens, &apiv1.ListTokensRequest{})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTokens,
+				&apiv1.ListTokensRequest{})
 			if err != nil {
 				return err
 			}
@@ -77,7 +86,8 @@ func tokenListCmd(a *cli.App) *cobra.Command {
 					if t.GetExpiresMs() > 0 {
 						expires = time.UnixMilli(t.GetExpiresMs()).Format(time.RFC3339)
 					}
-					rows.Add(t.GetName(), t.GetRole(), cli.JoinOrAll(t.GetNamespaces()), cli.JoinOrAll(t.GetQueues()), time.UnixMilli(t.GetCreatedMs()).Format(time.RFC3339), expires)
+					rows.Add(t.GetName(), t.GetRole(), cli.JoinOrAll(t.GetNamespaces()), cli.JoinOrAll(t.GetQueues()),
+						time.UnixMilli(t.GetCreatedMs()).Format(time.RFC3339), expires)
 				}
 			})
 		},
@@ -86,13 +96,16 @@ func tokenListCmd(a *cli.App) *cobra.Command {
 
 func tokenRevokeCmd(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "revoke NAME", Short: "Revoke a token, effective within seconds", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "revoke NAME",
+		Short: "Revoke a token, effective within seconds",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteToken, &apiv1.DeleteTokenRequest{Name: args[0]})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteToken,
+				&apiv1.DeleteTokenRequest{Name: args[0]})
 			return a.Done(err, "token %s revoked", args[0])
 		},
 	}

@@ -34,7 +34,9 @@ func topCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	var meter glance.Meter
 	cmd := &cobra.Command{
-		Use: "top", Short: "Show throughput, the longest queues and the busiest workers", Args: cli.Args(cobra.NoArgs),
+		Use:   "top",
+		Short: "Show throughput, the longest queues and the busiest workers",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -72,11 +74,13 @@ func sampleTop(ctx context.Context, client *apiclient.Client, namespace string) 
 		return nil, nil, err
 	}
 	v = &topView{Leader: s.GetLeaderId(), Nodes: len(s.GetNodes()), Reached: glance.Reached(s.GetNodes())}
-	queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues, &apiv1.ListQueuesRequest{Namespace: namespace})
+	queues, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues,
+		&apiv1.ListQueuesRequest{Namespace: namespace})
 	if err != nil {
 		return nil, nil, err
 	}
-	workers, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers, &apiv1.ListWorkersRequest{Namespace: namespace})
+	workers, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers,
+		&apiv1.ListWorkersRequest{Namespace: namespace})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -100,7 +104,8 @@ func topTable(rows *output.Rows, v *topView) {
 	rows.Add()
 	rows.Add("QUEUE", "PENDING", "STARTED", "SLOTS", "FREE", "STATE", "LONGEST WAIT")
 	for _, q := range v.Queues[:min(len(v.Queues), topRows)] {
-		rows.Add(q.GetName(), q.GetPending(), q.GetStarted(), q.GetSlots(), q.GetFree(), cli.QueueState(q), cli.LongestWait(q))
+		rows.Add(q.GetName(), q.GetPending(), q.GetStarted(), q.GetSlots(), q.GetFree(),
+			cli.QueueState(q), cli.LongestWait(q))
 	}
 	omittedRow(rows, "queues", len(v.Queues))
 	rows.Add()

@@ -18,7 +18,8 @@ import (
 )
 
 func batchCmd(a *cli.App) *cobra.Command {
-	return cli.Group("batch", "Manage batches: groups of jobs with completion callbacks", batchCreateCmd(a), batchCloseCmd(a), batchReopenCmd(a), batchCancelCmd(a),
+	return cli.Group("batch", "Manage batches: groups of jobs with completion callbacks", batchCreateCmd(a),
+		batchCloseCmd(a), batchReopenCmd(a), batchCancelCmd(a),
 		batchShowCmd(a), batchListCmd(a), batchJobsCmd(a), batchPurgeCmd(a))
 }
 
@@ -32,8 +33,9 @@ func batchCreateCmd(a *cli.App) *cobra.Command {
 	var success, complete, death, data, queue string
 	var expires, retain time.Duration
 	cmd := &cobra.Command{
-		Use: "create [--on-success TASK] [--on-complete TASK] [--on-death TASK]", Short: "Create an open batch and print its ID",
-		Args: cli.Args(cobra.NoArgs),
+		Use:   "create [--on-success TASK] [--on-complete TASK] [--on-death TASK]",
+		Short: "Create an open batch and print its ID",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if request.Id == "" {
 				request.Id = ulid.Make().String()
@@ -75,7 +77,8 @@ func batchCreateCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	userinput.NonEmptyVar(flags, &request.Id, "id", "", "batch ID (a ULID); repeating the command with the same ID returns the same batch")
+	userinput.NonEmptyVar(flags, &request.Id, "id", "",
+		"batch ID (a ULID); repeating the command with the same ID returns the same batch")
 	cli.NamespaceFlag(cmd, &request.Namespace)
 	flags.StringVar(&request.Name, "name", "", "display name of the batch")
 	flags.StringVar(&success, "on-success", "", "task to run when all jobs have succeeded")
@@ -84,71 +87,85 @@ func batchCreateCmd(a *cli.App) *cobra.Command {
 	flags.StringVar(&queue, "queue", "", `queue for the callback tasks (default "default")`)
 	flags.StringVar(&data, "data", "null", "data passed to the callbacks: JSON, @FILE, or - for stdin")
 	userinput.DurationVar(flags, &expires, "expires-in", 0, "cancel unfinished jobs after this duration (default: never)")
-	userinput.PositiveDurationVar(flags, &retain, "retain", 0, "omit the flag for the default of one week", "retention period after the batch finishes (default 168h)")
+	userinput.PositiveDurationVar(flags, &retain, "retain", 0, "omit the flag for the default of one week",
+		"retention period after the batch finishes (default 168h)")
 	return cmd
 }
 
 func batchCloseCmd(a *cli.App) *cobra.Command {
-	return onBatch(a, "close ID", "Close a batch to new jobs, so that it can complete", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CloseBatch, &apiv1.CloseBatchRequest{Id: id, Namespace: namespace})
-		return a.Done(err, "batch %s is %s", id, answer.GetState())
-	})
+	return onBatch(a, "close ID", "Close a batch to new jobs, so that it can complete",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CloseBatch,
+				&apiv1.CloseBatchRequest{Id: id, Namespace: namespace})
+			return a.Done(err, "batch %s is %s", id, answer.GetState())
+		})
 }
 
 func batchReopenCmd(a *cli.App) *cobra.Command {
-	return onBatch(a, "reopen ID", "Reopen a closed batch that still has unfinished jobs", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReopenBatch, &apiv1.ReopenBatchRequest{Id: id, Namespace: namespace})
-		return a.Done(err, "batch %s is %s", id, answer.GetState())
-	})
+	return onBatch(a, "reopen ID", "Reopen a closed batch that still has unfinished jobs",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ReopenBatch,
+				&apiv1.ReopenBatchRequest{Id: id, Namespace: namespace})
+			return a.Done(err, "batch %s is %s", id, answer.GetState())
+		})
 }
 
 func batchCancelCmd(a *cli.App) *cobra.Command {
 	var reason string
-	cmd := onBatch(a, "cancel ID", "Cancel a batch's unfinished jobs", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelBatch, &apiv1.CancelBatchRequest{Id: id, Namespace: namespace, Reason: reason})
-		return a.Done(err, "batch %s is %s", id, answer.GetState())
-	})
+	cmd := onBatch(a, "cancel ID", "Cancel a batch's unfinished jobs",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.CancelBatch,
+				&apiv1.CancelBatchRequest{Id: id, Namespace: namespace, Reason: reason})
+			return a.Done(err, "batch %s is %s", id, answer.GetState())
+		})
 	cmd.Flags().StringVar(&reason, "reason", "", "reason to record on the jobs")
 	return cmd
 }
 
 func batchPurgeCmd(a *cli.App) *cobra.Command {
-	return onBatch(a, "purge ID", "Delete a finished batch, but not its jobs", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeBatch, &apiv1.PurgeBatchRequest{Id: id, Namespace: namespace})
-		return a.Done(err, "batch %s deleted", id)
-	})
+	return onBatch(a, "purge ID", "Delete a finished batch, but not its jobs",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PurgeBatch,
+				&apiv1.PurgeBatchRequest{Id: id, Namespace: namespace})
+			return a.Done(err, "batch %s deleted", id)
+		})
 }
 
 func batchShowCmd(a *cli.App) *cobra.Command {
-	return onBatch(a, "show ID", "Show a batch's state, job counts and callbacks", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBatch, &apiv1.GetBatchRequest{Id: id, Namespace: namespace})
-		if err != nil {
-			return err
-		}
-		b := answer.GetBatch()
-		return a.Printer().Message(answer, func(rows *output.Rows) {
-			rows.Add("batch", b.GetId())
-			rows.Add("name", b.GetName())
-			rows.Add("state", b.GetState())
-			rows.Add("jobs", b.GetTotal())
-			rows.Add("live", b.GetLive())
-			rows.Add("succeeded", b.GetSucceeded())
-			rows.Add("failed", b.GetFailed())
-			rows.Add("canceled", b.GetCanceled())
-			for _, row := range [][2]string{{"reason", b.GetCancelReason()}, {"on death", b.GetDeathJob()}, {"on complete", b.GetCompleteJob()},
-				{"on success", b.GetSuccessJob()}, {"callback", b.GetCallbackError()}} {
-				if row[1] != "" {
-					rows.Add(row[0], row[1])
-				}
+	return onBatch(a, "show ID", "Show a batch's state, job counts and callbacks",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetBatch,
+				&apiv1.GetBatchRequest{Id: id, Namespace: namespace})
+			if err != nil {
+				return err
 			}
+			b := answer.GetBatch()
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("batch", b.GetId())
+				rows.Add("name", b.GetName())
+				rows.Add("state", b.GetState())
+				rows.Add("jobs", b.GetTotal())
+				rows.Add("live", b.GetLive())
+				rows.Add("succeeded", b.GetSucceeded())
+				rows.Add("failed", b.GetFailed())
+				rows.Add("canceled", b.GetCanceled())
+				for _, row := range [][2]string{{"reason", b.GetCancelReason()}, {"on death", b.GetDeathJob()},
+					{"on complete", b.GetCompleteJob()},
+					{"on success", b.GetSuccessJob()}, {"callback", b.GetCallbackError()}} {
+					if row[1] != "" {
+						rows.Add(row[0], row[1])
+					}
+				}
+			})
 		})
-	})
 }
 
 func batchListCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListBatchesRequest
 	cmd := &cobra.Command{
-		Use: "list", Short: "List batches, newest first", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List batches, newest first",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -163,39 +180,47 @@ func batchListCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ID", "NAME", "STATE", "JOBS", "LIVE", "SUCCEEDED", "FAILED", "CANCELED", "AGE")
 				for _, b := range answer.GetBatches() {
-					rows.Add(b.GetId(), b.GetName(), b.GetState(), b.GetTotal(), b.GetLive(), b.GetSucceeded(), b.GetFailed(), b.GetCanceled(),
+					rows.Add(b.GetId(), b.GetName(), b.GetState(), b.GetTotal(), b.GetLive(), b.GetSucceeded(),
+						b.GetFailed(), b.GetCanceled(),
 						output.Age(b.GetCreatedMs(), time.Now()))
 				}
 			})
 		},
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
-	cmd.Flags().StringVar(&request.State, "state", "", "only batches in this state: OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED or EXPIRED")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of batches to list")
+	cmd.Flags().StringVar(&request.State, "state", "",
+		"only batches in this state: OPEN, CLOSED, COMPLETE, SUCCESS, CANCELED or EXPIRED")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50",
+		"maximum number of batches to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
-	cmd.Flags().BoolVar(&request.Stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
+	cmd.Flags().BoolVar(&request.Stale, "stale", false,
+		"read from the contacted node, without a leader; results may be stale")
 	return cmd
 }
 
 func batchJobsCmd(a *cli.App) *cobra.Command {
 	var state, after string
 	var limit uint32
-	cmd := onBatch(a, "jobs ID", "List a batch's jobs, oldest first", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBatchJobs,
-			&apiv1.ListBatchJobsRequest{Id: id, Namespace: namespace, State: strings.ToUpper(state), PageSize: limit, PageToken: after})
-		if err != nil {
-			return err
-		}
-		a.NoteNextPage(answer.GetNextPageToken())
-		return a.Printer().Message(answer, func(rows *output.Rows) {
-			rows.Add("ID", "STATE")
-			for _, j := range answer.GetJobs() {
-				rows.Add(j.GetId(), j.GetState())
+	cmd := onBatch(a, "jobs ID", "List a batch's jobs, oldest first",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListBatchJobs,
+				&apiv1.ListBatchJobsRequest{
+					Id: id, Namespace: namespace, State: strings.ToUpper(state), PageSize: limit, PageToken: after,
+				})
+			if err != nil {
+				return err
 			}
+			a.NoteNextPage(answer.GetNextPageToken())
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("ID", "STATE")
+				for _, j := range answer.GetJobs() {
+					rows.Add(j.GetId(), j.GetState())
+				}
+			})
 		})
-	})
 	cmd.Flags().StringVar(&state, "state", "", "only jobs in this state: RUNNING, SUCCESS, FAILURE or CANCELED")
-	userinput.CountVar(cmd.Flags(), &limit, "limit", 100, "omit the flag for the default of 100", "maximum number of jobs to list")
+	userinput.CountVar(cmd.Flags(), &limit, "limit", 100, "omit the flag for the default of 100",
+		"maximum number of jobs to list")
 	cmd.Flags().StringVar(&after, "after", "", "page token printed by the previous call")
 	return cmd
 }

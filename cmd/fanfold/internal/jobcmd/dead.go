@@ -16,7 +16,8 @@ import (
 )
 
 func deadCmd(a *cli.App) *cobra.Command {
-	return cli.Group("dead", "Inspect, retry and discard jobs in the dead-letter queue", deadListCmd(a), deadGroupsCmd(a), deadRetryCmd(a), deadDiscardCmd(a), deadRedrivesCmd(a), deadStopCmd(a))
+	return cli.Group("dead", "Inspect, retry and discard jobs in the dead-letter queue", deadListCmd(a),
+		deadGroupsCmd(a), deadRetryCmd(a), deadDiscardCmd(a), deadRedrivesCmd(a), deadStopCmd(a))
 }
 
 // deadFlags are the flags that select dead jobs.
@@ -30,9 +31,12 @@ func (f *deadFlags) add(cmd *cobra.Command) {
 	userinput.NonEmptyVar(cmd.Flags(), &f.workflow, "workflow", "", "only jobs of this workflow or task")
 	userinput.NonEmptyVar(cmd.Flags(), &f.queue, "queue", "", "only jobs that failed in this queue")
 	userinput.NonEmptyVar(cmd.Flags(), &f.errorType, "error-type", "", "only jobs with an error of this type")
-	userinput.NonEmptyVar(cmd.Flags(), &f.fingerprint, "fingerprint", "", "only jobs in this error group (see fanfold dead groups)")
-	userinput.NonEmptyVar(cmd.Flags(), &f.since, "since", "", "only jobs that failed since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
-	userinput.NonEmptyVar(cmd.Flags(), &f.until, "until", "", "only jobs that failed before this time (same formats as --since)")
+	userinput.NonEmptyVar(cmd.Flags(), &f.fingerprint, "fingerprint", "",
+		"only jobs in this error group (see fanfold dead groups)")
+	userinput.NonEmptyVar(cmd.Flags(), &f.since, "since", "",
+		"only jobs that failed since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NonEmptyVar(cmd.Flags(), &f.until, "until", "",
+		"only jobs that failed before this time (same formats as --since)")
 }
 
 func (f *deadFlags) empty() bool {
@@ -53,7 +57,9 @@ func deadListCmd(a *cli.App) *cobra.Command {
 	var f deadFlags
 	var request apiv1.ListDeadRequest
 	cmd := &cobra.Command{
-		Use: "list", Short: "List jobs in the dead-letter queue, newest first", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List jobs in the dead-letter queue, newest first",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			client, err := a.Client()
 			if err != nil {
@@ -71,13 +77,15 @@ func deadListCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("JOB", "DIED", "WORKFLOW", "STEP", "QUEUE", "GROUP", "ERROR")
 				for _, j := range answer.GetJobs() {
-					rows.Add(j.GetId(), ago(j.GetFinishedMs()), j.GetWorkflow(), j.GetStep(), j.GetQueue(), j.GetFingerprint(), j.GetErrorType()+": "+j.GetMessage())
+					rows.Add(j.GetId(), ago(j.GetFinishedMs()), j.GetWorkflow(), j.GetStep(), j.GetQueue(),
+						j.GetFingerprint(), j.GetErrorType()+": "+j.GetMessage())
 				}
 			})
 		},
 	}
 	f.add(cmd)
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of jobs to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
+		"maximum number of jobs to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
@@ -89,7 +97,9 @@ func ago(ms int64) string {
 func deadGroupsCmd(a *cli.App) *cobra.Command {
 	var f deadFlags
 	cmd := &cobra.Command{
-		Use: "groups", Short: "Group dead jobs by error, largest group first", Args: cli.Args(cobra.NoArgs),
+		Use:   "groups",
+		Short: "Group dead jobs by error, largest group first",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -99,7 +109,8 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeadGroups, &apiv1.ListDeadGroupsRequest{Namespace: f.namespace, Filter: filter})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListDeadGroups,
+				&apiv1.ListDeadGroupsRequest{Namespace: f.namespace, Filter: filter})
 			if err != nil {
 				return err
 			}
@@ -110,7 +121,8 @@ func deadGroupsCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("GROUP", "JOBS", "FIRST", "LAST", "WORKFLOWS", "NEWEST", "ERROR")
 				for _, g := range answer.GetGroups() {
-					rows.Add(g.GetFingerprint(), g.GetJobs(), ago(g.GetFirstMs()), ago(g.GetLastMs()), strings.Join(g.GetWorkflows(), ","),
+					rows.Add(g.GetFingerprint(), g.GetJobs(), ago(g.GetFirstMs()), ago(g.GetLastMs()),
+						strings.Join(g.GetWorkflows(), ","),
 						g.GetNewest().GetId(), g.GetNewest().GetErrorType()+": "+g.GetNewest().GetMessage())
 				}
 			})

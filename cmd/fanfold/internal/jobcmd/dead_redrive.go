@@ -23,7 +23,8 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 	var all bool
 	var rate, reason string
 	cmd := &cobra.Command{
-		Use: "retry [ID] [--all | FILTER] [--rate N/s]", Short: "Retry (redrive) one dead job, or all that match a filter",
+		Use:   "retry [ID] [--all | FILTER] [--rate N/s]",
+		Short: "Retry (redrive) one dead job, or all that match a filter",
 		Long: "Retries dead jobs from the steps that failed. With an ID, that job is retried immediately.\n" +
 			"With a filter or --all, the cluster starts a redrive, which retries the matching jobs in the\n" +
 			"background, oldest first, at --rate. The command prints the redrive's ID; see `fanfold dead " +
@@ -43,7 +44,8 @@ func deadRetryCmd(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob, &apiv1.RetryJobRequest{Id: id, Namespace: f.namespace})
+				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
+					&apiv1.RetryJobRequest{Id: id, Namespace: f.namespace})
 				if err != nil {
 					return err
 				}
@@ -65,8 +67,9 @@ func deadDiscardCmd(a *cli.App) *cobra.Command {
 	var all bool
 	var rate, reason string
 	cmd := &cobra.Command{
-		Use: "discard [ID] [--all | FILTER] --reason TEXT", Short: "Permanently delete one dead job, or all that match a filter",
-		Args: cli.Args(cobra.MaximumNArgs(1)),
+		Use:   "discard [ID] [--all | FILTER] --reason TEXT",
+		Short: "Permanently delete one dead job, or all that match a filter",
+		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.Required(cmd, "reason"); err != nil {
 				return err
@@ -83,7 +86,8 @@ func deadDiscardCmd(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DiscardJob, &apiv1.DiscardJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
+				answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DiscardJob,
+					&apiv1.DiscardJobRequest{Id: id, Namespace: f.namespace, Reason: reason})
 				if err != nil {
 					return err
 				}
@@ -104,13 +108,16 @@ func deadDiscardCmd(a *cli.App) *cobra.Command {
 // jobs are meant.
 func onlyID(cmd *cobra.Command, f deadFlags, all bool) error {
 	if all || !f.empty() || cmd.Flags().Changed("rate") {
-		return exit.Usagef("%s takes either an ID, filter flags or --all; --rate cannot be used with an ID", cmd.CommandPath())
+		return exit.Usagef("%s takes either an ID, filter flags or --all; --rate cannot be used with an ID",
+			cmd.CommandPath())
 	}
 	return nil
 }
 
 // startRedrive starts a redrive of the jobs that the flags select.
-func startRedrive(a *cli.App, cmd *cobra.Command, client *apiclient.Client, f deadFlags, all bool, rate string, q *apiv1.StartRedriveRequest) (err error) {
+func startRedrive(
+	a *cli.App, cmd *cobra.Command, client *apiclient.Client, f deadFlags, all bool, rate string, q *apiv1.StartRedriveRequest,
+) (err error) {
 	if all != f.empty() {
 		return exit.Usagef("%s takes either an ID, filter flags or --all", cmd.CommandPath())
 	}
@@ -155,7 +162,8 @@ func followRedrive(ctx context.Context, a *cli.App, client *apiclient.Client, na
 	}
 	defer show()
 	for {
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListRedrives, &apiv1.ListRedrivesRequest{Namespace: namespace})
+		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListRedrives,
+			&apiv1.ListRedrivesRequest{Namespace: namespace})
 		if err != nil {
 			return err
 		}
@@ -179,7 +187,8 @@ func followRedrive(ctx context.Context, a *cli.App, client *apiclient.Client, na
 
 // countDeadJobs returns the number of dead jobs that match filter, or 0 if they cannot be counted.
 func countDeadJobs(ctx context.Context, client *apiclient.Client, namespace string, filter *apiv1.DeadFilter) (jobs uint64) {
-	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListDeadGroups, &apiv1.ListDeadGroupsRequest{Namespace: namespace, Filter: filter})
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListDeadGroups,
+		&apiv1.ListDeadGroupsRequest{Namespace: namespace, Filter: filter})
 	if err != nil || answer.GetPartial() {
 		return 0
 	}
@@ -192,13 +201,16 @@ func countDeadJobs(ctx context.Context, client *apiclient.Client, namespace stri
 func deadRedrivesCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "redrives", Short: "List running redrives and the last 100 finished ones", Args: cli.Args(cobra.NoArgs),
+		Use:   "redrives",
+		Short: "List running redrives and the last 100 finished ones",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListRedrives, &apiv1.ListRedrivesRequest{Namespace: namespace})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListRedrives,
+				&apiv1.ListRedrivesRequest{Namespace: namespace})
 			if err != nil {
 				return err
 			}
@@ -209,7 +221,8 @@ func deadRedrivesCmd(a *cli.App) *cobra.Command {
 					if r.GetDiscard() {
 						does = "discard"
 					}
-					rows.Add(r.GetId(), r.GetState(), does, r.GetDone(), r.GetRefused(), ago(r.GetStartedMs()), output.Dash(r.GetReason()), output.Dash(r.GetRefusal()))
+					rows.Add(r.GetId(), r.GetState(), does, r.GetDone(), r.GetRefused(), ago(r.GetStartedMs()),
+						output.Dash(r.GetReason()), output.Dash(r.GetRefusal()))
 				}
 			})
 		},
@@ -219,17 +232,19 @@ func deadRedrivesCmd(a *cli.App) *cobra.Command {
 }
 
 func deadStopCmd(a *cli.App) *cobra.Command {
-	return a.OnName("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions, func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive, &apiv1.StopRedriveRequest{Id: id, Namespace: namespace})
-		if err != nil {
-			return err
-		}
-		return a.Printer().Message(answer, func(rows *output.Rows) {
-			if answer.GetEnded() {
-				rows.Add("the redrive had already finished; see `fanfold dead redrives`")
-			} else {
-				rows.Add("stopped")
+	return a.OnName("stop REDRIVE", "Stop a running redrive", cobra.NoFileCompletions,
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.StopRedrive,
+				&apiv1.StopRedriveRequest{Id: id, Namespace: namespace})
+			if err != nil {
+				return err
 			}
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				if answer.GetEnded() {
+					rows.Add("the redrive had already finished; see `fanfold dead redrives`")
+				} else {
+					rows.Add("stopped")
+				}
+			})
 		})
-	})
 }

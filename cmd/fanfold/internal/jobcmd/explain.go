@@ -18,15 +18,16 @@ import (
 func explainCmd(a *cli.App) *cobra.Command {
 	var step string
 	var shard userinput.ShardFlag
-	cmd := onJob(a, "explain ID", "Explain why a job or task has not finished", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		request := &apiv1.ExplainTaskRequest{Id: id, Namespace: namespace, Step: step}
-		request.Shard = shard.Shard
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ExplainTask, request)
-		if err != nil {
-			return err
-		}
-		return a.Printer().Message(answer, func(rows *output.Rows) { explainTable(rows, answer) })
-	})
+	cmd := onJob(a, "explain ID", "Explain why a job or task has not finished",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			request := &apiv1.ExplainTaskRequest{Id: id, Namespace: namespace, Step: step}
+			request.Shard = shard.Shard
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ExplainTask, request)
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(answer, func(rows *output.Rows) { explainTable(rows, answer) })
+		})
 	cmd.Flags().StringVar(&step, "step", "", "step to explain (default: the most relevant step)")
 	shard.Register(cmd, "task of --step to explain")
 	return cmd

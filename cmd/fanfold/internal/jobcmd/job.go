@@ -14,19 +14,22 @@ import (
 )
 
 func jobCmd(a *cli.App) *cobra.Command {
-	return cli.Group("job", "Inspect and manage jobs", jobListCmd(a), jobShowCmd(a), jobWatchCmd(a), jobResultCmd(a), jobTableCmd(a), jobTasksCmd(a), jobAttemptsCmd(a), jobLogsCmd(a), jobSavedCmd(a), jobViewCmd(a),
-		jobStartCmd(a), jobRetryNowCmd(a), jobPauseCmd(a), jobHoldCmd(a), jobResumeCmd(a), jobSetCmd(a), jobChangeCmd(a), jobBindCmd(a), jobCancelCmd(a), jobRetryCmd(a), jobForkCmd(a), jobPurgeCmd(a))
+	return cli.Group("job", "Inspect and manage jobs", jobListCmd(a), jobShowCmd(a), jobWatchCmd(a), jobResultCmd(a),
+		jobTableCmd(a), jobTasksCmd(a), jobAttemptsCmd(a), jobLogsCmd(a), jobSavedCmd(a), jobViewCmd(a),
+		jobStartCmd(a), jobRetryNowCmd(a), jobPauseCmd(a), jobHoldCmd(a), jobResumeCmd(a), jobSetCmd(a),
+		jobChangeCmd(a), jobBindCmd(a), jobCancelCmd(a), jobRetryCmd(a), jobForkCmd(a), jobPurgeCmd(a))
 }
 
 // onJob returns a command whose argument is a job ID or a unique prefix of one.
 func onJob(a *cli.App, use, short string, do cli.NameAction) *cobra.Command {
-	return a.OnName(use, short, a.CompleteJob(), func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		id, err := resolveJobID(cmd.Context(), client, namespace, id)
-		if err != nil {
-			return err
-		}
-		return do(cmd, client, namespace, id)
-	})
+	return a.OnName(use, short, a.CompleteJob(),
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			id, err := resolveJobID(cmd.Context(), client, namespace, id)
+			if err != nil {
+				return err
+			}
+			return do(cmd, client, namespace, id)
+		})
 }
 
 const (
@@ -39,7 +42,8 @@ const (
 // resolveJobID expands a prefix that matches exactly one job. Jobs are listed in ID order, so a
 // page of two is enough to detect an ambiguity.
 func resolveJobID(ctx context.Context, client *apiclient.Client, namespace, id string) (string, error) {
-	if len(id) < minIDPrefix || len(id) >= idLength || id[0] > '7' || strings.Trim(strings.ToUpper(id), "0123456789ABCDEFGHJKMNPQRSTVWXYZ") != "" {
+	if len(id) < minIDPrefix || len(id) >= idLength || id[0] > '7' ||
+		strings.Trim(strings.ToUpper(id), "0123456789ABCDEFGHJKMNPQRSTVWXYZ") != "" {
 		return id, nil // a full ID, or an invalid one that the API will reject
 	}
 	begin := strings.ToUpper(id)
@@ -57,7 +61,8 @@ func resolveJobID(ctx context.Context, client *apiclient.Client, namespace, id s
 	}
 	switch len(found) {
 	case 0:
-		return "", exit.With(exit.NotFound, "list jobs with `fanfold job list`", exit.Usagef("no job ID starts with %s", id))
+		return "", exit.With(exit.NotFound, "list jobs with `fanfold job list`",
+			exit.Usagef("no job ID starts with %s", id))
 	case 1:
 		return found[0], nil
 	}

@@ -23,7 +23,9 @@ func jobListCmd(a *cli.App) *cobra.Command {
 	var where []string
 	var since, until string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List jobs, newest first", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List jobs, newest first",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -47,26 +49,30 @@ func jobListCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ID", "WORKFLOW", "STATE", "AGE", "DURATION", "QUEUE", "ACTIVITY")
 				for _, job := range answer.GetJobs() {
-					rows.Add(job.GetId(), job.GetWorkflow(), glance.State(job), output.Age(job.GetCreatedMs(), time.Now()), jobDuration(job),
+					rows.Add(job.GetId(), job.GetWorkflow(), glance.State(job),
+						output.Age(job.GetCreatedMs(), time.Now()), jobDuration(job),
 						cmp.Or(job.GetQueue(), "-"), cmp.Or(activityText(job.GetActivity()), "-"))
 				}
 			})
 		},
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
-	cmd.Flags().StringVar(&request.State, "state", "", "only jobs in this state (RUNNING, PAUSED, SUCCESS, FAILURE, CANCELED) or with "+
-		"this activity (PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING, COMPENSATING)")
+	cmd.Flags().StringVar(&request.State, "state", "",
+		"only jobs in this state (RUNNING, PAUSED, SUCCESS, FAILURE, CANCELED) or with "+
+			"this activity (PENDING, THROTTLED, STARTED, RETRY, SCHEDULED, WAITING, COMPENSATING)")
 	userinput.NonEmptyVar(cmd.Flags(), &request.Queue, "queue", "", "only jobs with a step in this queue")
 	userinput.NonEmptyVar(cmd.Flags(), &request.Task, "task", "", "only jobs with a step that runs this task")
 	userinput.NonEmptyVar(cmd.Flags(), &request.Partition, "partition", "", "only jobs with this fairness key")
-	userinput.NonEmptyVar(cmd.Flags(), &since, "since", "", "only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
+	userinput.NonEmptyVar(cmd.Flags(), &since, "since", "",
+		"only jobs created since this time (2026-01-02T15:04:05Z, 2026-01-02) or this long ago (24h, 7d)")
 	userinput.NonEmptyVar(cmd.Flags(), &until, "until", "", "only jobs created before this time (same formats as --since)")
 	cmd.Flags().StringVar(&request.Workflow, "workflow", "", "only jobs of this workflow")
 	userinput.NonEmptyVar(cmd.Flags(), &request.Text, "text", "", "search for this text in the ID, key, workflow, task "+
 		"names, errors, headers, schedule, batch and first 128 bytes of input")
 	cmd.Flags().StringArrayVar(&where, "where", nil, "only jobs with this attribute, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringVar(&request.PartOf, "part-of", "", "only child jobs of the job with this ID")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of jobs to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50",
+		"maximum number of jobs to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	cmd.Flags().BoolVar(&stale, "stale", false, "read from the contacted node, without a leader; results may be stale")
 	return cmd

@@ -26,22 +26,23 @@ func jobLogsCmd(a *cli.App) *cobra.Command {
 	var follow bool
 	var shard userinput.ShardFlag
 	var level string
-	cmd := onJob(a, "logs ID", "Print the logs of a job's tasks", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		request.Id, request.Namespace = id, namespace
-		request.Shard = shard.Shard
-		if level != "" {
-			var l slog.Level
-			if err := l.UnmarshalText([]byte(level)); err != nil {
-				return exit.Usagef("invalid --level %q: use debug, info, warn or error", level)
+	cmd := onJob(a, "logs ID", "Print the logs of a job's tasks",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			request.Id, request.Namespace = id, namespace
+			request.Shard = shard.Shard
+			if level != "" {
+				var l slog.Level
+				if err := l.UnmarshalText([]byte(level)); err != nil {
+					return exit.Usagef("invalid --level %q: use debug, info, warn or error", level)
+				}
+				n := int32(l)
+				request.MinLevel = &n
 			}
-			n := int32(l)
-			request.MinLevel = &n
-		}
-		if follow {
-			request.WaitMs = logWaitMS
-		}
-		return printLogs(cmd.Context(), a, client, &request, follow)
-	})
+			if follow {
+				request.WaitMs = logWaitMS
+			}
+			return printLogs(cmd.Context(), a, client, &request, follow)
+		})
 	cmd.Flags().StringVar(&request.Step, "step", "", "only log lines of this step")
 	shard.Register(cmd, "only log lines of this task")
 	cmd.Flags().StringVar(&level, "level", "", "minimum level: debug, info, warn or error")
@@ -65,7 +66,8 @@ func printLogs(ctx context.Context, a *cli.App, client *apiclient.Client, reques
 			continue
 		}
 		if n := page.GetDropped(); n > 0 {
-			fmt.Fprintf(a.Err, "note: %d log lines were dropped: only the last 64 KiB per task and 4 MiB per job are kept\n", n)
+			fmt.Fprintf(a.Err,
+				"note: %d log lines were dropped: only the last 64 KiB per task and 4 MiB per job are kept\n", n)
 		}
 		return nil
 	}
@@ -78,6 +80,7 @@ func printLogLine(a *cli.App, e *apiv1.TaskLogEntry) error {
 	}
 	at := time.UnixMilli(e.GetLine().GetTimeMs()).UTC().Format("2006-01-02T15:04:05.000Z")
 	name := glance.Task(e.GetStep(), e.GetShard())
-	_, err := fmt.Fprintf(a.Out, "%s %-5s %s#%d %s\n", at, slog.Level(e.GetLine().GetLevel()), name, e.GetAttempt(), output.Plain(e.GetLine().GetText()))
+	_, err := fmt.Fprintf(a.Out, "%s %-5s %s#%d %s\n", at, slog.Level(e.GetLine().GetLevel()), name, e.GetAttempt(),
+		output.Plain(e.GetLine().GetText()))
 	return err
 }

@@ -26,33 +26,37 @@ func jobResultCmd(a *cli.App) *cobra.Command {
 	var wait, partial bool
 	var step string
 	var timeout time.Duration
-	cmd := onJob(a, "result ID", "Print the result of a job", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		ctx := cmd.Context()
-		if timeout > 0 {
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, timeout)
-			defer cancel()
-		}
-		if step != "" {
-			return printStepResult(ctx, a, client, &apiv1.ReadValueRequest{Id: id, Namespace: namespace, What: &apiv1.ReadValueRequest_Step{Step: step}, Partial: partial})
-		}
-		if partial {
-			return exit.Usagef("--partial requires --step with the name of a map step")
-		}
-		if wait {
-			return awaitJob(ctx, a, client, namespace, id)
-		}
-		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
-			&apiv1.GetJobRequest{Id: id, Namespace: namespace, WithResult: true})
-		if err != nil {
-			return err
-		}
-		if !finished(answer.GetJob().GetState()) {
-			return exit.With(exit.Conflict, "add --wait",
-				errNotFinished(answer.GetJob()))
-		}
-		return printResult(ctx, a, client, answer)
-	})
+	cmd := onJob(a, "result ID", "Print the result of a job",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			ctx := cmd.Context()
+			if timeout > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, timeout)
+				defer cancel()
+			}
+			if step != "" {
+				return printStepResult(ctx, a, client,
+					&apiv1.ReadValueRequest{
+						Id: id, Namespace: namespace, What: &apiv1.ReadValueRequest_Step{Step: step}, Partial: partial,
+					})
+			}
+			if partial {
+				return exit.Usagef("--partial requires --step with the name of a map step")
+			}
+			if wait {
+				return awaitJob(ctx, a, client, namespace, id)
+			}
+			answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetJob,
+				&apiv1.GetJobRequest{Id: id, Namespace: namespace, WithResult: true})
+			if err != nil {
+				return err
+			}
+			if !finished(answer.GetJob().GetState()) {
+				return exit.With(exit.Conflict, "add --wait",
+					errNotFinished(answer.GetJob()))
+			}
+			return printResult(ctx, a, client, answer)
+		})
 	cmd.Flags().StringVar(&step, "step", "", "print the result of this finished step instead")
 	cmd.Flags().BoolVar(&partial, "partial", false, "print the results so far of an unfinished map (requires --step)")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the job to finish")
@@ -126,7 +130,9 @@ func printResult(ctx context.Context, a *cli.App, client *apiclient.Client, answ
 	end := jobOutcome{ID: job.GetId(), State: job.GetState(), Error: job.GetError()}
 	if job.GetState() == "SUCCESS" {
 		var document bytes.Buffer
-		request := &apiv1.ReadValueRequest{Id: job.GetId(), Namespace: job.GetNamespace(), What: &apiv1.ReadValueRequest_Result{Result: true}}
+		request := &apiv1.ReadValueRequest{
+			Id: job.GetId(), Namespace: job.GetNamespace(), What: &apiv1.ReadValueRequest_Result{Result: true},
+		}
 		if result := answer.GetResult(); result != nil && !result.GetLarge() {
 			document.Write(result.GetResult())
 		} else if err := client.ReadValue(ctx, &document, request); err != nil {
@@ -172,7 +178,8 @@ func printOutcome(a *cli.App, end jobOutcome) error {
 func jobError(job *apiv1.JobStatus) error {
 	switch job.GetState() {
 	case "FAILURE":
-		return exit.With(exit.JobFailed, "see `fanfold job show "+job.GetId()+"`; fix the cause, then run `fanfold job retry "+job.GetId()+"`",
+		return exit.With(exit.JobFailed,
+			"see `fanfold job show "+job.GetId()+"`; fix the cause, then run `fanfold job retry "+job.GetId()+"`",
 			fmt.Errorf("job %s failed: %s", job.GetId(), taskError(job.GetError())))
 	case "CANCELED":
 		reason := job.GetCancelReason()
@@ -225,31 +232,35 @@ func encodedNote(doc []byte) string {
 const watchIntervalMS = 200
 
 func jobWatchCmd(a *cli.App) *cobra.Command {
-	return onJob(a, "watch ID", "Follow a job's progress until it finishes", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		ctx := cmd.Context()
-		display := progress.New(a.Out)
-		show, stop := newTracker(client, namespace, id).Follow(ctx, display.Show)
-		defer stop()
-		var last *apiv1.JobStatus
-		for last == nil || !finished(last.GetState()) { // a change of leader may end the stream early
-			err := apiclient.Stream(ctx, client,
-				func(api apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[apiv1.WatchJobResponse], error) {
-					return api.WatchJob(ctx, connect.NewRequest(&apiv1.WatchJobRequest{Id: id, Namespace: namespace, IntervalMs: watchIntervalMS}))
-				},
-				func(message *apiv1.WatchJobResponse) error {
-					if message.GetJob() == nil {
+	return onJob(a, "watch ID", "Follow a job's progress until it finishes",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			ctx := cmd.Context()
+			display := progress.New(a.Out)
+			show, stop := newTracker(client, namespace, id).Follow(ctx, display.Show)
+			defer stop()
+			var last *apiv1.JobStatus
+			for last == nil || !finished(last.GetState()) { // a change of leader may end the stream early
+				err := apiclient.Stream(ctx, client,
+					func(api apiv1connect.FanfoldClient) (*connect.ServerStreamForClient[apiv1.WatchJobResponse], error) {
+						return api.WatchJob(ctx,
+							connect.NewRequest(&apiv1.WatchJobRequest{
+								Id: id, Namespace: namespace, IntervalMs: watchIntervalMS,
+							}))
+					},
+					func(message *apiv1.WatchJobResponse) error {
+						if message.GetJob() == nil {
+							return nil
+						}
+						last = message.GetJob()
+						show(last)
 						return nil
-					}
-					last = message.GetJob()
-					show(last)
-					return nil
-				})
-			if err != nil {
-				return err
+					})
+				if err != nil {
+					return err
+				}
 			}
-		}
-		stop()
-		display.Note("job " + id + " is " + last.GetState())
-		return jobError(last)
-	})
+			stop()
+			display.Note("job " + id + " is " + last.GetState())
+			return jobError(last)
+		})
 }

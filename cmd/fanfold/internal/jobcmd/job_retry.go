@@ -22,14 +22,15 @@ const dryRunUsage = "list which steps would be kept and which would run, and cha
 
 func jobRetryCmd(a *cli.App) *cobra.Command {
 	var dryRun bool
-	cmd := onJob(a, "retry ID", "Retry a failed or canceled job from where it stopped", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		if dryRun {
-			return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace})
-		}
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
-			&apiv1.RetryJobRequest{Id: id, Namespace: namespace})
-		return a.Done(err, "job %s is %s", id, answer.GetState())
-	})
+	cmd := onJob(a, "retry ID", "Retry a failed or canceled job from where it stopped",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			if dryRun {
+				return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace})
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.RetryJob,
+				&apiv1.RetryJobRequest{Id: id, Namespace: namespace})
+			return a.Done(err, "job %s is %s", id, answer.GetState())
+		})
 	cmd.Long = `Retries a failed or canceled job under the same ID. --dry-run lists one action for each step:
 
   KEEP    The step succeeded, and its result is reused.
@@ -67,37 +68,39 @@ func jobForkCmd(a *cli.App) *cobra.Command {
 	var input string
 	var results []string
 	var dryRun bool
-	cmd := onJob(a, "fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		request.Id, request.Namespace = id, namespace
-		request.NewId = ulid.Make().String()
-		if cmd.Flags().Changed("input") {
-			doc, err := a.ReadInput(input)
+	cmd := onJob(a, "fork ID [--from STEP] [-i JSON|@FILE|-]", "Fork a job: start a new job from one of its steps",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			request.Id, request.Namespace = id, namespace
+			request.NewId = ulid.Make().String()
+			if cmd.Flags().Changed("input") {
+				doc, err := a.ReadInput(input)
+				if err != nil {
+					return err
+				}
+				request.Input = &apiv1.Value{Inline: doc}
+			}
+			for _, r := range results {
+				step, value, _ := strings.Cut(r, "=")
+				doc, err := userinput.Input([]byte(value))
+				if err != nil {
+					return exit.Usagef("invalid --result %q: expected STEP=JSON: %v", r, err)
+				}
+				if request.Results == nil {
+					request.Results = make(map[string][]byte)
+				}
+				request.Results[step] = doc
+			}
+			if dryRun {
+				fork := &apiv1.ForkPreview{From: request.From, Input: request.Input, Results: request.Results}
+				return previewRerun(cmd.Context(), a, client,
+					&apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, Fork: fork})
+			}
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, &request)
 			if err != nil {
 				return err
 			}
-			request.Input = &apiv1.Value{Inline: doc}
-		}
-		for _, r := range results {
-			step, value, _ := strings.Cut(r, "=")
-			doc, err := userinput.Input([]byte(value))
-			if err != nil {
-				return exit.Usagef("invalid --result %q: expected STEP=JSON: %v", r, err)
-			}
-			if request.Results == nil {
-				request.Results = make(map[string][]byte)
-			}
-			request.Results[step] = doc
-		}
-		if dryRun {
-			fork := &apiv1.ForkPreview{From: request.From, Input: request.Input, Results: request.Results}
-			return previewRerun(cmd.Context(), a, client, &apiv1.PreviewRerunRequest{Id: id, Namespace: namespace, Fork: fork})
-		}
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ForkJob, &request)
-		if err != nil {
-			return err
-		}
-		return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
-	})
+			return a.Printer().Message(answer, func(rows *output.Rows) { rows.Add(answer.GetId()) })
+		})
 	cmd.Long = `Starts a new job from a step of an existing job and prints the new ID. The original job is
 not changed. Without --from, every step runs again.
 
@@ -106,7 +109,8 @@ steps, and the steps that come after either. All other steps run from their star
 was decided stays decided, unless the fork starts at or before the decision. --dry-run lists
 each step as KEEP, SKIP or RUN.`
 	cmd.Flags().StringVar(&request.From, "from", "", "first step to run again")
-	cmd.Flags().StringVarP(&input, "input", "i", "", "new input: JSON, @FILE, or - for stdin (default: the original job's input)")
+	cmd.Flags().StringVarP(&input, "input", "i", "",
+		"new input: JSON, @FILE, or - for stdin (default: the original job's input)")
 	cmd.Flags().StringArrayVar(&results, "result", nil, "override the result of an earlier step, as STEP=JSON (repeatable)")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	return cmd

@@ -18,24 +18,25 @@ import (
 )
 
 func jobShowCmd(a *cli.App) *cobra.Command {
-	return onJob(a, "show ID", "Show a job and its steps", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetJob,
-			&apiv1.GetJobRequest{Id: id, Namespace: namespace})
-		if err != nil {
-			return err
-		}
-		job := answer.GetJob()
-		reports := mapReduceReports(cmd.Context(), a, client, job)
-		if len(reports) == 0 {
-			return a.Printer().Message(job, func(rows *output.Rows) { jobStatusTable(rows, job) })
-		}
-		return a.Printer().MessageWith(job, "mapreduce", reports, func(rows *output.Rows) {
-			jobStatusTable(rows, job)
-			for _, report := range reports {
-				mapReduceRows(rows, report)
+	return onJob(a, "show ID", "Show a job and its steps",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetJob,
+				&apiv1.GetJobRequest{Id: id, Namespace: namespace})
+			if err != nil {
+				return err
 			}
+			job := answer.GetJob()
+			reports := mapReduceReports(cmd.Context(), a, client, job)
+			if len(reports) == 0 {
+				return a.Printer().Message(job, func(rows *output.Rows) { jobStatusTable(rows, job) })
+			}
+			return a.Printer().MessageWith(job, "mapreduce", reports, func(rows *output.Rows) {
+				jobStatusTable(rows, job)
+				for _, report := range reports {
+					mapReduceRows(rows, report)
+				}
+			})
 		})
-	})
 }
 
 func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus) {
@@ -51,7 +52,8 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus) {
 	}
 	rows.Add("duration", jobDuration(job))
 	if n := job.GetRuns(); n > 0 {
-		rows.Add("runs", fmt.Sprintf("continued as new %d times, last at %s", n, time.UnixMilli(job.GetRunSinceMs()).UTC().Format(time.RFC3339)))
+		rows.Add("runs", fmt.Sprintf("continued as new %d times, last at %s", n,
+			time.UnixMilli(job.GetRunSinceMs()).UTC().Format(time.RFC3339)))
 	}
 	if n := job.GetBufferedSignals(); n > 0 {
 		rows.Add("signals", fmt.Sprintf("%d buffered, not consumed", n))
@@ -90,8 +92,10 @@ func jobStatusTable(rows *output.Rows, job *apiv1.JobStatus) {
 	rows.Add()
 	rows.Add("STEP", "TASK", "STATE", "DONE", "RUNNING", "RETRY", "DEAD", "AFTER", "NOTE")
 	for _, step := range job.GetSteps() {
-		rows.Add(step.GetName(), stepTask(step), step.GetState(), fmt.Sprintf("%d/%d", step.GetSucceeded(), step.GetTotal()),
-			step.GetStarted(), step.GetRetrying(), step.GetDead(), output.Dash(strings.Join(step.GetAfter(), ", ")), stepNote(step))
+		rows.Add(step.GetName(), stepTask(step), step.GetState(),
+			fmt.Sprintf("%d/%d", step.GetSucceeded(), step.GetTotal()),
+			step.GetStarted(), step.GetRetrying(), step.GetDead(),
+			output.Dash(strings.Join(step.GetAfter(), ", ")), stepNote(step))
 	}
 }
 

@@ -83,14 +83,16 @@ func mapReduceRows(rows *output.Rows, r mrstats.Report) {
 		rows.Add("SLOWEST SPLIT", "TIME", "SIZE", "RECORDS", "WORKER", "INPUT")
 	}
 	for _, s := range r.Slowest {
-		rows.Add(s.N, output.Millis(s.TookMS), output.Bytes(s.Counters.BytesRead), s.Counters.RecordsRead, s.Worker, output.Dash(s.Input))
+		rows.Add(s.N, output.Millis(s.TookMS), output.Bytes(s.Counters.BytesRead), s.Counters.RecordsRead,
+			s.Worker, output.Dash(s.Input))
 	}
 	if r.Skew == 0 {
 		return
 	}
 	rows.Add()
 	rows.Add("LARGEST PARTITION", "TIME", "SIZE", "RECORDS", "WORKER")
-	largest := slices.SortedStableFunc(slices.Values(r.Partitions), func(a, b mrstats.Partition) int { return cmp.Compare(b.Records, a.Records) })
+	largest := slices.SortedStableFunc(slices.Values(r.Partitions),
+		func(a, b mrstats.Partition) int { return cmp.Compare(b.Records, a.Records) })
 	for _, p := range largest[:min(len(largest), partitionsShown)] {
 		took := "-"
 		if p.Done {

@@ -18,25 +18,30 @@ import (
 
 func jobTasksCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListTasksRequest
-	cmd := onJob(a, "tasks ID", "List a job's active, dead and canceled tasks", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		request.Id, request.Namespace = id, namespace
-		request.State = strings.ToUpper(request.State)
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTasks, &request)
-		if err != nil {
-			return err
-		}
-		a.NoteNextPage(answer.GetNextPageToken())
-		return a.Printer().Message(answer, func(rows *output.Rows) {
-			rows.Add("STEP", "SHARD", "STATE", "ATTEMPTS", "CRASHES", "WORKER", "DUE", "ERROR")
-			for _, task := range answer.GetTasks() {
-				rows.Add(task.GetStep(), glance.Shard(task.GetShard()), task.GetState(), attemptsStarted(task.GetAttempts(), task.GetState()), task.GetCrashes(),
-					output.Dash(task.GetWorker()), output.Until(task.GetDueMs(), time.Now()), output.Dash(task.GetError().GetMessage()))
+	cmd := onJob(a, "tasks ID", "List a job's active, dead and canceled tasks",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			request.Id, request.Namespace = id, namespace
+			request.State = strings.ToUpper(request.State)
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListTasks, &request)
+			if err != nil {
+				return err
 			}
+			a.NoteNextPage(answer.GetNextPageToken())
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("STEP", "SHARD", "STATE", "ATTEMPTS", "CRASHES", "WORKER", "DUE", "ERROR")
+				for _, task := range answer.GetTasks() {
+					rows.Add(task.GetStep(), glance.Shard(task.GetShard()), task.GetState(),
+						attemptsStarted(task.GetAttempts(), task.GetState()), task.GetCrashes(),
+						output.Dash(task.GetWorker()), output.Until(task.GetDueMs(), time.Now()),
+						output.Dash(task.GetError().GetMessage()))
+				}
+			})
 		})
-	})
 	cmd.Flags().StringVar(&request.Step, "step", "", "only tasks of this step")
-	cmd.Flags().StringVar(&request.State, "state", "", "only tasks in this state: PENDING, STARTED, RETRY, SUCCESS, DEAD or CANCELED")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of tasks to list")
+	cmd.Flags().StringVar(&request.State, "state", "",
+		"only tasks in this state: PENDING, STARTED, RETRY, SUCCESS, DEAD or CANCELED")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
+		"maximum number of tasks to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
@@ -54,39 +59,43 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListAttemptsRequest
 	var shard userinput.ShardFlag
 	var stacks bool
-	cmd := onJob(a, "attempts ID", "List a job's task attempts, with worker, timing and outcome", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		request.Id, request.Namespace = id, namespace
-		request.Shard = shard.Shard
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAttempts, &request)
-		if err != nil {
-			return err
-		}
-		a.NoteNextPage(answer.GetNextPageToken())
-		err = a.Printer().Message(answer, func(rows *output.Rows) {
-			rows.Add("STEP", "SHARD", "ROUND", "ATTEMPT", "STATE", "WORKER", "STARTED", "DURATION", "ERROR")
+	cmd := onJob(a, "attempts ID", "List a job's task attempts, with worker, timing and outcome",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			request.Id, request.Namespace = id, namespace
+			request.Shard = shard.Shard
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListAttempts, &request)
+			if err != nil {
+				return err
+			}
+			a.NoteNextPage(answer.GetNextPageToken())
+			err = a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("STEP", "SHARD", "ROUND", "ATTEMPT", "STATE", "WORKER", "STARTED", "DURATION", "ERROR")
+				for _, t := range answer.GetAttempts() {
+					took, text := "-", "-"
+					if t.GetEndedMs() > 0 {
+						took = output.Millis(t.GetEndedMs() - t.GetBeganMs())
+					}
+					if t.GetErrorType() != "" {
+						text = t.GetErrorType() + ": " + t.GetErrorMessage()
+					}
+					rows.Add(t.GetStep(), glance.Shard(t.GetShard()), t.GetRound(), t.GetNumber(), t.GetState(),
+						output.Dash(t.GetWorker()),
+						time.UnixMilli(t.GetBeganMs()).UTC().Format(time.RFC3339), took, text)
+				}
+			})
 			for _, t := range answer.GetAttempts() {
-				took, text := "-", "-"
-				if t.GetEndedMs() > 0 {
-					took = output.Millis(t.GetEndedMs() - t.GetBeganMs())
+				if stacks && t.GetErrorStack() != "" && a.Printer().Format.IsTable() {
+					fmt.Fprintf(a.Out, "\n%s attempt %d:\n%s\n", glance.Task(t.GetStep(), t.GetShard()), t.GetNumber(),
+						output.Plain(strings.TrimSpace(t.GetErrorStack())))
 				}
-				if t.GetErrorType() != "" {
-					text = t.GetErrorType() + ": " + t.GetErrorMessage()
-				}
-				rows.Add(t.GetStep(), glance.Shard(t.GetShard()), t.GetRound(), t.GetNumber(), t.GetState(), output.Dash(t.GetWorker()),
-					time.UnixMilli(t.GetBeganMs()).UTC().Format(time.RFC3339), took, text)
 			}
+			return err
 		})
-		for _, t := range answer.GetAttempts() {
-			if stacks && t.GetErrorStack() != "" && a.Printer().Format.IsTable() {
-				fmt.Fprintf(a.Out, "\n%s attempt %d:\n%s\n", glance.Task(t.GetStep(), t.GetShard()), t.GetNumber(), output.Plain(strings.TrimSpace(t.GetErrorStack())))
-			}
-		}
-		return err
-	})
 	cmd.Flags().StringVar(&request.Step, "step", "", "only attempts of this step")
 	shard.Register(cmd, "only attempts of this task of --step")
 	cmd.Flags().BoolVar(&stacks, "stacks", false, "also print the stack traces of panics")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of attempts to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
+		"maximum number of attempts to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
@@ -94,22 +103,23 @@ func jobAttemptsCmd(a *cli.App) *cobra.Command {
 func jobSavedCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListSavedRequest
 	var shard userinput.ShardFlag
-	cmd := onJob(a, "saved ID", "Print the checkpoints that an unfinished task has saved", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		if shard.Shard != nil {
-			request.Shard = *shard.Shard
-		}
-		request.Id, request.Namespace = id, namespace
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListSaved, &request)
-		if err != nil {
-			return err
-		}
-		return a.Printer().Message(answer, func(rows *output.Rows) {
-			rows.Add("SUB-STEP", "VALUE")
-			for _, s := range answer.GetSaved() {
-				rows.Add(output.Dash(s.GetName()), valueCell(s.GetData()))
+	cmd := onJob(a, "saved ID", "Print the checkpoints that an unfinished task has saved",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			if shard.Shard != nil {
+				request.Shard = *shard.Shard
 			}
+			request.Id, request.Namespace = id, namespace
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListSaved, &request)
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("SUB-STEP", "VALUE")
+				for _, s := range answer.GetSaved() {
+					rows.Add(output.Dash(s.GetName()), valueCell(s.GetData()))
+				}
+			})
 		})
-	})
 	cmd.Flags().StringVar(&request.Step, "step", "", "step name (optional if the job has one step)")
 	shard.Register(cmd, "task of --step")
 	return cmd
@@ -130,18 +140,20 @@ func valueCell(doc []byte) string {
 
 func jobViewCmd(a *cli.App) *cobra.Command {
 	var name string
-	cmd := onJob(a, "view ID", "Print the views (queryable state) that a job has published", func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListShown, &apiv1.ListShownRequest{Id: id, Namespace: namespace, Name: name})
-		if err != nil {
-			return err
-		}
-		return a.Printer().Message(answer, func(rows *output.Rows) {
-			rows.Add("VIEW", "AGE", "VALUE")
-			for _, s := range answer.GetShown() {
-				rows.Add(s.GetName(), output.Age(s.GetAtMs(), time.Now()), valueCell(s.GetValue()))
+	cmd := onJob(a, "view ID", "Print the views (queryable state) that a job has published",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, id string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListShown,
+				&apiv1.ListShownRequest{Id: id, Namespace: namespace, Name: name})
+			if err != nil {
+				return err
 			}
+			return a.Printer().Message(answer, func(rows *output.Rows) {
+				rows.Add("VIEW", "AGE", "VALUE")
+				for _, s := range answer.GetShown() {
+					rows.Add(s.GetName(), output.Age(s.GetAtMs(), time.Now()), valueCell(s.GetValue()))
+				}
+			})
 		})
-	})
 	cmd.Flags().StringVar(&name, "name", "", "print only the view with this name")
 	return cmd
 }

@@ -25,11 +25,13 @@ func signalSendCmd(a *cli.App) *cobra.Command {
 	var q apiv1.SendSignalRequest
 	var input string
 	cmd := &cobra.Command{
-		Use: "send NAME (--job ID | --job-key KEY | --workflow NAME --unique KEY | --about SUBJECT) [-i JSON|@FILE|-]", Short: "Send a signal to a job",
+		Use:   "send NAME (--job ID | --job-key KEY | --workflow NAME --unique KEY | --about SUBJECT) [-i JSON|@FILE|-]",
+		Short: "Send a signal to a job",
 		Long: `Sends a value to the first step that is waiting for the named signal. Address a specific job, or
 use --about to reach whichever job is waiting on that subject, such as an order or a customer. A
 signal that arrives early is buffered.`,
-		Args: cli.Args(cobra.ExactArgs(1)), ValidArgsFunction: a.CompleteSignal(),
+		Args:              cli.Args(cobra.ExactArgs(1)),
+		ValidArgsFunction: a.CompleteSignal(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if q.Id == "" && q.JobKey == "" && q.Unique == "" && q.Subject == "" {
 				return exit.Usagef("no recipient: give --job, --job-key, --unique or --about")
@@ -78,11 +80,13 @@ func signalLinkCmd(a *cli.App) *cobra.Command {
 	var within time.Duration
 	var at string
 	cmd := &cobra.Command{
-		Use: "link NAME --job ID --for PERSON --answer LABEL=JSON [--answer LABEL=JSON]", Short: "Create a single-use approval link that sends a signal",
+		Use:   "link NAME --job ID --for PERSON --answer LABEL=JSON [--answer LABEL=JSON]",
+		Short: "Create a single-use approval link that sends a signal",
 		Long: `Prints the URL of a page with one button per answer. Anyone who has the URL can use it once,
 without a token, to send the signal to the job. Opening the page changes nothing, so the link is
 safe to send by email.`,
-		Args: cli.Args(cobra.ExactArgs(1)), ValidArgsFunction: a.CompleteSignal(),
+		Args:              cli.Args(cobra.ExactArgs(1)),
+		ValidArgsFunction: a.CompleteSignal(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.Required(cmd, "job", "for"); err != nil {
 				return err
@@ -91,7 +95,8 @@ safe to send by email.`,
 				label, value, _ := strings.Cut(text, "=")
 				doc, err := userinput.Input([]byte(cmp.Or(value, "null")))
 				if err != nil {
-					return exit.With(exit.Usage, `quote it for the shell, as in --answer 'Approve={"yes":true}'`, fmt.Errorf("answer %s is not valid JSON: %w", label, err))
+					return exit.With(exit.Usage, `quote it for the shell, as in --answer 'Approve={"yes":true}'`,
+						fmt.Errorf("answer %s is not valid JSON: %w", label, err))
 				}
 				q.Answers = append(q.Answers, &apiv1.Answer{Label: label, Value: doc})
 			}
@@ -126,7 +131,8 @@ safe to send by email.`,
 	f := cmd.Flags()
 	userinput.NonEmptyVar(f, &q.Id, "job", "", "ID of the job (required)")
 	userinput.NonEmptyVar(f, &q.Person, "for", "", "recipient, recorded as the signal's sender (required)")
-	f.StringArrayVar(&answers, "answer", nil, "button label and the value that it sends, as LABEL=JSON (required; repeatable up to 20 times)")
+	f.StringArrayVar(&answers, "answer", nil,
+		"button label and the value that it sends, as LABEL=JSON (required; repeatable up to 20 times)")
 	f.StringVar(&q.Asks, "asks", "", "question to display (default: the signal's name)")
 	userinput.DurationVar(f, &within, "expires", 7*24*time.Hour, "link validity period")
 	f.StringVar(&at, "at", "", "public base URL of the cluster, such as https://jobs.example.org (default: from --address)")

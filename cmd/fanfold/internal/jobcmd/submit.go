@@ -56,18 +56,24 @@ outcome.`,
 		},
 	}
 	cmd.Flags().StringVar(&f.task, "task", "", "submit this single task instead of a graph")
-	cmd.Flags().StringVar(&f.queue, "queue", "", `queue for the job's tasks (default: as set in the graph or declared by the task, or else "default")`)
+	cmd.Flags().StringVar(&f.queue, "queue", "",
+		`queue for the job's tasks (default: as set in the graph or declared by the task, or else "default")`)
 	cmd.Flags().StringVarP(&f.input, "input", "i", "null", "job input: JSON, @FILE, or - for stdin")
-	userinput.NonEmptyVar(cmd.Flags(), &f.id, "id", "", "job ID (a ULID); repeating the command with the same ID returns the same job")
-	userinput.NonEmptyVar(cmd.Flags(), &f.key, "key", "", "idempotency key: resubmitting within 24 h, or while the job runs, returns the first job")
+	userinput.NonEmptyVar(cmd.Flags(), &f.id, "id", "",
+		"job ID (a ULID); repeating the command with the same ID returns the same job")
+	userinput.NonEmptyVar(cmd.Flags(), &f.key, "key", "",
+		"idempotency key: resubmitting within 24 h, or while the job runs, returns the first job")
 	cli.NamespaceFlag(cmd, &f.namespace)
-	cmd.Flags().StringVar(&f.partition, "partition", "", "fairness key (partition) of the job's tasks, for fair queuing and per-partition limits")
-	cmd.Flags().IntVar(&f.priority, "priority", -1, "priority of the job's tasks, from 0 (highest) to 9 (lowest); -1 keeps each task's own")
+	cmd.Flags().StringVar(&f.partition, "partition", "",
+		"fairness key (partition) of the job's tasks, for fair queuing and per-partition limits")
+	cmd.Flags().IntVar(&f.priority, "priority", -1,
+		"priority of the job's tasks, from 0 (highest) to 9 (lowest); -1 keeps each task's own")
 	f.unique.add(cmd.Flags())
 	cmd.Flags().BoolVar(&f.wait, "wait", false, "wait for the result and print it")
 	f.limits.Add(cmd)
 	f.job.add(cmd)
-	userinput.DurationVar(cmd.Flags(), &f.timeout, "timeout", 0, "stop waiting after this duration; the job keeps running (default: no timeout)")
+	userinput.DurationVar(cmd.Flags(), &f.timeout, "timeout", 0,
+		"stop waiting after this duration; the job keeps running (default: no timeout)")
 	return cmd
 }
 
@@ -115,7 +121,8 @@ func submitJob(ctx context.Context, a *cli.App, f submitFlags, args []string) er
 	if job.Input, err = upload(ctx, a, client, job.Namespace, input); err != nil {
 		return err
 	}
-	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.SubmitJobs, &apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.SubmitJobs,
+		&apiv1.SubmitJobsRequest{Jobs: []*apiv1.Job{job}})
 	if err != nil {
 		return err
 	}

@@ -26,14 +26,18 @@ type jobOptionFlags struct {
 }
 
 func (f *jobOptionFlags) add(cmd *cobra.Command) {
-	userinput.NonEmptyVar(cmd.Flags(), &f.startAt, "start-at", "", `delay the job until this time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
+	userinput.NonEmptyVar(cmd.Flags(), &f.startAt, "start-at", "",
+		`delay the job until this time, such as 2026-11-23T08:00:00Z or "2026-11-23 08:00"`)
 	userinput.DurationVar(cmd.Flags(), &f.runIn, "run-in", 0, "delay the job by this duration")
-	userinput.PositiveDurationVar(cmd.Flags(), &f.retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	userinput.PositiveDurationVar(cmd.Flags(), &f.retain, "retain", 0, "omit the flag for the default",
+		"retention period after the job finishes (default: depends on its final state)")
 	cmd.Flags().StringArrayVar(&f.headers, "header", nil, "header for the job's handlers, as NAME=VALUE (repeatable)")
 	cmd.Flags().StringArrayVar(&f.attributes, "attribute", nil, "search attribute, as NAME=VALUE (repeatable)")
-	cmd.Flags().StringVar(&f.signal, "signal", "", "signal-with-start, as NAME=JSON: signal the new job, or the existing one with the same --unique key")
+	cmd.Flags().StringVar(&f.signal, "signal", "",
+		"signal-with-start, as NAME=JSON: signal the new job, or the existing one with the same --unique key")
 	userinput.NonEmptyVar(cmd.Flags(), &f.version, "version", "", "pin the job to this worker version")
-	userinput.NonEmptyVar(cmd.Flags(), &f.partitionBy, "partition-by", "", "JSON pointer to the partition in each task's input, such as /customer/id")
+	userinput.NonEmptyVar(cmd.Flags(), &f.partitionBy, "partition-by", "",
+		"JSON pointer to the partition in each task's input, such as /customer/id")
 }
 
 // fill writes the flags into a job.
@@ -54,7 +58,8 @@ func (f *jobOptionFlags) fill(job *apiv1.Job) (err error) {
 		name, value, _ := strings.Cut(f.signal, "=")
 		doc, err := userinput.Input([]byte(cmp.Or(value, "null")))
 		if err != nil {
-			return exit.With(exit.Usage, `quote it for the shell, as in --signal 'approved={"yes":true}'`, fmt.Errorf("signal %s is not valid JSON: %w", name, err))
+			return exit.With(exit.Usage, `quote it for the shell, as in --signal 'approved={"yes":true}'`,
+				fmt.Errorf("signal %s is not valid JSON: %w", name, err))
 		}
 		job.Signal = &apiv1.JobSignal{Name: name, Value: doc}
 	}
@@ -101,14 +106,19 @@ type uniqueFlags struct {
 const derivedKey = "="
 
 func (f *uniqueFlags) add(flags *pflag.FlagSet) {
-	userinput.NonEmptyVar(flags, &f.unique, "unique", "", "allow only one unfinished job with this key; without a value, the key is derived from the input")
+	userinput.NonEmptyVar(flags, &f.unique, "unique", "",
+		"allow only one unfinished job with this key; without a value, the key is derived from the input")
 	flags.Lookup("unique").NoOptDefVal = derivedKey
-	flags.StringVar(&f.scope, "unique-scope", "", "how long the unique key is held: until-done (default), until-success or until-start")
-	userinput.DurationVar(flags, &f.ttl, "unique-ttl", 0, "release the unique key after this duration at the latest (default: never)")
+	flags.StringVar(&f.scope, "unique-scope", "",
+		"how long the unique key is held: until-done (default), until-success or until-start")
+	userinput.DurationVar(flags, &f.ttl, "unique-ttl", 0,
+		"release the unique key after this duration at the latest (default: never)")
 	flags.StringVar(&f.conflict, "on-conflict", "", "what to do if the key is taken: existing (default), replace or reject")
 	userinput.NonEmptyVar(flags, &f.throttle, "throttle", "", "accept at most one job per period, as KEY=DURATION")
-	userinput.NonEmptyVar(flags, &f.debounce, "debounce", "", "start this long after the last submission, with its input, as KEY=DURATION[,MAX]")
-	userinput.NonEmptyVar(flags, &f.latest, "keep-latest", "", "for this key, run one job at a time and keep only the latest one waiting")
+	userinput.NonEmptyVar(flags, &f.debounce, "debounce", "",
+		"start this long after the last submission, with its input, as KEY=DURATION[,MAX]")
+	userinput.NonEmptyVar(flags, &f.latest, "keep-latest", "",
+		"for this key, run one job at a time and keep only the latest one waiting")
 	userinput.NonEmptyVar(flags, &f.batch, "batch", "", "ID of the batch to add the job to")
 }
 

@@ -23,7 +23,9 @@ func workflowVersionsCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListVersionsRequest
 	var drained string
 	cmd := &cobra.Command{
-		Use: "versions [WORKFLOW]", Short: "List the versions that unfinished jobs use, and their workers", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Use:   "versions [WORKFLOW]",
+		Short: "List the versions that unfinished jobs use, and their workers",
+		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -47,7 +49,8 @@ func workflowVersionsCmd(a *cli.App) *cobra.Command {
 		},
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
-	cmd.Flags().StringVar(&drained, "until-drained", "", "wait until no unfinished job is pinned to this version, so that its workers can stop")
+	cmd.Flags().StringVar(&drained, "until-drained", "",
+		"wait until no unfinished job is pinned to this version, so that its workers can stop")
 	return cmd
 }
 
@@ -82,7 +85,8 @@ func printVersions(a *cli.App, answer *apiv1.ListVersionsResponse) error {
 					note += fmt.Sprintf(" and %d more", n-3)
 				}
 			}
-			rows.Add(output.Dash(v.GetWorkflow()), output.Dash(v.GetGraph()), output.Dash(v.GetVersion()), v.GetJobs(), oldest, v.GetWorkers(), output.Dash(note))
+			rows.Add(output.Dash(v.GetWorkflow()), output.Dash(v.GetGraph()), output.Dash(v.GetVersion()), v.GetJobs(),
+				oldest, v.GetWorkers(), output.Dash(note))
 		}
 	})
 }
@@ -90,7 +94,9 @@ func printVersions(a *cli.App, answer *apiv1.ListVersionsResponse) error {
 func workflowRollCmd(a *cli.App) *cobra.Command {
 	var request apiv1.RollJobsRequest
 	cmd := &cobra.Command{
-		Use: "roll [WORKFLOW] --from VERSION --to VERSION", Short: "Move jobs that are pinned to one version to another", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Use:   "roll [WORKFLOW] --from VERSION --to VERSION",
+		Short: "Move jobs that are pinned to one version to another",
+		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("from") || !cmd.Flags().Changed("to") {
 				return exit.Usagef("--from and --to are required; '' means unpinned, so that any worker may run the job")

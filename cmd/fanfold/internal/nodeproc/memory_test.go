@@ -34,7 +34,8 @@ func TestGCPercent(t *testing.T) {
 	}
 }
 
-// TestTuneGC: the collector follows what lives, up and down, collection by collection. It goes on doing so in the tests after this one.
+// TestTuneGC: the collector follows what lives, up and down, collection by collection. It goes on
+// doing so in the tests after this one.
 func TestTuneGC(t *testing.T) {
 	t.Setenv("GOGC", "")
 	tuneGC()

@@ -186,7 +186,8 @@ func hasControl(text string) bool { return strings.ContainsFunc(text, isControl)
 // ambiguous reports whether YAML 1.1 parsers, such as Python's and Ruby's, would read text as a
 // boolean, or as a base-60 number (12:30 as 750).
 func ambiguous(text string) bool {
-	return slices.Contains([]string{"y", "n", "yes", "no", "on", "off", "="}, strings.ToLower(text)) || base60.MatchString(text)
+	return slices.Contains([]string{"y", "n", "yes", "no", "on", "off", "="}, strings.ToLower(text)) ||
+		base60.MatchString(text)
 }
 
 var base60 = regexp.MustCompile(`^[-+]?[0-9][0-9_]*(:[0-5]?[0-9])+(\.[0-9_]*)?$`)

@@ -29,7 +29,10 @@ func TestPrinter_FormatsForPrograms(t *testing.T) {
 
 func TestPrinter_YAMLKeepsTexts(t *testing.T) {
 	var out bytes.Buffer
-	value := map[string]any{"a": "1e3", "b": "two\nlines", "c": "\x1b[2J", "d": 1.5, "e": nil, "f": "null", "g": "12:30", "h": "=", "i": "a\u0085\x7f"}
+	value := map[string]any{
+		"a": "1e3", "b": "two\nlines", "c": "\x1b[2J", "d": 1.5, "e": nil, "f": "null", "g": "12:30",
+		"h": "=", "i": "a\u0085\x7f",
+	}
 	if err := (Printer{Out: &out, Format: YAML}).Value(value, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +46,9 @@ func TestPrinter_NamesAreWhereACommandTakesThem(t *testing.T) {
 	var out bytes.Buffer
 	p := Printer{Out: &out, Format: Names}
 	for _, answer := range []proto.Message{
-		&apiv1.ListSchedulesResponse{Schedules: []*apiv1.ScheduleStatus{{Schedule: &apiv1.Schedule{Name: "hourly"}, Workflow: "w"}}},
+		&apiv1.ListSchedulesResponse{
+			Schedules: []*apiv1.ScheduleStatus{{Schedule: &apiv1.Schedule{Name: "hourly"}, Workflow: "w"}},
+		},
 		&apiv1.ListDeadGroupsResponse{Groups: []*apiv1.DeadGroup{{Fingerprint: "00ff", Newest: &apiv1.DeadJob{Id: "j"}}}},
 		&apiv1.ListWorkersResponse{Workers: []*apiv1.Worker{{Name: "\x1b[2J\nw"}}},
 	} {

@@ -82,7 +82,8 @@ func (p Printer) rows(table func(*Rows)) error {
 // Rows collects the lines of a table.
 type Rows struct{ w io.Writer }
 
-// Add appends a row. Line breaks inside a cell become spaces, and other control characters are made visible.
+// Add appends a row. Line breaks inside a cell become spaces, and other control characters are made
+// visible.
 func (r *Rows) Add(cells ...any) {
 	text := make([]string, len(cells))
 	for i, cell := range cells {

@@ -44,7 +44,10 @@ func TestDuration(t *testing.T) {
 }
 
 func TestParseBytes(t *testing.T) {
-	for text, want := range map[string]uint64{"0": 0, "12": 12, "12B": 12, "1kB": 1000, "1.5MB": 1_500_000, "2 GB": 2_000_000_000, "1TB": 1_000_000_000_000, "256MiB": 256 << 20, "1Gi": 1 << 30} {
+	for text, want := range map[string]uint64{
+		"0": 0, "12": 12, "12B": 12, "1kB": 1000, "1.5MB": 1_500_000, "2 GB": 2_000_000_000, "1TB": 1_000_000_000_000,
+		"256MiB": 256 << 20, "1Gi": 1 << 30,
+	} {
 		if got, err := ParseBytes(text); err != nil || got != want {
 			t.Errorf("%q is read as %d, %v, want %d", text, got, err, want)
 		}

@@ -37,7 +37,8 @@ func Plain(text string) string {
 // isControl reports whether a terminal interprets r instead of showing it. That includes the
 // bidirectional overrides, which can disguise the end of a name.
 func isControl(r rune) bool {
-	return unicode.IsControl(r) && r != '\n' && r != '\t' || r >= '\u202a' && r <= '\u202e' || r >= '\u2066' && r <= '\u2069'
+	return unicode.IsControl(r) && r != '\n' && r != '\t' || r >= '\u202a' && r <= '\u202e' ||
+		r >= '\u2066' && r <= '\u2069'
 }
 
 // PlainWriter returns a writer that applies Plain to messages. Each write must consist of whole

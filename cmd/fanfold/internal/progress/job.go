@@ -11,7 +11,9 @@ import (
 func OfJob(prefix string, job *apiv1.JobStatus) []Bar {
 	var bars []Bar
 	for _, step := range job.GetSteps() {
-		bar := Bar{Label: prefix + step.GetName(), State: step.GetState(), Done: step.GetSucceeded(), Total: step.GetTotal()}
+		bar := Bar{
+			Label: prefix + step.GetName(), State: step.GetState(), Done: step.GetSucceeded(), Total: step.GetTotal(),
+		}
 		var notes []string
 		if p := step.GetProgress(); p != nil {
 			notes = append(notes, strings.TrimSpace(fmt.Sprintf("%d/%d %s", p.GetDone(), p.GetTotal(), p.GetNote())))

@@ -17,7 +17,8 @@ func TestDisplay_APipeGetsALineForEachChange(t *testing.T) {
 	d.Show(Bar{Label: "plan", State: "STARTED", Total: 1}, Bar{Label: "count", State: "BLOCKED"})
 	d.Show(Bar{Label: "plan", State: "STARTED", Total: 1}, Bar{Label: "count", State: "BLOCKED"})
 	d.Note("killed n1")
-	d.Show(Bar{Label: "plan", State: "SUCCESS", Done: 1, Total: 1}, Bar{Label: "count", State: "STARTED", Done: 2, Total: 9, Note: "1 dead"})
+	d.Show(Bar{Label: "plan", State: "SUCCESS", Done: 1, Total: 1},
+		Bar{Label: "count", State: "STARTED", Done: 2, Total: 9, Note: "1 dead"})
 	want := `plan STARTED 0/1
 count BLOCKED 0/?
 killed n1

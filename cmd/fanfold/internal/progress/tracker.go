@@ -87,7 +87,9 @@ func (t *Tracker) Bars(ctx context.Context, job *apiv1.JobStatus) []Bar {
 		if err != nil || report.Incomplete {
 			continue
 		}
-		mapped := work{sizes: report.SplitBytes, done: report.Counters.BytesRead, took: report.Phases[1].ElapsedMS, unit: output.Bytes}
+		mapped := work{
+			sizes: report.SplitBytes, done: report.Counters.BytesRead, took: report.Phases[1].ElapsedMS, unit: output.Bytes,
+		}
 		reduced := work{took: report.Phases[3].ElapsedMS, unit: records}
 		for _, p := range report.Partitions {
 			reduced.sizes = append(reduced.sizes, p.Records)
@@ -146,7 +148,11 @@ func (t *Tracker) describe(ctx context.Context, bar *Bar, job *apiv1.JobStatus, 
 		return
 	}
 	if step.GetStarted() > 0 {
-		running, _ := t.Tasks(ctx, &apiv1.ListTasksRequest{Id: job.GetId(), Namespace: job.GetNamespace(), Step: step.GetName(), State: "STARTED", PageSize: maxRunning})
+		running, _ := t.Tasks(ctx,
+			&apiv1.ListTasksRequest{
+				Id: job.GetId(), Namespace: job.GetNamespace(), Step: step.GetName(),
+				State: "STARTED", PageSize: maxRunning,
+			})
 		for _, task := range running.GetTasks() {
 			if p := task.GetProgress(); p.GetTotal() > 0 && task.GetShard() < uint64(len(w.sizes)) {
 				w.done += int64(float64(w.sizes[task.GetShard()]) * min(1, float64(p.GetDone())/float64(p.GetTotal())))
@@ -162,7 +168,8 @@ func (t *Tracker) describe(ctx context.Context, bar *Bar, job *apiv1.JobStatus, 
 	bar.Fraction = float64(done) / float64(total)
 	if perSecond >= 1 && job.GetState() == "RUNNING" {
 		left := time.Duration(min(float64(total-done)/perSecond, 1e9) * float64(time.Second))
-		bar.Detail = fmt.Sprintf("%s/s, %s left", w.unit(int64(perSecond)), output.Duration(max(left.Round(time.Second), time.Second)))
+		bar.Detail = fmt.Sprintf("%s/s, %s left", w.unit(int64(perSecond)),
+			output.Duration(max(left.Round(time.Second), time.Second)))
 	}
 }
 

@@ -19,7 +19,9 @@ func TestTracker_FollowsBytesWithinTasks(t *testing.T) {
 		job.Steps[0].Succeeded = 1
 		mapStep := job.Steps[1]
 		mapStep.State, mapStep.Succeeded, mapStep.Started, mapStep.Total = "STARTED", 1, 1, 2
-		results := map[string]string{"plan": `[{"bytes":100000000},{"bytes":900000000}]`, "map": `[{"stats":{"counters":{"bytes_read":100000000}}}]`}
+		results := map[string]string{
+			"plan": `[{"bytes":100000000},{"bytes":900000000}]`, "map": `[{"stats":{"counters":{"bytes_read":100000000}}}]`,
+		}
 		reads, progress := 0, &apiv1.Progress{Total: 900}
 		tracker := Tracker{
 			Result: func(_ context.Context, step *apiv1.StepStatus) ([]byte, error) {

@@ -17,19 +17,23 @@ import (
 )
 
 func limitCmd(a *cli.App) *cobra.Command {
-	return cli.Group("limit", "Manage rate limits and concurrency limits", limitListCmd(a), limitSetCmd(a), limitDeleteCmd(a))
+	return cli.Group("limit", "Manage rate limits and concurrency limits", limitListCmd(a),
+		limitSetCmd(a), limitDeleteCmd(a))
 }
 
 func limitListCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List limits and their current usage", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List limits and their current usage",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListLimits, &apiv1.ListLimitsRequest{Namespace: namespace})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListLimits,
+				&apiv1.ListLimitsRequest{Namespace: namespace})
 			if err != nil {
 				return err
 			}
@@ -40,7 +44,8 @@ func limitListCmd(a *cli.App) *cobra.Command {
 					if l.GetPerPartition() {
 						each, partitions = "partition", fmt.Sprint(s.GetPartitions())
 					}
-					rows.Add(strings.ToLower(l.GetScope()), l.GetName(), limitText(l), each, s.GetHeld(), partitions, LimitState(s, time.Now()))
+					rows.Add(strings.ToLower(l.GetScope()), l.GetName(), limitText(l), each, s.GetHeld(), partitions,
+						LimitState(s, time.Now()))
 				}
 			})
 		},
@@ -84,8 +89,9 @@ type limitFlags struct {
 func limitSetCmd(a *cli.App) *cobra.Command {
 	var f limitFlags
 	cmd := &cobra.Command{
-		Use: "set (queue|task) NAME (--rate N/PERIOD | --window N/PERIOD | --concurrency N)", Short: "Create or update a rate limit or concurrency limit",
-		Args: cli.Args(cobra.ExactArgs(2)),
+		Use:   "set (queue|task) NAME (--rate N/PERIOD | --window N/PERIOD | --concurrency N)",
+		Short: "Create or update a rate limit or concurrency limit",
+		Args:  cli.Args(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			limit, err := f.limit(args)
 			if err != nil {
@@ -95,15 +101,20 @@ func limitSetCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit, &apiv1.SetLimitRequest{Limit: limit})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetLimit,
+				&apiv1.SetLimitRequest{Limit: limit})
 			return a.Done(err, "limit on %s %s set to %s", args[0], args[1], limitText(limit))
 		},
 	}
 	cmd.Flags().StringVar(&f.rate, "rate", "", "rate limit with evenly spaced starts, as N/PERIOD, such as 100/1m")
-	userinput.CountVar(cmd.Flags(), &f.burst, "burst", 1, "omit the flag for the default", "number of tasks that may start at once after an idle period, with --rate")
-	cmd.Flags().StringVar(&f.window, "window", "", "sliding-window limit, as N/PERIOD: at most N tasks start in any window of that length")
-	userinput.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to stop all tasks, use `fanfold queue pause`", "maximum number of tasks running at once")
-	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false, "apply the limit separately to each partition (fairness key)")
+	userinput.CountVar(cmd.Flags(), &f.burst, "burst", 1, "omit the flag for the default",
+		"number of tasks that may start at once after an idle period, with --rate")
+	cmd.Flags().StringVar(&f.window, "window", "",
+		"sliding-window limit, as N/PERIOD: at most N tasks start in any window of that length")
+	userinput.CountVar(cmd.Flags(), &f.concurrency, "concurrency", 0, "to stop all tasks, use `fanfold queue pause`",
+		"maximum number of tasks running at once")
+	cmd.Flags().BoolVar(&f.perPartition, "per-partition", false,
+		"apply the limit separately to each partition (fairness key)")
 	cli.NamespaceFlag(cmd, &f.namespace)
 	return cmd
 }
@@ -140,14 +151,17 @@ func (f *limitFlags) identity(args []string) (*apiv1.Limit, error) {
 	if scope != "QUEUE" && scope != "TASK" {
 		return nil, exit.Usagef("invalid limit scope %q: use queue or task", args[0])
 	}
-	return &apiv1.Limit{Namespace: f.namespace, Scope: scope, Name: args[1], PerPartition: f.perPartition, Kind: strings.ToUpper(f.kind)}, nil
+	return &apiv1.Limit{
+		Namespace: f.namespace, Scope: scope, Name: args[1], PerPartition: f.perPartition, Kind: strings.ToUpper(f.kind),
+	}, nil
 }
 
 func limitDeleteCmd(a *cli.App) *cobra.Command {
 	var f limitFlags
 	cmd := &cobra.Command{
-		Use: "delete (queue|task) NAME --kind (rate|window|concurrency)", Short: "Delete a limit",
-		Args: cli.Args(cobra.ExactArgs(2)),
+		Use:   "delete (queue|task) NAME --kind (rate|window|concurrency)",
+		Short: "Delete a limit",
+		Args:  cli.Args(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cli.Required(cmd, "kind"); err != nil {
 				return err
@@ -160,7 +174,8 @@ func limitDeleteCmd(a *cli.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteLimit, &apiv1.DeleteLimitRequest{Limit: limit})
+			_, err = apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DeleteLimit,
+				&apiv1.DeleteLimitRequest{Limit: limit})
 			return a.Done(err, "limit on %s %s deleted (%s)", args[0], args[1], strings.ToLower(f.kind))
 		},
 	}

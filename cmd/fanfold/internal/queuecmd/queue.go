@@ -16,14 +16,17 @@ import (
 )
 
 func queueCmd(a *cli.App) *cobra.Command {
-	return cli.Group("queue", "Inspect and manage queues", queueListCmd(a), queueShowCmd(a), queueSetCmd(a), queuePauseCmd(a), queueResumeCmd(a),
+	return cli.Group("queue", "Inspect and manage queues", queueListCmd(a), queueShowCmd(a), queueSetCmd(a),
+		queuePauseCmd(a), queueResumeCmd(a),
 		queueDrainCmd(a), queueUndrainCmd(a), queuePurgeCmd(a))
 }
 
 func queueListCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List queues with their backlog, running tasks and free slots", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List queues with their backlog, running tasks and free slots",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -36,13 +39,15 @@ func queueListCmd(a *cli.App) *cobra.Command {
 			}
 			for _, queue := range answer.GetQueues() {
 				if queue.GetPending() > 0 && queue.GetSlots() == 0 {
-					fmt.Fprintf(a.Err, "note: %d tasks are waiting in %q, which has no workers\n", queue.GetPending(), queue.GetName())
+					fmt.Fprintf(a.Err, "note: %d tasks are waiting in %q, which has no workers\n",
+						queue.GetPending(), queue.GetName())
 				}
 			}
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("QUEUE", "PENDING", "STARTED", "SLOTS", "FREE", "STATE", "LONGEST WAIT")
 				for _, queue := range answer.GetQueues() {
-					rows.Add(queue.GetName(), queue.GetPending(), queue.GetStarted(), queue.GetSlots(), queue.GetFree(), cli.QueueState(queue), cli.LongestWait(queue))
+					rows.Add(queue.GetName(), queue.GetPending(), queue.GetStarted(), queue.GetSlots(), queue.GetFree(),
+						cli.QueueState(queue), cli.LongestWait(queue))
 				}
 			})
 		},
@@ -53,19 +58,22 @@ func queueListCmd(a *cli.App) *cobra.Command {
 
 // onQueue returns a command whose argument is a queue name.
 func onQueue(a *cli.App, use, short string, do func(*cobra.Command, *apiclient.Client, *apiv1.QueueName) error) *cobra.Command {
-	return a.OnName(use+" QUEUE", short, a.CompleteQueue(), func(cmd *cobra.Command, client *apiclient.Client, namespace, queue string) error {
-		return do(cmd, client, &apiv1.QueueName{Namespace: namespace, Queue: queue})
-	})
+	return a.OnName(use+" QUEUE", short, a.CompleteQueue(),
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, queue string) error {
+			return do(cmd, client, &apiv1.QueueName{Namespace: namespace, Queue: queue})
+		})
 }
 
 func queueShowCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "show", "Show a queue's tasks, settings and job counts", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetQueue, &apiv1.GetQueueRequest{Name: name})
-		if err != nil {
-			return err
-		}
-		return a.Printer().Message(answer.GetQueue(), func(rows *output.Rows) { queueTable(rows, answer.GetQueue()) })
-	})
+	return onQueue(a, "show", "Show a queue's tasks, settings and job counts",
+		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetQueue,
+				&apiv1.GetQueueRequest{Name: name})
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(answer.GetQueue(), func(rows *output.Rows) { queueTable(rows, answer.GetQueue()) })
+		})
 }
 
 func queueTable(rows *output.Rows, q *apiv1.Queue) {
@@ -93,60 +101,71 @@ func queueTable(rows *output.Rows, q *apiv1.Queue) {
 		n    *apiv1.JobTally
 		keep *apiv1.Retention
 	}{
-		{"SUCCESS", jobs.GetSuccess(), set.GetSuccess()}, {"FAILURE", jobs.GetFailure(), set.GetFailure()}, {"CANCELED", jobs.GetCanceled(), set.GetCanceled()},
+		{"SUCCESS", jobs.GetSuccess(), set.GetSuccess()}, {"FAILURE", jobs.GetFailure(), set.GetFailure()},
+		{"CANCELED", jobs.GetCanceled(), set.GetCanceled()},
 	} {
 		rows.Add(s.name, s.n.GetJobs(), output.Bytes(int64(s.n.GetBytes())), cli.RetentionText(s.keep))
 	}
 }
 
 func queuePauseCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "pause", "Pause a queue: running tasks finish, and no new tasks start", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
-		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseQueue, &apiv1.PauseQueueRequest{Name: name})
-		return a.Done(err, "queue %s is paused", name.GetQueue())
-	})
+	return onQueue(a, "pause", "Pause a queue: running tasks finish, and no new tasks start",
+		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.PauseQueue,
+				&apiv1.PauseQueueRequest{Name: name})
+			return a.Done(err, "queue %s is paused", name.GetQueue())
+		})
 }
 
 func queueResumeCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "resume", "Resume a paused queue", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
-		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeQueue, &apiv1.ResumeQueueRequest{Name: name})
-		return a.Done(err, "queue %s resumed", name.GetQueue())
-	})
+	return onQueue(a, "resume", "Resume a paused queue",
+		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ResumeQueue,
+				&apiv1.ResumeQueueRequest{Name: name})
+			return a.Done(err, "queue %s resumed", name.GetQueue())
+		})
 }
 
 func queueDrainCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "drain", "Drain a queue: reject new jobs and finish the existing ones", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
-		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DrainQueue, &apiv1.DrainQueueRequest{Name: name})
-		return a.Done(err, "queue %s is draining: new jobs are rejected", name.GetQueue())
-	})
+	return onQueue(a, "drain", "Drain a queue: reject new jobs and finish the existing ones",
+		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.DrainQueue,
+				&apiv1.DrainQueueRequest{Name: name})
+			return a.Done(err, "queue %s is draining: new jobs are rejected", name.GetQueue())
+		})
 }
 
 func queueUndrainCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "undrain", "Let a drained queue accept new jobs again", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
-		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.UndrainQueue, &apiv1.UndrainQueueRequest{Name: name})
-		return a.Done(err, "queue %s accepts new jobs", name.GetQueue())
-	})
+	return onQueue(a, "undrain", "Let a drained queue accept new jobs again",
+		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.UndrainQueue,
+				&apiv1.UndrainQueueRequest{Name: name})
+			return a.Done(err, "queue %s accepts new jobs", name.GetQueue())
+		})
 }
 
 // purgePollInterval is how often `queue purge` checks for completion.
 const purgePollInterval = 50 * time.Millisecond
 
 func queuePurgeCmd(a *cli.App) *cobra.Command {
-	return onQueue(a, "purge", "Clear a queue: cancel its jobs that have not started", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
-		ctx := cmd.Context()
-		if _, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PurgeQueue, &apiv1.PurgeQueueRequest{Name: name}); err != nil {
-			return err
-		}
-		for {
-			answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetQueue, &apiv1.GetQueueRequest{Name: name})
-			if err != nil {
+	return onQueue(a, "purge", "Clear a queue: cancel its jobs that have not started",
+		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+			ctx := cmd.Context()
+			if _, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.PurgeQueue, &apiv1.PurgeQueueRequest{Name: name}); err != nil {
 				return err
 			}
-			if jobs := answer.GetQueue().GetJobs(); !jobs.GetPurging() {
-				return a.Done(nil, "queue %s purged: %d jobs canceled", name.GetQueue(), jobs.GetPurged())
+			for {
+				answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetQueue,
+					&apiv1.GetQueueRequest{Name: name})
+				if err != nil {
+					return err
+				}
+				if jobs := answer.GetQueue().GetJobs(); !jobs.GetPurging() {
+					return a.Done(nil, "queue %s purged: %d jobs canceled", name.GetQueue(), jobs.GetPurged())
+				}
+				if err := apiclient.Sleep(ctx, purgePollInterval); err != nil {
+					return err // the purge continues in the cluster
+				}
 			}
-			if err := apiclient.Sleep(ctx, purgePollInterval); err != nil {
-				return err // the purge continues in the cluster
-			}
-		}
-	})
+		})
 }

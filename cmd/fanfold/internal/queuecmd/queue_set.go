@@ -19,26 +19,28 @@ import (
 func queueSetCmd(a *cli.App) *cobra.Command {
 	var ageing, budget string
 	var weights, keeps []string
-	cmd := onQueue(a, "set", "Create a queue or change its settings", func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
-		settings := new(apiv1.QueueSettings)
-		for _, set := range []func() error{
-			func() error { return setAgeing(settings, ageing) },
-			func() error { return setWeights(settings, weights) },
-			func() error { return setRetention(settings, keeps) },
-			func() (err error) {
-				if cmd.Flags().Changed("budget") {
-					settings.Budget, err = cli.ParseBudget(budget)
+	cmd := onQueue(a, "set", "Create a queue or change its settings",
+		func(cmd *cobra.Command, client *apiclient.Client, name *apiv1.QueueName) error {
+			settings := new(apiv1.QueueSettings)
+			for _, set := range []func() error{
+				func() error { return setAgeing(settings, ageing) },
+				func() error { return setWeights(settings, weights) },
+				func() error { return setRetention(settings, keeps) },
+				func() (err error) {
+					if cmd.Flags().Changed("budget") {
+						settings.Budget, err = cli.ParseBudget(budget)
+					}
+					return err
+				},
+			} {
+				if err := set(); err != nil {
+					return err
 				}
-				return err
-			},
-		} {
-			if err := set(); err != nil {
-				return err
 			}
-		}
-		_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetQueue, &apiv1.SetQueueRequest{Name: name, Settings: settings})
-		return a.Done(err, "queue %s updated", name.GetQueue())
-	})
+			_, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetQueue,
+				&apiv1.SetQueueRequest{Name: name, Settings: settings})
+			return a.Done(err, "queue %s updated", name.GetQueue())
+		})
 	cmd.Long = `Changes a queue's settings, and creates the queue if necessary. Settings that you omit are
 unchanged.
 
@@ -46,9 +48,12 @@ unchanged.
 failure:age=720h,count=100000,bytes=1GB. An omitted count or size is unlimited, and an omitted
 age uses the default. --budget sets a quota on unfinished jobs, as in --budget
 jobs=1000000,bytes=10GB; none removes it. Sizes are in bytes, or end in kB, MB, GB or TB.`
-	cmd.Flags().StringVar(&ageing, "ageing", "", `waiting time that raises a task's priority by one level, such as 30s, or "off" (default 1m)`)
-	cmd.Flags().StringArrayVar(&weights, "weight", nil, "fair-share weight of a partition, as PARTITION=N from 1 to 1,000; 0 resets it to 1 (repeatable)")
-	cmd.Flags().StringArrayVar(&keeps, "keep", nil, "retention for success, failure or canceled jobs, as STATE:[age=D][,count=N][,bytes=SIZE] (repeatable)")
+	cmd.Flags().StringVar(&ageing, "ageing", "",
+		`waiting time that raises a task's priority by one level, such as 30s, or "off" (default 1m)`)
+	cmd.Flags().StringArrayVar(&weights, "weight", nil,
+		"fair-share weight of a partition, as PARTITION=N from 1 to 1,000; 0 resets it to 1 (repeatable)")
+	cmd.Flags().StringArrayVar(&keeps, "keep", nil,
+		"retention for success, failure or canceled jobs, as STATE:[age=D][,count=N][,bytes=SIZE] (repeatable)")
 	cmd.Flags().StringVar(&budget, "budget", "", "quota on unfinished jobs, as [jobs=N][,bytes=SIZE], or none")
 	return cmd
 }

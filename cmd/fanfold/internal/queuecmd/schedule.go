@@ -15,7 +15,8 @@ import (
 )
 
 func scheduleCmd(a *cli.App) *cobra.Command {
-	return cli.Group("schedule", "Manage cron and interval schedules", scheduleSetCmd(a), scheduleListCmd(a), scheduleShowCmd(a), schedulePreviewCmd(a),
+	return cli.Group("schedule", "Manage cron and interval schedules", scheduleSetCmd(a), scheduleListCmd(a),
+		scheduleShowCmd(a), schedulePreviewCmd(a),
 		schedulePauseCmd(a), scheduleResumeCmd(a), scheduleTriggerCmd(a), scheduleBackfillCmd(a), scheduleDeleteCmd(a))
 }
 
@@ -27,7 +28,9 @@ func onSchedule(a *cli.App, use, short string, do cli.NameAction) *cobra.Command
 func scheduleListCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListSchedulesRequest
 	cmd := &cobra.Command{
-		Use: "list", Short: "List schedules", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List schedules",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -41,14 +44,16 @@ func scheduleListCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("NAME", "WORKFLOW", "WHEN", "NEXT", "LAST", "RUNNING", "STATE", "NOTE")
 				for _, s := range answer.GetSchedules() {
-					rows.Add(s.GetSchedule().GetName(), s.GetWorkflow(), timesText(s.GetSchedule()), output.UTC(s.GetNextTickMs()),
+					rows.Add(s.GetSchedule().GetName(), s.GetWorkflow(), timesText(s.GetSchedule()),
+						output.UTC(s.GetNextTickMs()),
 						output.UTC(s.GetLastTickMs()), s.GetRunning(), scheduleState(s), listNote(s))
 				}
 			})
 		},
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100", "maximum number of schedules to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 100, "omit the flag for the default of 100",
+		"maximum number of schedules to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
@@ -92,13 +97,15 @@ func listNote(s *apiv1.ScheduleStatus) string {
 }
 
 func scheduleShowCmd(a *cli.App) *cobra.Command {
-	return onSchedule(a, "show NAME", "Show a schedule and its recent runs", func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
-		answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
-		if err != nil {
-			return err
-		}
-		return a.Printer().Message(answer, func(rows *output.Rows) { showSchedule(rows, answer.GetSchedule()) })
-	})
+	return onSchedule(a, "show NAME", "Show a schedule and its recent runs",
+		func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error {
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.GetSchedule,
+				&apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
+			if err != nil {
+				return err
+			}
+			return a.Printer().Message(answer, func(rows *output.Rows) { showSchedule(rows, answer.GetSchedule()) })
+		})
 }
 
 func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
@@ -116,7 +123,8 @@ func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
 		name string
 		ms   int64
 	}{
-		{"start", set.GetStartMs()}, {"end", set.GetEndMs()}, {"next run", s.GetNextTickMs()}, {"fires at", s.GetNextDueMs()},
+		{"start", set.GetStartMs()}, {"end", set.GetEndMs()}, {"next run", s.GetNextTickMs()},
+		{"fires at", s.GetNextDueMs()},
 		{"last run", s.GetLastTickMs()}, {"waiting run", s.GetWaitingTickMs()},
 	} {
 		if row.ms != 0 {
@@ -125,13 +133,16 @@ func showSchedule(rows *output.Rows, s *apiv1.ScheduleStatus) {
 	}
 	rows.Add("running", s.GetRunning())
 	if h := s.GetHolding(); h != nil {
-		rows.Add("blocked by", "job "+h.GetJob()+", created "+output.Duration(time.Since(time.UnixMilli(h.GetSinceMs())))+" ago, "+h.GetState())
+		rows.Add("blocked by", "job "+h.GetJob()+", created "+
+			output.Duration(time.Since(time.UnixMilli(h.GetSinceMs())))+" ago, "+h.GetState())
 		rows.Add("", blockingJobText(h))
 		if s.GetSkipped() > 0 || s.GetWaitingTickMs() > 0 {
-			rows.Add("", "to unblock it, run `fanfold job cancel "+h.GetJob()+"`, or allow concurrent runs with --overlap allow")
+			rows.Add("",
+				"to unblock it, run `fanfold job cancel "+h.GetJob()+"`, or allow concurrent runs with --overlap allow")
 		}
 	}
-	rows.Add("runs", fmt.Sprintf("%d fired, %d skipped, %d missed, %d rejected", s.GetFired(), s.GetSkipped(), s.GetMissed(), s.GetRefused()))
+	rows.Add("runs", fmt.Sprintf("%d fired, %d skipped, %d missed, %d rejected", s.GetFired(), s.GetSkipped(),
+		s.GetMissed(), s.GetRefused()))
 	if len(s.GetRecent()) == 0 {
 		return
 	}

@@ -46,7 +46,9 @@ stays paused.`,
 			}
 			existing := m != nil
 			if !existing {
-				m = &apiv1.Schedule{Namespace: namespace, Name: args[0], Input: &apiv1.Value{Inline: []byte("null")}, Paused: paused}
+				m = &apiv1.Schedule{
+					Namespace: namespace, Name: args[0], Input: &apiv1.Value{Inline: []byte("null")}, Paused: paused,
+				}
 			}
 			if err := times.fill(m); err != nil {
 				return err
@@ -83,7 +85,8 @@ stays paused.`,
 			if retain != 0 {
 				m.RetainMs = userinput.Millis(retain)
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetSchedule, &apiv1.SetScheduleRequest{Schedule: m})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.SetSchedule,
+				&apiv1.SetScheduleRequest{Schedule: m})
 			if err != nil {
 				return withCronHint(err, times.cron)
 			}
@@ -101,17 +104,20 @@ stays paused.`,
 	times.addPolicies(cmd)
 	limits.AddStepFlags(cmd)
 	cmd.Flags().StringVar(&task, "task", "", "run this single task instead of a graph")
-	cmd.Flags().StringVar(&queue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
+	cmd.Flags().StringVar(&queue, "queue", "",
+		`queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
 	cmd.Flags().StringVarP(&inputFlag, "input", "i", "null", "job input, up to 256 KiB: JSON, @FILE, or - for stdin")
 	cli.NamespaceFlag(cmd, &namespace)
-	userinput.PositiveDurationVar(cmd.Flags(), &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	userinput.PositiveDurationVar(cmd.Flags(), &retain, "retain", 0, "omit the flag for the default",
+		"retention period after the job finishes (default: depends on its final state)")
 	cmd.Flags().BoolVar(&paused, "paused", false, "create the schedule paused")
 	return cmd
 }
 
 // storedSchedule returns the named schedule, or nil if it does not exist.
 func storedSchedule(ctx context.Context, client *apiclient.Client, namespace, name string) (*apiv1.Schedule, error) {
-	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetSchedule, &apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
+	answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.GetSchedule,
+		&apiv1.GetScheduleRequest{Namespace: namespace, Name: name})
 	if code, _ := exit.Of(err); code == exit.NotFound {
 		return nil, nil
 	}
@@ -203,7 +209,8 @@ func schedulePreviewCmd(a *cli.App) *cobra.Command {
 	times.add(cmd)
 	cli.NamespaceFlag(cmd, &namespace)
 	cmd.Flags().StringVar(&from, "from", "", "list runs from this time on, in the schedule's time zone (default: now)")
-	userinput.CountVar(cmd.Flags(), &count, "count", 10, "omit the flag for the default of 10", "number of runs to list, up to 1,000")
+	userinput.CountVar(cmd.Flags(), &count, "count", 10, "omit the flag for the default of 10",
+		"number of runs to list, up to 1,000")
 	return cmd
 }
 
@@ -214,7 +221,8 @@ func cronArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 		err := check(cmd, args)
 		if text := cmd.Flags().Lookup("cron").Value.String(); err != nil && text != "" && !strings.ContainsAny(text, " @") {
 			return exit.With(exit.Usage, "quote the expression: --cron '"+text+" * * * *'",
-				errors.New("--cron received only "+strconv.Quote(text)+": the shell split the rest of the expression into arguments"))
+				errors.New("--cron received only "+strconv.Quote(text)+
+					": the shell split the rest of the expression into arguments"))
 		}
 		return cli.Args(check)(cmd, args)
 	}

@@ -28,9 +28,12 @@ type timingFlags struct {
 
 func (f *timingFlags) add(cmd *cobra.Command) {
 	f.flags = cmd.Flags()
-	userinput.NonEmptyVar(f.flags, &f.cron, "cron", "", `quoted cron expression: [second] minute hour day-of-month month day-of-week, or a macro such as @daily`)
-	userinput.PositiveDurationVar(f.flags, &f.every, "every", 0, "the shortest interval is 1s", "interval between runs, at least 1s")
-	userinput.NonEmptyVar(f.flags, &f.zone, "zone", "", "time zone of --cron, --start and --end, such as Europe/Berlin (default UTC)")
+	userinput.NonEmptyVar(f.flags, &f.cron, "cron", "",
+		`quoted cron expression: [second] minute hour day-of-month month day-of-week, or a macro such as @daily`)
+	userinput.PositiveDurationVar(f.flags, &f.every, "every", 0, "the shortest interval is 1s",
+		"interval between runs, at least 1s")
+	userinput.NonEmptyVar(f.flags, &f.zone, "zone", "",
+		"time zone of --cron, --start and --end, such as Europe/Berlin (default UTC)")
 	userinput.NonEmptyVar(f.flags, &f.start, "start", "", `time before which the schedule does not run, or "none"`)
 	userinput.NonEmptyVar(f.flags, &f.end, "end", "", `time from which the schedule no longer runs, or "none"`)
 	userinput.DurationVar(f.flags, &f.jitter, "jitter", 0, "delay each run by a random amount up to this duration")
@@ -38,9 +41,12 @@ func (f *timingFlags) add(cmd *cobra.Command) {
 
 func (f *timingFlags) addPolicies(cmd *cobra.Command) {
 	userinput.NonEmptyVar(f.flags, &f.missed, "missed", "fire-once", "policy for missed runs: fire-once, fire-all or skip")
-	userinput.CountVar(f.flags, &f.missedMax, "missed-max", 0, "to run none, use --missed skip", "maximum number of missed runs to catch up with fire-all (default 100)")
-	userinput.NonEmptyVar(f.flags, &f.overlap, "overlap", "skip", "policy when the previous job is still running: skip, allow, queue-one or cancel-old")
-	userinput.DurationVar(f.flags, &f.late, "max-lateness", 0, "delay after which a run counts as missed; 0 means no limit, or 1m with --missed skip")
+	userinput.CountVar(f.flags, &f.missedMax, "missed-max", 0, "to run none, use --missed skip",
+		"maximum number of missed runs to catch up with fire-all (default 100)")
+	userinput.NonEmptyVar(f.flags, &f.overlap, "overlap", "skip",
+		"policy when the previous job is still running: skip, allow, queue-one or cancel-old")
+	userinput.DurationVar(f.flags, &f.late, "max-lateness", 0,
+		"delay after which a run counts as missed; 0 means no limit, or 1m with --missed skip")
 }
 
 // fill copies the flags that were set into m, and leaves its other fields unchanged.
@@ -98,7 +104,8 @@ func (f *timingFlags) checkEnd(m *apiv1.Schedule) error {
 	if f.end == "" || m.GetEndMs() == 0 || m.GetEndMs() > time.Now().UnixMilli() {
 		return nil
 	}
-	return exit.With(exit.Usage, "to stop a schedule, use `fanfold schedule pause` or `delete`", errors.New("--end "+f.end+" is in the past: the schedule would never run"))
+	return exit.With(exit.Usage, "to stop a schedule, use `fanfold schedule pause` or `delete`",
+		errors.New("--end "+f.end+" is in the past: the schedule would never run"))
 }
 
 // policyEnum converts a flag value such as fire-once to FIRE_ONCE.

@@ -19,7 +19,8 @@ import (
 )
 
 func webhookCmd(a *cli.App) *cobra.Command {
-	return cli.Group("webhook", "Manage incoming and outgoing webhooks", webhookSourceCmd(a), webhookEndpointCmd(a), webhookDeliveryCmd(a))
+	return cli.Group("webhook", "Manage incoming and outgoing webhooks", webhookSourceCmd(a),
+		webhookEndpointCmd(a), webhookDeliveryCmd(a))
 }
 
 // hookName builds the API name of a source or an endpoint.
@@ -37,7 +38,9 @@ func endpointName(namespace, name string) *apiv1.WebhookName {
 func webhookChange(a *cli.App, verb, short, done string, of hookName) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: verb + " NAME", Short: short, Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   verb + " NAME",
+		Short: short,
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -54,16 +57,21 @@ func webhookChange(a *cli.App, verb, short, done string, of hookName) *cobra.Com
 
 // webhookList returns the command that lists either sources or endpoints. keep removes the other
 // kind from the response.
-func webhookList(a *cli.App, what string, keep func(*apiv1.ListWebhooksResponse), table func(*output.Rows, *apiv1.ListWebhooksResponse)) *cobra.Command {
+func webhookList(
+	a *cli.App, what string, keep func(*apiv1.ListWebhooksResponse), table func(*output.Rows, *apiv1.ListWebhooksResponse),
+) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List " + what + " and their counters", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List " + what + " and their counters",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
 				return err
 			}
-			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: namespace})
+			answer, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks,
+				&apiv1.ListWebhooksRequest{Namespace: namespace})
 			if err != nil {
 				return err
 			}

@@ -16,13 +16,16 @@ import (
 )
 
 func webhookDeliveryCmd(a *cli.App) *cobra.Command {
-	return cli.Group("delivery", "Inspect and replay outgoing webhook deliveries", webhookDeliveryListCmd(a), webhookDeliveryShowCmd(a), webhookDeliveryReplayCmd(a))
+	return cli.Group("delivery", "Inspect and replay outgoing webhook deliveries", webhookDeliveryListCmd(a),
+		webhookDeliveryShowCmd(a), webhookDeliveryReplayCmd(a))
 }
 
 func webhookDeliveryListCmd(a *cli.App) *cobra.Command {
 	var request apiv1.ListDeliveriesRequest
 	cmd := &cobra.Command{
-		Use: "list ENDPOINT", Short: "List an endpoint's deliveries, newest first", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "list ENDPOINT",
+		Short: "List an endpoint's deliveries, newest first",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -37,7 +40,8 @@ func webhookDeliveryListCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("ID", "EVENT", "JOB", "STATE", "ATTEMPTS", "LAST", "NEXT", "AGE")
 				for _, d := range answer.GetDeliveries() {
-					rows.Add(d.GetId(), d.GetEvent(), output.Dash(d.GetJob()), d.GetState(), d.GetAttempts(), lastAttemptText(d.GetLastStatus(), d.GetLastError()),
+					rows.Add(d.GetId(), d.GetEvent(), output.Dash(d.GetJob()), d.GetState(), d.GetAttempts(),
+						lastAttemptText(d.GetLastStatus(), d.GetLastError()),
 						nextAttemptText(d), output.Age(d.GetCreatedMs(), time.Now()))
 				}
 			})
@@ -45,7 +49,8 @@ func webhookDeliveryListCmd(a *cli.App) *cobra.Command {
 	}
 	cli.NamespaceFlag(cmd, &request.Namespace)
 	cmd.Flags().StringVar(&request.State, "state", "", "only deliveries in this state: PENDING, DELIVERED or FAILED")
-	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50", "maximum number of deliveries to list")
+	userinput.CountVar(cmd.Flags(), &request.PageSize, "limit", 50, "omit the flag for the default of 50",
+		"maximum number of deliveries to list")
 	cmd.Flags().StringVar(&request.PageToken, "after", "", "page token printed by the previous call")
 	return cmd
 }
@@ -61,7 +66,9 @@ func nextAttemptText(d *apiv1.Delivery) string {
 func webhookDeliveryShowCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "show ID", Short: "Show a delivery and its body", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "show ID",
+		Short: "Show a delivery and its body",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -95,7 +102,9 @@ func webhookDeliveryReplayCmd(a *cli.App) *cobra.Command {
 	var namespace, endpoint string
 	var since time.Duration
 	cmd := &cobra.Command{
-		Use: "replay (ID | --failed ENDPOINT [--since 24h])", Short: "Redeliver one delivery, or all failed ones, with the same ID", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Use:   "replay (ID | --failed ENDPOINT [--since 24h])",
+		Short: "Redeliver one delivery, or all failed ones, with the same ID",
+		Args:  cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (len(args) == 1) == (endpoint != "") {
 				return exit.Usagef("replay takes either a delivery ID or --failed ENDPOINT")
@@ -117,6 +126,7 @@ func webhookDeliveryReplayCmd(a *cli.App) *cobra.Command {
 	}
 	cli.NamespaceFlag(cmd, &namespace)
 	userinput.NonEmptyVar(cmd.Flags(), &endpoint, "failed", "", "replay all failed deliveries of this endpoint")
-	userinput.PositiveDurationVar(cmd.Flags(), &since, "since", 0, "omit the flag to replay all of them", "with --failed, only deliveries newer than this duration")
+	userinput.PositiveDurationVar(cmd.Flags(), &since, "since", 0, "omit the flag to replay all of them",
+		"with --failed, only deliveries newer than this duration")
 	return cmd
 }

@@ -16,7 +16,8 @@ import (
 )
 
 func webhookEndpointCmd(a *cli.App) *cobra.Command {
-	return cli.Group("endpoint", "Manage outgoing webhooks: endpoints that receive job events", webhookEndpointSetCmd(a), webhookEndpointListCmd(a),
+	return cli.Group("endpoint", "Manage outgoing webhooks: endpoints that receive job events",
+		webhookEndpointSetCmd(a), webhookEndpointListCmd(a),
 		webhookChange(a, "pause", "Pause an endpoint; new deliveries are queued", "is paused", endpointName),
 		webhookChange(a, "resume", "Resume an endpoint that was paused, or disabled by a 410", "is active", endpointName),
 		webhookEndpointTestCmd(a),
@@ -54,7 +55,8 @@ previous secret.`,
 			}
 			made := ""
 			if len(keys) == 0 {
-				known, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks, &apiv1.ListWebhooksRequest{Namespace: namespace})
+				known, err := apiclient.Call(cmd.Context(), client, apiv1connect.FanfoldClient.ListWebhooks,
+					&apiv1.ListWebhooksRequest{Namespace: namespace})
 				if err != nil {
 					return err
 				}
@@ -79,12 +81,15 @@ previous secret.`,
 	cli.NamespaceFlag(cmd, &namespace)
 	flags := cmd.Flags()
 	flags.StringVar(&endpoint.Url, "url", "", "URL to post events to (required)")
-	flags.StringSliceVar(&endpoint.Events, "event", nil, "event types: job.success, job.failure, job.canceled, task.dead (default: all)")
+	flags.StringSliceVar(&endpoint.Events, "event", nil,
+		"event types: job.success, job.failure, job.canceled, task.dead (default: all)")
 	flags.StringSliceVar(&endpoint.Workflows, "workflow", nil, "only events of these workflows (default: all)")
 	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
 	flags.BoolVar(&rotate, "rotate", false, "generate a new secret, and keep the current one as the secondary")
-	userinput.CountVar(flags, &endpoint.Parallel, "parallel", 0, "to stop deliveries, use `fanfold webhook endpoint pause`", "maximum concurrent deliveries (default 4, at most 64)")
-	userinput.PositiveDurationVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s", "timeout of each delivery attempt (default 15s, at most 1m)")
+	userinput.CountVar(flags, &endpoint.Parallel, "parallel", 0,
+		"to stop deliveries, use `fanfold webhook endpoint pause`", "maximum concurrent deliveries (default 4, at most 64)")
+	userinput.PositiveDurationVar(flags, &timeout, "timeout", 0, "omit the flag for the default of 15s",
+		"timeout of each delivery attempt (default 15s, at most 1m)")
 	return cmd
 }
 
@@ -105,7 +110,8 @@ func webhookEndpointListCmd(a *cli.App) *cobra.Command {
 		rows.Add("ENDPOINT", "STATE", "URL", "EVENTS", "WORKFLOWS", "PENDING", "DELIVERED", "FAILED", "LAST")
 		for _, p := range answer.GetEndpoints() {
 			e := p.GetEndpoint()
-			rows.Add(p.GetName(), webhookState(p.GetPaused(), p.GetDisabled()), e.GetUrl(), cli.JoinOrAll(e.GetEvents()), cli.JoinOrAll(e.GetWorkflows()),
+			rows.Add(p.GetName(), webhookState(p.GetPaused(), p.GetDisabled()), e.GetUrl(),
+				cli.JoinOrAll(e.GetEvents()), cli.JoinOrAll(e.GetWorkflows()),
 				p.GetPending(), p.GetDelivered(), p.GetFailed(), lastAttemptText(p.GetLastStatus(), p.GetLastError()))
 		}
 	})
@@ -116,9 +122,11 @@ func noteEndpoints(a *cli.App, endpoints []*apiv1.WebhookEndpointStatus) {
 	for _, p := range endpoints {
 		switch {
 		case p.GetDisabled() != "":
-			fmt.Fprintf(a.Err, "note: %s is disabled: %s; enable it with `fanfold webhook endpoint resume %s`\n", p.GetName(), p.GetDisabled(), p.GetName())
+			fmt.Fprintf(a.Err, "note: %s is disabled: %s; enable it with `fanfold webhook endpoint resume %s`\n",
+				p.GetName(), p.GetDisabled(), p.GetName())
 		case p.GetDropped() > 0:
-			fmt.Fprintf(a.Err, "note: %d events for %s were dropped because too many deliveries were pending\n", p.GetDropped(), p.GetName())
+			fmt.Fprintf(a.Err, "note: %d events for %s were dropped because too many deliveries were pending\n",
+				p.GetDropped(), p.GetName())
 		}
 	}
 }
@@ -126,7 +134,9 @@ func noteEndpoints(a *cli.App, endpoints []*apiv1.WebhookEndpointStatus) {
 func webhookEndpointTestCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "test NAME", Short: "Send a webhook.test event and print the delivery ID", Args: cli.Args(cobra.ExactArgs(1)),
+		Use:   "test NAME",
+		Short: "Send a webhook.test event and print the delivery ID",
+		Args:  cli.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			client, err := a.Client()
 			if err != nil {

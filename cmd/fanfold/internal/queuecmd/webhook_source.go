@@ -18,7 +18,8 @@ import (
 )
 
 func webhookSourceCmd(a *cli.App) *cobra.Command {
-	return cli.Group("source", "Manage incoming webhooks: sources that start jobs or send signals", webhookSourceSetCmd(a), webhookSourceListCmd(a),
+	return cli.Group("source", "Manage incoming webhooks: sources that start jobs or send signals",
+		webhookSourceSetCmd(a), webhookSourceListCmd(a),
 		webhookChange(a, "pause", "Pause a source; senders are told to retry later", "is paused", sourceName),
 		webhookChange(a, "resume", "Resume a paused source", "is active", sourceName),
 		webhookChange(a, "delete", "Delete a source, but not its jobs", "is deleted", sourceName))
@@ -79,14 +80,19 @@ stays valid.`,
 	flags.StringVar(&task, "task", "", "run this single task instead of a graph")
 	flags.StringVar(&queue, "queue", "", `queue for the task, with --task (default "default")`)
 	flags.StringVar(&source.Signal, "signal", "", "deliver messages as signals with this name instead of starting jobs")
-	flags.StringVar(&source.About, "about", "", "JSON pointer to the signal's subject in the message, such as /data/order (with --signal)")
+	flags.StringVar(&source.About, "about", "",
+		"JSON pointer to the signal's subject in the message, such as /data/order (with --signal)")
 	flags.StringVar(&source.Scheme, "scheme", "standard", "signature scheme: standard, github or stripe")
 	flags.StringArrayVar(&secrets, "secret", nil, "signing secret: @FILE, or - for stdin (up to two)")
 	flags.BoolVar(&rotate, "rotate", false, "keep the current secret as the secondary")
-	userinput.PositiveDurationVar(flags, &tolerance, "tolerance", 0, "omit the flag for the default of 5m", "maximum clock skew of a sender's timestamp (default 5m)")
-	userinput.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "omit the flag for the default", "maximum body size in bytes (default 1 MiB, or 25 MiB for GitHub; at most 25 MiB)")
-	flags.StringSliceVar(&source.Events, "event", nil, "only messages of these event types, such as invoice.* or pull_request.opened (default: all except GitHub's ping)")
-	userinput.PositiveDurationVar(flags, &retain, "retain", 0, "omit the flag for the default", "retention period after the job finishes (default: depends on its final state)")
+	userinput.PositiveDurationVar(flags, &tolerance, "tolerance", 0, "omit the flag for the default of 5m",
+		"maximum clock skew of a sender's timestamp (default 5m)")
+	userinput.CountVar(flags, &source.MaxBytes, "max-bytes", 0, "omit the flag for the default",
+		"maximum body size in bytes (default 1 MiB, or 25 MiB for GitHub; at most 25 MiB)")
+	flags.StringSliceVar(&source.Events, "event", nil,
+		"only messages of these event types, such as invoice.* or pull_request.opened (default: all except GitHub's ping)")
+	userinput.PositiveDurationVar(flags, &retain, "retain", 0, "omit the flag for the default",
+		"retention period after the job finishes (default: depends on its final state)")
 	return cmd
 }
 
@@ -95,7 +101,8 @@ func webhookSourceListCmd(a *cli.App) *cobra.Command {
 		func(rows *output.Rows, answer *apiv1.ListWebhooksResponse) {
 			rows.Add("SOURCE", "STATE", "SCHEME", "RUNS", "EVENTS", "SECRETS", "RECEIVED", "DUPLICATES", "LAST")
 			for _, s := range answer.GetSources() {
-				rows.Add(s.GetName(), webhookState(s.GetPaused(), ""), s.GetSource().GetScheme(), sourceAction(s), cli.JoinOrAll(s.GetSource().GetEvents()),
+				rows.Add(s.GetName(), webhookState(s.GetPaused(), ""), s.GetSource().GetScheme(), sourceAction(s),
+					cli.JoinOrAll(s.GetSource().GetEvents()),
 					s.GetSecrets(), s.GetReceived(), s.GetDuplicates(), output.Age(s.GetLastMs(), time.Now()))
 			}
 		})

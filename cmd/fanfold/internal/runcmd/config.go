@@ -128,7 +128,8 @@ func ReadSettings(path string) (all []Setting, err error) {
 	defer f.Close()
 	content, err := io.ReadAll(io.LimitReader(f, maxConfigBytes+1))
 	if err != nil || len(content) > maxConfigBytes {
-		return nil, errors.Join(err, fmt.Errorf("%s is not a readable configuration file of at most %d bytes", path, maxConfigBytes))
+		return nil, errors.Join(err,
+			fmt.Errorf("%s is not a readable configuration file of at most %d bytes", path, maxConfigBytes))
 	}
 	var doc yaml.Node
 	if err := yaml.Unmarshal(content, &doc); err != nil {
@@ -184,7 +185,9 @@ func configPrintCmd(a *cli.App) *cobra.Command {
 	server := serverCmd(a)
 	names := settingNames(server.Flags())
 	cmd := &cobra.Command{
-		Use: "print [FLAG...]", Short: "Print the effective server configuration and its sources", Args: cli.Args(cobra.NoArgs),
+		Use:   "print [FLAG...]",
+		Short: "Print the effective server configuration and its sources",
+		Args:  cli.Args(cobra.NoArgs),
 		Long: "Accepts the flags of `fanfold server`, and prints each setting with its value and source: a\n" +
 			"flag, an environment variable, a line of the configuration file, or the default.",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -100,7 +100,8 @@ independent programs. Any difference exits with 1.`,
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&f.nodes, "nodes", 1, "number of nodes: 1, 3 or 5")
-	flags.StringVar(&f.api, "api", "", "API listen address of the first node (default: "+cluster.DefaultAPIAddress+", or a free port if that is in use)")
+	flags.StringVar(&f.api, "api", "",
+		"API listen address of the first node (default: "+cluster.DefaultAPIAddress+", or a free port if that is in use)")
 	flags.StringVar(&f.raft, "raft", "", "Raft listen address of the first node (default: a free port)")
 	flags.StringVar(&f.data, "data", "", "data directory (default: a temporary directory)")
 	flags.BoolVar(&f.open, "open", false, "open the dashboard in a browser")
@@ -110,10 +111,13 @@ independent programs. Any difference exits with 1.`,
 	flags.BoolVar(&f.chaos, "chaos", false, "inject node and network faults, and report on exit")
 	flags.BoolVar(&f.demo, "demo", false, "run the demo on the directory PATH, then exit")
 	flags.IntVar(&f.workers, "workers", 3, "demo: number of worker processes")
-	flags.StringVar(&f.kill, "kill", "leader", "demo: process to kill: leader, follower, worker, freeze (suspend a worker past its lease), random or none")
+	flags.StringVar(&f.kill, "kill", "leader",
+		"demo: process to kill: leader, follower, worker, freeze (suspend a worker past its lease), random or none")
 	flags.IntVar(&f.rounds, "rounds", 1, "demo: number of times to run the jobs")
-	userinput.CountVar(flags, &f.seed, "seed", 0, "omit the flag for a random seed", "random seed of --chaos and --demo (default: random, and printed)")
-	userinput.PositiveDurationVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "omit the flag for the default of 2s", "demo: how long a worker's leases last without a heartbeat")
+	userinput.CountVar(flags, &f.seed, "seed", 0, "omit the flag for a random seed",
+		"random seed of --chaos and --demo (default: random, and printed)")
+	userinput.PositiveDurationVar(flags, &f.ttl, "lease-ttl", 2*time.Second, "omit the flag for the default of 2s",
+		"demo: how long a worker's leases last without a heartbeat")
 	cmd.AddCommand(devWorkerCmd(a))
 	return cmd
 }
@@ -177,7 +181,10 @@ func devEmbedded(ctx context.Context, a *cli.App, f devFlags, dir string) error 
 	if err != nil {
 		return err
 	}
-	config := cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger, Version: a.Version, WebhookAllow: loopback}
+	config := cluster.Config{
+		NodeID: "n1", DataDir: dir, APIAddress: api, RaftAddress: raft, Logger: logger,
+		Version: a.Version, WebhookAllow: loopback,
+	}
 	stopSample := func() {}
 	defer func() { stopSample() }()
 	return runNode(ctx, config, func() {

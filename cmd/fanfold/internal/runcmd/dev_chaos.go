@@ -54,7 +54,8 @@ func (f devFlags) chaosAddresses() (addresses []string, err error) {
 // devChaos runs a cluster under faults until it is interrupted, and prints the report.
 func devChaos(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
-		return exit.With(exit.Conflict, "choose another --data directory", fmt.Errorf("--chaos needs an empty directory, but %s is not empty", dir))
+		return exit.With(exit.Conflict, "choose another --data directory",
+			fmt.Errorf("--chaos needs an empty directory, but %s is not empty", dir))
 	}
 	addresses, err := f.chaosAddresses()
 	if err != nil {
@@ -68,7 +69,8 @@ func devChaos(ctx context.Context, a *cli.App, f devFlags, dir string) error {
 		Dir: dir, Addresses: addresses, Command: []string{executable, "chaos"}, Seed: f.seed,
 		Note: a.Note,
 		Ready: func(api []string) {
-			fmt.Fprintf(a.Out, "%d nodes are running under faults with seed %d; their data and logs are in %s\n", f.nodes, f.seed, dir)
+			fmt.Fprintf(a.Out,
+				"%d nodes are running under faults with seed %d; their data and logs are in %s\n", f.nodes, f.seed, dir)
 			fmt.Fprintf(a.Out, "Start your workers and clients with:\n  FANFOLD_ADDR=%s\n", strings.Join(api, ","))
 			fmt.Fprintf(a.Out, "Dashboard: http://%s/\nPress Ctrl-C to stop and see the report.\n", api[0])
 			if f.open {

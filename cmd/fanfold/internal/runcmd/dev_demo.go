@@ -36,7 +36,8 @@ func devDemo(ctx context.Context, a *cli.App, f devFlags, dir string, args []str
 		return exit.Usagef("--kill follower requires --nodes 3")
 	}
 	if entries, err := os.ReadDir(dir); err != nil || len(entries) > 0 {
-		return exit.With(exit.Conflict, "choose another --data directory", fmt.Errorf("the demo needs an empty directory, but %s is not empty", dir))
+		return exit.With(exit.Conflict, "choose another --data directory",
+			fmt.Errorf("the demo needs an empty directory, but %s is not empty", dir))
 	}
 	path, err := cli.DemoPath(ctx, args)
 	if err != nil {
@@ -75,7 +76,9 @@ func devWorkerCmd(a *cli.App) *cobra.Command {
 	var ttl, pause time.Duration
 	var withParent bool
 	cmd := &cobra.Command{
-		Use: "worker", Short: "Run a worker for the demo's tasks", Args: cli.Args(cobra.NoArgs),
+		Use:   "worker",
+		Short: "Run a worker for the demo's tasks",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
 			if withParent {
@@ -112,7 +115,8 @@ func devWorkerCmd(a *cli.App) *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&name, "name", "", "worker name (default: host name and process ID)")
 	userinput.CountVar(flags, &slots, "slots", 2, "omit the flag for the default", "number of tasks to run concurrently")
-	userinput.PositiveDurationVar(flags, &ttl, "lease-ttl", 15*time.Second, "omit the flag for the default of 15s", "how long the worker's leases last without a heartbeat")
+	userinput.PositiveDurationVar(flags, &ttl, "lease-ttl", 15*time.Second, "omit the flag for the default of 15s",
+		"how long the worker's leases last without a heartbeat")
 	userinput.DurationVar(flags, &pause, "pause", 0, "delay after each split of a map")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")

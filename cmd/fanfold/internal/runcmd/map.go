@@ -101,19 +101,23 @@ later. 65 fails the input permanently. Any other nonzero code is a failure that 
 	cmd.SetFlagErrorFunc(mapFlagError)
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // flags after the command belong to the command
-	flags.StringVar(&c.Pattern, "input", "", "input files: a quoted glob such as 'scans/**/*.png' or a directory, on disk or in a bucket")
+	flags.StringVar(&c.Pattern, "input", "",
+		"input files: a quoted glob such as 'scans/**/*.png' or a directory, on disk or in a bucket")
 	userinput.NonEmptyVar(flags, &c.Lines, "lines", "-", "file with one input per line; - is stdin")
 	flags.StringVar(&c.Output, "output", "", "directory or s3:// prefix for the output of each input (default: stdout)")
 	flags.StringVar(&c.Ext, "ext", "", "extension of the files in --output (default: the input's extension)")
 	parallel.define(flags, &c)
 	userinput.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per input")
-	flags.BoolVar(&c.CopySlow, "copy-slow", false, "speculative execution: start a second copy of the last commands if they run much longer than the rest")
+	flags.BoolVar(&c.CopySlow, "copy-slow", false,
+		"speculative execution: start a second copy of the last commands if they run much longer than the rest")
 	flags.StringVar(&need, "need", "", "stop after this many commands have succeeded, as a count or percentage: 10, 90%")
 	flags.StringVar(&c.JobLog, "joblog", "", "append a line per run to this file, in GNU parallel's joblog format")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs and process every input")
-	flags.BoolVar(&c.Remote, "remote", false, "run the commands on workers started with fanfold worker exec --allow-commands")
+	flags.BoolVar(&c.Remote, "remote", false,
+		"run the commands on workers started with fanfold worker exec --allow-commands")
 	flags.BoolVar(&useCache, "reuse", false, "cache results, and reuse those of the same command and input")
-	userinput.PositiveDurationVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing", "how long a cached result is kept after its last use")
+	userinput.PositiveDurationVar(flags, &reuse.Age, "reuse-age", 30*24*time.Hour, "omit --reuse to cache nothing",
+		"how long a cached result is kept after its last use")
 	flags.StringVar(&reuseSize, "reuse-size", "10GB", "maximum total size of the cache")
 	return cmd
 }

@@ -54,9 +54,12 @@ func startEmbeddedNode(ctx context.Context, a *cli.App, dir string) (*sdk.Client
 	if err != nil {
 		return nil, nil, err
 	}
-	node, err := cluster.Open(cluster.Config{NodeID: "n1", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger, Version: a.Version})
+	node, err := cluster.Open(cluster.Config{
+		NodeID: "n1", DataDir: dir, APIAddress: ports[0], RaftAddress: ports[1], Logger: logger, Version: a.Version,
+	})
 	if errors.Is(err, cluster.ErrInUse) {
-		return nil, nil, exit.With(exit.Conflict, "wait for it to finish", errors.New("the same command line is already running"))
+		return nil, nil, exit.With(exit.Conflict, "wait for it to finish",
+			errors.New("the same command line is already running"))
 	}
 	if err != nil {
 		return nil, nil, cli.NodeError(err)

@@ -27,18 +27,25 @@ type parallelFlags struct {
 }
 
 func (p *parallelFlags) define(flags *pflag.FlagSet, c *filemap.Config) {
-	flags.StringArrayVarP(&p.files, "arg-file", "a", nil, "file with the values of an input source, like ::::; repeat it for several sources")
-	flags.BoolVar(&c.Link, "link", false, "pair the values of the sources instead of combining them, repeating shorter sources")
+	flags.StringArrayVarP(&p.files, "arg-file", "a", nil,
+		"file with the values of an input source, like ::::; repeat it for several sources")
+	flags.BoolVar(&c.Link, "link", false,
+		"pair the values of the sources instead of combining them, repeating shorter sources")
 	flags.BoolVarP(&p.null, "null", "0", false, "inputs end with a NUL byte, as from find -print0")
-	flags.StringVarP(&p.delimiter, "delimiter", "d", "", `text between inputs, instead of a newline; may contain \0, \t, \r and \n`)
-	flags.StringVarP(&p.colsep, "colsep", "C", "", "regular expression that splits each line into the columns {1}, {2}, ...")
+	flags.StringVarP(&p.delimiter, "delimiter", "d", "",
+		`text between inputs, instead of a newline; may contain \0, \t, \r and \n`)
+	flags.StringVarP(&p.colsep, "colsep", "C", "",
+		"regular expression that splits each line into the columns {1}, {2}, ...")
 	flags.BoolVarP(&c.SkipEmpty, "no-run-if-empty", "r", false, "skip empty values of :::, :::: and -a")
-	flags.StringVarP(&p.jobs, "jobs", "j", "", "number of commands to run concurrently: 4, 50% of the CPUs, +2 or -1 (default: the number of CPUs)")
+	flags.StringVarP(&p.jobs, "jobs", "j", "",
+		"number of commands to run concurrently: 4, 50% of the CPUs, +2 or -1 (default: the number of CPUs)")
 	flags.BoolVarP(&c.KeepOrder, "keep-order", "k", false, "print outputs in the order of the inputs")
 	flags.BoolVar(&c.Tag, "tag", false, "start each line of output with the input and a tab")
 	flags.BoolVar(&c.DryRun, "dry-run", false, "print the commands without running them")
-	flags.StringVar(&p.timeout, "timeout", "", "fail an attempt that runs longer than this: seconds, or a duration such as 5m")
-	flags.StringVar(&p.halt, "halt", "", "stop early: now or soon, and fail=N, success=N or done=N, as in now,fail=1; implies --attempts 1 by default")
+	flags.StringVar(&p.timeout, "timeout", "",
+		"fail an attempt that runs longer than this: seconds, or a duration such as 5m")
+	flags.StringVar(&p.halt, "halt", "",
+		"stop early: now or soon, and fail=N, success=N or done=N, as in now,fail=1; implies --attempts 1 by default")
 }
 
 // apply completes c from the flags and from the arguments, which are the command and its sources.
@@ -82,7 +89,8 @@ func (p *parallelFlags) apply(flags *pflag.FlagSet, args []string, c *filemap.Co
 			return nil
 		}},
 		{"colsep", p.colsep, func(s string) (err error) { c.Columns, err = parseColsep(s); return err }},
-		{"jobs", p.jobs, func(s string) (err error) { c.Parallel, err = ParseJobs(s, runtime.NumCPU(), c.Remote); return err }},
+		{"jobs", p.jobs,
+			func(s string) (err error) { c.Parallel, err = ParseJobs(s, runtime.NumCPU(), c.Remote); return err }},
 		{"timeout", p.timeout, func(s string) (err error) { c.Timeout, err = parseTimeout(s); return err }},
 		{"halt", p.halt, func(s string) (err error) { c.Halt, err = filemap.ParseHalt(s); return err }},
 	} {
@@ -108,7 +116,8 @@ func (p *parallelFlags) apply(flags *pflag.FlagSet, args []string, c *filemap.Co
 // checkParallelCommand rejects commands that GNU parallel would run differently.
 func checkParallelCommand(command []string) error {
 	if len(command) == 0 {
-		return exit.With(exit.Usage, "to run each value as a command: fanfold map sh -c {} ::: ...", errors.New("no command before the input sources"))
+		return exit.With(exit.Usage, "to run each value as a command: fanfold map sh -c {} ::: ...",
+			errors.New("no command before the input sources"))
 	}
 	if _, rest, found := strings.Cut(strings.Join(command, " "), "{="); found && strings.Contains(rest, "=}") {
 		return exit.Usagef("GNU parallel's Perl expressions, {= ... =}, are not supported")
@@ -126,7 +135,8 @@ func checkParallelCommand(command []string) error {
 func parseColsep(text string) (*regexp.Regexp, error) {
 	separator, err := regexp.Compile(text)
 	if err == nil && (separator.MatchString("") || text == ".") {
-		err = fmt.Errorf("this regular expression matches everywhere; for the text itself, write %s", regexp.QuoteMeta(text))
+		err = fmt.Errorf("this regular expression matches everywhere; for the text itself, write %s",
+			regexp.QuoteMeta(text))
 	}
 	return separator, err
 }
@@ -184,8 +194,11 @@ var unsupportedParallelOptions = map[string]string{
 	"--max-procs -P":                                                   "use --jobs",
 	"--quote -q --will-cite --no-notice --gnu --group":                 "omit it",
 	"--xargs -X -m -n -N -L --max-args --max-lines --max-replace-args": "each command gets one input; xargs -n can group values into lines for --colsep",
-	"-I --replace --rpl --plus --header --arg-sep --arg-file-sep --extensionreplace --basenamereplace --dirnamereplace --seqreplace --slotreplace":                       "use the placeholders and separators in `fanfold map --help`",
-	"-u --ungroup --line-buffer --lb -E --eof --delay --shuf --load --memfree --nice --workdir --wd --env --tmpdir --tagstring --trim --csv --semaphore -v -t --verbose": "",
+	"-I --replace --rpl --plus --header --arg-sep --arg-file-sep " +
+		"--extensionreplace --basenamereplace --dirnamereplace " +
+		"--seqreplace --slotreplace": "use the placeholders and separators in `fanfold map --help`",
+	"-u --ungroup --line-buffer --lb -E --eof --delay --shuf --load --memfree --nice " +
+		"--workdir --wd --env --tmpdir --tagstring --trim --csv --semaphore -v -t --verbose": "",
 }
 
 // mapFlagError names the options of GNU parallel that are not supported.

@@ -72,25 +72,36 @@ complete, or in the cluster selected by --address, --context or the environment.
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVar(&c.Inputs, "input", nil, "input files: a quoted glob such as 'logs/**/*.gz', a directory or s3://bucket/prefix (repeatable)")
+	flags.StringArrayVar(&c.Inputs, "input", nil,
+		"input files: a quoted glob such as 'logs/**/*.gz', a directory or s3://bucket/prefix (repeatable)")
 	flags.StringVar(&c.Spec.Mapper, "mapper", "", "command that maps input lines to output lines (default: pass them on)")
-	flags.StringVar(&c.Spec.Reducer, "reducer", "", "command that reads a partition's sorted lines, or count or sum (default: pass them on)")
-	flags.StringVar(&c.Spec.Combiner, "combiner", "", "command that shrinks each split's sorted lines before the shuffle, or count or sum")
+	flags.StringVar(&c.Spec.Reducer, "reducer", "",
+		"command that reads a partition's sorted lines, or count or sum (default: pass them on)")
+	flags.StringVar(&c.Spec.Combiner, "combiner", "",
+		"command that shrinks each split's sorted lines before the shuffle, or count or sum")
 	flags.StringVar(&c.Output, "output", "", "directory or s3://bucket/prefix for one file per partition (default: stdout)")
-	userinput.CountVar(flags, &c.Spec.Partitions, "partitions", 1, "use fanfold map for a job without a reduce phase", "number of partitions, which are reduced in parallel, up to 256")
-	userinput.CountVar(flags, &c.Spec.KeyFields, "key-fields", 1, "a key has at least one field", "number of tab-separated fields that form the key")
-	flags.IntSliceVar(&c.Spec.Numeric, "numeric", nil, "order these fields as numbers, as in --numeric=2,3 (field 1 if no value is given)")
+	userinput.CountVar(flags, &c.Spec.Partitions, "partitions", 1, "use fanfold map for a job without a reduce phase",
+		"number of partitions, which are reduced in parallel, up to 256")
+	userinput.CountVar(flags, &c.Spec.KeyFields, "key-fields", 1, "a key has at least one field",
+		"number of tab-separated fields that form the key")
+	flags.IntSliceVar(&c.Spec.Numeric, "numeric", nil,
+		"order these fields as numbers, as in --numeric=2,3 (field 1 if no value is given)")
 	flags.Lookup("numeric").NoOptDefVal = "1"
-	flags.StringArrayVar(&c.Files, "file", nil, "script or data file that the commands need; --remote ships it to the workers (repeatable)")
+	flags.StringArrayVar(&c.Files, "file", nil,
+		"script or data file that the commands need; --remote ships it to the workers (repeatable)")
 	flags.IntVar(&c.SkipLines, "skip-lines", 0, "number of header lines to drop from each input file")
-	flags.StringVar(&splitSize, "split-size", "", "amount of input per map task, such as 64MB (default: by the size of the input)")
-	flags.BoolVar(&c.Spec.CombineFiles, "combine-files", false, "run the mapper once for many small files, without mapreduce_map_input_file")
+	flags.StringVar(&splitSize, "split-size", "",
+		"amount of input per map task, such as 64MB (default: by the size of the input)")
+	flags.BoolVar(&c.Spec.CombineFiles, "combine-files", false,
+		"run the mapper once for many small files, without mapreduce_map_input_file")
 	jobs := pflag.NewFlagSet("", pflag.ContinueOnError)
-	userinput.CountVar(jobs, &c.Parallel, "jobs", runtime.NumCPU(), "omit the flag for one task per CPU", "number of tasks to run concurrently (default: the number of CPUs)")
+	userinput.CountVar(jobs, &c.Parallel, "jobs", runtime.NumCPU(), "omit the flag for one task per CPU",
+		"number of tasks to run concurrently (default: the number of CPUs)")
 	jobs.VisitAll(func(f *pflag.Flag) { f.Shorthand = "j"; flags.AddFlag(f) })
 	userinput.CountVar(flags, &c.Attempts, "attempts", 3, "use 1 for no retries", "maximum attempts per task")
 	flags.BoolVar(&c.Fresh, "fresh", false, "ignore the progress of earlier runs")
-	flags.BoolVar(&c.Remote, "remote", false, "run the commands on workers started with fanfold worker exec --allow-commands")
+	flags.BoolVar(&c.Remote, "remote", false,
+		"run the commands on workers started with fanfold worker exec --allow-commands")
 	return cmd
 }
 

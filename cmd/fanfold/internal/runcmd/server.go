@@ -52,7 +52,8 @@ func serverCmd(a *cli.App) *cobra.Command {
 				config.StateCheckInterval = -1
 			}
 			for _, address := range apiclient.Addresses(join) {
-				config.Join = append(config.Join, strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://"), "/"))
+				config.Join = append(config.Join,
+					strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(address, "http://"), "https://"), "/"))
 			}
 			if config.OpenLogs, err = cluster.LogsIn(logStore); err != nil {
 				return exit.Usagef("invalid --log-store %q: use wal or bolt", logStore)
@@ -90,27 +91,42 @@ func serverCmd(a *cli.App) *cobra.Command {
 	flags.StringVar(&config.NodeID, "id", "", "permanent ID of this node (required)")
 	flags.StringVar(&config.DataDir, "data", "", "data directory (required)")
 	flags.StringVar(&config.APIAddress, "api", cluster.DefaultAPIAddress, "API listen address")
-	flags.StringVar(&config.RaftAddress, "raft", cluster.DefaultRaftAddress, "Raft listen address, for traffic between nodes")
-	flags.StringVar(&config.APIAdvertise, "api-advertise", "", "API address to advertise to clients and nodes (default: --api)")
-	flags.StringVar(&config.RaftAdvertise, "raft-advertise", "", "Raft address to advertise to other nodes (default: --raft)")
+	flags.StringVar(&config.RaftAddress, "raft", cluster.DefaultRaftAddress,
+		"Raft listen address, for traffic between nodes")
+	flags.StringVar(&config.APIAdvertise, "api-advertise", "",
+		"API address to advertise to clients and nodes (default: --api)")
+	flags.StringVar(&config.RaftAdvertise, "raft-advertise", "",
+		"Raft address to advertise to other nodes (default: --raft)")
 	flags.StringSliceVar(&peers, "peers", nil, "initial members of a new cluster, as ID=RAFT/API")
-	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", false, "bootstrap only when every node in --peers responds and has no data (recommended)")
+	flags.BoolVar(&config.WaitForPeers, "wait-for-peers", false,
+		"bootstrap only when every node in --peers responds and has no data (recommended)")
 	flags.StringVar(&join, "join", "", "API addresses of an existing cluster to join")
-	userinput.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480", "number of log entries to keep for lagging followers (default 20480)")
-	userinput.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0, "omit the flag for the default of 8192", "number of log entries between state flushes (default 8192)")
-	userinput.DurationVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval, "pause between comparisons of the nodes' state hashes; 0 disables them")
-	flags.StringVar(&logStore, "log-store", "wal", "Raft log store for a new node: wal or bolt; an existing node keeps its store")
-	userinput.CountVar(flags, &config.CacheBytes, "cache", 0, "omit the flag to let the store choose", "block cache size in bytes (default: chosen by the store)")
+	userinput.CountVar(flags, &config.TrailingLogs, "trailing-logs", 0, "omit the flag for the default of 20480",
+		"number of log entries to keep for lagging followers (default 20480)")
+	userinput.CountVar(flags, &config.SnapshotThreshold, "snapshot-threshold", 0,
+		"omit the flag for the default of 8192", "number of log entries between state flushes (default 8192)")
+	userinput.DurationVar(flags, &config.StateCheckInterval, "state-check-interval", cluster.DefaultStateCheckInterval,
+		"pause between comparisons of the nodes' state hashes; 0 disables them")
+	flags.StringVar(&logStore, "log-store", "wal",
+		"Raft log store for a new node: wal or bolt; an existing node keeps its store")
+	userinput.CountVar(flags, &config.CacheBytes, "cache", 0, "omit the flag to let the store choose",
+		"block cache size in bytes (default: chosen by the store)")
 	flags.StringVar(&memory, "memory", "", "memory to stay within, such as 512MiB, or none (default: the cgroup's limit)")
-	flags.StringSliceVar(&allow, "webhook-allow", nil, "private networks that webhooks may be delivered to, in CIDR notation")
-	flags.StringVar(&config.Certificates, "tls", "", "directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
+	flags.StringSliceVar(&allow, "webhook-allow", nil,
+		"private networks that webhooks may be delivered to, in CIDR notation")
+	flags.StringVar(&config.Certificates, "tls", "",
+		"directory of this node's certificates (see fanfold tls init); enables mutual TLS on both ports")
 	flags.BoolVar(&config.AnyClient, "any-client", false, "accept clients without a certificate, with --tls")
-	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false, "disable token authentication, to recover when all admin tokens are lost")
+	flags.BoolVar(&config.IgnoreTokens, "ignore-tokens", false,
+		"disable token authentication, to recover when all admin tokens are lost")
 	signIn.add(flags)
 	flags.BoolVar(&config.NoAudit, "no-audit", false, "disable the audit log (set on all nodes)")
-	userinput.DurationVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace, "how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
-	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false, "disable throttling of namespaces that flood the cluster (set on all nodes)")
-	flags.BoolVar(&config.StrictThrottling, "strict-throttling", false, "protect quiet namespaces' latency at any cost to a noisy one (set on all nodes)")
+	userinput.DurationVar(flags, &config.ProxyGrace, "proxy-grace", api.DefaultProxyGrace,
+		"how long a proxied, relayed or polling worker may take to reconnect before its tasks run elsewhere")
+	flags.BoolVar(&config.NoGivingWay, "no-giving-way", false,
+		"disable throttling of namespaces that flood the cluster (set on all nodes)")
+	flags.BoolVar(&config.StrictThrottling, "strict-throttling", false,
+		"protect quiet namespaces' latency at any cost to a noisy one (set on all nodes)")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	flags.BoolVar(&withParent, child.ParentFlag, false, "exit when stdin is closed")
 	_ = flags.MarkHidden(child.ParentFlag)

@@ -25,17 +25,24 @@ type signInFlags struct {
 func (f *signInFlags) add(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.roles, "people-roles", nil, "roles of dashboard users and groups, such as "+
 		"user:ann@example.com=admin,group:eu=operate:eu+eu-test,domain:example.com=read; the first match wins, and * matches everyone")
-	flags.BoolVar(&f.legacyRules, "people-legacy-rules", false, "let a name without user: or group: in --people-roles match both, as in release 0.2 (unsafe)")
-	flags.StringSliceVar(&f.proxies, "people-proxy", nil, "addresses of a trusted authenticating proxy, such as 10.0.0.5 or 10.1.0.0/16")
+	flags.BoolVar(&f.legacyRules, "people-legacy-rules", false,
+		"let a name without user: or group: in --people-roles match both, as in release 0.2 (unsafe)")
+	flags.StringSliceVar(&f.proxies, "people-proxy", nil,
+		"addresses of a trusted authenticating proxy, such as 10.0.0.5 or 10.1.0.0/16")
 	flags.StringVar(&f.user, "people-user-header", "X-Forwarded-User", "header in which the proxy sends the user name")
-	flags.StringVar(&f.groups, "people-groups-header", "X-Forwarded-Groups", "header in which the proxy sends comma-separated groups")
+	flags.StringVar(&f.groups, "people-groups-header", "X-Forwarded-Groups",
+		"header in which the proxy sends comma-separated groups")
 	flags.StringVar(&f.provider.Issuer, "oidc-issuer", "", "OpenID Connect issuer URL, for single sign-on to the dashboard")
 	flags.StringVar(&f.provider.ClientID, "oidc-client", "", "OpenID Connect client ID")
-	flags.StringVar(&f.secretFile, "oidc-secret-file", "", "file with the OpenID Connect client secret (the same on all nodes)")
-	flags.StringVar(&f.provider.Address, "oidc-url", "", "public URL of the dashboard, such as https://fanfold.example.com/ui/; the redirect URI is oidc-done under it")
+	flags.StringVar(&f.secretFile, "oidc-secret-file", "",
+		"file with the OpenID Connect client secret (the same on all nodes)")
+	flags.StringVar(&f.provider.Address, "oidc-url", "",
+		"public URL of the dashboard, such as https://fanfold.example.com/ui/; the redirect URI is oidc-done under it")
 	flags.StringVar(&f.provider.UserClaim, "oidc-user-claim", "email", "claim that contains the user name")
-	flags.StringVar(&f.provider.GroupsClaim, "oidc-groups-claim", "groups", "claim that contains the user's groups; a dot selects a nested claim")
-	flags.StringSliceVar(&f.provider.Scopes, "oidc-scopes", []string{"profile", "email"}, "scopes to request in addition to openid")
+	flags.StringVar(&f.provider.GroupsClaim, "oidc-groups-claim", "groups",
+		"claim that contains the user's groups; a dot selects a nested claim")
+	flags.StringSliceVar(&f.provider.Scopes, "oidc-scopes", []string{"profile", "email"},
+		"scopes to request in addition to openid")
 }
 
 // config returns the sign-in configuration, or nil if no sign-in method is set.
@@ -92,6 +99,7 @@ func logRules(logger *slog.Logger, p *people.People) {
 		return
 	}
 	for _, r := range p.Rules {
-		logger.Info("sign-in rule", "rule", r.Who, "matches", p.Matches(r), "role", r.Role.String(), "namespaces", r.Namespaces)
+		logger.Info("sign-in rule", "rule", r.Who, "matches", p.Matches(r), "role", r.Role.String(),
+			"namespaces", r.Namespaces)
 	}
 }

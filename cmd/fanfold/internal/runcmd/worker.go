@@ -30,7 +30,9 @@ func workerCmd(a *cli.App) *cobra.Command {
 func workerListCmd(a *cli.App) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
-		Use: "list", Short: "List connected workers and their slots", Args: cli.Args(cobra.NoArgs),
+		Use:   "list",
+		Short: "List connected workers and their slots",
+		Args:  cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			client, err := a.Client()
 			if err != nil {
@@ -44,7 +46,8 @@ func workerListCmd(a *cli.App) *cobra.Command {
 			return a.Printer().Message(answer, func(rows *output.Rows) {
 				rows.Add("SESSION", "NAME", "SLOTS USED", "OPENED", "STATE", "VERSION", "TASKS")
 				for _, worker := range answer.GetWorkers() {
-					rows.Add(worker.GetSession(), worker.GetName(), cli.WorkerSlots(worker), output.Age(worker.GetOpenedMs(), time.Now()),
+					rows.Add(worker.GetSession(), worker.GetName(), cli.WorkerSlots(worker),
+						output.Age(worker.GetOpenedMs(), time.Now()),
 						cli.WorkerState(worker), output.Dash(worker.GetVersion()), workerTasks(worker))
 				}
 			})
@@ -103,7 +106,8 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 			}
 			for flag, given := range map[string]string{"task": task, "queue": queue} {
 				if !dag.ValidName(given) {
-					return exit.Usagef("invalid --%s %q: a name is 1 to 255 characters from A-Z a-z 0-9 . _ / -", flag, given)
+					return exit.Usagef("invalid --%s %q: a name is 1 to 255 characters from A-Z a-z 0-9 . _ / -",
+						flag, given)
 				}
 			}
 			if !allow {
@@ -128,7 +132,8 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 				return err
 			}
 			defer client.Close()
-			worker := sdk.NewWorker(client, sdk.WorkerConfig{Name: name, Queues: map[string]int{queue: slots}, Version: version, Logger: logger})
+			worker := sdk.NewWorker(client,
+				sdk.WorkerConfig{Name: name, Queues: map[string]int{queue: slots}, Version: version, Logger: logger})
 			if allow {
 				mapReduce, wait := streaming.Commands(queue)
 				defer wait()
@@ -149,7 +154,8 @@ func workerExecCmd(a *cli.App) *cobra.Command {
 	flags.StringVar(&queue, "queue", "default", "queue to take tasks from")
 	userinput.CountVar(flags, &slots, "slots", 1, "omit the flag for the default", "number of commands to run concurrently")
 	flags.BoolVar(&p.Text, "text", false, "treat stdout as text: the result is a JSON string, without the trailing newline")
-	userinput.PositiveDurationVar(flags, &p.AgainIn, "again-in", 30*time.Second, "omit the flag for the default of 30s", "how long to snooze a task after exit code 75")
+	userinput.PositiveDurationVar(flags, &p.AgainIn, "again-in", 30*time.Second, "omit the flag for the default of 30s",
+		"how long to snooze a task after exit code 75")
 	flags.StringVar(&name, "name", "", "worker name (default: host name and process ID)")
 	flags.StringVar(&version, "version", "", "worker version, for jobs that are pinned to one")
 	cli.NamespaceFlag(cmd, &namespace)

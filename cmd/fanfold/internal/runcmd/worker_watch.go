@@ -55,8 +55,10 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 			}
 			defer client.Close()
 			const queue = "watch" // a dedicated queue, so that no backlog delays a scan
-			watch := data.Watch("watch/"+args[0], fileSubmitter(client, dag.Encode(graph)), data.WatchConfig{Quiet: quiet, Task: []sdk.TaskOption{sdk.Queue(queue)}})
-			err = watch.Schedule(cmd.Context(), client, data.Files(args[1]), sdk.Schedule{Name: args[0], Every: every}, sdk.Retain(time.Hour))
+			watch := data.Watch("watch/"+args[0], fileSubmitter(client, dag.Encode(graph)),
+				data.WatchConfig{Quiet: quiet, Task: []sdk.TaskOption{sdk.Queue(queue)}})
+			err = watch.Schedule(cmd.Context(), client, data.Files(args[1]),
+				sdk.Schedule{Name: args[0], Every: every}, sdk.Retain(time.Hour))
 			if err != nil {
 				return workerError(err)
 			}
@@ -65,7 +67,8 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 				return err
 			}
 			a.NoteMissingWorkers(cmd.Context(), nodes, namespace, graph)
-			fmt.Fprintf(a.Err, "watching %s; schedule %s remains after this worker exits: remove it with `fanfold schedule delete %s`\n", args[1], args[0], args[0])
+			fmt.Fprintf(a.Err,
+				"watching %s; schedule %s remains after this worker exits: remove it with `fanfold schedule delete %s`\n", args[1], args[0], args[0])
 			worker := sdk.NewWorker(client, sdk.WorkerConfig{Queues: map[string]int{queue: 1}, Logger: logger})
 			worker.Register(watch)
 			return workerError(worker.Run(cmd.Context()))
@@ -73,10 +76,13 @@ s3://BUCKET/PREFIX/*.png watches a bucket.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&task, "task", "", "run this single task instead of a graph")
-	flags.StringVar(&jobQueue, "queue", "", `queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
+	flags.StringVar(&jobQueue, "queue", "",
+		`queue for the jobs' tasks (default: as set in the graph, or "default" with --task)`)
 	cli.NamespaceFlag(cmd, &namespace)
-	userinput.PositiveDurationVar(flags, &every, "every", 10*time.Second, "omit the flag for the default of 10s", "interval between scans")
-	userinput.PositiveDurationVar(flags, &quiet, "quiet", 5*time.Second, "omit the flag for the default of 5s", "how long a file must be unchanged to count as complete")
+	userinput.PositiveDurationVar(flags, &every, "every", 10*time.Second, "omit the flag for the default of 10s",
+		"interval between scans")
+	userinput.PositiveDurationVar(flags, &quiet, "quiet", 5*time.Second, "omit the flag for the default of 5s",
+		"how long a file must be unchanged to count as complete")
 	flags.StringVar(&level, "log", "info", "log level: debug, info, warn or error")
 	return cmd
 }

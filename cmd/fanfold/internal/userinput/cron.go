@@ -50,7 +50,8 @@ func CronNote(expr string) string {
 		if (u.size-1)/step >= len(at) {
 			at = append(at, "...")
 		}
-		return fmt.Sprintf("*/%d of the %s restarts each %s (%s); use --every %d%s for a constant interval", step, u.name, u.of, strings.Join(at, ", "), step, u.unit)
+		return fmt.Sprintf("*/%d of the %s restarts each %s (%s); use --every %d%s for a constant interval", step,
+			u.name, u.of, strings.Join(at, ", "), step, u.unit)
 	}
 	return ""
 }
@@ -67,7 +68,8 @@ func CronHint(expr string) string {
 		return ""
 	}
 	if len(five) == 7 {
-		return "omit the seventh field (the year): --cron '" + strings.Join(strings.Fields(expr)[:6], " ") + "'; limit the years with --start and --end"
+		return "omit the seventh field (the year): --cron '" + strings.Join(strings.Fields(expr)[:6], " ") +
+			"'; limit the years with --start and --end"
 	}
 	if len(five) != 5 {
 		return ""
@@ -82,13 +84,15 @@ func CronHint(expr string) string {
 			if step == 60 {
 				hours = "*"
 			}
-			return fmt.Sprintf("for every %d hours, use --cron '%s'", step/60, strings.Join(append([]string{"0", hours}, five[2:]...), " "))
+			return fmt.Sprintf("for every %d hours, use --cron '%s'", step/60,
+				strings.Join(append([]string{"0", hours}, five[2:]...), " "))
 		}
 		return fmt.Sprintf("a cron step restarts each %s; for a constant interval, use --every %d%s", u.of, step, u.unit)
 	}
 	day, weekday := five[2], five[4]
 	month := func(name string) bool {
-		return slices.Contains([]string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"}, name)
+		return slices.Contains([]string{"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep",
+			"oct", "nov", "dec"}, name)
 	}
 	switch {
 	case strings.HasPrefix(day, "l"):
@@ -96,9 +100,11 @@ func CronHint(expr string) string {
 			"that tomorrow is the 1st; for the end of that day, use --cron '0 0 1 * *'",
 			five[0], five[1], five[3])
 	case strings.ContainsAny(weekday, "#l") && !month(weekday), strings.HasSuffix(day, "w"):
-		return fmt.Sprintf("run on all such days with --cron '%s %s * %s %s', and have the task check the date", five[0], five[1], five[3], strings.TrimRight(strings.Split(weekday, "#")[0], "l"))
+		return fmt.Sprintf("run on all such days with --cron '%s %s * %s %s', and have the task check the date",
+			five[0], five[1], five[3], strings.TrimRight(strings.Split(weekday, "#")[0], "l"))
 	case seconds:
-		return "with six fields, the first is the second; there is no year field: --cron '" + strings.Join(strings.Fields(expr)[:5], " ") + "'"
+		return "with six fields, the first is the second; there is no year field: --cron '" +
+			strings.Join(strings.Fields(expr)[:5], " ") + "'"
 	}
 	return ""
 }

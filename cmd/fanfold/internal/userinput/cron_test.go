@@ -10,7 +10,8 @@ import (
 
 var offered = regexp.MustCompile(`--cron '([^']*)'`)
 
-// TestCronHint_OffersWhatIsTaken checks that each refused expression has a way on, and that the offer is no other mistake.
+// TestCronHint_OffersWhatIsTaken checks that each refused expression has a way on, and that the
+// offer is no other mistake.
 func TestCronHint_OffersWhatIsTaken(t *testing.T) {
 	for expr, want := range map[string]string{
 		"*/120 * * * *":      "--cron '0 */2 * * *'",

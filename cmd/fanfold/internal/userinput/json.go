@@ -38,7 +38,8 @@ func Input(raw []byte) ([]byte, error) {
 		return nil, err
 	}
 	if at := unpairedSurrogate(doc); at >= 0 {
-		return nil, fmt.Errorf(`%s: %s is an unpaired surrogate: the text may have been truncated or wrongly encoded`, position(doc, at), doc[at:at+6])
+		return nil, fmt.Errorf(`%s: %s is an unpaired surrogate: the text may have been truncated or wrongly encoded`,
+			position(doc, at), doc[at:at+6])
 	}
 	return doc, nil
 }
@@ -106,7 +107,8 @@ func diagnose(text []byte) (at int, cause string) {
 	case c == '\t' && strings.Contains(failed.Error(), "in string literal"):
 		return at, `tab inside a string: use \t`
 	case strings.Contains(failed.Error(), " escape"):
-		return max(0, bytes.LastIndexByte(text[:at], '\\')), `unescaped backslash inside a string, as in a Windows path: use \\`
+		return max(0,
+			bytes.LastIndexByte(text[:at], '\\')), `unescaped backslash inside a string, as in a Windows path: use \\`
 	case c >= '0' && c <= '9' && bytes.HasSuffix(text[:at], []byte("0")):
 		return at - 1, `number with a leading 0: remove the 0, or put the value in "quotes"`
 	case c > unicode.MaxASCII && (unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)):

@@ -23,7 +23,8 @@ func ParseDuration(text string) (time.Duration, error) {
 	var sum time.Duration
 	for more := true; more; more = rest != "" {
 		number := len(rest) - len(strings.TrimLeft(rest, "0123456789."))
-		unit := len(rest[number:]) - len(strings.TrimLeftFunc(rest[number:], func(r rune) bool { return r != '.' && (r < '0' || r > '9') }))
+		unit := len(rest[number:]) - len(strings.TrimLeftFunc(rest[number:],
+			func(r rune) bool { return r != '.' && (r < '0' || r > '9') }))
 		if number == 0 {
 			return 0, wrong("use a form such as 30s, 5m, 2h, 1d, 2w or 1h30m")
 		}
@@ -58,7 +59,8 @@ func Millis(d time.Duration) int64 {
 }
 
 var layouts = []string{
-	time.RFC3339Nano, "2006-01-02T15:04Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04Z07:00", "2006-01-02 15:04:05 -0700",
+	time.RFC3339Nano, "2006-01-02T15:04Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04Z07:00",
+	"2006-01-02 15:04:05 -0700",
 	"2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02 15:04", time.DateOnly,
 }
 
