@@ -1,9 +1,12 @@
 package main
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,6 +20,26 @@ import (
 var withoutAWS = map[string]string{
 	"AWS_EC2_METADATA_DISABLED": "true", "AWS_ENDPOINT_URL": "disabled",
 	"AWS_CONFIG_FILE": os.DevNull, "AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
+}
+
+// full selects the long variants of tests.
+var full = os.Getenv("FANFOLD_TEST_FULL") != ""
+
+// minParallel is the least default of -parallel. The scripts mostly wait for elections and timers,
+// so one script per CPU would leave a small machine idle.
+const minParallel = 6
+
+// raiseParallel applies minParallel, unless -parallel is given or counts the workers of -fuzz.
+func raiseParallel() {
+	flag.Parse()
+	keep := runtime.GOMAXPROCS(0) >= minParallel
+	flag.Visit(func(f *flag.Flag) { keep = keep || f.Name == "test.parallel" || f.Name == "test.fuzz" })
+	if keep {
+		return
+	}
+	if err := flag.Set("test.parallel", strconv.Itoa(minParallel)); err != nil {
+		panic(err)
+	}
 }
 
 func TestMain(m *testing.M) {
@@ -33,6 +56,7 @@ func TestMain(m *testing.M) {
 		for name, value := range withoutAWS {
 			os.Setenv(name, value)
 		}
+		raiseParallel()
 	}
 	testscript.Main(m, map[string]func(){"fanfold": main})
 }
@@ -40,6 +64,7 @@ func TestMain(m *testing.M) {
 // TestScripts runs the scripts in testdata against the real command. Each script that needs a node
 // starts one of its own.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	testscript.Run(t, scriptParams("testdata"))
 }
 
@@ -59,6 +84,12 @@ func scriptParams(dir string) testscript.Params {
 			env.Setenv("TMPDIR", env.WorkDir)
 			for name, value := range withoutAWS {
 				env.Setenv(name, value)
+			}
+			if !full {
+				// The scripts start a thousand short processes. These settings halve the CPU time of each start.
+				// They do not apply to the nodes that the commands node, join and servers start.
+				env.Setenv("GOGC", "400")
+				env.Setenv("GOMAXPROCS", "1")
 			}
 			env.Values["node"] = &scriptedNode{}
 			env.Setenv("STEER", "red \x1b[31m")

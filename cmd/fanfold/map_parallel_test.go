@@ -19,6 +19,7 @@ import (
 // tutorial, and some of our own, with `fanfold map` in place of `parallel`. Each must give the same
 // output or be rejected.
 func TestMap_GivesTheOutputOfGNUParallel(t *testing.T) {
+	t.Parallel()
 	parallel, err := exec.LookPath("parallel")
 	if err != nil {
 		t.Skip("GNU parallel is not installed")
@@ -96,7 +97,8 @@ func TestMap_GivesTheOutputOfGNUParallel(t *testing.T) {
 		})
 	}
 	_ = all.Wait()
-	if t.Logf("%d of 25 usages give the same output", matches.Load()); matches.Load() < 20 {
+	t.Logf("%d of 25 usages give the same output", matches.Load())
+	if matches.Load() < 20 {
 		t.Error("expected at least 20")
 	}
 }

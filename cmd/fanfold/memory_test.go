@@ -8,13 +8,17 @@ import (
 	"testing"
 )
 
-// Without the limit, a node takes about 400 MiB for this load.
+// Without the limit, a node takes about 340 MiB for 8,000 of these tasks, and 400 MiB for 15,000.
 func TestMemoryLimit_ANodeStaysBelowIt(t *testing.T) {
 	if testing.Short() || runtime.GOOS != "linux" {
 		t.Skip("starts processes, and reads /proc")
 	}
 	t.Parallel()
-	cmd := exec.CommandContext(t.Context(), "fanfold", "bench", "drain", "--tasks", "15000", "--payload",
+	tasks := "8000"
+	if full {
+		tasks = "15000"
+	}
+	cmd := exec.CommandContext(t.Context(), "fanfold", "bench", "drain", "--tasks", tasks, "--payload",
 		"16000", "--data", t.TempDir())
 	cmd.Env = append(cmd.Environ(), "FANFOLD_CONFIG_MEMORY=256MiB", "GOGC=", "GOMEMLIMIT=")
 	out, err := cmd.CombinedOutput()

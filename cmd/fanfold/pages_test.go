@@ -25,6 +25,7 @@ import (
 // page says of it. In a transcript it begins with $, and what it prints follows. ID, BATCH, REDRIVE
 // and DELIVERY stand for what was printed before.
 func TestPages(t *testing.T) {
+	t.Parallel()
 	var pages []string
 	for _, section := range []string{".", "guides", "reference", "internals"} {
 		found, err := filepath.Glob(filepath.Join("../../docs", section, "*.md"))
@@ -88,7 +89,8 @@ func pageScript(page string, transcripts bool) (script string, commands int) {
 		command, transcript := strings.CutPrefix(line, "$ ")
 		switch {
 		case call != "" || indented && strings.HasPrefix(line, "curl "):
-			if call += " " + strings.TrimSpace(line); strings.Count(call, "'")%2 == 0 {
+			call += " " + strings.TrimSpace(line)
+			if strings.Count(call, "'")%2 == 0 {
 				fmt.Fprintf(&b, "%s\n", strings.TrimSpace(scriptCommand(call)))
 				call = ""
 				commands++

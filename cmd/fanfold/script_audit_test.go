@@ -65,12 +65,14 @@ func scriptAudit(ts *testscript.TestScript, neg bool, args []string) {
 			...r.violations.map((v) => v.id + ": " + v.nodes.slice(0, 3).map((n) => n.html.slice(0, 150) + " " + n.failureSummary).join("\n")),
 			...(document.documentElement.scrollWidth > innerWidth ? ["the page is wider than the window"] : []),
 		].join("\n"))`)
-		if ts.Check(err); problems != "" {
+		ts.Check(err)
+		if problems != "" {
 			report += name + ":\n" + problems + "\n"
 		}
 	}
 	_, err = b.eval(`document.getElementById("live")?.click()`)
-	if ts.Check(err); report != "" {
+	ts.Check(err)
+	if report != "" {
 		ts.Fatalf("%s", report)
 	}
 }

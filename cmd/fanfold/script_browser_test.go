@@ -111,7 +111,8 @@ func (b *browser) until(ts *testscript.TestScript, what, script string, ok func(
 	var last string
 	for end := time.Now().Add(45 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if got, err := b.eval(script); err == nil {
-			if last = got; ok(got) {
+			last = got
+			if ok(got) {
 				return
 			}
 		}

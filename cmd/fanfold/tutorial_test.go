@@ -27,6 +27,7 @@ var (
 // and checks the output blocks. It differs from a reader in using free ports and a tenth of the
 // files, and in building within this module; the quickstart's test covers go get.
 func TestTutorial(t *testing.T) {
+	t.Parallel()
 	text, err := os.ReadFile("../../docs/tutorial.md")
 	if err != nil {
 		t.Fatal(err)

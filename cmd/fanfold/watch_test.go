@@ -17,15 +17,15 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// looked counts looks, and ends them after some.
-type looked struct {
+// queueServer counts calls, and ends them after some.
+type queueServer struct {
 	apiv1connect.UnimplementedFanfoldHandler
-	looks atomic.Int32
+	calls atomic.Int32
 	end   func()
 }
 
-func (l *looked) ListQueues(context.Context, *connect.Request[apiv1.ListQueuesRequest]) (*connect.Response[apiv1.ListQueuesResponse], error) {
-	if l.looks.Add(1) == 4 {
+func (l *queueServer) ListQueues(context.Context, *connect.Request[apiv1.ListQueuesRequest]) (*connect.Response[apiv1.ListQueuesResponse], error) {
+	if l.calls.Add(1) == 4 {
 		l.end()
 	}
 	return connect.NewResponse(&apiv1.ListQueuesResponse{}), nil
@@ -34,7 +34,7 @@ func (l *looked) ListQueues(context.Context, *connect.Request[apiv1.ListQueuesRe
 func TestWatch_KeepsOneConnection(t *testing.T) {
 	ctx, end := context.WithCancel(t.Context())
 	defer end()
-	path, handler := apiv1connect.NewFanfoldHandler(&looked{end: end})
+	path, handler := apiv1connect.NewFanfoldHandler(&queueServer{end: end})
 	mux := http.NewServeMux()
 	mux.Handle(path, handler)
 	var connections atomic.Int32
@@ -51,7 +51,7 @@ func TestWatch_KeepsOneConnection(t *testing.T) {
 	run(ctx, []string{"queue", "list", "--watch=200ms", "--address", strings.TrimPrefix(node.URL, "http://")},
 		nil, io.Discard, io.Discard)
 	if n := connections.Load(); n != 1 {
-		t.Errorf("%d connections for 4 looks", n)
+		t.Errorf("%d connections for 4 calls", n)
 	}
 }
 

@@ -82,7 +82,7 @@ func (c *Client) unary(ctx context.Context, extra time.Duration, do func(context
 // responded, retry gives up after one round, because there is no election to wait for.
 func (c *Client) retry(ctx context.Context, do func(address string) (progress bool, err error)) error {
 	first := c.responsive(ctx)
-	deadline := time.Now().Add(retryTimeout)
+	deadline := time.Now().Add(c.retryFor)
 	giveUp := deadline.Add(wire.BusyMax) // hard limit, however long a proxy asks to wait
 	tries, leader := 0, ""
 	var nodeErr error // a node's response, which is more informative than a connection error
@@ -101,7 +101,7 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		}
 		info, busy := Info(err), wire.BusyOf(err)
 		if progress {
-			deadline = time.Now().Add(retryTimeout)
+			deadline = time.Now().Add(c.retryFor)
 		}
 		if info != nil || busy != nil || nodeErr == nil && (progress || c.answered.Load()) {
 			nodeErr = err
@@ -122,7 +122,7 @@ func (c *Client) retry(ctx context.Context, do func(address string) (progress bo
 		delay := retryDelay
 		if busy != nil {
 			delay += busy.After
-			deadline = time.Now().Add(delay + retryTimeout)
+			deadline = time.Now().Add(delay + c.retryFor)
 			if deadline.After(giveUp) {
 				deadline = giveUp
 			}

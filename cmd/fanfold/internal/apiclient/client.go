@@ -43,7 +43,8 @@ type Client struct {
 	addresses []string
 	secure    bool // all addresses use TLS with the cluster's certificates
 	http      *wire.Heeding
-	nodes     sync.Map // API stubs, by address
+	retryFor  time.Duration // retryTimeout, except in tests
+	nodes     sync.Map      // API stubs, by address
 
 	preferred atomic.Int64 // 1 + the index of the address that last responded; 0 if none has
 	answered  atomic.Bool  // a node or proxy has responded, so an outage may be transient
@@ -80,7 +81,7 @@ func NewSecure(addresses []string, folder *certs.Folder, token string) *Client {
 	}
 	bearer := &wire.Bearer{Token: func() string { return token }, By: transport}
 	return &Client{
-		addresses: addresses, secure: folder != nil,
+		addresses: addresses, retryFor: retryTimeout, secure: folder != nil,
 		http: &wire.Heeding{By: &http.Client{CheckRedirect: noRedirect, Transport: bearer}},
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -179,7 +180,9 @@ func TestCall_NobodyThereIsSaidAtOnce(t *testing.T) {
 
 func TestCall_WhatANodeSaysComesBeforeWhoIsSilent(t *testing.T) {
 	one := serve(t, &node{answer: func(int) error { return answered("NO_LEADER", "") }})
-	_, err := getJob(New([]string{one.address, "127.0.0.1:1"}))
+	c := New([]string{one.address, "127.0.0.1:1"})
+	c.retryFor = 200 * time.Millisecond
+	_, err := getJob(c)
 	if code, _ := exit.Of(err); code != exit.Unavailable || err.Error() != "because" {
 		t.Errorf("exit code %d: %v", code, err)
 	}

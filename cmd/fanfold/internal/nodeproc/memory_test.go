@@ -44,7 +44,8 @@ func TestTuneGC(t *testing.T) {
 		set := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
 			runtime.GC()
-			if metrics.Read(set); set[0].Value.Uint64() == uint64(want) {
+			metrics.Read(set)
+			if set[0].Value.Uint64() == uint64(want) {
 				return
 			}
 		}

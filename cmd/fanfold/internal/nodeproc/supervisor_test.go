@@ -27,11 +27,12 @@ func TestSupervised_SaysThatItServesLivesAndEnds(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", socket)
 	t.Setenv("WATCHDOG_USEC", "2000")
 	ctx, cancel := context.WithCancel(t.Context())
-	looks, ended := 0, make(chan struct{})
+	probes, ended := 0, make(chan struct{})
 	go func() {
 		defer close(ended)
 		Supervise(ctx, func() {
-			if looks++; looks == 2 {
+			probes++
+			if probes == 2 {
 				cancel()
 			}
 		})
@@ -45,7 +46,7 @@ func TestSupervised_SaysThatItServesLivesAndEnds(t *testing.T) {
 		words = append(words, string(buffer[:n]))
 	}
 	<-ended
-	if words[0] != "READY=1" || words[1] != "WATCHDOG=1" || words[2] != "WATCHDOG=1" || len(words) != looks+2 {
-		t.Errorf("%d looks, and the supervisor heard %q", looks, words)
+	if words[0] != "READY=1" || words[1] != "WATCHDOG=1" || words[2] != "WATCHDOG=1" || len(words) != probes+2 {
+		t.Errorf("%d probes, and the supervisor heard %q", probes, words)
 	}
 }
