@@ -25,7 +25,7 @@ func printed(t *testing.T, table func(*output.Rows)) string {
 	return b.String()
 }
 
-// TestClusterStatus_PrintsEveryCounter, each once.
+// Each counter must be printed exactly once.
 func TestClusterStatus_PrintsEveryCounter(t *testing.T) {
 	c := &apiv1.Counters{}
 	fields := c.ProtoReflect().Descriptor().Fields()
@@ -72,7 +72,7 @@ func TestClusterStatus_WhatIsNotKnownIsADash(t *testing.T) {
 	}
 }
 
-// TestLimitList_AFullLimitWhoseTimeHasComeIsOpen: the log has had no entry since.
+// The state is as of the last log entry, which may be older than the time when the limit had room.
 func TestLimitList_AFullLimitWhoseTimeHasComeIsOpen(t *testing.T) {
 	now := time.UnixMilli(1_000_000)
 	for want, s := range map[string]*apiv1.LimitStatus{
@@ -84,7 +84,7 @@ func TestLimitList_AFullLimitWhoseTimeHasComeIsOpen(t *testing.T) {
 	}
 }
 
-// TestWorkerList_OneWithoutAConnectionIsAway: and runs nothing, whatever it offered.
+// A disconnected worker runs nothing, whatever tasks it has registered.
 func TestWorkerList_OneWithoutAConnectionIsAway(t *testing.T) {
 	w := &apiv1.Worker{Queues: []*apiv1.QueueSlots{{Queue: "default", Slots: 1}}, Kinds: []*apiv1.TaskKind{{Name: "t"}}}
 	n := offers.Need{Task: "t", Queue: "default"}

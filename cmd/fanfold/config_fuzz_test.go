@@ -12,8 +12,8 @@ import (
 	"github.com/fanfold/fanfold/dag/fuzz"
 )
 
-// FuzzReadSettings: a file of settings is refused by its name, or gives each key once, with a value
-// and its line.
+// FuzzReadSettings checks that a configuration file is either rejected with its name, or yields
+// each key once, with a value and a line number.
 func FuzzReadSettings(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "fanfold.yaml")
 	fuzz.Batch{Mutations: 1000, Seeds: fuzz.Texts(
@@ -26,7 +26,7 @@ func FuzzReadSettings(f *testing.F) {
 		if err != nil && !strings.Contains(err.Error(), path) {
 			t.Fatal(err)
 		}
-		var lists map[string][]string // as the library reads them; what is no list is left out
+		var lists map[string][]string // as parsed by the YAML library, without the values that are not lists
 		_ = yaml.Unmarshal(content, &lists)
 		seen := map[string]bool{}
 		for _, s := range all {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// deployFiles are the certificates and the key that the deployment files mount, under dir.
+// deployFiles creates, under dir, the certificates and the key that the deployment files mount.
 func deployFiles(t *testing.T) (dir string, run func(args ...string) (string, error)) {
 	dir = t.TempDir()
 	run = func(args ...string) (string, error) {

@@ -19,8 +19,8 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
-// The tests here start nodes with the arguments and variables of the files in docs/deploy. Only
-// addresses and the data directory are others.
+// These tests start nodes with the arguments and variables from the files in docs/deploy. Only the
+// addresses and the data directory are replaced.
 
 func TestDeploy_ComposeMakesACluster(t *testing.T) {
 	var file struct {
@@ -86,7 +86,7 @@ func TestDeploy_TheImageRunsANode(t *testing.T) {
 	d.serves(1, "127.0.0.1:7400", "/readyz")
 }
 
-// TestDeploy_TheUnitRunsANode with the variables that the Debian package brings.
+// The unit runs with the variables that the Debian package installs.
 func TestDeploy_TheUnitRunsANode(t *testing.T) {
 	args := strings.Fields(deployValue(t, "fanfold.service", `\nExecStart=\S+ (.*)`))
 	for i := range args {
@@ -105,7 +105,7 @@ func deployFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// deployValue is what the group of a pattern finds in a file.
+// deployValue returns the first group of pattern's match in a deployment file.
 func deployValue(t *testing.T, name, pattern string) string {
 	found := regexp.MustCompile(pattern).FindStringSubmatch(deployFile(t, name))
 	if found == nil {
@@ -114,11 +114,11 @@ func deployValue(t *testing.T, name, pattern string) string {
 	return found[1]
 }
 
-// deployment is nodes that were meant for other machines.
+// deployment runs, on this machine, nodes that are configured for other machines.
 type deployment struct {
 	t     *testing.T
 	free  []string
-	here  map[string]string // by the address in the file
+	here  map[string]string // local addresses, by the address in the file
 	ended chan error
 	kept  string // a volume that exists on this machine, and is used as it is
 }
@@ -141,7 +141,7 @@ func (d *deployment) another() *deployment {
 	return &deployment{t: t, free: free, here: map[string]string{}, ended: make(chan error, len(free))}
 }
 
-// local gives each address in a text a port of its own on loopback.
+// local replaces each address in text with its own loopback port.
 func (d *deployment) local(text string) string {
 	return regexp.MustCompile(`[\w.-]+:\d+`).ReplaceAllStringFunc(text, func(address string) string {
 		if d.here[address] == "" {
@@ -154,13 +154,13 @@ func (d *deployment) local(text string) string {
 	})
 }
 
-// start runs the node of a host, which keeps nothing but what is below volume.
+// start runs the node of a host, on which only the files below volume persist.
 func (d *deployment) start(host, volume string, args []string, env map[string]string) {
 	line := strings.Join(args, "=")
 	if !strings.Contains(line, "--data="+volume) {
 		d.t.Fatalf("%q: the data is not in %s", args, volume)
 	}
-	for _, flag := range []string{"--api", "--raft"} { // on loopback the node would not mind
+	for _, flag := range []string{"--api", "--raft"} { // on loopback, the node would not detect this
 		if strings.Contains(line, flag+"=0.0.0.0:") && !strings.Contains(line, flag+"-advertise=") {
 			d.t.Fatalf("%q: on all interfaces a node needs %s-advertise", args, flag)
 		}
@@ -185,7 +185,7 @@ func (d *deployment) start(host, volume string, args []string, env map[string]st
 	d.t.Cleanup(running.Wait)
 }
 
-// serves waits until each address passes the probes, and is of a cluster with so many voters.
+// serves waits until each address passes the probes, and reports the given number of voters.
 func (d *deployment) serves(voters int, addresses string, probes ...string) {
 	for address := range strings.SplitSeq(d.local(addresses), ",") {
 		for _, path := range probes {

@@ -14,7 +14,7 @@ import (
 	"github.com/fanfold/fanfold/sdk"
 )
 
-// TestDev_ListensWhereItIsTold: and not where the environment says that clients find their cluster.
+// The listen addresses come from the flags, and not from FANFOLD_ADDR, which is for clients.
 func TestDev_ListensWhereItIsTold(t *testing.T) {
 	ports, err := child.Ports(3)
 	if err != nil {

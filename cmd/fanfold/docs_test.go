@@ -18,8 +18,7 @@ const (
 	errorsPage = "../../docs/errors.md"
 )
 
-// TestDocs_ExitCodesAreThoseOfTheProgram keeps the table of the page equal to the one in the
-// program.
+// The table of exit codes in the manual must equal exit.Codes.
 func TestDocs_ExitCodesAreThoseOfTheProgram(t *testing.T) {
 	page, err := os.ReadFile(errorsPage)
 	if err != nil {
@@ -34,19 +33,20 @@ func TestDocs_ExitCodesAreThoseOfTheProgram(t *testing.T) {
 	}
 }
 
-// refusalRow is a row of the table of refusals: the codes, the SDK's error, the exit code.
+// refusalRow matches a row of the table of rejections: the codes, the SDK's error and the exit
+// code.
 var refusalRow = regexp.MustCompile("(?m)^\\| ([A-Z_, ]+)(?::[^|]*)? \\| (`Err\\w+`|none) \\| (\\d+) \\|$")
 
-// TestDocs_RefusalsHaveTheExitCodesOfThePage keeps the table of refusals equal to what the command
-// does, and finds codes of the state machine that it forgets.
+// The table of rejections must match the command's exit codes, and list every code of the state
+// machine.
 func TestDocs_RefusalsHaveTheExitCodesOfThePage(t *testing.T) {
 	page, err := os.ReadFile(errorsPage)
 	if err != nil {
 		t.Fatal(err)
 	}
 	known := map[string]bool{
-		"STALE": true, "CANCELED": true, // answers to workers
-		"WEBHOOK_PAUSED": true, // an answer to senders of webhooks
+		"STALE": true, "CANCELED": true, // sent only to workers
+		"WEBHOOK_PAUSED": true, // sent only to webhook senders
 	}
 	for _, row := range refusalRow.FindAllStringSubmatch(string(page), -1) {
 		for _, code := range strings.Split(row[1], ", ") {
@@ -68,13 +68,12 @@ func TestDocs_RefusalsHaveTheExitCodesOfThePage(t *testing.T) {
 }
 
 var (
-	// namedCommand is a command of a page, up to the end of its line, quotation or clause.
+	// namedCommand matches a command in a page, up to the end of its line, code span or clause.
 	namedCommand = regexp.MustCompile("(?:^|[ `(])(fanfold|go run \\./cmd/fanfold|go run \\./jepsen-lite) ([a-z][^`;)\n]*)")
 	namedFlag    = regexp.MustCompile(`(?:^|[ \[(])--([a-z][a-z-]+)`)
 )
 
-// TestDocs_CommandsAndFlagsExist goes through all that the pages tell people to type, also what no
-// test can run in a moment.
+// This covers every command in the manual, including those that are too slow for a test to run.
 func TestDocs_CommandsAndFlagsExist(t *testing.T) {
 	var pages []string
 	for _, pattern := range []string{"../../README.md", "../../docs/*.md", "../../docs/*/*.md", "../../jepsen-lite/README.md"} {
@@ -98,7 +97,7 @@ func TestDocs_CommandsAndFlagsExist(t *testing.T) {
 				}
 				command, _, err := root.Find(words)
 				if err != nil || command == root {
-					continue // a sentence about the program
+					continue // prose, not a command
 				}
 				own, _, _ := strings.Cut(m[2], " -- ") // the rest belongs to another program
 				for _, flag := range namedFlag.FindAllStringSubmatch(own, -1) {

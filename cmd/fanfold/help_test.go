@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // listed returns cmd and the commands below it that --help lists, parents first.
@@ -75,5 +76,33 @@ func TestHelp_CommandsAreGrouped(t *testing.T) {
 	}
 	if want := []string{"exit-codes", "version"}; !slices.Equal(ungrouped, want) {
 		t.Errorf("commands in no section of --help: %v, want %v", ungrouped, want)
+	}
+}
+
+// Every duration flag accepts days and weeks. The chaos command is exempt: its flags belong to
+// jepsen-lite.
+func TestFlags_ASpanOfTimeHasOneSpelling(t *testing.T) {
+	spans := 0
+	var check func(*cobra.Command)
+	check = func(command *cobra.Command) {
+		command.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() != "duration" {
+				return
+			}
+			spans++
+			old := f.Value.String()
+			if err := f.Value.Set("2w1d"); err != nil {
+				t.Errorf("%s --%s (%s): %v", command.CommandPath(), f.Name, old, err)
+			}
+		})
+		for _, sub := range command.Commands() {
+			if sub.Name() != "chaos" {
+				check(sub)
+			}
+		}
+	}
+	check(newRoot(nil, nil, nil))
+	if spans < 15 {
+		t.Errorf("only %d flags are spans of time", spans)
 	}
 }

@@ -43,11 +43,12 @@ func raiseParallel() {
 }
 
 func TestMain(m *testing.M) {
-	// A bucket of the scripts is a folder of theirs; sdk/data/s3 has the tests of real ones' ways.
+	// In scripts, bucket:// is a directory. Real buckets are tested in sdk/data/s3.
 	data.Register("bucket", func(address string) (data.Store, error) {
 		return data.Open(filepath.Join(os.Getenv("HOME"), strings.TrimPrefix(address, "bucket://")))
 	})
-	if name := strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"); name != "fanfold" { // else a script set them
+	// a child process keeps the environment that its script set
+	if name := strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe"); name != "fanfold" {
 		for _, variable := range os.Environ() {
 			if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
 				os.Unsetenv(name)
@@ -68,11 +69,11 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, scriptParams("testdata"))
 }
 
-// scriptParams are those of the scripts in a folder.
+// scriptParams returns the parameters for the scripts in dir.
 func scriptParams(dir string) testscript.Params {
 	return testscript.Params{
 		Dir:             dir,
-		ContinueOnError: os.Getenv("FANFOLD_SCREENSHOTS") != "", // take them all
+		ContinueOnError: os.Getenv("FANFOLD_SCREENSHOTS") != "", // take all screenshots, even after a failure
 		Condition: func(name string) (bool, error) {
 			if name != "axe" {
 				return false, fmt.Errorf("unknown condition %q", name)

@@ -17,13 +17,13 @@ import (
 	"github.com/fanfold/fanfold/jepsen-lite/child"
 )
 
-// TestPages runs every command of the pages against a node, page by page and in their order, and
-// compares what a transcript shows. testdata/pages has what a page takes for granted, such as a job
-// that has failed.
+// TestPages runs the commands of each page of the manual against a node, in order, and compares
+// their output with the transcripts. testdata/pages sets up what a page assumes, such as a failed
+// job.
 //
-// A command is an indented line that begins with fanfold; behind two blanks, or a #, is what the
-// page says of it. In a transcript it begins with $, and what it prints follows. ID, BATCH, REDRIVE
-// and DELIVERY stand for what was printed before.
+// A command is an indented line that begins with fanfold. Text after two spaces or a # is
+// commentary. In a transcript, a command begins with $ and its output follows. ID, BATCH, REDRIVE
+// and DELIVERY stand for IDs that were printed earlier.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	var pages []string
@@ -78,11 +78,12 @@ var (
 	savedJSON   = regexp.MustCompile("(?s)`(\\w+\\.json)`:\n\n```json\n(.*?)```") // a file that the reader saves
 )
 
-// pageScript makes a script of the commands of a page, or of those in its transcripts alone.
+// pageScript converts the commands of a page to a script. If transcripts is set, it includes only
+// the commands in transcripts.
 func pageScript(page string, transcripts bool) (script string, commands int) {
 	var b strings.Builder
-	shown := false // what follows is what a command has printed
-	call := ""     // a call of curl whose quotes are open
+	shown := false // the next lines are a command's output
+	call := ""     // a curl command with an unclosed quote
 	peers := ""    // the nodes of the next fanfold server
 	for line := range strings.Lines(page) {
 		line, indented := strings.CutPrefix(strings.TrimRight(line, "\r\n"), "    ")
@@ -103,7 +104,7 @@ func pageScript(page string, transcripts bool) (script string, commands int) {
 			fmt.Fprintf(&b, "servers '%s'%s\n", peers, strings.ReplaceAll(scriptCommand(line), "'$PEERS'", "PEERS"))
 			commands++
 		case strings.HasPrefix(command, "fanfold dev"), strings.HasPrefix(command, "fanfold server"):
-			shown = false // the node of the script stands for it
+			shown = false // the script's node replaces it
 		case strings.HasPrefix(command, "fanfold worker exec "), strings.HasPrefix(command, "fanfold worker watch "):
 			fmt.Fprintf(&b, "exec%s &\n", scriptCommand(command)) // until the page ends
 			commands++
@@ -118,7 +119,7 @@ func pageScript(page string, transcripts bool) (script string, commands int) {
 	return b.String(), commands
 }
 
-// scriptCommand writes the words of a shell's command as testscript quotes them.
+// scriptCommand converts a shell command to testscript's quoting.
 func scriptCommand(command string) string {
 	var b, word strings.Builder
 	quote, quoted := rune(0), false
@@ -153,8 +154,8 @@ func scriptCommand(command string) string {
 	return b.String()
 }
 
-// pattern is a line of a transcript as an expression: ids, secrets, numbers and the width of
-// columns differ from run to run.
+// pattern converts a transcript line to a regular expression. IDs, secrets, numbers and column
+// widths vary between runs.
 func pattern(line string) string {
 	var b strings.Builder
 	last := 0
@@ -177,9 +178,9 @@ func pattern(line string) string {
 	return `(?m)^` + b.String() + regexp.QuoteMeta(line[last:]) + `\s*$`
 }
 
-// page COMMAND...: runs a command of a page, which has to succeed, and keeps the id that it prints.
+// page COMMAND...: runs a command of a page, which must succeed, and saves the ID that it prints.
 func scriptPage(ts *testscript.TestScript, neg bool, args []string) {
-	if args[0] == "go" { // of the checkout, with the caches of whoever runs the test
+	if args[0] == "go" { // run in the checkout, with the user's build cache
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Dir = filepath.Join("..", "..")
 		cmd.Env = append(os.Environ(), "FANFOLD_ADDR="+ts.Getenv("FANFOLD_ADDR"))
@@ -220,9 +221,9 @@ func scriptPeers(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Setenv("FANFOLD_ADDR", strings.Join(ports[:n], ","))
 }
 
-// servers PEERS COMMAND...: starts each of the peers as the command starts the first one, on free
-// ports of this machine, with data in $WORK, and waits until the first one reaches all.
-// $FANFOLD_ALL has their addresses.
+// servers PEERS COMMAND...: starts every peer the way COMMAND starts the first, on free ports and
+// with data in $WORK. It waits until the first reaches all others, and sets $FANFOLD_ALL to their
+// addresses.
 func scriptServers(ts *testscript.TestScript, neg bool, args []string) {
 	page := strings.Split(args[0], ",")
 	ports, err := child.Ports(2 * len(page))
@@ -264,7 +265,7 @@ func scriptServers(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("the nodes do not find each other")
 }
 
-// crash [ADDRESS]: kills the node at an address, or the one that shows the browser's page.
+// crash [ADDRESS]: kills the node at an address, or the one that serves the browser's page.
 func scriptCrash(ts *testscript.TestScript, neg bool, args []string) {
 	at := strings.Join(args, "")
 	if at == "" {
@@ -286,7 +287,7 @@ func scriptCurl(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	_, contentType, _ := strings.Cut(args[1], ": ")
 	_, path, _ := strings.Cut(args[2], "/")
-	ts.Check(ts.Exec("fanfold", "queue", "list")) // which waits for a leader that is ready, as curl does not
+	ts.Check(ts.Exec("fanfold", "queue", "list")) // unlike curl, this waits for a ready leader
 	res, err := http.Post("http://"+ts.Getenv("FANFOLD_ADDR")+"/"+path, contentType, strings.NewReader(args[4]))
 	ts.Check(err)
 	defer res.Body.Close()
@@ -299,7 +300,7 @@ func scriptCurl(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 }
 
-// shows PATTERN: the last command has printed such a line, as data or as a note.
+// shows PATTERN: the last command printed a matching line, on stdout or stderr.
 func scriptShows(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: shows PATTERN")

@@ -13,7 +13,7 @@ import (
 	"github.com/fanfold/fanfold/cmd/fanfold/internal/nodeproc"
 )
 
-// startNode starts a node as a process, and returns its number once it answers.
+// startNode starts a node as a process, and returns its PID once it responds.
 func startNode(t *testing.T) (pid string) {
 	t.Helper()
 	cluster, err := localcluster.NewCluster(t.TempDir(), 1, "")
@@ -36,7 +36,7 @@ func startNode(t *testing.T) (pid string) {
 	}
 }
 
-// TestStartOver: all threads of a node, those of Go's runtime too, sleep as long as it says.
+// All threads of a node, including those of the Go runtime, have its timer slack.
 func TestStartOver(t *testing.T) {
 	threads, err := filepath.Glob("/proc/" + startNode(t) + "/task/*")
 	if err != nil || len(threads) < 3 {
@@ -46,7 +46,7 @@ func TestStartOver(t *testing.T) {
 	for _, thread := range threads {
 		slack, err := os.ReadFile("/proc/" + filepath.Base(thread) + "/timerslack_ns")
 		if os.IsNotExist(err) || os.IsPermission(err) {
-			continue // it has ended, or may be seen by root alone
+			continue // the thread has exited, or only root may read this
 		}
 		seen++
 		if err != nil || strings.TrimSpace(string(slack)) != strconv.Itoa(nodeproc.TimerSlack) {
@@ -58,8 +58,7 @@ func TestStartOver(t *testing.T) {
 	}
 }
 
-// TestLargePages: most of a node's heap lies where they were asked for, and the asking took no
-// memory.
+// Huge pages are requested for most of the intended heap range, and the request uses no memory.
 func TestLargePages(t *testing.T) {
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
 		t.Skip("this system has none")
@@ -68,7 +67,7 @@ func TestLargePages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var size, total, asked, resident int // kB; size and resident of the mapping at hand
+	var size, total, asked, resident int // in kB; size and resident are of the current mapping
 	for line := range strings.Lines(string(maps)) {
 		f := strings.Fields(line)
 		switch {

@@ -43,7 +43,8 @@ func scriptAudit(ts *testscript.TestScript, neg bool, args []string) {
 	axe, err := os.ReadFile(os.Getenv("FANFOLD_AXE"))
 	ts.Check(err)
 	b.until(ts, "the page does not load", "document.readyState", func(got string) bool { return got == "complete" })
-	_, err = b.eval(string(axe) + `; document.getElementById("live")?.click()`) // updates would replace what axe looks at
+	// Live updates would replace the elements that axe inspects.
+	_, err = b.eval(string(axe) + `; document.getElementById("live")?.click()`)
 	ts.Check(err)
 	var report string
 	for _, look := range []struct {
@@ -82,7 +83,7 @@ func (b *browser) resize(ts *testscript.TestScript, width int) {
 		map[string]any{"width": width, "height": 860, "deviceScaleFactor": 1, "mobile": false}, new(any)))
 }
 
-// follow PAGE: opens the first link to a page, whatever it says.
+// follow PAGE: opens the first link to a page, whatever its text.
 func scriptFollow(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	script := fmt.Sprintf(`document.querySelector('main a[href^="%s?"]').getAttribute("href")`, args[0])

@@ -2,9 +2,11 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"regexp"
@@ -13,9 +15,11 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/fanfold/fanfold/sdk"
 )
 
-// browser is Chromium without a window, told what to do through a pipe.
+// browser is a headless Chromium, controlled through a pipe.
 type browser struct {
 	to      *os.File
 	from    *bufio.Reader
@@ -23,8 +27,8 @@ type browser struct {
 	calls   int
 }
 
-// scriptBrowser starts a browser for the commands below. Scripts skip themselves where there is
-// none: [!exec:chromium] skip.
+// scriptBrowser starts a browser for the commands below. Scripts that use it begin with
+// [!exec:chromium] skip.
 func scriptBrowser(ts *testscript.TestScript, neg bool, args []string) {
 	orders, to, err := os.Pipe()
 	ts.Check(err)
@@ -54,7 +58,7 @@ func scriptBrowser(ts *testscript.TestScript, neg bool, args []string) {
 	*ts.Value("browser").(*browser) = *b
 }
 
-// call makes one call of the DevTools protocol. Events are passed over.
+// call makes one call of the DevTools protocol. It ignores events.
 func (b *browser) call(method string, params map[string]any, result any) error {
 	b.calls++
 	order := map[string]any{"id": b.calls, "method": method, "params": params}
@@ -91,7 +95,7 @@ func (b *browser) call(method string, params map[string]any, result any) error {
 	}
 }
 
-// eval runs a script in the page, and returns the text that it gives.
+// eval runs a script in the page, and returns its result as text.
 func (b *browser) eval(script string) (string, error) {
 	var out struct {
 		Result           struct{ Value any }
@@ -106,7 +110,8 @@ func (b *browser) eval(script string) (string, error) {
 	return fmt.Sprint(out.Result.Value), nil
 }
 
-// until asks the page again and again: it moves by itself, and another may be on its way.
+// until polls the page until ok accepts the script's result. The page updates itself, and may be
+// navigating.
 func (b *browser) until(ts *testscript.TestScript, what, script string, ok func(string) bool) {
 	var last string
 	for end := time.Now().Add(45 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
@@ -129,7 +134,7 @@ func scriptOpen(ts *testscript.TestScript, neg bool, args []string) {
 		func(got string) bool { return got == "complete "+address })
 }
 
-// [!] sees REGEXP: waits until the page has a text, or has it no more.
+// [!] sees REGEXP: waits until the page contains a text or, with !, until it does not.
 func scriptSees(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	want := regexp.MustCompile(args[0])
@@ -137,7 +142,7 @@ func scriptSees(ts *testscript.TestScript, neg bool, args []string) {
 		`document.querySelector("main").innerText`, func(got string) bool { return want.MatchString(got) != neg })
 }
 
-// drawn: waits until the page's picture has colours.
+// drawn: waits until the page's canvas has been drawn on.
 func scriptDrawn(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	b.until(ts, "nothing is drawn", `(() => {
@@ -147,8 +152,8 @@ func scriptDrawn(ts *testscript.TestScript, neg bool, args []string) {
 	})()`, func(got string) bool { return got == "drawn" })
 }
 
-// press TEXT: presses the first link or button with that text that is shown. The answer may be lost
-// with the page: the next one knows then that it was pressed.
+// press TEXT: clicks the first visible link or button with that text. Navigation may lose the
+// script's result, so the click is also recorded in sessionStorage.
 func scriptPress(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	text, err := json.Marshal(args[0])
@@ -183,4 +188,19 @@ func scriptChecks(ts *testscript.TestScript, neg bool, args []string) {
 	b := ts.Value("browser").(*browser)
 	b.until(ts, "there is no check box "+args[0], `document.getElementsByName("`+args[0]+`")[0].click()`,
 		func(string) bool { return true })
+}
+
+// decoder JSON: serves a decoder for the node's pages at $DECODER; $SEALED is the document as its
+// codec stores it.
+func scriptDecoder(ts *testscript.TestScript, neg bool, args []string) {
+	codec, err := sdk.NewAESGCM("k1", map[string][]byte{"k1": bytes.Repeat([]byte{1}, 32)})
+	ts.Check(err)
+	server := httptest.NewServer(sdk.NewDecoder(codec, "http://"+ts.Getenv("FANFOLD_ADDR")))
+	ts.Defer(server.Close)
+	ts.Setenv("DECODER", server.URL)
+	sealed, err := codec.Encode([]byte(args[0]), nil)
+	ts.Check(err)
+	text, err := json.Marshal(sealed)
+	ts.Check(err)
+	ts.Setenv("SEALED", string(text))
 }

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
@@ -38,7 +40,7 @@ func scriptWords(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// bigfile NAME BYTES: writes a JSON string of about so many bytes.
+// bigfile NAME BYTES: writes a JSON string of about that size.
 func scriptBigFile(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: bigfile NAME BYTES")
@@ -102,4 +104,33 @@ func scriptSameCounts(ts *testscript.TestScript, neg bool, args []string) {
 	if !maps.Equal(list[0], result) {
 		ts.Fatalf("%d counts became %d others", len(list[0]), len(result))
 	}
+}
+
+// scriptSaved returns a command, with the arguments TO FROM, that copies a file in another
+// encoding.
+func scriptSaved(as func(text string) []byte) func(ts *testscript.TestScript, neg bool, args []string) {
+	return func(ts *testscript.TestScript, neg bool, args []string) {
+		if neg || len(args) != 2 {
+			ts.Fatalf("usage: TO FROM")
+		}
+		ts.Check(os.WriteFile(ts.MkAbs(args[0]), as(ts.ReadFile(args[1])), 0o644))
+	}
+}
+
+// asUTF16 encodes text like PowerShell's output redirection.
+func asUTF16(text string) (out []byte) {
+	for _, unit := range utf16.Encode([]rune("\ufeff" + strings.ReplaceAll(text, "\n", "\r\n"))) {
+		out = binary.LittleEndian.AppendUint16(out, unit)
+	}
+	return out
+}
+
+// asCRLF encodes text like Notepad's UTF-8.
+func asCRLF(text string) []byte { return []byte("\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")) }
+
+func asLatin1(text string) (out []byte) {
+	for _, r := range text {
+		out = append(out, byte(r))
+	}
+	return out
 }

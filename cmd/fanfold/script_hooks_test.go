@@ -13,8 +13,8 @@ import (
 	"github.com/fanfold/fanfold/sdk/webhook"
 )
 
-// receiver: starts a server that events are delivered to and sets RECEIVER to its URL; receiver
-// STATUS: from now on it answers so.
+// receiver: starts a webhook receiver, and sets $RECEIVER to its URL. receiver STATUS: sets the
+// status of its responses.
 func scriptReceiver(ts *testscript.TestScript, neg bool, args []string) {
 	status := ts.Value("receiver").(*atomic.Int32)
 	if len(args) == 1 {
@@ -27,8 +27,8 @@ func scriptReceiver(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv("RECEIVER", srv.URL)
 }
 
-// post STATUS SECRETFILE PATH ID BODY: posts a message, signed as Standard Webhooks has it, to the
-// node.
+// post STATUS SECRETFILE PATH ID BODY: posts a message to the node, signed according to Standard
+// Webhooks.
 func scriptPost(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 5 {
 		ts.Fatalf("usage: post STATUS SECRETFILE PATH ID BODY")

@@ -89,7 +89,7 @@ func scriptNode(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// join ID [FLAG...]: starts another node, which joins that of the command node.
+// join ID [FLAG...]: starts another node, which joins the one that the command node started.
 func scriptJoin(ts *testscript.TestScript, neg bool, args []string) {
 	ports, err := child.Ports(2)
 	ts.Check(err)
@@ -117,7 +117,7 @@ func scriptStop(ts *testscript.TestScript, neg bool, args []string) {
 	<-node.done
 }
 
-// workers N: waits until so many workers are connected.
+// workers N: waits until N workers are connected.
 func scriptWorkers(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: workers N")

@@ -17,7 +17,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// queueServer counts calls, and ends them after some.
+// queueServer counts the calls of ListQueues, and calls end on the fourth.
 type queueServer struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	calls atomic.Int32
@@ -55,7 +55,7 @@ func TestWatch_KeepsOneConnection(t *testing.T) {
 	}
 }
 
-// TestWatching_LeavesAListThatNeverChanges: `chaos list` has nothing to ask.
+// `chaos list` prints a constant list, and needs no cluster.
 func TestWatching_LeavesAListThatNeverChanges(t *testing.T) {
 	var out, errOut bytes.Buffer
 	if code := run(t.Context(), []string{"chaos", "list"}, nil, &out, &errOut); code != 0 || !strings.Contains(out.String(), "kill-leader") {

@@ -19,7 +19,7 @@ import (
 	"github.com/fanfold/fanfold/sdk/api/v1/apiv1connect"
 )
 
-// node is a server that answers as its fields say.
+// node is a fake server whose responses are set by its fields.
 type node struct {
 	apiv1connect.UnimplementedFanfoldHandler
 	address string
@@ -27,7 +27,7 @@ type node struct {
 
 	mu     sync.Mutex
 	calls  int
-	answer func(call int) error // of GetJob and ReadValue; nil: success
+	answer func(call int) error // the result of GetJob and ReadValue; nil means success
 	chunks [][]byte             // of ReadValue
 	upload map[uint32][]byte
 }
@@ -100,7 +100,7 @@ func serve(t *testing.T, n *node) *node {
 	return n
 }
 
-// answered is an error with the detail that every error of the API has.
+// answered returns an error with the ErrorInfo detail that every API error has.
 func answered(code, leader string) error {
 	detail, err := connect.NewErrorDetail(&apiv1.ErrorInfo{Code: code, Leader: leader, Message: "because"})
 	if err != nil {

@@ -34,8 +34,7 @@ func TestGCPercent(t *testing.T) {
 	}
 }
 
-// TestTuneGC: the collector follows what lives, up and down, collection by collection. It goes on
-// doing so in the tests after this one.
+// The GC percentage follows the live heap up and down. The tuning stays active for later tests.
 func TestTuneGC(t *testing.T) {
 	t.Setenv("GOGC", "")
 	tuneGC()

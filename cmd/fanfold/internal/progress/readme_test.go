@@ -9,7 +9,7 @@ import (
 
 var drawnBar = regexp.MustCompile(`(?m)^(\w+ \w+) +[█░]+ +(\d+)/(\d+)  ([A-Z]+)$`)
 
-// TestReadme_ShowsWhatATerminalDoes: the picture of the README is what the demo draws.
+// The progress bars in the README must be those that the demo draws.
 func TestReadme_ShowsWhatATerminalDoes(t *testing.T) {
 	page, err := os.ReadFile("../../../../README.md")
 	if err != nil {

@@ -32,7 +32,7 @@ func TestTracker_FollowsBytesWithinTasks(t *testing.T) {
 				return &apiv1.ListTasksResponse{Tasks: []*apiv1.TaskStatus{{Shard: 1, Progress: progress}}}, nil
 			},
 		}
-		// What was done before the first look is not throughput.
+		// Work done before the first sample is not throughput.
 		if bar := tracker.Bars(t.Context(), job)[1]; bar.Fraction != 0.1 || bar.Detail != "" {
 			t.Errorf("at first: %+v", bar)
 		}

@@ -10,8 +10,7 @@ import (
 
 var offered = regexp.MustCompile(`--cron '([^']*)'`)
 
-// TestCronHint_OffersWhatIsTaken checks that each refused expression has a way on, and that the
-// offer is no other mistake.
+// Each rejected expression gets a hint, and the expression in that hint is valid.
 func TestCronHint_OffersWhatIsTaken(t *testing.T) {
 	for expr, want := range map[string]string{
 		"*/120 * * * *":      "--cron '0 */2 * * *'",

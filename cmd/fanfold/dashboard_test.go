@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// controls says where the dashboard has what a command does: the button's action, or the page that
-// shows it.
+// controls maps each command to its counterpart in the dashboard: a button's action, or a page.
 var controls = map[string]string{
 	"job attempts": "page task", "job cancel": "job.cancel", "job list": "page jobs", "job logs": "page task",
 	"job purge": "job.delete", "job result": "page job",
@@ -35,8 +34,8 @@ var controls = map[string]string{
 	"batch purge": "batch.delete", "batch reopen": "batch.reopen", "batch show": "page batch",
 }
 
-// What the command line does to a job, a queue, a worker, a schedule, a dead job, a limit, a batch
-// or a namespace, the dashboard does too.
+// Every command on jobs, queues, workers, schedules, dead jobs, limits, batches, namespaces and
+// signals has a counterpart in the dashboard.
 func TestDashboard_HasAControlForEachVerb(t *testing.T) {
 	var pages strings.Builder
 	files, err := filepath.Glob("../../cluster/dashboard/pages/*.html")
@@ -57,7 +56,7 @@ func TestDashboard_HasAControlForEachVerb(t *testing.T) {
 		}
 		for _, verb := range group.Commands() {
 			name := group.Name() + " " + verb.Name()
-			if name == "worker exec" || name == "worker watch" { // it is a worker, on the machine where it is typed
+			if name == "worker exec" || name == "worker watch" { // these run a worker on the local machine
 				continue
 			}
 			if name == "job table" { // it reads the data store, to which nodes have no access
