@@ -25,7 +25,7 @@ func versionCmd(a *cli.App) *cobra.Command {
 	}
 }
 
-// VersionText returns the output of `fanfold version`.
+// versionText returns the output of `fanfold version`.
 func versionText() string {
 	return fmt.Sprintf("fanfold %s %s %s/%s", buildVersion(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
@@ -36,7 +36,7 @@ const release = "v0.3.0"
 // pseudoVersion matches the end of the module version that Go derives for an untagged commit.
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{7})[0-9a-f]{5}(\+dirty)?$`)
 
-// BuildVersion returns the release number of this binary.
+// buildVersion returns the release number of this binary.
 func buildVersion() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		return releaseOf(info.Main.Version)

@@ -39,7 +39,8 @@ func (c *Client) Upload(ctx context.Context, namespace string, document []byte, 
 	if len(document) <= inlineLimit {
 		return &apiv1.Value{Inline: document}, nil
 	}
-	if namespace = cmp.Or(namespace, "default"); !dag.ValidName(namespace) {
+	namespace = cmp.Or(namespace, "default")
+	if !dag.ValidName(namespace) {
 		namespace = "" // it may be invalid in a header; the submission reports the error
 	}
 	id := make([]byte, 16)

@@ -57,7 +57,7 @@ func NamespaceFlag(cmd *cobra.Command, to *string) {
 type NameAction = func(cmd *cobra.Command, client *apiclient.Client, namespace, name string) error
 
 // OnName returns a command with --namespace whose one argument is the ID or name of an object.
-func (a *App) OnName(use, short string, complete completion, do NameAction) *cobra.Command {
+func (a *App) OnName(use, short string, complete Completion, do NameAction) *cobra.Command {
 	var namespace string
 	cmd := &cobra.Command{
 		Use:   use,

@@ -18,11 +18,11 @@ const completionTimeout = time.Second
 
 // Completion returns the shell completions of an argument or flag. It need not filter them by the
 // typed prefix.
-type completion = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective)
+type Completion = func(cmd *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective)
 
 // completeFrom returns a Completion of the first argument, or of a flag, whose candidates come from
 // the cluster.
-func (a *App) completeFrom(ask func(ctx context.Context, client *apiclient.Client, namespace string) ([]cobra.Completion, error)) completion {
+func (a *App) completeFrom(ask func(ctx context.Context, client *apiclient.Client, namespace string) ([]cobra.Completion, error)) Completion {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		client, err := a.Client()
 		if err != nil || len(args) > 0 {
@@ -40,7 +40,7 @@ func (a *App) completeFrom(ask func(ctx context.Context, client *apiclient.Clien
 }
 
 // CompleteJob completes the IDs of the newest jobs.
-func (a *App) CompleteJob() completion {
+func (a *App) CompleteJob() Completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs,
 			&apiv1.ListJobsRequest{Namespace: namespace, PageSize: 100})
@@ -53,7 +53,7 @@ func (a *App) CompleteJob() completion {
 }
 
 // CompleteBatch completes the IDs of the newest batches.
-func (a *App) CompleteBatch() completion {
+func (a *App) CompleteBatch() Completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListBatches,
 			&apiv1.ListBatchesRequest{Namespace: namespace, PageSize: 100})
@@ -65,7 +65,7 @@ func (a *App) CompleteBatch() completion {
 }
 
 // CompleteQueue completes the names of queues.
-func (a *App) CompleteQueue() completion {
+func (a *App) CompleteQueue() Completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListQueues,
 			&apiv1.ListQueuesRequest{Namespace: namespace})
@@ -77,7 +77,7 @@ func (a *App) CompleteQueue() completion {
 }
 
 // CompleteSchedule completes the names of schedules.
-func (a *App) CompleteSchedule() completion {
+func (a *App) CompleteSchedule() Completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListSchedules,
 			&apiv1.ListSchedulesRequest{Namespace: namespace})
@@ -89,7 +89,7 @@ func (a *App) CompleteSchedule() completion {
 }
 
 // completeTask completes the tasks that connected workers offer.
-func (a *App) completeTask() completion {
+func (a *App) completeTask() Completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListWorkers,
 			&apiv1.ListWorkersRequest{Namespace: namespace})
@@ -108,7 +108,7 @@ func (a *App) completeTask() completion {
 
 // CompleteSignal completes the signal names of running workflows. It inspects one job of each
 // workflow.
-func (a *App) CompleteSignal() completion {
+func (a *App) CompleteSignal() Completion {
 	return a.completeFrom(func(ctx context.Context, client *apiclient.Client, namespace string) (found []cobra.Completion, err error) {
 		const maxWorkflows = 20
 		answer, err := apiclient.Call(ctx, client, apiv1connect.FanfoldClient.ListJobs,
@@ -138,7 +138,7 @@ func (a *App) CompleteSignal() completion {
 // addCompletions registers completions for the --queue, --task and --job flags of cmd and its
 // descendants.
 func (a *App) addCompletions(cmd *cobra.Command) {
-	for name, complete := range map[string]completion{"queue": a.CompleteQueue(), "task": a.completeTask(), "job": a.CompleteJob()} {
+	for name, complete := range map[string]Completion{"queue": a.CompleteQueue(), "task": a.completeTask(), "job": a.CompleteJob()} {
 		if cmd.Flags().Lookup(name) != nil {
 			_ = cmd.RegisterFlagCompletionFunc(name,
 				func(cmd *cobra.Command, _ []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {

@@ -49,7 +49,8 @@ func (a *App) readGraphFile(name string) (*dag.Graph, error) {
 	case len(text) == 0:
 		err = errors.New("line 1, column 1: the input is empty; expected a graph as JSON, or as text such as `greet: hello:task`")
 	case bytes.HasPrefix(text, []byte("{")):
-		if _, err = userinput.JSON(raw); err == nil {
+		_, err = userinput.JSON(raw)
+		if err == nil {
 			if graph, err = dag.Decode(text); err != nil {
 				err = fmt.Errorf("%w%s", err, plainjson.Meant(err))
 			}

@@ -99,6 +99,7 @@ func fileSubmitter(client *sdk.Client, graph []byte) func(context.Context, data.
 	}
 }
 
+// started implements data.Started. It is true if the job already existed.
 type started bool
 
 func (s started) Existing() bool { return bool(s) }
