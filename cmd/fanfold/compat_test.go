@@ -52,6 +52,7 @@ func TestReleased_CommandsAndFlagsStillExist(t *testing.T) {
 // The SDK's names are compared with their types. The other packages are compared by name, so that
 // a type can move if it leaves an alias behind.
 func TestReleased_GoNamesStillExist(t *testing.T) {
+	t.Parallel()
 	const module = "github.com/fanfold/fanfold/"
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
 		"./sdk/...", "./dag/...", "./cluster/...", "./engine/...", "./fsm/...")

@@ -56,7 +56,7 @@ func TestDocs_RefusalsHaveTheExitCodesOfThePage(t *testing.T) {
 			}
 		}
 	}
-	source, err := os.ReadFile("../../fsm/kernel/result.go")
+	source, err := os.ReadFile("../../fsm/internal/refusal/refusal.go")
 	if err != nil {
 		t.Fatal(err)
 	}
